@@ -540,7 +540,8 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size, struct 
 	/* Whoever joins is known to nobody yet; a leader may be new to a member that was away while it was added. */
 	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
 	if (!introduces && (!ours || !l)) {
-		count(&n->foreign);
+		if (n->cluster_id != 0)
+			count(&n->foreign);
 		return false;
 	}
 	if (!introduces && !is_new(n, l, head))

@@ -65,7 +65,7 @@ struct peer_stats {
 	uint64_t sent;
 	uint64_t received;
 	uint64_t dropped;   /* no connection, or its queue was full */
-	uint64_t foreign;   /* of another cluster or for another node, or from no member */
+	uint64_t foreign;   /* of another cluster or for another node, or from no member; a node that has no cluster yet counts none */
 	uint64_t malformed; /* unknown format or failed CRC */
 	uint64_t stale;     /* of an older boot of its sender */
 	uint64_t unsealed;  /* not sealed though this node has a secret, or sealed though it has none */

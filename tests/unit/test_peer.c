@@ -511,6 +511,27 @@ static void a_host_may_be_a_name(void **state)
 
 /* --- links that change --- */
 
+/* The first members to know their cluster write to those that do not yet. */
+static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
+{
+	struct pair *p = *state;
+	struct peer_frame f;
+	char why[256];
+	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = p->address[0]};
+	assert_int_equal(peer_net_open(&config, &p->net[0], why, sizeof(why)), 0);
+	int s = raw_push(p->address[0]);
+	struct small_frame raw = frame_of(2, 1, 1);
+	push(s, raw.bytes, sizeof(raw.bytes));
+	struct peer_frame_head join = {.kind = PEER_JOIN, .size = 4, .cluster_id = CLUSTER, .from = 2, .to = 99, .epoch = 1, .seq = 2};
+	peer_frame_encode(&join, NULL, raw.bytes);
+	push(s, raw.bytes, sizeof(raw.bytes));
+	assert_true(receive(p->net[0], &f, WAIT_MS));
+	assert_int_equal(f.kind, PEER_JOIN);
+	peer_frame_done(&f);
+	assert_int_equal(stats(p->net[0]).foreign, 0);
+	nn_close(s);
+}
+
 static void a_member_that_is_added_is_reached_and_one_that_is_left_out_is_not(void **state)
 {
 	struct pair *p = *state;
@@ -617,6 +638,7 @@ int main(void)
 		TEST(a_frame_of_another_cluster_is_counted_and_dropped),
 		TEST(malformed_bytes_are_counted_and_dropped),
 		TEST(a_frame_for_another_node_or_from_no_member_is_foreign),
+		TEST(a_node_without_a_cluster_takes_no_frame_for_foreign),
 		TEST(a_frame_of_an_older_boot_is_stale),
 		TEST(a_message_too_large_for_the_transport_does_no_harm),
 		TEST(a_link_that_brings_no_answer_is_connected_anew),
