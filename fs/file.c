@@ -219,6 +219,19 @@ void file_set_attr(struct file *f, const struct attr_change *a)
 	attr_change_merge(&f->attr, &now);
 }
 
+void file_heed_attr(struct file *f, const struct attr_change *a)
+{
+	uint32_t pending = f->attr.mask;
+
+	if (!is_changed(f))
+		return;
+	file_set_attr(f, a);
+	/* A publication of content sets the time of its last write. */
+	if (!write_buffer_empty(&f->written))
+		pending |= SET_MTIME;
+	f->attr.mask &= pending;
+}
+
 void file_freeze(struct file *f)
 {
 	f->sent = f->written;

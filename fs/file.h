@@ -72,6 +72,8 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append, uint32_t uid);
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
 void file_set_attr(struct file *f, const struct attr_change *a);
+/* The store is told of `a` now, and of what is pending later: that is not to undo it. Nothing else becomes pending. */
+void file_heed_attr(struct file *f, const struct attr_change *a);
 
 /* Everything pending becomes `sent`, which is empty. */
 void file_freeze(struct file *f);

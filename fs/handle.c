@@ -53,9 +53,9 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	if (error)
 		return error;
 	struct handle *h = handle_new(fs, n, opener);
+	pthread_mutex_lock(&n->file.lock);
 	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
 	h->executes = flags & OPEN_EXEC;
-	pthread_mutex_lock(&n->file.lock);
 	n->writers += h->writes;
 	n->executors += h->executes;
 	pthread_mutex_unlock(&n->file.lock);

@@ -12,12 +12,12 @@ struct handle {
 	struct handle **at;
 	pid_t opener;          /* the thread that opened it */
 	uint32_t uid;          /* its user, for whom counts what is written to a file. The kernel names nobody for a page of a mapping */
-	bool writes;           /* or has made or emptied the file */
 	bool executes;         /* by execve(2): a program runs as long as it is open */
 	struct writer text;    /* of a control file: what it said when it was opened */
 	struct stream *stream; /* of an @watch; else NULL */
 
 	/* under the inode's file.lock */
+	bool writes;           /* or has made or emptied the file; until it is released */
 	uint64_t wrote;        /* the publication that takes along what this one last changed, by the inode's generation; 0: it never did */
 	bool flushed;          /* a duplicate was closed */
 	int refused;           /* a write was refused with this error: the close fails */
@@ -40,7 +40,7 @@ void handle_close(struct fs *fs, struct handle *h);
 /* The end of the file system: those whose RELEASE the kernel did not send any more. No other thread is left. */
 void handles_drop(struct fs *fs);
 
-/* Has the process of this thread opened the inode for writing? */
+/* Does the process of this thread have the inode open for writing? Its file.lock is held. */
 bool handle_writes(struct fs *fs, const struct inode *n, pid_t thread);
 /* Does the process of this thread share its descriptors with the one that opened the file? Then a close of it is the opener's. What the kernel
  * tells no number of, and an opener that has ended, count as the same. */

@@ -147,11 +147,28 @@ static void setattr_done(struct request *rq, int error)
 	}
 }
 
-static void setattr_submit(struct request *rq)
+/* Not while a publication is under way, which may set the same attributes: nobody knows which of two commands is applied first. */
+static void setattr_submit(struct request *rq, int error)
 {
+	struct inode *n = rq->inode;
 	struct command c = request_command(rq, COMMAND_SETATTR);
 	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
 
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	if (n->kind == INODE_FILE) {
+		pthread_mutex_lock(&n->file.lock);
+		bool waits = n->publishing;
+		if (!waits)
+			file_heed_attr(&n->file, &a);
+		pthread_mutex_unlock(&n->file.lock);
+		if (waits) {
+			publish_await(rq, setattr_submit);
+			return;
+		}
+	}
 	c.ino = rq->inode->ino;
 	attr_change_command(&a, &c);
 	request_submit(rq, &c, setattr_done);
@@ -220,11 +237,11 @@ static bool set_pending(struct request *rq)
 {
 	struct inode *n = rq->inode;
 	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
-	bool own = n->kind == INODE_FILE && n->writers && handle_writes(rq->fs, n, rq->pid);
 
 	if (n->kind != INODE_FILE)
 		return false;
 	pthread_mutex_lock(&n->file.lock);
+	bool own = n->writers && handle_writes(rq->fs, n, rq->pid);
 	bool gone = n->file.unlinked, made = !n->file.version;
 	bool along = gone || made || (own && (n->publishing || file_pending(&n->file)));
 	if (along)
@@ -270,7 +287,7 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 	else if (to_set & FUSE_SET_ATTR_SIZE)
 		resize(rq, 0);
 	else if (!set_pending(rq))
-		setattr_submit(rq);
+		setattr_submit(rq, 0);
 }
 
 /* --- the rest --- */

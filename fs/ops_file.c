@@ -269,6 +269,9 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 			publish_give_up(fs, n, 1);
 		else
 			publish = h->writes && (wrote || n->writers <= 1) && file_pending(&n->file);
+		/* What is changed from now on goes with another's close, or by itself. */
+		n->writers -= h->writes;
+		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	if (publish)

@@ -1,0 +1,122 @@
+/* Of all changes of an attribute the last one counts, whoever has the file open, and whatever is being published. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define MAKERS 4
+#define LONG_AGO 1000
+
+static struct stat stat_of(const char *name)
+{
+	struct stat st;
+	assert_int_equal(stat(name, &st), 0);
+	return st;
+}
+
+static int64_t ctime_ns(const struct stat *st)
+{
+	return st->st_ctim.tv_sec * INT64_C(1000000000) + st->st_ctim.tv_nsec;
+}
+
+/* The writer has set mode and owner before, and closes the file after the others. */
+static void what_others_set_is_not_undone_by_the_writers_close(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "publish_idle=0");
+	const char *here = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
+	assert_int_equal(file_write(here, "old"), 0);
+	int fd = open(here, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, "new", 3), 3);
+	assert_int_equal(fchmod(fd, 0644), 0);
+	assert_int_equal(fchown(fd, 1, 1), 0);
+	struct stat before = stat_of(here);
+	struct run_result r;
+	run_shell(&r, "chown 2:2 %s && chmod 600 %s && touch -d @%d %s", here, here, LONG_AGO, here);
+	assert_string_equal(r.err, "");
+	run_done(&r);
+	struct stat set = stat_of(here);
+	assert_true(ctime_ns(&set) > ctime_ns(&before));
+	assert_int_equal(set.st_mode & 07777, 0600);
+	assert_true(file_is(there, "old"));
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(there, "new"));
+	const char *const names[] = {here, there};
+	for (int i = 0; i < 2; i++) {
+		struct stat st = stat_of(names[i]);
+		assert_int_equal(st.st_mode & 07777, 0600);
+		assert_int_equal(st.st_uid, 2);
+		assert_int_equal(st.st_gid, 2);
+		assert_int_equal(st.st_mtime, LONG_AGO);
+	}
+}
+
+/* Says what is wrong first; NULL: nothing is. */
+static const char *make_and_set(const char *name)
+{
+	static char wrong[128];
+	struct stat before, after;
+	int fd = open(name, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0644);
+
+	if (fd < 0 || close(fd) != 0 || chown(name, 1, 1) != 0 || chmod(name, 0640) != 0 || stat(name, &before) != 0)
+		return strerror(errno);
+	if (chmod(name, 0600) != 0 || stat(name, &after) != 0 || unlink(name) != 0)
+		return strerror(errno);
+	if ((after.st_mode & 07777) == 0600 && after.st_uid == 1 && ctime_ns(&after) > ctime_ns(&before))
+		return NULL;
+	snprintf(wrong, sizeof(wrong), "mode %o, owner %u, ctime %+lld ns", after.st_mode & 07777, after.st_uid,
+		 (long long)(ctime_ns(&after) - ctime_ns(&before)));
+	return wrong;
+}
+
+/* In the mount itself, for short paths: what is set then comes soonest. */
+static pid_t start_maker(const char *mount, const char *name)
+{
+	pid_t pid = fork();
+	if (pid != 0)
+		return pid;
+	if (chdir(mount) != 0)
+		_exit(1);
+	for (int i = 0; i < rounds(1500); i++) {
+		const char *wrong = make_and_set(name);
+		if (wrong) {
+			fprintf(stderr, "round %d: %s\n", i, wrong);
+			_exit(1);
+		}
+	}
+	_exit(0);
+}
+
+/* An empty new file is published behind its close, so what is set right after that meets the publication. */
+static void what_is_set_right_after_a_file_was_made_keeps_its_order(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "consistency=serial");
+	pid_t makers[MAKERS];
+	int wrong = 0;
+	for (int i = 0; i < MAKERS; i++)
+		makers[i] = start_maker(c->nodes[0].mount, path("f%d", i));
+	for (int i = 0; i < MAKERS; i++) {
+		int status = -1;
+		waitpid(makers[i], &status, 0);
+		wrong += status != 0;
+	}
+	assert_int_equal(wrong, 0);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(what_others_set_is_not_undone_by_the_writers_close),
+		STORY(what_is_set_right_after_a_file_was_made_keeps_its_order),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
