@@ -153,6 +153,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	if (behind && n->handles && newest(fs, n->ino, &r) == 0) {
 		inode_set_apart(n, &r);
 		taken = file_take_over(&n->file, fs->mvcc, &r) == 1;
+		n->superseded = n->superseded && !taken;
 	}
 	if (taken && (uint64_t)n->file.st.st_size != size)
 		page_inval(fs, n);
@@ -169,6 +170,22 @@ static void follow_again(struct request *rq, int error)
 	(void)error;
 	follow_file(rq->fs, rq->inode, rq->number);
 	request_end(rq);
+}
+
+static void follow_newest(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (newest(fs, n->ino, &r) == 0)
+		follow_file(fs, n, r.modified.main);
+	record_done(&r);
+}
+
+/* An event can pass while a LOOKUP makes the inode. So the first open does not rely on `superseded`. */
+void changes_opened(struct fs *fs, struct inode *n)
+{
+	if (!atomic_exchange(&n->opened, true) || n->superseded)
+		follow_newest(fs, n);
 }
 
 /* No name leads to the file any more. Those who have it open see that. */
@@ -279,16 +296,12 @@ static int on_idle(void *ctx)
 
 static void look_again(struct fs *fs, struct inode *n)
 {
-	struct record r = {0};
-
 	if (n->kind == INODE_DIR) {
 		page_inval_attr(fs, n);
 		return;
 	}
 	changes_of_names(fs, n->ino);
-	if (newest(fs, n->ino, &r) == 0)
-		follow_file(fs, n, r.modified.main);
-	record_done(&r);
+	follow_newest(fs, n);
 }
 
 /* Changes were missed, so anything that the kernel knows may have changed. */

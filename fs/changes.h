@@ -16,6 +16,8 @@ int changes_start(struct fs *fs);
 void changes_made_here(struct fs *fs, struct inode *told, const struct record *attr);
 /* A name of the file with this number came, went or changed. Its inodes go on likewise. If no name is left, those who have the file open see that. */
 void changes_of_names(struct fs *fs, uint64_t ino);
+/* The file was just opened. It gets what was appended since its LOOKUP, as if it had been open then. */
+void changes_opened(struct fs *fs, struct inode *n);
 /* A bind mount of a file never looks its name up. So the inode moves on to the file's newest version when it is used, once nobody has it open and
  * the version was replaced a while ago. */
 void changes_catch_up(struct fs *fs, struct inode *n);

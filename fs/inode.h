@@ -70,6 +70,7 @@ struct inode {
 	struct request *heir;     /* waits for its outcome when no caller does any more; NULL: none is under way */
 	_Atomic int64_t named_ns; /* when the kernel was last given a name of it to keep (entry.c), by the monotonic clock */
 	atomic_bool apart;        /* names lead to another inode (inode_set_apart). Anybody may read it */
+	atomic_bool opened;       /* changes_opened has seen it. Anybody may use it */
 	atomic_bool superseded;   /* the store has another version by now. Anybody may read it */
 	int64_t superseded_ns;    /* since when, by the monotonic clock */
 	bool marked;              /* among the files with changes to publish */

@@ -40,8 +40,11 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	if (error)
 		return error;
 	(*out)->uid = rq->uid;
-	if (!(rq->file.flags & O_TRUNC))
+	if (!(rq->file.flags & O_TRUNC)) {
+		if (n->kind == INODE_FILE)
+			changes_opened(rq->fs, n);
 		return 0;
+	}
 	pthread_mutex_lock(&n->file.lock);
 	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : file_truncate(&n->file, 0, rq->uid);
 	if (!error) {

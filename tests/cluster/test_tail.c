@@ -214,6 +214,24 @@ static void assert_reads_on(int fd, const char *text)
 	assert_memory_equal(got, text, wanted);
 }
 
+/* open(2) is a LOOKUP and an OPEN. O_PATH takes them apart. Changes are followed in order, so the second file tells when the first one was. */
+static void what_is_added_between_lookup_and_open_is_read(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, NULL);
+	assert_int_equal(file_write(at(c, 0, "f"), "found"), 0);
+	assert_int_equal(file_write(at(c, 0, "second"), "1"), 0);
+	int second = open_at(c, 1, "second"), found = open(at(c, 1, "f"), O_PATH | O_CLOEXEC);
+	assert_int_equal(file_append(at(c, 0, "f"), "+added"), 0);
+	assert_int_equal(file_append(at(c, 0, "second"), "2"), 0);
+	assert_reads_on(second, "12");
+	int fd = open(path("/proc/self/fd/%d", found), O_RDONLY | O_CLOEXEC);
+	assert_reads_on(fd, "found+added");
+	close(fd);
+	close(found);
+	close(second);
+}
+
 static void a_descriptor_reads_on_in_what_was_added_elsewhere(void **state)
 {
 	(void)state;
@@ -373,6 +391,7 @@ int main(void)
 		TEST(tail_works_on_one_serial_mount),
 		TEST(tail_works_among_three_linearizable_mounts),
 		TEST(tail_works_among_three_serial_mounts),
+		TEST(what_is_added_between_lookup_and_open_is_read),
 		TEST(a_descriptor_reads_on_in_what_was_added_elsewhere),
 		TEST(a_descriptor_keeps_what_was_written_anew_elsewhere),
 		TEST(handles_and_mappings_of_a_serial_mount_grow_together),
