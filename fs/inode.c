@@ -291,6 +291,14 @@ void inode_remember(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 }
 
+uint64_t inode_lookups(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	uint64_t lookups = n->lookups;
+	pthread_mutex_unlock(&t->lock);
+	return lookups;
+}
+
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 {
 	if (n == &t->root)

@@ -39,8 +39,8 @@ struct inode {
 	struct inode **at;    /* in its hash chain; NULL: in none */
 	struct inode *parent; /* held; NULL: it has no place in the tree */
 	char *name;
-	bool found;               /* a directory: its place leads to it */
-	bool gone;                /* a directory that was removed or replaced on this mount: nothing is in it any more */
+	bool found;       /* a directory: its place leads to it */
+	atomic_bool gone; /* a directory that was removed or replaced on this mount: nothing is in it any more. Anybody may read it */
 	_Atomic int64_t names_ns; /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
 	struct inode *changed_next;
 	struct inode **changed_at; /* among the files with changes to publish; NULL: not among them */
@@ -107,6 +107,8 @@ void inode_hold(struct inodes *t, struct inode *n);
 void inode_put(struct inodes *t, struct inode *n);
 /* One more lookup, for an answer to the kernel. */
 void inode_remember(struct inodes *t, struct inode *n);
+/* How many lookups the kernel has not forgotten yet. */
+uint64_t inode_lookups(struct inodes *t, const struct inode *n);
 /* The kernel forgets so many lookups. */
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 

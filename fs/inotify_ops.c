@@ -32,11 +32,20 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 {
 	struct inode **all, *best = NULL;
 	size_t count = inodes_of(&fs->inodes, ino, &all);
+	uint32_t best_handles = 0;
+	uint64_t best_lookups = 0;
 
-	for (size_t i = 0; i < count; i++)
-		if (all[i]->lookups &&
-		    (!best || all[i]->handles > best->handles || (all[i]->handles == best->handles && all[i]->lookups > best->lookups)))
+	for (size_t i = 0; i < count; i++) {
+		uint64_t lookups = inode_lookups(&fs->inodes, all[i]);
+		pthread_mutex_lock(&all[i]->file.lock);
+		uint32_t handles = all[i]->handles;
+		pthread_mutex_unlock(&all[i]->file.lock);
+		if (lookups && (handles > best_handles || (handles == best_handles && lookups > best_lookups))) {
 			best = all[i];
+			best_handles = handles;
+			best_lookups = lookups;
+		}
+	}
 	if (best)
 		inode_remember(&fs->inodes, best);
 	for (size_t i = 0; i < count; i++)
