@@ -20,6 +20,12 @@
 #   Connection timed out, Success: stat succeeds, mounts below: 0
 #   Connection timed out, Connection timed out: stat fails, mounts below: 0
 #
+# Linux 7.3.0 does what was expected, so one file system meets both behaviours. Its last two lines are:
+#
+#   Connection timed out: stat fails, mounts below: 1
+#
+# Kernels in between were not tried.
+#
 # Needs root, a C compiler and Debian 12's package source. Fails if the output differs.
 set -eu
 tmp=$(mktemp -d)
@@ -78,7 +84,8 @@ END
 library=$(echo "$tmp"/fuse/lib/*/libfuse3.so.3)
 cc -Wall -Wextra -Ifuse/usr/include/fuse3 fs.c "$library" -Wl,-rpath,"${library%/*}" -o fs
 touch errors
-./fs "$tmp/mnt" 3>>answers 4<errors
+exec 4<errors
+./fs "$tmp/mnt" 3>>answers
 
 for letters in '' I T TT; do
 	timeout 10 mount -t tmpfs none mnt/dir/below
@@ -88,6 +95,7 @@ for letters in '' I T TT; do
 	timeout 10 stat mnt/dir >/dev/null 2>&1 || result=fails
 	mounts=$(grep -c " $tmp/mnt/dir/below " /proc/self/mountinfo) || :
 	echo "$(paste -sd, answers | sed 's/,/, /g'): stat $result, mounts below: $mounts"
+	cat <&4 >/dev/null
 	[ "$mounts" = 0 ] || umount -l mnt/dir/below
 done | tee seen
 cat >expected <<'END'
@@ -96,4 +104,7 @@ Interrupted system call: stat fails, mounts below: 1
 Connection timed out, Success: stat succeeds, mounts below: 0
 Connection timed out, Connection timed out: stat fails, mounts below: 0
 END
+if dpkg --compare-versions "$(uname -r | cut -d- -f1)" ge 7.3; then
+	sed -i '3,4s/.*/Connection timed out: stat fails, mounts below: 1/' expected
+fi
 diff expected seen

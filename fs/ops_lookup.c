@@ -43,7 +43,7 @@ static int find(struct request *rq, struct record *r, struct inode **there)
 	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
 }
 
-/* After a look-up that timed out, the same system call can send another: for the same name, if the kernel knew it, or
+/* After a look-up that timed out, the same system call can send another: for the same name, if an older kernel knew it, or
  * for the next name of its path. The caller has waited for timeout= already. */
 #define AGAIN_NS INT64_C(100000000)
 
@@ -70,7 +70,7 @@ static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 	last->at_ns = clock_mono_ns();
 }
 
-/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error the kernel would unmount whatever is mounted below. */
+/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error older kernels would unmount whatever is mounted below. */
 static bool answer_known_dir(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -93,7 +93,8 @@ static void lookup_timed_out(struct request *rq)
 {
 	if (answer_known_dir(rq))
 		return;
-	timeout_note(rq, name_hash(rq), 0);
+	if (rq->fs->lookup_repeats)
+		timeout_note(rq, name_hash(rq), 0);
 	request_error(rq, -ETIMEDOUT);
 }
 

@@ -398,7 +398,7 @@ static void a_directory_stays_known_without_a_quorum(void **state)
 	struct cluster *c = cluster_up(NODES, "timeout=1s");
 	char deep[PATH_MAX];
 	snprintf(deep, sizeof(deep), "%s/1/2/3/4/5", c->nodes[0].mount);
-	for (char *end = strstr(deep, "/1/"); (end = strchr(end + 1, '/')); *end = '/') {
+	for (char *end = deep + strlen(c->nodes[0].mount); (end = strchr(end + 1, '/')); *end = '/') {
 		*end = '\0';
 		assert_int_equal(mkdir(deep, 0755), 0);
 	}
