@@ -190,6 +190,16 @@ static ssize_t read_request(int fd, void *buffer, size_t size, void *userdata)
 	return read(fd, buffer, size);
 }
 
+/* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next request may rightly have freed them.
+ * A suppression would do no good: the sanitizer stops the daemon for up to seconds to match it. */
+#ifdef __SANITIZE_THREAD__
+void AnnotateIgnoreReadsBegin(const char *file, int line);
+void AnnotateIgnoreReadsEnd(const char *file, int line);
+#else
+#define AnnotateIgnoreReadsBegin(file, line)
+#define AnnotateIgnoreReadsEnd(file, line)
+#endif
+
 /* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory (FUSE_PARALLEL_DIROPS). The first message that it sends is the answer to INIT. */
 static ssize_t write_answer(int fd, struct iovec *iov, int count, void *userdata)
 {
@@ -199,7 +209,10 @@ static ssize_t write_answer(int fd, struct iovec *iov, int count, void *userdata
 		struct fuse_init_out *init = iov[1].iov_base;
 		init->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
 	}
-	return writev(fd, iov, count);
+	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
+	ssize_t size = writev(fd, iov, count);
+	AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
+	return size;
 }
 
 static int mount_session(struct fs *fs, char *why, size_t why_size)
