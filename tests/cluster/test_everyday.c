@@ -395,7 +395,8 @@ static void a_file_that_is_mounted_elsewhere_can_be_read_for_ever(void **state)
 	shell(0, "here\nthere\n",
 	      "unshare -m sh -c 'mount --bind c $BESIDE/t && echo here > c && cat $BESIDE/t && echo there > $THERE/c && "
 	      "until grep there $BESIDE/t; do sleep 0.01; done'");
-	shell(0, "through\n", "unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t' && cat $THERE/c");
+	shell(0, "", "unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t'");
+	expect_file("c", "through\n");
 }
 
 /* --- the tools of /etc, which rely on hard links --- */

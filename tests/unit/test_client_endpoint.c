@@ -53,6 +53,7 @@ static void start_store(void)
 	if (rc)
 		fprintf(stderr, "store: %s\n", why);
 	assert_int_equal(rc, 0);
+	store_settle(store);
 }
 
 static void start_endpoint(const char *tcp)
