@@ -1,10 +1,12 @@
 /* What the loop looks after now and then besides raft: how much history there is, and whether this node still holds what the others do. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/share.h"
 #include "store/node.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define POINTS_OF_A_KIND 4u
 
@@ -147,10 +149,25 @@ static bool fits(struct store *s, uint64_t bytes, uint32_t uid)
 	return quota == 0 || (stats.live_bytes <= quota && bytes <= quota - stats.live_bytes);
 }
 
+/* History yields to live data, so it counts as free here. The user who runs the node has no share to keep to. */
+static bool fits_share(struct store *s, uint64_t bytes, uint32_t uid)
+{
+	struct mvcc_stats stats;
+	uint64_t total = store_quota(s, uid);
+	if (uid == 0 || total == 0)
+		return true;
+	mvcc_stats(s->mvcc, &stats);
+	if (stats.used_bytes > stats.live_bytes)
+		total += stats.used_bytes - stats.live_bytes;
+	if (s->config.quota > 0 && total > s->config.quota)
+		total = s->config.quota;
+	return share_allows(uid, mvcc_owned_bytes(s->mvcc, uid), stats.live_bytes + reserve(s, uid), total, bytes) || uid == geteuid();
+}
+
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
 {
 	if (fits(s, bytes, uid))
-		return 0;
+		return fits_share(s, bytes, uid) ? 0 : -ENOSPC;
 	/* One file that is far too large says little about the others. */
 	uint64_t most = store_quota(s, uid) / 8;
 	atomic_store(&s->refused_bytes, (bytes < most ? bytes : most) + reserve(s, uid));
@@ -160,7 +177,7 @@ int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
 {
 	struct record r = {0};
-	if (fits(s, size, uid))
+	if (fits(s, size, uid) && fits_share(s, size, uid))
 		return 0;
 	int error = mvcc_get(s->mvcc, key, 0, &r);
 	uint64_t was = error ? 0 : r.size;

@@ -118,7 +118,7 @@ const struct store_config *store_settings(const struct store *s); /* as in force
 /* quota=, or less if the disk of a member has no room for that much; 0: none. Root may use a part of what is held back on the disks. Any thread. */
 uint64_t store_quota(const struct store *s, uint32_t uid);
 /* -ENOSPC if this node's live data would pass store_quota with `bytes` more; or with a value of this size under the key, in place of what is there. Users other than
- * root must leave the reserve. */
+ * root must leave the reserve, and keep to their share (base/share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 #define STORE_RESERVE 20u /* the twentieth part of store_quota is for root alone, as on ext4 */

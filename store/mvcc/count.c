@@ -28,7 +28,7 @@ static int count_entry(void *ctx, uint8_t database, struct span key, struct span
 		mark.sub |= MARK_TOMBSTONE;
 	if (r.flags & RECORD_TOUCH)
 		mark.sub |= MARK_TOUCH;
-	index_put(&c->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode});
+	index_put(&c->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode, r.uid});
 	return 0;
 }
 

@@ -39,6 +39,7 @@ struct index_node {
 		struct marks *many;
 	};
 	uint32_t sub;
+	uint32_t uid; /* the owner */
 	uint16_t key_size;
 	uint8_t bits;
 	char key[];
@@ -64,6 +65,7 @@ struct index_put {
 	uint64_t ino;
 	uint64_t size;
 	uint32_t mode;
+	uint32_t uid;
 };
 /* Adds a mark, later than all others of the key. */
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put);

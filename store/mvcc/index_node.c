@@ -6,7 +6,7 @@
 
 #define TRAIL_MAX 8
 
-_Static_assert(offsetof(struct index_node, key) == 31, "a node with a key of 32 bytes fills 64");
+_Static_assert(offsetof(struct index_node, key) == 35, "a node with a key of 29 bytes fills 64");
 
 int key_compare(struct span a, struct span b)
 {
@@ -165,11 +165,12 @@ static void node_dies(struct index *x, struct index_node *n)
 	x->live--;
 }
 
-static void node_lives(struct index *x, struct index_node *n, uint64_t ino, uint32_t mode, uint64_t size)
+static void node_lives(struct index *x, struct index_node *n, const struct index_put *put)
 {
-	n->ino = ino;
-	n->size = S_ISREG(mode) ? size : 0;
-	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((mode & S_IFMT) >> 12));
+	n->ino = put->ino;
+	n->uid = put->uid;
+	n->size = S_ISREG(put->mode) ? put->size : 0;
+	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((put->mode & S_IFMT) >> 12));
 	inodes_add(&x->inodes, n);
 	x->live++;
 }
@@ -186,6 +187,6 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 		n->sub = mark.sub;
 	}
 	if (!(mark.sub & MARK_TOMBSTONE))
-		node_lives(x, n, put->ino, put->mode, put->size);
+		node_lives(x, n, put);
 	return n;
 }

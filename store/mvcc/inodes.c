@@ -71,7 +71,7 @@ struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, siz
 
 static void grow(struct inodes *t)
 {
-	struct inodes bigger = {.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .bytes = t->bytes};
+	struct inodes bigger = {.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .bytes = t->bytes, .usage = t->usage};
 	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	if (!bigger.slots)
 		abort();
@@ -129,19 +129,33 @@ static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
+/* The content of a file counts under its first name. */
+static void inodes_charge(struct inodes *t, const struct index_node *first)
+{
+	t->bytes += first->size;
+	usage_add(&t->usage, first->uid, first->size);
+}
+
+static void inodes_refund(struct inodes *t, const struct index_node *first)
+{
+	t->bytes -= first->size;
+	usage_subtract(&t->usage, first->uid, first->size);
+}
+
 void inodes_add(struct inodes *t, struct index_node *node)
 {
+	usage_add(&t->usage, node->uid, MVCC_KEY_COST);
 	if (!t->slots || t->count >= ((size_t)1 << t->bits) / 4 * 3)
 		grow(t);
 	uintptr_t *slot = &t->slots[slot_of(t, node->ino)];
 	if (*slot) {
-		t->bytes -= first_of(*slot)->size;
+		inodes_refund(t, first_of(*slot));
 		*slot = slot_add(*slot, node);
 	} else {
 		t->count++;
 		*slot = (uintptr_t)node;
 	}
-	t->bytes += first_of(*slot)->size;
+	inodes_charge(t, first_of(*slot));
 }
 
 /* Closes the gap at `i` by moving back whatever was pushed past it (Knuth 6.4, algorithm R). */
@@ -176,10 +190,11 @@ void inodes_remove(struct inodes *t, const struct index_node *node)
 {
 	size_t i = slot_of(t, node->ino);
 	struct names *names = names_of(t->slots[i]);
-	t->bytes -= first_of(t->slots[i])->size;
+	inodes_refund(t, first_of(t->slots[i]));
+	usage_subtract(&t->usage, node->uid, MVCC_KEY_COST);
 	if (names) {
 		t->slots[i] = names_remove(names, node);
-		t->bytes += first_of(t->slots[i])->size;
+		inodes_charge(t, first_of(t->slots[i]));
 		return;
 	}
 	assert(t->slots[i] == (uintptr_t)node);
@@ -192,5 +207,6 @@ void inodes_free(struct inodes *t)
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		free(names_of(t->slots[i]));
 	free(t->slots);
+	usage_free(&t->usage);
 	*t = (struct inodes){0};
 }

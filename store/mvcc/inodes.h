@@ -3,17 +3,20 @@
 #ifndef TALLY_STORE_MVCC_INODES_H
 #define TALLY_STORE_MVCC_INODES_H
 
+#include "store/mvcc/usage.h"
+
 #include <stddef.h>
 #include <stdint.h>
 
 struct index_node;
 
-/* A zeroed table is empty and ready. A node's ino and size must not change while it is in the table. */
+/* A zeroed table is empty and ready. A node's ino, size and uid must not change while it is in the table. */
 struct inodes {
 	uintptr_t *slots;
-	unsigned bits;  /* the table has 1 << bits slots, or none */
-	size_t count;   /* of numbers */
-	uint64_t bytes; /* the sizes of their files, each counted once */
+	unsigned bits;      /* the table has 1 << bits slots, or none */
+	size_t count;       /* of numbers */
+	uint64_t bytes;     /* the sizes of their files, each counted once */
+	struct usage usage; /* the same by owner, and MVCC_KEY_COST for each name */
 };
 
 /* The node with the first key, in byte order; NULL if there is none. */

@@ -79,7 +79,7 @@ static void store_record(struct mvcc *m, struct record *r)
 		mark.sub |= MARK_TOMBSTONE;
 	if (r->flags & RECORD_TOUCH)
 		mark.sub |= MARK_TOUCH;
-	index_put(&m->index, r->key, mark, &(struct index_put){r->ino, r->size, r->mode});
+	index_put(&m->index, r->key, mark, &(struct index_put){r->ino, r->size, r->mode, r->uid});
 }
 
 void mvcc_put(struct mvcc *m, struct record *r)
@@ -202,6 +202,14 @@ int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out)
 void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out)
 {
 	histogram_read(&m->commit_durations, out);
+}
+
+uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
+{
+	mvcc_lock_shared(m);
+	uint64_t bytes = usage_of(&m->index.inodes.usage, uid);
+	mvcc_unlock_shared(m);
+	return bytes;
 }
 
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)

@@ -268,6 +268,8 @@ struct mvcc_stats {
 	bool full;               /* the disk has no room: the store goes on in memory, and tries again ten times a second */
 };
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
+/* The part of live_bytes that this user owns. */
+uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid);
 /* How long the commits to LMDB took. */
 void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out);
 

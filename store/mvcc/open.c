@@ -45,7 +45,7 @@ static int index_record(void *ctx, struct rev rev, struct span bytes)
 		mark.sub |= MARK_TOMBSTONE;
 	if (r.flags & RECORD_TOUCH)
 		mark.sub |= MARK_TOUCH;
-	index_put(&m->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode});
+	index_put(&m->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode, r.uid});
 	times_add(&m->times, rev.main, r.time_ns);
 	return 0;
 }

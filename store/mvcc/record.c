@@ -154,6 +154,7 @@ int record_peek(struct span bytes, struct record_outline *out)
 	out->size = get64(p + 16);
 	out->time_ns = (int64_t)get64(p + 24);
 	out->created_main = get64(p + 40);
+	out->uid = get32(p + 60);
 	return 0;
 }
 

@@ -26,6 +26,7 @@ struct record_outline {
 	int64_t time_ns;
 	uint64_t created_main;
 	uint32_t mode;
+	uint32_t uid;
 	uint8_t flags;
 };
 int record_peek(struct span bytes, struct record_outline *out);

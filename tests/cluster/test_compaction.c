@@ -234,6 +234,41 @@ static int put_as(uid_t uid, const char *name, const char *data, size_t size)
 	return error;
 }
 
+/* Returns how many files of 500,000 bytes the user could add. */
+static int fill_as(uid_t uid, const char *mount, const char *name)
+{
+	static const char data[500000];
+	int count = 0, error;
+	while ((error = put_as(uid, path("%s/%s%d", mount, name, count), data, sizeof(data))) == 0)
+		count++;
+	assert_int_equal(error, -ENOSPC);
+	return count;
+}
+
+/* Users share 7.97 MB. */
+static void no_user_takes_the_whole_quota(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "quota=8M,allow_other");
+	const char *m = c->nodes[0].mount;
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(chmod(m, 0777), 0);
+	assert_int_equal(fill_as(1002, m, "a"), 7);
+	assert_true(health_says(c, 0, "ok"));
+	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, 0);
+	assert_int_equal(fill_as(1002, m, "b"), 0);
+	assert_int_equal(fill_as(1001, m, "c"), 4);
+	/* A file with two names counts once, for its new owner. Then 1002 has one file, and 2.97 MB are free. */
+	struct run_result r;
+	run_shell(&r, "cd %s && ln a0 0 && ln a1 z && chown 1003 a[1-5] && rm a6", m);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	assert_int_equal(fill_as(1003, m, "d"), 0);
+	assert_int_equal(fill_as(1002, m, "e"), 2);
+	assert_int_equal(fill_as(0, m, "f"), 4);
+}
+
 static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 {
 	(void)state;
@@ -321,9 +356,13 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(the_floor_is_the_same_on_every_node_and_path), STORY(an_open_file_is_read_to_its_end_whatever_is_compacted),
-		STORY(history_goes_by_itself_as_retain_says),        STORY(at_the_quota_history_yields_and_deleting_makes_room),
-		STORY(what_a_file_takes_of_the_quota_is_its_size),   STORY(a_node_that_holds_something_else_stops_and_says_so),
+		STORY(the_floor_is_the_same_on_every_node_and_path),
+		STORY(an_open_file_is_read_to_its_end_whatever_is_compacted),
+		STORY(history_goes_by_itself_as_retain_says),
+		STORY(at_the_quota_history_yields_and_deleting_makes_room),
+		STORY(no_user_takes_the_whole_quota),
+		STORY(what_a_file_takes_of_the_quota_is_its_size),
+		STORY(a_node_that_holds_something_else_stops_and_says_so),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

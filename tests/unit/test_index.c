@@ -16,7 +16,7 @@ static uint64_t roll(void)
 
 static void add(struct index *x, const char *key, uint64_t main, uint64_t ino)
 {
-	index_put(x, text(key), (struct mark){main, 0}, &(struct index_put){ino, 10, S_IFREG | 0644});
+	index_put(x, text(key), (struct mark){main, 0}, &(struct index_put){ino, 10, S_IFREG | 0644, 0});
 }
 
 static int by_bytes(const void *a, const void *b)
@@ -95,7 +95,7 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	add(&x, "k", 10, 5);
 	index_put(&x, text("k"), (struct mark){20, MARK_TOMBSTONE | 1}, &(struct index_put){0});
 	add(&x, "k", 30, 6);
-	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH}, &(struct index_put){6, 10, S_IFREG});
+	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH}, &(struct index_put){6, 10, S_IFREG, 0});
 	const struct index_node *n = index_find(&x, text("k"));
 	assert_false(index_view_at(n, 9, &v));
 	assert_true(index_view_at(n, 10, &v));

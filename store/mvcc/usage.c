@@ -1,0 +1,62 @@
+#include "store/mvcc/usage.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct usage_owner {
+	uint32_t uid;
+	uint64_t bytes;
+};
+
+/* The first place whose uid is not less. */
+static size_t usage_place(const struct usage *u, uint32_t uid)
+{
+	size_t low = 0, high = u->count;
+	while (low < high) {
+		size_t middle = (low + high) / 2;
+		if (u->owners[middle].uid < uid)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+uint64_t usage_of(const struct usage *u, uint32_t uid)
+{
+	size_t at = usage_place(u, uid);
+	return at < u->count && u->owners[at].uid == uid ? u->owners[at].bytes : 0;
+}
+
+static void usage_insert(struct usage *u, size_t at, uint32_t uid)
+{
+	if (u->count == u->capacity) {
+		u->capacity = u->capacity ? 2 * u->capacity : 8;
+		u->owners = reallocarray(u->owners, u->capacity, sizeof(*u->owners));
+		if (!u->owners)
+			abort();
+	}
+	memmove(&u->owners[at + 1], &u->owners[at], (u->count++ - at) * sizeof(*u->owners));
+	u->owners[at] = (struct usage_owner){.uid = uid};
+}
+
+void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
+{
+	size_t at = usage_place(u, uid);
+	if (at == u->count || u->owners[at].uid != uid)
+		usage_insert(u, at, uid);
+	u->owners[at].bytes += bytes;
+	if (u->owners[at].bytes == 0)
+		memmove(&u->owners[at], &u->owners[at + 1], (--u->count - at) * sizeof(*u->owners));
+}
+
+void usage_subtract(struct usage *u, uint32_t uid, uint64_t bytes)
+{
+	usage_add(u, uid, -bytes);
+}
+
+void usage_free(struct usage *u)
+{
+	free(u->owners);
+	*u = (struct usage){0};
+}
