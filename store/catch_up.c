@@ -13,11 +13,23 @@ static void caught_up(struct store_op *op)
 	atomic_store(&s->completing, false);
 }
 
+/* A node that was stopped while it joined holds the beginning of the history only. A node that was removed since has a later configuration. */
+static bool catch_up_was_cut_short(struct store *s)
+{
+	struct writer bytes = {0};
+	struct raft_members raft;
+	struct members applied;
+	bool early = s->identity.admitted && standing_members(s, &bytes, &raft) == 0 && members_decode(&raft, &applied) == 0 &&
+		     applied.version < s->identity.admitted && !members_find(&applied, s->identity.id);
+	writer_free(&bytes);
+	return early;
+}
+
 void catch_up_begin(struct store *s)
 {
 	const struct identity *me = &s->identity;
 	s->joins = me->lost || (me->id != 0 && !s->alone && !identity_is_first(me) && wal_last(s->wal) == 0);
-	atomic_store(&s->complete, s->alone || mvcc_applied(s->mvcc) > 0);
+	atomic_store(&s->complete, s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
 }
 
 void catch_up_run(struct store *s, const struct raft_status *status, int64_t now_ns)

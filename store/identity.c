@@ -111,7 +111,8 @@ static int parse_line(struct identity *i, const char *line)
 	struct identity_peer *p = &i->peers[i->peers_count];
 	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 || sscanf(line, "id %" SCNx64, &i->id) == 1 ||
 	    sscanf(line, "former %" SCNx64 " %" SCNx64, &i->former_cluster_id, &i->former_id) == 2 ||
-	    sscanf(line, "name %63s", i->name) == 1 || sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
+	    sscanf(line, "admitted %" SCNu64, &i->admitted) == 1 || sscanf(line, "name %63s", i->name) == 1 ||
+	    sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
 		return 0;
 	if (strcmp(line, "unused\n") == 0) {
 		i->unused = true;
@@ -181,6 +182,8 @@ static void print_node_file(FILE *f, const struct identity *i)
 		fprintf(f, "name %s\nincarnation %016" PRIx64 "\n%s", i->name, i->incarnation, i->unused ? "unused\n" : "");
 	for (uint32_t m = 0; m < i->first_count; m++)
 		fprintf(f, "member %s %s\n", i->first[m].name, i->first[m].address);
+	if (i->admitted)
+		fprintf(f, "admitted %" PRIu64 "\n", i->admitted);
 	for (uint32_t p = 0; p < i->peers_count; p++)
 		fprintf(f, "peer %016" PRIx64 " %s %s\n", i->peers[p].id, i->peers[p].who.name, i->peers[p].who.address);
 	for (uint32_t n = 0; n < i->notes.count; n++)

@@ -11,6 +11,7 @@
  *	unused                         only until the log is there: nothing was promised under this id
  *	member n1 10.0.0.1:7701        the first members, from cluster=; the configuration until the store holds one
  *	peer 77de... n2 10.0.0.2:7701  of a node that was let in: the members then, so that it finds them
+ *	admitted 7                     likewise: the version of the configuration then
  *	noted n2 4be1... founder       what join.h notes of the others; "founder" may be missing
  *
  * A node that finds neither log nor store, although it has used its id, has lost its data (identity_forget).
@@ -46,6 +47,7 @@ struct identity {
 	uint32_t first_count;
 	struct identity_peer peers[STORE_MEMBERS_MAX];
 	uint32_t peers_count;
+	uint64_t admitted; /* the version of the configuration when this node was let in; 0: a first member */
 	struct join_notes notes;
 	bool fresh;  /* DATA was new */
 	bool unused; /* nothing was promised under `id` yet, so the log may be missing */

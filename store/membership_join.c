@@ -80,6 +80,7 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.unused = true;
 	wanted.lost = false;
 	wanted.notes = (struct join_notes){0}; /* only those with a first id need them */
+	wanted.admitted = m->book.version;
 	wanted.peers_count = 0;
 	for (uint32_t i = 0; i < m->book.count; i++) {
 		const struct member *one = &m->book.table[i];

@@ -510,6 +510,45 @@ static void added_machines_that_name_only_each_other_join_all_the_same(void **st
 }
 
 /* On a serial mount too: its own state would be an empty tree at first, and whoever makes a copy equal to that has lost it. */
+static bool has_applied_some(void *ctx)
+{
+	char text[32];
+	return node_field(ctx, 1, "keys", text, sizeof(text)) && atoi(text) > 0;
+}
+
+/* Its small disk stops the copy halfway. */
+static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(void **state)
+{
+	static const char data[200000];
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(2, NULL);
+	list_for(c, 0, 1);
+	node_start(c, 0);
+	for (int i = 0; i < 60; i++)
+		assert_int_equal(file_put(path("%s/%d", c->nodes[0].mount, i), 0, data, sizeof(data)), 0);
+	list_for(c, 1, 2);
+	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "consistency=serial,timeout=1s");
+	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", 0, "size=8m"), 0);
+	expect(c, 0, 0, "", "member", "add", "n2", address(c, 1), "--learner");
+	node_start(c, 1);
+	assert_true(wait_until(has_applied_some, c, CLUSTER_WAIT_MS));
+	await_health(c, 1, "catching up");
+	node_kill(c, 0);
+	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
+	assert_int_equal(node_end(c, 1), 0);
+	node_start(c, 1);
+	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), -ETIMEDOUT);
+	node_start(c, 0);
+	await_health(c, 1, "ok");
+	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), 0);
+	/* From now on it needs nobody. */
+	node_kill(c, 0);
+	assert_int_equal(node_end(c, 1), 0);
+	node_start(c, 1);
+	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), 0);
+}
+
 static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 {
 	(void)state;
@@ -568,6 +607,7 @@ int main(void)
 		STORY(what_cannot_be_done_is_refused_with_the_reason),
 		STORY(the_only_survivor_begins_a_new_cluster),
 		STORY(added_machines_that_name_only_each_other_join_all_the_same),
+		STORY(a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files),
 		STORY(a_node_that_joins_is_mounted_once_it_has_the_files),
 		STORY(a_node_with_a_cluster_of_its_own_is_not_added),
 	};
