@@ -154,6 +154,9 @@ static void setattr_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_SETATTR);
 	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
 
+	/* What the store will refuse must not change what is pending. */
+	if (!error)
+		error = store_writable(rq->fs->store);
 	if (error) {
 		request_error(rq, error);
 		return;
