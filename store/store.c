@@ -426,9 +426,11 @@ static bool dates_files(const struct command *c)
 	}
 }
 
-/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here. */
+/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here. Root can set ACLs on a full disk. */
 static size_t content_in_one_entry(const struct command *c)
 {
+	if (c->type == COMMAND_SETXATTR && c->uid != 0)
+		return c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c) ? stage_content_bytes(c) : 0;
 }
 

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -144,7 +145,7 @@ struct lag {
 	int tries;
 };
 
-/* Attributes are not refused for lack of room, so the log grows until the full disk has none for it. */
+/* Attributes that root sets are not refused for lack of room, so the log grows until the full disk has none for it. */
 static bool falls_behind(void *ctx)
 {
 	static char value[60000];
@@ -153,6 +154,17 @@ static bool falls_behind(void *ctx)
 	memset(value, 'a' + l->tries++ % 26, sizeof(value));
 	assert_int_equal(setxattr(path("%s/kept", m), "user.large", value, sizeof(value), 0), 0);
 	return node_number(l->c, l->node, "applied_index") + 20 < node_number(l->c, (l->node + 1) % 3, "applied_index") || l->tries > 200;
+}
+
+static int set_xattr_as_user(const char *mount)
+{
+	int fd = open(path("%s/kept", mount), O_RDONLY | O_CLOEXEC);
+	assert_int_equal(fchmod(fd, 0666), 0);
+	setfsuid(1000);
+	int error = fsetxattr(fd, "user.more", "more", 4, 0) ? -errno : 0;
+	setfsuid(0);
+	close(fd);
+	return error;
 }
 
 static void a_disk_that_others_fill_costs_no_restart(void **state)
@@ -165,6 +177,7 @@ static void a_disk_that_others_fill_costs_no_restart(void **state)
 	fill_beside(c, l.node);
 	await_health(c, -1, "disk is nearly full: ");
 	wait_until(falls_behind, &l, CLUSTER_WAIT_MS);
+	assert_int_equal(set_xattr_as_user(c->nodes[(l.node + 1) % 3].mount), -ENOSPC);
 	assert_int_equal(file_write(path("%s/more", c->nodes[(l.node + 1) % 3].mount), "more"), -ENOSPC);
 	for (int i = 0; i < 3; i++)
 		assert_true(i == l.node || file_is(path("%s/kept", c->nodes[i].mount), "for all to read"));

@@ -200,6 +200,20 @@ static void nothing_is_published_between_a_refused_write_and_the_close(void **st
 	assert_true(file_is(path("%s/f", there), "old"));
 }
 
+static void a_save_over_the_quota_leaves_no_empty_file(void **state)
+{
+	(void)state;
+	struct cluster *c = up("quota=2M");
+	struct run_result r;
+	run_shell(&r, "cd %s && ! head -c 3M /dev/zero > f && ! head -c 3M /dev/zero > new", c->nodes[0].mount);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	/* Its end publishes whatever it still means to. */
+	assert_int_equal(node_end(c, 0), 0);
+	assert_true(file_is(path("%s/f", c->nodes[1].mount), "old"));
+	assert_int_equal(try_open(path("%s/new", c->nodes[1].mount), O_RDONLY), -ENOENT);
+}
+
 static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void **state)
 {
 	(void)state;
@@ -496,6 +510,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_write_that_timed_out_takes_effect_once, cluster_teardown),
 		cmocka_unit_test_teardown(a_refused_write_fails_the_close_also_of_who_holds_a_lock, cluster_teardown),
 		cmocka_unit_test_teardown(nothing_is_published_between_a_refused_write_and_the_close, cluster_teardown),
+		cmocka_unit_test_teardown(a_save_over_the_quota_leaves_no_empty_file, cluster_teardown),
 		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote, cluster_teardown),
 		cmocka_unit_test_teardown(a_lock_whose_holder_timed_out_is_free_once_the_data_are_there, cluster_teardown),
 		cmocka_unit_test_teardown(a_line_that_timed_out_is_appended_once, cluster_teardown),
