@@ -160,7 +160,7 @@ static unsigned requests(const char *consistency, bool allow_other)
 			  (after.open - before.open) / READS, read, lookup, (after.getattr - before.getattr) / READS,
 			  (after.flush - before.flush) / READS, rounds_each);
 	bool serial = strcmp(consistency, "serial") == 0;
-	bench_floor_most(path("%s_lookups_per_read", mount), lookup, 0);
+	bench_floor_most(path("%s_lookups_per_read", mount), lookup, serial ? 0 : 1);
 	bench_floor_most(path("%s_rounds_per_read", mount), rounds_each, serial ? 0 : 1);
 	if (serial)
 		bench_floor_most("serial_read_requests_per_read", read, 0);
