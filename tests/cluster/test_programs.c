@@ -58,11 +58,10 @@ static void git_keeps_a_repository(void **state)
 	shell(0, "", "cd $THERE/repo && git commit -qam second && git branch side HEAD~1");
 	shape_settle();
 	shell(0, "second\nfirst\n", "cd repo && git diff-files --quiet && git log --format=%s");
-	shell(0, "",
-	      "cd repo && git tag v1 && git checkout -q side && echo four > sub/c && git add . && git commit -qm third && git checkout -q "
-	      "main && "
-	      "git merge -q -m merged side && git gc -q && git fsck --no-progress && test -z \"$(find .git/objects -type f ! -path "
-	      "'*/pack/*' ! -path '*/info/*')\"");
+	shell(0, "", "cd repo && git tag v1 && git checkout -q side && echo four > sub/c && git add . && git commit -qm third");
+	shell(0, "", "cd repo && git checkout -q main && git merge -q -m merged side");
+	shell(0, "", "cd repo && git gc -q");
+	shell(0, "", "cd repo && git fsck --no-progress && find .git/objects -type f ! -path '*/pack/*' ! -path '*/info/*'");
 	shape_settle();
 	shell(0, "merged\n", "cd $THERE/repo && git fsck --no-progress && git log -1 --format=%s && git cat-file -p HEAD:sub/c >/dev/null");
 	/* A clone by path links the objects. */

@@ -30,7 +30,8 @@ static void nothing_is_violated_in_any_schedule(void **state)
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
-	for (uint64_t seed = 1; seed <= 3; seed++) {
+	/* Seed 1 keeps the checker of histories busy for seconds. Once is enough, in the test above. */
+	for (uint64_t seed = 2; seed <= 4; seed++) {
 		assert_true(simulation_run(seed, false));
 		uint64_t hash = world_hash();
 		assert_true(simulation_run(seed, false));
