@@ -407,6 +407,16 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	return n;
 }
 
+struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = created_find(t, parent, name);
+	if (n)
+		n->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
 struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name)
 {
 	pthread_mutex_lock(&t->lock);

@@ -128,6 +128,8 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 
 /* The directory, or the file that is not published yet, at that place, held; or NULL. */
 struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name);
+/* The same for a file alone. The inode of a directory can outlive it, if another machine removes it. */
+struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name);
 /* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not know it. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
 /* A file was published, and got this number: usually the one that it was to have. */

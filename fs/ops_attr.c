@@ -223,8 +223,10 @@ static void resize(struct request *rq, int error)
 		if (h && h->lock_session)
 			n->session = h->lock_session;
 		publish_later(fs, n);
-		if (h)
+		if (h) {
 			h->wrote = n->generation + 1;
+			h->may_end_empty = true;
+		}
 	}
 	bool publish = !error && !h && !n->writers;
 	pthread_mutex_unlock(&n->file.lock);

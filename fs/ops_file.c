@@ -212,7 +212,7 @@ static bool closes(const struct handle *h, pid_t thread)
 	/* Attributes alone come from those who have it open, by whatever descriptor. */
 	bool own = sent || (data && (wrote || write_buffer_empty(&n->file.written)));
 
-	return (own || (h->flushed && !data)) && handle_closed_by_opener(h, thread);
+	return (own || (h->may_end_empty && !data)) && handle_closed_by_opener(h, thread);
 }
 
 void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -239,7 +239,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		n->put_off = true;
 		n->failed = false;
 	}
-	h->flushed = true;
+	h->may_end_empty = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
 		struct request *rq = file_request(req, ino, file);

@@ -33,8 +33,8 @@ static int find(struct request *rq, struct record *r, struct inode **there)
 	int error = size < 0 ? size : mvcc_get(rq->fs->mvcc, at, 0, r);
 	if (error != -ENOENT || size < 0)
 		return error;
-	struct inode *n = inode_at(t, rq->inode, rq->name);
-	if (n && n->kind == INODE_FILE) {
+	struct inode *n = inode_created_at(t, rq->inode, rq->name);
+	if (n) {
 		inode_remember(t, n);
 		*there = n;
 	}

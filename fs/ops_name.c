@@ -233,9 +233,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		request_error(rq, error);
 		return;
 	}
-	struct inode *n = inode_at(&rq->fs->inodes, rq->inode, name);
-	if (!n || n->kind != INODE_FILE) {
-		inode_put(&rq->fs->inodes, n);
+	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
+	if (!n) {
 		unlink_submit(rq);
 		return;
 	}
@@ -283,32 +282,25 @@ static void rename_submit(struct request *rq, int error)
 	request_submit(rq, &c, renamed);
 }
 
-/* The file with this name that is not in the store yet, held; or NULL. */
-static struct inode *created_at(struct fs *fs, struct inode *parent, const char *name)
-{
-	struct inode *n = inode_at(&fs->inodes, parent, name);
-
-	if (n && n->kind == INODE_FILE)
-		return n;
-	inode_put(&fs->inodes, n);
-	return NULL;
-}
-
-/* The same, or one that has changes to publish. */
+/* The file with this name that is new or has changes to publish, held; or NULL. */
 static struct inode *changed_at(struct fs *fs, struct inode *parent, const char *name)
 {
 	struct inodes *t = &fs->inodes;
-	struct inode *n = created_at(fs, parent, name), **found = NULL;
+	struct inode *n = inode_created_at(t, parent, name), **found = NULL;
 
 	if (n)
 		return n;
 	size_t count = inodes_of(t, ino_at(fs, parent, name), &found);
 	n = NULL;
-	for (size_t i = 0; i < count; i++)
-		if (!n && found[i]->marked)
+	for (size_t i = 0; i < count; i++) {
+		pthread_mutex_lock(&found[i]->file.lock);
+		bool marked = found[i]->marked;
+		pthread_mutex_unlock(&found[i]->file.lock);
+		if (!n && marked)
 			n = found[i];
 		else
 			inode_put(t, found[i]);
+	}
 	free(found);
 	return n;
 }
@@ -331,8 +323,10 @@ static void rename_publish_other(struct request *rq, int error)
 {
 	if (error)
 		rename_submit(rq, error);
+	else if (rq->flags & RENAME_EXCHANGE)
+		rename_publish(rq, changed_at(rq->fs, rq->inode2, rq->name2), rename_submit);
 	else
-		rename_publish(rq, (rq->flags & RENAME_EXCHANGE ? changed_at : created_at)(rq->fs, rq->inode2, rq->name2), rename_submit);
+		rename_publish(rq, inode_created_at(&rq->fs->inodes, rq->inode2, rq->name2), rename_submit);
 }
 
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
@@ -350,6 +344,11 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		error = entry_admissible(fs, rq->inode2, name2);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
+	/* The store takes a directory for empty while its files are not published. */
+	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
+	if (replaced && inode_has_created(&fs->inodes, replaced))
+		error = -ENOTEMPTY;
+	inode_put(&fs->inodes, replaced);
 	if (error) {
 		request_error(rq, error);
 		return;

@@ -245,7 +245,7 @@ static void create_now(struct request *rq, int error)
 		error = find_directory(rq, &dir);
 	if (!error)
 		error = find_child(rq, &r);
-	struct inode *made = error == -ENOENT ? inode_at(t, rq->inode, rq->name) : NULL;
+	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
 	if (!error && S_ISREG(r.mode) && rq->uid == 0)
 		create_reply(rq, inode_file(t, &r, false));
 	else if (!error || made)
@@ -284,7 +284,7 @@ static void reserve(struct request *rq)
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
-	struct inode *made = size < 0 ? NULL : inode_at(&rq->fs->inodes, rq->inode, rq->name);
+	struct inode *made = size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 
 	if (size < 0 || made) {
 		inode_put(&rq->fs->inodes, made);

@@ -214,6 +214,55 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 	assert_int_equal(try_open(path("%s/new", c->nodes[1].mount), O_RDONLY), -ENOENT);
 }
 
+static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "publish_idle=0");
+	const char *a = path("%s/a", c->nodes[0].mount), *b = path("%s/b", c->nodes[0].mount), *f = path("%s/f", b);
+	assert_int_equal(mkdir(a, 0755), 0);
+	assert_int_equal(mkdir(b, 0755), 0);
+	int fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	assert_int_equal(write(fd, "new", 3), 3);
+	assert_int_equal(rename(a, b), -1);
+	assert_int_equal(errno, ENOTEMPTY);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(f, "new"));
+}
+
+static bool is_missing(void *name)
+{
+	return try_open(name, O_PATH) == -ENOENT;
+}
+
+/* The descriptor keeps the kernel from forgetting the directory. */
+static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(void **state)
+{
+	(void)state;
+	struct cluster *c = up(NULL);
+	for (int i = 0; i < 2; i++) {
+		const char *here = path("%s/d%d", c->nodes[0].mount, i), *there = path("%s/d%d", c->nodes[1].mount, i);
+		assert_int_equal(mkdir(here, 0755), 0);
+		int dir = open(here, O_RDONLY | O_CLOEXEC);
+		assert_int_equal(rmdir(there), 0);
+		assert_true(wait_until(is_missing, (void *)here, CLUSTER_WAIT_MS));
+		assert_int_equal(file_put(here, i ? O_EXCL : 0, "new", 3), 0);
+		assert_true(file_is(there, "new"));
+		assert_int_equal(close(dir), 0);
+	}
+}
+
+/* truncate -s 0. The duplicate holds back the RELEASE, for which close(2) does not wait. */
+static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
+{
+	(void)state;
+	struct cluster *c = up("publish_idle=0");
+	int fd = open(path("%s/f", c->nodes[0].mount), O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
+	assert_int_equal(ftruncate(fd, 0), 0);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(path("%s/f", c->nodes[1].mount), ""));
+	assert_int_equal(close(duplicate), 0);
+}
+
 static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void **state)
 {
 	(void)state;
@@ -511,6 +560,9 @@ int main(void)
 		cmocka_unit_test_teardown(a_refused_write_fails_the_close_also_of_who_holds_a_lock, cluster_teardown),
 		cmocka_unit_test_teardown(nothing_is_published_between_a_refused_write_and_the_close, cluster_teardown),
 		cmocka_unit_test_teardown(a_save_over_the_quota_leaves_no_empty_file, cluster_teardown),
+		cmocka_unit_test_teardown(a_directory_with_a_new_file_in_it_is_not_replaced, cluster_teardown),
+		cmocka_unit_test_teardown(a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere, cluster_teardown),
+		cmocka_unit_test_teardown(a_close_after_ftruncate_publishes_the_empty_file, cluster_teardown),
 		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote, cluster_teardown),
 		cmocka_unit_test_teardown(a_lock_whose_holder_timed_out_is_free_once_the_data_are_there, cluster_teardown),
 		cmocka_unit_test_teardown(a_line_that_timed_out_is_appended_once, cluster_teardown),
