@@ -276,7 +276,7 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 	pthread_rwlock_rdlock(&h->lock);
 	bool here = ring_has(h, w->next);
 	bool behind = h->next.main <= mvcc_revision(h->m);
-	if (!here && behind) {
+	if (behind) {
 		pthread_rwlock_unlock(&h->lock);
 		pthread_rwlock_wrlock(&h->lock);
 		follow(h);
