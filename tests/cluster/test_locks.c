@@ -214,7 +214,9 @@ static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void
 	struct cluster *c = cluster_up(1, NULL);
 	struct waiter w[2];
 	for (int posix = 0; posix < 2; posix++) {
-		int a = open_on(c, 0, "f", O_RDWR | O_CREAT), b = open_on(c, 0, "f", O_RDWR), other = open_on(c, 0, "f", O_RDWR);
+		/* The locks of the round before go some time after its close. */
+		const char *f = posix ? "posix" : "ofd";
+		int a = open_on(c, 0, f, O_RDWR | O_CREAT), b = open_on(c, 0, f, O_RDWR), other = open_on(c, 0, f, O_RDWR);
 		assert_int_equal(range(a, F_OFD_SETLK, F_WRLCK, 0, 1), 0);
 		assert_int_equal(range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, 10, 1), 0);
 		waiter_start_range(&w[0], a, F_OFD_SETLKW, 10, 2);

@@ -533,17 +533,25 @@ static void attributes_set_elsewhere_are_there(struct cluster *c, bool serial)
 	for (int i = 0; i < 6; i++) {
 		go(c, i % c->count);
 		works(setxattr("x", "user.a", path("%d", i), 1, 0));
-		settle(c, serial);
+		if (serial)
+			same_on_all(c, i % c->count, "x", true);
 		go(c, (i + 1) % c->count);
 		equal(getxattr("x", "user.a", value, sizeof(value)), 1);
 		equal(value[0], '0' + i);
 	}
 }
 
+/* fstat(2) asks nobody: the kernel is told of the change. */
+static bool has_no_name(void *fd)
+{
+	struct stat st;
+
+	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
+}
+
 static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 {
 	char text[16] = "";
-	struct stat st;
 
 	go(c, 0);
 	posix_fill("open", "Hello", 5);
@@ -558,8 +566,7 @@ static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 	refused(ENOENT, open("open", O_RDONLY));
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	holds(memcmp(text, "Hello", 5) == 0);
-	works(fstat(fd, &st));
-	equal(st.st_nlink, 0);
+	holds(wait_until(has_no_name, &fd, SOON_MS));
 	equal(pwrite(fd, "J", 1, 0), 1);
 	equal(pread(fd, text, sizeof(text), 0), 5);
 	holds(memcmp(text, "Jello", 5) == 0);

@@ -392,7 +392,7 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 	int (*const acts[])(void) = {act_open_truncating, act_truncate_again, act_ftruncate_again};
 
 	works(mkdir("d", 0755));
-	posix_make(REGULAR, "d/f");
+	works(mknod("d/f", S_IFREG | 0644, 0)); /* is published at once, unlike an empty file of open(2) */
 	for (size_t i = 0; i < sizeof(acts) / sizeof(*acts); i++) {
 		posix_about("%zu", i);
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
@@ -417,7 +417,7 @@ static void a_call_that_fails_changes_no_time(void)
 
 	works(mkdir("d", 0755));
 	works(mkdir("d/sub", 0755));
-	posix_make(REGULAR, "d/sub/x");
+	posix_fill("d/sub/x", "x", 1);
 	posix_fill("d/f", "some text", 9);
 	posix_fill("d/other", "x", 1);
 	struct stat d = posix_stat("d"), f = posix_stat("d/f"), sub = posix_stat("d/sub");
