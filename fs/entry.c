@@ -51,14 +51,29 @@ double entry_name_seconds(const struct fs *fs, const struct inode *n)
 	return n->kind == INODE_DIR || (!fs->config.linearizable && n->file.version) ? ENTRY_NAME_SECONDS : 0;
 }
 
+void entry_stat_dir(const struct inode *n, const struct record *r, struct stat *st)
+{
+	int64_t names_ns = n->names_ns;
+
+	attr_from_record(r, 0, st);
+	/* What this machine's clock said while it was ahead does not count. */
+	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
+		st->st_mtim = st->st_ctim = attr_time(names_ns);
+}
+
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r, struct stat *st)
 {
 	struct inodes *t = &rq->fs->inodes;
 
+	if (S_ISDIR(r->mode)) {
+		struct inode *n = inode_dir(t, rq->inode, name, r->ino);
+		entry_stat_dir(n, r, st);
+		return n;
+	}
 	attr_from_record(r, 0, st);
 	/* On a linearizable mount this is a version that was there when the barrier was passed, and what was published here until then is settled. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
-	return S_ISDIR(r->mode) ? inode_dir(t, rq->inode, name, r->ino) : inode_file(t, r, !settled);
+	return inode_file(t, r, !settled);
 }
 
 static void reply_file(struct request *rq, int error)

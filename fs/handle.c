@@ -118,6 +118,21 @@ bool handle_writes(struct fs *fs, const struct inode *n, pid_t thread)
 	return h != NULL;
 }
 
+static bool handle_is_finished(const struct handle *h)
+{
+	return h->may_end_empty && h->inode->file.version && h->wrote <= h->inode->published;
+}
+
+bool handle_others_write(struct fs *fs, const struct inode *n, const struct handle *but)
+{
+	pthread_mutex_lock(&fs->open_lock);
+	const struct handle *h = n->writers ? fs->handles : NULL;
+	while (h && !(h->inode == n && h != but && h->writes && !handle_is_finished(h)))
+		h = h->next;
+	pthread_mutex_unlock(&fs->open_lock);
+	return h != NULL;
+}
+
 bool handle_closed_by_opener(const struct handle *h, pid_t thread)
 {
 	char name[64];

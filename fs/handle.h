@@ -42,6 +42,9 @@ void handles_drop(struct fs *fs);
 
 /* Does the process of this thread have the inode open for writing? Its file.lock is held. */
 bool handle_writes(struct fs *fs, const struct inode *n, pid_t thread);
+/* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and whose changes are all published, is not: its RELEASE may
+ * just be late. n->file.lock is held. */
+bool handle_others_write(struct fs *fs, const struct inode *n, const struct handle *but);
 /* Does the process of this thread share its descriptors with the one that opened the file? Then a close of it is the opener's. What the kernel
  * tells no number of, and an opener that has ended, count as the same. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);

@@ -1,8 +1,8 @@
 #include "fs/ops.h"
 
-#include "base/clock.h"
 #include "fs/changes.h"
 #include "fs/control.h"
+#include "fs/entry.h"
 #include "fs/handle.h"
 #include "fs/locks.h"
 #include "fs/page_inval.h"
@@ -36,10 +36,7 @@ static int stat_dir(struct fs *fs, struct inode *n, struct stat *st)
 	if (!error && !S_ISDIR(r.mode))
 		error = -ESTALE;
 	if (!error)
-		attr_from_record(&r, 0, st);
-	/* What this machine's clock said while it was ahead does not count. */
-	if (!error && n->names_ns > r.ctime_ns && n->names_ns <= clock_wall_ns())
-		st->st_mtim = st->st_ctim = attr_time(n->names_ns);
+		entry_stat_dir(n, &r, st);
 	record_done(&r);
 	return error == -ENOENT ? -ESTALE : error;
 }
@@ -187,7 +184,7 @@ static void resized(struct request *rq, int error)
 	if (error) {
 		pthread_mutex_lock(&n->file.lock);
 		if (!n->owed)
-			publish_give_up(rq->fs, n, 0);
+			publish_give_up(rq->fs, n, NULL);
 		pthread_mutex_unlock(&n->file.lock);
 		request_error(rq, error);
 		return;
@@ -228,7 +225,7 @@ static void resize(struct request *rq, int error)
 			h->may_end_empty = true;
 		}
 	}
-	bool publish = !error && !h && !n->writers;
+	bool publish = !error && !h && !handle_others_write(fs, n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
 	if (publish)
 		publish_start(rq, resized);

@@ -234,7 +234,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	bool publish = !error && pending && (unlocks || closes(h, fuse_req_ctx(req)->pid));
 	if (error) {
 		/* What was refused in part is not to be seen elsewhere. */
-		publish_give_up(fs, n, 1);
+		publish_give_up(fs, n, h);
 	} else if (pending && !publish) {
 		n->put_off = true;
 		n->failed = false;
@@ -266,7 +266,7 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		bool wrote = h->wrote > n->generation;
 		/* What another was refused is given up, but not what was written by way of this one. */
 		if (h->writes && (h->refused || (n->failed && !wrote)))
-			publish_give_up(fs, n, 1);
+			publish_give_up(fs, n, h);
 		else
 			publish = h->writes && (wrote || n->writers <= 1) && file_pending(&n->file);
 		/* What is changed from now on goes with another's close, or by itself. */

@@ -60,11 +60,11 @@ uint64_t publish_unlink(struct fs *fs, struct inode *n)
 	return reservation;
 }
 
-void publish_give_up(struct fs *fs, struct inode *n, uint32_t own)
+void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 {
 	struct file *f = &n->file;
 
-	if (n->writers > own || !(n->publishing || file_pending(f)))
+	if (!(n->publishing || file_pending(f)) || handle_others_write(fs, n, told))
 		return;
 	file_discard(f);
 	/* What is on its way cannot be called back. */
@@ -243,7 +243,7 @@ static void settle(struct request *rq, int error)
 	/* Its writers were told before, and may have gone. */
 	bool left = !spare || (rq->joined && rq->only_waits);
 	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
-		publish_give_up(fs, n, 0);
+		publish_give_up(fs, n, NULL);
 	unmark(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (rq->joined) {
@@ -376,7 +376,7 @@ static void failed_behind(struct fs *fs, struct inode *n, int error)
 	if (again)
 		n->written_ns = clock_mono_ns();
 	else
-		publish_give_up(fs, n, 0);
+		publish_give_up(fs, n, NULL);
 	n->owed = again;
 	n->failed = n->failed && !again;
 	if (!n->writers)

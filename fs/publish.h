@@ -5,6 +5,7 @@
 #ifndef TALLY_FS_PUBLISH_H
 #define TALLY_FS_PUBLISH_H
 
+#include "fs/handle.h"
 #include "fs/request.h"
 
 /* Publishes what rq->inode, a file, has pending, and goes on with `after`: with 0 if that is done, there was nothing to publish, or the file has no name any more.
@@ -21,9 +22,9 @@ void publish_behind(struct fs *fs, struct inode *n);
 void publish_later(struct fs *fs, struct inode *n);
 /* Publishes the files whose time has come. Returns in how many milliseconds it wants to be called again; -1: not for that. */
 int publish_due(struct fs *fs);
-/* Gives up what is pending and not on its way, as its writers were told that it failed. `own` is how many of those who write to the file they are: if there are others, they go on with it.
+/* Gives up what is pending and not on its way, as its writers were told that it failed. `told` is the handle of that writer, or NULL. If others still write to the file, they go on with it.
  * A file that was never published loses its name. n->file.lock is held. */
-void publish_give_up(struct fs *fs, struct inode *n, uint32_t own);
+void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told);
 
 /* Goes on with `next` once no publication of rq->inode is under way: with 0, or with -ETIMEDOUT, -EINTR or -ESHUTDOWN if nobody knows what becomes of it; it may be under way
  * then. */

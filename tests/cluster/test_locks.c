@@ -644,6 +644,11 @@ static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **
 	close(told[1]);
 }
 
+static bool holds_old(void *name)
+{
+	return file_is(name, "old");
+}
+
 /* The mount does not know yet that it has lost the lock, and tries again and again. */
 static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 {
@@ -659,7 +664,9 @@ static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 		for (int i = 0; i < 2; i++)
 			assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -EIO);
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
-		assert_true(file_is(f, "old"));
+		/* This mount shows what was written until RELEASE says that no duplicate is left. */
+		assert_true(wait_until(holds_old, (void *)f, CLUSTER_WAIT_MS));
+		assert_int_equal(xattr_number(f, "user.tallyfs.version"), 1);
 		/* Now it hears of it. */
 		fd = open_on(c, 0, "f", O_RDWR);
 		assert_int_equal(whole(fd, LOCK_EX), -EIO);

@@ -95,7 +95,7 @@ static const char *long_line(int i)
 
 static void a_file_that_grows_is_followed(struct cluster *c, int reader, int writer)
 {
-	assert_int_equal(file_write(at(c, writer, "log"), ""), 0);
+	assert_int_equal(mknod(at(c, writer, "log"), S_IFREG | 0644, 0), 0);
 	cluster_agree(c);
 	struct tail *t = tail_start(c, "-f", at(c, reader, "log"), "");
 	append(t, at(c, writer, "log"), "from nothing\n");

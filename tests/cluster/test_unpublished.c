@@ -263,6 +263,41 @@ static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 	assert_int_equal(close(duplicate), 0);
 }
 
+/* As above, the duplicate stands for a RELEASE that is late. */
+static void a_writer_that_has_closed_the_file_holds_nothing_back(void **state)
+{
+	(void)state;
+	struct cluster *c = up("publish_idle=0,max_file=4096");
+	const char *f = path("%s/f", c->nodes[0].mount);
+	int fd = open(f, O_WRONLY | O_CLOEXEC), duplicate = dup(fd);
+	assert_int_equal(write(fd, "new", 3), 3);
+	assert_int_equal(close(fd), 0);
+	assert_int_equal(truncate(f, 2), 0);
+	assert_true(file_is(path("%s/f", c->nodes[1].mount), "ne"));
+	fd = open(f, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, "N", 1), 1);
+	assert_int_equal(pwrite(fd, "far", 3, 4096), -1);
+	assert_int_equal(close(fd), -1);
+	assert_true(file_is(f, "ne"));
+	assert_int_equal(close(duplicate), 0);
+}
+
+/* mkdir(2) makes the kernel look the name up again. */
+static void the_time_of_a_directory_with_a_new_file_does_not_go_back(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "publish_idle=0");
+	const char *d = path("%s/d", c->nodes[0].mount);
+	struct stat before, after;
+	assert_int_equal(mkdir(d, 0755), 0);
+	int fd = open(path("%s/f", d), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	assert_int_equal(stat(d, &before), 0);
+	assert_int_equal(mkdir(d, 0755), -1);
+	assert_int_equal(stat(d, &after), 0);
+	assert_int_equal(close(fd), 0);
+	assert_memory_equal(&after.st_mtim, &before.st_mtim, sizeof(before.st_mtim));
+}
+
 static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void **state)
 {
 	(void)state;
@@ -563,6 +598,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_directory_with_a_new_file_in_it_is_not_replaced, cluster_teardown),
 		cmocka_unit_test_teardown(a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere, cluster_teardown),
 		cmocka_unit_test_teardown(a_close_after_ftruncate_publishes_the_empty_file, cluster_teardown),
+		cmocka_unit_test_teardown(a_writer_that_has_closed_the_file_holds_nothing_back, cluster_teardown),
+		cmocka_unit_test_teardown(the_time_of_a_directory_with_a_new_file_does_not_go_back, cluster_teardown),
 		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote, cluster_teardown),
 		cmocka_unit_test_teardown(a_lock_whose_holder_timed_out_is_free_once_the_data_are_there, cluster_teardown),
 		cmocka_unit_test_teardown(a_line_that_timed_out_is_appended_once, cluster_teardown),
