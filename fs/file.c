@@ -229,9 +229,6 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 	/* A publication of content sets the time of its last write. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
-	/* It can also take set-user-ID away. */
-	if (a->mode & (S_ISUID | S_ISGID))
-		pending |= SET_MODE;
 	f->attr.mask &= pending;
 }
 

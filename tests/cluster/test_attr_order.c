@@ -58,21 +58,19 @@ static void what_others_set_is_not_undone_by_the_writers_close(void **state)
 	}
 }
 
-/* A change of the owner takes the bit away, but that one came first. */
-static void a_later_set_user_id_survives_the_writers_close(void **state)
+static void a_close_does_not_bring_back_set_user_id(void **state)
 {
 	(void)state;
-	struct cluster *c = cluster_up(1, "publish_idle=0");
-	const char *f = path("%s/f", c->nodes[0].mount);
-	assert_int_equal(file_write(f, "old"), 0);
-	int fd = open(f, O_WRONLY | O_CLOEXEC);
+	struct cluster *c = cluster_up(2, "publish_idle=0");
+	const char *here = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
+	assert_int_equal(file_write(here, "old"), 0);
+	int fd = open(here, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "new", 3), 3);
-	assert_int_equal(fchown(fd, 1, 1), 0);
 	struct run_result r;
-	run_shell(&r, "chmod 4755 %s", f);
+	run_shell(&r, "chmod 4755 %s && chmod 600 %s", here, there);
 	run_done(&r);
 	assert_int_equal(close(fd), 0);
-	assert_int_equal(stat_of(f).st_mode & 07777, 04755);
+	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
 
 /* Says what is wrong first; NULL: nothing is. */
@@ -133,7 +131,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(what_others_set_is_not_undone_by_the_writers_close),
-		STORY(a_later_set_user_id_survives_the_writers_close),
+		STORY(a_close_does_not_bring_back_set_user_id),
 		STORY(what_is_set_right_after_a_file_was_made_keeps_its_order),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
