@@ -276,6 +276,10 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 	pthread_rwlock_rdlock(&h->lock);
 	bool here = ring_has(h, w->next);
 	bool behind = h->next.main <= mvcc_revision(h->m);
+	/* First what the ring has, for bringing it up to date can drop that. */
+	bool begun = here && behind;
+	if (begun)
+		read_ring(h, w, &r);
 	if (behind) {
 		pthread_rwlock_unlock(&h->lock);
 		pthread_rwlock_wrlock(&h->lock);
@@ -289,7 +293,7 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 		read_ring(h, w, &r);
 	bool to_come = !here && !rev_less(w->next, h->next);
 	pthread_rwlock_unlock(&h->lock);
-	if (here || to_come)
+	if (begun || here || to_come)
 		return 0;
 	struct rev next = w->next;
 	int err = mvcc_events(h->m, &next, BATCH_RECORDS, take, &r);

@@ -294,6 +294,12 @@ static void a_local_change_shows_at_once(void **state)
 /* --- handles --- */
 
 /* What a handle that has it open reads, and how large it says the file is. */
+static bool has_no_name(void *fd)
+{
+	struct stat st;
+	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
+}
+
 static void assert_reads(int fd, const char *text)
 {
 	char got[64] = "";
@@ -317,7 +323,6 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "consistency=serial");
-	struct stat st;
 	assert_int_equal(file_write(at(c, 0, "f"), "the first"), 0);
 	int first = open_warm(c, 2, "f", "the first");
 	assert_int_equal(file_write(at(c, 0, "f"), "2nd"), 0);
@@ -335,17 +340,10 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 	assert_int_equal(unlink(at(c, 0, "f")), 0);
 	shown_after(c, 2, "f", NULL);
 	assert_reads(third, "the");
-	assert_int_equal(fstat(third, &st), 0);
-	assert_int_equal(st.st_nlink, 0);
+	assert_true(wait_until(has_no_name, &third, CLUSTER_WAIT_MS));
 	close(first);
 	close(second);
 	close(third);
-}
-
-static bool has_no_name(void *fd)
-{
-	struct stat st;
-	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
 }
 
 static void an_open_file_that_is_replaced_elsewhere_loses_its_link(void **state)

@@ -451,6 +451,18 @@ static void change_much(const struct cluster *c)
 	free(text);
 }
 
+/* Only the thread that looks out for all watches wakes epoll. So it has seen every change up to this one. */
+static void write_and_await_watchers(const char *name, const char *text)
+{
+	struct epoll_event event = {.events = EPOLLIN};
+	int epoll = epoll_create1(EPOLL_CLOEXEC), fd = open_watch(path("%s@watch", name), 0);
+	assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event), 0);
+	must_write(name, text);
+	assert_int_equal(epoll_wait(epoll, &event, 1, CLUSTER_WAIT_MS), 1);
+	close(fd);
+	close(epoll);
+}
+
 static void a_reader_that_compaction_has_passed_is_told_and_nobody_else(void **state)
 {
 	(void)state;
@@ -465,7 +477,7 @@ static void a_reader_that_compaction_has_passed_is_told_and_nobody_else(void **s
 	int rev = revision(c);
 	assert_true(readable(begun, CLUSTER_WAIT_MS));
 	change_much(c);
-	must_write(path("%s/k", m), "z");
+	write_and_await_watchers(path("%s/k", m), "z");
 	int last = revision(c);
 	compact(c, last);
 	/* Compaction passed what it did not read; and that stays so. */
