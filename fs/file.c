@@ -149,6 +149,13 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 	return error;
 }
 
+int file_admit_sent(const struct file *f, struct store *s)
+{
+	uint64_t size = size_with_sent(f), stored = (uint64_t)f->st.st_size;
+
+	return f->part.uid != 0 && size > stored ? store_admit(s, size - stored, f->part.uid) : 0;
+}
+
 ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer, size_t size)
 {
 	uint64_t end = file_size(f), below = (uint64_t)f->st.st_size;

@@ -77,6 +77,8 @@ void file_heed_attr(struct file *f, const struct attr_change *a);
 
 /* Everything pending becomes `sent`, which is empty. */
 void file_freeze(struct file *f);
+/* -ENOSPC if `sent` makes the file larger than its writer has room for by now. file_admit does not know what other open files will take. */
+int file_admit_sent(const struct file *f, struct store *s);
 /* Fills in what `sent` means. c->ranges is malloc'ed, for the caller to free, and borrows from f->sent, which stays as it is until file_thaw or
  * file_published. */
 void file_command(const struct file *f, struct command *c);

@@ -346,7 +346,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		error = -EINVAL;
 	/* The store takes a directory for empty while its files are not published. */
 	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
-	if (replaced && inode_has_created(&fs->inodes, replaced))
+	if (replaced && inode_has_created(&fs->inodes, replaced) && replaced->ino == ino_at(fs, rq->inode2, name2))
 		error = -ENOTEMPTY;
 	inode_put(&fs->inodes, replaced);
 	if (error) {

@@ -305,7 +305,9 @@ static void send(struct request *rq)
 	n->sent_session = n->session;
 	n->session = 0;
 	file_freeze(&n->file);
-	int error = fill(rq, &c, key);
+	int error = file_admit_sent(&n->file, rq->fs->store);
+	if (!error)
+		error = fill(rq, &c, key);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		settle(rq, error);

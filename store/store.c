@@ -430,7 +430,7 @@ static bool dates_files(const struct command *c)
 static size_t content_in_one_entry(const struct command *c)
 {
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
-		return c->value.size;
+		return c->key2.size + c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c) ? stage_content_bytes(c) : 0;
 }
 

@@ -269,6 +269,25 @@ static void no_user_takes_the_whole_quota(void **state)
 	assert_int_equal(fill_as(0, m, "f"), 4);
 }
 
+static void files_that_are_open_together_keep_to_the_share(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "quota=8M,allow_other,publish_idle=0");
+	int fds[2], failed = 0;
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
+	setfsuid(1001);
+	for (int i = 0; i < 2; i++) {
+		fds[i] = open(path("%s/%d", c->nodes[0].mount, i), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+		failed += ftruncate(fds[i], 3500000) != 0;
+	}
+	setfsuid(0);
+	assert_int_equal(failed, 0);
+	assert_int_equal(close(fds[0]), 0);
+	assert_int_equal(close(fds[1]), -1);
+	assert_int_equal(errno, ENOSPC);
+}
+
 static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 {
 	(void)state;
@@ -361,6 +380,7 @@ int main(void)
 		STORY(history_goes_by_itself_as_retain_says),
 		STORY(at_the_quota_history_yields_and_deleting_makes_room),
 		STORY(no_user_takes_the_whole_quota),
+		STORY(files_that_are_open_together_keep_to_the_share),
 		STORY(what_a_file_takes_of_the_quota_is_its_size),
 		STORY(a_node_that_holds_something_else_stops_and_says_so),
 	};

@@ -161,7 +161,7 @@ static int set_xattr_as_user(const char *mount)
 	int fd = open(path("%s/kept", mount), O_RDONLY | O_CLOEXEC);
 	assert_int_equal(fchmod(fd, 0666), 0);
 	setfsuid(1000);
-	int error = fsetxattr(fd, "user.more", "more", 4, 0) ? -errno : 0;
+	int error = fsetxattr(fd, "user.more", "", 0, 0) ? -errno : 0;
 	setfsuid(0);
 	close(fd);
 	return error;
