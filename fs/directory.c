@@ -91,7 +91,7 @@ static const char *next_created(const struct directory *d, size_t *at, uint64_t 
 static int fill_live(struct fs *fs, struct directory *d)
 {
 	char key[INODE_KEY_SIZE];
-	int size = inode_key(&fs->inodes, d->inode, NULL, key, NULL);
+	int size = inode_key(&fs->inodes, d->inode, NULL, key, &d->parent_ino);
 
 	if (size < 0)
 		return size;
@@ -144,9 +144,9 @@ bool directory_entry(const struct directory *d, size_t index, char text[32], con
 
 	*st = (struct stat){.st_mode = S_IFDIR};
 	if (index < 2) {
-		const struct inode *dot = index == 1 && n->parent ? n->parent : n;
+		uint64_t ino = index == 1 && d->parent_ino ? d->parent_ino : n->ino;
 		*name = index ? ".." : ".";
-		st->st_ino = attr_ino(dot->ino ? dot->ino : dot->number, dot->rev);
+		st->st_ino = attr_ino(ino ? ino : n->number, n->rev);
 		return true;
 	}
 	index -= 2;

@@ -10,6 +10,7 @@ struct directory {
 	struct directory **at;
 	pthread_mutex_t lock; /* over what follows */
 	bool filled;
+	uint64_t parent_ino;           /* of "..", in the live tree; else 0 */
 	struct mvcc_list list;         /* of a live or past directory */
 	struct writer created;         /* files in it that are not in the store yet, as inode_created_name writes them */
 	struct mvcc_version *versions; /* of NAME@ */
