@@ -273,6 +273,14 @@ static void take_privileges(struct request *rq)
 	rq->to_set |= FUSE_SET_ATTR_MODE;
 }
 
+/* Such a mode must not wait for a close: the file may have another owner by then. */
+static bool user_grants_privileges(const struct request *rq)
+{
+	mode_t mode = rq->attr.st_mode;
+
+	return rq->uid != 0 && rq->inode->kind == INODE_FILE && rq->to_set & FUSE_SET_ATTR_MODE && mode != attr_without_privileges(mode);
+}
+
 void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -288,6 +296,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 		request_error(rq, -EROFS);
 	else if (to_set & FUSE_SET_ATTR_SIZE)
 		resize(rq, 0);
+	else if (user_grants_privileges(rq))
+		publish_start(rq, setattr_submit);
 	else if (!set_pending(rq))
 		setattr_submit(rq, 0);
 }

@@ -143,5 +143,8 @@ int apply_write(struct plan *p, const struct command *c)
 	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
 	attr_set(p, c, at);
+	/* A user's new file has met another of its name, whose owner or group may be more powerful. */
+	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
+		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	return 0;
 }

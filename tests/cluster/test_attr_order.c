@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -73,6 +74,29 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
 
+/* One file is in the store and is given to root. The other is new, and root makes one of its name meanwhile. */
+static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "publish_idle=0,allow_other");
+	const char *here = c->nodes[0].mount, *there = c->nodes[1].mount;
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(chmod(here, 0777), 0);
+	setfsuid(1000);
+	int stored = open(path("%s/stored", here), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	bool done = fsync(stored) == 0 && write(stored, "x", 1) == 1 && fchmod(stored, 04755) == 0;
+	int made = open(path("%s/made", here), O_WRONLY | O_CREAT | O_CLOEXEC, 04755);
+	setfsuid(0);
+	assert_true(done);
+	assert_int_equal(chown(path("%s/stored", there), 0, 0), 0);
+	assert_int_equal(file_write(path("%s/made", there), "x"), 0);
+	assert_int_equal(close(stored), 0);
+	assert_int_equal(fsync(made), 0);
+	assert_int_equal(close(made), 0);
+	assert_int_equal(stat_of(path("%s/stored", there)).st_mode & S_ISUID, 0);
+	assert_int_equal(stat_of(path("%s/made", there)).st_mode & S_ISUID, 0);
+}
+
 /* Says what is wrong first; NULL: nothing is. */
 static const char *make_and_set(const char *name)
 {
@@ -132,6 +156,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(what_others_set_is_not_undone_by_the_writers_close),
 		STORY(a_close_does_not_bring_back_set_user_id),
+		STORY(a_users_set_user_id_does_not_land_on_a_file_of_root),
 		STORY(what_is_set_right_after_a_file_was_made_keeps_its_order),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

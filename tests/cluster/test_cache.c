@@ -293,13 +293,13 @@ static void a_local_change_shows_at_once(void **state)
 
 /* --- handles --- */
 
-/* What a handle that has it open reads, and how large it says the file is. */
 static bool has_no_name(void *fd)
 {
 	struct stat st;
 	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
 }
 
+/* What a handle that has it open reads, and how large it says the file is. */
 static void assert_reads(int fd, const char *text)
 {
 	char got[64] = "";

@@ -513,7 +513,7 @@ static void added_machines_that_name_only_each_other_join_all_the_same(void **st
 static bool has_applied_some(void *ctx)
 {
 	char text[32];
-	return node_field(ctx, 1, "keys", text, sizeof(text)) && atoi(text) > 0;
+	return node_field(ctx, 1, "keys", text, sizeof(text)) && strtoull(text, NULL, 10) > 0;
 }
 
 /* Its small disk stops the copy halfway. */
