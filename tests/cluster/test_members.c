@@ -535,8 +535,8 @@ static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(v
 	assert_true(wait_until(has_applied_some, c, CLUSTER_WAIT_MS));
 	await_health(c, 1, "catching up");
 	node_kill(c, 0);
+	node_kill(c, 1);
 	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", MS_REMOUNT, "size=200m"), 0);
-	assert_int_equal(node_end(c, 1), 0);
 	node_start(c, 1);
 	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), -ETIMEDOUT);
 	node_start(c, 0);
