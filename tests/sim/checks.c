@@ -127,6 +127,16 @@ static void *audit_main(void *arg)
 	return NULL;
 }
 
+bool checks_at_rest(void)
+{
+	for (uint32_t i = 0; i < machines_count; i++) {
+		struct machine *m = &machines[i];
+		if (m->store && !m->damaged && !m->idle && admin_is_member(m) && mvcc_applied(m->store->mvcc) != checks.committed_last)
+			return false;
+	}
+	return true;
+}
+
 void checks_audit(void)
 {
 	for (uint32_t i = 0; i < machines_count; i++)

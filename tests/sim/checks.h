@@ -12,6 +12,8 @@ void checks_machine_died(struct machine *m);
 void checks_forget(struct machine *m);
 /* Every machine that runs begins to look through all of its store ... */
 void checks_audit(void);
+/* Has every member applied all that is committed? */
+bool checks_at_rest(void);
 /* ... and some time after: all have applied all, and hold the same. */
 void checks_converged(void);
 /* Does it believe that it leads? */

@@ -62,6 +62,15 @@ static void begin_clients(void)
 	uses_begin();
 }
 
+/* The leader still compacts by itself. Stores can be compared only between its entries. */
+static bool run_to_rest(int64_t at)
+{
+	for (int64_t late = 0; world_run(at + late); late += MS)
+		if (checks_at_rest() || late == 100 * MS)
+			return true;
+	return false;
+}
+
 static bool run(void)
 {
 	faults_begin(HEAL_AT - SECOND);
@@ -74,10 +83,10 @@ static bool run(void)
 	if (!world_run(FINISH_AT))
 		return false;
 	clients_finish();
-	if (!world_run(AUDIT_AT))
+	if (!run_to_rest(AUDIT_AT))
 		return false;
 	checks_audit();
-	if (!world_run(END_AT))
+	if (!run_to_rest(END_AT))
 		return false;
 	clients_check_finished();
 	checks_converged();
