@@ -39,15 +39,20 @@ void mvcc_publish(struct mvcc *m)
 
 static bool buffer_is_full(struct mvcc *m)
 {
-	return m->active->bytes > BUFFER_FULL_BYTES && m->committing && !atomic_load(&m->error);
+	/* Without a commit under way, the committer is about to take this generation. But it may get no processor. */
+	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
+	return m->active->bytes > most && !atomic_load(&m->error);
 }
 
 void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 {
 	assert(!writer_in);
 	pthread_rwlock_wrlock(&m->lock);
-	while (buffer_is_full(m))
+	while (buffer_is_full(m)) {
+		if (!m->committing)
+			committer_notice(m, COMMIT_NOW);
 		committer_wait_locked(m);
+	}
 	writer_in = m;
 	m->writing = (struct writing){.index = index, .term = term, .records_first = m->active->records_count};
 }
