@@ -75,7 +75,9 @@ static void blame(struct actor *a, const char *what, long value, long other)
 
 static bool goes_on(const struct hunt *h)
 {
-	return !h->failed && now_seconds() < h->until;
+	/* A slow machine gets more time to see enough. */
+	bool enough = h->reads > 100 && h->mapped > 0;
+	return !h->failed && now_seconds() < h->until + (enough ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
 
 /* --- writers --- */

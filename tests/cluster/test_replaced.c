@@ -60,7 +60,8 @@ static void blame(struct actor *a, const char *what, long value, long other)
 
 static bool goes_on(const struct shared *s)
 {
-	return !s->failed && now_seconds() < s->until;
+	/* A slow machine gets more time to see enough. */
+	return !s->failed && now_seconds() < s->until + (s->calls > 100 ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
 
 /* --- writers --- */
