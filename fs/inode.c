@@ -172,11 +172,11 @@ static struct inode *created_find(const struct inodes *t, const struct inode *pa
 	return n;
 }
 
-static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev)
+static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev, uint64_t via)
 {
 	struct inode *n = t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)];
 
-	while (n && !(n->kind == INODE_PAST && n->rev == rev && span_equal((struct span){n->key, n->key_size}, r->key)))
+	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via && span_equal((struct span){n->key, n->key_size}, r->key)))
 		n = n->next;
 	return n;
 }
@@ -377,15 +377,18 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 	return n;
 }
 
-struct inode *inode_past(struct inodes *t, const struct record *r, uint64_t rev)
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r, uint64_t rev)
 {
+	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0;
+
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = past_find(t, r, rev);
+	struct inode *n = past_find(t, r, rev, via);
 	if (n) {
 		n->lookups++;
 	} else {
 		n = allocate(t, INODE_PAST, r->mode);
 		n->ino = r->ino;
+		n->via = via;
 		set_key(n, r->key, rev);
 		file_init(&n->file, r, rev);
 		table_add(t, n);

@@ -49,6 +49,7 @@ struct inode {
 	char *key;
 	size_t key_size;
 	uint64_t rev;          /* 0: the present */
+	uint64_t via;          /* of a past directory: the `number` of the inode in which it was found */
 	enum path_shape shape; /* of a control file */
 	bool below;            /* of an @watch: DIR/@watch */
 
@@ -117,8 +118,9 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 /* The one that stands for this version of a file, of several one that is written to. `mine`: or one that is being published, as this version may be what it
  * has become, and who looks it up is to share it with its writers. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
-/* What the store had under a key at a revision: the same inode for as long as the kernel knows it. */
-struct inode *inode_past(struct inodes *t, const struct record *r, uint64_t rev);
+/* What the store had under a key at a revision: the same inode for as long as the kernel knows it. A directory has one for each `parent`
+ * that it is found in. The kernel would move it otherwise, which fails with ESTALE while the other parent is locked. */
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r, uint64_t rev);
 /* An INODE_VERSIONS or INODE_CONTROL; the caller fills in what else there is. */
 struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key, uint64_t rev);
 /* The same if there is one; else NULL. */

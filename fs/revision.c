@@ -105,7 +105,7 @@ static int find_revision(struct fs *fs, const struct path_name *p, struct span k
 /* The kernel keeps no name of the past: the next caller may not be allowed to use it, nor may this one be tomorrow. */
 static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 {
-	struct inode *n = inode_past(&rq->fs->inodes, r, rev);
+	struct inode *n = inode_past(&rq->fs->inodes, rq->inode, r, rev);
 
 	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
 }

@@ -52,6 +52,17 @@ static uint64_t write_and_tell(struct cluster *c, int node, const char *name, co
 
 /* --- times --- */
 
+static void a_past_directory_stays_where_it_was_found(const char *mount, const char *time)
+{
+	struct stat above, live;
+	int fd = open(path("%s/d/@%s", mount, time), O_PATH | O_CLOEXEC);
+	assert_int_equal(try_open(path("%s/@%s/d", mount, time), O_PATH), 0);
+	assert_int_equal(fstatat(fd, "..", &above, 0), 0);
+	close(fd);
+	assert_int_equal(stat(path("%s/d", mount), &live), 0);
+	assert_int_equal(above.st_ino, live.st_ino);
+}
+
 static void times_lead(struct cluster *c)
 {
 	char before[40], times[3][40];
@@ -77,6 +88,7 @@ static void times_lead(struct cluster *c)
 			assert_true(file_is(path("%s/@%s/d/key", m, times[i]), words[i]));
 			assert_int_equal(xattr_number(path("%s/d/key@%s", m, times[i]), "user.tallyfs.mod_revision"), revs[i]);
 		}
+		a_past_directory_stays_where_it_was_found(m, times[0]);
 		/* Nothing was there yet; nothing is there any more; nobody can know. */
 		assert_int_equal(try_open(path("%s/d/key@%s", m, before), O_RDONLY), -ENOENT);
 		assert_int_equal(try_open(path("%s/d/key@2001-02-03T04:05:06Z", m), O_RDONLY), -ENOENT);

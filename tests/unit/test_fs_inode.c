@@ -83,11 +83,11 @@ static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
 	struct record one = version_of(7, 100), other = version_of(7, 100);
 	one.key = (struct span){"a/f", 3};
 	other.key = (struct span){"a/g", 3};
-	struct inode *n = inode_past(t, &one, 120);
-	assert_ptr_equal(inode_past(t, &one, 120), n);
-	assert_ptr_not_equal(inode_past(t, &one, 121), n);
+	struct inode *n = inode_past(t, &t->root, &one, 120);
+	assert_ptr_equal(inode_past(t, &t->root, &one, 120), n);
+	assert_ptr_not_equal(inode_past(t, &t->root, &one, 121), n);
 	/* Two names of one file have different permissions above them. */
-	assert_ptr_not_equal(inode_past(t, &other, 120), n);
+	assert_ptr_not_equal(inode_past(t, &t->root, &other, 120), n);
 	assert_int_equal(t->count, 3);
 	inode_forget(t, n, 2);
 	assert_int_equal(t->count, 2);
