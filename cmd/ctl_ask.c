@@ -17,7 +17,7 @@ void ctl_say(const char *format, ...)
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	for (char *c = text; *c; c++) {
-		if (*c == '\n')
+		if ((unsigned char)*c < ' ' || *c == 0x7f)
 			*c = ' ';
 	}
 	fprintf(stderr, "tallyctl: %s\n", text);

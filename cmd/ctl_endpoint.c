@@ -1,6 +1,7 @@
 /* tallyctl endpoint status, health and hash: every endpoint is asked, all at once. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
+#include "cmd/table.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -136,8 +137,8 @@ static void health_plain(struct span name, struct span text, bool first)
 	struct span silent = silent_of(text);
 
 	(void)first;
-	printf("%s healthy%s%.*s\n", (const char *)name.data, silent.size > 0 ? ", but does not hear " : "", (int)silent.size,
-	       (const char *)silent.data);
+	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN), colour_code(COLOUR_NONE),
+	       silent.size > 0 ? ", but does not hear " : "", (int)silent.size, (const char *)silent.data);
 }
 
 /* "HASH REVISION INDEX" as the members of an object. The hash is no number to most readers of JSON. */
@@ -178,7 +179,8 @@ static void print_plain(const struct question *q, const struct client_call *call
 	if (!call->error && !call->response.error)
 		q->plain(name, call->response.text, first);
 	else if (q->type == REQUEST_HEALTH)
-		printf("%s unhealthy: %.*s\n", (const char *)name.data, (int)why.size, why.data ? (const char *)why.data : "");
+		printf("%s %sunhealthy%s: %.*s\n", (const char *)name.data, colour_code(COLOUR_RED), colour_code(COLOUR_NONE),
+		       (int)why.size, why.data ? (const char *)why.data : "");
 	else
 		ctl_say("%s: %.*s", (const char *)name.data, (int)why.size, why.data ? (const char *)why.data : "");
 }

@@ -1,6 +1,7 @@
 /* tallyctl get and history. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
+#include "cmd/table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,15 +31,27 @@ void ctl_kv_json(const struct kv *kv, bool value)
 	putchar('}');
 }
 
+/* A script gets the key as it is. A terminal must not get its control characters. */
+static void key_print(struct span key, enum colour colour)
+{
+	struct table line = table_begin(NULL);
+
+	if (line.aligned) {
+		table_name(&line, colour, key);
+		table_row(&line);
+	} else {
+		printf("%.*s\n", (int)key.size, (const char *)key.data);
+	}
+	table_end(&line);
+}
+
 static void kv_text(const struct ctl_options *o, const struct kv *kv)
 {
 	bool keys_only = o->given & GIVEN_KEYS_ONLY;
 
 	/* A single key gives its value as it is stored, as cat does. */
-	if (keys_only || (o->given & GIVEN_PREFIX)) {
-		fwrite(kv->key.data, 1, kv->key.size, stdout);
-		putchar('\n');
-	}
+	if (keys_only || (o->given & GIVEN_PREFIX))
+		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
 	if (keys_only)
 		return;
 	fwrite(kv->value.data ? kv->value.data : "", 1, kv->value.size, stdout);
@@ -115,7 +128,7 @@ int ctl_get(struct ctl *ctl)
 	return CTL_DONE;
 }
 
-static void version_print(const struct ctl_options *o, const struct kv *kv, bool first)
+static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv, bool first)
 {
 	bool deleted = kv->flags & KV_DELETED;
 	char when[40] = "";
@@ -129,13 +142,15 @@ static void version_print(const struct ctl_options *o, const struct kv *kv, bool
 		putchar('}');
 		return;
 	}
-	if (deleted) {
-		printf("%" PRIu64 " delete\n", kv->mod_revision);
-		return;
+	table_cell(t, COLOUR_YELLOW, "%" PRIu64, kv->mod_revision);
+	table_cell(t, deleted ? COLOUR_RED : COLOUR_GREEN, deleted ? "delete" : "put");
+	if (!deleted) {
+		if (gmtime_r(&seconds, &tm))
+			strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &tm);
+		table_cell(t, COLOUR_NONE, "%" PRIu64, kv->size);
+		table_cell(t, COLOUR_NONE, "%s", when);
 	}
-	if (gmtime_r(&seconds, &tm))
-		strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &tm);
-	printf("%" PRIu64 " put %" PRIu64 " %s\n", kv->mod_revision, kv->size, when);
+	table_row(t);
 }
 
 int ctl_history(struct ctl *ctl)
@@ -143,12 +158,14 @@ int ctl_history(struct ctl *ctl)
 	const struct ctl_options *o = ctl->options;
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct request r = {.type = REQUEST_HISTORY, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct table t = table_begin(">REV WHAT >SIZE MODIFIED");
 	bool more = true;
 
 	for (bool first = true; more;) {
 		int rc = ctl_ask(ctl, &call, &r);
 		if (rc) {
 			client_call_done(&call);
+			table_end(&t);
 			return rc;
 		}
 		if (first && o->json) {
@@ -157,12 +174,13 @@ int ctl_history(struct ctl *ctl)
 			printf(",\"versions\":[");
 		}
 		for (uint32_t i = 0; i < call.response.kvs_count; i++, first = false) {
-			version_print(o, &call.response.kvs[i], first);
+			version_print(o, &t, &call.response.kvs[i], first);
 			r.rev = call.response.kvs[i].mod_revision;
 		}
 		more = (call.response.flags & PROTOCOL_MORE) && call.response.kvs_count > 0;
 		client_call_done(&call);
 	}
+	table_end(&t);
 	if (o->json)
 		printf("]}\n");
 	return CTL_DONE;

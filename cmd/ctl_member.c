@@ -3,6 +3,7 @@
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
+#include "cmd/table.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,12 +30,29 @@ static void member_json(const char *line, size_t size, bool first)
 	putchar('}');
 }
 
+static void list_table(const char *at, const char *end)
+{
+	struct table t = table_begin("ID NAME ADDRESS ROLE >HEARD >MATCH");
+	int column = 0;
+	for (const char *field = at; at < end; at++) {
+		bool last = *at == '\n' || at + 1 == end;
+		if (!last && (*at != ' ' || column == FIELDS_MAX - 1))
+			continue;
+		table_cell(&t, COLOUR_NONE, "%.*s", (int)(at - field), field);
+		field = at + 1;
+		column = last ? 0 : column + 1;
+		if (last)
+			table_row(&t);
+	}
+	table_end(&t);
+}
+
 static void list_print(const struct ctl *ctl, struct span text)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
 	if (!ctl->options->json) {
-		fwrite(at, 1, text.size, stdout);
+		list_table(at, end);
 		return;
 	}
 	putchar('[');

@@ -2,6 +2,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/terminal.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -79,6 +80,33 @@ static void a_history_tells_puts_and_deletes(void **state)
 	assert_non_null(strstr(r.out, path("%d put 2 ", first + 1)));
 	assert_non_null(strstr(r.out, path("%d delete\n", first + 2)));
 	run_done(&r);
+}
+
+static void expect_on_terminal(struct cluster *c, const char *environment, const char *arguments, const char *text)
+{
+	struct terminal t;
+	const char *const argv[] = {"sh", "-c",
+				    path("%s %s --endpoints %s %s", environment, tallyctl_binary(), c->nodes[0].data, arguments), NULL};
+	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
+	if (!terminal_shows(&t, text, CLUSTER_WAIT_MS))
+		cluster_fail("%s shows: %s", arguments, t.text ? t.text : "");
+	assert_int_equal(terminal_end(&t, CLUSTER_WAIT_MS), 0);
+}
+
+static void a_terminal_gets_headings_colours_and_no_control_characters(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	expect(c, 0, NULL, "put", "k", "22");
+	int first = (int)node_number(c, 0, "revision");
+	expect(c, 0, NULL, "del", "k");
+	expect_on_terminal(c, "NO_COLOR=1", "history k", path("REV  WHAT    SIZE  MODIFIED\r\n%3d  put        2  2", first));
+	expect_on_terminal(c, "TERM=dumb", "history k", "  delete\r\n");
+	expect_on_terminal(c, "NO_COLOR=", "history k", "  \033[31mdelete\033[0m\r\n");
+	expect_on_terminal(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
+	expect(c, 0, NULL, "put", "a\033[2J", "x");
+	expect_on_terminal(c, "", "get a --prefix --keys-only", "a\\033[2J\r\n");
+	expect(c, 0, "a\033[2J\n", "get", "a", "--prefix", "--keys-only");
 }
 
 static void each_kind_of_failure_has_its_exit_status(void **state)
@@ -203,13 +231,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(keys_and_files_are_the_same_thing),
-		STORY(prefixes_limits_and_counts),
-		STORY(a_history_tells_puts_and_deletes),
-		STORY(each_kind_of_failure_has_its_exit_status),
-		STORY(a_check_of_the_speed_tells_its_figures_and_cleans_up),
-		STORY(large_values_pass_in_both_directions),
-		STORY(status_and_health_answer_without_a_quorum),
+		STORY(keys_and_files_are_the_same_thing),        STORY(prefixes_limits_and_counts),
+		STORY(a_history_tells_puts_and_deletes),         STORY(a_terminal_gets_headings_colours_and_no_control_characters),
+		STORY(each_kind_of_failure_has_its_exit_status), STORY(a_check_of_the_speed_tells_its_figures_and_cleans_up),
+		STORY(large_values_pass_in_both_directions),     STORY(status_and_health_answer_without_a_quorum),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
