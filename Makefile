@@ -16,7 +16,7 @@ endif
 BUILD   ?= build
 PREFIX  ?= /usr/local
 DESTDIR ?=
-PKGS    := fuse3 lmdb nanomsg libsodium
+PKGS    := fuse3 lmdb nanomsg libsodium libmicrohttpd
 OPT     ?= -O2
 SAN     ?=
 

@@ -2,6 +2,9 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <syslog.h>
 #include <time.h>
 #include <unistd.h>
@@ -10,13 +13,28 @@ static struct {
 	const char *node_name;
 	enum log_level level;
 	bool to_syslog;
-} settings = {"tallyfs", LOG_LEVEL_WARN, false};
+	bool to_journal;
+} settings = {"tallyfs", LOG_LEVEL_WARN, false, false};
+
+/* systemd.exec(5): JOURNAL_STREAM has the device and inode number of the stream that leads to the journal. */
+static bool log_stderr_is_journal(void)
+{
+	const char *stream = getenv("JOURNAL_STREAM");
+	char own[48];
+	struct stat st;
+
+	if (!stream || fstat(STDERR_FILENO, &st) != 0)
+		return false;
+	snprintf(own, sizeof(own), "%llu:%llu", (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
+	return strcmp(own, stream) == 0;
+}
 
 void log_setup(const char *node_name, enum log_level level, bool to_syslog)
 {
 	settings.node_name = node_name;
 	settings.level = level;
 	settings.to_syslog = to_syslog;
+	settings.to_journal = log_stderr_is_journal();
 	if (to_syslog)
 		openlog("tallyfs", LOG_PID, LOG_DAEMON);
 }
@@ -35,6 +53,10 @@ void log_event(enum log_level level, const char *format, ...)
 	va_end(args);
 	if (settings.to_syslog) {
 		syslog(priorities[level], "%s: %s", settings.node_name, text);
+		return;
+	}
+	if (settings.to_journal) {
+		dprintf(STDERR_FILENO, "<%d>%s: %s\n", priorities[level], settings.node_name, text);
 		return;
 	}
 	struct timespec ts;

@@ -1,4 +1,5 @@
 /* log.h: the daemon's log: one line an event, to stderr (or the system log once the daemon is in the background).
+ * If stderr leads to the journal, lines carry their priority instead of the time.
  * Only threads and wiring log; the raft core, codecs and stores return errors. */
 #ifndef TALLY_BASE_LOG_H
 #define TALLY_BASE_LOG_H

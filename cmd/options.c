@@ -140,6 +140,11 @@ static int on_client(struct options *o, const char *value, char *why, size_t why
 	return set_address(o->client, sizeof(o->client), "client", value, why, why_size);
 }
 
+static int on_metrics(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_address(o->metrics, sizeof(o->metrics), "metrics", value, why, why_size);
+}
+
 static int on_secret(struct options *o, const char *value, char *why, size_t why_size)
 {
 	return set_text(o->secret, sizeof(o->secret), "secret", value, why, why_size);
@@ -302,6 +307,7 @@ static const struct option_rule rules[] = {
 	{"cluster", on_cluster},
 	{"listen", on_listen},
 	{"client", on_client},
+	{"metrics", on_metrics},
 	{"secret", on_secret},
 	{"timeout", on_timeout},
 	{"heartbeat", on_heartbeat},

@@ -6,6 +6,8 @@
 #include "cmd/foreign.h"
 #include "cmd/guard.h"
 #include "cmd/holder.h"
+#include "cmd/http.h"
+#include "cmd/notify.h"
 #include "cmd/options.h"
 #include "cmd/rekey.h"
 #include "cmd/remount.h"
@@ -39,6 +41,7 @@ static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION..
 			    "  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when DATA is new\n"
 			    "  listen=HOST:PORT                  accept connections of nodes here (the address in cluster=)\n"
 			    "  client=HOST:PORT                  accept connections of tallyctl here; needs secret= (none)\n"
+			    "  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here (none)\n"
 			    "  secret=FILE                       the key of the cluster; required for client=, and beyond loopback\n"
 			    "  timeout=T                         how long an operation waits for the cluster (5s)\n"
 			    "  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
@@ -64,6 +67,9 @@ struct daemon {
 	struct store *store;
 	struct endpoint *endpoint;
 	struct fs *fs;
+	struct readiness readiness;
+	struct notify notify;
+	struct http http;
 	char why[WHY_SIZE];
 };
 
@@ -189,6 +195,7 @@ static void ready(void *ctx)
 {
 	struct daemon *d = ctx;
 
+	d->readiness.serves = true;
 	daemonize_ready(&d->background);
 }
 
@@ -237,6 +244,23 @@ static int open_store(struct daemon *d, const struct store_config *config)
 	return error;
 }
 
+/* Tells systemd and the port of metrics= how the node is, also while it catches up. */
+static int start_reporting(struct daemon *d)
+{
+	const struct options *o = &d->options;
+
+	d->readiness.store = d->store;
+	d->readiness.needs_quorum = o->linearizable;
+	d->http.readiness = &d->readiness;
+	d->http.clients = d->endpoint;
+	d->http.consistency = o->linearizable ? "linearizable" : "serial";
+	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
+	/* In the background, NOTIFY_SOCKET belongs to the service that ran mount(8). */
+	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
+		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	return error;
+}
+
 static int start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
@@ -254,12 +278,15 @@ static int start(struct daemon *d, const sigset_t *signals)
 	/* Before the mount: tallyctl tells how far it is. */
 	if (!error)
 		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
+	if (!error)
+		error = start_reporting(d);
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
 	if (!error && !d->options.nomount)
 		error = mount_it(d);
 	if (!error && d->fs)
 		fs_show_clients(d->fs, d->endpoint);
+	d->http.fs = d->fs;
 	return error;
 }
 
@@ -273,7 +300,7 @@ static int serve(struct daemon *d, const sigset_t *ends)
 			snprintf(d->why, WHY_SIZE, "the file system stopped: %s", strerror(-error));
 		return error;
 	}
-	daemonize_ready(&d->background);
+	ready(d);
 	while (sigwait(ends, &number) != 0)
 		;
 	log_info("signal %d: ending", number);
@@ -282,6 +309,8 @@ static int serve(struct daemon *d, const sigset_t *ends)
 
 static void stop(struct daemon *d)
 {
+	notify_stop(&d->notify);
+	http_stop(&d->http);
 	if (d->fs)
 		fs_unmount(d->fs);
 	endpoint_stop(d->endpoint);

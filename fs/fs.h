@@ -39,6 +39,8 @@ dev_t fs_device(const struct fs *fs);
 /* Before fs_serve: @metrics shows what clients asked of this endpoint, which outlives fs_unmount. */
 struct endpoint;
 void fs_show_clients(struct fs *fs, const struct endpoint *clients);
+/* The text of @metrics. `fs` is NULL for a node without a mount; `clients` may be NULL too. Waits for nothing. Any thread. */
+void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const struct endpoint *clients, struct writer *out);
 /* Serves until the file system is unmounted or one of the signals in `ends` comes; SIGTERM is among them. The caller's thread must have them blocked. */
 int fs_serve(struct fs *fs, const sigset_t *ends);
 /* Waits, at most the store's timeout= and a second, until what was under way is answered and what was closed is published; then unmounts. What was

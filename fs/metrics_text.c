@@ -49,13 +49,12 @@ static void histogram(struct writer *out, const char *name, const char *label, c
 	writer_line(out, "tallyfs_%s_count%s%s%s %" PRIu64, name, open, label, close, count);
 }
 
-static void tell_node(const struct fs *fs, const struct store_figures *f, struct writer *out)
+static void tell_node(const char *consistency, const struct store_figures *f, struct writer *out)
 {
 	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
 
 	family(out, "info", "gauge", "What this node is; always 1.");
-	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1", f->status.name, TALLYFS_VERSION,
-		    fs->config.linearizable ? "linearizable" : "serial");
+	writer_line(out, "tallyfs_info{name=\"%s\",version=\"%s\",consistency=\"%s\"} 1", f->status.name, TALLYFS_VERSION, consistency);
 	gauge(out, "healthy", strcmp(f->status.health, "ok") == 0, "1 if @status says that the health is ok.");
 	family(out, "raft_role", "gauge", "1 for the role that this node has.");
 	for (size_t i = 0; i < sizeof(roles) / sizeof(*roles); i++)
@@ -202,21 +201,32 @@ static void tell_clients(const struct endpoint *e, const struct store_status *t,
 	counter(out, "client_replayed_total", t->requests_replayed, "Requests of clients over TCP that were dropped as seen before.");
 }
 
-void metrics_text(struct fs *fs, struct writer *out)
+static void tell_mount(struct fs *fs, struct writer *out)
 {
-	struct store_figures f;
-
-	store_figures(fs->store, &f);
-	tell_node(fs, &f, out);
-	tell_raft(&f, out);
-	tell_peers(&f, out);
-	tell_network(&f, out);
-	tell_store(&f, out);
 	tell_fuse(fs->metrics, out);
 	pthread_mutex_lock(&fs->idle_lock);
 	uint64_t under_way = fs->under_way;
 	pthread_mutex_unlock(&fs->idle_lock);
 	gauge(out, "fuse_requests_under_way", under_way, "Requests of the kernel that are being answered.");
-	if (fs->clients)
-		tell_clients(fs->clients, &f.status, out);
+}
+
+void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const struct endpoint *clients, struct writer *out)
+{
+	struct store_figures f;
+
+	store_figures(s, &f);
+	tell_node(consistency, &f, out);
+	tell_raft(&f, out);
+	tell_peers(&f, out);
+	tell_network(&f, out);
+	tell_store(&f, out);
+	if (fs)
+		tell_mount(fs, out);
+	if (clients)
+		tell_clients(clients, &f.status, out);
+}
+
+void metrics_text(struct fs *fs, struct writer *out)
+{
+	fs_metrics(fs->store, fs->config.linearizable ? "linearizable" : "serial", fs, fs->clients, out);
 }

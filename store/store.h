@@ -101,7 +101,7 @@ bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
 /* The caller was interrupted: done(op) comes soon, with -EINTR unless it was too late. `op` must not be done yet: the caller's lock sees
  * to that. Any thread. */
 void store_cancel(struct store *s, struct store_op *op);
-/* The same as soon as it is at_ns (clock_mono_ns), if the operation is not done by then. */
+/* The same as soon as it is at_ns (clock_mono_ns), if the operation is not done by then. It may be done already, if its memory is still there. */
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
 /* The reads of mvcc.h on this node's store: mvcc_get(store_mvcc(s), ...). */

@@ -1,5 +1,5 @@
 #!/bin/sh
-# deps.sh [lint|fuzz|stress]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
+# deps.sh [lint|fuzz|stress|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
 # deps.sh build: installs nothing; names the packages that are missing to build the programs and the unit tests, and fails.
 set -eu
 
@@ -16,6 +16,7 @@ need_to_build() {
 	need_library lmdb liblmdb-dev
 	need_library nanomsg libnanomsg-dev
 	need_library libsodium libsodium-dev
+	need_library libmicrohttpd libmicrohttpd-dev
 	need_library cmocka libcmocka-dev
 }
 
@@ -29,6 +30,14 @@ elif [ "${1:-}" = fuzz ]; then
 	need_command clang clang
 	runtime=$(clang --print-file-name=libclang_rt.fuzzer-$(uname -m).a 2>/dev/null || true)
 	[ -e "$runtime" ] || missing="$missing libclang-rt-14-dev"
+elif [ "${1:-}" = deb ]; then
+	need_to_build
+	need_command dh debhelper
+	need_command lintian lintian
+	[ -e /usr/share/build-essential ] || missing="$missing build-essential"
+elif [ "${1:-}" = check-deb ]; then
+	"$0"
+	need_command debootstrap debootstrap
 elif [ "${1:-}" = build ]; then
 	need_to_build
 	[ -z "$missing" ] || { echo "install these Debian packages first: apt-get install$missing"; exit 1; }
@@ -41,6 +50,7 @@ else
 	need_command mount mount
 	need_command stress-ng stress-ng
 	need_command dbench dbench
+	need_command curl curl
 	need_command git git
 	need_command inotifywait inotify-tools
 	need_command python3 python3
@@ -59,14 +69,29 @@ else
 	need_command lockfile-create lockfile-progs
 	need_command cdb tinycdb
 fi
-[ -n "$missing" ] || exit 0
 
-echo "installing:$missing"
 root=
 [ "$(id -u)" = 0 ] || root=sudo
 export DEBIAN_FRONTEND=noninteractive
-install_missing() { $root apt-get install -y -qq --no-install-recommends $missing; }
-if ! install_missing >/dev/null 2>&1; then
+# Runs a command. If it fails, fetches the lists of packages, and runs it again.
+with_lists() {
+	"$@" >/dev/null 2>&1 && return
 	$root apt-get update -qq
-	install_missing
+	"$@"
+}
+
+if [ -n "$missing" ]; then
+	echo "installing:$missing"
+	with_lists $root apt-get install -y -qq --no-install-recommends $missing
+fi
+
+# Debian has promtool in the package of the Prometheus server, which would start when it is installed. So only this one file is unpacked.
+if [ -z "${1:-}" ] && ! command -v promtool >/dev/null 2>&1; then
+	echo "installing: /usr/local/bin/promtool, out of the package prometheus"
+	scratch=$(mktemp -d)
+	trap 'rm -rf "$scratch"' EXIT
+	cd "$scratch"
+	with_lists apt-get download -qq prometheus
+	dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x ./usr/bin/promtool
+	$root install -D usr/bin/promtool /usr/local/bin/promtool
 fi

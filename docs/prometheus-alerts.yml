@@ -1,0 +1,75 @@
+# Alert rules for Prometheus. They expect the job name "tallyfs": see Monitoring in operations.md.
+groups:
+  - name: tallyfs
+    rules:
+      - alert: TallyfsDown
+        expr: up{job="tallyfs"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not answer. See journalctl -t tallyfs there."
+
+      - alert: TallyfsNoLeader
+        expr: tallyfs_raft_has_leader == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no leader, so writes fail. Start the other nodes, or repair the network."
+
+      - alert: TallyfsUnhealthy
+        expr: tallyfs_healthy == 0 and tallyfs_raft_has_leader == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is not healthy. The line health in @status tells why."
+
+      - alert: TallyfsMemberSilent
+        expr: tallyfs_raft_peer_heard == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not hear {{ $labels.peer }}. Start or replace that member."
+
+      - alert: TallyfsMemberBehind
+        expr: tallyfs_raft_commit_index - ignoring (peer) group_right () tallyfs_raft_peer_match_index > 1000
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is far ahead of {{ $labels.peer }}. Check the disk and network of that member."
+
+      - alert: TallyfsLeaderChangesOften
+        expr: increase(tallyfs_raft_leader_changes_total[15m]) > 5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} sees many elections. Check the network, or raise election=."
+
+      - alert: TallyfsQuotaNearlyReached
+        expr: tallyfs_store_live_bytes / tallyfs_store_quota_bytes > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} uses over 80 % of its quota. Delete files, or raise quota=."
+
+      - alert: TallyfsSlowDisk
+        expr: histogram_quantile(0.99, rate(tallyfs_wal_sync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} needs over half a second to sync its log. Check its disk."
+
+      - alert: TallyfsWrongKey
+        expr: rate(tallyfs_peer_frames_refused_total{reason=~"forged|unsealed"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} gets messages without its key. Compare secret= on all nodes."

@@ -1,0 +1,56 @@
+"""monitoring.py METRICS: holds the alert rules and the dashboard against METRICS, a file with the /metrics of a leader."""
+import json
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+DOCS = Path(__file__).resolve().parents[2] / "docs"
+RULES = DOCS / "prometheus-alerts.yml"
+
+# For each alert: the series that a fault changes, and their values in the notation of promtool.
+FAULTS = {
+    "TallyfsDown": ("up{", "0+0x20"),
+    "TallyfsNoLeader": ("tallyfs_raft_has_leader", "0+0x20"),
+    "TallyfsUnhealthy": ("tallyfs_healthy", "0+0x20"),
+    "TallyfsMemberSilent": ("tallyfs_raft_peer_heard", "0+0x20"),
+    "TallyfsMemberBehind": ("tallyfs_raft_commit_index", "5000+0x20"),
+    "TallyfsLeaderChangesOften": ("tallyfs_raft_leader_changes_total", "0+1x20"),
+    "TallyfsQuotaNearlyReached": ("tallyfs_store_live_bytes", "8000000000+0x20"),
+    "TallyfsSlowDisk": ('tallyfs_wal_sync_duration_seconds_bucket{le="+Inf"}', "0+60x20"),
+    "TallyfsWrongKey": ('tallyfs_peer_frames_refused_total{reason="forged"}', "0+60x20"),
+}
+
+metrics = Path(sys.argv[1])
+rules = RULES.read_text()
+dashboard = (DOCS / "grafana-dashboard.json").read_text()
+samples = dict(line.rsplit(" ", 1) for line in metrics.read_text().splitlines() if line[0] != "#")
+samples['up{job="tallyfs"}'] = "1"
+
+
+def promtool(*arguments, content):
+    file = metrics.with_suffix(".yml")
+    file.write_text(json.dumps(content))
+    subprocess.run(["promtool", *arguments, file], check=True)
+
+
+def case(alert=None, changed=(), values=None):
+    """The node stands still for 20 minutes, but for the fault. Then this alert fires, and no other."""
+    series = [{"series": name, "values": values if name.startswith(changed) else value + "+0x20"}
+              for name, value in samples.items() if name.split("{")[0] in rules]
+    firing = [{"labels": '{alertname="%s"}' % alert, "value": 1}] if alert else []
+    query = 'group by (alertname) (ALERTS{alertstate="firing"})'
+    return {"interval": "1m", "input_series": series, "promql_expr_test": [{"expr": query, "eval_time": "20m", "exp_samples": firing}]}
+
+
+unknown = set(re.findall(r"tallyfs_\w+", rules + dashboard)) - {name.split("{")[0] for name in samples}
+assert not unknown, f"no node has these metrics: {unknown}"
+assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS), "each alert needs a fault here"
+subprocess.run(["promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)
+promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": [case()] + [case(a, *f) for a, f in FAULTS.items()]})
+
+# promtool knows no dashboards, so it gets their queries as recording rules.
+queries = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
+assert queries
+recorded = [{"record": f"panel{i}", "expr": query} for i, query in enumerate(queries)]
+promtool("check", "rules", RULES, content={"groups": [{"name": "dashboard", "rules": recorded}]})
