@@ -119,7 +119,7 @@ test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 unit: $(UNIT)
 	@tests/run.sh $(UNIT)
 
-$(BUILD)/tests/cluster/test_clocks $(BUILD)/tests/cluster/test_faults $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
+$(patsubst %,$(BUILD)/tests/cluster/test_%,clocks faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
 
 cluster: all $(CLUSTER)
 	@tests/run.sh $(CLUSTER)

@@ -21,6 +21,9 @@ enum ctl_given {
 	GIVEN_COUNT_ONLY = 32,
 	GIVEN_LEARNER = 64,
 	GIVEN_LEASE = 1024,
+	GIVEN_WATCH = 1 << 16,
+	GIVEN_SETTLE = 1 << 17,
+	GIVEN_TEST = 1 << 18,
 	GIVEN_ONCE = 128,
 	GIVEN_KEYS = 256,
 	GIVEN_TTL = 512,
@@ -38,6 +41,8 @@ struct ctl_options {
 	unsigned given; /* enum ctl_given */
 	uint64_t rev;
 	uint64_t limit;
+	int64_t settle_ns;
+	const char *test;
 	bool serial;
 	uint64_t lease;
 	uint64_t ttl_s;
@@ -46,7 +51,7 @@ struct ctl_options {
 	char wrong[160]; /* one line, if something could not be understood */
 };
 
-/* Options may stand before and after the command, but of `lock NAME COMMAND...` all that follows COMMAND is its own. Always fills *out; what is wrong is said in out->wrong. Reorders argv. */
+/* Options may stand before and after the command, but of `lock NAME COMMAND...` and `on-change PATH COMMAND...` all that follows COMMAND is its own. Always fills *out; what is wrong is said in out->wrong. Reorders argv. */
 void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 
 struct ctl {
@@ -78,6 +83,8 @@ int ctl_txn(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
 int ctl_move_leader(struct ctl *ctl);
 int ctl_watch(struct ctl *ctl);
+int ctl_on_change(struct ctl *ctl);
+int ctl_status(struct ctl *ctl);
 int ctl_lease(struct ctl *ctl);
 int ctl_lock(struct ctl *ctl);
 int ctl_elect(struct ctl *ctl);
@@ -88,12 +95,17 @@ int ctl_ask(struct ctl *ctl, struct client_call *call, const struct request *r);
 /* Says on stderr why a call was not answered, or was refused, and what exit status that is. */
 int ctl_say_refused(struct ctl *ctl, const struct client_call *call);
 
+/* The longest that an endpoint may keep a REQUEST_WATCH. */
+uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
+/* Is this failed call worth another try? */
+bool ctl_watch_goes_on(const struct client_call *call);
+
 /* The id of a lease: up to 16 hex digits. */
 bool ctl_lease_parse(const char *text, uint64_t *id);
 /* CTL_DONE, or the reason is said. */
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
 
-/* From now on SIGINT, SIGTERM and SIGHUP only make ctl_interrupted true: the signal's number. */
+/* From now on SIGINT, SIGTERM and SIGHUP only make ctl_interrupted true: the signal's number. Under nohup(1) SIGHUP stays ignored. */
 void ctl_catch_interrupts(void);
 int ctl_interrupted(void);
 /* client_call; or -EINTR once interrupted, and the call may or may not have been carried out. */

@@ -1,5 +1,6 @@
 /* Asking the cluster, and saying what went wrong. */
 #include "cmd/ctl.h"
+#include "cmd/progress.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -20,6 +21,7 @@ void ctl_say(const char *format, ...)
 		if ((unsigned char)*c < ' ' || *c == 0x7f)
 			*c = ' ';
 	}
+	progress_break();
 	fprintf(stderr, "tallyctl: %s\n", text);
 }
 

@@ -43,6 +43,20 @@ static const struct ctl_command commands[] = {
 		 "  --prefix  all keys that begin with KEY; end a directory with a slash\n"
 		 "  --rev N   begin at revision N\n",
 	 .example = "  tallyctl watch conf/ --prefix\n"},
+	{"on-change", "PATH [--settle T] [--test CMD] -- COMMAND...", 2, INT_MAX, GIVEN_SETTLE | GIVEN_TEST, ctl_on_change,
+	 .summary = "run a command when changes have settled",
+	 .help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
+		 "on until you interrupt it. A change during COMMAND leads to one more run.\n"
+		 "\n"
+		 "  --settle T  how long nothing must change (1s)\n"
+		 "  --test CMD  run this shell command first, and COMMAND only if it succeeds\n",
+	 .example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n"},
+	{"status", "[--watch]", 0, 0, GIVEN_WATCH, ctl_status, .summary = "show all members in one table",
+	 .help = "Shows each member: up or down, role, lag in log entries, progress of catching\n"
+		 "up, clock offset, version and disk. Any node can answer, even without a leader.\n"
+		 "\n"
+		 "  --watch  show it again every second, until you interrupt it\n",
+	 .example = "  tallyctl status --watch\n"},
 	{"member", "list | add NAME HOST:PORT [--learner] | promote NAME|ID | remove NAME|ID", 1, 3, GIVEN_LEARNER, ctl_member,
 	 .summary = "list, add, promote or remove members",
 	 .help = "Lists or changes the members of the cluster. Start a node after you have added\n"

@@ -20,13 +20,15 @@ static void on_signal(int number)
 void ctl_catch_interrupts(void)
 {
 	static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
-	struct sigaction action;
+	struct sigaction action, hangup;
 
 	memset(&action, 0, sizeof(action));
 	action.sa_handler = on_signal;
 	sigemptyset(&action.sa_mask);
+	sigaction(SIGHUP, NULL, &hangup);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
-		sigaction(numbers[i], &action, NULL);
+		if (numbers[i] != SIGHUP || hangup.sa_handler != SIG_IGN)
+			sigaction(numbers[i], &action, NULL);
 }
 
 int ctl_interrupted(void)

@@ -24,6 +24,9 @@ enum option_code {
 	OPTION_COUNT_ONLY,
 	OPTION_LEARNER,
 	OPTION_LEASE,
+	OPTION_WATCH,
+	OPTION_SETTLE,
+	OPTION_TEST,
 	OPTION_ONCE,
 	OPTION_KEYS,
 	OPTION_TTL,
@@ -43,6 +46,9 @@ static const struct option long_options[] = {{"endpoints", required_argument, NU
 					     {"count-only", no_argument, NULL, OPTION_COUNT_ONLY},
 					     {"learner", no_argument, NULL, OPTION_LEARNER},
 					     {"lease", required_argument, NULL, OPTION_LEASE},
+					     {"watch", no_argument, NULL, OPTION_WATCH},
+					     {"settle", required_argument, NULL, OPTION_SETTLE},
+					     {"test", required_argument, NULL, OPTION_TEST},
 					     {"once", no_argument, NULL, OPTION_ONCE},
 					     {"keys", no_argument, NULL, OPTION_KEYS},
 					     {"ttl", required_argument, NULL, OPTION_TTL},
@@ -77,6 +83,31 @@ static bool choice_parse(const char *text, const char *no, const char *yes, bool
 	return *out || strcmp(text, no) == 0;
 }
 
+/* The bit of an option without a value. */
+static unsigned option_flag(int code)
+{
+	switch (code) {
+	case OPTION_PREFIX:
+		return GIVEN_PREFIX;
+	case OPTION_KEYS_ONLY:
+		return GIVEN_KEYS_ONLY;
+	case OPTION_COUNT_ONLY:
+		return GIVEN_COUNT_ONLY;
+	case OPTION_LEARNER:
+		return GIVEN_LEARNER;
+	case OPTION_WATCH:
+		return GIVEN_WATCH;
+	case OPTION_ONCE:
+		return GIVEN_ONCE;
+	case OPTION_KEYS:
+		return GIVEN_KEYS;
+	case OPTION_RECURSIVE:
+		return GIVEN_RECURSIVE;
+	default:
+		abort();
+	}
+}
+
 /* False: the argument is malformed. */
 static bool option_set(struct ctl_options *o, int code, const char *text)
 {
@@ -93,9 +124,6 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 		return timeout_parse(text, &o->timeout_ns);
 	case OPTION_OUTPUT:
 		return choice_parse(text, "text", "json", &o->json);
-	case OPTION_PREFIX:
-		o->given |= GIVEN_PREFIX;
-		return true;
 	case OPTION_REV:
 		o->given |= GIVEN_REV;
 		return ctl_number_parse(text, &o->rev);
@@ -105,35 +133,27 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 	case OPTION_LIMIT:
 		o->given |= GIVEN_LIMIT;
 		return ctl_number_parse(text, &o->limit);
-	case OPTION_KEYS_ONLY:
-		o->given |= GIVEN_KEYS_ONLY;
-		return true;
-	case OPTION_COUNT_ONLY:
-		o->given |= GIVEN_COUNT_ONLY;
-		return true;
-	case OPTION_LEARNER:
-		o->given |= GIVEN_LEARNER;
-		return true;
 	case OPTION_LEASE:
 		o->given |= GIVEN_LEASE;
 		return ctl_lease_parse(text, &o->lease);
-	case OPTION_ONCE:
-		o->given |= GIVEN_ONCE;
-		return true;
-	case OPTION_KEYS:
-		o->given |= GIVEN_KEYS;
-		return true;
+	case OPTION_SETTLE:
+		o->given |= GIVEN_SETTLE;
+		return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
+	case OPTION_TEST:
+		o->given |= GIVEN_TEST;
+		o->test = text;
+		return *text != '\0';
 	case OPTION_TTL:
 		o->given |= GIVEN_TTL;
 		return ctl_number_parse(text, &o->ttl_s) && o->ttl_s > 0;
-	case OPTION_RECURSIVE:
-		o->given |= GIVEN_RECURSIVE;
-		return true;
 	case 'h':
 		o->help = true;
 		return true;
-	default:
+	case 'V':
 		o->version = true;
+		return true;
+	default:
+		o->given |= option_flag(code);
 		return true;
 	}
 }
@@ -150,10 +170,10 @@ static void malformed(struct ctl_options *o, const char *name, const char *text)
 		snprintf(o->wrong, sizeof(o->wrong), "--%s: malformed value \"%s\"", name, text);
 }
 
-/* Is the next argument the command of a lock, with all that follows it? */
+/* Is the next argument a command to run, with all that follows it? */
 static bool command_begins(char **args, int count)
 {
-	return count >= 2 && strcmp(args[0], "lock") == 0;
+	return count >= 2 && (strcmp(args[0], "lock") == 0 || strcmp(args[0], "on-change") == 0);
 }
 
 /* Moves the arguments that are no options to the front. getopt_long would do so by itself, but for the end of it. */

@@ -1,5 +1,6 @@
 /* tallyctl snapshot: the store of a running node into a file, and what can be done with such a file without any node. */
 #include "cmd/ctl.h"
+#include "cmd/progress.h"
 #include "store/restore.h"
 #include "store/snapshot_file.h"
 
@@ -22,6 +23,7 @@ struct described {
 
 static void describe(const struct ctl *ctl, const struct described *d)
 {
+	progress_finish();
 	if (ctl->options->json)
 		printf("{\"revision\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"size\":%" PRIu64 ",\"hash\":\"%016" PRIx64
 		       "\",\"checksum\":\"ok\"}\n",
@@ -90,6 +92,7 @@ static int take_page(struct fetching *f, bool *more)
 		return refuse(f);
 	}
 	dump_count_add(f->count, r->text);
+	progress_show("saving", snapshot_file_progress(f->file)->bytes, snapshot_file_manifest(f->file)->bytes);
 	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
 	f->request.from.size = r->next.size;
 	f->request.limit++;
@@ -170,14 +173,20 @@ void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
 		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n", r->cluster_id, r->revision, r->keys);
 }
 
+static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
+{
+	progress_show("restoring", done_bytes, total_bytes);
+}
+
 static int restore(struct ctl *ctl, const char *path, const char *data)
 {
 	char why[WHY_BYTES];
 	struct restored got;
-	if (store_restore(path, data, &got, why, sizeof(why)) < 0) {
+	if (store_restore(path, data, show_restoring, &got, why, sizeof(why)) < 0) {
 		ctl_say("%s", why);
 		return CTL_REFUSED;
 	}
+	progress_finish();
 	ctl_print_restored(ctl, &got);
 	return CTL_DONE;
 }

@@ -53,7 +53,7 @@ static bool print(const struct ctl *ctl, const struct response *r)
 }
 
 /* An endpoint must answer before the client takes it for dead, and before its share of the time, if others are to be asked after it. */
-static uint64_t wait_ms(const struct ctl *ctl)
+uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
 {
 	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
 
@@ -75,7 +75,7 @@ static void position_set(struct position *p, const struct response *r)
 }
 
 /* An endpoint that stopped, or lost its disk, is no reason to end: another one will answer, or it comes back. */
-static bool goes_on(const struct client_call *call)
+bool ctl_watch_goes_on(const struct client_call *call)
 {
 	int error = call->error ? call->error : call->response.error;
 
@@ -93,7 +93,7 @@ static int watch(struct ctl *ctl, struct request *r, struct position *at)
 		r->rev = at->rev;
 		r->value = (struct span){at->sub.data, at->sub.size};
 		/* The first answer comes at once: it tells where "now" is. */
-		r->limit = begun ? wait_ms(ctl) : 0;
+		r->limit = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;
 		int rc = ctl_ask_interruptible(ctl, &call, r);
 		if (rc == -EINTR)
@@ -104,7 +104,7 @@ static int watch(struct ctl *ctl, struct request *r, struct position *at)
 			position_set(at, &call.response);
 			if (!print(ctl, &call.response))
 				status = CTL_REFUSED;
-		} else if (!begun || !goes_on(&call)) {
+		} else if (!begun || !ctl_watch_goes_on(&call)) {
 			status = ctl_say_refused(ctl, &call);
 		} else {
 			if (!said)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -49,6 +50,17 @@ int quantity_size(const char *text, uint64_t *bytes)
 	static const struct unit units[] = {{"", 1}, {"K", 1u << 10}, {"M", 1u << 20}, {"G", 1u << 30}, {NULL, 0}};
 
 	return number_with_unit(text, units, INT64_MAX, bytes);
+}
+
+const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES])
+{
+	const char *unit = "BKMGTPE";
+	double size = (double)bytes;
+
+	for (; size >= 1024; unit++)
+		size /= 1024;
+	snprintf(text, QUANTITY_TEXT_BYTES, "%.*f%c", size < 10 && *unit != 'B', size, *unit);
+	return text;
 }
 
 int quantity_address(const char *text)

@@ -19,6 +19,7 @@ void hearing_keep(struct hearing *h, const struct members *m, uint64_t self, int
 		if (id == self || !members_find(m, id))
 			continue;
 		next.of[next.count].id = id;
+		next.of[next.count].ever = hearing_ever(h, id);
 		next.of[next.count++].at_ns = last_ns(h, id, now_ns);
 	}
 	*h = next;
@@ -26,9 +27,20 @@ void hearing_keep(struct hearing *h, const struct members *m, uint64_t self, int
 
 void hearing_note(struct hearing *h, uint64_t id, int64_t now_ns)
 {
+	for (uint32_t i = 0; i < h->count; i++) {
+		if (h->of[i].id != id)
+			continue;
+		h->of[i].at_ns = now_ns;
+		h->of[i].ever = true;
+	}
+}
+
+bool hearing_ever(const struct hearing *h, uint64_t id)
+{
 	for (uint32_t i = 0; i < h->count; i++)
 		if (h->of[i].id == id)
-			h->of[i].at_ns = now_ns;
+			return h->of[i].ever;
+	return false;
 }
 
 int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns)

@@ -14,6 +14,7 @@ struct hearing {
 	struct {
 		uint64_t id;
 		int64_t at_ns;
+		bool ever;
 	} of[STORE_MEMBERS_MAX];
 	uint32_t count;
 };
@@ -22,6 +23,8 @@ struct hearing {
 void hearing_keep(struct hearing *h, const struct members *m, uint64_t self, int64_t now_ns);
 /* A frame of this member came. Strangers are ignored. */
 void hearing_note(struct hearing *h, uint64_t id, int64_t now_ns);
+/* Has one come at all? */
+bool hearing_ever(const struct hearing *h, uint64_t id);
 /* How long ago that was; 0 for this node itself. */
 int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns);
 /* The names of those that are silent, with a blank between them; "none" if all speak. */

@@ -307,6 +307,7 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 			housekeeping_history(s);
 		t->room_ns = now_ns;
 	}
+	reporting_run(s, now_ns);
 }
 
 static void *loop_run(void *arg)

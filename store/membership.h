@@ -56,6 +56,8 @@ int64_t membership_deadline_ns(const struct membership *m);
 
 /* The configuration in force; empty while none is known. Lives until the next input. */
 const struct members *membership_now(const struct membership *m);
+/* The same; but a node that is not in it yet takes the one that others have told it. For people only. */
+const struct members *membership_newest(const struct membership *m);
 /* Is the configuration in force committed, and not joint? */
 bool membership_is_committed(const struct membership *m);
 /* It is new, and knows of no cluster that runs. */

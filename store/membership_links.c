@@ -67,6 +67,11 @@ void membership_learn(struct membership *m, const struct members *t)
 	membership_set_links(m);
 }
 
+const struct members *membership_newest(const struct membership *m)
+{
+	return m->now.count == 0 || (m->book.version > m->now.version && !members_find(&m->now, m->identity->id)) ? &m->book : &m->now;
+}
+
 /* --- telling --- */
 
 static void tell(struct membership *m, uint64_t to)

@@ -18,6 +18,7 @@
 #include "store/retention.h"
 #include "store/room.h"
 #include "store/snapshots.h"
+#include "store/survey.h"
 #include "store/watch.h"
 
 #include <pthread.h>
@@ -77,6 +78,13 @@ struct standing {
 	int64_t unsealed_ns;             /* when one came that was sealed, and this node has no secret, or the other way round */
 	int64_t at_ns;                   /* when all this was so */
 	bool begins;                     /* struct store_progress */
+};
+
+/* The last report of another member. */
+struct reporter {
+	uint64_t id; /* 0: the place is free */
+	int64_t at_ns;
+	struct survey_report report;
 };
 
 /* store_op.kind besides those of pending.c */
@@ -149,6 +157,14 @@ struct store {
 	atomic_uint_fast64_t room_taken;     /* by what was admitted here since then */
 	atomic_uint_fast64_t room_under_way; /* and between the last two looks */
 	atomic_uint_fast64_t room_staged;    /* by writes that go on in pieces */
+	atomic_uint_fast64_t own_disk_bytes;
+	atomic_uint_fast64_t own_disk_free_bytes;
+
+	/* reporting.c; the loop's own, but others read the first two under status_mutex */
+	struct reporter reporters[STORE_MEMBERS_MAX];
+	struct members reported_to;
+	int64_t report_due_ns;
+	uint64_t reported_leader; /* 0 also while this node catches up; a change is reported at once */
 
 	/* from the endpoint */
 	atomic_uint_fast64_t requests_refused;
@@ -270,6 +286,12 @@ int room_admit_rest(struct store *s, uint64_t bytes, uint64_t *counted, uint32_t
 void room_count_off(struct store *s, uint64_t counted);
 /* Is a disk full, or would what was refused last be refused again for lack of room on it? Any thread. */
 bool room_is_short(const struct store *s);
+
+/* --- reporting.c: what the members tell each other for survey.h --- */
+
+/* To be called by the loop, as often as it likes. */
+void reporting_run(struct store *s, int64_t now_ns);
+void reporting_heard(struct store *s, uint64_t from, struct span payload, int64_t now_ns);
 
 /* --- catch_up.c --- */
 

@@ -23,6 +23,7 @@ struct restoring {
 	struct snapshot_file *file;
 	struct mvcc_load *load;
 	struct dump_count *count;
+	void (*progress)(uint64_t done_bytes, uint64_t total_bytes);
 };
 
 static int refuse(const struct restoring *r, int error, const char *path, const char *what)
@@ -92,6 +93,7 @@ static int take_chunks(struct restoring *r)
 	struct span chunk;
 	int rc;
 	while ((rc = snapshot_file_next(r->file, &chunk, r->why, r->why_size)) == 1) {
+		r->progress(snapshot_file_progress(r->file)->bytes, snapshot_file_manifest(r->file)->bytes);
 		dump_count_add(r->count, chunk);
 		rc = mvcc_load_chunk(r->load, chunk);
 		if (rc < 0)
@@ -131,9 +133,10 @@ static int publish(struct restoring *r, const char *data)
 	return rc < 0 ? refuse(r, rc, data, strerror(-rc)) : 0;
 }
 
-int store_restore(const char *file, const char *data, struct restored *out, char *why, size_t why_size)
+int store_restore(const char *file, const char *data, void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
+		  char *why, size_t why_size)
 {
-	struct restoring r = {.why = why, .why_size = why_size};
+	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};
 	struct restored got = {.cluster_id = identity_draw()};
 	int rc = begin(&r, data);
 	if (rc < 0)

@@ -58,7 +58,7 @@ const struct room_member *room_least(const struct room *r, int64_t now_ns);
  * The disk with the least room decides, of those on which the store takes an eighth or more: on others, history makes no room. */
 uint64_t room_for_history(const struct room *r, uint64_t used, uint64_t floor, int64_t now_ns);
 
-/* The payload of a PEER_ROOM frame: u64 left, spare, size, compacted. */
+/* The payload of a PEER_ROOM frame: u64 left, spare, size, compacted. A longer payload is a report (reporting.c). */
 void room_encode(struct writer *w, struct room_bytes bytes);
 int room_decode(struct span payload, struct room_bytes *out); /* -EBADMSG */
 

@@ -67,6 +67,8 @@ void room_watch(struct store *s, int64_t now_ns)
 	mvcc_stats(s->mvcc, &stats);
 	if (!look(s, &stats, &disk))
 		return;
+	atomic_store(&s->own_disk_free_bytes, disk.free);
+	atomic_store(&s->own_disk_bytes, disk.size);
 	struct room_bytes bytes = room_of(&disk);
 	room_keep(&s->room, raft_members_now(s->raft), s->identity.id);
 	room_hear(&s->room, s->identity.id, bytes, now_ns);
@@ -86,6 +88,8 @@ void room_frame(struct store *s, uint64_t from, struct span payload, int64_t now
 	struct room_bytes bytes;
 	if (room_decode(payload, &bytes) == 0)
 		room_hear(&s->room, from, bytes, now_ns);
+	else
+		reporting_heard(s, from, payload, now_ns);
 }
 
 uint64_t room_history(const struct store *s, const struct mvcc_stats *stats, int64_t now_ns)

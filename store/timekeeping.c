@@ -52,6 +52,13 @@ static void timekeeping_ask(struct store *s, const struct raft_members *members)
 	writer_free(&w);
 }
 
+static void timekeeping_show(struct store *s)
+{
+	pthread_mutex_lock(&s->status_mutex);
+	s->clocks_shown = s->clocks;
+	pthread_mutex_unlock(&s->status_mutex);
+}
+
 void timekeeping_heard(struct store *s, uint64_t from, struct span payload)
 {
 	struct clocks_note note;
@@ -60,6 +67,7 @@ void timekeeping_heard(struct store *s, uint64_t from, struct span payload)
 		return;
 	if (note.wall_ns > 0) {
 		clocks_hear(&s->clocks, from, &note, clock_mono_ns());
+		timekeeping_show(s);
 		return;
 	}
 	note.wall_ns = clock_wall_ns();
@@ -103,9 +111,7 @@ void timekeeping_run(struct store *s, int64_t now_ns)
 	if (sure)
 		timekeeping_settle(s, error_ns);
 	s->clocks_due_ns = now_ns + (sure ? LOOK_NS : s->config.heartbeat_ms * INT64_C(1000000));
-	pthread_mutex_lock(&s->status_mutex);
-	s->clocks_shown = s->clocks;
-	pthread_mutex_unlock(&s->status_mutex);
+	timekeeping_show(s);
 	timekeeping_ask(s, members);
 }
 

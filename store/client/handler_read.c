@@ -1,5 +1,6 @@
 /* GET, HISTORY, STATUS, HEALTH and HASH (handler.h). */
 #include "store/client/handler.h"
+#include "store/survey.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -312,6 +313,15 @@ bool handler_needs_barrier(const struct request *r)
 	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) && !(r->flags & REQUEST_SERIAL);
 }
 
+static void handler_survey(struct store *s, struct answer *out)
+{
+	struct survey survey;
+
+	store_survey(s, &survey);
+	survey_encode(&out->text, &survey);
+	out->head.count = survey.count;
+}
+
 void handler_read(struct store *s, const struct request *r, struct answer *out)
 {
 	bool prefix = r->flags & REQUEST_PREFIX;
@@ -324,6 +334,8 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 	} else if (r->type == REQUEST_STATUS) {
 		store_status_text(s, r->flags & REQUEST_SERIAL ? "serial" : "linearizable", &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
+	} else if (r->type == REQUEST_MEMBER_LIST && r->limit == 1) {
+		handler_survey(s, out);
 	} else if (r->type == REQUEST_MEMBER_LIST) {
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));

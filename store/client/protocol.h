@@ -51,7 +51,8 @@ enum request_type {
 	REQUEST_COMPACT = 15, /* rev: history below it goes */
 	REQUEST_HASH =
 		16, /* text: the hash of all that this node has applied (16 hex digits), its revision, its index; waits for nothing */
-	/* The text of @members, as this node sees it; waits for nothing. */
+	/* The text of @members, as this node sees it; waits for nothing. With limit 1, text is a survey (store/survey.h) and count its members.
+	 * A version without surveys ignores the limit, and leaves count 0. */
 	REQUEST_MEMBER_LIST = 17,
 	/* key: a name, value: its HOST:PORT, limit 1: it stays a learner. Answered, like the next three, once the change is committed. */
 	REQUEST_MEMBER_ADD = 18,

@@ -109,6 +109,17 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 	expect(c, 0, "a\033[2J\n", "get", "a", "--prefix", "--keys-only");
 }
 
+static void only_a_terminal_gets_progress_bars(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	expect(c, 0, NULL, "put", "k", "v");
+	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir), "\rsaving [########################################] 100% ");
+	expect_on_terminal(c, "stty cols 40;", path("snapshot restore %s/snap %s/a", c->dir, c->dir), "\rrestoring [#####] 100% ");
+	expect(c, 0, NULL, "snapshot", "save", path("%s/snap2", c->dir));
+	expect(c, 0, NULL, "snapshot", "restore", path("%s/snap2", c->dir), path("%s/b", c->dir));
+}
+
 static void each_kind_of_failure_has_its_exit_status(void **state)
 {
 	(void)state;
@@ -231,10 +242,15 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
-		STORY(keys_and_files_are_the_same_thing),        STORY(prefixes_limits_and_counts),
-		STORY(a_history_tells_puts_and_deletes),         STORY(a_terminal_gets_headings_colours_and_no_control_characters),
-		STORY(each_kind_of_failure_has_its_exit_status), STORY(a_check_of_the_speed_tells_its_figures_and_cleans_up),
-		STORY(large_values_pass_in_both_directions),     STORY(status_and_health_answer_without_a_quorum),
+		STORY(keys_and_files_are_the_same_thing),
+		STORY(prefixes_limits_and_counts),
+		STORY(a_history_tells_puts_and_deletes),
+		STORY(a_terminal_gets_headings_colours_and_no_control_characters),
+		STORY(only_a_terminal_gets_progress_bars),
+		STORY(each_kind_of_failure_has_its_exit_status),
+		STORY(a_check_of_the_speed_tells_its_figures_and_cleans_up),
+		STORY(large_values_pass_in_both_directions),
+		STORY(status_and_health_answer_without_a_quorum),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

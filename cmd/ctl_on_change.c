@@ -1,0 +1,185 @@
+/* tallyctl on-change: runs a command when the changes below a path have settled.
+ *
+ * The watch is a position in the history, so changes wait for it while a command runs or no node answers. Silence alone proves
+ * nothing, because the endpoint may be behind or cut off. So a majority confirms it before each command. */
+#include "base/clock.h"
+#include "cmd/child.h"
+#include "cmd/ctl.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SETTLE_NS INT64_C(1000000000)
+#define RETRY_MS 100
+
+struct on_change {
+	struct ctl *ctl;
+	struct span key; /* empty: everything */
+	int64_t settle_ns;
+	struct client_call call;
+	uint64_t next;     /* the revision that the watch goes on from; 0: it has not begun */
+	struct writer sub; /* the place within that revision */
+	uint64_t changed;  /* the revision of the last change that waits for a run; 0: none */
+	int64_t settled_ns;
+	bool unanswered; /* and that has been said */
+	int status;      /* not CTL_DONE: the end */
+};
+
+static void on_change_note(struct on_change *w, uint64_t revision)
+{
+	w->changed = revision;
+	w->settled_ns = clock_mono_ns() + w->settle_ns;
+}
+
+/* The changes before `next` can't be known. One run too many is better than one too few. */
+static void on_change_skip_to(struct on_change *w, uint64_t next, const char *why)
+{
+	ctl_say("on-change: %s; that counts as a change", why);
+	w->next = next;
+	writer_clear(&w->sub);
+	on_change_note(w, next - 1);
+}
+
+/* True: w->call has the answer. Otherwise the failure has been dealt with. */
+static bool on_change_ask(struct on_change *w, const struct request *r)
+{
+	client_call_done(&w->call);
+	int rc = ctl_ask_interruptible(w->ctl, &w->call, r);
+	if (ctl_interrupted())
+		return false;
+	if (rc == 0 && w->call.response.error == 0)
+		return true;
+	if (rc == 0 && w->call.response.error == -ENODATA) {
+		if (r->type == REQUEST_WATCH)
+			on_change_skip_to(w, w->call.response.revision, "history was compacted before it was read");
+	} else if (w->next == 0 || !ctl_watch_goes_on(&w->call)) {
+		w->status = ctl_say_refused(w->ctl, &w->call);
+	} else {
+		if (!w->unanswered)
+			ctl_say("on-change: the cluster does not answer; waiting for it");
+		w->unanswered = true;
+		w->call.endpoint = CLIENT_ANY;
+		ctl_pause(RETRY_MS);
+	}
+	return false;
+}
+
+/* A watch of the prefix "conf" also reports "config". */
+static bool on_change_covers(const struct on_change *w, struct span key)
+{
+	size_t size = w->key.size;
+	return size == 0 || (key.size >= size && memcmp(key.data, w->key.data, size) == 0 &&
+			     (key.size == size || ((const char *)key.data)[size] == '/'));
+}
+
+/* Reads the next changes, and waits for them at most so long. */
+static bool on_change_read(struct on_change *w, uint64_t wait_ms)
+{
+	const struct request r = {.type = REQUEST_WATCH,
+				  .flags = REQUEST_PREFIX,
+				  .key = w->key,
+				  .rev = w->next,
+				  .value = {w->sub.data, w->sub.size},
+				  .limit = wait_ms};
+	const struct response *answer = &w->call.response;
+	if (!on_change_ask(w, &r))
+		return false;
+	for (uint32_t i = 0; i < answer->kvs_count; i++)
+		if (on_change_covers(w, answer->kvs[i].key) || on_change_covers(w, answer->kvs[i].value))
+			on_change_note(w, answer->kvs[i].mod_revision);
+	w->next = answer->revision;
+	writer_clear(&w->sub);
+	if (answer->count > 0)
+		writer_u32(&w->sub, (uint32_t)answer->count);
+	return true;
+}
+
+/* Reads all that the cluster has committed. True if none of it is a new change. */
+static bool on_change_is_quiet(struct on_change *w)
+{
+	const struct request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = w->key, .limit = 1};
+	int64_t settled_ns = w->settled_ns;
+	if (!on_change_ask(w, &r))
+		return false;
+	uint64_t newest = w->call.response.revision;
+	if (w->unanswered) {
+		ctl_say("on-change: the cluster answers again");
+		w->unanswered = false;
+		on_change_note(w, w->changed); /* writers have waited too, and may go on now */
+	}
+	if (w->next > newest + 1)
+		on_change_skip_to(w, newest + 1, "the cluster was restored to an earlier revision");
+	while (w->next <= newest)
+		if (!on_change_read(w, 1))
+			return false;
+	return w->settled_ns == settled_ns;
+}
+
+static int on_change_spawn(const struct on_change *w, char *const argv[])
+{
+	return child_run(argv, w->ctl->options->json, w->ctl->options->timeout_ns);
+}
+
+static void on_change_report(const struct on_change *w, bool ran, int status)
+{
+	const char *name = w->ctl->args[1];
+	if (w->ctl->options->json)
+		printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",\"status\":%d}\n", w->changed, ran ? "ran" : "test_failed", status);
+	else if (!ran)
+		ctl_say("on-change: revision %" PRIu64 ": the test failed with status %d, so %s does not run", w->changed, status, name);
+	else if (status != 0)
+		ctl_say("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed, name, status);
+	else
+		ctl_say("on-change: revision %" PRIu64 ": ran %s", w->changed, name);
+	fflush(stdout);
+}
+
+static void on_change_act(struct on_change *w)
+{
+	char *const test[] = {"/bin/sh", "-c", (char *)w->ctl->options->test, NULL};
+	int status = test[2] ? on_change_spawn(w, test) : 0;
+	/* A test says nothing about files that have changed while it ran. */
+	if (test[2] && !on_change_is_quiet(w))
+		return;
+	bool runs = status == 0;
+	if (runs)
+		status = on_change_spawn(w, w->ctl->args + 1);
+	on_change_report(w, runs, status);
+	w->changed = 0;
+}
+
+/* Never 0, which would begin a new watch. */
+static uint64_t on_change_wait_ms(const struct on_change *w)
+{
+	uint64_t most_ms = ctl_watch_wait_ms(w->ctl);
+	int64_t left_ns = w->settled_ns - clock_mono_ns();
+	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / 1000000 + 1 : 1;
+	return w->changed && left_ms < most_ms ? left_ms : most_ms;
+}
+
+int ctl_on_change(struct ctl *ctl)
+{
+	const char *path = ctl->args[0];
+	struct on_change w = {.ctl = ctl,
+			      .key = {path, strcmp(path, ".") == 0 ? 0 : strlen(path)},
+			      .settle_ns = ctl->options->given & GIVEN_SETTLE ? ctl->options->settle_ns : SETTLE_NS,
+			      .call.endpoint = CLIENT_ANY};
+
+	while (w.key.size > 0 && path[w.key.size - 1] == '/')
+		w.key.size--;
+	ctl_catch_interrupts();
+	if (on_change_read(&w, 0))
+		ctl_say("on-change: watching %s", w.key.size > 0 ? path : "everything");
+	while (w.status == CTL_DONE && !ctl_interrupted()) {
+		if (!on_change_read(&w, on_change_wait_ms(&w)) || (w.changed && clock_mono_ns() < w.settled_ns))
+			continue;
+		/* Also while nothing changes: that leads away from an endpoint that is cut off. */
+		if (on_change_is_quiet(&w) && w.changed)
+			on_change_act(&w);
+	}
+	client_call_done(&w.call);
+	writer_free(&w.sub);
+	return w.status;
+}

@@ -1,0 +1,106 @@
+/* tallyctl status: what one node knows about all members, while they fail one after the other. */
+#include "store/store.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+#include "tests/lib/terminal.h"
+#include "tests/lib/wall_clock.h"
+
+#include <regex.h>
+#include <stdio.h>
+#include <string.h>
+
+#define SIZE " +[0-9.]+[BKMGT]"
+
+/* `status --watch` on the first node, as a table and as JSON. */
+static struct terminal table = {.fd = -1}, json = {.fd = -1};
+
+struct awaited {
+	struct terminal *t;
+	regex_t pattern;
+};
+
+static bool matches(void *ctx)
+{
+	struct awaited *a = ctx;
+	return a->t->text && regexec(&a->pattern, a->t->text + a->t->seen, 0, NULL, 0) == 0;
+}
+
+static void await(struct terminal *t, const char *pattern)
+{
+	struct awaited a = {.t = t};
+	assert_int_equal(regcomp(&a.pattern, pattern, REG_EXTENDED | REG_NEWLINE | REG_NOSUB), 0);
+	bool found = terminal_until(t, matches, &a, CLUSTER_WAIT_MS);
+	regfree(&a.pattern);
+	if (!found)
+		cluster_fail("no %s in: %s", pattern, t->text ? t->text + (t->size > 1200 ? t->size - 1200 : 0) : "");
+}
+
+static void watch(struct cluster *c, struct terminal *t, const char *output)
+{
+	const char *const argv[] = {"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[0].data,
+				    "status", "--watch",    "--output",        output,        NULL};
+	assert_int_equal(terminal_start(t, ".", c->dir, argv), 0);
+}
+
+static void interrupt(struct terminal *t)
+{
+	assert_true(terminal_type(t, "\003"));
+	int status = terminal_end(t, CLUSTER_WAIT_MS);
+	t->pid = 0;
+	assert_int_equal(status, 0);
+}
+
+static void one_node_shows_all_members_also_without_a_majority(void **state)
+{
+	(void)state;
+	struct run_result r;
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=30s");
+	wall_clocks(c);
+	wall_clock_set(c, 2, 95);
+	cluster_start(c);
+	watch(c, &table, "text");
+	watch(c, &json, "json");
+	await(&table, "\033\\[H\033\\[J.*Z, as seen by n1\r\nNAME +STATE +ROLE +LAG +CATCH-UP +CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
+	await(&table, "^n[123] +up +leader +0 ");
+	await(&table, "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE " +[0-2]s\r$");
+	await(&json, "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\",\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
+		     "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+\",\"health\":\"ok\",\"revision\":[0-9]+,"
+		     "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},\"version\":\"" TALLYFS_VERSION "\","
+		     "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,\"heard_ms\":[0-9]+\\}\\]\\}\r$");
+	interrupt(&json);
+	node_kill(c, 2);
+	for (int i = 0; i < 10; i++)
+		assert_int_equal(file_write(path("%s/%d", c->nodes[0].mount, i), "x"), 0);
+	node_kill(c, 1);
+	table.seen = table.size;
+	await(&table, "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
+	assert_int_equal(node_number(c, 0, "frames_malformed"), 0);
+
+	/* A node that has just started takes nobody for up that it has not heard. */
+	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, 0);
+	await(&table, "^n2 +down +voter( +-){7}\r$");
+	interrupt(&table);
+	tallyctl(c, 0, &r, "status", NULL);
+	assert_int_equal(r.status, 0);
+	assert_non_null(strstr(r.out, "\nn3    down "));
+	assert_null(strchr(r.out, '\033'));
+	run_done(&r);
+}
+
+static int teardown(void **state)
+{
+	if (table.pid > 0)
+		terminal_drop(&table);
+	if (json.pid > 0)
+		terminal_drop(&json);
+	return cluster_teardown(state);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(one_node_shows_all_members_also_without_a_majority, teardown)};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
