@@ -179,6 +179,7 @@ $(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(BUILD)/tests/fuzz/fuzz.
 	@$(CC) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
 # Thirty random faults on three hosts under 2,000 writes a second: FAULTS=n SEED=n KIND=words, which the names of the faults must have.
+# LEASED=n hosts (2) have consistency=leased.
 faults: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all $(FAULTS_PROGRAM)
 	@$(FAULTS_PROGRAM)

@@ -1,4 +1,4 @@
-/* clock.h: the two clocks, in nanoseconds.
+/* clock.h: the clocks, in nanoseconds.
  * Only threads and wiring may read a clock. The raft core and apply are handed time as a value. */
 #ifndef TALLY_BASE_CLOCK_H
 #define TALLY_BASE_CLOCK_H
@@ -11,6 +11,14 @@ static inline int64_t clock_mono_ns(void)
 {
 	struct timespec ts;
 	clock_gettime(CLOCK_MONOTONIC, &ts);
+	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
+}
+
+/* The same, but it goes on while the machine is suspended: for leases that others count too. Any thread. */
+static inline int64_t clock_boot_ns(void)
+{
+	struct timespec ts;
+	clock_gettime(CLOCK_BOOTTIME, &ts);
 	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 

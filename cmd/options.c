@@ -100,10 +100,16 @@ static int set_flag(bool *to, bool on, const char *name, const char *value, char
 
 static int on_consistency(struct options *o, const char *value, char *why, size_t why_size)
 {
-	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "serial") != 0))
-		return fail(why, why_size, "consistency", "must be linearizable or serial");
-	o->linearizable = strcmp(value, "linearizable") == 0;
+	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "leased") != 0 && strcmp(value, "serial") != 0))
+		return fail(why, why_size, "consistency", "must be linearizable, leased or serial");
+	o->linearizable = strcmp(value, "serial") != 0;
+	o->store.leased = strcmp(value, "leased") == 0;
 	return 0;
+}
+
+const char *options_consistency(const struct options *o)
+{
+	return !o->linearizable ? "serial" : o->store.leased ? "leased" : "linearizable";
 }
 
 static int on_degraded(struct options *o, const char *value, char *why, size_t why_size)
@@ -462,6 +468,7 @@ static int check_whole(struct options *o, char *why, size_t why_size)
 
 static int set_paths(struct options *o, int count, char **paths, char *why, size_t why_size)
 {
+	o->store.leased &= !o->nomount; /* writes would wait for a lease that nobody uses */
 	int wanted = o->nomount ? 1 : 2;
 
 	if (count != wanted) {

@@ -35,7 +35,8 @@ static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION..
 			    "  -V  print the version           -h  print this help\n"
 			    "\n"
 			    "options (times take ms, s, m, h, d; sizes take K, M, G):\n"
-			    "  consistency=linearizable|serial   how this mount reads (linearizable)\n"
+			    "  consistency=linearizable|leased|serial\n"
+			    "                                    how this mount reads (linearizable)\n"
 			    "  degraded=fail|serial              what reads do without a majority: fail, or answer from own state (fail)\n"
 			    "  name=NAME                         the name of this node in the cluster (the host name)\n"
 			    "  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when DATA is new\n"
@@ -207,6 +208,7 @@ static int mount_it(struct daemon *d)
 		.fsname = o->fsname[0] ? o->fsname : d->data,
 		.mount_options = o->mount_words,
 		.linearizable = o->linearizable,
+		.consistency = options_consistency(o),
 		.read_only = o->read_only,
 		.allow_other = o->allow_other,
 		.acl = o->acl,
@@ -253,7 +255,7 @@ static int start_reporting(struct daemon *d)
 	d->readiness.needs_quorum = o->linearizable;
 	d->http.readiness = &d->readiness;
 	d->http.clients = d->endpoint;
-	d->http.consistency = o->linearizable ? "linearizable" : "serial";
+	d->http.consistency = options_consistency(o);
 	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
 	/* In the background, NOTIFY_SOCKET belongs to the service that ran mount(8). */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))

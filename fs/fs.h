@@ -15,7 +15,8 @@ struct fs_config {
 	const char *mountpoint;    /* absolute, from mountpoint_check; strings are borrowed until fs_free */
 	const char *fsname;        /* what df and mount show as the device */
 	const char *mount_options; /* more words for mount(8), separated by commas; may be empty */
-	bool linearizable;
+	bool linearizable;         /* also with consistency=leased: then the store passes barriers by itself */
+	const char *consistency;   /* its name; borrowed */
 	bool read_only;
 	bool allow_other;
 	bool acl;      /* the kernel checks POSIX ACLs; without it they are neither shown nor set */

@@ -73,6 +73,7 @@ static void tell_raft(const struct store_figures *f, struct writer *out)
 	counter(out, "raft_leader_changes_total", f->leaders_seen, "Leaders that this node came to know, each new term counted.");
 	counter(out, "raft_read_rounds_total", f->read_rounds_begun, "Rounds of heartbeats that this node began as the leader, for reads.");
 	counter(out, "raft_read_questions_total", f->read_questions_asked, "Read indices that this node asked the leader for.");
+	counter(out, "leased_reads_total", f->leased_reads, "Reads that this node answered alone, under its lease.");
 	counter(out, "read_barriers_total", f->barriers_asked, "Reads that asked the cluster.");
 	counter(out, "commands_total", f->commands_submitted, "Commands that were submitted on this node.");
 	gauge(out, "pending_reads", f->reads_pending, "Reads that wait for the cluster.");

@@ -40,6 +40,11 @@
 #define RAFT_TERMS_AHEAD (UINT64_C(1) << 32)
 #define RAFT_ENTRIES_AHEAD (UINT64_C(1) << 48)
 
+/* A lease for reads lasts RAFT_LEASE_MS on its holder's clock. Leader and voters respect it for RAFT_PROMISE_MS on theirs.
+ * So each clock may run 10 % fast or slow. Both are part of the protocol: no option changes them. */
+#define RAFT_LEASE_MS 200u
+#define RAFT_PROMISE_MS 250u
+
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
 /* RAFT_ENTRY_CONFIG: an encoded struct raft_members, which is in force from when the entry is in a log, committed or not (4.1). */
@@ -86,12 +91,14 @@ enum raft_message_type {
 	RAFT_APPEND_REPLY =
 		6, /* log_index: last index known to match (durable here); if reject: the log_index that was refused, and hint_* */
 	/* round (0: only tells a new commit index, and is not answered); commit: min(commit, match of the receiver); hint_index: the index
-	 * that every member has stored */
+	 * that every member has stored; hint_term: 1 asks for a promise not to vote (RAFT_PROMISE_MS) */
 	RAFT_HEARTBEAT = 7,
-	RAFT_HEARTBEAT_REPLY = 8,   /* round, echoed; log_index: the replier's last index */
+	RAFT_HEARTBEAT_REPLY = 8,   /* round, echoed; log_index: the replier's last index; hint_term: 1 if it promises */
 	RAFT_READ_INDEX = 9,        /* round: the asker's ticket */
 	RAFT_READ_INDEX_REPLY = 10, /* round: the ticket, echoed; log_index: the read index */
-	RAFT_TIMEOUT_NOW = 11       /* leadership is handed to the receiver: campaign at once (3.10) */
+	RAFT_TIMEOUT_NOW = 11,      /* leadership is handed to the receiver: campaign at once (3.10) */
+	RAFT_LEASE = 12,            /* round: the asker's ticket_base; hint_index: its stamp */
+	RAFT_LEASE_REPLY = 13       /* granted. round, hint_index: echoed; log_index: the commit index */
 };
 
 struct raft_message {
@@ -220,6 +227,7 @@ void raft_tick(struct raft *r, uint64_t now_ms);
 uint64_t raft_deadline_ms(const struct raft *r);
 
 /* A message of another member. Messages that make no sense are dropped: the network may lose, repeat, delay and reorder anything.
+ * The last raft_tick must have a time that was read after the message arrived: promises for leases count from it.
  * Appends, heartbeats and requests for votes are considered whoever sent them, since this member may be behind on the configuration (4.1);
  * answers and questions of strangers are not, except those of the leader that is followed.
  * A term far ahead (RAFT_TERMS_AHEAD) is dropped, so that no single wrong value can use terms up. While no leader is heard, the limit doubles with each
@@ -235,6 +243,16 @@ int raft_propose(struct raft *r, const void *data, uint32_t size);
 uint64_t raft_read(struct raft *r);
 /* No read up to this ticket is waited for any more: nothing is retried for their sake. */
 void raft_read_forget(struct raft *r, uint64_t ticket);
+
+/* Asks the leader for a lease. `stamp` names a moment no later than the last raft_tick, on a clock of the driver's; it is not 0, and rises.
+ * A request can get lost: the driver asks again, several times in RAFT_LEASE_MS. */
+void raft_lease_ask(struct raft *r, uint64_t stamp);
+struct raft_lease {
+	uint64_t stamp; /* of the latest request that was granted; 0: none. For RAFT_LEASE_MS from that moment on ... */
+	uint64_t index; /* ... no entry above this one is committed anywhere */
+};
+/* Any event may change it. The driver shows it to readers before it sends or applies anything. */
+struct raft_lease raft_lease(const struct raft *r);
 
 /* The saves up to this number (raft_ready's `save`) are durable, entries and hard state. The core knows what each held, and what of it
  * has been overwritten since. */

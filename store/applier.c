@@ -15,6 +15,7 @@ struct applier {
 	pthread_cond_t work;
 	struct writer queue;
 	size_t in_work; /* bytes swapped out and not applied yet */
+	uint32_t holds;
 	bool reads;
 	bool stop;
 	struct mvcc *mvcc;
@@ -98,7 +99,7 @@ static void *applier_run(void *arg)
 
 	pthread_mutex_lock(&a->mutex);
 	for (;;) {
-		while (a->queue.size == 0 && !a->reads && !a->stop)
+		while (a->queue.size > 0 ? a->holds > 0 : !a->reads && !a->stop)
 			pthread_cond_wait(&a->work, &a->mutex);
 		if (a->queue.size == 0 && !a->reads)
 			break;
@@ -165,6 +166,23 @@ void applier_wake(struct applier *a)
 	pthread_mutex_lock(&a->mutex);
 	a->reads = true;
 	pthread_cond_signal(&a->work);
+	pthread_mutex_unlock(&a->mutex);
+}
+
+bool applier_hold(struct applier *a, uint64_t index)
+{
+	pthread_mutex_lock(&a->mutex);
+	bool held = a->queue.size == 0 && a->in_work == 0 && mvcc_applied(a->mvcc) >= index;
+	a->holds += held;
+	pthread_mutex_unlock(&a->mutex);
+	return held;
+}
+
+void applier_release(struct applier *a)
+{
+	pthread_mutex_lock(&a->mutex);
+	if (--a->holds == 0 && a->queue.size > 0)
+		pthread_cond_signal(&a->work);
 	pthread_mutex_unlock(&a->mutex);
 }
 

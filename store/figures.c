@@ -64,6 +64,7 @@ void store_figures(struct store *s, struct store_figures *out)
 	out->live_bytes = mvcc.live_bytes;
 	mvcc_commit_durations(s->mvcc, &out->commits);
 	histogram_read(&s->counts.applies, &out->applies);
+	out->leased_reads = atomic_load(&s->counts.leased_reads);
 	out->barriers_asked = atomic_load(&s->counts.barriers);
 	out->commands_submitted = atomic_load(&s->counts.commands);
 	pending_counts(s->pending, &out->reads_pending, &out->writes_pending);

@@ -25,6 +25,7 @@ struct store_figures {
 	uint64_t leaders_seen;
 	uint64_t read_rounds_begun;
 	uint64_t read_questions_asked;
+	uint64_t leased_reads;   /* reads that this node answered alone, under its lease */
 	uint64_t barriers_asked; /* reads that asked the cluster */
 	uint64_t commands_submitted;
 	size_t reads_pending;

@@ -141,6 +141,12 @@ static void port_reads_confirmed(void *ctx)
 	applier_wake(s->applier);
 }
 
+static void port_lease(void *ctx, struct raft_lease lease)
+{
+	struct store *s = ctx;
+	read_lease_publish(&s->read_lease, lease);
+}
+
 static bool port_apply_is_full(void *ctx)
 {
 	struct store *s = ctx;
@@ -161,6 +167,13 @@ static void port_members_committed(void *ctx, const struct raft_members *committ
 
 /* --- the loop --- */
 
+/* The process may have stood still since the turn began, and a promise must not count from before its request. */
+static void take_replica_frame(struct store *s, const struct peer_frame *frame)
+{
+	replica_tick(s->replica, clock_mono_ns());
+	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
+}
+
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
@@ -178,7 +191,7 @@ static void take_frames(struct store *s)
 		else if (frame.kind == PEER_ROOM)
 			room_frame(s, frame.from, frame.payload, clock_mono_ns());
 		else if (s->replica)
-			replica_frame(s->replica, frame.from, frame.kind, frame.payload);
+			take_replica_frame(s, &frame);
 		if (frame.known)
 			hearing_note(&s->heard, frame.from, clock_mono_ns());
 		peer_frame_done(&frame);
@@ -227,6 +240,11 @@ static void keep_house(struct store *s, const struct raft_status *status, uint64
 	housekeeping_hashes(s);
 }
 
+static bool wants_lease(struct store *s)
+{
+	return s->config.leased && s->replica && atomic_load(&s->disk_error) == 0 && !atomic_load(&s->closing);
+}
+
 static void wait_for_work(struct store *s)
 {
 	struct pollfd fds[2] = {{.fd = s->wake_fd, .events = POLLIN}, {.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
@@ -235,6 +253,8 @@ static void wait_for_work(struct store *s)
 		due_ns = replica_deadline_ns(s->replica);
 	if (s->replica && expiry_deadline_ns(s) < due_ns)
 		due_ns = expiry_deadline_ns(s);
+	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
+		due_ns = s->read_lease.due_ns;
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
 
@@ -252,6 +272,7 @@ struct turns {
 	struct raft_status status;
 	uint64_t stored;
 	uint64_t trimmed;
+	int64_t began_boot_ns; /* read before the time that raft has */
 	int64_t house_ns;
 	int64_t room_ns;
 	bool failed;
@@ -290,6 +311,8 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	loop_take_snapshots(s);
 	timekeeping_run(s, now_ns);
 	catch_up_run(s, &t->status, now_ns);
+	if (wants_lease(s))
+		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
@@ -316,6 +339,7 @@ static void *loop_run(void *arg)
 	struct turns t = {0};
 
 	while (!atomic_load(&s->stopping)) {
+		t.began_boot_ns = clock_boot_ns();
 		int64_t now_ns = clock_mono_ns();
 		if (s->replica)
 			replica_tick(s->replica, now_ns);
@@ -343,6 +367,7 @@ void loop_make_replica(struct store *s)
 		.fetch = port_fetch,
 		.apply = port_apply,
 		.reads_confirmed = port_reads_confirmed,
+		.lease = s->config.leased ? port_lease : NULL,
 		.members = port_members,
 		.members_committed = port_members_committed,
 		.apply_is_full = port_apply_is_full,

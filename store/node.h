@@ -14,6 +14,7 @@
 #include "store/identity.h"
 #include "store/membership.h"
 #include "store/reach.h"
+#include "store/read_lease.h"
 #include "store/replica.h"
 #include "store/retention.h"
 #include "store/room.h"
@@ -48,6 +49,9 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
 void applier_replace(struct applier *a, struct mvcc *with);
 /* Some reads were confirmed. */
 void applier_wake(struct applier *a);
+/* If `index` is applied and no entry waits, nothing is applied until applier_release. Else false. Never waits; any thread, many at a time. */
+bool applier_hold(struct applier *a, uint64_t index);
+void applier_release(struct applier *a);
 /* More than APPLIER_BYTES_MAX wait. Any thread. */
 bool applier_is_full(struct applier *a);
 /* Applies what is queued, ends the thread. */
@@ -184,6 +188,7 @@ struct store {
 	/* for store_figures */
 	struct {
 		atomic_uint_fast64_t barriers;
+		atomic_uint_fast64_t leased_reads;
 		atomic_uint_fast64_t commands;
 		atomic_uint_fast64_t read_rounds;
 		atomic_uint_fast64_t read_questions;
@@ -214,6 +219,8 @@ struct store {
 	pthread_mutex_t requests_mutex;
 	struct store_op *requests;
 	atomic_bool requests_dropped;
+
+	struct read_lease read_lease;
 
 	struct reach reach; /* the loop's own */
 	atomic_bool cut_off;

@@ -123,9 +123,16 @@ static void send_held(struct replica *r)
 	}
 }
 
+static void tell_lease(struct replica *r)
+{
+	if (r->ports.lease)
+		r->ports.lease(r->ports.ctx, raft_lease(r->raft));
+}
+
 void replica_stored(struct replica *r, uint64_t save)
 {
 	raft_stored(r->raft, save);
+	tell_lease(r);
 	r->stored = save;
 	if (r->installing != 0 && r->installing <= save) {
 		r->installing = 0;
@@ -310,6 +317,7 @@ void replica_run(struct replica *r)
 		return;
 	}
 	take_pending(r);
+	tell_lease(r);
 	while (raft_has_ready(r->raft))
 		carry_out(r, raft_ready(r->raft));
 	if (pending_overdue(r->pending) || r->now_ns - r->overdue_ns >= TICK_NS)

@@ -33,6 +33,8 @@ struct replica_ports {
 	void (*apply)(void *ctx, const struct raft_entry *entries, uint32_t count);
 	/* Reads were confirmed: apply may complete some. */
 	void (*reads_confirmed)(void *ctx);
+	/* What raft_lease says, before anything is sent or applied that depends on it. NULL: this node asks for no lease. */
+	void (*lease)(void *ctx, struct raft_lease lease);
 	/* The configuration in force is another one: frames go to its members, and come from them. It may yet be taken back. */
 	void (*members)(void *ctx, const struct raft_members *in_force);
 	/* This one is committed. */

@@ -201,6 +201,8 @@ void store_status_text(struct store *s, const char *consistency, struct writer *
 	writer_line(out, "frames_replayed: %" PRIu64, t.frames_replayed);
 	writer_line(out, "requests_refused: %" PRIu64, t.requests_refused);
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
+	if (s->config.leased)
+		writer_line(out, "read_lease: %s", read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
 	timekeeping_text(s, out);
 	writer_line(out, "silent: %s", t.silent);
 }

@@ -396,9 +396,25 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
+/* As after any barrier, nothing is applied while `done` runs, and all that is applied was told to its callers. */
+static bool read_under_lease(struct store *s, struct store_op *op)
+{
+	uint64_t index;
+
+	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->disk_error) != 0 || !applier_hold(s->applier, index))
+		return false;
+	atomic_fetch_add_explicit(&s->counts.leased_reads, 1, memory_order_relaxed);
+	op->result = (struct command_result){.error = store_readable(s)};
+	op->unconfirmed = false;
+	op->done(op);
+	applier_release(s->applier);
+	return true;
+}
+
 void store_read(struct store *s, struct store_op *op)
 {
-	begin_read(s, op, s->config.degraded_serial);
+	if (!s->config.leased || !read_under_lease(s, op))
+		begin_read(s, op, s->config.degraded_serial);
 }
 
 bool store_cut_off(struct store *s)

@@ -37,6 +37,7 @@ struct store_config {
 	int64_t retain_ns;           /* history is kept for so long; 0: as retain_revisions says */
 	uint64_t retain_revisions;   /* so many revisions are kept; 0: as retain_ns says, or for ever */
 	const struct secret *secret; /* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
+	bool leased;                 /* this node holds a lease, under which store_read needs no other node */
 	bool degraded_serial;        /* store_read goes on without a quorum */
 };
 
@@ -87,7 +88,7 @@ struct store_op {
 /* done(op) once reads here include all that had completed in the cluster when this was called. -ETIMEDOUT without a quorum. Any thread. */
 void store_barrier(struct store *s, struct store_op *op);
 /* The same for a mount's reads. With degraded_serial it is done without a quorum, too, while this node hears none: at once, or as soon as that is known.
- * Reads are then of this node's own state, which never goes back. */
+ * Reads are then of this node's own state, which never goes back. With `leased`, the caller's thread may call done before this returns. */
 void store_read(struct store *s, struct store_op *op);
 /* Does this node hear no quorum? Then whatever needs one waits, and may do so in vain. A recent picture. Any thread. */
 bool store_cut_off(struct store *s);

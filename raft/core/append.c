@@ -109,7 +109,10 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 	uint64_t everywhere = m->hint_index < r->commit ? m->hint_index : r->commit;
 	if (everywhere > r->everywhere)
 		r->everywhere = everywhere;
-	if (m->round != 0)
-		core_send(r,
-			  (struct raft_message){.type = RAFT_HEARTBEAT_REPLY, .to = m->from, .round = m->round, .log_index = r->log.last});
+	if (m->round == 0)
+		return;
+	bool promises = m->hint_term != 0 && core_promise(r);
+	core_send(r,
+		  (struct raft_message){
+			  .type = RAFT_HEARTBEAT_REPLY, .to = m->from, .round = m->round, .log_index = r->log.last, .hint_term = promises});
 }

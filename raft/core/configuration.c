@@ -228,9 +228,9 @@ void configuration_append(struct raft *r, const struct raft_members *m)
 	r->flush = true;
 }
 
-static bool own_term_committed(const struct raft *r)
+bool configuration_committed(const struct raft *r)
 {
-	return log_view_term(&r->log, r->commit) == r->term;
+	return index_now(r) <= r->commit;
 }
 
 void configuration_leave_joint(struct raft *r)
@@ -266,7 +266,7 @@ static bool promotes_a_laggard(struct raft *r, const struct raft_members *next)
 int raft_change(struct raft *r, const struct raft_members *next)
 {
 	const struct raft_members *now = raft_members_now(r);
-	if (r->role != RAFT_LEADER || r->transfer_to || !own_term_committed(r))
+	if (r->role != RAFT_LEADER || r->transfer_to || !core_term_committed(r))
 		return -EAGAIN;
 	if (members_joint(now) || index_now(r) > r->commit)
 		return -EBUSY;

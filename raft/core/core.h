@@ -6,6 +6,7 @@
  *   append.c      the follower: accepting entries and heartbeats
  *   replicate.c   the leader: progress of each follower, commit, heartbeats
  *   read_index.c  reads, on the leader and on followers
+ *   read_lease.c  leases for reads, and the promises behind them
  *   configuration.c  who is a member: the configurations of the log, changes, majorities; snapshot.c members whose entries are gone
  *   log_view.c    the log; quorum.c, members.c arithmetic of majorities and members; message.c, members.c the formats */
 #ifndef TALLY_RAFT_CORE_CORE_H
@@ -27,6 +28,15 @@ enum progress_state {
 	PROGRESS_PROBE,     /* where the follower's log agrees is not known: one append at a time */
 	PROGRESS_REPLICATE, /* it agrees up to `match`: appends are sent ahead of their acknowledgements */
 	PROGRESS_SNAPSHOT   /* what it lacks has left the log: only heartbeats until it has a snapshot */
+};
+
+/* A request for a lease that the leader has not granted yet. */
+struct lease_request {
+	uint64_t boot; /* echoed, like the stamp */
+	uint64_t stamp;
+	uint64_t round;  /* the leader's last round when the request came: only later promises count */
+	uint64_t last;   /* its last index then */
+	uint64_t end_ms; /* by then the lease is over, granted or not; 0: there is no request */
 };
 
 /* What a leader knows of a member, and what a candidate knows of its vote. */
@@ -57,6 +67,9 @@ struct progress {
 	uint64_t sample_round;
 	uint64_t sample_sent;
 	uint64_t round_acked;
+	uint64_t round_promised;
+	struct lease_request lease_request;
+	uint64_t lease_end_ms; /* until then nothing commits without this member */
 	uint64_t read_waiting; /* the highest ticket it asked for that no round serves yet; 0: none */
 };
 
@@ -161,6 +174,10 @@ struct raft {
 	uint32_t rounds_count;
 	bool heartbeat_wanted;
 
+	uint64_t ticket_base;
+	uint64_t promised_ms;    /* until then this member votes for nobody, not even for itself */
+	struct raft_lease lease; /* as granted */
+
 	bool flush; /* something may have to be sent that only raft_ready works out */
 	struct message_queue send;
 	struct message_queue send_stored;
@@ -188,6 +205,8 @@ struct progress *core_member(struct raft *r, uint64_t id);
 bool core_votes(const struct raft *r);
 /* No other member's vote counts. */
 bool core_only_voter(const struct raft *r);
+/* An entry of the present term is committed. Only from then on does a leader know all that is (6.4, step 1). */
+bool core_term_committed(const struct raft *r);
 /* A leader: heard from within the last election timeout. */
 bool core_recent(const struct raft *r, const struct progress *p);
 /* A leader: there is no room for a proposal of this size now. */
@@ -213,7 +232,7 @@ void core_become_follower(struct raft *r, uint64_t term, uint64_t leader);
 void core_reset_election(struct raft *r);
 void core_election_tick(struct raft *r);
 /* A member that hears a leader, or is one, takes no part in elections (4.2.3, 6.4.1). */
-bool core_in_lease(const struct raft *r);
+bool core_hears_leader(const struct raft *r);
 /* The hard state became durable: a candidate may count its own vote. */
 void core_vote_stored(struct raft *r);
 void core_handle_vote(struct raft *r, const struct raft_message *m);
@@ -260,6 +279,8 @@ bool configuration_decode(const struct raft_entry *e, struct raft_members *out);
 /* This member may be elected: it votes, or the configuration that ends that is not known to be committed. The old majority may have no other
  * member with that entry, and those without it could not be elected (4.2.2, figure 4.6). It does not count itself. */
 bool configuration_eligible(const struct raft *r);
+/* The configuration in force is committed. */
+bool configuration_committed(const struct raft *r);
 /* The leader: adds an entry that holds `m`. */
 void configuration_append(struct raft *r, const struct raft_members *m);
 /* The leader: begins to leave a joint configuration that is committed. */
@@ -289,5 +310,21 @@ void core_read_confirm(struct raft *r);
 void core_read_ask(struct raft *r);
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m);
 void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
+
+/* --- read_lease.c --- */
+/* Promises not to vote for RAFT_PROMISE_MS; false if this member can't. */
+bool core_promise(struct raft *r);
+/* A promise keeps this member from voting. */
+bool core_promised(const struct raft *r);
+void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m);
+void core_handle_lease_reply(struct raft *r, const struct raft_message *m);
+/* The leader: requests wait, so heartbeats ask for promises. */
+bool core_lease_wanted(const struct raft *r);
+/* The leader: grants the requests that it can. */
+void core_lease_grant(struct raft *r);
+/* The leader: the highest index that the leases allow it to commit. */
+uint64_t core_lease_limit(const struct raft *r);
+/* When the next lease or promise ends; UINT64_MAX: there is none. */
+uint64_t core_lease_deadline_ms(const struct raft *r);
 
 #endif

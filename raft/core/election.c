@@ -41,7 +41,7 @@ void core_become_follower(struct raft *r, uint64_t term, uint64_t leader)
 	enter_role(r, RAFT_FOLLOWER, leader);
 }
 
-bool core_in_lease(const struct raft *r)
+bool core_hears_leader(const struct raft *r)
 {
 	return r->role == RAFT_LEADER || (r->leader != 0 && r->now_ms - r->heard_ms < r->election_ms);
 }
@@ -111,7 +111,7 @@ static void count_votes(struct raft *r)
 
 void core_vote_stored(struct raft *r)
 {
-	if (r->role != RAFT_CANDIDATE || !own_vote_stored(r) || r->members[r->self].vote == VOTE_GRANTED)
+	if (r->role != RAFT_CANDIDATE || !own_vote_stored(r) || core_promised(r) || r->members[r->self].vote == VOTE_GRANTED)
 		return;
 	r->members[r->self].vote = VOTE_GRANTED;
 	count_votes(r);
@@ -168,6 +168,9 @@ void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
+	/* The candidate asks again. By now this member is in its term, so the old leader gets no new promise. */
+	if (granted && m->type == RAFT_VOTE && core_promised(r))
+		return;
 	struct raft_message reply = {
 		.type = m->type == RAFT_PREVOTE ? RAFT_PREVOTE_REPLY : RAFT_VOTE_REPLY,
 		.to = m->from,

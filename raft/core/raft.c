@@ -36,7 +36,8 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->vote = r->durable_vote = config->hard.vote;
 	r->commit_hint = config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
-	r->read_last = r->read_done = r->read_asked = config->ticket_base;
+	r->read_last = r->read_done = r->read_asked = r->ticket_base = config->ticket_base;
+	core_promise(r); /* it has forgotten what it promised before the restart */
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last;
 	configuration_begin(r, config->applied, config->members);
@@ -76,10 +77,21 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 	return 0;
 }
 
+/* A lease or a promise has ended, which may have held back a commit or this member's own vote. */
+static void count_again(struct raft *r)
+{
+	core_vote_stored(r);
+	if (r->role == RAFT_LEADER && core_advance_commit(r))
+		r->flush = true;
+}
+
 void raft_tick(struct raft *r, uint64_t now_ms)
 {
 	uint64_t slept_ms = now_ms > r->now_ms ? now_ms - r->now_ms : 0;
+	bool lease_ends = now_ms >= core_lease_deadline_ms(r);
 	r->now_ms += slept_ms;
+	if (lease_ends)
+		count_again(r);
 	if (r->role == RAFT_LEADER)
 		core_leader_tick(r, slept_ms);
 	else
@@ -92,7 +104,7 @@ static uint64_t earlier(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-uint64_t raft_deadline_ms(const struct raft *r)
+static uint64_t role_deadline_ms(const struct raft *r)
 {
 	const uint64_t hour_ms = 3600u * 1000;
 	uint64_t due = r->now_ms + hour_ms;
@@ -107,6 +119,16 @@ uint64_t raft_deadline_ms(const struct raft *r)
 	if (r->role != RAFT_FOLLOWER)
 		due = earlier(due, r->resend_due_ms);
 	return r->asks_count > 0 ? earlier(due, r->ask_due_ms) : due;
+}
+
+uint64_t raft_deadline_ms(const struct raft *r)
+{
+	return r->role == RAFT_FOLLOWER ? role_deadline_ms(r) : earlier(role_deadline_ms(r), core_lease_deadline_ms(r));
+}
+
+bool core_term_committed(const struct raft *r)
+{
+	return log_view_term(&r->log, r->commit) == r->term;
 }
 
 struct progress *core_member(struct raft *r, uint64_t id)
@@ -157,7 +179,7 @@ static bool meet_term(struct raft *r, const struct raft_message *m)
 	if (m->term == r->term)
 		return true;
 	bool asks_vote = m->type == RAFT_PREVOTE || m->type == RAFT_VOTE;
-	if (asks_vote && !m->transfer && core_in_lease(r))
+	if (asks_vote && !m->transfer && core_hears_leader(r))
 		return false;
 	/* A pre-vote asks about a term that nobody is in yet. */
 	if (m->type == RAFT_PREVOTE || (m->type == RAFT_PREVOTE_REPLY && !m->reject))
@@ -173,8 +195,11 @@ static void step_leader(struct raft *r, struct progress *p, const struct raft_me
 		core_handle_append_reply(r, p, m);
 	else if (m->type == RAFT_HEARTBEAT_REPLY)
 		core_handle_heartbeat_reply(r, p, m);
+	else if (m->type == RAFT_LEASE)
+		core_handle_lease(r, p, m);
 	else
 		core_handle_read_index(r, p, m);
+	core_lease_grant(r);
 }
 
 /* A member may be behind on the configuration, so these are heard whoever sends them: they prove themselves by their term and log (4.1). */
@@ -245,11 +270,15 @@ void raft_step(struct raft *r, const struct raft_message *m)
 	case RAFT_APPEND_REPLY:
 	case RAFT_HEARTBEAT_REPLY:
 	case RAFT_READ_INDEX:
+	case RAFT_LEASE:
 		if (r->role == RAFT_LEADER)
 			step_leader(r, p, m);
 		break;
 	case RAFT_READ_INDEX_REPLY:
 		core_handle_read_index_reply(r, m);
+		break;
+	case RAFT_LEASE_REPLY:
+		core_handle_lease_reply(r, m);
 		break;
 	case RAFT_TIMEOUT_NOW:
 		core_handle_timeout_now(r);

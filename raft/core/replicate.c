@@ -29,7 +29,8 @@ void core_lead(struct raft *r)
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);
 		p->snapshot_asked = false;
-		p->match = p->commit_sent = p->round_acked = 0;
+		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms = 0;
+		p->lease_request = (struct lease_request){0};
 		p->heard_ms = r->now_ms;
 	}
 	r->round = 0;
@@ -105,7 +106,7 @@ bool core_advance_commit(struct raft *r)
 	uint64_t stored[PLACES_MAX];
 	for (uint32_t i = 0; i < r->members_count; i++)
 		stored[i] = i == r->self ? r->stored : r->members[i].match;
-	uint64_t index = configuration_reached(r, stored);
+	uint64_t index = least(configuration_reached(r, stored), core_lease_limit(r));
 	if (index <= r->commit || log_view_term(&r->log, index) != r->term)
 		return false;
 	core_commit_to(r, index);
@@ -202,8 +203,12 @@ static void replicate_to(struct raft *r, struct progress *p)
 static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, uint64_t everywhere)
 {
 	uint64_t commit = least(r->commit, p->match);
-	core_send(r,
-		  (struct raft_message){.type = RAFT_HEARTBEAT, .to = p->id, .round = round, .commit = commit, .hint_index = everywhere});
+	core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT,
+					   .to = p->id,
+					   .round = round,
+					   .commit = commit,
+					   .hint_index = everywhere,
+					   .hint_term = round != 0 && core_lease_wanted(r)});
 	if (commit > p->commit_sent)
 		p->commit_sent = commit;
 	if (round != 0 && p->sample_round == 0) {
@@ -295,6 +300,8 @@ void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struc
 		return;
 	if (p->sample_round != 0 && m->round >= p->sample_round)
 		find_losses(r, p, m->log_index);
+	if (m->hint_term != 0 && m->round > p->round_promised)
+		p->round_promised = m->round;
 	if (m->round > p->round_acked) {
 		p->round_acked = m->round;
 		core_read_confirm(r);

@@ -519,6 +519,12 @@ static void linearizable_mounts_show_nothing_torn_and_nothing_old(void **state)
 	hunt("timeout=30s", true);
 }
 
+static void leased_mounts_show_nothing_torn_and_nothing_old(void **state)
+{
+	(void)state;
+	hunt("timeout=30s,consistency=leased", true);
+}
+
 static void serial_mounts_show_nothing_torn_and_never_go_back(void **state)
 {
 	(void)state;
@@ -531,6 +537,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(linearizable_mounts_show_nothing_torn_and_nothing_old),
+		TEST(leased_mounts_show_nothing_torn_and_nothing_old),
 		TEST(serial_mounts_show_nothing_torn_and_never_go_back),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

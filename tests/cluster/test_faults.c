@@ -9,8 +9,11 @@ static struct fault_run run;
 
 static void up(int nodes)
 {
-	run = (struct fault_run){
-		.load = {.threads_per_node = 3, .writes_per_second = 400, .seed = 1}, .before_ms = 300, .during_ms = 1500, .after_ms = 500};
+	run = (struct fault_run){.load = {.threads_per_node = 3, .writes_per_second = 400, .seed = 1},
+				 .leased = 3,
+				 .before_ms = 300,
+				 .during_ms = 1500,
+				 .after_ms = 500};
 	fault_run_up(&run, nodes);
 }
 

@@ -41,6 +41,7 @@ static void nothing_is_lost_by_many_faults(void **state)
 	enum fault_kind kinds[FAULT_KINDS];
 	const char *words = getenv("KIND");
 	struct fault_run run = {.load = {.threads_per_node = THREADS_PER_NODE, .writes_per_second = WRITES_PER_SECOND, .seed = seed},
+				.leased = (1u << setting("LEASED", 2) % 4) - 1,
 				.before_ms = 1000,
 				.after_ms = 1000};
 	fault_run_up(&run, 3);

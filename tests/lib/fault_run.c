@@ -36,6 +36,9 @@ void fault_run_up(struct fault_run *r, int nodes)
 	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
 	assert_int_equal(chmod(secret, 0600), 0);
 	snprintf(c->options, sizeof(c->options), "secret=%s", secret);
+	for (int i = 0; i < nodes; i++)
+		if (r->leased >> i & 1)
+			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "consistency=leased");
 	netns_up(c);
 	why = faults_disks(c, DISK_MEGABYTES);
 	if (why)

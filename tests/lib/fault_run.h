@@ -10,7 +10,8 @@
 struct fault_run {
 	struct cluster *cluster;
 	struct mixed_config load;
-	int before_ms; /* load before the fault, under it, and after it was healed */
+	uint32_t leased; /* a bit for each node with consistency=leased */
+	int before_ms;   /* load before the fault, under it, and after it was healed */
 	int during_ms;
 	int after_ms;
 	int rounds; /* so far */

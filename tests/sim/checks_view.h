@@ -95,6 +95,8 @@ void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint
 void checks_note_dates(const struct machine *machine, const struct mvcc *m, int64_t time_ns);
 /* A file that was written after all clocks had been put right. */
 void checks_note_late_file(const struct machine *m, const struct record *r);
+/* Compares the leases of all machines with what is committed. */
+void checks_leases(void);
 /* Votes that are about to be told. */
 void checks_note_votes(const struct machine *m, const struct raft_ready *ready);
 

@@ -30,6 +30,7 @@ struct call {
 	struct store_op op; /* first: done() casts back */
 	struct wait_list waiter;
 	bool done;
+	struct fiber *done_by;
 };
 
 /* A version of a key is the same wherever it is read. */
@@ -103,6 +104,7 @@ static void on_done(struct store_op *op)
 {
 	struct call *call = (struct call *)op;
 	call->done = true;
+	call->done_by = fiber_now;
 	wake_all(&call->waiter);
 }
 
@@ -135,7 +137,9 @@ static int barrier(struct client *c)
 	struct call *call = calloc(1, sizeof(*call));
 	struct store *s = c->machine->store;
 	call->op.done = on_done;
-	store_barrier(s, &call->op);
+	store_read(s, &call->op);
+	if (call->done_by == fiber_now)
+		happened(HAPPENED_leased_read, c->machine->number, 0, 0);
 	await(call, s);
 	int error = call->op.result.error;
 	free(call);

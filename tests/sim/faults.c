@@ -195,7 +195,7 @@ static void keep_old_leader(struct machine *m)
 	for (uint32_t i = 0; i < machines_count; i++) {
 		if (!checks_leads(&machines[i]))
 			continue;
-		machine_set_rate(&machines[i], draw_between(150, 500));
+		machine_set_rate(&machines[i], machine_settings.leased ? 1000 - machine_settings.drift_permille : draw_between(150, 500));
 		isolate(&machines[i]);
 		if (machines_count > 3 && one_in(2))
 			keep_company(i + 1, (i + 1) % machines_count + 1);
@@ -275,7 +275,11 @@ static void jump_clock(struct machine *m)
 
 static void change_rate(struct machine *m)
 {
-	machine_set_rate(m, one_in(2) ? draw_between(800, 1250) : draw_between(300, 3000));
+	int64_t drift = machine_settings.drift_permille;
+	if (machine_settings.leased)
+		machine_set_rate(m, 1000 + (one_in(3) ? draw_between(-drift, drift) : one_in(2) ? -drift : drift));
+	else
+		machine_set_rate(m, one_in(2) ? draw_between(800, 1250) : draw_between(300, 3000));
 }
 
 /* It is put right, or minutes to weeks off. Before anything is written there is no time that could go on. */
@@ -318,8 +322,9 @@ static bool is_possible(enum fault_kind kind)
 		return one_in(4);
 	case FAULT_WRONG_DATE:
 		return machine_settings.wrong_clock != 0;
-	case FAULT_OLD_LEADER:
 	case FAULT_CLOCK_JUMP:
+		return machine_settings.wrong_clock == 0 && !machine_settings.leased;
+	case FAULT_OLD_LEADER:
 	case FAULT_CLOCK_RATE:
 		return machine_settings.wrong_clock == 0;
 	default:
@@ -333,6 +338,8 @@ void faults_begin(int64_t until_ns)
 	faults_apart_ns = draw_between(300, 4000) * MS;
 	healed = false;
 	enabled_count = 0;
+	for (uint32_t i = 0; machine_settings.leased && i < machines_count; i++)
+		change_rate(&machines[i]);
 	uint64_t keep = draw_between(1, 3);
 	for (uint32_t kind = 0; kind < FAULTS_COUNT; kind++)
 		if ((draw_below(4) < keep || kind == FAULT_WRONG_DATE) && is_possible(kind))

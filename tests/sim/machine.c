@@ -122,6 +122,7 @@ static void describe(const struct machine *m, struct store_config *c)
 		.timeout_ns = machine_settings.timeout_ns,
 		.heartbeat_ms = machine_settings.heartbeat_ms,
 		.election_ms = machine_settings.election_ms,
+		.leased = machine_settings.leased >> (m->number - 1) & 1,
 		.max_file = 64u << 20,
 		.retain_revisions = machine_settings.retain_revisions,
 		.retain_ns = machine_settings.retain_ns,

@@ -7,6 +7,7 @@
 
 #define MACHINES_MAX 8u
 #define MACHINE_FDS 16u
+#define MACHINE_DRIFT_ALLOWED 100 /* permille by which a clock may run fast or slow where there are leases */
 
 enum death { DEATH_NONE, DEATH_KILL, DEATH_POWER };
 
@@ -68,6 +69,8 @@ struct machine_settings {
 	uint64_t retain_revisions; /* 0: all */
 	int64_t retain_ns;         /* 0: for ever */
 	uint32_t wrong_clock;      /* the machine whose date may be wrong; 0: none */
+	uint32_t leased;           /* a bit for each machine that reads under a lease */
+	uint32_t drift_permille;   /* with leases: how much a clock runs fast or slow at most */
 };
 extern struct machine_settings machine_settings;
 

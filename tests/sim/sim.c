@@ -2,6 +2,7 @@
  *
  *	SEED=n [TRACE=1]     that run, twice: both must be the same; TRACE=1 prints all that happens
  *	RUNS=n [FROM=s]      n runs with the seeds from s (1) on, on all processors
+ *	DRIFT=p              with either: every run has leases, and clocks run up to p % fast or slow. Above 10, stale reads are to be found
  *
  * Exit status 0: nothing was violated. */
 #include "tests/sim/campaign.h"
@@ -39,6 +40,7 @@ int main(void)
 	struct campaign c;
 	uint64_t seed = number("SEED", 0);
 	simulation_setup();
+	simulation_use_leases((uint32_t)number("DRIFT", 0) % 100);
 	if (seed != 0)
 		return replay(seed, number("TRACE", 0) != 0);
 	campaign_run(&c, number("FROM", 1), number("RUNS", 200), (uint32_t)number("JOBS", 0));

@@ -21,6 +21,24 @@ void simulation_setup(void)
 
 static enum admin_mode admin_mode_now;
 
+static uint32_t drift_given;
+
+void simulation_use_leases(uint32_t drift_percent)
+{
+	drift_given = 10 * drift_percent;
+}
+
+/* Promises matter most where an election takes less time than they last. */
+static void begin_leases(void)
+{
+	machine_settings.leased = one_in(2) ? UINT32_MAX : (uint32_t)draw() | 1;
+	machine_settings.drift_permille = drift_given ? drift_given : MACHINE_DRIFT_ALLOWED;
+	if (one_in(2)) {
+		machine_settings.election_ms = (uint32_t)draw_between(120, 300);
+		machine_settings.heartbeat_ms = 50;
+	}
+}
+
 static void begin_cluster(void)
 {
 	static const uint32_t sizes[] = {3, 3, 3, 3, 5, 5, 2, 1, 4};
@@ -35,8 +53,10 @@ static void begin_cluster(void)
 	};
 	machine_settings.first_members = sizes[draw_below(sizeof(sizes) / sizeof(sizes[0]))];
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
+	if (drift_given || one_in(3))
+		begin_leases();
 	/* With two clocks nobody could tell which one is wrong. */
-	if (machine_settings.first_members > 2 && one_in(3)) {
+	if (!machine_settings.leased && machine_settings.first_members > 2 && one_in(3)) {
 		machine_settings.wrong_clock = 1 + (uint32_t)draw_below(machine_settings.first_members);
 		machine_settings.retain_ns = 20 * SECOND;
 		machine_settings.retain_revisions = 0;

@@ -24,6 +24,7 @@ static void nothing_is_violated_in_any_schedule(void **state)
 	assert_int_equal(c.runs, seeds);
 	assert_true(c.counts[HAPPENED_write_done] > 50 * seeds);
 	assert_true(c.counts[HAPPENED_read_done] > 50 * seeds);
+	assert_true(c.counts[HAPPENED_leased_read] > seeds);
 	assert_true(c.counts[HAPPENED_leader] > seeds);
 }
 

@@ -211,7 +211,7 @@ static void leadership_is_never_handed_to_a_learner(void **unused)
 	net_free(n);
 }
 
-static void the_only_voter_leads_at_once_and_its_learners_follow(void **unused)
+static void the_only_voter_waits_for_leases_only_and_its_learners_follow(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(1, 1);
@@ -221,7 +221,9 @@ static void the_only_voter_leads_at_once_and_its_learners_follow(void **unused)
 	net_crash(n, 1);
 	net_start(n, 1);
 	assert_true(raft_deadline_ms(net_raft(n, 1)) <= n->now_ms);
-	net_run(n, 20);
+	net_run(n, RAFT_PROMISE_MS - 10);
+	assert_int_equal(net_leader(n), 0);
+	net_run(n, 10);
 	assert_int_equal(net_leader(n), 1);
 	net_run(n, 60);
 	assert_int_equal(net_status(n, 2).leader, 1);
@@ -865,7 +867,7 @@ int main(void)
 		cmocka_unit_test(a_learner_reads_like_any_follower),
 		cmocka_unit_test(a_learner_never_campaigns_but_notices_that_its_leader_is_gone),
 		cmocka_unit_test(leadership_is_never_handed_to_a_learner),
-		cmocka_unit_test(the_only_voter_leads_at_once_and_its_learners_follow),
+		cmocka_unit_test(the_only_voter_waits_for_leases_only_and_its_learners_follow),
 		cmocka_unit_test(a_member_without_a_configuration_neither_campaigns_nor_votes),
 		cmocka_unit_test(a_member_without_a_configuration_follows_any_leader_and_has_its_configuration),
 		cmocka_unit_test(a_member_votes_for_a_candidate_that_it_does_not_know),

@@ -126,8 +126,10 @@ NET_FN const char *net_type(uint8_t type)
 					    "heartbeat-reply",
 					    "read-index",
 					    "read-index-reply",
-					    "timeout-now"};
-	return names[type <= RAFT_TIMEOUT_NOW ? type : 0];
+					    "timeout-now",
+					    "lease",
+					    "lease-reply"};
+	return names[type <= RAFT_LEASE_REPLY ? type : 0];
 }
 
 NET_FN void net_describe(FILE *out, const struct raft_message *m)
@@ -819,7 +821,11 @@ NET_FN void net_give_log(struct net *n, uint64_t id, const char *terms, uint64_t
 		net_disk_put(node, i, &e);
 	}
 	node->hard = (struct raft_hard_state){.term = term};
+	/* It has started long enough ago to vote. */
+	n->now_ms -= RAFT_PROMISE_MS;
 	net_start(n, id);
+	n->now_ms += RAFT_PROMISE_MS;
+	raft_tick(node->raft, n->now_ms);
 }
 
 NET_FN void net_step(struct net *n, struct raft_message m)

@@ -81,6 +81,7 @@ struct world {
 	uint64_t acknowledged[OPS_MAX];
 	uint64_t acknowledged_count;
 	int loss_percent;
+	bool healed;
 	uint64_t elections;
 };
 
@@ -203,7 +204,7 @@ static bool port_date(void *ctx, struct span command)
 {
 	struct node *n = ctx;
 	(void)command;
-	return ++n->dated % 8 != 0;
+	return the_world->healed || ++n->dated % 8 != 0;
 }
 
 static void start_node(struct world *w, struct node *n)
@@ -373,6 +374,7 @@ static void run_world(uint64_t seed, bool crashes)
 		step(w);
 	}
 	w->loss_percent = 0;
+	w->healed = true;
 	for (int i = 0; i < NODES; i++)
 		if (!w->nodes[i].up)
 			start_node(w, &w->nodes[i]);

@@ -1,0 +1,146 @@
+/* read_lease.c: leases under which a member reads without asking anybody. docs/internals/raft.md has the argument.
+ *
+ *	member  --RAFT_LEASE-->  leader  --heartbeat-->  voters, which promise not to vote for RAFT_PROMISE_MS
+ *	member  <--RAFT_LEASE_REPLY--  leader, once a majority has promised
+ *
+ * The member counts RAFT_LEASE_MS from before it asked. All others count the longer RAFT_PROMISE_MS from a later moment. */
+#include "raft/core/core.h"
+
+/* Requests that arrive within this time share a round of heartbeats. */
+#define GATHER_MS 10
+
+static uint64_t lease_max(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+/* --- a voter --- */
+
+bool core_promise(struct raft *r)
+{
+	/* After a restart, only a term on the disk tells that there may be a promise to keep. */
+	if (r->durable_term == 0)
+		return false;
+	r->promised_ms = r->now_ms + RAFT_PROMISE_MS;
+	return true;
+}
+
+bool core_promised(const struct raft *r)
+{
+	bool alone = r->members_count == 1 && configuration_committed(r);
+	return !alone && r->now_ms < r->promised_ms;
+}
+
+/* --- a holder --- */
+
+void raft_lease_ask(struct raft *r, uint64_t stamp)
+{
+	const struct raft_message m = {.type = RAFT_LEASE, .to = r->leader, .round = r->ticket_base, .hint_index = stamp};
+
+	if (r->role == RAFT_LEADER)
+		core_handle_lease(r, &r->members[r->self], &m);
+	else if (r->leader != 0)
+		core_send(r, m);
+}
+
+void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
+{
+	/* A stamp of an earlier run may be from another clock. */
+	if (m->round != r->ticket_base)
+		return;
+	r->lease.stamp = lease_max(r->lease.stamp, m->hint_index);
+	r->lease.index = lease_max(r->lease.index, m->log_index);
+}
+
+struct raft_lease raft_lease(const struct raft *r)
+{
+	bool decides = r->role == RAFT_LEADER && core_term_committed(r);
+	uint64_t index = decides ? r->commit : lease_max(r->commit, r->stored);
+
+	return (struct raft_lease){.stamp = r->lease.stamp, .index = lease_max(index, r->lease.index)};
+}
+
+/* --- the leader --- */
+
+static bool lease_waits(const struct raft *r, const struct progress *p)
+{
+	return r->now_ms < p->lease_request.end_ms;
+}
+
+void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m)
+{
+	/* If each request replaced the one before, none would be granted on a slow network. */
+	if (p->departing || lease_waits(r, p))
+		return;
+	p->lease_request = (struct lease_request){
+		.boot = m->round, .stamp = m->hint_index, .round = r->round, .last = r->log.last, .end_ms = r->now_ms + RAFT_PROMISE_MS};
+	core_lease_grant(r);
+	if (lease_waits(r, p) && r->heartbeat_due_ms > r->now_ms + GATHER_MS)
+		r->heartbeat_due_ms = r->now_ms + GATHER_MS;
+}
+
+bool core_lease_wanted(const struct raft *r)
+{
+	for (uint32_t i = 0; i < r->members_count; i++)
+		if (lease_waits(r, &r->members[i]))
+			return true;
+	return false;
+}
+
+static void lease_grant(struct raft *r, struct progress *p)
+{
+	const struct lease_request q = p->lease_request;
+	const struct raft_message m = {
+		.type = RAFT_LEASE_REPLY, .to = p->id, .round = q.boot, .hint_index = q.stamp, .log_index = r->commit};
+
+	p->lease_request = (struct lease_request){0};
+	p->lease_end_ms = q.end_ms;
+	r->promised_ms = lease_max(r->promised_ms, q.end_ms);
+	if (p->id == r->id)
+		core_handle_lease_reply(r, &m);
+	else
+		core_send(r, m);
+}
+
+void core_lease_grant(struct raft *r)
+{
+	uint64_t rounds[PLACES_MAX];
+
+	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r))
+		return;
+	for (uint32_t i = 0; i < r->members_count; i++)
+		rounds[i] = i == r->self ? UINT64_MAX : r->members[i].round_promised;
+	uint64_t promised = configuration_reached(r, rounds);
+	for (uint32_t i = 0; i < r->members_count; i++) {
+		struct progress *p = &r->members[i];
+		/* A holder whose disk hangs would hold up all writes for as long as it got new leases. */
+		bool keeps_up = i == r->self || p->match >= p->lease_request.last;
+		if (lease_waits(r, p) && !p->departing && keeps_up && promised > p->lease_request.round)
+			lease_grant(r, p);
+	}
+}
+
+uint64_t core_lease_limit(const struct raft *r)
+{
+	uint64_t limit = UINT64_MAX;
+
+	/* The majorities of later configurations need not contain a voter that has promised. */
+	if (!configuration_committed(r) && r->now_ms < r->promised_ms)
+		return r->commit;
+	for (uint32_t i = 0; i < r->members_count; i++) {
+		const struct progress *p = &r->members[i];
+		if (i != r->self && r->now_ms < p->lease_end_ms && p->match < limit)
+			limit = p->match;
+	}
+	return limit;
+}
+
+uint64_t core_lease_deadline_ms(const struct raft *r)
+{
+	uint64_t due = r->now_ms < r->promised_ms ? r->promised_ms : UINT64_MAX;
+
+	for (uint32_t i = 0; r->role == RAFT_LEADER && i < r->members_count; i++)
+		if (r->now_ms < r->members[i].lease_end_ms && r->members[i].lease_end_ms < due)
+			due = r->members[i].lease_end_ms;
+	return due;
+}
