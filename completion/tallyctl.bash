@@ -1,0 +1,123 @@
+# bash completion for tallyctl(1). The helpers use the local variables of _tallyctl.
+
+_tallyctl_words() {
+	mapfile -t -O "${#COMPREPLY[@]}" COMPREPLY < <(compgen -W "$1" -- "$cur")
+}
+
+# -f: files, -d: directories, -c: commands
+_tallyctl_local() {
+	compopt -o filenames 2>/dev/null
+	mapfile -t -O "${#COMPREPLY[@]}" COMPREPLY < <(compgen "$1" -- "$cur")
+}
+
+_tallyctl_ask() {
+	"${words[0]}" "${reach[@]}" --timeout 1s "$@" 2>/dev/null
+}
+
+# Other users choose these names, so they must never reach compgen -W, which expands its words.
+_tallyctl_keys() {
+	local key rest typed=${cur//\\/}
+	while IFS= read -r key; do
+		[[ $key == "$typed"* ]] || continue
+		rest=${key#"$typed"}
+		[[ $rest == */* ]] && key=$typed${rest%%/*}/
+		printf -v key %q "$key"
+		COMPREPLY+=("${key#"$kept"}")
+	done < <(_tallyctl_ask get --prefix --keys-only --consistency serial --limit 10000 -- "$typed")
+	[[ ${COMPREPLY[0]-} == */ ]] && compopt -o nospace 2>/dev/null
+}
+
+_tallyctl_members() {
+	local name _
+	while read -r _ name _; do
+		[[ $name == "$cur"* ]] && printf -v name %q "$name" && COMPREPLY+=("$name")
+	done < <(_tallyctl_ask member list)
+}
+
+_tallyctl_options() {
+	_tallyctl_words '--endpoints --secret --balance --timeout --output --help --version'
+	case ${args[0]-} in
+	get) _tallyctl_words '--prefix --rev --consistency --limit --keys-only --count-only' ;;
+	put) _tallyctl_words --lease ;;
+	del) _tallyctl_words --recursive ;;
+	log) _tallyctl_words '--since --limit' ;;
+	diff) _tallyctl_words --keys-only ;;
+	rollback) _tallyctl_words --dry-run ;;
+	publish) _tallyctl_words '--dry-run --confirm --exclude' ;;
+	watch) _tallyctl_words '--prefix --rev' ;;
+	on-change) _tallyctl_words '--settle --test' ;;
+	status) _tallyctl_words --watch ;;
+	member) _tallyctl_words --learner ;;
+	lease) _tallyctl_words '--once --keys' ;;
+	lock | elect) _tallyctl_words --ttl ;;
+	snapshot) _tallyctl_words --consistency ;;
+	esac
+}
+
+_tallyctl_value() {
+	case $option in
+	--endpoints) _tallyctl_local -d ;;
+	--secret) _tallyctl_local -f ;;
+	--test) _tallyctl_local -c ;;
+	--balance) _tallyctl_words 'round_robin random least_connections weighted' ;;
+	--output) _tallyctl_words 'text json' ;;
+	--consistency) _tallyctl_words 'serial linearizable' ;;
+	esac
+}
+
+_tallyctl_argument() {
+	case ${#args[@]}:${args[0]-}:${args[1]-} in
+	0:*) _tallyctl_words 'get put del history log diff rollback publish txn watch on-change status
+		member move-leader lease lock elect check compact endpoint snapshot recover' ;;
+	1:member:) _tallyctl_words 'list add promote remove' ;;
+	1:lease:) _tallyctl_words 'grant revoke keepalive timetolive list' ;;
+	1:endpoint:) _tallyctl_words 'status health hash' ;;
+	1:snapshot:) _tallyctl_words 'save restore status' ;;
+	1:check:) _tallyctl_words perf ;;
+	1:publish:) _tallyctl_words confirm && _tallyctl_local -d ;;
+	2:publish:confirm) ;;
+	1:get: | 1:put: | 1:del: | 1:history: | 1:log: | 1:rollback: | 1:watch: | 1:on-change: | \
+		[23]:diff:* | 2:publish:*) _tallyctl_keys ;;
+	1:move-leader: | 2:member:promote | 2:member:remove) _tallyctl_members ;;
+	1:recover: | 3:snapshot:restore) _tallyctl_local -d ;;
+	2:lock:* | 2:on-change:*) _tallyctl_local -c ;;
+	2:snapshot:* | *:lock:?* | *:on-change:?*) _tallyctl_local -f ;;
+	esac
+}
+
+_tallyctl() {
+	local words=() args=() reach=() word cur kept option= ended= glue=
+	COMPREPLY=()
+	# bash has split the words at "=" and ":". It replaces only the last part.
+	for word in "${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
+		if [[ $glue || $word == [=:] ]]; then words[-1]+=$word; else words+=("$word"); fi
+		if [[ $word == [=:] ]]; then glue=yes; else glue=; fi
+	done
+	cur=${words[-1]}
+	kept=${cur%"${cur##*[=:]}"}
+	for word in "${words[@]:1:${#words[@]}-2}"; do
+		case $ended${option:+$option=}$word in
+		--endpoints=* | --secret=*) reach+=($option "${word/#\~\//$HOME/}") ;;
+		--endpoints | --secret | --balance | --timeout | --output | --rev | --consistency | --limit | \
+			--lease | --ttl | --since | --confirm | --exclude | --settle | --test)
+			option=$word
+			continue
+			;;
+		--) ended=yes ;;
+		-?*) ;;
+		*) args+=("$word") ;;
+		esac
+		option=
+	done
+	[[ $ended$cur == --*=* ]] && option=${cur%%=*} cur=${cur#*=}
+	if [[ $option ]]; then
+		_tallyctl_value
+	elif [[ $ended$cur == -* ]]; then
+		_tallyctl_options
+	else
+		_tallyctl_argument
+	fi
+	return 0
+}
+
+complete -F _tallyctl tallyctl
