@@ -9,6 +9,7 @@
 #   make locks      the holder of a lock killed a hundred times: LOCK_ROUNDS=n
 #   make faults     real faults on three hosts under load     make fuzz     the fuzz targets, a minute each: FUZZ_SECONDS=n
 #   make install    PREFIX=/usr/local DESTDIR=                make deps     the Debian packages that are missing
+#   make deb        the Debian package, checked by lintian    make check-deb    docs/operations.md with it, on fresh Debian 12 systems
 
 ifeq ($(origin CC),default)
 CC := gcc
@@ -16,6 +17,10 @@ endif
 BUILD   ?= build
 PREFIX  ?= /usr/local
 DESTDIR ?=
+# mount(8) looks for its helpers only in /sbin. An installation in a private place stays there.
+SBINDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/sbin
+UNITDIR ?= $(PREFIX)/lib/systemd/system
+ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
 PKGS    := fuse3 lmdb nanomsg libsodium libmicrohttpd
 OPT     ?= -O2
 SAN     ?=
@@ -26,7 +31,7 @@ PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)))$(PKG_LIBS)
 
 CFLAGS  ?= -g $(OPT)
 ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. -Wall -Wextra -Werror -Wshadow -Wpointer-arith \
-	-Wstrict-prototypes -Wmissing-prototypes -Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CFLAGS)
+	-Wstrict-prototypes -Wmissing-prototypes -Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
 
 LIB_SRC   := $(wildcard base/*.c raft/*.c raft/core/*.c store/*.c store/mvcc/*.c store/client/*.c fs/*.c)
@@ -38,7 +43,7 @@ CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/test_*.c))
 FAULTS_PROGRAM := $(BUILD)/tests/faults/faults
 POWER     := $(BUILD)/tests/power/test_power
 # They take longest, so they start first.
-SLOWEST   := $(POWER) $(patsubst %,$(BUILD)/tests/cluster/test_%,programs replication posix_nodes catchup kill members faults)
+SLOWEST   := $(POWER) $(patsubst %,$(BUILD)/tests/cluster/test_%,operations programs replication posix_nodes catchup kill members faults)
 # What repeats something in rounds takes a quarter of them in `make check`, and all in `make check-long`.
 LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*.c))
 BENCH     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/bench/*.c))
@@ -74,11 +79,11 @@ $(BUILD)/libcmd.a: $(CMD_OBJ)
 
 $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) -o $@ $^ $(LIBS)
+	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) -o $@ $^ $(LIBS)
+	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
@@ -205,13 +210,38 @@ bench-soak: all $(BENCH)
 format:
 	@find base raft store fs cmd tests -name '*.[ch]' -exec clang-format -i {} +
 
+# $(call configured,MODE,FILE,DIRECTORY) installs a file of system/, with PREFIX filled in.
+configured = sed 's|@PREFIX@|$(PREFIX)|' system/$2 | install -D -m $1 /dev/stdin $(DESTDIR)$3/$2
+
 install: all
 	install -D -m 755 $(BUILD)/tallyfs $(DESTDIR)$(PREFIX)/bin/tallyfs
 	install -D -m 755 $(BUILD)/tallyctl $(DESTDIR)$(PREFIX)/bin/tallyctl
+	$(call configured,755,mount.tallyfs,$(SBINDIR))
+	$(call configured,755,service,$(PREFIX)/libexec/tallyfs)
+	$(call configured,644,tallyfs@.service,$(UNITDIR))
+	$(call configured,644,tallyfs-snapshot@.service,$(UNITDIR))
+	$(call configured,644,tallyfs-snapshot@.timer,$(UNITDIR))
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/internals docs/internals/*
+
+# In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
+deb:
+	@CC="$(CC)" tests/deps.sh deb
+	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
+	@mkdir -p $(BUILD)/deb/tallyfs
+	@cp -R Makefile README.md base raft store fs cmd docs system tests debian $(BUILD)/deb/tallyfs
+	cd $(BUILD)/deb/tallyfs && env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
+	lintian --fail-on error $(BUILD)/deb/*.changes
+	@mv -v $(BUILD)/deb/*.deb $(BUILD)
+
+check-deb: deb
+	@tests/deps.sh check-deb
+	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
 
 clean:
 	rm -rf build build-*
 
-.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan tsan lint bench bench-soak stress faults locks fuzz fuzz-targets format install clean
+.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan tsan lint bench bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

@@ -51,6 +51,7 @@ else
 	need_command stress-ng stress-ng
 	need_command dbench dbench
 	need_command curl curl
+	need_command pgrep procps
 	need_command git git
 	need_command inotifywait inotify-tools
 	need_command python3 python3

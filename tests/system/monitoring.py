@@ -49,6 +49,11 @@ assert set(re.findall(r"alert: (\w+)", rules)) == set(FAULTS), "each alert needs
 subprocess.run(["promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)
 promtool("test", "rules", content={"rule_files": [str(RULES)], "tests": [case()] + [case(a, *f) for a, f in FAULTS.items()]})
 
+config = metrics.with_name("prometheus.yml")
+config.write_text(re.search(r"```yaml\n(.*?)```", (DOCS / "operations.md").read_text(), re.S)[1])
+metrics.with_name(RULES.name).write_text(rules)
+subprocess.run(["promtool", "check", "config", config], check=True)
+
 # promtool knows no dashboards, so it gets their queries as recording rules.
 queries = [target["expr"] for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]
 assert queries

@@ -1,0 +1,41 @@
+#!/bin/sh
+# boot.sh NAME WORK [TREE]: the first process of a machine of operations.py, in namespaces of its own. Prints a line when the machine is there.
+# With TREE, it boots that Debian system. Without, it shares this system, but for the directories that the procedures write to.
+set -eu
+name=$1 work=$2 tree=${3:-}
+own=$(mktemp -d "$work/$name.XXXXXX")
+hostname "$name"
+
+if [ -z "$tree" ]; then
+	mkdir "$own/etc" "$own/sbin" "$own/system"
+	cp -a /etc/passwd /etc/group /etc/ld.so.cache "$own/etc"
+	mount --bind /sbin "$own/system"
+	ln -s "$own"/system/* "$own/sbin"
+	ln -sf /run/tallyfs/sbin/mount.tallyfs "$own/sbin"
+	for directory in /run /var/lib /var/backups; do mount -t tmpfs tmpfs $directory; done
+	ln -s "$work/run/tallyfs" /run/tallyfs
+	: >/run/journal
+	mount --bind "$own/sbin" /sbin
+	mount --bind "$own/etc" /etc
+	echo
+	exec sleep infinity
+fi
+
+cd "$own"
+mkdir upper work root
+mount -t overlay -o "lowerdir=$tree,upperdir=upper,workdir=work" overlay root
+cd root
+echo "$name" >etc/hostname
+# Read-only, so that systemd changes no setting of the kernel.
+mount -t proc proc proc
+mount --bind -o ro proc/sys proc/sys
+mount -t sysfs -o ro sysfs sys
+mount -t cgroup2 cgroup2 sys/fs/cgroup
+mount -t tmpfs -o mode=755 tmpfs run
+mount -t tmpfs -o mode=755 tmpfs dev
+cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/fuse dev
+pivot_root . mnt
+umount --lazy /mnt
+mount --make-rshared /
+echo
+exec env -i container=other setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-syslog,-audit_control,-audit_read /lib/systemd/systemd >/dev/null

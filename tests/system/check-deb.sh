@@ -1,0 +1,23 @@
+#!/bin/sh
+# check-deb.sh PACKAGE: makes a fresh Debian 12, and lets operations.py boot it and follow docs/operations.md with the package. Needs root.
+# MIRROR  where Debian comes from; by default, where apt on this machine has it from
+set -eu
+package=$1 here=$(dirname "$0")
+mirror=${MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Codename: bookworm' 'Origin: Debian' | head -n 1)}
+[ -n "$mirror" ] || { echo "apt knows no source of Debian 12: run apt-get update, or set MIRROR=URL"; exit 1; }
+hierarchy=$(findmnt -fn -t cgroup2 -o TARGET) || { echo "systemd needs a mounted cgroup2 file system"; exit 1; }
+cgroup=$hierarchy$(sed -n 's/^0:://p' /proc/self/cgroup)/tallyfs-check-$$
+mkdir "$cgroup"
+work=$(mktemp -d)
+tree=$work/tree
+trap 'rm -rf --one-file-system "$work"; find "$cgroup" -depth -type d -exec rmdir {} +' EXIT
+trap 'exit 130' INT TERM
+quietly() { "$@" >"$work/log" 2>&1 || { tail -n 30 "$work/log"; exit 1; }; }
+
+echo "debootstrap: this takes some minutes"
+quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl bookworm "$tree" "$mirror"
+# The machines reach only each other. So the dependencies of the package wait in apt's cache.
+cp "$package" "$tree"
+quietly chroot "$tree" sh -c 'apt-get update && apt-get install -y --download-only ./tallyfs_*.deb'
+mkdir "$work/machines"
+python3 -B "$here/operations.py" "$work/machines" --tree "$tree" --cgroup "$cgroup"

@@ -1,0 +1,277 @@
+"""Runs each block of commands in docs/operations.md as it is written, and checks what comes of it. See docs/internals/tests.md."""
+import argparse
+import re
+import shutil
+import time
+from pathlib import Path
+
+from machines import HERE, Machine, install, isolate
+
+parser = argparse.ArgumentParser()
+parser.add_argument("work", type=Path, help="an empty directory")
+parser.add_argument("--build", type=Path, help="where the programs are, for machines without systemd")
+parser.add_argument("--tree", help="a Debian system with the package in its root, for machines with systemd")
+parser.add_argument("--cgroup", help="an empty cgroup for these")
+args = parser.parse_args()
+
+SECTIONS = re.split(r"^##+ ", (HERE.parents[1] / "docs/operations.md").read_text(), flags=re.M)
+BLOCKS = {text.split("\n")[0]: re.findall(r"^```sh\n(.*?)\n(.*?)^```", text, re.M | re.S) for text in SECTIONS}
+MOUNTED = "grep -q ' /etc/shared fuse.tallyfs ' /proc/mounts"
+KILL = "read pid rest </var/lib/tallyfs/lock; kill -9 $pid"
+left_out = {(title, i) for title, blocks in BLOCKS.items() for i in range(len(blocks))}
+n = {}  # the machines that run, by their numbers
+
+
+def take(title, i):
+    left_out.discard((title, i))
+    return BLOCKS[title][i]
+
+
+def follow(title, *which):
+    """Runs these blocks of a section, or all. Returns what the last one printed."""
+    for i in which or range(len(BLOCKS[title])):
+        where, commands = take(title, i)
+        for name in where.removeprefix("# on ").split(", "):
+            machine = n[int(name[1:])]
+            out = machine.run('scp() { echo scp "$@"; }\n' + commands)
+            for source, number, target in re.findall(r"^scp -p (\S+) n(\d):(\S+)$", out, re.M):
+                shutil.copy(machine.file(source), n[int(number)].file(target))
+    return out
+
+
+def boot(*numbers):
+    for i in numbers:
+        n[i] = Machine(i, take("# Operations", 0)[1], args.work, args.tree, args.cgroup)
+        n[i].run(take("Install", 0)[1])
+
+
+def power_off(*numbers):
+    for i in numbers:
+        log = n[i].run("journalctl -t tallyfs")
+        assert not re.search("Sanitizer|runtime error|Assertion", log), log
+        n.pop(i).power_off()
+
+
+def voters(*numbers):
+    names = " ".join(f"n{i} voter" for i in numbers)
+    for i in numbers:
+        n[i].until(f"""[ "$(tallyctl member list | cut -d' ' -f2,4 | sort | xargs)" = '{names}' ]""")
+
+
+def share(*numbers):
+    """These machines have the first file of their cluster, and see a new one."""
+    word = str(time.monotonic_ns())
+    n[numbers[-1]].run(f"{MOUNTED}; echo {word} >/etc/shared/word")
+    for i in numbers:
+        n[i].prints(f"{MOUNTED}; echo $(cat /etc/shared/hello /etc/shared/word)", "n1 n2 n3 " + word)
+
+
+def status(number, field):
+    return n[number].run(f"grep '^{field}:' /etc/shared/@status")
+
+
+def bootstrap():
+    boot(1, 2, 3)
+    follow("Bootstrap")
+    voters(1, 2, 3)
+    share(1, 2, 3)
+    assert "health: ok" in follow("Health")
+    if args.tree:
+        n[1].prints("systemd-analyze verify --man=no tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+        n[1].prints("tallyfs -V", n[1].run("dpkg-query -Wf 'tallyfs ${Version}' tallyfs"))
+
+
+def start_and_stop_and_logs():
+    follow("Start and stop")
+    share(1, 2, 3)
+    n[2].until("journalctl -t tallyfs | grep -E '(^<6>|]: )n2: signal 15: ending'")
+    assert "n1: " in follow("Logs")
+
+
+def guard_the_mount_point():
+    follow("Guard the mount point")
+    share(1, 2, 3)
+
+
+def kill_below_a_process_in_the_mount():
+    n[2].run("cd /etc/shared; exec 3<hello; sleep infinity &")
+    n[2].run(KILL)
+    if args.tree:
+        n[2].until("[ $(systemctl show -P NRestarts tallyfs@shared) = 1 ]; systemctl is-active tallyfs@shared")
+    else:
+        n[2].until("! " + MOUNTED)
+        n[2].run("systemctl restart tallyfs@shared")
+    n[2].prints("grep -c ' /etc/shared ' /proc/mounts", "1")
+    share(1, 2, 3)
+
+
+def monitoring():
+    assert follow("Monitoring") == "ok"
+    for i in n:
+        n[1].until(f"curl -fsS http://10.0.0.{i}:7702/readyz")
+        assert f'tallyfs_info{{name="n{i}"' in n[1].run(f"curl -fsS http://10.0.0.{i}:7702/metrics")
+
+
+def change_the_key():
+    old = n[1].run("cat /etc/tallyfs.key")
+    follow("The key", 0)
+    for step in 1, 2, 3:
+        follow("The key", step)
+        for i in n:
+            n[i].until(f"[ $(journalctl -t tallyfs | grep -c 'read again') = {step} ]")
+        share(1, 2, 3)
+    for i in n:
+        assert old not in n[i].run("cat /etc/tallyfs.key")
+        assert status(i, "frames_forged") == "frames_forged: 0"
+
+
+def grow():
+    boot(4)
+    follow("Grow")
+    voters(*n)
+    share(*n)
+
+
+def upgrade():
+    """n4 writes all the time."""
+    daemons = {i: n[i].run("cat /var/lib/tallyfs/lock") for i in (1, 2, 3)}
+    n[4].run("""(i=0; while [ ! -e /run/enough ]; do i=$((i + 1)); echo $i >>/etc/shared/count || :; sleep 0.1; done; echo $i >/run/count) &""")
+    n[4].until("[ -s /etc/shared/count ]")
+    follow("Upgrade")
+    n[4].until("touch /run/enough; [ -s /run/count ]")
+    for i, old in daemons.items():
+        assert n[i].run("cat /var/lib/tallyfs/lock") != old
+        n[i].prints("cat /etc/shared/count", n[4].run("seq $(cat /run/count)"))
+
+
+def back_up():
+    there = "cd /var/backups/tallyfs/shared; "
+    n[1].run("mkdir -p /var/backups/tallyfs/shared; " + there + "touch 0-mine.snap $(seq -f 2001-01-%gT030000Z.snap 10 25)")
+    follow("Back up")
+    kept = n[1].run(there + "ls").split()
+    assert kept[0] == "0-mine.snap" and kept[-1] > "2002" and len(kept) == 1 + 14 and "2001-01-25T030000Z.snap" in kept, kept
+    n[1].prints(there + f"tallyctl snapshot status {kept[-1]} >/dev/null; stat -c %a {kept[-1]}", "600")
+    if args.tree:
+        n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-snapshot@shared.timer | grep ' 03:'")
+    # A snapshot that fails deletes nothing.
+    n[1].run("printf 'KEEP=1\nDATA=/missing\n' >>/etc/tallyfs/shared.conf")
+    n[1].fails("systemctl start tallyfs-snapshot@shared", "failed")
+    n[1].run("sed -i '/^KEEP/,$d' /etc/tallyfs/shared.conf")
+    n[1].prints(there + "ls", "\n".join(kept))
+
+
+def restore():
+    n[1].run("rm /etc/shared/hello")
+    follow("Restore")
+    voters(1, 2, 3)
+    share(1, 2, 3)
+
+
+def lost_disk():
+    old = status(2, "id")
+    n[2].run("systemctl stop tallyfs@shared; rm -r /var/lib/tallyfs")
+    n[2].fails("touch /etc/shared/below-the-guard", "Operation not permitted")
+    follow("Lost disk")
+    share(1, 2, 3)
+    voters(1, 2, 3)
+    assert status(2, "id") != old
+
+
+def lost_majority():
+    for i in 2, 3:
+        n[i].run("systemctl stop tallyfs@shared; rm -r /var/lib/tallyfs")
+    n[1].until("grep 'health: no leader' /etc/shared/@status")
+    follow("Lost majority", 0, 1)
+    share(1)
+    follow("Lost majority", 2, 3)
+    voters(1, 2, 3)
+    share(1, 2, 3)
+
+
+def mount_from_fstab():
+    follow("Mount from fstab")
+    share(1, 2, 3)
+    n[3].run("mount -a; mount -o remount,ro /etc/shared")
+    n[3].fails("touch /etc/shared/f", "Read-only file system")
+    n[3].fails("mount -t tallyfs -o nonsense /run/data /run", "unknown option 'nonsense'")
+    n[3].run("mkdir /run/fake; mount --fake -t tallyfs /run/data /run/fake; [ ! -e /run/data ]")
+
+
+def replace_a_machine():
+    power_off(3)
+    boot(5)
+    follow("Replace a machine")
+    voters(1, 2, 4, 5)
+    share(1, 2, 4, 5)
+
+
+def uninstall():
+    if not args.tree:
+        n[1].run("systemctl stop tallyfs@shared")
+    follow("Uninstall")
+    if args.tree:
+        n[1].run("! grep ^tally /proc/[0-9]*/comm 2>/dev/null | grep .")
+        found = "find / -xdev \\( -name '*tallyfs*' -o -name '*tallyctl*' \\) -prune ! -name '*.deb' ! -name 'tallyfs.old.*' -print | sort | xargs"
+        n[1].prints(found, "/var/backups/tallyfs /var/backups/tallyfs.snap /var/lib/tallyfs")
+    n[1].run("[ -s /var/lib/tallyfs/node ]; [ ! -e /etc/shared ]")
+    power_off(*n)
+
+
+def two_machines_and_a_witness():
+    boot(1, 2, 3)
+    follow("Bootstrap", 0)
+    follow("Two machines and a witness")
+    voters(1, 2, 3)
+    n[1].run("systemctl start tallyfs@shared")
+    n[2].run("systemctl start tallyfs@shared; echo n1 n2 n3 >/etc/shared/hello")
+    n[3].run("! grep ' /etc/shared ' /proc/mounts")
+    power_off(2)
+    n[1].until("tallyctl endpoint health")
+    share(1)
+
+
+def not_ready_without_a_majority():
+    n[3].run("systemctl stop tallyfs@shared")
+    n[1].run("systemctl stop tallyfs@shared; systemctl start --no-block tallyfs@shared")
+    n[1].until(f"{MOUNTED}; grep 'no leader' /etc/shared/@status; systemctl status tallyfs@shared | grep -i 'status.*no leader'")
+    n[1].run("systemctl status tallyfs@shared | grep activating")
+    n[3].run("systemctl start tallyfs@shared")
+    n[1].run("systemctl start tallyfs@shared")
+    share(1)
+    power_off(*n)
+
+
+def a_node_alone_with_damaged_data():
+    boot(1)
+    n[1].run("""mkdir /etc/tallyfs /etc/shared
+                printf 'DATA=/var/lib/tallyfs\nMOUNTPOINT=/etc/shared\nOPTIONS=\n' >/etc/tallyfs/shared.conf
+                systemctl start tallyfs@shared; systemctl reload tallyfs@shared
+                echo to-be-damaged >/etc/shared/victim; echo n1 n2 n3 >/etc/shared/hello; systemctl stop tallyfs@shared""")
+    store = n[1].file("/var/lib/tallyfs/store/data.mdb")
+    store.write_bytes(store.read_bytes().replace(b"to-be-damaged", b"it-is-damaged"))
+    n[1].fails("tallyfs /var/lib/tallyfs /etc/shared", "recover")
+    follow("Damaged data")
+    share(1)
+
+
+def from_one_node_to_a_cluster():
+    follow("From one node to a cluster")
+    grow()
+    power_off(*n)
+
+
+isolate(args.work)
+if not args.tree:
+    install(args.work, args.build)
+try:
+    for step in (bootstrap, start_and_stop_and_logs, guard_the_mount_point, kill_below_a_process_in_the_mount, monitoring, change_the_key,
+                 lost_disk, back_up, restore, lost_majority, grow, upgrade, mount_from_fstab, replace_a_machine, uninstall,
+                 two_machines_and_a_witness, not_ready_without_a_majority, a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
+        began = time.monotonic()
+        step()
+        print(f"passed in {time.monotonic() - began:4.1f} s: {step.__name__.replace('_', ' ')}", flush=True)
+finally:
+    for machine in n.values():
+        print(f"--- the log of {machine.name}", machine.attempt("journalctl | tail -n 20")[1], sep="\n")
+assert not left_out, f"no test runs these blocks: {left_out}"
+print(f"all {sum(map(len, BLOCKS.values()))} blocks of docs/operations.md have run")
