@@ -221,6 +221,11 @@ install: all
 	$(call configured,644,tallyfs@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.timer,$(UNITDIR))
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 man/*.1
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 man/*.8
+	install -D -m 644 completion/tallyfs.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
+	install -D -m 644 completion/tallyctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
+	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) completion/_*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/internals docs/internals/*
@@ -230,7 +235,7 @@ deb:
 	@CC="$(CC)" tests/deps.sh deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
-	@cp -R Makefile README.md base raft store fs cmd docs system tests debian $(BUILD)/deb/tallyfs
+	@cp -R Makefile README.md base raft store fs cmd docs man completion system tests debian $(BUILD)/deb/tallyfs
 	cd $(BUILD)/deb/tallyfs && env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
 	lintian --fail-on error $(BUILD)/deb/*.changes
 	@mv -v $(BUILD)/deb/*.deb $(BUILD)

@@ -15,7 +15,7 @@ trap 'exit 130' INT TERM
 quietly() { "$@" >"$work/log" 2>&1 || { tail -n 30 "$work/log"; exit 1; }; }
 
 echo "debootstrap: this takes some minutes"
-quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl bookworm "$tree" "$mirror"
+quietly unshare --mount debootstrap --variant=minbase --include=systemd,dbus,curl,man-db bookworm "$tree" "$mirror"
 # The machines reach only each other. So the dependencies of the package wait in apt's cache.
 cp "$package" "$tree"
 quietly chroot "$tree" sh -c 'apt-get update && apt-get install -y --download-only ./tallyfs_*.deb'

@@ -77,7 +77,7 @@ def bootstrap():
     share(1, 2, 3)
     assert "health: ok" in follow("Health")
     if args.tree:
-        n[1].prints("systemd-analyze verify --man=no tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+        n[1].prints("systemd-analyze verify tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
         n[1].prints("tallyfs -V", n[1].run("dpkg-query -Wf 'tallyfs ${Version}' tallyfs"))
 
 
