@@ -20,6 +20,10 @@ enum ctl_given {
 	GIVEN_KEYS_ONLY = 16,
 	GIVEN_COUNT_ONLY = 32,
 	GIVEN_LEARNER = 64,
+	GIVEN_SINCE = 1 << 12,
+	GIVEN_DRY_RUN = 1 << 13,
+	GIVEN_CONFIRM = 1 << 14,
+	GIVEN_EXCLUDE = 1 << 15,
 	GIVEN_LEASE = 1024,
 	GIVEN_WATCH = 1 << 16,
 	GIVEN_SETTLE = 1 << 17,
@@ -29,6 +33,8 @@ enum ctl_given {
 	GIVEN_TTL = 512,
 	GIVEN_RECURSIVE = 2048
 };
+
+#define CTL_EXCLUDES_MAX 64
 
 struct ctl_options {
 	const char *endpoints;
@@ -46,6 +52,10 @@ struct ctl_options {
 	bool serial;
 	uint64_t lease;
 	uint64_t ttl_s;
+	const char *since;
+	uint32_t confirm_s;
+	const char *excludes[CTL_EXCLUDES_MAX + 1]; /* NULL-terminated */
+	unsigned excludes_count;
 	char **args; /* the command and its arguments, NULL-terminated */
 	int args_count;
 	char wrong[160]; /* one line, if something could not be understood */
@@ -70,6 +80,12 @@ int ctl_get(struct ctl *ctl);
 int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
+int ctl_log(struct ctl *ctl);
+int ctl_diff(struct ctl *ctl);
+/* The same for arguments as a user writes them. `content`: with the changed lines. */
+int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to, bool content);
+int ctl_rollback(struct ctl *ctl);
+int ctl_publish(struct ctl *ctl);
 int ctl_endpoint(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);

@@ -57,6 +57,7 @@ int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t wh
 					     .policy = ctl->options->policy,
 					     .timeout_ns = ctl->options->timeout_ns,
 					     .seed = (uint64_t)now.tv_nsec / 64 * 2654435761u + (uint64_t)getpid(),
+					     .signs = true,
 					     .secret = ctl->secret};
 	return client_open(&config, out, why, why_size);
 }

@@ -31,6 +31,39 @@ static const struct ctl_command commands[] = {
 	{"history", "KEY", 1, 1, 0, ctl_history, .summary = "list the versions of a file",
 	 .help = "Lists the revision, size and time of each kept version of KEY, oldest first.\n",
 	 .example = "  tallyctl history conf/app\n"},
+	{"log", "[PATH] [--since T] [--limit N]", 0, 1, GIVEN_SINCE | GIVEN_LIMIT, ctl_log,
+	 .summary = "show who changed what, when and from which node",
+	 .help = "Lists the changes of PATH and of everything below it, newest first:\n"
+		 "REV TIME NODE USER WHAT KEY.\n"
+		 "\n"
+		 "  --since T  from a revision (120), a time (2026-11-22T10:00:00Z), or 10m ago\n"
+		 "  --limit N  at most N changes\n",
+	 .example = "  tallyctl log nginx --since 2h\n"},
+	{"diff", "REV [REV2] [PATH] [--keys-only]", 1, 3, GIVEN_KEYS_ONLY, ctl_diff,
+	 .summary = "show what changed between two revisions or times",
+	 .help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
+		 "is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
+		 "\n"
+		 "  --keys-only  do not print the changed lines\n",
+	 .example = "  tallyctl diff 120 nginx\n"},
+	{"rollback", "PATH REV [--dry-run]", 2, 2, GIVEN_DRY_RUN, ctl_rollback,
+	 .summary = "bring back an earlier state of a file or directory",
+	 .help = "Makes PATH what it was at REV, as one new revision. It deletes what was added\n"
+		 "since. REV is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so\n"
+		 "long ago. The PATH / means everything.\n"
+		 "\n"
+		 "  --dry-run  only list what would change\n",
+	 .example = "  tallyctl rollback nginx 120\n"},
+	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] | confirm REV", 2, 2,
+	 GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE, ctl_publish, .summary = "replace a shared directory with a local one",
+	 .help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
+		 "owners and links. It deletes from PATH what DIR lacks.\n"
+		 "\n"
+		 "  --dry-run       only list what would change\n"
+		 "  --confirm T     the cluster undoes it after T, unless you confirm its revision\n"
+		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n",
+	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
+		    "  tallyctl publish confirm 121\n"},
 	{"txn", "(reads comparisons, then, else from stdin: one a line, a blank line between the parts)", 0, 0, 0, ctl_txn,
 	 .summary = "compare and write in one step",
 	 .help = "Runs the second part if all comparisons are true, and otherwise the third.\n"

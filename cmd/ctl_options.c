@@ -1,5 +1,7 @@
 #include "cmd/ctl.h"
+#include "cmd/ctl_when.h"
 #include "cmd/quantity.h"
+#include "store/lease.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -20,6 +22,10 @@ enum option_code {
 	OPTION_REV,
 	OPTION_CONSISTENCY,
 	OPTION_LIMIT,
+	OPTION_SINCE,
+	OPTION_DRY_RUN,
+	OPTION_CONFIRM,
+	OPTION_EXCLUDE,
 	OPTION_KEYS_ONLY,
 	OPTION_COUNT_ONLY,
 	OPTION_LEARNER,
@@ -42,6 +48,10 @@ static const struct option long_options[] = {{"endpoints", required_argument, NU
 					     {"rev", required_argument, NULL, OPTION_REV},
 					     {"consistency", required_argument, NULL, OPTION_CONSISTENCY},
 					     {"limit", required_argument, NULL, OPTION_LIMIT},
+					     {"since", required_argument, NULL, OPTION_SINCE},
+					     {"dry-run", no_argument, NULL, OPTION_DRY_RUN},
+					     {"confirm", required_argument, NULL, OPTION_CONFIRM},
+					     {"exclude", required_argument, NULL, OPTION_EXCLUDE},
 					     {"keys-only", no_argument, NULL, OPTION_KEYS_ONLY},
 					     {"count-only", no_argument, NULL, OPTION_COUNT_ONLY},
 					     {"learner", no_argument, NULL, OPTION_LEARNER},
@@ -158,6 +168,36 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 	}
 }
 
+/* The options of log, rollback and publish, and then all others. */
+static bool option_set_any(struct ctl_options *o, int code, const char *text)
+{
+	int64_t ns;
+
+	switch (code) {
+	case OPTION_SINCE:
+		o->given |= GIVEN_SINCE;
+		o->since = text;
+		return when_parse(text, &(struct when){0});
+	case OPTION_DRY_RUN:
+		o->given |= GIVEN_DRY_RUN;
+		return true;
+	case OPTION_CONFIRM:
+		o->given |= GIVEN_CONFIRM;
+		if (quantity_duration(text, &ns) != 0 || ns <= 0 || ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
+			return false;
+		o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
+		return true;
+	case OPTION_EXCLUDE:
+		o->given |= GIVEN_EXCLUDE;
+		if (o->excludes_count == CTL_EXCLUDES_MAX || strchr(text, '/'))
+			return false;
+		o->excludes[o->excludes_count++] = text;
+		return true;
+	default:
+		return option_set(o, code, text);
+	}
+}
+
 static void wrong(struct ctl_options *o, const char *what, const char *text)
 {
 	if (!o->wrong[0])
@@ -191,7 +231,7 @@ static void parse(int argc, char **argv, struct ctl_options *o)
 			wrong(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
 			wrong(o, "unknown option", argv[optind - 1]);
-		else if (code != -1 && !option_set(o, code, optarg))
+		else if (code != -1 && !option_set_any(o, code, optarg))
 			malformed(o, long_options[index].name, optarg);
 		if (code != -1)
 			continue;

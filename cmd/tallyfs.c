@@ -1,6 +1,7 @@
 /* tallyfs: one process: a node of the store, and the file system that shows it. */
 #include "base/descriptors.h"
 #include "base/log.h"
+#include "base/users.h"
 #include "cmd/catch_up.h"
 #include "cmd/daemonize.h"
 #include "cmd/foreign.h"
@@ -269,6 +270,7 @@ static int start(struct daemon *d, const sigset_t *signals)
 	const char *client = d->options.client[0] ? d->options.client : NULL;
 
 	config.data = d->data;
+	users_start();
 	int error = d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
 	config.secret = d->secret;
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))

@@ -248,12 +248,12 @@ static void follow_parent(struct fs *fs, struct span key)
 	follow_directory(fs, key.data, slash ? (size_t)(slash - (const char *)key.data) : 0);
 }
 
-/* What a rename has replaced is told of by no event of its own. */
-static void follow_replaced(struct fs *fs, const struct mvcc_event *e)
+/* What a rename or a new tree has replaced is told of by no event of its own. */
+static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_event *e)
 {
 	struct record r = {0};
 
-	if (mvcc_get(fs->mvcc, e->to, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
+	if (mvcc_get(fs->mvcc, key, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
 		changes_of_names(fs, r.ino);
 	record_done(&r);
 }
@@ -279,8 +279,10 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	if (e->type != MVCC_EVENT_DELETE)
 		follow_files(fs, e->ino, e->rev.main);
 	if (e->type == MVCC_EVENT_RENAME) {
-		follow_replaced(fs, e);
+		follow_replaced(fs, e->to, e);
 		follow_parent(fs, e->to);
+	} else if (e->created) {
+		follow_replaced(fs, e->key, e);
 	}
 	if (e->type != MVCC_EVENT_PUT || e->created)
 		follow_parent(fs, e->key);

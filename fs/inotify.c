@@ -148,6 +148,8 @@ static struct calls_stage stage_of(struct inotify *i, const struct place *p)
 		.mountpoint = i->fs->config.mountpoint, .device = i->fs->device, .directory = p->directory, .name = p->name};
 }
 
+static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const struct place *p);
+
 static void repeat_put(struct inotify *i, const struct mvcc_event *e, const struct place *p)
 {
 	struct fs *fs = i->fs;
@@ -156,10 +158,15 @@ static void repeat_put(struct inotify *i, const struct mvcc_event *e, const stru
 	int error;
 
 	s.name = name_at(fs, p, e->key, e->rev.main - 1);
-	bool made = s.name.ino == 0;
-	/* Another thing in its place, by an exchange: no scene shows that. */
-	if (!made && s.name.ino != e->ino)
-		return;
+	bool made = s.name.ino != e->ino;
+	if (made && s.name.ino != 0) {
+		char key[MVCC_KEY_MAX];
+		/* Another thing is in its place. A directory that was exchanged lives on, and must keep its watches. */
+		if (S_ISDIR(s.name.mode) && mvcc_key_of(fs->mvcc, s.name.ino, key) >= 0)
+			return;
+		repeat_delete(i, e, p);
+		s.name.ino = 0;
+	}
 	scene_begin(i, &s);
 	if (made)
 		error = calls_make(&stage, e->mode, S_ISREG(e->mode) && had_content(fs, e), is_open, i);

@@ -7,11 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define QUEUE_MAX 4096u
+/* One revision can change a whole tree. A name that finds no room here expires by its time. */
+#define QUEUE_MAX (1u << 20)
 
 struct expiry {
+	struct expiry *next;
 	struct inode *parent; /* held */
-	char *name;
+	char name[];
 };
 
 struct names {
@@ -19,8 +21,8 @@ struct names {
 	pthread_t thread;
 	pthread_mutex_t lock; /* over what follows */
 	pthread_cond_t more;
-	struct expiry queue[QUEUE_MAX]; /* a ring */
-	size_t first;
+	struct expiry *first;
+	struct expiry *last;
 	size_t count;
 	bool ending;
 };
@@ -38,24 +40,29 @@ static void expire(struct fs *fs, const struct expiry *x)
 static void drop(struct fs *fs, struct expiry *x)
 {
 	inode_put(&fs->inodes, x->parent);
-	free(x->name);
+	free(x);
 }
 
 /* Takes over the reference. */
 static void queue(struct names *q, struct inode *parent, const char *name)
 {
-	struct expiry x = {.parent = parent, .name = strdup(name)};
+	struct expiry *x = calloc(1, sizeof(*x) + strlen(name) + 1);
 
-	if (!x.name)
+	if (!x)
 		abort();
+	x->parent = parent;
+	memcpy(x->name, name, strlen(name));
 	pthread_mutex_lock(&q->lock);
 	bool room = q->count < QUEUE_MAX;
-	if (room)
-		q->queue[(q->first + q->count++) % QUEUE_MAX] = x;
+	if (room) {
+		*(q->first ? &q->last->next : &q->first) = x;
+		q->last = x;
+		q->count++;
+	}
 	pthread_cond_signal(&q->more);
 	pthread_mutex_unlock(&q->lock);
 	if (!room)
-		drop(q->fs, &x);
+		drop(q->fs, x);
 }
 
 /* Does the kernel have an inode of the file, and none that is older than this revision? Then the change was made here, and the kernel knows. */
@@ -104,15 +111,15 @@ void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e)
 		inode_put(&fs->inodes, parent);
 }
 
-static bool take_next(struct names *q, struct expiry *x)
+static bool take_next(struct names *q, struct expiry **x)
 {
 	pthread_mutex_lock(&q->lock);
 	while (!q->count && !q->ending)
 		pthread_cond_wait(&q->more, &q->lock);
 	bool there = q->count > 0;
 	if (there) {
-		*x = q->queue[q->first];
-		q->first = (q->first + 1) % QUEUE_MAX;
+		*x = q->first;
+		q->first = q->first->next;
 		q->count--;
 	}
 	pthread_mutex_unlock(&q->lock);
@@ -122,11 +129,11 @@ static bool take_next(struct names *q, struct expiry *x)
 static void *run(void *arg)
 {
 	struct names *q = arg;
-	struct expiry x;
+	struct expiry *x;
 
 	while (take_next(q, &x)) {
-		expire(q->fs, &x);
-		drop(q->fs, &x);
+		expire(q->fs, x);
+		drop(q->fs, x);
 	}
 	return NULL;
 }

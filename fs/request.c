@@ -24,6 +24,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->pid = caller->pid;
 		rq->uid = caller->uid;
 		rq->gid = caller->gid;
+		users_expect(rq->uid);
 		rq->call = metrics_take();
 	}
 	fs->under_way++;

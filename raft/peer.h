@@ -57,6 +57,7 @@ struct peer_frame {
 	uint64_t epoch; /* the sender's boot */
 	uint8_t kind;   /* enum peer_kind */
 	bool known;     /* there is a link to its sender; only PEER_JOIN and PEER_MEMBERS come from others */
+	bool upgraded;  /* its sender has called peer_net_upgrade */
 	struct span payload;
 	void *memory; /* private */
 };
@@ -85,6 +86,8 @@ int peer_net_fd(const struct peer_net *n);
 int peer_net_set_members(struct peer_net *n, const struct peer_member *members, uint32_t members_count);
 /* A node that waited for its identity has got it: what is sent from now on, and what is taken, carries these. Links stay. */
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch);
+/* Marks all frames from now on. Versions that do not know the mark drop them as malformed. */
+void peer_net_upgrade(struct peer_net *n);
 /* To whoever listens at an address, member or not: `to` is only what the frame says. The first frames to a stranger's address are dropped (-EAGAIN)
  * until the connection stands; a few such connections are kept. -EINVAL for an address that cannot be used. */
 int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind, struct span payload);

@@ -15,6 +15,7 @@
 
 struct peer_frame_head {
 	uint8_t kind;
+	bool upgraded;
 	uint32_t size; /* payload bytes */
 	uint64_t cluster_id;
 	uint64_t from;

@@ -15,6 +15,7 @@ struct apply {
 	struct locks *own_locks;   /* likewise */
 	struct plan plan;
 	struct writer session_bytes;
+	struct writer author_bytes;
 	struct raft_members members; /* as applied, without its context; empty in a store from before it was kept */
 };
 
@@ -43,6 +44,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_LOCK_CANCEL] = apply_lock_cancel,
 	[COMMAND_NUMBERS] = apply_numbers,
 	[COMMAND_LINK] = apply_link,
+	[COMMAND_DRAFT] = apply_draft,
 };
 
 static int load_members(struct apply *a)
@@ -116,6 +118,7 @@ void apply_close(struct apply *a)
 	leases_free(a->own_leases);
 	locks_free(a->own_locks);
 	writer_free(&a->session_bytes);
+	writer_free(&a->author_bytes);
 	free(a);
 }
 
@@ -215,6 +218,11 @@ static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct session *session = s->session;
+	if (s->c->author.known) {
+		writer_clear(&a->author_bytes);
+		author_encode(&a->author_bytes, &s->c->author);
+		mvcc_sign(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
+	}
 	if (s->fresh && s->error == 0) {
 		plan_commit(&a->plan);
 		commit_numbers(s);
@@ -248,6 +256,7 @@ static void fill(const struct step *s, struct apply_outcome *out)
 		return;
 	out->result.merged = p->merged;
 	out->result.count = p->done;
+	out->result.undone = p->undone;
 	out->result.lease = s->c->lease;
 	out->result.reply = p->reply;
 	p->reply = (struct writer){0};

@@ -1,5 +1,6 @@
 /* apply_compact.c: history is given up. The floor rises here, at this entry, on every node; deleting is each node's own affair, later. */
 #include "store/apply_commands.h"
+#include "store/draft.h"
 
 #include <errno.h>
 
@@ -9,6 +10,12 @@ int apply_compact(struct plan *p, const struct command *c)
 		return -ENOENT;
 	if (c->revision <= mvcc_compact_revision(p->m))
 		return -ENODATA;
+	uint64_t needed;
+	int err = plan_checked(p, drafts_oldest(p->m, &needed));
+	if (err < 0)
+		return err;
+	if (c->revision > needed)
+		return -EALREADY;
 	p->floor = c->revision;
 	return 0;
 }

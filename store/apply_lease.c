@@ -52,6 +52,9 @@ int apply_lease_revoke(struct plan *p, const struct command *c)
 		return -ENOENT;
 	if (c->renewals != 0 && c->renewals != renewals)
 		return -ESTALE;
+	int draft = plan_end_draft(p, c);
+	if (draft != 0)
+		return draft < 0 ? draft : 0;
 	p->lease = c;
 	return leases_each_key(p->leases, c->lease, delete_attached, p);
 }

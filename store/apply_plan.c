@@ -112,8 +112,9 @@ void plan_reset(struct plan *p)
 	p->lock = NULL;
 	p->first_put = p->last_put = NULL;
 	p->target = NULL;
-	p->done = p->number = 0;
+	p->done = p->undone = p->number = 0;
 	p->floor = 0;
+	plan_reset_draft(p);
 }
 
 void plan_free(struct plan *p)
@@ -426,6 +427,7 @@ void plan_commit(struct plan *p)
 	plan_commit_reserved(p);
 	commit_leases(p);
 	plan_commit_locks(p);
+	plan_commit_draft(p);
 	if (p->floor > 0)
 		mvcc_compact(p->m, p->floor);
 }

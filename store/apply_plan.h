@@ -101,8 +101,10 @@ struct plan {
 	struct change *target;        /* whose record becomes the result's */
 	bool merged;                  /* likewise */
 	uint64_t done;                /* the result's count */
+	uint64_t undone;              /* likewise */
 	uint64_t number;              /* the inode number that the origin was given, and uses now; or 0 */
 	struct writer reply;          /* becomes the result's */
+	struct drafting *drafting;    /* of apply_draft.c; or NULL */
 	/* Of apply_link.c: */
 	struct span moved[2]; /* the directories that the moves are from */
 	struct linked *linked;
@@ -170,6 +172,12 @@ void plan_commit_leases(struct plan *p);
 int plan_check_fence(struct plan *p, const struct command *c);
 /* Part of plan_commit: after the leases. */
 void plan_commit_locks(struct plan *p);
+
+/* A lease is revoked. 1: it is that of a draft, and all is planned; 0: it is not; or an error. */
+int plan_end_draft(struct plan *p, const struct command *c);
+/* Parts of plan_commit and plan_reset. */
+void plan_commit_draft(struct plan *p);
+void plan_reset_draft(struct plan *p);
 
 /* Every key that begins with `prefix` is to be deleted; how many there are is added to *count. `prefix` is borrowed. */
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);

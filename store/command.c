@@ -12,7 +12,7 @@
  *       44     4  uid
  *       48     4  gid
  *       52     .  the fields of the type (table below), in the order of enum field; then the optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base, changed_ns, umask,
- *                   base_size, clock_ns
+ *                   base_size, clock_ns; then, by the next bit, the author (author.h)
  *
  *   ino     u64
  *   key     bytes
@@ -34,6 +34,7 @@
  *   ttl     u32 ttl_s
  *   renew   u64 renewals
  *   numbers u32 numbers, COMMAND_NUMBERS_COUNT
+ *   room    u64 quota, u64 room
  *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
@@ -79,11 +80,13 @@ enum field {
 	FIELD_TTL = 65536,
 	FIELD_RENEWALS = 131072,
 	FIELD_NUMBERS = 262144,
-	FIELD_LOCK = 524288
+	FIELD_LOCK = 524288,
+	FIELD_ROOM = 1048576
 };
 
 /* Of any command. Log entries from before there were any have none. */
 #define OPTIONAL_FIELDS 7u
+#define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 
 /* 0: no command has that number yet. */
 static const uint32_t fields_of[] = {
@@ -112,6 +115,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_UNLOCK] = FIELD_LOCK,
 	[COMMAND_LOCK_CANCEL] = FIELD_LOCK,
 	[COMMAND_LINK] = FIELD_INO | FIELD_KEY,
+	[COMMAND_DRAFT] = FIELD_VALUE | FIELD_LEASE | FIELD_ROOM,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -248,6 +252,10 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	encode_lease(w, c, fields);
 	if (fields & FIELD_LOCK)
 		encode_lock(w, c);
+	if (fields & FIELD_ROOM) {
+		writer_u64(w, c->quota);
+		writer_u64(w, c->room);
+	}
 }
 
 void command_encode(struct writer *w, const struct command *c)
@@ -255,7 +263,7 @@ void command_encode(struct writer *w, const struct command *c)
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
 						    c->base_size, (uint64_t)c->clock_ns};
-	unsigned present = 0;
+	unsigned present = c->author.known ? HAS_AUTHOR : 0;
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	writer_u8(w, COMMAND_FORMAT);
@@ -272,6 +280,8 @@ void command_encode(struct writer *w, const struct command *c)
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if (optional[i] != 0)
 			writer_u64(w, optional[i]);
+	if (c->author.known)
+		author_encode(w, &c->author);
 }
 
 int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t *count)
@@ -431,6 +441,10 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 		decode_lock(r, c);
 		c->lock.uid = c->uid;
 	}
+	if (fields & FIELD_ROOM) {
+		c->quota = reader_u64(r);
+		c->room = reader_u64(r);
+	}
 }
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
@@ -440,6 +454,8 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if ((present >> i & 1) && (*optional[i] = reader_u64(r)) == 0)
 			reader_fail(r);
+	if (present & HAS_AUTHOR)
+		author_decode(r, &c->author);
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
 		reader_fail(r);
 }
@@ -485,6 +501,7 @@ static bool names_valid(const struct command *c)
 	case COMMAND_LOCK:
 	case COMMAND_UNLOCK:
 	case COMMAND_LOCK_CANCEL:
+	case COMMAND_DRAFT:
 	case COMMAND_TXN: /* apply looks into it, and says what is wrong */
 		return true;
 	case COMMAND_PUT:
@@ -516,7 +533,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if (present >> OPTIONAL_FIELDS)
+	if (present >= 2 * HAS_AUTHOR)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);
 	c->id.epoch = reader_u64(r);

@@ -5,6 +5,7 @@
 #ifndef TALLY_STORE_COMMAND_H
 #define TALLY_STORE_COMMAND_H
 
+#include "store/author.h"
 #include "store/lock.h"
 #include "store/mvcc/mvcc.h"
 
@@ -25,7 +26,8 @@ enum command_type {
 	COMMAND_LOAD = 14,        /* value: pairs of (key, value), each a length-prefixed string: many puts in one revision */
 	COMMAND_RESERVE =
 		15, /* key: it is absent, and the issuer alone may make it exclusively; or, with reservation, gives that one back */
-	COMMAND_COMPACT = 16,     /* revision: history below it goes; -ENODATA if that is so already, -ENOENT if it is still to come */
+	COMMAND_COMPACT =
+		16, /* revision: history below it goes; -ENODATA if that is so already, -ENOENT if it is still to come, -EALREADY if a draft needs it */
 	COMMAND_TXN = 17,         /* value: a transaction, txn.h */
 	COMMAND_LEASE_GRANT = 18, /* lease, ttl_s; -EEXIST, -ENOSPC: there are LEASES_MAX */
 	COMMAND_LEASE_REVOKE =
@@ -37,6 +39,7 @@ enum command_type {
 	COMMAND_LOCK_CANCEL = 23, /* what waits as lock_request does so no longer; count: 1 if the lock is held, 0 if not */
 	COMMAND_LINK = 24,        /* key: a new name of the file `ino`; -ESTALE, -EPERM, -EMLINK */
 	COMMAND_NUMBERS = 30,     /* numbers: so many inode numbers for the issuer to use; count tells the first */
+	COMMAND_DRAFT = 31,       /* lease: the draft; value: a step, draft.h; quota, room */
 };
 
 enum command_set {
@@ -162,6 +165,10 @@ struct command {
 	uint8_t lock_flags; /* enum command_lock_flag */
 	uint64_t lock_request;
 	uint64_t base_size; /* WRITE: the size of the file as of `base`: what lies behind that was appended since */
+	uint64_t quota;     /* DRAFT: the most live data that it may lead to; 0: any. The store stamps it, like the next */
+	uint64_t room;      /* DRAFT: the bytes that the disks still take */
+	/* The store stamps the node, and unless it is `known`, the user by `uid`. It leaves the author out until store_upgraded. */
+	struct author author;
 };
 
 struct command_result {
@@ -174,6 +181,7 @@ struct command_result {
 		count; /* DELETE: keys deleted; LOAD: keys put; TXN: 1 if all comparisons held; LEASE_REVOKE: keys deleted; NUMBERS: the first; else of a lease: its time, in seconds; of locks, as said there */
 	struct record attr;  /* the target as the command left it; spans empty, memory NULL, ino 0 when there is none */
 	uint64_t lease;      /* LEASE_*: its id */
+	uint64_t undone;     /* LEASE_REVOKE: the unconfirmed revision that it took back; or 0 */
 	struct writer reply; /* TXN: its results, txn.h. Owned: whoever ends the result frees it */
 };
 

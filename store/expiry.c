@@ -1,5 +1,6 @@
 /* expiry.c: the leader ends the leases that have run out (lease.h). A write like any other, but that nobody waits for. */
 #include "base/log.h"
+#include "store/draft.h"
 #include "store/node.h"
 
 #include <errno.h>
@@ -19,7 +20,9 @@ struct ending {
 static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;
-	if (op->result.error == 0)
+	if (op->result.error == 0 && op->result.undone)
+		log_warn("revision %llu was not confirmed in time, and is undone", (unsigned long long)op->result.undone);
+	else if (op->result.error == 0 && leases_look(e->store->leases, e->id, 0, &(uint32_t){0}, &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id, (unsigned long long)op->result.count);
 	atomic_fetch_sub(&e->store->endings, 1);
 	free(e);
@@ -31,11 +34,26 @@ static void end(struct store *s, const struct lease_due *due)
 	struct ending *e = calloc(1, sizeof(*e));
 	if (!e)
 		abort();
+	c.author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 	e->store = s;
 	e->id = due->id;
 	e->op.done = on_ended;
 	atomic_fetch_add(&s->endings, 1);
 	store_submit(s, &c, &e->op);
+}
+
+/* A new leader gives each lease its whole time again, which must not put an undo off. An undo that takes several commands goes on here, too. */
+static void expiry_undo(struct store *s)
+{
+	struct drafts drafts;
+	int64_t least_ns, most_ns;
+	if (!timekeeping_agree(s, &least_ns, &most_ns))
+		return;
+	drafts_load(s->mvcc, &drafts);
+	for (uint32_t i = 0; i < drafts.count; i++)
+		if (drafts.all[i].undo_ns != 0 && drafts.all[i].undo_ns <= least_ns)
+			end(s, &(struct lease_due){.id = drafts.all[i].lease});
+	drafts_done(&drafts);
 }
 
 void expiry_run(struct store *s, const struct raft_status *status, int64_t now_ns)
@@ -49,6 +67,8 @@ void expiry_run(struct store *s, const struct raft_status *status, int64_t now_n
 	uint32_t count = leases_tick(s->leases, now_ns, status->term, status->role == RAFT_LEADER, due, room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
 		end(s, &due[i]);
+	if (status->role == RAFT_LEADER && on_their_way + count == 0 && leases_any(s->leases))
+		expiry_undo(s);
 }
 
 int64_t expiry_deadline_ns(struct store *s)

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/share.h"
+#include "store/draft.h"
 #include "store/node.h"
 
 #include <errno.h>
@@ -17,7 +18,7 @@ static void compacted(struct store_op *op)
 	struct store *s = (struct store *)((char *)op - offsetof(struct store, compact_op));
 	int error = op->result.error;
 	/* Somebody else was quicker, or leads now: the next look tells. */
-	if (error < 0 && error != -ENODATA && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -EIO)
+	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -EIO)
 		log_warn("compaction by itself was refused: %d", error);
 	writer_free(&op->result.reply);
 	atomic_store(&s->compacting, false);
@@ -51,7 +52,10 @@ void housekeeping_history(struct store *s)
 		.used_bytes = stats.used_bytes,
 	};
 	uint64_t upto = retention_due(&s->retention, &rules, &view);
-	if (upto > 0)
+	uint64_t needed;
+	if (upto > 0 && leases_any(s->leases) && drafts_oldest(s->mvcc, &needed) == 0 && needed < upto)
+		upto = needed;
+	if (upto > view.floor)
 		propose(s, upto);
 }
 

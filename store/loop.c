@@ -178,6 +178,8 @@ static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1; i++) {
+		if (frame.known && !store_upgraded(s))
+			upgrade_frame(s, &frame, clock_mono_ns());
 		if (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS)
 			reach_hear(&s->reach, frame.from);
 		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
@@ -315,6 +317,7 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
+	upgrade_run(s, &t->status, now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);

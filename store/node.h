@@ -101,6 +101,7 @@ struct store {
 	struct store_config config; /* its strings are in `strings` */
 	char *strings[3];
 	struct identity identity;
+	char author_node[AUTHOR_NODE_BYTES]; /* its name, for any thread */
 	uint64_t epoch;
 	struct wal *wal;
 	struct wal_writer *writer;
@@ -143,6 +144,14 @@ struct store {
 	int64_t clocks_due_ns;          /* the next look */
 	bool clock_doubted;             /* at the last look this node's clock was wrong */
 	_Atomic int64_t clock_error_ns; /* by which it is wrong; 0: it is not */
+
+	/* upgrade.c; the loop's own, but for the atomic */
+	struct upgrade_offer {
+		uint64_t from;
+		int64_t at_ns;
+	} offers[STORE_MEMBERS_MAX];
+	int64_t offer_ns; /* when this node sends its next one */
+	atomic_bool upgraded;
 
 	/* standing.c; the loop's own */
 	uint64_t frames_forged; /* counted so far */
@@ -299,6 +308,15 @@ bool room_is_short(const struct store *s);
 /* To be called by the loop, as often as it likes. */
 void reporting_run(struct store *s, int64_t now_ns);
 void reporting_heard(struct store *s, uint64_t from, struct span payload, int64_t now_ns);
+
+/* --- upgrade.c: which commands all members can apply --- */
+
+/* Once store and network are open; before the loop runs. */
+void upgrade_begin(struct store *s);
+/* Any frame of a member, until store_upgraded. */
+void upgrade_frame(struct store *s, const struct peer_frame *frame, int64_t now_ns);
+/* In each turn of the loop. */
+void upgrade_run(struct store *s, const struct raft_status *status, int64_t now_ns);
 
 /* --- catch_up.c --- */
 

@@ -159,7 +159,6 @@ static void fill(struct staging *g, const struct command *c)
 	g->last.ranges = NULL;
 	g->last.ranges_count = 0;
 	g->last.value = (struct span){NULL, 0};
-	g->last.clock_ns = clock_wall_ns();
 }
 
 bool stage_takes(const struct command *c)

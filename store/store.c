@@ -1,5 +1,6 @@
 #include "base/clock.h"
 #include "base/log.h"
+#include "store/draft.h"
 #include "store/folders.h"
 #include "store/node.h"
 #include "store/recover.h"
@@ -295,6 +296,8 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		rc = open_net(s, why, why_size);
 	if (rc == 0) {
 		s->pending = pending_new(0, 0, config->timeout_ns, stage_admitted);
+		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
+		upgrade_begin(s);
 		standing_open(s);
 		if (s->identity.id != 0)
 			rc = store_take_part(s, why, why_size);
@@ -445,6 +448,9 @@ static bool dates_files(const struct command *c)
 /* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here. Root can set ACLs on a full disk. */
 static size_t content_in_one_entry(const struct command *c)
 {
+	struct draft_step step;
+	if (c->type == COMMAND_DRAFT)
+		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->key2.size + c->value.size;
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c) ? stage_content_bytes(c) : 0;
@@ -462,6 +468,8 @@ static int admit(struct store *s, const struct command *c)
 	switch (c->type) {
 	case COMMAND_PUT:
 		return c->value.size > s->config.max_file ? -EFBIG : store_admit_value(s, c->key, c->value.size, c->uid);
+	case COMMAND_DRAFT:
+		return c->author.known ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_LOAD:
@@ -477,16 +485,31 @@ static int admit(struct store *s, const struct command *c)
 	}
 }
 
+static void store_stamp(struct store *s, struct command *c)
+{
+	struct author *a = &c->author;
+	bool named = a->known;
+	c->clock_ns = clock_wall_ns();
+	c->quota = store_quota(s, 0);
+	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
+	a->known = store_upgraded(s) && (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
+	if (!a->known)
+		return;
+	if (!named)
+		users_name(a->uid = c->uid, a->user);
+	memcpy(a->node, s->author_node, sizeof(a->node));
+}
+
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
-	int error = admit(s, c);
+	struct command stamped = *c;
+	store_stamp(s, &stamped);
+	int error = admit(s, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
 		pending_add_failed(s->pending, op, error);
-	} else if (!stage_submit(s, c, op)) {
-		struct command stamped = *c;
-		stamped.clock_ns = clock_wall_ns();
+	} else if (!stage_submit(s, &stamped, op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
 	}

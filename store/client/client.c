@@ -1,6 +1,7 @@
 #include "store/client/client.h"
 
 #include "base/clock.h"
+#include "store/author.h"
 #include "store/client/address.h"
 #include "store/client/channel.h"
 
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has another one, or none"
@@ -37,6 +39,8 @@ struct client_endpoint {
 };
 
 struct client {
+	bool signs;
+	struct writer author; /* made for the first write */
 	int64_t timeout_ns;
 	const struct secret *secret;
 	struct balance balance;
@@ -76,6 +80,7 @@ int client_open(const struct client_config *config, struct client **out, char *w
 		abort();
 	c->timeout_ns = config->timeout_ns;
 	c->secret = config->secret;
+	c->signs = config->signs;
 	while (rc == 0) {
 		size_t size = strcspn(text, ",");
 		rc = add_endpoint(c, text, size, weights, why, why_size);
@@ -106,6 +111,7 @@ void client_close(struct client *c)
 		address_done(&c->endpoints[i].address);
 	}
 	free(c->endpoints);
+	writer_free(&c->author);
 	free(c);
 }
 
@@ -388,6 +394,20 @@ static void call_advance(struct client *c, struct client_call *call, int64_t now
 	}
 }
 
+/* Only changes of files ask the user database: it may be on a mount that waits for a change of members. */
+static void client_encode(struct client *c, struct request r, struct writer *out)
+{
+	if (c->signs && request_changes_files(r.type)) {
+		if (c->author.size == 0) {
+			struct author a = {.uid = getuid()};
+			users_look_up(a.uid, a.user);
+			author_encode(&c->author, &a);
+		}
+		r.from = (struct span){c->author.data, c->author.size};
+	}
+	request_encode(out, &r);
+}
+
 int client_submit(struct client *c, struct client_call *call, const struct request *r)
 {
 	int64_t now = clock_mono_ns();
@@ -396,7 +416,7 @@ int client_submit(struct client *c, struct client_call *call, const struct reque
 		return -EBUSY;
 	assert(call->endpoint == CLIENT_ANY || (call->endpoint >= 0 && (unsigned)call->endpoint < c->count));
 	writer_clear(&call->bytes);
-	request_encode(&call->bytes, r);
+	client_encode(c, *r, &call->bytes);
 	call->type = r->type;
 	call->state = CALL_WAITING;
 	call->finished = false;

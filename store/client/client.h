@@ -22,6 +22,7 @@ struct client_config {
 	int64_t timeout_ns;          /* of a call, retries included */
 	const struct secret *secret; /* seals what goes to HOST:PORT endpoints; NULL: nothing is sealed. Borrowed until client_close */
 	uint64_t seed;               /* balance_init: clients that live for one call should differ in it */
+	bool signs;                  /* writes name the user of this process */
 };
 
 struct client;

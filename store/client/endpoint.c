@@ -39,7 +39,8 @@ struct waiting {
 	void *message;             /* what the request's spans lie in */
 	struct span body;          /* the request in it */
 	struct hook_call call;
-	struct watcher watcher; /* of a WATCH */
+	struct watcher watcher;   /* of a WATCH */
+	struct command *deferred; /* a write that passes a barrier first; or NULL */
 	bool completed;
 	struct waiting *next_completed;
 	struct waiting *prev;
@@ -148,6 +149,7 @@ static void waiting_remove(struct endpoint *e, struct waiting *w)
 		w->next->prev = w->prev;
 	listener_message_free(w->message);
 	writer_free(&w->op.result.reply);
+	free(w->deferred);
 	free(w);
 }
 
@@ -203,6 +205,29 @@ static void limit_wait(struct endpoint *e, struct waiting *w)
 	pthread_mutex_unlock(&e->lock);
 }
 
+/* A new node learns from the leader that commands may have authors. */
+static void submit_write(struct endpoint *e, struct waiting *w, const struct command *c)
+{
+	if (store_upgraded(e->store) || store_complete(e->store)) {
+		store_submit(e->store, c, &w->op);
+		return;
+	}
+	w->deferred = malloc(sizeof(*c));
+	if (!w->deferred)
+		abort();
+	*w->deferred = *c;
+	store_barrier(e->store, &w->op);
+}
+
+static void submit_deferred(struct endpoint *e, struct waiting *w)
+{
+	w->op = (struct store_op){.done = on_done};
+	w->completed = false;
+	store_submit(e->store, w->deferred, &w->op);
+	free(w->deferred);
+	w->deferred = NULL;
+}
+
 /* Gives the request to the store. False: it was refused, with the answer made. */
 static bool submit(struct endpoint *e, struct waiting *asked)
 {
@@ -225,8 +250,7 @@ static bool submit(struct endpoint *e, struct waiting *asked)
 		return submit_change(e, asked);
 	if (handler_command(e->store, &asked->request, &c, &e->answer))
 		return false;
-	struct waiting *w = waiting_add(e, asked);
-	store_submit(e->store, &c, &w->op);
+	submit_write(e, waiting_add(e, asked), &c);
 	return true;
 }
 
@@ -318,10 +342,17 @@ static void answer_completed(struct endpoint *e)
 	while (w) {
 		struct waiting *next = w->next_completed;
 		int error = w->op.result.error;
+		if (w->deferred && !error) {
+			submit_deferred(e, w);
+			w = next;
+			continue;
+		}
 		if (error == -EINTR)
 			error = w->request.type == REQUEST_HEALTH ? -ETIMEDOUT : -ESHUTDOWN;
 		if (handler_changes_members(w->request.type))
 			handler_member_done(&w->request, &w->op.result, &e->answer);
+		else if (w->request.type == REQUEST_DRAFT)
+			handler_draft_written(e->store, &w->request, &w->op.result, &e->answer);
 		else if (request_writes(w->request.type))
 			handler_written(&w->request, &w->op.result, &e->answer);
 		else if (error)

@@ -46,6 +46,17 @@ static inline bool handler_is_lease(uint8_t type)
 {
 	return type >= REQUEST_LEASE_GRANT && type <= REQUEST_LEASE_LIST;
 }
+/* The same for drafts; the second takes the place of handler_written. */
+int handler_draft_command(struct store *s, const struct request *r, struct command *c, struct answer *out);
+void handler_draft_written(struct store *s, const struct request *r, const struct command_result *result, struct answer *out);
+/* LOG, TREE, REVISION: a part of handler_read. */
+void handler_past(struct store *s, const struct request *r, struct answer *out);
+static inline bool handler_is_past(uint8_t type)
+{
+	return type >= REQUEST_LOG && type <= REQUEST_REVISION;
+}
+/* Why a key or a revision cannot be read, by the error of mvcc. */
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error, struct answer *out);
 /* The answer to a read whose barrier failed. */
 void handler_unreadable(struct store *s, const struct request *r, int error, struct answer *out);
 

@@ -38,8 +38,7 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 	a->head.text = (struct span){a->text.data, a->text.size};
 }
 
-/* Why a key or a revision cannot be read, as mvcc says it. */
-static void refuse_read(struct store *s, struct span key, uint64_t rev, int error, struct answer *out)
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	int size = (int)(key.size < 200 ? key.size : 200);
@@ -125,7 +124,7 @@ static void get_one(struct store *s, const struct request *r, struct answer *out
 		return;
 	}
 	if (rc) {
-		refuse_read(s, r->key, r->rev, rc, out);
+		handler_refuse_read(s, r->key, r->rev, rc, out);
 		return;
 	}
 	out->head.count = 1;
@@ -181,7 +180,7 @@ static void get_prefix(struct store *s, const struct request *r, struct answer *
 	if (rc == 0)
 		rc = page.error;
 	if (rc) {
-		refuse_read(s, r->key, revision, rc, out);
+		handler_refuse_read(s, r->key, revision, rc, out);
 		return;
 	}
 	out->head.revision = revision;
@@ -228,7 +227,7 @@ static void history(struct store *s, const struct request *r, struct answer *out
 		return;
 	}
 	if (rc) {
-		refuse_read(s, r->key, 0, rc, out);
+		handler_refuse_read(s, r->key, 0, rc, out);
 		return;
 	}
 	for (size_t i = 0; i < count; i++) {
@@ -286,7 +285,7 @@ static bool shows_the_store(uint8_t type)
 	case REQUEST_LEASE_LIST:
 		return true;
 	default:
-		return false;
+		return handler_is_past(type);
 	}
 }
 
@@ -308,7 +307,7 @@ bool handler_needs_barrier(const struct request *r)
 		return true;
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
-	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST)
+	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST || handler_is_past(r->type))
 		return !(r->flags & REQUEST_SERIAL);
 	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) && !(r->flags & REQUEST_SERIAL);
 }
@@ -343,6 +342,8 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 		health(s, out);
 	} else if (handler_is_lease(r->type)) {
 		handler_lease_read(s, r, out);
+	} else if (handler_is_past(r->type)) {
+		handler_past(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
 	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key) : !command_key_valid(r->key)) {

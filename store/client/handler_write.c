@@ -139,7 +139,12 @@ static int compact_command(const struct request *r, struct command *c, struct an
 
 int handler_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
 {
+	struct reader user = reader_over(r->from.data, r->from.size);
+
 	*c = (struct command){.truncate_to = COMMAND_NO_TRUNCATE, .mode = 0644};
+	author_decode(&user, &c->author);
+	if (r->type == REQUEST_DRAFT)
+		return handler_draft_command(s, r, c, out);
 	if (r->type == REQUEST_PUT)
 		return put_command(s, r, c, out);
 	if (r->type == REQUEST_DELETE)
@@ -205,6 +210,9 @@ static void refuse_compact(const struct request *r, const struct command_result 
 	if (error == -ENOENT)
 		answer_refuse(out, error, "compact: revision %llu is still to come: the store is at %llu", rev,
 			      (unsigned long long)result->revision);
+	else if (error == -EALREADY)
+		answer_refuse(out, error,
+			      "compact: a rollback or an unconfirmed publish needs history before revision %llu: try again later", rev);
 	else if (error == -ENODATA)
 		answer_refuse(out, error, "compact: revision %llu has been compacted already", rev);
 	else

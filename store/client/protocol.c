@@ -68,6 +68,10 @@ const char *request_type_name(uint8_t type)
 		[REQUEST_LEASE_KEEPALIVE] = "lease keepalive",
 		[REQUEST_LEASE_TTL] = "lease timetolive",
 		[REQUEST_LEASE_LIST] = "lease list",
+		[REQUEST_LOG] = "log",
+		[REQUEST_TREE] = "tree",
+		[REQUEST_REVISION] = "revision",
+		[REQUEST_DRAFT] = "draft",
 	};
 	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
 }
@@ -77,10 +81,15 @@ static bool is_known(uint8_t type)
 	return request_type_name(type) != request_type_name(0);
 }
 
+bool request_changes_files(uint8_t type)
+{
+	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LOAD || type == REQUEST_TXN ||
+	       type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
+}
+
 bool request_writes(uint8_t type)
 {
-	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LOAD || type == REQUEST_TXN || type == REQUEST_COMPACT ||
-	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_REVOKE || type == REQUEST_LEASE_KEEPALIVE ||
+	return request_changes_files(type) || type == REQUEST_COMPACT || type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 

@@ -62,9 +62,19 @@ enum request_type {
 	/* rev 0: takes a picture of the store; text: its manifest, count: its number. rev, that number: the page `limit`, from 0, behind the position
 	 * `from` (at first empty: the start); text: a chunk (store/mvcc/dump.h), next: the position behind it, count: the sum of all pages so far. With
 	 * REQUEST_COUNT_ONLY: it is not wanted any more. */
-	REQUEST_SNAPSHOT = 22
+	REQUEST_SNAPSHOT = 22,
+	/* The changes of `key` (empty: the root) and below it, from revision `rev` backwards, until there are `limit`. value: u32 where to go on within `rev`,
+	 * i64 the earliest time, u64 the earliest revision. A kv for each, flagged as of a WATCH; its mtime_ns is the time of the revision, and its value:
+	 * bytes the new key of a rename, then the author if there is one (store/author.h). With PROTOCOL_MORE, revision and count are where to go on. */
+	REQUEST_LOG = 24,
+	/* text: the entries of the tree `key` at `rev` (store/tree.h), in pages. It may leave out what is the same at revision `limit`; count includes that. */
+	REQUEST_TREE = 25,
+	/* revision: the one at the time `limit`, in ns, unless that is 0; else `rev`, if it can be read. */
+	REQUEST_REVISION = 26,
+	/* rev: the lease of a draft, value: a step (store/draft.h). text: its reply. */
+	REQUEST_DRAFT = 27
 };
-#define REQUEST_TYPES 23 /* 0 stands for what could not be decoded; numbers without a name are not known yet */
+#define REQUEST_TYPES 28 /* 0 stands for what could not be decoded; numbers without a name are not known yet */
 
 enum request_flag {
 	REQUEST_PREFIX = 1,
@@ -80,7 +90,8 @@ struct request {
 	uint64_t rev;   /* 0: the present */
 	uint64_t limit; /* at most so many keys; 0: all */
 	struct span key;
-	struct span from; /* GET with a prefix: go on at this key; empty: from the start */
+	struct span
+		from; /* GET with a prefix: go on at this key; empty: from the start. Of a write: the user, as an author (store/author.h) */
 	struct span value;
 };
 
@@ -116,6 +127,8 @@ struct response {
 const char *request_type_name(uint8_t type);
 /* Writes that change the store: to be sent at most once. */
 bool request_writes(uint8_t type);
+/* Those of them that can make a revision. */
+bool request_changes_files(uint8_t type);
 
 void request_encode(struct writer *w, const struct request *r);
 /* Everything in *out is borrowed from `bytes`. */

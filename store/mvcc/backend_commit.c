@@ -63,6 +63,37 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 	return rc;
 }
 
+/* Deletes the first block of the inode numbers from <= ino < end. MDB_NOTFOUND: there is none. */
+static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
+{
+	uint8_t key[BLOCK_KEY_BYTES];
+	MDB_val k = {sizeof key, key}, v;
+	MDB_cursor *cursor;
+	int rc = mdb_cursor_open(txn, b->blocks, &cursor);
+	if (rc)
+		return rc;
+	backend_block_key(key, &(struct block_id){.ino = from}, 0);
+	rc = mdb_cursor_get(cursor, &k, &v, MDB_SET_RANGE);
+	mdb_cursor_close(cursor);
+	if (rc || k.mv_size != sizeof key || backend_key_u64(k.mv_data) >= end)
+		return rc ? rc : MDB_NOTFOUND;
+	k.mv_data = memmove(key, k.mv_data, sizeof key);
+	return mdb_del(txn, b->blocks, &k, NULL);
+}
+
+static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *changes)
+{
+	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size); reader_left(&r) > 0;) {
+		uint64_t from = reader_u64(&r), end = reader_u64(&r);
+		int rc = 0;
+		while (rc == 0)
+			rc = drop_block(b, txn, from, end);
+		if (rc != MDB_NOTFOUND)
+			return rc;
+	}
+	return 0;
+}
+
 static int commit_metas(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;
@@ -122,6 +153,8 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 	int rc = commit_records(b, txn, changes);
 	if (rc == 0)
 		rc = commit_blocks(b, txn, changes);
+	if (rc == 0)
+		rc = commit_dropped(b, txn, changes);
 	if (rc == 0)
 		rc = commit_metas(b, txn, changes);
 	if (rc == 0)

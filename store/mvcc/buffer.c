@@ -19,13 +19,14 @@ void buffer_free(struct buffer *b)
 	free(b->metas);
 	free(b->meta_heads);
 	free(b->stages);
+	writer_free(&b->dropped);
 	arena_free(&b->memory);
 	*b = (struct buffer){0};
 }
 
 bool buffer_has_changes(const struct buffer *b)
 {
-	return b->records_count + b->blocks_count + b->metas_count + b->stages_count > 0;
+	return b->records_count + b->blocks_count + b->metas_count + b->stages_count + b->dropped.size > 0;
 }
 
 static void *grown(void *items, size_t *capacity, size_t item_size)

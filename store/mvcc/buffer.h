@@ -65,6 +65,7 @@ struct buffer {
 	struct buffer_stage *stages; /* in the order they happened */
 	size_t stages_count;
 	size_t stages_capacity;
+	struct writer dropped; /* inode numbers whose blocks go, after those above are put: u64 from, u64 end */
 };
 
 void buffer_free(struct buffer *b);

@@ -70,7 +70,7 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 	for (unsigned i = 0; i < DUMP_DATABASES; i++)
 		m.entries[i] = reader_u64(&r);
 	m.bytes = reader_u64(&r);
-	if (!reader_done(&r) || state_decode(m.state, &state) || state.format != MVCC_FORMAT)
+	if (!reader_done(&r) || state_decode(m.state, &state) || !state_is_known(&state))
 		return -EBADMSG;
 	m.cluster_id = state.cluster_id;
 	m.index = state.applied;

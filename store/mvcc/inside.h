@@ -57,6 +57,7 @@ struct writing {
 	uint64_t term;
 	uint32_t sub;         /* the next */
 	size_t records_first; /* its records in the buffer begin here */
+	struct span author;   /* goes into its first record */
 	bool urgent;          /* worth a commit, though nothing is in the buffer */
 };
 

@@ -4,31 +4,27 @@
 
 #include <errno.h>
 
-/* The time of a revision, from its first record. -ENODATA: it was compacted meanwhile. */
-static int revision_time(struct mvcc *m, uint64_t revision, int64_t *time_ns)
+int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 {
 	const struct rev first = {revision, 0};
-	struct record_outline r;
 	struct span found;
 	MDB_txn *txn = NULL;
 	int error = 0;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
 	if (buffer_find_record(m->active, first, &found) || (m->committing && buffer_find_record(m->committing, first, &found)))
-		error = record_peek(found, &r);
+		error = record_commit(found, out);
 	else
 		error = backend_begin(b, &txn);
 	mvcc_unlock_shared(m);
 	if (txn) {
 		error = backend_find_record(b, txn, first, &found);
 		if (!error)
-			error = record_peek(found, &r);
+			error = record_commit(found, out);
 		backend_end(b, txn);
 	}
 	if (error == -ENOENT)
 		return revision < mvcc_compact_revision(m) ? -ENODATA : -EIO;
-	if (!error)
-		*time_ns = r.time_ns;
 	return error;
 }
 
@@ -58,24 +54,24 @@ static int search(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	struct between b = begin_search(m, time_ns);
 	uint64_t low = b.low, oldest = b.floor > 2 ? b.floor : 2;
-	int64_t at_ns;
+	struct mvcc_commit at;
 	const int before = b.floor > 1 ? -ENODATA : -ENOENT;
 	if (b.high < oldest)
 		return before;
 	if (low < oldest) {
-		int error = revision_time(m, oldest, &at_ns);
+		int error = mvcc_commit_of(m, oldest, &at);
 		if (error)
 			return error;
-		if (at_ns > time_ns)
+		if (at.time_ns > time_ns)
 			return before;
 		low = oldest;
 	}
 	for (uint64_t high = b.high; low < high;) {
 		uint64_t middle = low + (high - low + 1) / 2;
-		int error = revision_time(m, middle, &at_ns);
+		int error = mvcc_commit_of(m, middle, &at);
 		if (error)
 			return error;
-		if (at_ns <= time_ns)
+		if (at.time_ns <= time_ns)
 			low = middle;
 		else
 			high = middle - 1;

@@ -65,8 +65,29 @@ uint64_t mvcc_next_revision(const struct mvcc *m)
 
 uint64_t mvcc_next_ino(struct mvcc *m)
 {
+	return mvcc_next_inos(m, 1);
+}
+
+uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count)
+{
 	assert(mvcc_is_writer(m));
-	return m->state.next_ino++;
+	m->state.next_ino += count;
+	return m->state.next_ino - count;
+}
+
+void mvcc_sign(struct mvcc *m, struct span author)
+{
+	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
+	m->writing.author = author;
+	m->state.format = MVCC_FORMAT_AUTHORS;
+}
+
+uint32_t mvcc_format(struct mvcc *m)
+{
+	mvcc_lock_shared(m);
+	uint32_t format = m->state.format;
+	mvcc_unlock_shared(m);
+	return format;
 }
 
 static void store_record(struct mvcc *m, struct record *r)
@@ -78,7 +99,10 @@ static void store_record(struct mvcc *m, struct record *r)
 		r->modified = r->stored;
 	if (r->created.main == r->stored.main)
 		r->created = r->stored;
-	record_encode(r, buffer_add_record(m->active, r->stored, record_bytes(r)));
+	const struct span author = r->stored.sub == 0 ? m->writing.author : (struct span){NULL, 0};
+	void *bytes = buffer_add_record(m->active, r->stored, record_bytes(r) + author.size);
+	record_encode(r, bytes);
+	record_sign(r, bytes, author);
 	struct mark mark = {r->stored.main, r->stored.sub};
 	if (r->flags & RECORD_TOMBSTONE)
 		mark.sub |= MARK_TOMBSTONE;

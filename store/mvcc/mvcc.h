@@ -35,7 +35,10 @@
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
 #define MVCC_ROOT_INO 1u
-#define MVCC_FORMAT 2u /* of the LMDB file; another one is refused */
+/* Of the LMDB file: a store begins with the first, and has the second from the first mvcc_sign on. Any other is refused. */
+#define MVCC_FORMAT 2u
+#define MVCC_FORMAT_AUTHORS 3u
+#define MVCC_AUTHOR_MAX 255u
 /* Hashes of entries with these numbers are remembered for longer. */
 #define MVCC_HASH_STEP 256u
 #define MVCC_HASH_STRIDE 16384u
@@ -120,6 +123,10 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term);
 uint64_t mvcc_next_revision(const struct mvcc *m);
 /* A fresh inode number, the next in order. */
 uint64_t mvcc_next_ino(struct mvcc *m);
+/* The first of `count` fresh ones. */
+uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
+/* Before the first change: the revision, if one comes of this command, keeps these bytes. They are borrowed until mvcc_end. */
+void mvcc_sign(struct mvcc *m, struct span author);
 /* Stores a record under its key at the next sub-revision, which is written to r->stored; copies everything. The caller fills modified,
  * created, version and all the rest; where their main is this command's, their sub is filled in. A key is put at most once a command. */
 void mvcc_put(struct mvcc *m, struct record *r);
@@ -127,6 +134,12 @@ void mvcc_put(struct mvcc *m, struct record *r);
 void mvcc_tombstone(struct mvcc *m, struct span key);
 /* Stores a block of a file as of this command. size 0: a hole. */
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+/* The same for a file that gets its first record in a later command. Its blocks come once each, in order and without gaps. */
+void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+/* How many of them there are, counted up to `most`. Outside of a command, too. */
+int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out);
+/* Deletes them for the inode numbers from <= ino < end, which never had a record and are never used again. */
+void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end);
 /* A small named value, committed together with the applied index: sessions and the like. An empty value deletes it. */
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value);
 /* Raises the floor to `revision`, which is above it and not above mvcc_revision. */
@@ -164,6 +177,15 @@ uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns);
 /* The newest revision that was made at `time_ns` or before: exactly, by a few looks into LMDB. -ENODATA: it was compacted; -ENOENT: there is none
  * (revision 1, the empty tree, has no time). If that is the newest of all, later ones may yet get a time that is not later than `time_ns`. */
 int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out);
+
+struct mvcc_commit {
+	int64_t time_ns;
+	uint8_t author_size; /* 0: the revision was not signed */
+	uint8_t author[MVCC_AUTHOR_MAX];
+};
+/* When a revision was made, and what mvcc_sign was told. It must not be above mvcc_revision. */
+int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out);
+uint32_t mvcc_format(struct mvcc *m);
 
 /* One number for all that was ever put (hash.h): the same on nodes that applied the same entries. */
 struct mvcc_hash {

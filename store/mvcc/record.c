@@ -2,7 +2,7 @@
  *
  *	offset  size
  *	0       1     flags (enum record_flag)
- *	1       1     0
+ *	1       1     bytes of author: only the first record of a revision has one, and only in format 3
  *	2       2     bytes of key
  *	4       4     mode
  *	8       8     ino
@@ -22,7 +22,7 @@
  *	96      8     ctime, ns
  *	104     4     bytes of xattrs
  *	108     4     bytes of data
- *	112           key, xattrs, data
+ *	112           key, xattrs, data, author
  *
  * Valid if the lengths add up and stay within their limits, and the data of a regular file is either all of it or nothing. Of a tombstone only flags,
  * key, time and revisions mean anything. */
@@ -137,6 +137,24 @@ void record_encode(const struct record *r, void *bytes)
 	put_span(p, r->data);
 }
 
+void record_sign(const struct record *r, void *bytes, struct span author)
+{
+	uint8_t *p = bytes;
+	p[1] = (uint8_t)author.size;
+	put_span(p + record_bytes(r), author);
+}
+
+int record_commit(struct span bytes, struct mvcc_commit *out)
+{
+	const uint8_t *p = bytes.data;
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < p[1])
+		return -EIO;
+	out->time_ns = (int64_t)get64(p + 24);
+	out->author_size = p[1];
+	memcpy(out->author, p + bytes.size - p[1], p[1]);
+	return 0;
+}
+
 void record_stamp(void *bytes, int64_t time_ns)
 {
 	put64((uint8_t *)bytes + 24, (uint64_t)time_ns);
@@ -184,7 +202,7 @@ int record_decode(struct span bytes, struct record *out)
 	if (!sizes_fit(&(struct record){.key = r.key, .xattrs = r.xattrs}))
 		return -EIO;
 	r.data = (struct span){p + HEADER_BYTES + r.key.size + r.xattrs.size, get32(p + 108)};
-	if (!sizes_fit(&r) || record_bytes(&r) != bytes.size)
+	if (!sizes_fit(&r) || record_bytes(&r) + p[1] != bytes.size)
 		return -EIO;
 	*out = r;
 	return 0;

@@ -13,6 +13,10 @@ static inline bool record_inline(const struct record *r)
 size_t record_bytes(const struct record *r);
 /* Into record_bytes(r) bytes. The time is left 0: see record_stamp. */
 void record_encode(const struct record *r, void *bytes);
+/* Adds an author to the encoded `r`, which has room for it. */
+void record_sign(const struct record *r, void *bytes, struct span author);
+/* The time and the author of an encoded record. -EIO if malformed. */
+int record_commit(struct span bytes, struct mvcc_commit *out);
 /* Writes the time of its command into an encoded record. */
 void record_stamp(void *bytes, int64_t time_ns);
 /* Everything but `stored`; the spans point into `bytes`, memory is left NULL. -EIO if malformed. */

@@ -1,4 +1,4 @@
-/* The state: u32 format, then (in format 2) u64 cluster id, applied, term, revision, compact revision, next ino, last time, hash, and a u32 CRC32C
+/* The state: u32 format, then (in formats 2 and 3) u64 cluster id, applied, term, revision, compact revision, next ino, last time, hash, and a u32 CRC32C
  * of all that. Whatever the format, it begins with its number. */
 #include "store/mvcc/state.h"
 
@@ -22,11 +22,16 @@ void state_encode(const struct state *s, struct writer *w)
 	writer_u32(w, crc32c(0, w->data + from, w->size - from));
 }
 
+bool state_is_known(const struct state *s)
+{
+	return s->format == MVCC_FORMAT || s->format == MVCC_FORMAT_AUTHORS;
+}
+
 int state_decode(struct span bytes, struct state *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct state s = {.format = reader_u32(&r)};
-	if (s.format == MVCC_FORMAT) {
+	if (state_is_known(&s)) {
 		s.cluster_id = reader_u64(&r);
 		s.applied = reader_u64(&r);
 		s.term = reader_u64(&r);

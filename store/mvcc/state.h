@@ -19,5 +19,7 @@ struct state {
 void state_encode(const struct state *s, struct writer *w);
 /* -EBADMSG if malformed. Of another format only `format` is read, and that is no error. */
 int state_decode(struct span bytes, struct state *out);
+/* Can this version read its format? */
+bool state_is_known(const struct state *s);
 
 #endif

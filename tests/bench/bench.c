@@ -1,4 +1,4 @@
-/* bench: the program behind `make bench`: bench [serial|linearizable|failover|inotify|cache|keys|snapshot|compaction|soak]..., all but the last without an
+/* bench: the program behind `make bench`: bench [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]..., all but the last without an
  * argument.
  *
  * For every case one line, `bench NAME ...`, for what the machine allows `limit NAME ...`, and then `floor NAME value=X bound=X
@@ -12,6 +12,7 @@
 #include "tests/lib/bench_guard.h"
 #include "tests/lib/bench_inotify.h"
 #include "tests/lib/bench_keys.h"
+#include "tests/lib/bench_publish.h"
 #include "tests/lib/bench_report.h"
 #include "tests/lib/bench_snapshot.h"
 
@@ -100,6 +101,12 @@ static int work_keys(const char *root)
 	return end_part(bench_keys_run((unsigned)setting("BENCH_KEYS", 1000000)));
 }
 
+static int work_publish(const char *root)
+{
+	(void)root;
+	return end_part(bench_publish_run());
+}
+
 static int work_snapshot(const char *root)
 {
 	(void)root;
@@ -128,7 +135,7 @@ static const struct part {
 	{"failover", work_failover, false}, {"inotify", work_inotify, false},
 	{"cache", work_cache, false},       {"keys", work_keys, false},
 	{"snapshot", work_snapshot, false}, {"compaction", work_compaction, false},
-	{"soak", work_soak, true},
+	{"publish", work_publish, false},   {"soak", work_soak, true},
 };
 #define PARTS (sizeof(parts) / sizeof(parts[0]))
 
@@ -153,7 +160,8 @@ int main(int argc, char **argv)
 	int rc = 0;
 	for (int i = 1; i < argc; i++) {
 		if (!known(argv[i])) {
-			fprintf(stderr, "usage: bench [serial|linearizable|failover|inotify|cache|keys|snapshot|compaction|soak]...\n");
+			fprintf(stderr,
+				"usage: bench [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]...\n");
 			return 2;
 		}
 	}

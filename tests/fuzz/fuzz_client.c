@@ -85,7 +85,8 @@ static void check_answer(const struct request *r, const struct answer *a)
 /* What a request is for, the endpoint decides; snapshots and watches keep something there, and are left to it. */
 static bool reads_at_once(const struct request *r)
 {
-	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH;
+	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
+	       handler_is_past(r->type);
 }
 
 static void handle(struct span bytes)

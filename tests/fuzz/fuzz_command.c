@@ -4,6 +4,7 @@
 
 #include "store/acl.h"
 #include "store/apply.h"
+#include "store/draft.h"
 #include "store/txn.h"
 
 #include <errno.h>
@@ -144,6 +145,42 @@ static void draw_acl(struct reader *in, struct command *c)
 	c->value = (struct span){acl, sizeof(acl)};
 }
 
+/* An entry or a block. */
+static void draw_draft_data(struct reader *in, uint8_t verb, struct writer *out)
+{
+	static const uint32_t types[] = {S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO};
+	uint8_t how = reader_u8(in);
+	struct tree_entry e = {.key = draw_key(in), .mode = types[how % 4] | 0644, .source = how / 4 % 4, .file = how / 64};
+	struct span content = draw_bytes(in);
+	e.size = content.size;
+	if (e.source == TREE_INLINE)
+		e.data = content;
+	if (verb == DRAFT_BLOCKS)
+		draft_block_encode(out, &(struct draft_block){how % 4u, how / 4u % 2u, content});
+	else
+		tree_entry_encode(out, &e);
+}
+
+static struct command draw_draft(struct reader *in, uint64_t revision)
+{
+	static struct writer value, data;
+	uint8_t how = reader_u8(in);
+	struct draft_step s = {.verb = 1 + reader_u8(in) % 6, .count = 1 + how % 4u, .confirm_s = how / 4u % 2u};
+	s.revision = revision - reader_u8(in) % 8u;
+	s.path = draw_key(in);
+	writer_clear(&value);
+	writer_clear(&data);
+	if (s.verb == DRAFT_ENTRIES || s.verb == DRAFT_BLOCKS)
+		draw_draft_data(in, s.verb, &data);
+	s.data = (struct span){data.data, data.size};
+	draft_step_encode(&value, &s);
+	return (struct command){.type = COMMAND_DRAFT,
+				.lease = 1 + how / 128u,
+				.value = {value.data, value.size},
+				.room = 1u << 20,
+				.author = {.known = true, .user = "u", .node = "n"}};
+}
+
 static struct command draw_command(struct reader *in, uint64_t revision)
 {
 	struct command c = {.type = (uint8_t)(1 + reader_u8(in) % 25), .truncate_to = COMMAND_NO_TRUNCATE};
@@ -188,7 +225,11 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 static struct span next_command(struct reader *in, const struct world *w, struct writer *out)
 {
 	writer_clear(out);
-	if (reader_u8(in) % 4 == 0) {
+	uint8_t kind = reader_u8(in) % 4;
+	if (kind == 2) {
+		const struct command c = draw_draft(in, mvcc_revision(w->m));
+		command_encode(out, &c);
+	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
 		writer_raw(out, raw.data, raw.size);
 	} else {

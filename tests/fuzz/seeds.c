@@ -8,6 +8,7 @@
 #include "raft/wal_record.h"
 #include "store/apply.h"
 #include "store/client/protocol.h"
+#include "store/draft.h"
 #include "store/join.h"
 #include "store/member_request.h"
 #include "store/session.h"
@@ -198,6 +199,46 @@ static void entry(void)
 	writer_free(&w);
 }
 
+/* A publish and its rollback, as requests and as commands. */
+static void draft(void)
+{
+	struct writer entries = {0}, block = {0}, value = {0}, w = {0}, all = {0};
+	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a", 1}, .mode = S_IFDIR});
+	tree_entry_encode(&entries,
+			  &(struct tree_entry){.key = {"a/b", 3}, .mode = S_IFREG, .source = TREE_BLOCKS, .size = 5000, .file = 1});
+	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a/c", 3}, .mode = S_IFREG, .file = 1});
+	draft_block_encode(&block, &(struct draft_block){1, 0, {"content", 7}});
+	const struct draft_step steps[] = {
+		{.verb = DRAFT_PUBLISH, .path = {"a", 1}, .revision = 1, .count = 3},
+		{.verb = DRAFT_ENTRIES, .data = {entries.data, entries.size}},
+		{.verb = DRAFT_BLOCKS, .data = {block.data, block.size}},
+		{.verb = DRAFT_COMMIT, .confirm_s = 1},
+		{.verb = DRAFT_CONFIRM, .revision = 2},
+		{.verb = DRAFT_ROLLBACK, .revision = 1},
+		{.verb = DRAFT_COMMIT},
+		{.verb = DRAFT_ROLLBACK, .revision = 2},
+		{.verb = DRAFT_COMMIT},
+		{.verb = DRAFT_COMMIT},
+	};
+	for (size_t i = 0; i < sizeof(steps) / sizeof(*steps); i++) {
+		writer_clear(&value);
+		draft_step_encode(&value, &steps[i]);
+		const struct span step = {value.data, value.size};
+		request_encode(&w, &(struct request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
+		seed_writer("client", 0, &w);
+		command_encode(&w,
+			       &(struct command){.type = COMMAND_DRAFT, .lease = 1, .value = step, .room = 1u << 20, .author.known = true});
+		writer_raw(&all, "\1\4", 2);
+		writer_bytes(&all, w.data, w.size);
+		writer_u8(&all, 1);
+		seed_writer("command", 0, &w);
+	}
+	seed_writer("command", 1, &all);
+	struct writer *used[] = {&entries, &block, &value, &w, &all};
+	for (size_t i = 0; i < sizeof(used) / sizeof(*used); i++)
+		writer_free(used[i]);
+}
+
 static void client(void)
 {
 	struct writer w = {0}, t = {0};
@@ -374,6 +415,7 @@ int main(int argc, char **argv)
 	command();
 	entry();
 	client();
+	draft();
 	payload();
 	snapshot(0);
 	snapshot(1);

@@ -19,11 +19,13 @@ struct packet {
 	uint64_t from_id, to_id;
 	uint64_t epoch;
 	uint8_t kind;
+	bool upgraded;
 	size_t size;
 	uint8_t data[];
 };
 
 struct peer_net {
+	bool upgraded;
 	struct machine *machine;
 	uint64_t cluster_id;
 	uint64_t self;
@@ -226,6 +228,11 @@ int peer_net_fd(const struct peer_net *n)
 	return n->fd;
 }
 
+void peer_net_upgrade(struct peer_net *n)
+{
+	n->upgraded = true;
+}
+
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch)
 {
 	n->cluster_id = cluster_id;
@@ -266,6 +273,7 @@ static int send_to(struct peer_net *n, uint32_t place, uint64_t to, enum peer_ki
 			     .to_id = to,
 			     .epoch = n->epoch,
 			     .kind = (uint8_t)kind,
+			     .upgraded = n->upgraded,
 			     .size = payload.size};
 	memcpy(p->data, payload.data, payload.size);
 	transmit(p);
@@ -315,6 +323,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 	*out = (struct peer_frame){.from = p->from_id,
 				   .epoch = p->epoch,
 				   .kind = p->kind,
+				   .upgraded = p->upgraded,
 				   .known = p->kind != PEER_JOIN && place_of(n, p->from_id) != 0,
 				   .payload = {p->data, p->size},
 				   .memory = p};

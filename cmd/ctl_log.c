@@ -1,0 +1,154 @@
+/* tallyctl log. */
+#include "base/clock.h"
+#include "cmd/ctl_json.h"
+#include "cmd/ctl_when.h"
+#include "cmd/table.h"
+#include "store/author.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+struct log_line {
+	const struct kv *kv;
+	const char *what;
+	struct span to;
+	struct author author;
+	char time[32]; /* to the second, without the zone */
+};
+
+struct log_output {
+	const struct ctl_options *options;
+	struct table table;
+	uint64_t lines;
+	struct author looked_up; /* the last user without a recorded name */
+};
+
+static void log_json_name(const char *field, const char *name)
+{
+	printf(",\"%s\":", field);
+	if (name[0])
+		json_string((struct span){name, strlen(name)});
+	else
+		printf("null");
+}
+
+static void log_print_json(const struct log_line *l)
+{
+	printf("{\"revision\":%" PRIu64 ",\"time\":\"%s.%09" PRId64 "Z\"", l->kv->mod_revision, l->time, l->kv->mtime_ns % 1000000000);
+	log_json_name("node", l->author.node);
+	log_json_name("user", l->author.user);
+	if (l->author.uid == AUTHOR_NOBODY)
+		printf(",\"uid\":null");
+	else
+		printf(",\"uid\":%" PRIu32, l->author.uid);
+	printf(",\"what\":\"%s\",", l->what);
+	json_bytes("key", l->kv->key);
+	if (l->to.size > 0) {
+		putchar(',');
+		json_bytes("to", l->to);
+	}
+	putchar('}');
+}
+
+static void log_name_cell(struct table *t, const char *name)
+{
+	table_name(t, COLOUR_NONE, name[0] ? (struct span){name, strlen(name)} : (struct span){"-", 1});
+}
+
+static void log_print_row(struct table *t, const struct log_line *l)
+{
+	table_cell(t, COLOUR_YELLOW, "%" PRIu64, l->kv->mod_revision);
+	table_cell(t, COLOUR_NONE, "%sZ", l->time);
+	log_name_cell(t, l->author.node);
+	if (l->author.user[0] || l->author.uid == AUTHOR_NOBODY)
+		log_name_cell(t, l->author.user);
+	else
+		table_cell(t, COLOUR_NONE, "%" PRIu32, l->author.uid);
+	table_cell(t, l->kv->flags & KV_DELETED ? COLOUR_RED : COLOUR_GREEN, "%s", l->what);
+	table_name(t, COLOUR_NONE, l->kv->key);
+	if (l->to.size > 0)
+		table_name(t, COLOUR_NONE, l->to);
+	table_row(t);
+}
+
+/* A daemon does not wait for the name of a user that is new to it. This machine may know it. */
+static void log_complete_user(struct log_output *out, struct author *a)
+{
+	if (a->user[0] || a->uid == AUTHOR_NOBODY)
+		return;
+	if (out->looked_up.uid != a->uid)
+		users_look_up(out->looked_up.uid = a->uid, out->looked_up.user);
+	memcpy(a->user, out->looked_up.user, sizeof(a->user));
+}
+
+static void log_print(struct log_output *out, const struct kv *kv)
+{
+	struct reader r = reader_over(kv->value.data, kv->value.size);
+	struct log_line l = {.kv = kv, .to = reader_bytes(&r, PROTOCOL_KEY_MAX)};
+	time_t seconds = kv->mtime_ns / 1000000000;
+	struct tm tm;
+
+	l.what = kv->flags & KV_RENAMED ? "rename" : kv->flags & KV_DELETED ? "delete" : "put";
+	author_decode(&r, &l.author);
+	log_complete_user(out, &l.author);
+	if (gmtime_r(&seconds, &tm))
+		strftime(l.time, sizeof(l.time), "%Y-%m-%dT%H:%M:%S", &tm);
+	if (out->options->json) {
+		putchar(out->lines > 0 ? ',' : '[');
+		log_print_json(&l);
+	} else {
+		log_print_row(&out->table, &l);
+	}
+	out->lines++;
+}
+
+static int log_pages(struct ctl *ctl, struct span path, const struct when *since, struct log_output *out)
+{
+	uint64_t limit = ctl->options->limit ? ctl->options->limit : UINT64_MAX;
+	struct request r = {.type = REQUEST_LOG, .key = path};
+	struct writer value = {0};
+	int status = CTL_DONE;
+
+	writer_u32(&value, 0);
+	writer_u64(&value, (uint64_t)since->time_ns);
+	writer_u64(&value, since->revision);
+	r.value = (struct span){value.data, value.size};
+	for (bool more = true; more && out->lines < limit && !ferror(stdout);) {
+		struct client_call call = {.endpoint = CLIENT_ANY};
+		r.limit = limit - out->lines;
+		status = ctl_ask(ctl, &call, &r);
+		for (uint32_t i = 0; i < call.response.kvs_count && out->lines < limit; i++)
+			log_print(out, &call.response.kvs[i]);
+		more = status == CTL_DONE && (call.response.flags & PROTOCOL_MORE);
+		r.rev = call.response.revision;
+		writer_patch_u32(&value, 0, (uint32_t)call.response.count);
+		client_call_done(&call);
+	}
+	writer_free(&value);
+	return status;
+}
+
+int ctl_log(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct when since = {0};
+	struct span path;
+	int status = ctl_tree_path(ctl->args_count > 0 ? ctl->args[0] : "/", &path);
+
+	if (status != CTL_DONE)
+		return status;
+	if (o->since && when_parse(o->since, &since) && since.revision == 0 && since.time_ns == 0)
+		since.time_ns = clock_wall_ns();
+	struct log_output out = {.options = o, .table = table_begin(">REV TIME NODE USER WHAT KEY"), .looked_up.uid = AUTHOR_NOBODY};
+	status = log_pages(ctl, path, &since, &out);
+	table_end(&out.table);
+	if (status == CTL_DONE && out.lines == 0 && path.size > 0 && !o->since) {
+		ctl_say("%s: no change of it is in the history", ctl->args[0]);
+		return CTL_REFUSED;
+	}
+	if (status == CTL_DONE && o->json)
+		puts(out.lines > 0 ? "]" : "[]");
+	return status;
+}

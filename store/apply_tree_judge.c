@@ -1,0 +1,144 @@
+/* apply_tree_judge.c: compares the wanted tree with the present one, and copies the old content that new inodes need. */
+#include "store/apply_content.h"
+#include "store/apply_tree.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* The work of one command on large files. A file that there is no time to compare counts as changed. */
+#define COPY_BYTES_MAX (8u << 20)
+#define COMPARE_BYTES_MAX (128u << 20)
+/* Content that a file gets under its old inode number is in memory at once. This bounds it, for one file and for all. */
+#define EDIT_FILE_BYTES_MAX (1u << 20)
+#define EDIT_BYTES_MAX (16u << 20)
+
+/* The share of one name in the live data. */
+static int64_t judge_live_bytes(const struct record *r, uint32_t names)
+{
+	return MVCC_KEY_COST + (S_ISREG(r->mode) && names > 0 ? (int64_t)(r->size / names) : 0);
+}
+
+static int judge_present(void *ctx, const struct record *r)
+{
+	struct swap *s = ctx;
+	s->present++;
+	s->growth -= judge_live_bytes(r, r->nlink);
+	if (!swap_find(s, r->key)) {
+		writer_bytes(&s->unwanted, r->key.data, r->key.size);
+		s->records_bytes += DRAFT_KEY_COST + r->key.size;
+	}
+	return 0;
+}
+
+/* A failure of the disk breaks the plan, here and below. */
+static struct span judge_read(struct swap *s, const struct record *r, uint64_t number, uint8_t *block)
+{
+	int size = plan_checked(s->p, (int)mvcc_read(s->p->m, r, number * MVCC_BLOCK_BYTES, block, MVCC_BLOCK_BYTES));
+	return (struct span){block, size > 0 ? (size_t)size : 0};
+}
+
+static bool judge_same_content(struct swap *s, const struct record *now, const struct record *want)
+{
+	uint8_t a[MVCC_BLOCK_BYTES], b[MVCC_BLOCK_BYTES];
+	if (content_blocks(now) == 0 && content_blocks(want) == 0)
+		return now->rdev == want->rdev && span_equal(now->data, want->data);
+	if (now->size != want->size || want->ino == 0)
+		return false;
+	if (now->ino == want->ino && (now->stored.main == want->stored.main || (now->rewritten > 0 && now->rewritten == want->rewritten)))
+		return true;
+	for (uint64_t i = 0; i < content_blocks(want); i++) {
+		if (s->compared_bytes > COMPARE_BYTES_MAX)
+			return false;
+		const struct span block = judge_read(s, now, i, a);
+		s->compared_bytes += block.size;
+		if (!span_equal(block, judge_read(s, want, i, b)))
+			return false;
+	}
+	return true;
+}
+
+/* Within the tree, does the present file have just the names that are wanted for it? */
+static bool judge_same_names(struct swap *s, const struct wanted *w, const struct record *now)
+{
+	struct mvcc_list list = {0};
+	uint32_t inside = 0, wanted = 0;
+	if (S_ISDIR(now->mode) || now->nlink == 1)
+		return w->names == 1;
+	plan_checked(s->p, mvcc_names_of(s->p->m, now->ino, &list));
+	for (size_t i = 0; i < list.count; i++) {
+		const struct span key = {list.names[i].name, strlen(list.names[i].name)};
+		const struct wanted *other = swap_find(s, key);
+		inside += tree_has(s->draft->path, key);
+		wanted += other && other->first == w->first;
+	}
+	mvcc_list_done(&list);
+	return inside == w->names && wanted == w->names;
+}
+
+static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now, const struct record *want)
+{
+	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
+		return FATE_NEW;
+	bool content = judge_same_content(s, now, want);
+	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
+	if (content && xattrs && now->mode == want->mode && now->uid == want->uid && now->gid == want->gid)
+		return FATE_KEEP;
+	/* Names outside the tree keep the file as it is. */
+	if (!S_ISDIR(now->mode) && now->nlink != w->names)
+		return FATE_NEW;
+	if (content)
+		return FATE_ATTRIBUTES;
+	uint64_t bytes = content_blocks(want) * MVCC_BLOCK_BYTES;
+	if (!S_ISREG(now->mode) || now->size > EDIT_FILE_BYTES_MAX || want->size > EDIT_FILE_BYTES_MAX ||
+	    s->edited_bytes + bytes > EDIT_BYTES_MAX)
+		return FATE_NEW;
+	s->edited_bytes += bytes;
+	return FATE_EDIT;
+}
+
+/* A new inode needs all its blocks in the draft, and so does uploaded content. */
+static int judge_blocks(struct swap *s, const struct wanted *w, const struct record *want)
+{
+	uint8_t block[MVCC_BLOCK_BYTES];
+	uint32_t there = 0;
+	uint64_t needed = content_blocks(want);
+	int err = plan_checked(s->p, mvcc_early_blocks(s->p->m, s->draft->first_ino + w->first, (uint32_t)needed + 1, &there));
+	if (err < 0 || there == needed)
+		return err;
+	if (there > needed || w->entry.source != TREE_PAST)
+		return -EINVAL;
+	s->outcome.left_bytes += want->size - (uint64_t)there * MVCC_BLOCK_BYTES;
+	for (; there < needed && s->copied_bytes < COPY_BYTES_MAX; there++) {
+		const struct draft_block b = {w->first, there, judge_read(s, want, there, block)};
+		draft_block_encode(&s->blocks, &b);
+		s->copied_bytes += b.data.size;
+	}
+	return 0;
+}
+
+static int judge_file(struct swap *s, struct wanted *w)
+{
+	struct record now = {0}, want = {0};
+	int err = swap_record(s, w, &want);
+	if (err < 0)
+		return err;
+	bool there = plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
+	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
+	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
+	if (w->fate != FATE_KEEP)
+		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size + want.data.size + want.xattrs.size);
+	if (w->fate == FATE_NEW || w->entry.source == TREE_BLOCKS)
+		err = judge_blocks(s, w, &want);
+	record_done(&now);
+	record_done(&want);
+	return s->p->broken ? -EIO : err;
+}
+
+int swap_judge(struct swap *s)
+{
+	int err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_present, s));
+	for (uint32_t i = 0; i < s->count && err == 0; i++)
+		if (s->wanted[i].first == i)
+			err = judge_file(s, &s->wanted[i]);
+	return err;
+}

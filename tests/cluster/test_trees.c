@@ -1,0 +1,315 @@
+/* tallyctl log, diff, rollback and publish, on real mounts. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <dirent.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FILES 5000
+/* A slow machine must neither fail a write nor split it into two revisions. */
+#define PATIENT "timeout=30s,publish_idle=0"
+
+static struct cluster *c;
+
+/* A script runs in the cluster's directory. It has the mounts $m1 to $m3, and tallyctl as ctl1 to ctl3. */
+static void script_run(struct run_result *r, const char *script)
+{
+	char text[8192];
+	int size =
+		snprintf(text, sizeof(text), "set -e; umask 022; export LC_ALL=C; ctl=$(realpath %s); cd %s\n", tallyctl_binary(), c->dir);
+	for (int i = 0; i < c->count; i++)
+		size += snprintf(text + size, sizeof(text) - (size_t)size,
+				 "m%d=%s; ctl%d() { $ctl --timeout 30s --endpoints %s \"$@\"; }\n", i + 1, c->nodes[i].mount, i + 1,
+				 c->nodes[i].data);
+	snprintf(text + size, sizeof(text) - (size_t)size, "%s", script);
+	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
+}
+
+/* It succeeds, and prints exactly this, unless that is NULL. */
+static void says(const char *script, const char *out)
+{
+	struct run_result r;
+	script_run(&r, script);
+	if (r.status != 0 || r.err_size > 0 || (out && strcmp(r.out, out) != 0))
+		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static void refuses(const char *script, int status, const char *words)
+{
+	struct run_result r;
+	script_run(&r, script);
+	if (r.status != status || r.out_size > 0 || !strstr(r.err, words) || strchr(r.err, '\n') != r.err + r.err_size - 1)
+		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static bool succeeds(void *script)
+{
+	struct run_result r;
+	script_run(&r, script);
+	bool done = r.status == 0;
+	run_done(&r);
+	if (!done)
+		poll(NULL, 0, 100);
+	return done;
+}
+
+static void eventually(const char *script)
+{
+	if (!wait_until(succeeds, (void *)script, CLUSTER_WAIT_MS))
+		cluster_fail("never succeeded: %s", script);
+}
+
+static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **state)
+{
+	(void)state;
+	static const char all[] =
+		"6 n1 root delete d/b\\ c\n5 n3 4711 rename d/a d/b\\ c\n4 n2 root put dx\n3 n3 daemon put d/a\n2 n1 root put d\n";
+	c = cluster_up(3, "allow_other," PATIENT);
+	says("umask 0; mkdir $m1/d; cd $m3/d; setpriv --reuid 1 sh -c 'echo x > a'; ctl2 put dx 1;"
+	     "setpriv --reuid 4711 mv a 'b c'; ctl1 del 'd/b c'",
+	     NULL);
+	says("ctl2 log | cut -d' ' -f1,3-", all);
+	says("ctl2 log d/ --limit 3 --since 1h | cut -c1", "6\n5\n3\n");
+	says("ctl2 log 'd/b c' | cut -c1; ctl2 log --since 6 | cut -c1; ctl2 log --since 2100-01-01 --output json", "6\n5\n6\n[]\n");
+	says("ctl2 log dx --output json | sed 's/\"20[^\"]*Z\"/T/'",
+	     "[{\"revision\":4,\"time\":T,\"node\":\"n2\",\"user\":\"root\",\"uid\":0,\"what\":\"put\",\"key\":\"dx\"}]\n");
+	says("t=$(ctl2 log dx --output json | cut -d'\"' -f6); ctl2 log --since $t | cut -c1; ctl2 diff 3 $t --keys-only",
+	     "6\n5\n4\nadded   dx\n");
+	refuses("ctl1 log nothing", 1, "no change");
+	refuses("ctl1 log --since yesterday", 2, "--since");
+
+	/* The restored cluster has neither n2 nor n3. */
+	says("ctl1 snapshot save saved; grep -q daemon saved", NULL);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(node_end(c, i), 0);
+	dir_remove(c->nodes[0].data);
+	says(path("$ctl snapshot restore saved %s", c->nodes[0].data), NULL);
+	snprintf(c->nodes[0].cluster, sizeof(c->nodes[0].cluster), "n1=127.0.0.1:%d", c->nodes[0].port);
+	node_start(c, 0);
+	says("ctl1 log | cut -d' ' -f1,3-", all);
+	says("ctl1 compact 4 >/dev/null; ctl1 log | cut -c1", "6\n5\n");
+}
+
+/* rsync compares content, modes, owners, and links of both kinds. */
+#define DIFFERENCES "rsync -nic -rlpgoDH --delete "
+
+static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("mkdir -p a/dir/sub a/empty; cd a; seq 3 > conf; echo same > same; seq 3000 > medium; seq 200000 > large; echo x > dir/sub/x;"
+	     "ln medium hard; ln -s conf link; mkfifo fifo; truncate -s 100000 holes; chown 7:8 conf; chmod 4750 large; cd ..; cp -a a b; "
+	     "cd b;"
+	     "sed -i s/2/two/ conf; chmod 600 conf; seq 2 9000 > medium; echo >> large; rm -r dir fifo; echo > dir; mkdir fifo .git; ln "
+	     "-sf same link",
+	     "");
+	says("ctl1 publish a etc/t; " DIFFERENCES "-t a/ $m1/etc/t", "revision 2\n13 added, 0 changed, 0 deleted\n");
+	says("touch a/same; ctl1 publish a/ etc/t/", "revision 2\nnothing to change\n");
+	static const char changes[] = "changed etc/t/conf (content, mode 0644 -> 0600)\nchanged etc/t/dir (type)\ndeleted etc/t/dir/sub\n"
+				      "deleted etc/t/dir/sub/x\nchanged etc/t/fifo (type)\nchanged etc/t/hard (content)\n"
+				      "changed etc/t/large (content)\nchanged etc/t/link (content)\nchanged etc/t/medium (content)\n";
+	says("ctl1 publish b etc/t --exclude .git --dry-run", changes);
+	says("ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output json; rmdir b/.git",
+	     "{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0}\n");
+	eventually("test -f $m1/etc/t/dir"); /* the kernel knew it as a directory */
+	says(DIFFERENCES "b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
+	says("ctl1 diff 2 --keys-only", changes);
+	says("ctl1 diff 2 3 etc/t/conf",
+	     "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf@2\n+++ etc/t/conf@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
+	says("ctl1 rollback etc/t/dir/sub/x 2 --dry-run --output json",
+	     "[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
+	     "\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
+	says("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2", "revision 5\n2 added, 7 changed, 1 deleted\n");
+	eventually("test -p $m1/etc/t/fifo");
+	says("ctl1 log etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
+	eventually("grep -qx 'deleted_revision: 5' $m1/@status");
+	node_kill(c, 0);
+	node_start(c, 0);
+	says(DIFFERENCES "a/ $m1/etc/t", "");
+}
+
+static void what_is_refused_changes_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "quota=16M,max_file=1M," PATIENT);
+	says("mkdir a; ctl1 put f 1; ctl1 put f 2; ctl1 compact 3", NULL);
+	refuses("ctl1 publish missing t", 1, "missing: No such file");
+	refuses("ctl1 publish a ''", 1, "not a valid key");
+	refuses("ctl1 publish a $m1/t", 1, "below the mount point");
+	refuses("ctl1 publish a f/t", 1, "a file is in the place");
+	refuses("touch a/x@1; ctl1 publish a t", 1, "a/x@1: a name reserved");
+	refuses("rm a/*; truncate -s 2M a/x; ctl1 publish a t", 1, "t/x: larger than max_file=");
+	refuses("cd a; truncate -s 1M x $(seq 16); ctl1 publish . t", 1, "quota=");
+	refuses("ctl1 publish a t --confirm 0", 2, "--confirm");
+	refuses("ctl1 rollback f 2", 1, "compacted");
+	refuses("ctl1 rollback f 4", 1, "still to come");
+	refuses("ctl1 rollback g 3", 1, "did not exist");
+	refuses("ctl1 diff f", 2, "not a revision or a time");
+	says("ctl1 lease list; grep ^revision $m1/@status", "found 0 leases\nrevision: 3\n");
+}
+
+static void the_cluster_undoes_what_is_not_confirmed(void **state)
+{
+	(void)state;
+	c = cluster_up(3, PATIENT);
+	says("mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h",
+	     "revision 2\n2 added, 0 changed, 0 deleted\nthe cluster undoes this in 3600 s, unless you run: tallyctl publish confirm 2\n");
+	refuses("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
+	refuses("ctl2 compact 2", 1, "unconfirmed publish");
+	says("ctl2 publish confirm 2; ctl2 lease list", "confirmed revision 2\nfound 0 leases\n");
+	says("(ctl1 publish b t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 lease list", "found 0 leases\n");
+
+	int leader = cluster_leader(c), other = (leader + 1) % 3 + 1;
+	says(path("ctl%d publish b t --confirm 2s", leader + 1), NULL);
+	node_kill(c, leader);
+	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
+	says(path("diff -r a $m%d/t; ctl%d log --since 6 | cut -d' ' -f4-", other, other), "- delete t/new\n- put t/old\n");
+	refuses(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
+}
+
+/* A cluster without a write is still in the older format. After a restart, a member that is down could have any version. */
+static void new_commands_wait_until_all_members_can_apply_them(void **state)
+{
+	(void)state;
+	c = cluster_up(3, PATIENT);
+	says("ctl1 log; ctl2 log; ctl3 log; mkdir a", "");
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(node_end(c, i), 0);
+	node_spawn(c, 0);
+	node_start(c, 1);
+	node_wait(c, 0);
+	says("echo > $m1/f; ctl2 log | cut -d' ' -f3-", "- - put f\n");
+	refuses("ctl1 publish a t", 1, "on all members");
+	node_start(c, 2);
+	eventually("ctl1 publish a t");
+	says("ctl3 log | cut -d' ' -f3-", "n1 root put t\n- - put f\n");
+}
+
+static void a_replaced_inode_raises_inotify_events(void **state)
+{
+	(void)state;
+	char event[sizeof(struct inotify_event) + 16] __attribute__((aligned(8)));
+	const struct inotify_event *e = (const void *)event;
+	char seen[64] = "";
+	c = cluster_up(1, "inotify," PATIENT);
+	says("mkdir $m1/t a; cd $m1/t; echo 1 > f; echo > g; ln -s f l; cd - >/dev/null; echo 2 > a/f; ln -s x a/l", "");
+	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
+	assert_true(inotify_add_watch(watch.fd, path("%s/t", c->nodes[0].mount), IN_CLOSE_WRITE | IN_CREATE | IN_DELETE) >= 0);
+	says("ctl1 publish a t", NULL);
+	for (int i = 0; i < 4 && poll(&watch, 1, CLUSTER_WAIT_MS) == 1 && read(watch.fd, event, sizeof(event)) > 0; i++)
+		snprintf(seen + 3 * i, 4, "%c%c ", e->mask & IN_CREATE ? '+' : e->mask & IN_DELETE ? '-' : '~', e->name[0]);
+	close(watch.fd);
+	assert_string_equal(seen, "-g ~f -l +l ");
+}
+
+/* --- no mixture --- */
+
+/* While the tree goes from `old` to `fresh`, it reads files in a scattered order, and lists the directory. */
+struct looker {
+	pthread_t thread;
+	const char *mount;
+	const char *old;
+	const char *fresh;
+	atomic_int reads;
+	atomic_bool changed; /* every node has the new tree */
+	char wrong[128];
+};
+
+/* Each tree has two names that the other lacks, one at either end: "-a" and "~a", say. */
+static bool listing_is_whole(const char *dir)
+{
+	char ends[2] = {0};
+	int count = 0;
+	DIR *d = opendir(dir);
+	for (const struct dirent *e; d && (e = readdir(d)); count++)
+		if (e->d_name[0] == '-' || e->d_name[0] == '~')
+			ends[e->d_name[0] == '~'] = e->d_name[1];
+	if (d)
+		closedir(d);
+	return count == FILES + 4 && ends[0] == ends[1];
+}
+
+static void *look(void *ctx)
+{
+	struct looker *l = ctx;
+	bool fresh = false;
+	for (int after = 0; after < 100 && !l->wrong[0]; l->reads++) {
+		char content[8] = "";
+		int file = l->reads % 100 * 1999 % FILES;
+		after += l->changed;
+		file_read(path("%s/t/%d", l->mount, file), content, sizeof(content));
+		fresh = fresh || after > 0 || strcmp(content, l->fresh) == 0;
+		if (strcmp(content, fresh ? l->fresh : l->old) != 0)
+			snprintf(l->wrong, sizeof(l->wrong), "file %d holds \"%s\"", file, content);
+		if (file == 0 && !listing_is_whole(path("%s/t", l->mount)))
+			snprintf(l->wrong, sizeof(l->wrong), "a listing is mixed");
+	}
+	return NULL;
+}
+
+static bool has_read_all(void *ctx)
+{
+	return ((struct looker *)ctx)->reads >= 100;
+}
+
+static void change_under_readers(const char *script, const char *old, const char *fresh)
+{
+	static struct looker lookers[3];
+	bool done = true;
+	for (int i = 0; i < 3; i++) {
+		lookers[i] = (struct looker){.mount = c->nodes[i].mount, .old = old, .fresh = fresh};
+		assert_int_equal(pthread_create(&lookers[i].thread, NULL, look, &lookers[i]), 0);
+	}
+	for (int i = 0; i < 3; i++)
+		done &= wait_until(has_read_all, &lookers[i], CLUSTER_WAIT_MS);
+	done &= succeeds((void *)path("%s; ctl3 get t/0", script));
+	for (int i = 0; i < 3; i++)
+		lookers[i].changed = true;
+	for (int i = 0; i < 3; i++)
+		pthread_join(lookers[i].thread, NULL);
+	for (int i = 0; i < 3; i++)
+		assert_string_equal(lookers[i].wrong, "");
+	assert_true(done);
+}
+
+static void no_reader_on_any_node_sees_a_mixture(void **state)
+{
+	(void)state;
+	cluster_require();
+	c = cluster_new(3, PATIENT);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "consistency=serial");
+	cluster_start(c);
+	says("mkdir a b; touch a/-a a/~a b/-b b/~b", "");
+	for (int i = 0; i < 2 * FILES; i++)
+		assert_int_equal(file_write(path("%s/%s/%d", c->dir, i % 2 ? "a" : "b", i / 2), i % 2 ? "a" : "b"), 0);
+	says("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\n");
+	change_under_readers("ctl1 publish b t", "a", "b");
+	change_under_readers("ctl2 rollback t 2", "b", "a");
+	says("ctl1 log | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2", "   5004 4\n   5004 3\n   5003 2\n5004\n");
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(the_log_names_node_and_user_for_as_long_as_the_history_lasts),
+		STORY(a_published_tree_is_like_its_source_and_can_be_rolled_back),
+		STORY(what_is_refused_changes_nothing),
+		STORY(the_cluster_undoes_what_is_not_confirmed),
+		STORY(new_commands_wait_until_all_members_can_apply_them),
+		STORY(a_replaced_inode_raises_inotify_events),
+		STORY(no_reader_on_any_node_sees_a_mixture),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
