@@ -56,6 +56,8 @@ else
 	need_command inotifywait inotify-tools
 	need_command python3 python3
 	need_command vim vim
+	need_command man man-db
+	need_command zsh zsh
 	need_command emacs emacs-nox
 	need_command nano nano
 	need_command rsync rsync

@@ -1,0 +1,211 @@
+"""manuals.py TALLYCTL DATA: holds the parsers, --help, man pages, completion and docs against each other.
+
+Run it from the root of the source. DATA belongs to a running node named n1.
+Completion is tried in an interactive bash and zsh on a terminal.
+"""
+import glob
+import os
+import pty
+import re
+import select
+import shlex
+import signal
+import subprocess
+import sys
+
+ROOT, DATA = os.getcwd(), sys.argv[2]
+os.environ.update(PATH=os.path.dirname(os.path.abspath(sys.argv[1])) + ":" + os.environ["PATH"],
+                  LC_ALL="C.UTF-8", MANWIDTH="80", TERM="dumb", INPUTRC="/dev/null", HISTFILE="")
+os.environ.pop("TALLYCTL_ENDPOINTS", None)
+failures = []
+
+
+def same(what, found, wanted):
+    if found != wanted:
+        sets = isinstance(wanted, set)
+        failures.append(f"{what}: lacks {sorted(wanted - found)}, has extra {sorted(found - wanted)}"
+                        if sets else f"{what}: {found!r}, not {wanted!r}")
+
+
+def run(*argv):
+    return subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60)
+
+
+def read(name):
+    with open(name, encoding="utf-8") as file:
+        return file.read()
+
+
+def find(pattern, text):
+    return set(re.findall(pattern, text, re.M))
+
+
+def long_options(text):
+    return find(r"--[a-z][a-z-]*", text)
+
+
+def man_entries(page, section):
+    """The tagged paragraphs of a section, as {tag: text}."""
+    text = re.sub(r"\\f[BIR]", "", read("man/" + page)).replace("\\-", "-")
+    text = text.split(f"\n.SH {section}\n")[1].split("\n.SH ")[0]
+    return dict(entry.split("\n", 1) for entry in text.split(".TP\n")[1:])
+
+
+def actions(command):
+    """What `tallyctl member` and the like take as their first word."""
+    return find(r"(?:^| \| )([a-z]+)", USAGE[command])
+
+
+GUIDE = read("docs/guide.md")
+HELP = run("tallyctl", "--help").stdout
+COMMON = long_options(HELP)
+COMMANDS = {name: run("tallyctl", name, "--help").stdout for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
+USAGE = {name: text.split("\n")[0].split(" ", 3)[3] for name, text in COMMANDS.items()}
+PARSED = {"--" + name for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/ctl_options.c"))}
+MOUNT_HELP = run("tallyfs", "-h").stdout
+MOUNT_OPTIONS = find(r'\{"(\w+)", on_\w+\}', read("cmd/options.c"))
+CHOICES = {name: set(values.split("|")) for name, values in find(r"^  (\w+)=(\w+\|\S+)", MOUNT_HELP)}
+
+
+def check_command(name, tags):
+    options = long_options(USAGE[name])
+    text, example = COMMANDS[name].split("\nExample:\n")
+    same(f"{name} --help", find(r"^  (--[a-z-]+)", text), options)
+    same(f"tallyctl.1, {name}", long_options(" ".join(tags)), options)
+    same(f"tallyctl.1, {name}", find(r"^\S+ ([a-z]+)", "\n".join(tags)), actions(name))
+    words = shlex.split(example.split("\n")[0].split("tallyctl ", 1)[1])
+    same(f"the example of {name}", words[0], name)
+    # A valid command line gets as far as the missing endpoint. These two can act without one.
+    if name != "recover" and words[:2] != ["snapshot", "restore"]:
+        same(f"the example of {name}", run("tallyctl", *words).stderr[:21], "tallyctl: no endpoint")
+
+
+def check_tallyctl():
+    tags = man_entries("tallyctl.1", "COMMANDS")
+    same("tallyctl --help", COMMON | long_options(" ".join(USAGE.values())), PARSED)
+    same("tallyctl.1", long_options(" ".join(man_entries("tallyctl.1", "OPTIONS"))), COMMON)
+    same("tallyctl.1", {tag.split()[0] for tag in tags}, set(COMMANDS))
+    same("guide.md", long_options(GUIDE) & PARSED, PARSED)
+    same("guide.md", find(r"tallyctl (?:--\S+ \S+ )*([a-z-]+)", GUIDE) & set(COMMANDS), set(COMMANDS))
+    for name in COMMANDS:
+        check_command(name, [tag for tag in tags if tag.split()[0] == name])
+
+
+def check_commands_in_docs():
+    for doc in ["README.md"] + glob.glob("docs/*.md"):
+        for name, rest in find(r"(?:^    |[$#] |`)tallyctl (?:--[a-z]+ [^\s`]+ )*([a-z][a-z-]*)([^`#|;&\n]*)", read(doc)):
+            same(f"{doc}: tallyctl", {name} - set(COMMANDS), set())
+            used = long_options(rest.split(" -- ")[0])
+            same(f"{doc}: tallyctl {name}", used - COMMON - long_options(USAGE.get(name, "")), set())
+
+
+def check_mount_options():
+    entries = man_entries("tallyfs.8", "MOUNT OPTIONS")
+    rows = find(r"^\| (`.*?) \|(.*?)\|(.*)", GUIDE.split("\n## Mount options")[1])
+    listed = "\n".join(find(r"^  (\S+(?: \S+)*)", MOUNT_HELP.split("\noptions")[1]))
+    own = MOUNT_OPTIONS - {"rw", "acl", "remount"}  # known from mount(8)
+    same("tallyfs.8", find(r"(?:^|, )(\w+)", "\n".join(entries)), MOUNT_OPTIONS)
+    same("tallyfs -h", find(r"(?:^|, )(?!and )(\w+)", listed), own)
+    same("guide.md", find(r"`(\w+)", " ".join(row[0] for row in rows)), own)
+    man = {tag.split("=")[0]: tag + "\n" + text for tag, text in entries.items()}
+    for names, defaults, meaning in rows:
+        for name, default in zip(re.findall(r"`(\w+)", names), defaults.strip(" `").split(", ")):
+            if default not in ("", "none", "off") and " " not in default:
+                same(f"tallyfs.8, default of {name}", find(r"The default is (\S+)\.", man.get(name, "")), {default})
+                same(f"tallyfs -h, default of {name}", find(rf"\b{name}=.*(?:\n   .*)?[( ]({default})[,;)]", MOUNT_HELP), {default})
+            if name in CHOICES:
+                same(f"guide.md, {name}", find(r"`(\w+)`", meaning), CHOICES[name])
+                same(f"tallyfs.8, {name}", find(r"[=|](\w+)", man[name].split("\n")[0]), CHOICES[name])
+
+
+def check_pages():
+    for page in glob.glob("man/*"):
+        shown = run("man", "--warnings=w", "-E", "UTF-8", "-l", page)
+        same(f"man {page}", (shown.returncode, shown.stderr, "SEE ALSO" in shown.stdout), (0, "", True))
+    for page, source, pattern in (("tallyfs.8", "cmd/options.c", r'getopt_long\(argc, argv, "(.*?)"'),
+                                  ("mount.tallyfs.8", "system/mount.tallyfs", r"getopts (\S+)")):
+        letters = find(r"\w", re.search(pattern, read(source))[1]) | {"h"}
+        same(page, find(r"-(\w)\b", " ".join(man_entries(page, "OPTIONS"))), letters)
+
+
+# In both shells Ctrl-A inserts all matches, and Ctrl-T prints the line and clears it.
+SETUP = {
+    "bash --norc": r"""
+        for file in "$ROOT"/completion/*.bash; do . "$file"; done
+        show() { printf '<<%s>>\n' "$READLINE_LINE"; READLINE_LINE=; }
+        bind '"\C-a": insert-completions'; bind -x '"\C-t": show'""",
+    "zsh -f": r"""
+        fpath=("$ROOT/completion" $fpath); autoload compinit; compinit -u -D
+        show() { printf '<<%s>>\n' "$BUFFER"; BUFFER=; }; zle -N show
+        zle -C all complete-word _generic
+        zstyle ':completion:all:*' completer _all_matches _complete; zstyle ':completion:all:*' insert true
+        bindkey -e; bindkey '^A' all '^T' show""",
+}
+# Completion gives up after a second, which a loaded machine can take.
+PATIENT = '\ntallyctl() { local all=("$@"); command tallyctl "${all[@]/#1s/30s}"; }'
+
+
+class Shell:
+    def __init__(self, command, directory):
+        self.name = command.split()[0]
+        self.pid, self.fd = pty.fork()
+        if self.pid == 0:
+            os.chdir(directory)
+            os.execvpe(self.name, command.split(), dict(os.environ, ROOT=ROOT, SETUP=SETUP[command] + PATIENT))
+
+    def type(self, keys):
+        os.write(self.fd, keys.encode())
+        text = b""
+        while not (line := re.search(rb"<<(.*)>>", text)):
+            assert select.select([self.fd], [], [], 60)[0], f"{self.name} hangs after {keys!r}: {text}"
+            text += os.read(self.fd, 65536)
+        return line[1].decode()
+
+    def offers(self, line, typed, wanted):
+        found = self.type(f"{line} {typed}\x01\x14")[len(line):]
+        same(f"{self.name}, {line} {typed}", find(r"[\w-]+", found), wanted)
+
+    def completes(self, line, rest):
+        same(self.name, self.type(line + "\t\x14").rstrip(" ,"), line + rest)
+
+
+def check_completion(shell):
+    shell.type('eval "$SETUP"\n\x14')
+    shell.offers("tallyctl", "", set(COMMANDS))
+    for name in COMMANDS:
+        shell.offers(f"tallyctl {name}", "--", COMMON | long_options(USAGE[name]))
+        if actions(name):
+            shell.offers(f"tallyctl {name}", "", actions(name))
+    shell.offers("tallyfs a b -o", "", MOUNT_OPTIONS)
+    for name, values in CHOICES.items():
+        for value in values:
+            shell.completes(f"tallyfs a b -o ro,{name}={value[:2]}", value[2:])
+    shell.completes("tallyfs a b -o listen=h:1,ro,quo", "ta=")
+    shell.completes("tallyfs a b -o secret=/dev/nul", "l")
+    shell.completes("tallyfs /pro", "c/")
+    shell.completes("tallyctl --endpoints h:1,h:2 --output=json sna", "pshot")
+    shell.completes("tallyctl status --output=j", "son")
+    shell.completes("tallyctl snapshot save /dev/nul", "l")
+    shell.completes("tallyctl lock a tallyf", "s")
+    shell.completes("tallyctl on-change a --settle 2s -- tallyf", "s")
+    shell.completes(f"tallyctl --endpoints {DATA} member remove n", "1")
+    shell.completes(f"tallyctl --endpoints {DATA} get c", "onf/")
+    shell.completes(f"tallyctl get --endpoints={DATA} conf/a", r"\ \$\(id\)")
+
+
+def check_shells():
+    os.mkdir(DATA + ".empty")
+    for key in "conf/a $(id)", "conf/b":
+        same("put", run("tallyctl", "--endpoints", DATA, "--timeout", "30s", "put", key, "x").returncode, 0)
+    for command in SETUP:
+        shell = Shell(command, DATA + ".empty")
+        try:
+            check_completion(shell)
+        finally:
+            os.kill(shell.pid, signal.SIGKILL)
+            os.waitpid(shell.pid, 0)
+
+
+for check in check_tallyctl, check_commands_in_docs, check_mount_options, check_pages, check_shells:
+    check()
+sys.exit("\n".join(failures) or 0)
