@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "cmd/child.h"
 #include "cmd/ctl.h"
+#include "cmd/ctl_when.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -163,12 +164,11 @@ int ctl_on_change(struct ctl *ctl)
 {
 	const char *path = ctl->args[0];
 	struct on_change w = {.ctl = ctl,
-			      .key = {path, strcmp(path, ".") == 0 ? 0 : strlen(path)},
 			      .settle_ns = ctl->options->given & GIVEN_SETTLE ? ctl->options->settle_ns : SETTLE_NS,
 			      .call.endpoint = CLIENT_ANY};
 
-	while (w.key.size > 0 && path[w.key.size - 1] == '/')
-		w.key.size--;
+	if (ctl_tree_path(path, &w.key) != CTL_DONE)
+		return CTL_REFUSED;
 	ctl_catch_interrupts();
 	if (on_change_read(&w, 0))
 		ctl_say("on-change: watching %s", w.key.size > 0 ? path : "everything");

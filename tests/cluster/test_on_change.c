@@ -114,6 +114,9 @@ static void an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree(v
 	await_run(first, "ran", 0);
 	await("files: 42\n");
 	await_run(last, "ran", 0);
+	shell("%s --endpoints %s --timeout 30s rollback etc %d", tallyctl_binary(), c->nodes[0].data, first);
+	await("files: 1\n");
+	await_run(revision(), "ran", 0);
 	shell("mv etc gone");
 	await_run(revision(), "ran", 0);
 	shell("mv gone etc");
