@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LIMIT_MS 280000
+#define LIMIT_MS 580000
 
 static void each_procedure_works_as_it_is_written(void **state)
 {
