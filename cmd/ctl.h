@@ -113,8 +113,6 @@ int ctl_say_refused(struct ctl *ctl, const struct client_call *call);
 
 /* The longest that an endpoint may keep a REQUEST_WATCH. */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
-/* Is this failed call worth another try? */
-bool ctl_watch_goes_on(const struct client_call *call);
 
 /* The id of a lease: up to 16 hex digits. */
 bool ctl_lease_parse(const char *text, uint64_t *id);

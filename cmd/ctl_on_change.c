@@ -55,11 +55,14 @@ static bool on_change_ask(struct on_change *w, const struct request *r)
 	if (rc == 0 && w->call.response.error == -ENODATA) {
 		if (r->type == REQUEST_WATCH)
 			on_change_skip_to(w, w->call.response.revision, "history was compacted before it was read");
-	} else if (w->next == 0 || !ctl_watch_goes_on(&w->call)) {
+	} else if (w->next == 0) {
 		w->status = ctl_say_refused(w->ctl, &w->call);
 	} else {
-		if (!w->unanswered)
-			ctl_say("on-change: the cluster does not answer; waiting for it");
+		/* Any failure can pass: even DATA is missing while a node is restored. */
+		if (!w->unanswered) {
+			ctl_say_refused(w->ctl, &w->call);
+			ctl_say("on-change: waiting for the cluster");
+		}
 		w->unanswered = true;
 		w->call.endpoint = CLIENT_ANY;
 		ctl_pause(RETRY_MS);

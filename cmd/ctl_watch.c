@@ -75,7 +75,7 @@ static void position_set(struct position *p, const struct response *r)
 }
 
 /* An endpoint that stopped, or lost its disk, is no reason to end: another one will answer, or it comes back. */
-bool ctl_watch_goes_on(const struct client_call *call)
+static bool goes_on(const struct client_call *call)
 {
 	int error = call->error ? call->error : call->response.error;
 
@@ -104,7 +104,7 @@ static int watch(struct ctl *ctl, struct request *r, struct position *at)
 			position_set(at, &call.response);
 			if (!print(ctl, &call.response))
 				status = CTL_REFUSED;
-		} else if (!begun || !ctl_watch_goes_on(&call)) {
+		} else if (!begun || !goes_on(&call)) {
 			status = ctl_say_refused(ctl, &call);
 		} else {
 			if (!said)

@@ -176,9 +176,11 @@ static void restart_compaction_and_restore_hide_no_change(void **state)
 	shell("echo 2 > etc/conf/first");
 	ctl("compact", path("%d", revision()), NULL, NULL);
 	assert_int_equal(node_end(c, 0), 0);
+	assert_int_equal(rename(c->nodes[0].data, path("%s/away", c->dir)), 0);
 	let_go();
 	await_run(first, "ran", 0);
-	await("does not answer");
+	await("no such data directory");
+	assert_int_equal(rename(path("%s/away", c->dir), c->nodes[0].data), 0);
 	node_start(c, 0);
 	await("compacted");
 	await_run(revision(), "ran", 0);
