@@ -77,7 +77,8 @@ def bootstrap():
     share(1, 2, 3)
     assert "health: ok" in follow("Health")
     if args.tree:
-        n[1].prints("systemd-analyze verify tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+        # Not on n1: this runs man(1), whose cache would outlive the purge there.
+        n[2].prints("systemd-analyze verify tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
         n[1].prints("tallyfs -V", n[1].run("dpkg-query -Wf 'tallyfs ${Version}' tallyfs"))
 
 
