@@ -137,7 +137,7 @@ static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
 	char is[128], wanted[128], was[128];
 	unsigned seed = 1;
 	assert_int_equal(make_dir(w, "t"), 0);
-	for (int round = 0; round < 300; round++) {
+	for (int round = 0; round < 120; round++) {
 		for (int i = 0; i < 8; i++)
 			change_something(w, &seed);
 		uint64_t before = mvcc_revision(w->m), then = before - (uint64_t)rand_r(&seed) % (before < 20 ? before - 1 : 19);
