@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define AGAIN_MS 100
@@ -60,8 +61,8 @@ static bool is_place(const struct kv *kv, size_t prefix_size)
 	return kv->key.size == prefix_size + 16 && !memchr((const char *)kv->key.data + prefix_size, '/', 16);
 }
 
-/* The one just before ours, in `before`; empty if we are the first. *at: the revision that shows it so. */
-static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, char *before, size_t before_size, uint64_t *at)
+/* The last key made before revision *made, in `before`, and its revision, in *made; empty if there is none. *at: the revision that shows it so. */
+static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, char *before, size_t before_size, uint64_t *made, uint64_t *at)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
@@ -76,7 +77,7 @@ static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, cha
 			rc = ctl_say_refused(ctl, &call);
 		for (uint32_t i = 0; rc == 0 && i < call.response.kvs_count; i++) {
 			const struct kv *kv = &call.response.kvs[i];
-			if (!is_place(kv, prefix.size) || kv->create_revision >= c->revision || kv->create_revision < latest)
+			if (!is_place(kv, prefix.size) || kv->create_revision >= *made || kv->create_revision < latest)
 				continue;
 			latest = kv->create_revision;
 			snprintf(before, before_size, "%.*s", (int)kv->key.size, (const char *)kv->key.data);
@@ -89,6 +90,19 @@ static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, cha
 			memcpy(from, call.response.next.data, r.from.size);
 		client_call_done(&call);
 	}
+	*made = latest;
+	return rc;
+}
+
+/* A rollback can bring back the key of a lease that has ended. Nobody would ever delete that key. */
+static int check_alive(struct ctl *ctl, struct claim *c, const char *id, bool *alive)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	int rc = ask(ctl, c, &call, &(struct request){.type = REQUEST_LEASE_TTL, .rev = strtoull(id, NULL, 16)});
+	*alive = call.response.error != -ENOENT;
+	if (rc == 0 && *alive && (call.error || call.response.error))
+		rc = ctl_say_refused(ctl, &call);
+	client_call_done(&call);
 	return rc;
 }
 
@@ -114,15 +128,21 @@ static int wait_for_change(struct ctl *ctl, struct claim *c, const char *key, ui
 static int wait_for_turn(struct ctl *ctl, struct claim *c, struct span prefix)
 {
 	char before[PROTOCOL_KEY_MAX + 32];
-	uint64_t at = 0;
+	uint64_t at = 0, made = c->revision;
 	for (;;) {
-		int rc = find_before(ctl, c, prefix, before, sizeof(before), &at);
+		bool alive;
+		int rc = find_before(ctl, c, prefix, before, sizeof(before), &made, &at);
 		if (rc == 0 && keeper_lost(c->keeper))
 			rc = -ECANCELED;
 		if (rc != 0 || !before[0])
 			return rc;
+		if ((rc = check_alive(ctl, c, before + prefix.size, &alive)) != 0)
+			return rc;
+		if (!alive)
+			continue;
 		if ((rc = wait_for_change(ctl, c, before, at)) != 0)
 			return rc;
+		made = c->revision;
 	}
 }
 

@@ -118,14 +118,25 @@ static int upload_end(struct upload *u, int status)
 	return status;
 }
 
+/* Who types "." may stand in a subdirectory of the mount, and does not mean to replace everything. */
+static int upload_path(struct upload *u, const char *text)
+{
+	int status = ctl_tree_path(text, &u->path);
+
+	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
+		return status;
+	ctl_say("\"%.300s\": paths do not start at the current directory: give the path below the mount point, or / for everything", text);
+	return CTL_REFUSED;
+}
+
 int ctl_rollback(struct ctl *ctl)
 {
 	struct upload u = {.ctl = ctl};
 	struct draft_step begin = {.verb = DRAFT_ROLLBACK};
+	int status = upload_path(&u, ctl->args[0]);
 
-	if (ctl->options->given & GIVEN_DRY_RUN)
+	if (status == CTL_DONE && (ctl->options->given & GIVEN_DRY_RUN))
 		return ctl_diff_between(ctl, ctl->args[0], "now", ctl->args[1], false);
-	int status = ctl_tree_path(ctl->args[0], &u.path);
 	if (status == CTL_DONE)
 		status = when_resolve(ctl, ctl->args[1], &begin.revision);
 	if (status == CTL_DONE)
@@ -240,7 +251,7 @@ int ctl_publish(struct ctl *ctl)
 
 	if (strcmp(ctl->args[0], "confirm") == 0)
 		return publish_confirm(ctl);
-	int status = ctl_tree_path(ctl->args[1], &u.path);
+	int status = upload_path(&u, ctl->args[1]);
 	if (status != CTL_DONE)
 		return status;
 	u.tree.path = u.path;

@@ -257,6 +257,7 @@ static void fill(const struct step *s, struct apply_outcome *out)
 	out->result.merged = p->merged;
 	out->result.count = p->done;
 	out->result.undone = p->undone;
+	out->result.abandoned = p->abandoned;
 	out->result.lease = s->c->lease;
 	out->result.reply = p->reply;
 	p->reply = (struct writer){0};

@@ -72,6 +72,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 		return -ENODATA;
 	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
 	*d = (struct draft){.lease = c->lease, .restores = s->verb == DRAFT_ROLLBACK, .revision = s->revision, .path = s->path};
+	d->cluster_id = mvcc_cluster_id(p->m);
 	g->action = DRAFTING_BEGIN;
 	if (d->restores) {
 		struct change *now;
@@ -114,16 +115,28 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 	return c->quota > 0 && d->blocks_bytes > c->quota ? -ENOSPC : 0;
 }
 
-static int drafting_admit(struct plan *p, const struct command *c, const struct swap *s)
+static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
+	struct swap *s = &g->swap;
+	/* Deleting is how one makes room, so it needs none. */
+	uint64_t disk_bytes = s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
+	/* An undo is promised, so only the disks hold it up. The end of a lease tells their room only along with its author. */
+	if (g->draft->undo_ns != 0)
+		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
 		return -E2BIG;
 	if (s->growth > 0 && !drafting_fits(p, c, (uint64_t)s->growth))
 		return -ENOSPC;
-	return s->outcome.left_bytes > c->room ? -ENOSPC : 0;
+	if (disk_bytes > c->room)
+		return -ENOSPC;
+	if (g->step.confirm_s == 0)
+		return 0;
+	int err = swap_judge_undo(s);
+	bool undoable =
+		s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX && s->undo_records_bytes + s->undo_blocks_bytes <= c->room - disk_bytes;
+	return err < 0 || undoable ? err : -EDQUOT;
 }
 
-/* An undo is never refused for its size: nobody could act on the refusal. */
 static int drafting_swap(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
@@ -132,7 +145,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 		return -EALREADY;
 	*s = (struct swap){.p = p, .draft = d};
 	int err = swap_read(s);
-	if (err < 0 || (err = swap_judge(s)) < 0 || (d->undo_ns == 0 && (err = drafting_admit(p, c, s)) < 0))
+	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
 	d->block_entry = d->count; /* no upload may follow a copy */
 	g->blocks = (struct span){s->blocks.data, s->blocks.size};
@@ -187,9 +200,10 @@ int plan_end_draft(struct plan *p, const struct command *c)
 	err = drafting_swap(p, c, g);
 	p->done = g->swap.outcome.deleted;
 	/* A file has replaced a directory above the path, so the published tree is gone already. Or a salvaged store lacks a part of the old tree. */
-	bool hopeless = err < 0 && !p->broken && plan_is_empty(p);
+	bool hopeless = err < 0 && err != -ENOSPC && !p->broken && plan_is_empty(p);
 	if (hopeless)
 		g->action = DRAFTING_DROP;
+	p->abandoned = hopeless ? g->draft->revision + 1 : 0;
 	p->undone = g->action == DRAFTING_SWAP ? g->draft->revision + 1 : 0;
 	return err < 0 && !hopeless ? err : 1;
 }
@@ -238,6 +252,7 @@ static void drafting_close(struct plan *p, struct draft *d, const struct swap *s
 static void drafting_swapped(struct plan *p, struct drafting *g)
 {
 	const struct draft undo = {.lease = g->draft->lease,
+				   .cluster_id = g->draft->cluster_id,
 				   .restores = true,
 				   .revision = mvcc_revision(p->m),
 				   .undo_ns = p->time_ns + g->step.confirm_s * INT64_C(1000000000),
@@ -246,9 +261,9 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 	drafting_close(p, g->draft, &g->swap);
 	if (plan_is_empty(p))
 		return;
-	/* A rollback settles the unconfirmed trees that it replaces. */
+	/* A rollback settles the unconfirmed trees that it takes back. */
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
-		if (d->lease != 0 && d->undo_ns != 0 && tree_has(undo.path, d->path))
+		if (d->lease != 0 && d->undo_ns != 0 && g->draft->revision <= d->revision && tree_has(undo.path, d->path))
 			drafting_close(p, d, NULL);
 	if (g->step.confirm_s > 0) {
 		*g->draft = undo;

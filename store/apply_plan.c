@@ -112,7 +112,7 @@ void plan_reset(struct plan *p)
 	p->lock = NULL;
 	p->first_put = p->last_put = NULL;
 	p->target = NULL;
-	p->done = p->undone = p->number = 0;
+	p->done = p->undone = p->abandoned = p->number = 0;
 	p->floor = 0;
 	plan_reset_draft(p);
 }

@@ -51,6 +51,7 @@ struct change {
 	bool created;           /* by this command, which starts its version at 1 */
 	bool attributes;        /* nothing else of it changes */
 	bool replaced;          /* its content is: it leaves the lease that it was attached to, unless `lease` is that one */
+	bool spared;            /* a draft does not delete it */
 	int32_t links;          /* what record.nlink changes by */
 	uint64_t stored_blocks; /* of the file as the store has it; 0 if inline */
 	struct record record;   /* as the store has it, then as it is to be put */
@@ -101,6 +102,7 @@ struct plan {
 	struct change *target;        /* whose record becomes the result's */
 	bool merged;                  /* likewise */
 	uint64_t done;                /* the result's count */
+	uint64_t abandoned;           /* likewise */
 	uint64_t undone;              /* likewise */
 	uint64_t number;              /* the inode number that the origin was given, and uses now; or 0 */
 	struct writer reply;          /* becomes the result's */

@@ -134,11 +134,31 @@ static int swap_put(struct swap *s, struct wanted *w)
 	return err;
 }
 
+/* An unwanted key that has a lease stays, and so do its directories, unless a file takes the place of one. */
+static int swap_spare(struct swap *s, struct span key)
+{
+	const struct wanted *above = NULL;
+	struct span top = key;
+	if (!leases_has_key(s->p->leases, key))
+		return 0;
+	while (top.size > 0 && !above)
+		above = swap_find(s, top = key_parent(top));
+	if (above && !S_ISDIR(above->entry.mode))
+		return 0;
+	for (struct change *at; key.size > top.size; key = key_parent(key)) {
+		int err = plan_at(s->p, key, &at);
+		if (err < 0)
+			return err;
+		at->spared = true;
+	}
+	return 0;
+}
+
 static int swap_delete(struct swap *s, struct span key)
 {
 	struct change *at;
 	int err = plan_at(s->p, key, &at);
-	if (err < 0)
+	if (err < 0 || at->spared)
 		return err;
 	int32_t links = change_is_dir(at) ? -1 : 0;
 	plan_note_link(s->p, &at->record, NULL);
@@ -156,6 +176,8 @@ int swap_plan(struct swap *s, const struct command *c)
 	for (uint32_t i = 0; i < s->count && err == 0; i++)
 		if (s->wanted[s->wanted[i].first].fate != FATE_KEEP)
 			err = swap_put(s, &s->wanted[i]);
+	for (struct reader r = unwanted; reader_left(&r) > 0 && err == 0;)
+		err = swap_spare(s, reader_bytes(&r, MVCC_KEY_MAX));
 	while (reader_left(&unwanted) > 0 && err == 0)
 		err = swap_delete(s, reader_bytes(&unwanted, MVCC_KEY_MAX));
 	return err;

@@ -19,8 +19,9 @@ struct wanted {
 	struct tree_entry entry;
 	uint32_t first; /* the first name of its file, which alone has the fields below */
 	uint32_t names;
-	uint8_t fate;  /* enum fate */
-	void *content; /* of a FATE_EDIT with blocks */
+	uint32_t heritage_bytes; /* of a published directory: the most xattrs that a new key in it inherits */
+	uint8_t fate;            /* enum fate */
+	void *content;           /* of a FATE_EDIT with blocks */
 };
 
 /* Begins zeroed, but for the first two fields. The plan borrows from it. */
@@ -30,10 +31,13 @@ struct swap {
 	struct writer entries;
 	struct wanted *wanted;
 	uint32_t count;
-	struct writer unwanted; /* keys of the present tree, each as bytes */
-	uint32_t present;       /* keys in the present tree */
-	int64_t growth;         /* of the live data */
-	uint64_t records_bytes; /* as DRAFT_RECORDS_BYTES_MAX counts them */
+	struct writer unwanted;      /* keys of the present tree, each as bytes */
+	uint32_t present;            /* keys in the present tree */
+	int64_t growth;              /* of the live data */
+	uint64_t records_bytes;      /* as DRAFT_RECORDS_BYTES_MAX counts them */
+	bool puts;                   /* it does more than delete */
+	uint64_t undo_records_bytes; /* what the way back would take */
+	uint64_t undo_blocks_bytes;
 	uint64_t compared_bytes;
 	uint64_t copied_bytes;
 	uint64_t edited_bytes;
@@ -53,6 +57,8 @@ const struct wanted *swap_find(const struct swap *s, struct span key);
 /* The record that a first name asks for. Only that of a TREE_PAST entry has an inode number, blocks and extended attributes. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
 int swap_judge(struct swap *s);
+/* After swap_judge: completes undo_records_bytes and undo_blocks_bytes. */
+int swap_judge_undo(struct swap *s);
 /* Only if outcome.left_bytes is 0. With -ENOTDIR, the plan is still without changes. */
 int swap_plan(struct swap *s, const struct command *c);
 void swap_done(struct swap *s);

@@ -1,13 +1,18 @@
 /* apply_tree_judge.c: compares the wanted tree with the present one, and copies the old content that new inodes need. */
+#include "store/acl.h"
 #include "store/apply_content.h"
 #include "store/apply_tree.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* The work of one command on large files. A file that there is no time to compare counts as changed. */
-#define COPY_BYTES_MAX (8u << 20)
 #define COMPARE_BYTES_MAX (128u << 20)
+/* Each round of copying judges all keys again, so a tree of many keys takes fewer and larger rounds. */
+#define COPY_BYTES_MIN (8u << 20)
+#define COPY_BYTES_PER_KEY UINT64_C(2048)
+#define COPY_BYTES_MAX (64u << 20)
 /* Content that a file gets under its old inode number is in memory at once. This bounds it, for one file and for all. */
 #define EDIT_FILE_BYTES_MAX (1u << 20)
 #define EDIT_BYTES_MAX (16u << 20)
@@ -22,12 +27,32 @@ static int judge_present(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
 	s->present++;
-	s->growth -= judge_live_bytes(r, r->nlink);
-	if (!swap_find(s, r->key)) {
+	bool wanted = swap_find(s, r->key);
+	if (wanted || !leases_has_key(s->p->leases, r->key))
+		s->growth -= judge_live_bytes(r, r->nlink);
+	if (!wanted) {
 		writer_bytes(&s->unwanted, r->key.data, r->key.size);
 		s->records_bytes += DRAFT_KEY_COST + r->key.size;
 	}
 	return 0;
+}
+
+/* What it takes to bring a present key back. Each name of a file counts its blocks, which errs on the safe side. */
+static int judge_way_back(void *ctx, const struct record *r)
+{
+	struct swap *s = ctx;
+	const struct wanted *w = swap_find(s, r->key);
+	enum fate fate = w ? s->wanted[w->first].fate : FATE_NEW;
+	if (fate != FATE_KEEP)
+		s->undo_records_bytes += DRAFT_KEY_COST + r->key.size + r->data.size + r->xattrs.size;
+	if (fate == FATE_EDIT || fate == FATE_NEW)
+		s->undo_blocks_bytes += content_blocks(r) > 0 ? r->size : 0;
+	return 0;
+}
+
+int swap_judge_undo(struct swap *s)
+{
+	return plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_way_back, s));
 }
 
 /* A failure of the disk breaks the plan, here and below. */
@@ -79,6 +104,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 {
 	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
 		return FATE_NEW;
+	if (leases_has_key(s->p->leases, w->entry.key))
+		return FATE_KEEP;
 	bool content = judge_same_content(s, now, want);
 	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
 	if (content && xattrs && now->mode == want->mode && now->uid == want->uid && now->gid == want->gid)
@@ -108,12 +135,43 @@ static int judge_blocks(struct swap *s, const struct wanted *w, const struct rec
 	if (there > needed || w->entry.source != TREE_PAST)
 		return -EINVAL;
 	s->outcome.left_bytes += want->size - (uint64_t)there * MVCC_BLOCK_BYTES;
-	for (; there < needed && s->copied_bytes < COPY_BYTES_MAX; there++) {
+	uint64_t budget = MIN(COPY_BYTES_MIN + COPY_BYTES_PER_KEY * MAX(s->count, s->present), COPY_BYTES_MAX);
+	for (; there < needed && s->copied_bytes < budget; there++) {
 		const struct draft_block b = {w->first, there, judge_read(s, want, there, block)};
 		draft_block_encode(&s->blocks, &b);
 		s->copied_bytes += b.data.size;
 	}
 	return 0;
+}
+
+static uint32_t judge_heritage(const struct record *dir)
+{
+	struct writer xattrs = {0};
+	acl_inherit(dir->xattrs, 0, &(uint32_t){S_IFDIR | 0777}, &xattrs);
+	uint32_t bytes = (uint32_t)xattrs.size;
+	writer_free(&xattrs);
+	return bytes;
+}
+
+/* The same of the nearest directory above a key that is wanted, or there. */
+static uint32_t judge_heritage_above(struct swap *s, struct span key)
+{
+	const struct wanted *parent = swap_find(s, key_parent(key));
+	struct change *at;
+	if (parent)
+		return parent->heritage_bytes;
+	while (key.size > 0 && plan_at(s->p, key = key_parent(key), &at) == 0)
+		if (at->live)
+			return judge_heritage(&at->record);
+	return 0;
+}
+
+/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if the key is new. */
+static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now)
+{
+	bool keeps = ((now->mode ^ w->entry.mode) & S_IFMT) == 0;
+	w->heritage_bytes = keeps ? judge_heritage(now) : judge_heritage_above(s, w->entry.key);
+	return keeps ? now->xattrs.size : w->heritage_bytes;
 }
 
 static int judge_file(struct swap *s, struct wanted *w)
@@ -125,8 +183,11 @@ static int judge_file(struct swap *s, struct wanted *w)
 	bool there = plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
 	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
 	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
+	size_t xattrs_bytes = s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now);
+	s->puts |= w->fate != FATE_KEEP;
+	s->undo_records_bytes += there ? 0 : w->names * (DRAFT_KEY_COST + w->entry.key.size);
 	if (w->fate != FATE_KEEP)
-		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size + want.data.size + want.xattrs.size);
+		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size + want.data.size + xattrs_bytes);
 	if (w->fate == FATE_NEW || w->entry.source == TREE_BLOCKS)
 		err = judge_blocks(s, w, &want);
 	record_done(&now);

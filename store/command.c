@@ -258,6 +258,12 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	}
 }
 
+/* The end of a lease may undo a publish, which needs room. Versions that know no authors do not know that field either. */
+static unsigned command_fields(uint8_t type, unsigned present)
+{
+	return fields_of[type] | (type == COMMAND_LEASE_REVOKE && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
+}
+
 void command_encode(struct writer *w, const struct command *c)
 {
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
@@ -276,7 +282,7 @@ void command_encode(struct writer *w, const struct command *c)
 	writer_u64(w, (uint64_t)c->time_ns);
 	writer_u32(w, c->uid);
 	writer_u32(w, c->gid);
-	encode_fields(w, c, fields_of[c->type]);
+	encode_fields(w, c, command_fields(c->type, present));
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if (optional[i] != 0)
 			writer_u64(w, optional[i]);
@@ -554,7 +560,7 @@ int command_decode(struct span bytes, struct command *out)
 	unsigned present = decode_header(&r, &c);
 	if (r.failed || c.type >= TYPES_END || fields_of[c.type] == 0)
 		return -EBADMSG;
-	decode_fields(&r, &c, fields_of[c.type]);
+	decode_fields(&r, &c, command_fields(c.type, present));
 	decode_optional(&r, &c, present);
 	if (!reader_done(&r) || !names_valid(&c) || !dirs_valid(&c)) {
 		command_done(&c);

@@ -166,7 +166,7 @@ struct command {
 	uint64_t lock_request;
 	uint64_t base_size; /* WRITE: the size of the file as of `base`: what lies behind that was appended since */
 	uint64_t quota;     /* DRAFT: the most live data that it may lead to; 0: any. The store stamps it, like the next */
-	uint64_t room;      /* DRAFT: the bytes that the disks still take */
+	uint64_t room;      /* DRAFT, and LEASE_REVOKE with an author: the bytes that the disks still take */
 	/* The store stamps the node, and unless it is `known`, the user by `uid`. It leaves the author out until store_upgraded. */
 	struct author author;
 };
@@ -182,6 +182,7 @@ struct command_result {
 	struct record attr;  /* the target as the command left it; spans empty, memory NULL, ino 0 when there is none */
 	uint64_t lease;      /* LEASE_*: its id */
 	uint64_t undone;     /* LEASE_REVOKE: the unconfirmed revision that it took back; or 0 */
+	uint64_t abandoned;  /* LEASE_REVOKE: the one that it can never take back; or 0 */
 	struct writer reply; /* TXN: its results, txn.h. Owned: whoever ends the result frees it */
 };
 

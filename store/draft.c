@@ -85,6 +85,7 @@ void draft_outcome_decode(struct reader *r, struct draft_outcome *out)
 static void draft_encode(struct writer *w, const struct draft *d)
 {
 	writer_u64(w, d->lease);
+	writer_u64(w, d->cluster_id);
 	writer_u8(w, d->restores);
 	writer_u64(w, d->revision);
 	writer_u64(w, (uint64_t)d->undo_ns);
@@ -101,6 +102,7 @@ static void draft_encode(struct writer *w, const struct draft *d)
 static void draft_decode(struct reader *r, struct draft *d)
 {
 	d->lease = reader_u64(r);
+	d->cluster_id = reader_u64(r);
 	d->restores = reader_u8(r);
 	d->revision = reader_u64(r);
 	d->undo_ns = (int64_t)reader_u64(r);
@@ -128,6 +130,12 @@ int drafts_load(struct mvcc *m, struct drafts *out)
 		draft_decode(&r, &out->all[count++]);
 	if (!reader_done(&r))
 		return -EBADMSG;
+	for (struct draft *d = out->all; d < out->all + count; d++) {
+		if (d->undo_ns == 0 || d->cluster_id == mvcc_cluster_id(m))
+			continue;
+		d->undo_ns = 0;
+		d->revision = UINT64_MAX;
+	}
 	out->count = count;
 	return 0;
 }

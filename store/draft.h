@@ -28,7 +28,7 @@ enum draft_verb {
 	/* `data`: the next blocks, in the order of entries and numbers, without gaps in a file. -ENOSPC. */
 	DRAFT_BLOCKS,
 	/* The draft becomes the tree, which is undone after `confirm_s` unless that is 0. The reply is a draft_outcome.
-	 * -ENOSPC, -E2BIG, -EALREADY; -ENOTDIR: a file is in the way above the path. */
+	 * -ENOSPC, -E2BIG, -EALREADY; -ENOTDIR: a file is in the way above the path. -EDQUOT: the undo would not fit the disks, or one revision. */
 	DRAFT_COMMIT,
 	/* The tree that was published as `revision` stays. The lease of the command is ignored. */
 	DRAFT_CONFIRM
@@ -70,10 +70,11 @@ void draft_outcome_decode(struct reader *r, struct draft_outcome *out);
 
 struct draft {
 	uint64_t lease;
-	bool restores;      /* it holds the tree of `revision`, and no entries of its own */
-	uint64_t revision;  /* compaction stops here */
-	int64_t undo_ns;    /* not 0: it undoes revision + 1 at this time of the cluster, or when its lease ends */
-	uint64_t first_ino; /* entry i has the inode number first_ino + i, if it needs a new one */
+	uint64_t cluster_id; /* in which it began */
+	bool restores;       /* it holds the tree of `revision`, and no entries of its own */
+	uint64_t revision;   /* compaction stops here */
+	int64_t undo_ns;     /* not 0: it undoes revision + 1 at this time of the cluster, or when its lease ends */
+	uint64_t first_ino;  /* entry i has the inode number first_ino + i, if it needs a new one */
 	uint32_t count;
 	uint32_t chunks; /* of entries */
 	uint64_t entries_bytes;
@@ -88,7 +89,8 @@ struct drafts {
 	uint32_t count;
 	void *memory; /* of the paths */
 };
-/* Any thread. -EBADMSG, or an error of mvcc.h; there are none then. End them with drafts_done in any case. */
+/* Any thread. -EBADMSG, or an error of mvcc.h; there are none then. End them with drafts_done in any case.
+ * An undo from a restored backup comes as a plain draft that needs no revision. The end of its lease only frees what it holds. */
 int drafts_load(struct mvcc *m, struct drafts *out);
 void drafts_done(struct drafts *d);
 /* Between mvcc_begin and mvcc_end. Drafts whose lease is 0 are left out. */

@@ -15,12 +15,20 @@ struct ending {
 	struct store_op op; /* first: done() casts back */
 	struct store *store;
 	uint64_t id;
+	bool undoes; /* it comes from expiry_undo */
 };
 
 static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;
-	if (op->result.error == 0 && op->result.undone)
+	if (op->result.error == -ENOSPC && !atomic_exchange(&e->store->undo_waits, true))
+		log_warn("the undo of an unconfirmed publish waits for disk space: make room, or confirm the publish");
+	else if (op->result.error == 0 && e->undoes)
+		atomic_store(&e->store->undo_waits, false);
+	if (op->result.error == 0 && op->result.abandoned)
+		log_warn("revision %llu was not confirmed, and cannot be undone: a file is above its path, or history is damaged",
+			 (unsigned long long)op->result.abandoned);
+	else if (op->result.error == 0 && op->result.undone)
 		log_warn("revision %llu was not confirmed in time, and is undone", (unsigned long long)op->result.undone);
 	else if (op->result.error == 0 && leases_look(e->store->leases, e->id, 0, &(uint32_t){0}, &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id, (unsigned long long)op->result.count);
@@ -37,19 +45,23 @@ static void end(struct store *s, const struct lease_due *due)
 	c.author = (struct author){.known = true, .uid = AUTHOR_NOBODY};
 	e->store = s;
 	e->id = due->id;
+	e->undoes = due->renewals == 0;
 	e->op.done = on_ended;
 	atomic_fetch_add(&s->endings, 1);
 	store_submit(s, &c, &e->op);
 }
 
 /* A new leader gives each lease its whole time again, which must not put an undo off. An undo that takes several commands goes on here, too. */
-static void expiry_undo(struct store *s)
+static void expiry_undo(struct store *s, int64_t now_ns)
 {
 	struct drafts drafts;
 	int64_t least_ns, most_ns;
-	if (!timekeeping_agree(s, &least_ns, &most_ns))
+	if ((atomic_load(&s->undo_waits) && now_ns < s->undo_again_ns) || !timekeeping_agree(s, &least_ns, &most_ns))
 		return;
+	s->undo_again_ns = now_ns + LEASE_AGAIN_NS;
 	drafts_load(s->mvcc, &drafts);
+	if (drafts.count == 0)
+		atomic_store(&s->undo_waits, false);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0 && drafts.all[i].undo_ns <= least_ns)
 			end(s, &(struct lease_due){.id = drafts.all[i].lease});
@@ -68,7 +80,7 @@ void expiry_run(struct store *s, const struct raft_status *status, int64_t now_n
 	for (uint32_t i = 0; i < count; i++)
 		end(s, &due[i]);
 	if (status->role == RAFT_LEADER && on_their_way + count == 0 && leases_any(s->leases))
-		expiry_undo(s);
+		expiry_undo(s, now_ns);
 }
 
 int64_t expiry_deadline_ns(struct store *s)

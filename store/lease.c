@@ -294,6 +294,11 @@ bool leases_full(struct leases *l)
 	return l->has.count >= LEASES_MAX;
 }
 
+bool leases_has_key(struct leases *l, struct span key)
+{
+	return find_key(l, key) != NULL;
+}
+
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key), void *ctx)
 {
 	const struct lease *one = find(l, id);

@@ -28,6 +28,7 @@ int leases_load(struct leases *l, struct mvcc *m);
 /* The lease's renewals, its granting being the first; 0: there is none. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
+bool leases_has_key(struct leases *l, struct span key);
 /* Calls fn for each key of a lease. The keys live until it is revoked or they are detached. */
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key), void *ctx);
 

@@ -109,10 +109,12 @@ struct store {
 	struct watch_hub *watch;
 	struct apply *apply;
 	struct dumps *dumps;
-	struct leases *leases; /* changed by apply */
-	struct locks *locks;   /* likewise */
-	int64_t expiry_ns;     /* when leases are to be looked at again; the loop's */
-	atomic_uint endings;   /* of leases, on their way */
+	struct leases *leases;  /* changed by apply */
+	struct locks *locks;    /* likewise */
+	int64_t expiry_ns;      /* when leases are to be looked at again; the loop's */
+	atomic_bool undo_waits; /* for room on the disks */
+	int64_t undo_again_ns;  /* when such an undo is tried again */
+	atomic_uint endings;    /* of leases, on their way */
 	struct pending *pending;
 	struct raft *raft;
 	struct peer_net *net;    /* NULL in a cluster of one */

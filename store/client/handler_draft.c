@@ -42,6 +42,8 @@ static const char *draft_error_text(int error)
 		return "publish and rollback need this version of tallyfs on all members: upgrade and start the others, or remove them";
 	case -ENOSPC:
 		return "no room: the tree does not fit quota=, or the disk of a member; nothing has changed";
+	case -EDQUOT:
+		return "the undo would not fit the disk of a member, or one revision: make room, or publish without --confirm";
 	case -E2BIG:
 		return "too many small files change for one revision: take the subdirectories one by one";
 	case -EMFILE:

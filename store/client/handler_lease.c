@@ -53,10 +53,16 @@ static void refuse(struct answer *out, int error, uint64_t id)
 
 void handler_lease_written(const struct request *r, int error, const struct command_result *result, struct answer *out)
 {
-	if (error) {
+	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
+		answer_refuse(out, error, "the undo of this publish does not fit the disk of a member: make room, or confirm the publish");
+	else if (error)
 		refuse(out, error, r->rev);
+	else if (result->abandoned)
+		answer_refuse(out, -ENOTDIR,
+			      "the lease has ended, but revision %llu cannot be undone: a file is above its path, or history is damaged",
+			      (unsigned long long)result->abandoned);
+	if (error || result->abandoned)
 		return;
-	}
 	out->head.revision = result->revision;
 	out->head.count = result->count;
 	if (r->type == REQUEST_LEASE_GRANT)

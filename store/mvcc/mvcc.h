@@ -106,6 +106,8 @@ struct mvcc_salvage_events {
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events, char *why, size_t why_size);
 /* From its next commit on, the store belongs to this cluster: one that was opened before its cluster was known, or that begins a new one (survivor.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);
+/* Any thread. */
+uint64_t mvcc_cluster_id(struct mvcc *m);
 /* Commits what is buffered and closes. */
 void mvcc_close(struct mvcc *m);
 /* Commits now and waits until it is durable. -ENOSPC: the disk has no room now. */

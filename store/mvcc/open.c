@@ -146,6 +146,14 @@ out:
 	return error;
 }
 
+uint64_t mvcc_cluster_id(struct mvcc *m)
+{
+	mvcc_lock_shared(m);
+	uint64_t id = m->state.cluster_id;
+	mvcc_unlock_shared(m);
+	return id;
+}
+
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id)
 {
 	pthread_rwlock_wrlock(&m->lock);

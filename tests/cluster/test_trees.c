@@ -146,6 +146,8 @@ static void what_is_refused_changes_nothing(void **state)
 	says("mkdir a; ctl1 put f 1; ctl1 put f 2; ctl1 compact 3", NULL);
 	refuses("ctl1 publish missing t", 1, "missing: No such file");
 	refuses("ctl1 publish a ''", 1, "not a valid key");
+	refuses("ctl1 publish a .", 1, "or / for everything");
+	refuses("ctl1 rollback ./ 3 --dry-run", 1, "or / for everything");
 	refuses("ctl1 publish a $m1/t", 1, "below the mount point");
 	refuses("ctl1 publish a f/t", 1, "a file is in the place");
 	refuses("touch a/x@1; ctl1 publish a t", 1, "a/x@1: a name reserved");
@@ -176,6 +178,34 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
 	says(path("diff -r a $m%d/t; ctl%d log --since 6 | cut -d' ' -f4-", other, other), "- delete t/new\n- put t/old\n");
 	refuses(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
+}
+
+static void a_lock_ignores_the_key_that_a_rollback_brought_back(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("(ctl1 lock l true; ctl1 rollback / 2) >/dev/null; ls $m1/l | wc -l", "1\n");
+	says(path("timeout 30 $ctl --timeout 30s --endpoints %s lock l echo held", c->nodes[0].data), "held\n");
+}
+
+static void a_restored_cluster_undoes_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("mkdir a; ctl1 publish a t --confirm 1h; ctl1 snapshot save saved", NULL);
+	assert_int_equal(node_end(c, 0), 0);
+	dir_remove(c->nodes[0].data);
+	says(path("$ctl snapshot restore saved %s", c->nodes[0].data), NULL);
+	node_start(c, 0);
+	says("ctl1 compact 2; ctl1 lease revoke $(ctl1 lease list | tail -1); test -d $m1/t", NULL);
+}
+
+static void an_undo_that_cannot_be_done_is_reported(void **state)
+{
+	(void)state;
+	c = cluster_up(1, PATIENT);
+	says("mkdir a; ctl1 put d/t/f 1; ctl1 publish a d/t --confirm 1h; rm -r $m1/d; ctl1 put d 1", NULL);
+	refuses("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1, "revision 3 cannot be undone");
 }
 
 /* A cluster without a write is still in the older format. After a restart, a member that is down could have any version. */
@@ -307,6 +337,9 @@ int main(void)
 		STORY(a_published_tree_is_like_its_source_and_can_be_rolled_back),
 		STORY(what_is_refused_changes_nothing),
 		STORY(the_cluster_undoes_what_is_not_confirmed),
+		STORY(a_lock_ignores_the_key_that_a_rollback_brought_back),
+		STORY(a_restored_cluster_undoes_nothing),
+		STORY(an_undo_that_cannot_be_done_is_reported),
 		STORY(new_commands_wait_until_all_members_can_apply_them),
 		STORY(a_replaced_inode_raises_inotify_events),
 		STORY(no_reader_on_any_node_sees_a_mixture),

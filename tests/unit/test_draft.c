@@ -2,6 +2,7 @@
 #include "tests/unit/test_apply_store.h"
 
 #include "base/crc32c.h"
+#include "store/acl.h"
 #include "store/draft.h"
 #include "store/mvcc/dump.h"
 
@@ -10,12 +11,14 @@
 
 static char filler[LARGE];
 static struct draft_outcome outcome; /* of the last step */
+static bool other_draft;             /* steps go to a second draft */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE, .value = {value.data, value.size}, .quota = quota, .room = room);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft, .value = {value.data, value.size}, .quota = quota,
+		      .room = room);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -252,6 +255,99 @@ static void a_rollback_needs_room_and_restores_the_directories_above(void **stat
 	assert_int_equal(stat_of(w, "private").mode, S_IFDIR | 0700);
 }
 
+static void leased_keys_stay_with_their_directories(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
+	assert_int_equal(put(w, "t/file", "x"), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"), .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
+	roll_back(w, "t", 3);
+	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
+	assert_false(is_there(w, "t/a/c") || is_there(w, "t/file/b") || is_there(w, "t/file/b/held"));
+	assert_int_equal(stat_of(w, "t/a").nlink, 3);
+	assert_int_equal(stat_of(w, "t/alive").size, 5);
+	roll_back(w, "t", 1);
+	assert_int_equal(outcome.deleted, 1);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
+	assert_int_equal(w->out.result.count, 2);
+}
+
+static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state)
+{
+	struct world *w = *state;
+	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(step_within(w, 0, 8000, commit), -EDQUOT);
+	assert_int_equal(step_within(w, 0, 99000, commit), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 8000), -ENOSPC);
+	assert_stored(w, 1, 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 99000), 0);
+	assert_true(is_there(w, "t/f"));
+}
+
+static void assert_needs_more_than(struct world *w, uint64_t room)
+{
+	assert_int_equal(step_within(w, 0, room, (struct draft_step){.verb = DRAFT_COMMIT}), -ENOSPC);
+	assert_int_equal(end_lease(w), 0);
+}
+
+static void records_and_edits_need_room_but_deletions_do_not(void **state)
+{
+	struct world *w = *state;
+	static const char acl[] = "\2\0\0\0\1\0\7\0\377\377\377\377\4\0\5\0\377\377\377\377\40\0\5\0\377\377\377\377";
+	const struct tree_entry file = {.key = text("t/f"), .mode = S_IFREG | 0600}, below = {.key = text("t/d"), .mode = S_IFDIR};
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = file.key, .value = {filler, 9000}), 0);
+	assert_int_equal(put(w, "t/f", "x"), 0);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 2), 0);
+	assert_needs_more_than(w, 8000);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"), .value = {filler, 3000}), 0);
+	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
+	assert_needs_more_than(w, 3000);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 1), 0);
+	assert_int_equal(step_within(w, 1, 0, (struct draft_step){.verb = DRAFT_COMMIT}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT), .value = {acl, sizeof(acl) - 1}), 0);
+	begin_publish(w, (struct tree_entry[]){directory, below}, 2);
+	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
+}
+
+static void a_rollback_to_a_later_revision_leaves_the_undo(void **state)
+{
+	struct world *w = *state;
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
+	assert_int_equal(put(w, "t/later", "x"), 0);
+	other_draft = true;
+	roll_back(w, "t", 2);
+	other_draft = false;
+	assert_int_equal(end_lease(w), 0);
+	assert_false(is_there(w, "t"));
+}
+
+static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
+{
+	struct world *w = *state;
+	char key[16];
+	for (int i = 0; i < 1200; i++) {
+		snprintf(key, sizeof(key), "t/%d", i);
+		assert_int_equal(put(w, key, ""), 0);
+	}
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/large")), 0);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
+	assert_true(is_there(w, "t/large"));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -262,6 +358,11 @@ int main(void)
 		STORY(entries_that_are_no_tree_are_refused),
 		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
 		STORY(a_rollback_needs_room_and_restores_the_directories_above),
+		STORY(leased_keys_stay_with_their_directories),
+		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
+		STORY(records_and_edits_need_room_but_deletions_do_not),
+		STORY(a_rollback_to_a_later_revision_leaves_the_undo),
+		STORY(a_tree_of_many_keys_is_copied_in_larger_steps),
 	};
 	for (size_t i = 0; i < LARGE; i++)
 		filler[i] = (char)(i % 251);
