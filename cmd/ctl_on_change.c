@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SETTLE_NS INT64_C(1000000000)
@@ -20,9 +21,12 @@ struct on_change {
 	struct span key; /* empty: everything */
 	int64_t settle_ns;
 	struct client_call call;
-	uint64_t next;     /* the revision that the watch goes on from; 0: it has not begun */
-	struct writer sub; /* the place within that revision */
-	uint64_t changed;  /* the revision of the last change that waits for a run; 0: none */
+	uint64_t next;       /* the revision that the watch goes on from; 0: it has not begun */
+	struct writer sub;   /* the place within that revision */
+	uint64_t changed;    /* the revision of the last change that waits for a run; 0: none */
+	uint64_t ran;        /* the revision of a run that may have lost its mount; 0: none */
+	uint64_t mount;      /* see REQUEST_STATUS */
+	uint64_t cluster_id; /* 0: unknown */
 	int64_t settled_ns;
 	bool unanswered; /* and that has been said */
 	int status;      /* not CTL_DONE: the end */
@@ -100,12 +104,43 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	return true;
 }
 
-/* Reads all that the cluster has committed. True if none of it is a new change. */
+static uint64_t on_change_cluster_id(struct span status)
+{
+	static const char name[] = "\ncluster_id: ";
+	char digits[17] = "";
+	const char *line = status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
+	if (line)
+		memcpy(digits, line + strlen(name), 16);
+	return strtoull(digits, NULL, 16);
+}
+
+/* Notices another mount or another cluster behind the endpoint. True if it has answered. */
+static bool on_change_check_node(struct on_change *w)
+{
+	const struct response *answer = &w->call.response;
+	if (!on_change_ask(w, &(struct request){.type = REQUEST_STATUS, .limit = 1}))
+		return false;
+	if (answer->count != w->mount) {
+		w->mount = answer->count;
+		on_change_note(w, w->changed ? w->changed : w->ran);
+		if (w->mount == PROTOCOL_UNMOUNTED)
+			ctl_say("on-change: waiting for the mount");
+	}
+	w->ran = 0;
+	uint64_t id = on_change_cluster_id(answer->text);
+	if (id && w->cluster_id && id != w->cluster_id)
+		on_change_skip_to(w, answer->revision + 1, "the cluster was restored or recovered");
+	if (id)
+		w->cluster_id = id;
+	return true;
+}
+
+/* Reads all that the cluster has committed. True if none of it is a new change, and the mount is there. */
 static bool on_change_is_quiet(struct on_change *w)
 {
 	const struct request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = w->key, .limit = 1};
 	int64_t settled_ns = w->settled_ns;
-	if (!on_change_ask(w, &r))
+	if (!on_change_check_node(w) || !on_change_ask(w, &r))
 		return false;
 	uint64_t newest = w->call.response.revision;
 	if (w->unanswered) {
@@ -118,7 +153,11 @@ static bool on_change_is_quiet(struct on_change *w)
 	while (w->next <= newest)
 		if (!on_change_read(w, 1))
 			return false;
-	return w->settled_ns == settled_ns;
+	if (w->changed && !on_change_check_node(w)) /* the node may have restarted meanwhile */
+		return false;
+	if (w->mount == PROTOCOL_UNMOUNTED)
+		ctl_pause(RETRY_MS);
+	return w->mount != PROTOCOL_UNMOUNTED && w->settled_ns == settled_ns;
 }
 
 static int on_change_spawn(const struct on_change *w, char *const argv[])
@@ -151,7 +190,9 @@ static void on_change_act(struct on_change *w)
 	if (runs)
 		status = on_change_spawn(w, w->ctl->args + 1);
 	on_change_report(w, runs, status);
+	w->ran = w->changed;
 	w->changed = 0;
+	on_change_check_node(w);
 }
 
 /* Never 0, which would begin a new watch. */
@@ -173,7 +214,7 @@ int ctl_on_change(struct ctl *ctl)
 	if (ctl_tree_path(path, &w.key) != CTL_DONE)
 		return CTL_REFUSED;
 	ctl_catch_interrupts();
-	if (on_change_read(&w, 0))
+	if (on_change_check_node(&w) && on_change_read(&w, 0))
 		ctl_say("on-change: watching %s", w.key.size > 0 ? path : "everything");
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
 		if (!on_change_read(&w, on_change_wait_ms(&w)) || (w.changed && clock_mono_ns() < w.settled_ns))

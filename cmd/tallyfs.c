@@ -69,6 +69,7 @@ struct daemon {
 	struct store *store;
 	struct endpoint *endpoint;
 	struct fs *fs;
+	dev_t device; /* of the mount; 0: none, or unknown */
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
@@ -226,8 +227,9 @@ static int mount_it(struct daemon *d)
 
 	int error = fs_mount(d->store, &config, &d->fs, d->why, WHY_SIZE);
 	if (!error) {
-		guard_watch(&d->guard, fs_device(d->fs));
-		holder_note(d->data, fs_device(d->fs));
+		d->device = fs_device(d->fs);
+		guard_watch(&d->guard, d->device);
+		holder_note(d->data, d->device);
 	}
 	return error;
 }
@@ -294,10 +296,19 @@ static int start(struct daemon *d, const sigset_t *signals)
 	return error;
 }
 
+/* After an unmount, the endpoint answers for as long as the daemon lives. */
+static bool mount_present(void *ctx)
+{
+	const struct daemon *d = ctx;
+
+	return !d->device || mountpoint_shows(d->device);
+}
+
 static int serve(struct daemon *d, const sigset_t *ends)
 {
 	int number;
 
+	endpoint_show_mount(d->endpoint, mount_present, d);
 	if (d->fs) {
 		int error = fs_serve(d->fs, ends);
 		if (error)

@@ -64,8 +64,11 @@ struct endpoint {
 	struct gate *gate;        /* before what comes over TCP */
 	struct writer sealed;
 	struct watchers watchers;
-	struct waiting *waiting; /* all of them, but those that watch; the thread's own, but cancelled under the lock */
-	pthread_mutex_t lock;    /* guards what follows, and `completed` above */
+	bool (*mount_present)(void *ctx);
+	void *mount_ctx;
+	_Atomic uint64_t mount_id; /* 0 until the two above are set */
+	struct waiting *waiting;   /* all of them, but those that watch; the thread's own, but cancelled under the lock */
+	pthread_mutex_t lock;      /* guards what follows, and `completed` above */
 	struct waiting *first_completed;
 	struct waiting **last_completed;
 	bool stopping;
@@ -277,6 +280,8 @@ static bool handle(struct endpoint *e, struct waiting *asked, bool stopping)
 			return true;
 	} else {
 		handler_read(e->store, &asked->request, &e->answer);
+		if (asked->request.type == REQUEST_STATUS && asked->request.limit == 1)
+			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx) ? e->mount_id : PROTOCOL_UNMOUNTED;
 	}
 	reply(e, asked);
 	return false;
@@ -547,6 +552,13 @@ void endpoint_stop(struct endpoint *e)
 	pthread_mutex_unlock(&e->lock);
 	pthread_join(e->thread, NULL);
 	endpoint_free(e);
+}
+
+void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx)
+{
+	e->mount_present = present;
+	e->mount_ctx = ctx;
+	e->mount_id = identity_draw();
 }
 
 const struct hook_counters *endpoint_counters(const struct endpoint *e)

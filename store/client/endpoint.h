@@ -26,6 +26,8 @@ struct endpoint;
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address, struct endpoint **out, char *why, size_t why_size);
 /* Ends what is under way (the store must still be open), at the latest when the store's timeout has passed; removes the socket. NULL is fine. */
 void endpoint_stop(struct endpoint *e);
+/* The node has started. From now on the endpoint's thread asks `present` whether the mount is still there. Call it once, from any thread. */
+void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx);
 /* Live while the endpoint is. */
 const struct hook_counters *endpoint_counters(const struct endpoint *e);
 /* The same as figures: what was asked of it, by type of request. */

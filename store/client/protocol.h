@@ -23,12 +23,15 @@
 /* The pairs of one LOAD: it must fit one log entry. */
 #define PROTOCOL_LOAD_MAX (384u << 10)
 
+#define PROTOCOL_UNMOUNTED 1u /* the node is starting, or its mount is gone */
+
 enum request_type {
 	REQUEST_GET = 1,     /* key; or, with REQUEST_PREFIX, the files and links whose key begins with it */
 	REQUEST_PUT = 2,     /* key, value; rev: the lease that the key is attached to, or 0 */
 	REQUEST_DELETE = 3,  /* key, REQUEST_RECURSIVE */
 	REQUEST_HISTORY = 4, /* key; goes on after revision `rev` */
-	REQUEST_STATUS = 5,  /* the text of @status; waits for nothing */
+	/* The text of @status; waits for nothing. With limit 1, count is PROTOCOL_UNMOUNTED, or a number that differs for each mount. */
+	REQUEST_STATUS = 5,
 	/* text: what is wrong, at once; or "ok" and the names of members that the node does not hear, after a read barrier */
 	REQUEST_HEALTH = 6,
 	REQUEST_LOAD = 7, /* value: pairs of (key, value), each a length-prefixed string: many puts in one revision */

@@ -3,9 +3,11 @@
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -193,6 +195,37 @@ static void restart_compaction_and_restore_hide_no_change(void **state)
 	end();
 }
 
+static void a_new_cluster_at_the_same_revision_counts_as_a_change(void **state)
+{
+	(void)state;
+	start("3s", "0", NULL, "true");
+	assert_int_equal(node_end(c, 0), 0);
+	ctl("recover", c->nodes[0].data, NULL, NULL);
+	node_start(c, 0);
+	await("restored");
+	await_run(revision(), "ran", 0);
+	end();
+}
+
+static void a_run_that_loses_the_mount_is_repeated_when_it_is_back(void **state)
+{
+	(void)state;
+	start("3s", "0", NULL, HOLD "; test -e conf/first");
+	int first = change_and_hold();
+	/* The daemon lives on, and its endpoint answers. */
+	int keeper = open(c->nodes[0].mount, O_PATH | O_CLOEXEC);
+	assert_true(keeper >= 0);
+	assert_int_equal(umount2(c->nodes[0].mount, MNT_DETACH), 0);
+	let_go();
+	await_run(first, "ran", 1);
+	await("waiting for the mount");
+	assert_int_equal(node_end(c, 0), 0);
+	close(keeper);
+	node_start(c, 0);
+	await_run(first, "ran", 0);
+	end();
+}
+
 static void a_signal_reaches_all_of_the_command(void **state)
 {
 	(void)state;
@@ -228,6 +261,8 @@ int main(void)
 		STORY(each_change_begins_the_settling_anew),
 		STORY(the_command_runs_only_on_what_the_test_has_accepted),
 		STORY(restart_compaction_and_restore_hide_no_change),
+		STORY(a_new_cluster_at_the_same_revision_counts_as_a_change),
+		STORY(a_run_that_loses_the_mount_is_repeated_when_it_is_back),
 		STORY(a_signal_reaches_all_of_the_command),
 		STORY(a_command_that_ignores_the_signal_is_killed),
 	};
