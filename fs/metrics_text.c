@@ -229,5 +229,5 @@ void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const s
 
 void metrics_text(struct fs *fs, struct writer *out)
 {
-	fs_metrics(fs->store, fs->config.linearizable ? "linearizable" : "serial", fs, fs->clients, out);
+	fs_metrics(fs->store, fs->config.consistency, fs, fs->clients, out);
 }

@@ -24,6 +24,7 @@ static long leased_reads(int node)
 	static const char name[] = "\ntallyfs_leased_reads_total ";
 	static char text[256 << 10];
 	assert_true(file_read(path("%s/@metrics", c->nodes[node].mount), text, sizeof(text)) > 0);
+	assert_non_null(strstr(text, "consistency=\"leased\""));
 	assert_non_null(strstr(text, name));
 	return strtol(strstr(text, name) + strlen(name), NULL, 10);
 }
@@ -48,10 +49,10 @@ static void await_lease(int node)
 	assert_true(wait_until(reads_alone, &node, CLUSTER_WAIT_MS));
 }
 
-static void start_with_leases(int nodes)
+static void start_with_leases(int nodes, const char *timeout)
 {
 	char text[16];
-	c = cluster_up(nodes, "consistency=leased");
+	c = cluster_up(nodes, path("consistency=leased,timeout=%s", timeout));
 	assert_true(node_field(c, 0, "consistency", text, sizeof(text)));
 	assert_string_equal(text, "leased");
 	assert_int_equal(file_write(file_on(0), "first"), 0);
@@ -70,14 +71,14 @@ static void expect(int node, const char *text)
 static void one_node_reads_under_its_own_lease(void **state)
 {
 	(void)state;
-	start_with_leases(1);
+	start_with_leases(1, "30s");
 	expect(0, "first");
 }
 
 static void every_node_shows_a_save_at_once(void **state)
 {
 	(void)state;
-	start_with_leases(NODES);
+	start_with_leases(NODES, "30s");
 	for (int i = 0; i < 90; i++) {
 		const char *text = path("%0*d", i + 2, i);
 		assert_int_equal(file_write(file_on(i % NODES), text), 0);
@@ -89,7 +90,7 @@ static void every_node_shows_a_save_at_once(void **state)
 static void a_holder_that_stood_still_shows_what_was_saved_meanwhile(void **state)
 {
 	(void)state;
-	start_with_leases(NODES);
+	start_with_leases(NODES, "30s");
 	for (int behind_leader = 0; behind_leader < 2; behind_leader++) {
 		const char *text = behind_leader ? "without a follower" : "without the old leader";
 		int node = (cluster_leader(c) + behind_leader) % NODES;
@@ -104,7 +105,7 @@ static void a_holder_that_stood_still_shows_what_was_saved_meanwhile(void **stat
 static void without_a_majority_the_lease_ends_and_reads_fail(void **state)
 {
 	(void)state;
-	start_with_leases(NODES);
+	start_with_leases(NODES, "5s");
 	int node = cluster_leader(c);
 	node_kill(c, (node + 1) % NODES);
 	node_kill(c, (node + 2) % NODES);
