@@ -5,9 +5,15 @@
 #include "tests/lib/run.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#define LIMIT_MS 580000
+/* Ends before tests/run.sh kills this program, so that the output tells how far the procedures got. */
+static int limit_ms(void)
+{
+	const char *seconds = getenv("TEST_TIMEOUT");
+	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 300) * 950;
+}
 
 static void each_procedure_works_as_it_is_written(void **state)
 {
@@ -20,7 +26,7 @@ static void each_procedure_works_as_it_is_written(void **state)
 		skip();
 	}
 	const char *work = cluster_new(1, NULL)->dir, *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
-	run_command(&r, (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build", build, NULL}, NULL, 0, LIMIT_MS);
+	run_command(&r, (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build", build, NULL}, NULL, 0, limit_ms());
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
 	run_done(&r);

@@ -19,6 +19,8 @@ def isolate(work):
     if os.getpid() != 1:
         os.execvp("unshare", ["unshare", "--pid", "--net", "--mount-proc", "--kill-child", sys.executable, "-B", *sys.argv])
     shell('mount -t tmpfs tmpfs "$1"; ip link add switch up type bridge', work)
+    if subprocess.call(["sh", "-ec", 'chattr +i "$0"; chattr -i "$0"', work]) != 0:
+        sys.exit("chattr +i fails on tmpfs here: these tests need Linux 6.0 or newer, and CAP_LINUX_IMMUTABLE")
     for name in ("MAKEFLAGS", "TALLYCTL_ENDPOINTS", "TALLYCTL_SECRET", "http_proxy", "all_proxy", "ALL_PROXY", "TMPDIR"):
         os.environ.pop(name, None)
     os.environ["LC_ALL"] = "C"

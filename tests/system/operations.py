@@ -18,6 +18,7 @@ SECTIONS = re.split(r"^##+ ", (HERE.parents[1] / "docs/operations.md").read_text
 BLOCKS = {text.split("\n")[0]: re.findall(r"^```sh\n(.*?)\n(.*?)^```", text, re.M | re.S) for text in SECTIONS}
 MOUNTED = "grep -q ' /etc/shared fuse.tallyfs ' /proc/mounts"
 KILL = "read pid rest </var/lib/tallyfs/lock; kill -9 $pid"
+PATIENT = "" if args.tree else 'tallyctl() { command tallyctl --timeout 30s "$@"; }\n'
 left_out = {(title, i) for title, blocks in BLOCKS.items() for i in range(len(blocks))}
 n = {}  # the machines that run, by their numbers
 
@@ -41,7 +42,7 @@ def follow(title, *which):
 
 def boot(*numbers):
     for i in numbers:
-        n[i] = Machine(i, take("# Operations", 0)[1], args.work, args.tree, args.cgroup)
+        n[i] = Machine(i, PATIENT + take("# Operations", 0)[1], args.work, args.tree, args.cgroup)
         n[i].run(take("Install", 0)[1])
 
 
@@ -75,10 +76,12 @@ def bootstrap():
     follow("Bootstrap")
     voters(1, 2, 3)
     share(1, 2, 3)
-    assert "health: ok" in follow("Health")
+    n[1].until(take("Health", 0)[1] + "grep -x 'health: ok' /etc/shared/@status")
     if args.tree:
         # Not on n1: this runs man(1), whose cache would outlive the purge there.
         n[2].prints("systemd-analyze verify tallyfs@shared.service tallyfs-snapshot@shared.service tallyfs-snapshot@shared.timer", "")
+        assert "tallyfs@" in n[1].run("systemctl show -P Wants multi-user.target")
+        assert "tallyfs@" not in n[1].run("systemctl show -P After multi-user.target")
         n[1].prints("tallyfs -V", n[1].run("dpkg-query -Wf 'tallyfs ${Version}' tallyfs"))
 
 
@@ -104,6 +107,13 @@ def kill_below_a_process_in_the_mount():
         n[2].run("systemctl restart tallyfs@shared")
     n[2].prints("grep -c ' /etc/shared ' /proc/mounts", "1")
     share(1, 2, 3)
+
+
+def a_dead_mount_of_another_type_stays():
+    service = ("/usr" if args.tree else "/run/tallyfs") + "/libexec/tallyfs/service"
+    n[2].run("mkdir /run/other; mount -i -t fuse.other -o fd=3,rootmode=40000,user_id=0,group_id=0 other /run/other 3<>/dev/fuse")
+    n[2].run(f"MOUNTPOINT=/run/other {service} stopped")
+    n[2].fails("stat -f /run/other", "not connected")
 
 
 def monitoring():
@@ -147,10 +157,12 @@ def upgrade():
 
 def back_up():
     there = "cd /var/backups/tallyfs/shared; "
-    n[1].run("mkdir -p /var/backups/tallyfs/shared; " + there + "touch 0-mine.snap $(seq -f 2001-01-%gT030000Z.snap 10 25)")
+    n[1].run("mkdir -p /var/backups/tallyfs/shared; " + there + "touch $(seq -f shared-2001-01-%gT030000Z.snap 10 25)")
+    foreign = ["0-mine.snap", "shared-2-2001-01-01T030000Z.snap", "shared-2-2001-01-02T030000Z.snap.tmp"]
+    n[1].run(there + "touch shared-2001-01-26T030000Z.snap.tmp " + " ".join(foreign))
     follow("Back up")
     kept = n[1].run(there + "ls").split()
-    assert kept[0] == "0-mine.snap" and kept[-1] > "2002" and len(kept) == 1 + 14 and "2001-01-25T030000Z.snap" in kept, kept
+    assert kept[:-1] == foreign + [f"shared-2001-01-{day}T030000Z.snap" for day in range(13, 26)], kept
     n[1].prints(there + f"tallyctl snapshot status {kept[-1]} >/dev/null; stat -c %a {kept[-1]}", "600")
     if args.tree:
         n[1].run("systemctl show -P NextElapseUSecRealtime tallyfs-snapshot@shared.timer | grep ' 03:'")
@@ -204,6 +216,13 @@ def replace_a_machine():
     follow("Replace a machine")
     voters(1, 2, 4, 5)
     share(1, 2, 4, 5)
+
+
+def purge_spares_shared_files():
+    purge = "set -- purge\n" + (HERE.parents[1] / "debian/postrm").read_text()
+    n[5].run("touch /etc/shared/app.conf; " + purge + "[ ! -e /etc/tallyfs ]")
+    for way in "ln -s", "rm /etc/tallyfs; mkdir /etc/tallyfs; mount --bind":
+        n[5].run(f"{way} /etc/shared /etc/tallyfs; {purge}[ -e /etc/shared/app.conf ]")
 
 
 def uninstall():
@@ -265,8 +284,9 @@ isolate(args.work)
 if not args.tree:
     install(args.work, args.build)
 try:
-    for step in (bootstrap, start_and_stop_and_logs, guard_the_mount_point, kill_below_a_process_in_the_mount, monitoring, change_the_key,
-                 lost_disk, back_up, restore, lost_majority, grow, upgrade, mount_from_fstab, replace_a_machine, uninstall,
+    for step in (bootstrap, start_and_stop_and_logs, guard_the_mount_point, kill_below_a_process_in_the_mount,
+                 a_dead_mount_of_another_type_stays, monitoring, change_the_key, lost_disk, back_up, restore, lost_majority, grow,
+                 upgrade, mount_from_fstab, replace_a_machine, purge_spares_shared_files, uninstall,
                  two_machines_and_a_witness, not_ready_without_a_majority, a_node_alone_with_damaged_data, from_one_node_to_a_cluster):
         began = time.monotonic()
         step()

@@ -23,6 +23,7 @@ settings = dict(lines)
 def spawn(key, **more):
     environment = {**os.environ, **dict(value.split("=", 1) for name, value in lines if name == "Environment")}
     environment.update(assignments(settings["EnvironmentFile"]), **more)
+    environment["OPTIONS"] += ",timeout=30s"  # other tests and sanitizers slow these machines down
     journal = os.stat("/run/journal")
     environment["JOURNAL_STREAM"] = f"{journal.st_dev}:{journal.st_ino}"
     words = settings[key].lstrip("-").split()
