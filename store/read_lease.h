@@ -13,6 +13,7 @@ struct read_lease {
 	_Atomic int64_t end_ns; /* by clock_boot_ns */
 	_Atomic uint64_t index;
 	int64_t due_ns; /* of the next request, by clock_mono_ns */
+	uint32_t late;  /* grants in a row that had expired when they arrived */
 };
 
 /* Asks for a lease if that is due. It counts from `boot_ns` (clock_boot_ns), which was read before the time of the last raft_tick. */

@@ -51,6 +51,12 @@ static bool own_vote_stored(const struct raft *r)
 	return r->durable_term == r->term && r->durable_vote == r->id;
 }
 
+/* A voter drops the request while a promise binds it, so the pause adds to each hand-over under leases. */
+static uint32_t resend_ms(const struct raft *r)
+{
+	return r->heartbeat_ms < RAFT_PROMISE_MS / 5 ? r->heartbeat_ms : RAFT_PROMISE_MS / 5;
+}
+
 /* Asks everybody who has not answered. */
 static void ask_votes(struct raft *r)
 {
@@ -69,7 +75,7 @@ static void ask_votes(struct raft *r)
 		m.to = p->id;
 		core_send(r, m);
 	}
-	r->resend_due_ms = r->now_ms + r->heartbeat_ms;
+	r->resend_due_ms = r->now_ms + resend_ms(r);
 }
 
 static void become_candidate(struct raft *r, bool transfer)
@@ -144,7 +150,7 @@ void core_election_tick(struct raft *r)
 		if (r->role == RAFT_PRECANDIDATE || own_vote_stored(r))
 			ask_votes(r);
 		else
-			r->resend_due_ms = r->now_ms + r->heartbeat_ms;
+			r->resend_due_ms = r->now_ms + resend_ms(r);
 	}
 }
 

@@ -106,7 +106,7 @@ void core_lease_grant(struct raft *r)
 {
 	uint64_t rounds[PLACES_MAX];
 
-	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r))
+	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r) || members_joint(raft_members_now(r)))
 		return;
 	for (uint32_t i = 0; i < r->members_count; i++)
 		rounds[i] = i == r->self ? UINT64_MAX : r->members[i].round_promised;

@@ -1,4 +1,6 @@
 /* Leases for reads: a test for each rule of raft/core/read_lease.c. */
+#include "base/clock.h"
+#include "store/read_lease.h"
 #include "tests/unit/test_raft_net.h"
 
 static struct net *led_by_1(uint32_t count)
@@ -208,6 +210,35 @@ static void a_change_of_members_waits_for_the_leases_and_none_is_renewed(void **
 	net_free(n);
 }
 
+static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
+{
+	(void)state;
+	struct net *n = led_by_1(5);
+	const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
+	uint64_t before = n->committed;
+	assert_int_equal(raft_change(net_raft(n, 1), &three), 0);
+	raft_lease_ask(net_raft(n, 1), 1);
+	n->now_ms += 10;
+	net_tick_one(n, 1);
+	while (n->wire.count > 0)
+		net_deliver(n, 0); /* the promises come before anything is stored */
+	net_settle(n);
+	assert_int_equal(n->committed, before + 2);
+	net_free(n);
+}
+
+static void a_member_whose_grants_come_too_late_stops_asking_for_a_while(void **state)
+{
+	(void)state;
+	struct read_lease l = {0};
+	const int64_t second_ns = 1000000000, began_ns = clock_mono_ns();
+	read_lease_publish(&l, (struct raft_lease){.stamp = 1});
+	assert_true(l.due_ns < clock_mono_ns() + second_ns);
+	for (uint64_t expired = 2; expired < 10; expired++)
+		read_lease_publish(&l, (struct raft_lease){.stamp = expired});
+	assert_true(l.due_ns > began_ns + second_ns);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -223,6 +254,8 @@ int main(void)
 		cmocka_unit_test(a_candidate_keeps_its_own_promise),
 		cmocka_unit_test(the_old_leader_keeps_its_promise),
 		cmocka_unit_test(a_change_of_members_waits_for_the_leases_and_none_is_renewed),
+		cmocka_unit_test(no_lease_is_granted_in_the_middle_of_a_joint_change),
+		cmocka_unit_test(a_member_whose_grants_come_too_late_stops_asking_for_a_while),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
