@@ -51,11 +51,14 @@ double entry_name_seconds(const struct fs *fs, const struct inode *n)
 	return n->kind == INODE_DIR || (!fs->config.linearizable && n->file.version) ? ENTRY_NAME_SECONDS : 0;
 }
 
-void entry_stat_dir(const struct inode *n, const struct record *r, struct stat *st)
+void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 {
 	int64_t names_ns = n->names_ns;
 
 	attr_from_record(r, 0, st);
+	n->mode = r->mode;
+	n->uid = r->uid;
+	n->gid = r->gid;
 	/* What this machine's clock said while it was ahead does not count. */
 	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
 		st->st_mtim = st->st_ctim = attr_time(names_ns);

@@ -25,6 +25,6 @@ bool entry_is_kept(const struct inode *n);
 /* Replies with what entry_live gave, once the kernel has no stale pages of it. */
 void entry_reply_live(struct request *rq, struct inode *n);
 /* The attributes of a directory with this record. Its times include the new files that are not published yet. */
-void entry_stat_dir(const struct inode *n, const struct record *r, struct stat *st);
+void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st);
 
 #endif

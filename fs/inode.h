@@ -41,7 +41,8 @@ struct inode {
 	char *name;
 	bool found;       /* a directory: its place leads to it */
 	atomic_bool gone; /* a directory that was removed or replaced on this mount: nothing is in it any more. Anybody may read it */
-	_Atomic int64_t names_ns; /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
+	_Atomic int64_t names_ns;        /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
+	_Atomic uint32_t mode, uid, gid; /* of a directory, as last shown: for when it is gone. Anybody may use them */
 	struct inode *changed_next;
 	struct inode **changed_at; /* among the files with changes to publish; NULL: not among them */
 

@@ -28,7 +28,7 @@ static int stat_dir(struct fs *fs, struct inode *n, struct stat *st)
 	struct record r = {0};
 
 	if (n->gone) {
-		*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | 0755};
+		*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | n->mode, .st_uid = n->uid, .st_gid = n->gid};
 		return 0;
 	}
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
@@ -139,7 +139,7 @@ static void setattr_done(struct request *rq, int error)
 		changes_made_here(rq->fs, rq->inode, &rq->op.result.attr);
 		setattr_reply(rq, 0);
 	} else {
-		attr_from_record(&rq->op.result.attr, 0, &rq->attr);
+		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
 		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
 	}
 }

@@ -265,7 +265,24 @@ static void listing_needs_a_directory_that_may_be_read(void)
 	holds(opendir("d") == NULL && errno == EACCES);
 }
 
+static void a_removed_directory_keeps_its_mode_and_owner_while_it_is_open(void)
+{
+	struct statx st;
+
+	works(mkdir("d", 0710));
+	works(chown("d", 5, 6));
+	int fd = open("d", O_PATH | O_CLOEXEC);
+	works(rmdir("d"));
+	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st));
+	close(fd);
+	equal(st.stx_mode, S_IFDIR | 0710);
+	equal(st.stx_uid, 5);
+	equal(st.stx_gid, 6);
+	equal(st.stx_nlink, 0);
+}
+
 static const struct posix_rule rules[] = {
+	POSIX_RULE(a_removed_directory_keeps_its_mode_and_owner_while_it_is_open),
 	POSIX_RULE(entries_have_their_types_and_numbers),
 	POSIX_RULE(dot_and_dotdot_are_where_they_should_be),
 	POSIX_RULE(every_name_comes_once),
