@@ -203,6 +203,14 @@ stress: deps
 bench: all $(BENCH)
 	@BUILD="$(BUILD)" tests/bench/run.sh
 
+# Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
+bench-peers:
+	@tests/deps.sh peers
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/peers/etcd_load $(BUILD)/tests/peers/mount_load
+	@BUILD="$(BUILD)" tests/peers/run.sh
+
+$(BUILD)/tests/peers/etcd_load: private LIBS += -lnghttp2
+
 # Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
 bench-soak: all $(BENCH)
 	@BUILD="$(BUILD)" tests/bench/run.sh soak
@@ -247,6 +255,6 @@ check-deb: deb
 clean:
 	rm -rf build build-*
 
-.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan tsan lint bench bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
+.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan tsan lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# deps.sh [lint|fuzz|stress|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
+# deps.sh [lint|fuzz|stress|peers|deb|check-deb]: installs the Debian packages that are missing to build and run all tests, or for those. Prints nothing when all are there.
 # deps.sh build: installs nothing; names the packages that are missing to build the programs and the unit tests, and fails.
 set -eu
 
@@ -25,6 +25,9 @@ if [ "${1:-}" = lint ]; then
 elif [ "${1:-}" = stress ]; then
 	need_command fio fio
 	need_command fuser psmisc
+elif [ "${1:-}" = peers ]; then
+	"$0"
+	need_library libnghttp2 libnghttp2-dev
 elif [ "${1:-}" = fuzz ]; then
 	"$0"
 	need_command clang clang
