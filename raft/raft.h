@@ -126,6 +126,7 @@ struct raft_config {
 	const struct raft_members *members;
 	uint32_t election_ms;           /* a follower campaigns after a random time in [election_ms, 2 * election_ms) without a leader */
 	uint32_t heartbeat_ms;          /* less than election_ms */
+	uint32_t pace_ms;               /* under load, a leader delays by up to so long what nobody waits for; 0: nothing */
 	uint64_t seed;                  /* of the random election times */
 	uint64_t now_ms;                /* the driver's monotonic clock */
 	uint64_t ticket_base;           /* read tickets count up from here: must be higher than any ticket of an earlier run of this member
@@ -237,6 +238,9 @@ void raft_step(struct raft *r, const struct raft_message *m);
 /* Appends a command to the leader's log. Errors: -EAGAIN not the leader, or handing leadership over; -ENOBUFS over
  * uncommitted_bytes_max, or this member's own disk lags behind by as much; -EMSGSIZE over RAFT_ENTRY_BYTES_MAX. Success promises nothing: the entry may be lost with its leader. */
 int raft_propose(struct raft *r, const void *data, uint32_t size);
+
+/* The leader: callers on this member wait for a commit. For a while, nothing for it is delayed by pace_ms. */
+void raft_attend(struct raft *r, uint64_t id);
 
 /* Asks for a read index (6.4) and returns its ticket. Tickets rise. The core retries lost rounds and changed leaders by itself,
  * for as long as it takes: whoever waits keeps the deadline. Reads of one drain share one round. */

@@ -71,6 +71,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 	if (r->failed)
 		return;
 	if (kind == PEER_PROPOSE) {
+		raft_attend(r->raft, from);
 		if (!r->ports.apply_is_full(r->ports.ctx))
 			take_forwarded(r, payload);
 		return;

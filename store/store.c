@@ -17,6 +17,7 @@
 #define LOG_CACHE_BYTES (16u << 20)
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
 #define INFLIGHT_APPENDS_MAX 64
+#define PACE_MS 5
 #define EPOCH_SHIFT 40 /* read tickets: the boot epoch above, a count below */
 #define HAND_OVER_NS 1000000000
 
@@ -83,6 +84,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 		.members = members,
 		.election_ms = s->config.election_ms,
 		.heartbeat_ms = s->config.heartbeat_ms,
+		.pace_ms = PACE_MS,
 		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
 		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
 		.ticket_base = s->epoch << EPOCH_SHIFT,

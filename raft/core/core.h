@@ -6,6 +6,7 @@
  *   append.c      the follower: accepting entries and heartbeats
  *   replicate.c   the leader: progress of each follower, commit, heartbeats
  *   read_index.c  reads, on the leader and on followers
+ *   pace.c        what a leader under load sends later
  *   read_lease.c  leases for reads, and the promises behind them
  *   configuration.c  who is a member: the configurations of the log, changes, majorities; snapshot.c members whose entries are gone
  *   log_view.c    the log; quorum.c, members.c arithmetic of majorities and members; message.c, members.c the formats */
@@ -66,6 +67,9 @@ struct progress {
 	/* A heartbeat that was sent behind all appends up to sample_sent: the reply to it tells whether these arrived. Round 0: none. */
 	uint64_t sample_round;
 	uint64_t sample_sent;
+	bool quick;           /* it was among those that completed the last commit or round */
+	uint64_t attended_ms; /* until then it may have callers that wait */
+	bool round_owed;      /* it was not sent the last round yet */
 	uint64_t round_acked;
 	uint64_t round_promised;
 	struct lease_request lease_request;
@@ -118,6 +122,7 @@ struct raft {
 	bool members_changed;
 	uint32_t election_ms;
 	uint32_t heartbeat_ms;
+	uint32_t pace_ms;
 	uint32_t inflight_max;
 	uint64_t cache_bytes_max;
 	uint64_t uncommitted_bytes_max;
@@ -173,6 +178,14 @@ struct raft {
 	struct read_round rounds[READ_ROUNDS_MAX];
 	uint32_t rounds_count;
 	bool heartbeat_wanted;
+
+	struct {
+		uint32_t quorums; /* commits and rounds since counted_ms */
+		uint64_t counted_ms;
+		uint64_t load_ms; /* until then the leader is under load */
+		bool holds;       /* messages may be held back ... */
+		uint64_t due_ms;  /* ... until then */
+	} pace;
 
 	uint64_t ticket_base;
 	uint64_t promised_ms;    /* until then this member votes for nobody, not even for itself */
@@ -310,6 +323,15 @@ void core_read_confirm(struct raft *r);
 void core_read_ask(struct raft *r);
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m);
 void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
+
+/* --- pace.c: all for the leader --- */
+/* What a member is sent now. PACE_QUESTIONS: entries and rounds, but no message just for a new commit index. */
+enum pace { PACE_NOTHING, PACE_QUESTIONS, PACE_ALL };
+/* A commit or a round is complete: a majority of `values`, by place in `members`, has `reached`. */
+void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached);
+/* Before the leader sends to its members. */
+void core_pace_begin(struct raft *r);
+enum pace core_pace(const struct raft *r, const struct progress *p);
 
 /* --- read_lease.c --- */
 /* Promises not to vote for RAFT_PROMISE_MS; false if this member can't. */

@@ -27,6 +27,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->id = config->id;
 	r->election_ms = config->election_ms;
 	r->heartbeat_ms = config->heartbeat_ms;
+	r->pace_ms = config->pace_ms;
 	r->inflight_max = config->inflight_max;
 	r->cache_bytes_max = config->cache_bytes_max;
 	r->uncommitted_bytes_max = config->uncommitted_bytes_max;
@@ -110,7 +111,7 @@ static uint64_t role_deadline_ms(const struct raft *r)
 	uint64_t due = r->now_ms + hour_ms;
 	if (r->role == RAFT_LEADER) {
 		if (r->members_count > 1)
-			due = r->heartbeat_due_ms;
+			due = r->pace.holds ? earlier(r->pace.due_ms, r->heartbeat_due_ms) : r->heartbeat_due_ms;
 		return r->transfer_to ? earlier(due, r->transfer_due_ms) : due;
 	}
 	if (core_only_voter(r) && r->role == RAFT_FOLLOWER)

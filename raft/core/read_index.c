@@ -54,9 +54,21 @@ static void answer(struct raft *r, uint64_t ticket, uint64_t index)
 
 /* --- the leader --- */
 
+/* The question shows that its sender was still in this term after its reads began, as a reply to a heartbeat would. */
+static bool majority_with(const struct raft *r, const struct progress *asker)
+{
+	uint64_t agrees[PLACES_MAX];
+	for (uint32_t i = 0; i < r->members_count; i++)
+		agrees[i] = i == r->self || &r->members[i] == asker;
+	return configuration_reached(r, agrees) != 0;
+}
+
 void core_handle_read_index(struct raft *r, struct progress *p, const struct raft_message *m)
 {
-	if (m->round > p->read_waiting)
+	raft_attend(r, p->id);
+	if (core_term_committed(r) && majority_with(r, p))
+		core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .to = p->id, .round = m->round, .log_index = r->commit});
+	else if (m->round > p->read_waiting)
 		p->read_waiting = m->round;
 	r->flush = true;
 }
@@ -122,6 +134,7 @@ void core_read_confirm(struct raft *r)
 		end_round(r, &r->rounds[ended++]);
 	if (ended == 0)
 		return;
+	core_pace_quorum(r, acked, confirmed);
 	r->rounds_count -= ended;
 	memmove(r->rounds, r->rounds + ended, r->rounds_count * sizeof(*r->rounds));
 	if (anyone_waiting(r))

@@ -28,12 +28,12 @@ void core_lead(struct raft *r)
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);
-		p->snapshot_asked = false;
+		p->snapshot_asked = p->round_owed = false;
 		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms = 0;
 		p->lease_request = (struct lease_request){0};
 		p->heard_ms = r->now_ms;
 	}
-	r->round = 0;
+	r->round = r->pace.load_ms = 0;
 	r->heartbeat_due_ms = r->now_ms + r->heartbeat_ms;
 	r->grace_ms = r->now_ms;
 	r->uncommitted_bytes = 0;
@@ -93,6 +93,7 @@ void core_leader_tick(struct raft *r, uint64_t slept_ms)
 	}
 	if (r->transfer_to && r->now_ms >= r->transfer_due_ms)
 		r->transfer_to = 0;
+	r->flush |= r->pace.holds && r->now_ms >= r->pace.due_ms;
 	if (r->now_ms < r->heartbeat_due_ms)
 		return;
 	r->heartbeat_due_ms = r->now_ms + r->heartbeat_ms;
@@ -110,6 +111,7 @@ bool core_advance_commit(struct raft *r)
 	if (index <= r->commit || log_view_term(&r->log, index) != r->term)
 		return false;
 	core_commit_to(r, index);
+	core_pace_quorum(r, stored, index);
 	return true;
 }
 
@@ -217,9 +219,23 @@ static void send_heartbeat(struct raft *r, struct progress *p, uint64_t round, u
 	}
 }
 
+static void flush_to(struct raft *r, struct progress *p)
+{
+	enum pace pace = core_pace(r, p);
+	if (pace == PACE_NOTHING)
+		return;
+	replicate_to(r, p);
+	if (p->round_owed)
+		send_heartbeat(r, p, r->round, r->everywhere);
+	else if (pace == PACE_ALL && least(r->commit, p->match) > p->commit_sent)
+		send_heartbeat(r, p, 0, r->everywhere);
+	p->round_owed = false;
+}
+
 void core_leader_flush(struct raft *r)
 {
 	configuration_leave_joint(r);
+	core_pace_begin(r);
 	bool beat = core_read_begin_round(r);
 	if (r->heartbeat_wanted && !beat) {
 		r->round++;
@@ -232,11 +248,8 @@ void core_leader_flush(struct raft *r)
 		struct progress *p = &r->members[i];
 		if (i == r->self)
 			continue;
-		replicate_to(r, p);
-		if (beat)
-			send_heartbeat(r, p, r->round, r->everywhere);
-		else if (least(r->commit, p->match) > p->commit_sent)
-			send_heartbeat(r, p, 0, r->everywhere);
+		p->round_owed |= beat;
+		flush_to(r, p);
 	}
 	configuration_dismiss(r);
 	if (configuration_left_out(r))

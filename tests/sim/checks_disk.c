@@ -123,6 +123,9 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 	struct raft_config c = *config;
 	struct view *v = checks_view_now();
 	c.cache_bytes_max = machine_settings.cache_bytes;
+	/* Simulated clients are slow. With a slow pace, they count as load. */
+	if (one_in(2))
+		c.pace_ms = (uint32_t)draw_between(20, 80);
 	/* A late answer to a read of an earlier boot must not fit one of this boot. */
 	if (c.ticket_base <= v->ticket_base)
 		violated("read tickets from %llu on, which an earlier boot has given out", (unsigned long long)c.ticket_base);

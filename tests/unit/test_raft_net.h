@@ -102,6 +102,7 @@ struct net {
 	bool slow_fetch;                                    /* fetches are answered by nothing */
 	uint64_t cache_bytes_max;
 	uint32_t inflight_max;
+	uint32_t pace_ms;
 	/* History, for the rules that always hold. */
 	uint64_t leader_of[NET_TERMS_MAX]; /* from this term on: */
 	uint64_t terms_from;
@@ -541,6 +542,7 @@ NET_FN void net_start(struct net *n, uint64_t id)
 		.members = &members,
 		.election_ms = 500,
 		.heartbeat_ms = 50,
+		.pace_ms = n->pace_ms,
 		.seed = n->seed * 31 + id * 7 + node->boot,
 		.now_ms = n->now_ms,
 		.ticket_base = node->boot << 32,

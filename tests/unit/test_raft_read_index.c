@@ -181,6 +181,22 @@ static void a_follower_asks_the_leader(void **unused)
 	net_free(n);
 }
 
+static void a_question_needs_no_round_only_if_asker_and_leader_are_a_majority(void **unused)
+{
+	(void)unused;
+	for (uint32_t count = 2; count <= 5; count++) {
+		struct net *n = net_new(count, 1);
+		struct raft_message question = {.type = RAFT_READ_INDEX, .from = 2, .to = 1, .term = net_lead_alone(n), .round = 7};
+		net_step(n, question);
+		assert_int_equal(net_sent(n, 2, RAFT_READ_INDEX_REPLY).round, 0); /* nothing of its term is committed */
+		for (uint64_t id = 2; id <= count; id++)
+			net_acknowledge(n, id, question.term, 1);
+		net_step(n, question);
+		assert_int_equal(net_sent(n, 2, RAFT_READ_INDEX_REPLY).round, count <= 3 ? 7 : 0);
+		net_free(n);
+	}
+}
+
 static void a_follower_asks_once_for_all_reads_of_a_drain(void **unused)
 {
 	(void)unused;
@@ -348,6 +364,7 @@ int main(void)
 		cmocka_unit_test(rounds_in_flight_have_a_bound_and_later_reads_join_the_next),
 		cmocka_unit_test(a_lost_round_is_made_good_by_the_next_heartbeat),
 		cmocka_unit_test(a_follower_asks_the_leader),
+		cmocka_unit_test(a_question_needs_no_round_only_if_asker_and_leader_are_a_majority),
 		cmocka_unit_test(a_follower_asks_once_for_all_reads_of_a_drain),
 		cmocka_unit_test(an_answer_to_an_earlier_question_serves_only_the_reads_it_was_asked_for),
 		cmocka_unit_test(an_answer_of_an_earlier_run_proves_nothing),

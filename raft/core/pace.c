@@ -1,0 +1,53 @@
+/* pace.c: under load, a leader sends at once only what somebody waits for. The rest follows every pace_ms, in one message a member.
+ *
+ * A message costs more than all else in a small write or read. A commit or a round needs the members that completed the last one
+ * (the "thrifty" mode of EPaxos, SOSP 2013). If one of them fails, the others take over after pace_ms.
+ * To Raft this is a network that delays messages, so no rule of safety depends on it. */
+#include "raft/core/core.h"
+
+/* Load is a commit or round for each pace_ms, on average over so many. */
+#define LOAD_QUORUMS 16
+
+static uint64_t pace_window_ms(const struct raft *r)
+{
+	return (uint64_t)LOAD_QUORUMS * r->pace_ms;
+}
+
+void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached)
+{
+	for (uint32_t i = 0; i < r->members_count; i++) {
+		struct progress *p = &r->members[i];
+		p->quick = p->voter && values[i] >= reached;
+	}
+	if (r->now_ms - r->pace.counted_ms >= pace_window_ms(r)) {
+		r->pace.counted_ms = r->now_ms;
+		r->pace.quorums = 0;
+	}
+	if (++r->pace.quorums >= LOAD_QUORUMS)
+		r->pace.load_ms = r->now_ms + pace_window_ms(r);
+}
+
+void raft_attend(struct raft *r, uint64_t id)
+{
+	struct progress *p = core_member(r, id);
+	if (!p)
+		return;
+	p->attended_ms = r->now_ms + pace_window_ms(r);
+	r->flush = true;
+}
+
+void core_pace_begin(struct raft *r)
+{
+	bool changes = r->transfer_to || !configuration_committed(r) || configuration_left_out(r);
+
+	r->pace.holds = r->now_ms < r->pace.load_ms && r->now_ms < r->pace.due_ms && !r->heartbeat_wanted && !changes;
+	if (!r->pace.holds)
+		r->pace.due_ms = r->now_ms + r->pace_ms;
+}
+
+enum pace core_pace(const struct raft *r, const struct progress *p)
+{
+	if (!r->pace.holds || r->now_ms < p->attended_ms || p->state != PROGRESS_REPLICATE)
+		return PACE_ALL;
+	return p->quick || r->now_ms < p->lease_end_ms ? PACE_QUESTIONS : PACE_NOTHING;
+}
