@@ -229,6 +229,7 @@ static void queue_insert(struct queue *q, struct store_op *op)
 		before->next = op;
 	else
 		q->head = op;
+	q->count++;
 }
 
 void pending_add_part(struct pending *p, struct store_op *op, uint64_t sequence, uint32_t part, int64_t now_ns)

@@ -63,6 +63,9 @@ static void end_all(struct pending *p)
 		writer_free(&op->bytes);
 		free(op);
 	}
+	size_t reads, writes;
+	pending_counts(p, &reads, &writes);
+	assert_int_equal(reads + writes, 0);
 	pending_free(p);
 }
 
