@@ -30,8 +30,8 @@ static void wake(struct follow *f)
 {
 	pthread_mutex_lock(&f->lock);
 	f->woken = true;
-	pthread_cond_signal(&f->moved);
 	pthread_mutex_unlock(&f->lock);
+	pthread_cond_signal(&f->moved);
 }
 
 static void on_moved(struct watch_listener *l)

@@ -24,7 +24,9 @@ struct fs {
 	const struct fuse_lowlevel_ops *operations; /* as they are, uncounted */
 	struct metrics *metrics;
 	struct page_inval *page_inval;
-	struct follow *changes; /* what changes.c follows */
+	struct follow *changes;    /* what changes.c follows */
+	atomic_bool publish_timer; /* its thread will look for idle files (publish_due) ... */
+	int64_t publish_timer_ns;  /* ... at this time; 0: not chosen yet */
 	struct names *names;
 	struct inotify *inotify;             /* NULL: off, like the next two */
 	struct own_revisions *own_revisions; /* for it */

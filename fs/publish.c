@@ -15,6 +15,13 @@
 /* With publish_idle=0 only that is published again which failed behind a close. */
 #define AGAIN_NS INT64_C(1000000000)
 
+/* The thread sleeps as long as nothing is pending. */
+static void publish_set_timer(struct fs *fs)
+{
+	if (!atomic_exchange(&fs->publish_timer, true))
+		follow_stir(fs->changes);
+}
+
 void publish_later(struct fs *fs, struct inode *n)
 {
 	n->written_ns = clock_mono_ns();
@@ -22,9 +29,8 @@ void publish_later(struct fs *fs, struct inode *n)
 	if (n->marked || !file_pending(&n->file))
 		return;
 	n->marked = true;
-	/* The thread sleeps as long as nothing is pending. */
 	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
-		follow_stir(fs->changes);
+		publish_set_timer(fs);
 }
 
 static void unmark(struct fs *fs, struct inode *n)
@@ -385,7 +391,7 @@ static void failed_behind(struct fs *fs, struct inode *n, int error)
 		n->lost = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
-		follow_stir(fs->changes);
+		publish_set_timer(fs);
 	if (!again || !known)
 		log_error("what was written to inode %llu could not be published, and nobody waits to hear it: error %d%s",
 			  (unsigned long long)n->ino, -error, again ? "; it is tried again" : "");
@@ -413,9 +419,10 @@ void publish_behind(struct fs *fs, struct inode *n)
 	publish_quietly(rq, request_error);
 }
 
-int publish_due(struct fs *fs)
+/* Returns whether a file may be due later. */
+static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 {
-	int64_t set_ns = fs->config.publish_idle_ns, idle_ns = set_ns ? set_ns : AGAIN_NS, now_ns = clock_mono_ns();
+	int64_t set_ns = fs->config.publish_idle_ns;
 	struct inode **changed;
 	bool waits = false;
 
@@ -433,7 +440,24 @@ int publish_due(struct fs *fs)
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);
-	return waits ? (int)(idle_ns / LOOKS_PER_IDLE / 1000000) + 1 : -1;
+	return waits;
+}
+
+int publish_due(struct fs *fs)
+{
+	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns : AGAIN_NS, now_ns = clock_mono_ns();
+
+	if (fs->publish_timer_ns && now_ns >= fs->publish_timer_ns) {
+		fs->publish_timer_ns = 0;
+		fs->publish_timer = false;
+		if (publish_idle_files(fs, idle_ns, now_ns))
+			fs->publish_timer = true;
+	}
+	if (!fs->publish_timer)
+		return -1;
+	if (!fs->publish_timer_ns)
+		fs->publish_timer_ns = now_ns + idle_ns / LOOKS_PER_IDLE;
+	return (int)((fs->publish_timer_ns - now_ns) / 1000000) + 1;
 }
 
 void publish_closed(struct fs *fs)

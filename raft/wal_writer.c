@@ -286,8 +286,8 @@ void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_ha
 	wal_record_save(&t->pending.records, hard, entries, count);
 	t->pending.ticket = ticket;
 	t->pending.saves++;
-	pthread_cond_signal(&t->work);
 	pthread_mutex_unlock(&t->lock);
+	pthread_cond_signal(&t->work);
 }
 
 void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term)

@@ -152,8 +152,8 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
 		writer_raw(&a->queue, entries[i].data, entries[i].size);
 		writer_raw(&a->queue, padding, (8 - entries[i].size % 8) % 8);
 	}
-	pthread_cond_signal(&a->work);
 	pthread_mutex_unlock(&a->mutex);
+	pthread_cond_signal(&a->work);
 }
 
 void applier_replace(struct applier *a, struct mvcc *with)
@@ -165,8 +165,8 @@ void applier_wake(struct applier *a)
 {
 	pthread_mutex_lock(&a->mutex);
 	a->reads = true;
-	pthread_cond_signal(&a->work);
 	pthread_mutex_unlock(&a->mutex);
+	pthread_cond_signal(&a->work);
 }
 
 bool applier_hold(struct applier *a, uint64_t index)

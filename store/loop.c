@@ -257,6 +257,8 @@ static void wait_for_work(struct store *s)
 		due_ns = expiry_deadline_ns(s);
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
+	if (s->gather.due_ns != 0 && s->gather.due_ns < due_ns)
+		due_ns = s->gather.due_ns;
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
 
@@ -307,6 +309,13 @@ static void go_on_without_quorum(struct store *s, const struct raft_status *stat
 		pending_finish(pending_take_lenient(s->pending));
 }
 
+static void gather_operations(struct store *s, int64_t now_ns)
+{
+	size_t reads, writes;
+	pending_counts(s->pending, &reads, &writes);
+	replica_defer(s->replica, gather_waits(&s->gather, reads + writes, now_ns));
+}
+
 static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 {
 	take_events(s, t);
@@ -315,6 +324,7 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	catch_up_run(s, &t->status, now_ns);
 	if (wants_lease(s))
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
+	gather_operations(s, now_ns);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
 	upgrade_run(s, &t->status, now_ns);

@@ -10,6 +10,7 @@
 #include "store/clocks.h"
 #include "store/divergence.h"
 #include "store/dumps.h"
+#include "store/gather.h"
 #include "store/hearing.h"
 #include "store/identity.h"
 #include "store/membership.h"
@@ -232,6 +233,7 @@ struct store {
 	atomic_bool requests_dropped;
 
 	struct read_lease read_lease;
+	struct gather gather;
 
 	struct reach reach; /* the loop's own */
 	atomic_bool cut_off;

@@ -35,6 +35,7 @@ struct replica {
 	int64_t now_ns;
 	bool failed;
 	bool quiet;
+	bool defers;
 };
 
 struct replica *replica_new(struct raft *raft, struct pending *pending, const struct replica_ports *ports)
@@ -172,6 +173,11 @@ void replica_trimmed(struct replica *r, uint64_t first)
 void replica_keep_quiet(struct replica *r, bool quiet)
 {
 	r->quiet = quiet;
+}
+
+void replica_defer(struct replica *r, bool defer)
+{
+	r->defers = defer;
 }
 
 void replica_fail(struct replica *r)
@@ -317,7 +323,8 @@ void replica_run(struct replica *r)
 		pending_finish(pending_take_all(r->pending, -EIO));
 		return;
 	}
-	take_pending(r);
+	if (!r->defers)
+		take_pending(r);
 	tell_lease(r);
 	while (raft_has_ready(r->raft))
 		carry_out(r, raft_ready(r->raft));

@@ -61,6 +61,8 @@ void replica_snapshot_over(struct replica *r, uint64_t to);
 int replica_install(struct replica *r, uint64_t index, uint64_t term, const struct raft_members *members);
 /* This node was removed from its cluster, or is not any more held to be: it asks for no votes meanwhile. */
 void replica_keep_quiet(struct replica *r, bool quiet);
+/* While `defer` is set, replica_run leaves new operations where they are. */
+void replica_defer(struct replica *r, bool defer);
 /* This node's disk failed: it gives up leadership and takes no more part. */
 void replica_fail(struct replica *r);
 

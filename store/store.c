@@ -393,7 +393,8 @@ static void begin_read(struct store *s, struct store_op *op, bool lenient)
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
 	op->lenient = lenient;
 	pending_add_read(s->pending, op, clock_mono_ns());
-	loop_wake(s);
+	if (gather_add(&s->gather))
+		loop_wake(s);
 }
 
 void store_barrier(struct store *s, struct store_op *op)
@@ -514,6 +515,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	} else if (!stage_submit(s, &stamped, op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
+		if (!gather_add(&s->gather))
+			return;
 	}
 	loop_wake(s);
 }
