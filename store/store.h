@@ -192,6 +192,6 @@ void store_status(struct store *s, struct store_status *out);
 /* The text of @status: lines "key: value", in the order of the interface. `consistency` is the caller's. */
 void store_status_text(struct store *s, const char *consistency, struct writer *out);
 
-#define TALLYFS_VERSION "0.1.0"
+#define TALLYFS_VERSION "0.2.0"
 
 #endif
