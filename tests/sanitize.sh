@@ -23,7 +23,7 @@ if [ "$kind" = thread ] && "$first" 2>&1 | grep -q 'unexpected memory mapping'; 
 export RUN_PREFIX
 
 # Left out for the thread sanitizer: long tests of what has no threads, and the one that moves some 400 MiB, over the ground of test_transfer and test_snapshot.
-left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links|catchup)$'
+left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links|manuals|draft|catchup)$'
 [ "$kind" = thread ] || left_out='^$'
 tests() { ls "$build"/tests/"$1"/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
 # shellcheck disable=SC2046
