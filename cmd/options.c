@@ -365,7 +365,8 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 	    strcmp(name, "default_permissions") == 0 || strcmp(name, "comment") == 0 || (!has_value && listed(ignored, name)))
 		return 0;
 	if (has_value || !listed(passed, name)) {
-		snprintf(why, why_size, "unknown option '%s'", name);
+		snprintf(why, why_size, "unknown option '%s'%s", name,
+			 has_value && o->store.members_count == 1 ? "; members of cluster= are separated by /" : "");
 		return -EINVAL;
 	}
 	return pass_word(o, name, why, why_size);

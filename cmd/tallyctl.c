@@ -86,7 +86,7 @@ int main(int argc, char **argv)
 	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
 		return e->run(&(struct ctl){.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (!o.endpoints) {
-		ctl_say("no endpoint: give --endpoints or set TALLYCTL_ENDPOINTS");
+		ctl_say("no endpoint: give a node's data directory, or its client= address, in --endpoints or TALLYCTL_ENDPOINTS");
 		return CTL_USAGE;
 	}
 	return run(&o, e);

@@ -1,3 +1,4 @@
+#include "store/draft.h"
 #include "store/node.h"
 
 #include "base/log.h"
@@ -170,6 +171,22 @@ void store_count_refused(struct store *s, bool replayed)
 	atomic_fetch_add(replayed ? &s->requests_replayed : &s->requests_refused, 1);
 }
 
+/* The revisions of `publish --confirm` that the cluster is going to undo. */
+static void status_unconfirmed(struct store *s, struct writer *out)
+{
+	struct drafts drafts;
+	char list[DRAFTS_MAX * 21 + 1];
+	size_t size = 0;
+
+	drafts_load(s->mvcc, &drafts);
+	for (uint32_t i = 0; i < drafts.count; i++)
+		if (drafts.all[i].undo_ns != 0)
+			size += (size_t)snprintf(list + size, sizeof(list) - size, " %" PRIu64, drafts.all[i].revision + 1);
+	drafts_done(&drafts);
+	if (size > 0)
+		writer_line(out, "unconfirmed:%s", list);
+}
+
 void store_status_text(struct store *s, const char *consistency, struct writer *out)
 {
 	struct store_status t;
@@ -203,6 +220,7 @@ void store_status_text(struct store *s, const char *consistency, struct writer *
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
 	if (s->config.leased)
 		writer_line(out, "read_lease: %s", read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
+	status_unconfirmed(s, out);
 	timekeeping_text(s, out);
 	writer_line(out, "silent: %s", t.silent);
 }

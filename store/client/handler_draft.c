@@ -88,7 +88,8 @@ void handler_draft_written(struct store *s, const struct request *r, const struc
 		draft_refuse_unconfirmed(s, step.path, out);
 	else if (error == -ESRCH && step.verb == DRAFT_CONFIRM)
 		answer_refuse(out, error,
-			      "revision %" PRIu64 " awaits no confirmation: it may be confirmed or undone already; see `tallyctl log`",
+			      "revision %" PRIu64
+			      " awaits no confirmation: if it was undone, `tallyctl log` shows a later change by the user -",
 			      step.revision);
 	else if (error)
 		answer_refuse(out, error, "%s", draft_error_text(error));

@@ -169,6 +169,7 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	     "revision 2\n2 added, 0 changed, 0 deleted\nthe cluster undoes this in 3600 s, unless you run: tallyctl publish confirm 2\n");
 	refuses("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
 	refuses("ctl2 compact 2", 1, "unconfirmed publish");
+	says("grep unconfirmed $m1/@status", "unconfirmed: 2\n");
 	says("ctl2 publish confirm 2; ctl2 lease list", "confirmed revision 2\nfound 0 leases\n");
 	says("(ctl1 publish b t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 lease list", "found 0 leases\n");
 
