@@ -270,8 +270,12 @@ static void lose_renames(struct machine *m)
 {
 	uint32_t kept = (uint32_t)draw_below(renames_count[m->number - 1] + 1);
 	struct renamed *r = renames[m->number - 1];
-	for (uint32_t i = renames_count[m->number - 1]; i-- > kept;)
+	for (uint32_t i = renames_count[m->number - 1]; i-- > kept;) {
+		/* A folder that was made later under the same name is lost too. */
+		if (find_folder(m, r[i].from))
+			*lmdb_file_place(m, r[i].from) = NULL;
 		snprintf(r[i].file->path, sizeof(r[i].file->path), "%s", r[i].from);
+	}
 	store_disk_names_synced(m, kept);
 	renames_count[m->number - 1] = 0;
 }
