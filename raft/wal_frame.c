@@ -62,6 +62,16 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	memcpy(out, &image, sizeof(image));
 }
 
+/* Another version would have made the checksum over its own format number and flags. */
+static bool wal_head_was_ours(struct head_image image)
+{
+	image.format = WAL_FORMAT;
+	for (image.flags = 0; image.flags <= HEAD_ANEW; image.flags++)
+		if (image.crc == crc32c(0, &image, offsetof(struct head_image, crc)))
+			return true;
+	return false;
+}
+
 int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 {
 	struct head_image image;
@@ -69,7 +79,7 @@ int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 	memcpy(&image, bytes, sizeof(image));
 	if (image.magic != HEAD_MAGIC)
 		return -EBADMSG;
-	if (image.format != WAL_FORMAT || (image.flags & ~HEAD_ANEW)) {
+	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_ANEW)) && !wal_head_was_ours(image)) {
 		out->number = image.format | (uint32_t)image.flags << 16;
 		return -EPROTONOSUPPORT;
 	}

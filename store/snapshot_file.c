@@ -170,6 +170,14 @@ static bool get(struct snapshot_file *f, void *out, size_t size)
 	return fread(out, 1, size, f->stream) == size;
 }
 
+/* Does the checksum fit with our format number in place of the stored one? `size` bytes come before the checksum. */
+static bool head_is_ours(const uint8_t *bytes, size_t size)
+{
+	const uint32_t format = FORMAT;
+	struct reader end = reader_over(bytes + size, 4);
+	return reader_u32(&end) == crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
+}
+
 static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];
@@ -181,17 +189,17 @@ static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
 		return refuse(why, why_size, -EBADMSG, f->path, "not a snapshot of tallyfs");
-	if (format != FORMAT) {
+	bool whole = size <= DUMP_MANIFEST_BYTES_MAX && get(f, bytes + HEAD_BYTES, size + 4);
+	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
+	if (format != FORMAT && !ours) {
 		snprintf(why, why_size, "%s is in format %u, this program knows format %u: use the version that wrote it", f->path, format,
 			 FORMAT);
 		return -EBADMSG;
 	}
-	if (size > DUMP_MANIFEST_BYTES_MAX || !get(f, bytes + HEAD_BYTES, size + 4))
+	if (!whole)
 		return damaged(f, why, why_size, "its head is not whole");
-	r = reader_over(bytes + HEAD_BYTES + size, 4);
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
-	if (reader_u32(&r) != crc32c(0, bytes, HEAD_BYTES + size) ||
-	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
+	if (format != FORMAT || !ours || dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return damaged(f, why, why_size, "its head fails its check");
 	return 0;
 }

@@ -27,6 +27,16 @@ bool state_is_known(const struct state *s)
 	return s->format == MVCC_FORMAT || s->format == MVCC_FORMAT_AUTHORS;
 }
 
+/* Does the checksum fit with this format number in place of the stored one? */
+static bool state_was_in(struct span bytes, uint32_t format)
+{
+	const uint8_t *data = bytes.data;
+	if (bytes.size < 8)
+		return false;
+	struct reader end = reader_over(data + bytes.size - 4, 4);
+	return reader_u32(&end) == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8);
+}
+
 int state_decode(struct span bytes, struct state *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
@@ -42,6 +52,8 @@ int state_decode(struct span bytes, struct state *out)
 		s.hash = reader_u64(&r);
 		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) || !reader_done(&r))
 			return -EBADMSG;
+	} else if (state_was_in(bytes, MVCC_FORMAT) || state_was_in(bytes, MVCC_FORMAT_AUTHORS)) {
+		return -EBADMSG;
 	}
 	if (r.failed)
 		return -EBADMSG;

@@ -199,10 +199,13 @@ static void a_damaged_state_is_refused(void **state)
 	struct writer w = {0};
 	mvcc_close(f->m);
 	state_encode(&s, &w);
-	w.data[13] ^= 1;
-	overwrite_state(f, w.data, w.size);
+	for (size_t i = 0; i < w.size; i++) {
+		w.data[i] ^= 4;
+		overwrite_state(f, w.data, w.size);
+		expect_refusal(f, CLUSTER, -EBADMSG, "its state is damaged");
+		w.data[i] ^= 4;
+	}
 	writer_free(&w);
-	expect_refusal(f, CLUSTER, -EBADMSG, "its state is damaged");
 }
 
 static void overwrite_file(const struct fixture *f, off_t offset, const void *bytes, size_t size)

@@ -65,6 +65,7 @@ static int read_all(struct fixture *f, struct load_progress *out)
 		snapshot_file_close(file);
 	}
 	assert_true(rc == 0 || (why[0] && !strchr(why, '\n')));
+	assert_null(strstr(why, "use the version")); /* this version wrote it */
 	return rc;
 }
 

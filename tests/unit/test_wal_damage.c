@@ -1,4 +1,5 @@
 /* What a crash may leave behind is cut off; what no crash can have done is damage, and refused. */
+#include "base/crc32c.h"
 #include "tests/unit/wal_fixture.h"
 
 /* The last segment of a closed log in memory, and where its last frame lies. */
@@ -189,7 +190,7 @@ static void a_flipped_bit_in_a_segments_head_is_refused(void **state)
 	struct fixture *f = *state;
 	struct tail t = write_log(f, (const uint32_t[]){100}, 1);
 	flip_bits(f, &t, 12, 72, 4);
-	flip_bits(f, &t, 0, 8, 1);
+	flip_bits(f, &t, 0, 12, 1);
 	free(t.data);
 }
 
@@ -384,6 +385,8 @@ static void another_format_is_refused_by_its_number(void **state)
 	struct fixture *f = *state;
 	struct tail t = write_log(f, (const uint32_t[]){100}, 1);
 	t.data[8] = 9;
+	uint32_t crc = crc32c(0, t.data, 68);
+	memcpy(t.data + 68, &crc, sizeof(crc));
 	store(t.path, t.data, t.size);
 	assert_int_equal(fixture_open(f, CLUSTER, NODE), -EPROTONOSUPPORT);
 	assert_non_null(strstr(f->why, "log format 9"));
