@@ -13,6 +13,7 @@ struct apply {
 	struct reservations reservations;
 	struct leases *own_leases; /* unless others look at them too */
 	struct locks *own_locks;   /* likewise */
+	struct draft_cache drafts;
 	struct plan plan;
 	struct writer session_bytes;
 	struct writer author_bytes;
@@ -59,6 +60,15 @@ static int load_members(struct apply *a)
 	return err;
 }
 
+static int load_drafts(struct apply *a)
+{
+	struct drafts drafts;
+	int err = drafts_load(a->m, &drafts);
+	draft_cache_set(&a->drafts, &drafts);
+	drafts_done(&drafts);
+	return err;
+}
+
 static int load(struct apply *a)
 {
 	int err = sessions_load(&a->sessions, a->m);
@@ -66,6 +76,8 @@ static int load(struct apply *a)
 		err = reservations_load(&a->reservations, a->m);
 	if (err == 0)
 		err = load_members(a);
+	if (err == 0)
+		err = load_drafts(a);
 	if (err == 0)
 		err = leases_load(a->plan.leases, a->m);
 	if (err == 0)
@@ -97,6 +109,8 @@ int apply_open(struct mvcc *m, struct apply **out)
 	a->m = a->plan.m = m;
 	a->plan.reservations = &a->reservations;
 	a->plan.sessions = &a->sessions;
+	a->plan.drafts = &a->drafts;
+	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
 	a->plan.locks = a->own_locks = locks_new();
 	int err = load(a);
@@ -113,6 +127,7 @@ void apply_close(struct apply *a)
 	if (!a)
 		return;
 	plan_free(&a->plan);
+	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
 	sessions_done(&a->sessions);
 	leases_free(a->own_leases);
@@ -120,6 +135,11 @@ void apply_close(struct apply *a)
 	writer_free(&a->session_bytes);
 	writer_free(&a->author_bytes);
 	free(a);
+}
+
+struct draft_cache *apply_drafts(struct apply *a)
+{
+	return &a->drafts;
 }
 
 int apply_share_leases(struct apply *a, struct leases *l)

@@ -6,6 +6,7 @@
 #define TALLY_STORE_APPLY_H
 
 #include "store/command.h"
+#include "store/draft.h"
 #include "store/lease.h"
 
 struct apply;
@@ -20,7 +21,7 @@ struct apply_outcome {
 	struct command_result result; /* its reply is the caller's to free */
 };
 
-/* Loads the sessions, the reservations, the leases and the locks from the store. */
+/* Loads the sessions, the reservations, the drafts, the leases and the locks from the store. */
 int apply_open(struct mvcc *m, struct apply **out);
 void apply_close(struct apply *a);
 /* Another store has taken the place of the one that it works on (mvcc_replace): what it keeps of it is read anew. On an error nothing is
@@ -28,6 +29,8 @@ void apply_close(struct apply *a);
 int apply_reload(struct apply *a);
 /* Was this operation applied, or given up by its origin? */
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
+/* The drafts as applied. The cache lives as long as `a`. Any thread. */
+struct draft_cache *apply_drafts(struct apply *a);
 /* From now on the leases are kept in `l`, which is the caller's, outlives `a` and is for other threads to look at: what it holds is forgotten, and read from the store.
  * Errors as of apply_open. */
 int apply_share_leases(struct apply *a, struct leases *l);

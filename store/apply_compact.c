@@ -10,11 +10,7 @@ int apply_compact(struct plan *p, const struct command *c)
 		return -ENOENT;
 	if (c->revision <= mvcc_compact_revision(p->m))
 		return -ENODATA;
-	uint64_t needed;
-	int err = plan_checked(p, drafts_oldest(p->m, &needed));
-	if (err < 0)
-		return err;
-	if (c->revision > needed)
+	if (c->revision > draft_cache_oldest(p->drafts))
 		return -EALREADY;
 	p->floor = c->revision;
 	return 0;

@@ -285,4 +285,5 @@ void plan_commit_draft(struct plan *p)
 	else
 		drafting_close(p, g->draft, NULL);
 	drafts_save(p->m, &g->drafts);
+	draft_cache_set(p->drafts, &g->drafts);
 }

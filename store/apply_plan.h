@@ -75,6 +75,7 @@ struct plan {
 	struct sessions *sessions;
 	struct leases *leases;
 	struct locks *locks;
+	struct draft_cache *drafts;
 	int64_t time_ns;    /* of the revision: later than those of all before */
 	int64_t clock_ns;   /* when it was issued, by its issuer's clock */
 	int64_t changed_ns; /* when its issuer changed what it changes, at the latest at clock_ns */

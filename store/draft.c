@@ -163,14 +163,33 @@ const struct draft *drafts_unconfirmed(const struct drafts *d, struct span path)
 	return NULL;
 }
 
-int drafts_oldest(struct mvcc *m, uint64_t *out)
+void draft_cache_set(struct draft_cache *c, const struct drafts *d)
+{
+	pthread_mutex_lock(&c->mutex);
+	c->drafts.count = 0;
+	for (uint32_t i = 0; i < d->count; i++) {
+		struct draft one = d->all[i];
+		one.path = (struct span){0};
+		if (one.lease != 0)
+			c->drafts.all[c->drafts.count++] = one;
+	}
+	pthread_mutex_unlock(&c->mutex);
+}
+
+void draft_cache_get(struct draft_cache *c, struct drafts *out)
+{
+	pthread_mutex_lock(&c->mutex);
+	*out = c->drafts;
+	pthread_mutex_unlock(&c->mutex);
+}
+
+uint64_t draft_cache_oldest(struct draft_cache *c)
 {
 	struct drafts d;
-	int err = drafts_load(m, &d);
-	*out = UINT64_MAX;
+	uint64_t oldest = UINT64_MAX;
+	draft_cache_get(c, &d);
 	for (uint32_t i = 0; i < d.count; i++)
-		if (d.all[i].revision < *out)
-			*out = d.all[i].revision;
-	drafts_done(&d);
-	return err;
+		if (d.all[i].revision < oldest)
+			oldest = d.all[i].revision;
+	return oldest;
 }

@@ -7,6 +7,8 @@
 
 #include "store/tree.h"
 
+#include <pthread.h>
+
 #define DRAFTS_MAX 64u
 #define DRAFT_TTL_S 30u
 /* The data of one step, which must fit into a log entry. */
@@ -97,7 +99,17 @@ void drafts_done(struct drafts *d);
 void drafts_save(struct mvcc *m, const struct drafts *d);
 /* The undo of a tree that overlaps `path`; NULL if there is none. */
 const struct draft *drafts_unconfirmed(const struct drafts *d, struct span path);
-/* The oldest revision that a draft needs; UINT64_MAX if there is none. Errors as of drafts_load. */
-int drafts_oldest(struct mvcc *m, uint64_t *out);
+
+/* A copy of the drafts without their paths, for threads that must not wait for the disk. Apply keeps it up to date. Any thread may read it. */
+struct draft_cache {
+	pthread_mutex_t mutex;
+	struct drafts drafts;
+};
+/* Drafts whose lease is 0 are left out. */
+void draft_cache_set(struct draft_cache *c, const struct drafts *d);
+/* `out` needs no drafts_done. */
+void draft_cache_get(struct draft_cache *c, struct drafts *out);
+/* The oldest revision that a draft needs; UINT64_MAX if there is none. */
+uint64_t draft_cache_oldest(struct draft_cache *c);
 
 #endif

@@ -59,13 +59,12 @@ static void expiry_undo(struct store *s, int64_t now_ns)
 	if ((atomic_load(&s->undo_waits) && now_ns < s->undo_again_ns) || !timekeeping_agree(s, &least_ns, &most_ns))
 		return;
 	s->undo_again_ns = now_ns + LEASE_AGAIN_NS;
-	drafts_load(s->mvcc, &drafts);
+	draft_cache_get(apply_drafts(s->apply), &drafts);
 	if (drafts.count == 0)
 		atomic_store(&s->undo_waits, false);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0 && drafts.all[i].undo_ns <= least_ns)
 			end(s, &(struct lease_due){.id = drafts.all[i].lease});
-	drafts_done(&drafts);
 }
 
 void expiry_run(struct store *s, const struct raft_status *status, int64_t now_ns)

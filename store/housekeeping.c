@@ -52,8 +52,8 @@ void housekeeping_history(struct store *s)
 		.used_bytes = stats.used_bytes,
 	};
 	uint64_t upto = retention_due(&s->retention, &rules, &view);
-	uint64_t needed;
-	if (upto > 0 && leases_any(s->leases) && drafts_oldest(s->mvcc, &needed) == 0 && needed < upto)
+	uint64_t needed = draft_cache_oldest(apply_drafts(s->apply));
+	if (needed < upto)
 		upto = needed;
 	if (upto > view.floor)
 		propose(s, upto);

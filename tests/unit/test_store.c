@@ -3,7 +3,7 @@
 
 #include "raft/wal.h"
 #include "store/client/handler.h"
-#include "store/identity.h"
+#include "store/lease.h"
 #include "store/salvage.h"
 #include "store/survivor.h"
 #include "tests/lib/files.h"
@@ -15,9 +15,11 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <glob.h>
+#include <lmdb.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,6 +55,18 @@ int statvfs(const char *path, struct statvfs *out)
 	if (disk_bytes > 0)
 		*out = (struct statvfs){.f_frsize = 1, .f_blocks = disk_bytes, .f_bavail = disk_bytes};
 	return rc;
+}
+
+static atomic_uint loop_reads; /* of LMDB, by the thread that sends heartbeats */
+
+int mdb_get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value)
+{
+	int (*real)(MDB_txn *, MDB_dbi, MDB_val *, MDB_val *);
+	char name[16] = "";
+	*(void **)&real = dlsym(RTLD_NEXT, "mdb_get");
+	pthread_getname_np(pthread_self(), name, sizeof(name));
+	loop_reads += strcmp(name, "replica") == 0;
+	return real(txn, dbi, key, value);
 }
 
 static void wake_waiter(struct store_op *op)
@@ -708,6 +722,26 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	store_close(s);
 }
 
+static bool has_no_leases(void *ctx)
+{
+	return !leases_any(store_leases(ctx));
+}
+
+static void a_leader_watches_leases_without_reading_its_disk(void **state)
+{
+	(void)state;
+	struct store *s = start();
+	struct waiting w = new_waiting();
+	struct command grant = {.type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 1, .truncate_to = COMMAND_NO_TRUNCATE};
+	assert_int_equal(barrier(s), 0);
+	loop_reads = 0;
+	store_submit(s, &grant, &w.op);
+	assert_int_equal(await(&w).error, 0);
+	assert_true(wait_until(has_no_leases, s, 20000));
+	store_close(s);
+	assert_int_equal(loop_reads, 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -730,6 +764,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_node_alone_whose_data_is_gone_does_not_begin_with_nothing, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(so_does_one_that_was_restored_and_has_lost_its_store, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk, new_data, remove_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
