@@ -17,7 +17,7 @@ static unsigned http_page(struct http *h, const char *method, const char *url, s
 		return MHD_HTTP_METHOD_NOT_ALLOWED;
 	}
 	if (strcmp(url, "/metrics") == 0) {
-		fs_metrics(h->readiness->store, h->consistency, h->fs, h->clients, body);
+		fs_metrics(h->readiness->store, h->fs, h->clients, body);
 		return MHD_HTTP_OK;
 	}
 	if (strcmp(url, "/livez") == 0) {

@@ -13,7 +13,6 @@
 struct http {
 	struct readiness *readiness;
 	const struct endpoint *clients;
-	const char *consistency;
 	struct fs *_Atomic fs; /* NULL until there is a mount */
 	struct MHD_Daemon *server;
 };

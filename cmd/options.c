@@ -102,14 +102,9 @@ static int on_consistency(struct options *o, const char *value, char *why, size_
 {
 	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "leased") != 0 && strcmp(value, "serial") != 0))
 		return fail(why, why_size, "consistency", "must be linearizable, leased or serial");
-	o->linearizable = strcmp(value, "serial") != 0;
+	o->store.serial = strcmp(value, "serial") == 0;
 	o->store.leased = strcmp(value, "leased") == 0;
 	return 0;
-}
-
-const char *options_consistency(const struct options *o)
-{
-	return !o->linearizable ? "serial" : o->store.leased ? "leased" : "linearizable";
 }
 
 static int on_degraded(struct options *o, const char *value, char *why, size_t why_size)
@@ -407,12 +402,7 @@ static int set_list(struct options *o, const char *list, char *why, size_t why_s
 
 static void set_defaults(struct options *o)
 {
-	*o = (struct options){.linearizable = true,
-			      .acl = true,
-			      .max_threads = 4,
-			      .lock_ttl_s = 10,
-			      .publish_idle_ns = 1000 * NS_PER_MS,
-			      .rev_mark = PATH_MARK};
+	*o = (struct options){.acl = true, .max_threads = 4, .lock_ttl_s = 10, .publish_idle_ns = 1000 * NS_PER_MS, .rev_mark = PATH_MARK};
 	o->store.timeout_ns = INT64_C(5000) * NS_PER_MS;
 	o->store.heartbeat_ms = 50;
 	o->store.election_ms = 500;

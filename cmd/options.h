@@ -15,7 +15,6 @@ struct options {
 	bool version;
 	bool nomount;
 	bool remount; /* what is mounted is to be changed: ro and the words of mount(8) are all that counts */
-	bool linearizable;
 	bool read_only;
 	bool allow_other;
 	bool acl;
@@ -43,7 +42,5 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 /* Of mount -o remount, with a command line that options_parse took, and the options of the daemon that runs: -EINVAL, and one line in `why` that names
  * the option, if one would have to change that only a new mount can change. */
 int options_check_remount(int argc, char **argv, const struct options *running, char *why, size_t why_size);
-/* The value of consistency=; a static string. */
-const char *options_consistency(const struct options *o);
 
 #endif

@@ -209,8 +209,7 @@ static int mount_it(struct daemon *d)
 		.mountpoint = d->mountpoint,
 		.fsname = o->fsname[0] ? o->fsname : d->data,
 		.mount_options = o->mount_words,
-		.linearizable = o->linearizable,
-		.consistency = options_consistency(o),
+		.linearizable = !o->store.serial,
 		.read_only = o->read_only,
 		.allow_other = o->allow_other,
 		.acl = o->acl,
@@ -255,10 +254,9 @@ static int start_reporting(struct daemon *d)
 	const struct options *o = &d->options;
 
 	d->readiness.store = d->store;
-	d->readiness.needs_quorum = o->linearizable;
+	d->readiness.needs_quorum = !o->store.serial;
 	d->http.readiness = &d->readiness;
 	d->http.clients = d->endpoint;
-	d->http.consistency = options_consistency(o);
 	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
 	/* In the background, NOTIFY_SOCKET belongs to the service that ran mount(8). */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))

@@ -33,7 +33,7 @@ static void write_text(struct fs *fs, enum path_shape shape, struct writer *out)
 		metrics_text(fs, out);
 		break;
 	default:
-		store_status_text(fs->store, fs->config.consistency, out);
+		store_status_text(fs->store, out);
 	}
 }
 

@@ -16,7 +16,6 @@ struct fs_config {
 	const char *fsname;        /* what df and mount show as the device */
 	const char *mount_options; /* more words for mount(8), separated by commas; may be empty */
 	bool linearizable;         /* also with consistency=leased: then the store passes barriers by itself */
-	const char *consistency;   /* its name; borrowed */
 	bool read_only;
 	bool allow_other;
 	bool acl;      /* the kernel checks POSIX ACLs; without it they are neither shown nor set */
@@ -41,10 +40,10 @@ dev_t fs_device(const struct fs *fs);
 struct endpoint;
 void fs_show_clients(struct fs *fs, const struct endpoint *clients);
 /* The text of @metrics. `fs` is NULL for a node without a mount; `clients` may be NULL too. Waits for nothing. Any thread. */
-void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const struct endpoint *clients, struct writer *out);
+void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out);
 /* Serves until the file system is unmounted or one of the signals in `ends` comes; SIGTERM is among them. The caller's thread must have them blocked. */
 int fs_serve(struct fs *fs, const sigset_t *ends);
-/* Waits, at most the store's timeout= and a second, until what was under way is answered and what was closed is published; then unmounts. What was
+/* Waits, at most the store's timeout= and a second, until what was under way is answered and what was closed is published; then unmounts (connection_close). What was
  * written to files that are still open, and never closed, is not published: it may be half of what was to be written. */
 void fs_unmount(struct fs *fs);
 /* After store_stop, which ends what was still under way, and before store_close. */

@@ -211,12 +211,12 @@ static void tell_mount(struct fs *fs, struct writer *out)
 	gauge(out, "fuse_requests_under_way", under_way, "Requests of the kernel that are being answered.");
 }
 
-void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const struct endpoint *clients, struct writer *out)
+void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out)
 {
 	struct store_figures f;
 
 	store_figures(s, &f);
-	tell_node(consistency, &f, out);
+	tell_node(store_consistency(store_settings(s)), &f, out);
 	tell_raft(&f, out);
 	tell_peers(&f, out);
 	tell_network(&f, out);
@@ -229,5 +229,5 @@ void fs_metrics(struct store *s, const char *consistency, struct fs *fs, const s
 
 void metrics_text(struct fs *fs, struct writer *out)
 {
-	fs_metrics(fs->store, fs->config.consistency, fs, fs->clients, out);
+	fs_metrics(fs->store, fs, fs->clients, out);
 }

@@ -178,16 +178,20 @@ static void status_unconfirmed(struct store *s, struct writer *out)
 	char list[DRAFTS_MAX * 21 + 1];
 	size_t size = 0;
 
-	drafts_load(s->mvcc, &drafts);
+	draft_cache_get(apply_drafts(s->apply), &drafts);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0)
 			size += (size_t)snprintf(list + size, sizeof(list) - size, " %" PRIu64, drafts.all[i].revision + 1);
-	drafts_done(&drafts);
 	if (size > 0)
 		writer_line(out, "unconfirmed:%s", list);
 }
 
-void store_status_text(struct store *s, const char *consistency, struct writer *out)
+const char *store_consistency(const struct store_config *config)
+{
+	return config->serial ? "serial" : config->leased ? "leased" : "linearizable";
+}
+
+void store_status_text(struct store *s, struct writer *out)
 {
 	struct store_status t;
 	store_status(s, &t);
@@ -204,7 +208,7 @@ void store_status_text(struct store *s, const char *consistency, struct writer *
 	writer_line(out, "keys: %" PRIu64, t.keys);
 	writer_line(out, "db_bytes: %" PRIu64, t.db_bytes);
 	writer_line(out, "wal_bytes: %" PRIu64, t.wal_bytes);
-	writer_line(out, "consistency: %s", consistency);
+	writer_line(out, "consistency: %s", store_consistency(&s->config));
 	writer_line(out, "degraded: %s", s->config.degraded_serial ? "serial" : "fail");
 	writer_line(out, "cluster_id: %016" PRIx64, t.cluster_id);
 	writer_line(out, "version: %s", TALLYFS_VERSION);

@@ -37,6 +37,7 @@ struct store_config {
 	int64_t retain_ns;           /* history is kept for so long; 0: as retain_revisions says */
 	uint64_t retain_revisions;   /* so many revisions are kept; 0: as retain_ns says, or for ever */
 	const struct secret *secret; /* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
+	bool serial;                 /* for the status only: the mount reads without store_read */
 	bool leased;                 /* this node holds a lease, under which store_read needs no other node */
 	bool degraded_serial;        /* store_read goes on without a quorum */
 };
@@ -189,8 +190,10 @@ struct store_status {
 };
 /* A recent picture, got without waiting for the cluster or the disk. Any thread. */
 void store_status(struct store *s, struct store_status *out);
-/* The text of @status: lines "key: value", in the order of the interface. `consistency` is the caller's. */
-void store_status_text(struct store *s, const char *consistency, struct writer *out);
+/* The text of @status: lines "key: value", in the order of the interface. */
+void store_status_text(struct store *s, struct writer *out);
+/* The value of consistency=, as a static string. */
+const char *store_consistency(const struct store_config *config);
 
 #define TALLYFS_VERSION "0.2.0"
 

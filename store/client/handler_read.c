@@ -331,7 +331,7 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 	if (r->type == REQUEST_HASH) {
 		hash(s, out);
 	} else if (r->type == REQUEST_STATUS) {
-		store_status_text(s, r->flags & REQUEST_SERIAL ? "serial" : "linearizable", &out->text);
+		store_status_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 	} else if (r->type == REQUEST_MEMBER_LIST && r->limit == 1) {
 		handler_survey(s, out);

@@ -73,6 +73,10 @@ static void one_node_reads_under_its_own_lease(void **state)
 	(void)state;
 	start_with_leases(1, "30s");
 	expect(0, "first");
+	struct run_result r;
+	tallyctl(c, 0, &r, "endpoint", "status", NULL);
+	assert_non_null(strstr(r.out, "consistency: leased\n"));
+	run_done(&r);
 }
 
 static void every_node_shows_a_save_at_once(void **state)

@@ -111,7 +111,7 @@ static void without_options_the_defaults_hold(void **state)
 	assert_int_equal(options_parse(3, argv, &o, why, sizeof(why)), 0);
 	assert_string_equal(o.data, "/data");
 	assert_string_equal(o.mountpoint, "/mnt");
-	assert_true(o.linearizable);
+	assert_false(o.store.serial);
 	assert_false(o.foreground || o.nomount || o.read_only || o.allow_other);
 	assert_true(o.acl);
 	assert_int_equal(o.store.members_count, 0);
@@ -138,7 +138,7 @@ static void a_cluster_is_read_with_its_members(void **state)
 	assert_int_equal(o.store.members_count, 3);
 	assert_string_equal(o.store.members[2].name, "c");
 	assert_string_equal(o.store.members[2].address, "10.0.0.3:3");
-	assert_false(o.linearizable);
+	assert_true(o.store.serial);
 	assert_true(o.store.degraded_serial);
 	assert_true(o.store.timeout_ns == INT64_C(2000000000));
 	assert_null(o.store.listen);
