@@ -2,6 +2,7 @@
 
 #include "base/log.h"
 #include "fs/changes.h"
+#include "fs/connection.h"
 #include "fs/directory.h"
 #include "fs/follow.h"
 #include "fs/fusermount.h"
@@ -19,21 +20,21 @@
 #include "fs/publish.h"
 #include "fs/request.h"
 #include "fs/stream.h"
+#include "fs/workers.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/fuse.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/signalfd.h>
 #include <time.h>
 #include <unistd.h>
 
 #define MAX_WRITE (1u << 20)
-#define RETRY_NS 20000000
 
 /* What libfuse complained about last: its only way to say why it cannot mount. */
 static char libfuse_said[256];
@@ -184,40 +185,8 @@ static void build_options(const struct fs_config *c, struct fuse_args *args)
 		abort();
 }
 
-static ssize_t read_request(int fd, void *buffer, size_t size, void *userdata)
-{
-	(void)userdata;
-	return read(fd, buffer, size);
-}
-
-/* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next request may rightly have freed them.
- * A suppression would do no good: the sanitizer stops the daemon for up to seconds to match it. */
-#ifdef __SANITIZE_THREAD__
-void AnnotateIgnoreReadsBegin(const char *file, int line);
-void AnnotateIgnoreReadsEnd(const char *file, int line);
-#else
-#define AnnotateIgnoreReadsBegin(file, line)
-#define AnnotateIgnoreReadsEnd(file, line)
-#endif
-
-/* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory (FUSE_PARALLEL_DIROPS). The first message that it sends is the answer to INIT. */
-static ssize_t write_answer(int fd, struct iovec *iov, int count, void *userdata)
-{
-	struct fs *fs = userdata;
-
-	if (!atomic_exchange(&fs->answered, true) && count > 1 && iov[1].iov_len >= offsetof(struct fuse_init_out, max_background)) {
-		struct fuse_init_out *init = iov[1].iov_base;
-		init->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
-	}
-	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
-	ssize_t size = writev(fd, iov, count);
-	AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
-	return size;
-}
-
 static int mount_session(struct fs *fs, char *why, size_t why_size)
 {
-	const struct fuse_custom_io io = {.read = read_request, .writev = write_answer};
 	struct fuse_args args = FUSE_ARGS_INIT(0, NULL);
 	int error = 0;
 
@@ -231,7 +200,7 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_said, sizeof(libfuse_said)) != 0)
 		error = -ENODEV;
 	if (!error)
-		error = fuse_session_custom_io(fs->session, &io, fuse_session_fd(fs->session));
+		error = connection_open(fs);
 	if (error)
 		snprintf(why, why_size, "cannot mount on %s: %s", fs->config.mountpoint,
 			 libfuse_said[0] ? libfuse_said : "is /dev/fuse there, and may this user mount?");
@@ -301,40 +270,6 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	return 0;
 }
 
-/* Ends the loop on a signal. libfuse's loop looks at its flag and then sleeps, so one wake-up may come too early: it is repeated. */
-struct stopper {
-	struct fuse_session *session;
-	const sigset_t *ends;
-	pthread_t loop;
-	atomic_bool told;
-	atomic_bool over;
-};
-
-static void wake(int number)
-{
-	(void)number;
-}
-
-static void *stopper_run(void *ctx)
-{
-	struct stopper *s = ctx;
-	int number;
-
-	while (sigwait(s->ends, &number) != 0)
-		;
-	if (!s->over) {
-		s->told = true;
-		log_info("signal %d: ending", number);
-	}
-	while (!s->over) {
-		struct timespec pause = {.tv_nsec = RETRY_NS};
-		fuse_session_exit(s->session);
-		pthread_kill(s->loop, SIGUSR1);
-		nanosleep(&pause, NULL);
-	}
-	return NULL;
-}
-
 dev_t fs_device(const struct fs *fs)
 {
 	return fs->device;
@@ -347,27 +282,21 @@ void fs_show_clients(struct fs *fs, const struct endpoint *clients)
 
 int fs_serve(struct fs *fs, const sigset_t *ends)
 {
-	struct stopper stopper = {.session = fs->session, .ends = ends, .loop = pthread_self()};
-	struct sigaction action = {.sa_handler = wake};
-	pthread_t thread;
+	struct signalfd_siginfo told;
+	int end_fd = signalfd(-1, ends, SFD_CLOEXEC | SFD_NONBLOCK);
 
-	sigaction(SIGUSR1, &action, NULL);
+	if (end_fd < 0)
+		return -errno;
 	signal(SIGPIPE, SIG_IGN);
-	int error = pthread_create(&thread, NULL, stopper_run, &stopper);
-	if (error)
-		return -error;
-	struct fuse_loop_config *loop = fuse_loop_cfg_create();
-	fuse_loop_cfg_set_clone_fd(loop, 1);
-	fuse_loop_cfg_set_max_threads(loop, fs->config.max_threads);
-	/* None is ended for being idle, so none is made anew under load. */
-	fuse_loop_cfg_set_idle_threads(loop, fs->config.max_threads);
-	error = fuse_session_loop_mt(fs->session, loop);
-	fuse_loop_cfg_destroy(loop);
-	if (!stopper.told)
+	signal(SIGUSR1, SIG_IGN);
+	int error = workers_serve(fs->session, fs->config.max_threads, end_fd);
+	if (read(end_fd, &told, sizeof(told)) > 0)
+		log_info("signal %u: ending", told.ssi_signo);
+	else
 		log_info("unmounted, or cut off from the kernel: ending");
-	stopper.over = true;
-	pthread_kill(thread, SIGTERM);
-	pthread_join(thread, NULL);
+	close(end_fd);
+	if (fs->init_error)
+		return fs->init_error;
 	/* What the kernel says if it cut the connection while a request was read: an end like any other. */
 	return error < 0 && error != -ECONNABORTED ? error : 0;
 }
@@ -438,6 +367,7 @@ void fs_unmount(struct fs *fs)
 		wait_idle(fs, &until);
 	}
 	lock_session_end(fs->lock_session, &until);
+	connection_close(fs);
 	detach(fs);
 	fs->mounted = false;
 }

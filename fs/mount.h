@@ -49,7 +49,9 @@ struct fs {
 	dev_t device; /* of the mount; 0: not known */
 	bool mounted;
 	atomic_bool ready_told;
-	atomic_bool answered;       /* the kernel's first request */
+	atomic_bool answered;       /* INIT, the kernel's first request ... */
+	int init_error;             /* ... and how */
+	atomic_uint writers;        /* of connection.c: writes to the kernel that are under way */
 	_Atomic uint64_t under_way; /* requests */
 	atomic_bool ending;         /* somebody waits for there to be none: */
 	pthread_mutex_t idle_lock;

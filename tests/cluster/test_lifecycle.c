@@ -537,6 +537,40 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 	}
 }
 
+/* A look-up of a missing name holds the lock of its directory. Each notification about a name there waits for this lock. */
+static void end_amid_notifications(struct cluster *c)
+{
+	const struct cluster_node *n = &c->nodes[0];
+	struct run_result r;
+	int callers[4], status;
+
+	assert_int_equal(mkdir(path("%s/d", n->mount), 0755), 0);
+	for (int i = 0; i < 4; i++) {
+		const char *script =
+			path("cd %s/d; while [ -e ../@status ]; do for i in 1 2 3 4 5 6 7 8; do [ -e no%d ]; done; done", n->mount, i);
+		callers[i] = run_spawn((const char *const[]){"sh", "-c", script, NULL}, "/dev/null");
+		assert_true(callers[i] > 0);
+	}
+	run_shell(&r, "cd %s && mkdir many && cd many && seq 5000 | xargs touch", c->dir);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	tallyctl(c, 0, &r, "--timeout", "20s", "publish", path("%s/many", c->dir), "d", NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	assert_int_equal(node_end(c, 0), 0);
+	for (int i = 0; i < 4; i++)
+		assert_true(run_wait(callers[i], PROMPT_MS, &status));
+}
+
+static void a_signal_ends_it_while_notifications_wait_for_callers(void **state)
+{
+	(void)state;
+	for (int round = 0; round < 3; round++) {
+		end_amid_notifications(cluster_up(1, "consistency=serial,timeout=20s"));
+		assert_int_equal(cluster_teardown(NULL), 0);
+	}
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -551,6 +585,7 @@ int main(void)
 		STORY(what_was_never_closed_is_not_published_by_a_signal_and_its_close_says_so),
 		STORY(what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open),
 		STORY(names_reserved_for_what_never_came_are_free_at_once),
+		STORY(a_signal_ends_it_while_notifications_wait_for_callers),
 		STORY(signals_that_come_together_end_it_once),
 		STORY(a_hangup_that_is_ignored_does_not_end_it),
 		STORY(without_a_majority_a_signal_ends_it_in_bounded_time),

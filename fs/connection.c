@@ -1,0 +1,98 @@
+#include "fs/connection.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/workers.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define CLOSED (1u << 31) /* in fs->writers */
+#define CLOSE_NS INT64_C(5000000000)
+
+static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata)
+{
+	(void)userdata;
+	return read(fd, buffer, size);
+}
+
+/* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next request may rightly have freed them.
+ * A suppression would do no good: the sanitizer stops the daemon for up to seconds to match it. */
+#ifdef __SANITIZE_THREAD__
+void AnnotateIgnoreReadsBegin(const char *file, int line);
+void AnnotateIgnoreReadsEnd(const char *file, int line);
+#else
+#define AnnotateIgnoreReadsBegin(file, line)
+#define AnnotateIgnoreReadsEnd(file, line)
+#endif
+
+/* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory (FUSE_PARALLEL_DIROPS). */
+static void connection_amend_init(struct fs *fs, struct iovec *iov, int count)
+{
+	const struct fuse_out_header *head = iov[0].iov_base;
+
+	fs->init_error = head->error;
+	if (count > 1 && iov[1].iov_len >= offsetof(struct fuse_init_out, max_background)) {
+		struct fuse_init_out *init = iov[1].iov_base;
+		init->flags |= FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2;
+	}
+}
+
+static ssize_t connection_write(int fd, struct iovec *iov, int count, void *userdata)
+{
+	struct fs *fs = userdata;
+	const struct fuse_out_header *head = iov[0].iov_base;
+	ssize_t size = -1;
+
+	/* The first answer is that to INIT. A notification has no number, and can come before it. */
+	if (head->unique != 0 && !fs->answered && !atomic_exchange(&fs->answered, true))
+		connection_amend_init(fs, iov, count);
+	workers_expect();
+	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
+	if (fs->writers++ & CLOSED)
+		errno = ENOENT;
+	else
+		size = writev(fd, iov, count);
+	fs->writers--;
+	AnnotateIgnoreReadsEnd(__FILE__, __LINE__);
+	return size;
+}
+
+int connection_open(struct fs *fs)
+{
+	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
+	int fd = fuse_session_fd(fs->session);
+
+	return fcntl(fd, F_SETFL, O_NONBLOCK) == 0 ? fuse_session_custom_io(fs->session, &io, fd) : -errno;
+}
+
+/* False if there was no request that waits for an answer. */
+static bool connection_refuse(struct fuse_session *session, struct fuse_buf *request)
+{
+	if (fuse_session_receive_buf(session, request) <= 0)
+		return false;
+	const struct fuse_in_header *in = request->mem;
+	const struct fuse_out_header out = {.len = sizeof(out), .error = -ENOTCONN, .unique = in->unique};
+	return write(fuse_session_fd(session), &out, sizeof(out)) > 0;
+}
+
+void connection_close(struct fs *fs)
+{
+	int64_t end_ns = clock_mono_ns() + CLOSE_NS;
+	struct fuse_buf request = {0};
+
+	for (unsigned none = 0; !atomic_compare_exchange_strong(&fs->writers, &none, CLOSED); none = 0) {
+		if (clock_mono_ns() >= end_ns) {
+			log_warn("a notification still waits in the kernel: if the daemon does not end, send it SIGKILL");
+			fs->writers |= CLOSED;
+			break;
+		}
+		if (!connection_refuse(fs->session, &request))
+			poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN}, 1, 1);
+	}
+	free(request.mem);
+}
