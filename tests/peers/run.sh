@@ -70,7 +70,12 @@ start_node() {
 	disown
 }
 
-# start_tallyfs SYSTEM PROGRAM CONSISTENCY
+await_mount() {
+	await grep -x 'health: ok' "$1/@status"
+	stat -f -c %T "$1" | grep -q fuse
+}
+
+# start_tallyfs SYSTEM PROGRAM CONSISTENCY[,OPTION...]
 start_tallyfs() {
 	port=$((port + 3))
 	local members=n0=127.0.0.1:$port/n1=127.0.0.1:$((port + 1))/n2=127.0.0.1:$((port + 2))
@@ -79,12 +84,19 @@ start_tallyfs() {
 		command[$1$i]="$2 $scratch/$1/data$i $scratch/$1/$i -f -o name=n$i,cluster=$members,consistency=$3${OPTIONS:+,$OPTIONS}"
 		start_node "$1$i"
 	done
-	for i in 0 1 2; do
-		await grep -x 'health: ok' "$scratch/$1/$i/@status"
-		stat -f -c %T "$scratch/$1/$i" | grep -q fuse
-	done
+	for i in 0 1 2; do await_mount "$scratch/$1/$i"; done
 	await leader "$1"
 	load "$1" 0 overwrite 64 0
+}
+
+# One node with its data in memory shows what a write would cost if replication and the disk were free.
+start_alone() {
+	mkdir -p "$scratch"/alone/{0,memory}
+	mount -t tmpfs tmpfs "$scratch/alone/memory"
+	command[alone]="$build/tallyfs $scratch/alone/memory/data $scratch/alone/0 -f ${OPTIONS:+-o $OPTIONS}"
+	start_node alone
+	await_mount "$scratch/alone/0"
+	load alone 0 overwrite 64 0
 }
 
 start_etcd() {
@@ -105,7 +117,7 @@ median() { sort -g | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 measure() {
 	local systems=("${@:4}") roles=(leader follower1 follower2)
 	rm -f "$scratch"/rates.*
-	# The first read of a file fills the kernel's cache.
+	# The first read of a file fills the kernel's cache. Overwrites start cold: a follower meets the versions that the leader wrote.
 	for system in "${systems[@]}"; do
 		[ "$1" != read ] || [ "$system" = etcd ] || load "$system" "$2" "$1" "$3" 0.4 >/dev/null
 	done
@@ -120,14 +132,26 @@ measure() {
 	echo
 }
 
-# verdict WHAT VALUE 'CONDITION'
+# verdict WHAT VALUE ['CONDITION']
 verdict() {
-	awk -v what="$1" -v value="$2" "BEGIN { printf \"    %-32s %6.2f   aim $3: %s\\n\", what, value, (value $3) ? \"met\" : \"MISSED\" }"
+	printf '    %-32s %6.2f' "$1" "$2"
+	[ -z "${3:-}" ] || awk -v value="$2" "BEGIN { printf \"   aim $3: %s\", (value $3) ? \"met\" : \"MISSED\" }"
+	echo
 }
 
-# ratio SYSTEM OTHER AIM: of the last case, if it had OTHER.
+# ratio SYSTEM OTHER [AIM]: of the last case, if it had OTHER.
 ratio() {
-	[ ! -e "$scratch/rates.$2" ] || verdict "$1/$2" "$(paste "$scratch/rates.$1" "$scratch/rates.$2" | awk '{ print $1 / $2 }' | median)" ">= $3"
+	[ ! -e "$scratch/rates.$2" ] || verdict "$1/$2" "$(paste "$scratch/rates.$1" "$scratch/rates.$2" | awk '{ print $1 / $2 }' | median)" "${3:+>= $3}"
+}
+
+# listing SYSTEM NODES [AIM]: each node lists the files for its first time.
+listing() {
+	"$build/tallyctl" --endpoints "$scratch/$1/data0" --timeout 60s publish "$scratch/many" many >/dev/null
+	for node in $2; do
+		await test -e "$scratch/$1/$node/many/file100000"
+		timed ls -l "$scratch/$1/$node/many"
+	done >"$scratch/times.listing"
+	verdict "$1" "$(median <"$scratch/times.listing")" "${3:-}"
 }
 
 timed() {
@@ -161,6 +185,7 @@ for consistency in linearizable leased serial; do start_tallyfs $consistency "$b
 if [ -n "$base" ]; then
 	start_tallyfs base "build-$BASE/build/tallyfs" linearizable
 	start_tallyfs base-serial "build-$BASE/build/tallyfs" serial
+	start_alone
 fi
 
 for aims in "1 5 0.95 1.5" "64 3 1.3 2"; do
@@ -176,6 +201,7 @@ for aims in "1 5 0.95 1.5" "64 3 1.3 2"; do
 		ratio leased etcd "$leased_aim"
 		ratio leased serial 0.8
 		ratio serial base-serial 0.95
+		ratio leased base-serial
 	done
 	for node in 0 1; do
 		measure overwrite $node "$clients" etcd leased linearizable $base
@@ -183,6 +209,10 @@ for aims in "1 5 0.95 1.5" "64 3 1.3 2"; do
 		ratio leased etcd 1
 		ratio linearizable base "$write_aim"
 	done
+	if [ -n "$base" ]; then
+		measure overwrite 0 "$clients" alone base
+		ratio alone base
+	fi
 	for operation in ${base:+stat readdir create}; do
 		measure "$operation" 0 "$clients" linearizable base
 		ratio linearizable base 0.95
@@ -194,9 +224,10 @@ outage 0 "the leader" "< 0.8"
 
 mkdir "$scratch/many"
 (cd "$scratch/many" && seq -f 'file%06.0f' 100000 | xargs touch)
-for system in linearizable serial leased; do
-	"$build/tallyctl" --endpoints "$scratch/$system/data0" --timeout 60s publish "$scratch/many" many >/dev/null
-	took=$(timed ls -l "$scratch/$system/0/many")
-	echo "first ls -l of 100,000 files, $system: $took s"
-done
-verdict "leased" "$took" "<= 2"
+start_tallyfs leased-noacl "$build/tallyfs" leased,noacl
+echo "first ls -l of 100,000 files, seconds:"
+verdict "a local directory" "$(timed ls -l "$scratch/many")"
+listing linearizable 0
+listing serial "0 1 2"
+listing leased "0 1 2" "<= 2"
+listing leased-noacl "0 1 2"
