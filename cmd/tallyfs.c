@@ -55,7 +55,8 @@ static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION..
 			    "  inotify                           changes of other machines raise inotify events here\n"
 			    "  nomount                           run a node without a file system\n"
 			    "  noacl                             ignore POSIX ACLs on this mount\n"
-			    "  ro, allow_other, fsname=NAME, max_threads=N, max_read=N, and options of mount(8)\n";
+			    "  max_threads=N                     threads that take requests (4)\n"
+			    "  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
 
 struct daemon {
 	struct options options;
