@@ -244,6 +244,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	if (unlocks) {
 		struct request *rq = file_request(req, ino, file);
 		locks_ask_new(rq, LOCK_KIND_POSIX, file->lock_owner)->closes = true;
+		rq->patient = true;
 		locks_give_back(rq, error);
 	} else if (publish) {
 		publish_start(file_request(req, ino, file), tell_stored);

@@ -69,7 +69,7 @@ static void interrupted(fuse_req_t req, void *data)
 
 	if (interrupt == INTERRUPT_IGNORED)
 		return;
-	int64_t grace_ns = interrupt == INTERRUPT_FATAL || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
+	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
 	pthread_mutex_lock(&rq->lock);
 	rq->let_go_ns = clock_mono_ns() + grace_ns;
 	if (rq->in_store)

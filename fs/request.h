@@ -35,6 +35,7 @@ struct request {
 	unsigned flags;
 	size_t size;
 	off_t offset;
+	bool patient;   /* gives a lock back: even a killed caller waits INTERRUPT_GRACE_NS for that */
 	bool impatient; /* waits for other callers: a signal that is caught interrupts it at once */
 	pid_t pid;      /* of the calling thread */
 	uint32_t uid;

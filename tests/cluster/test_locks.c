@@ -694,6 +694,27 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 
 #define CLUSTER_TEST(name) cmocka_unit_test_teardown(name, cluster_teardown)
 
+static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "timeout=30s");
+	int fds[3], status;
+	open_everywhere(c, "f", fds);
+	for (int i = 0; i < 12; i++) {
+		pid_t child = fork();
+		if (child == 0) {
+			if (range(fds[0], F_SETLK, F_WRLCK, 0, 0) == 0 && write(fds[0], "x", 1) == 1)
+				kill(getpid(), SIGKILL);
+			_exit(1);
+		}
+		assert_int_equal(waitpid(child, &status, 0), child);
+		assert_true(WIFSIGNALED(status));
+		assert_int_equal(range(fds[i % 3], F_SETLK, F_WRLCK, 0, 0), 0);
+		assert_int_equal(range(fds[i % 3], F_SETLK, F_UNLCK, 0, 0), 0);
+	}
+	close_all(fds);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -716,6 +737,7 @@ int main(void)
 		CLUSTER_TEST(who_gets_a_lock_finds_what_was_written_before_the_last_close),
 		CLUSTER_TEST(what_the_cluster_refuses_for_a_lost_lock_never_lands),
 		CLUSTER_TEST(a_file_can_be_written_again_after_its_lock_was_lost),
+		CLUSTER_TEST(a_killed_process_has_no_fcntl_lock_once_it_has_ended),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
