@@ -247,22 +247,27 @@ static ssize_t read_all(int fd, char *text, size_t part)
 	return (ssize_t)size;
 }
 
+static bool is_written(const char *text, size_t at)
+{
+	return at % LINE == LINE - 1 ? text[at] == '\n' : text[at] >= '0' && text[at] <= '9';
+}
+
 /* Up to where the text has bytes that somebody wrote. */
 static size_t written_up_to(const char *text, size_t size)
 {
 	size_t at = 0;
-	while (at < size && (at % LINE == LINE - 1 ? text[at] == '\n' : text[at] >= '0' && text[at] <= '9'))
+	while (at < size && is_written(text, at))
 		at++;
 	return at;
 }
 
 /* A file that is being written on the same machine has no other bytes than those that somebody wrote. While it is cut, the kernel may take it to be as long as
- * before for a moment, and end it with zeros: they must be gone as soon as it is looked at again. */
+ * before for a moment, and show zeros behind the cut. Old bytes can follow them, as on ext4. The zeros must be gone when it is looked at again. */
 static void judge_half(struct actor *a, size_t size, const char *how)
 {
 	size_t good = written_up_to(a->text, size), at = good;
 	double until = now_seconds() + 1;
-	while (at < size && !a->text[at])
+	while (at < size && (!a->text[at] || is_written(a->text, at)))
 		at++;
 	if (at < size)
 		blame(a, how, a->text[at], (long)at);
