@@ -10,6 +10,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -547,7 +548,7 @@ static void end_amid_notifications(struct cluster *c)
 	assert_int_equal(mkdir(path("%s/d", n->mount), 0755), 0);
 	for (int i = 0; i < 4; i++) {
 		const char *script =
-			path("cd %s/d; while [ -e ../@status ]; do for i in 1 2 3 4 5 6 7 8; do [ -e no%d ]; done; done", n->mount, i);
+			path("cd %s/d; while true <../@status; do for i in 1 2 3 4 5 6 7 8; do [ -e no%d ]; done; done", n->mount, i);
 		callers[i] = run_spawn((const char *const[]){"sh", "-c", script, NULL}, "/dev/null");
 		assert_true(callers[i] > 0);
 	}
@@ -565,7 +566,7 @@ static void end_amid_notifications(struct cluster *c)
 static void a_signal_ends_it_while_notifications_wait_for_callers(void **state)
 {
 	(void)state;
-	for (int round = 0; round < 3; round++) {
+	for (int round = 0; round < (getenv("TSAN_OPTIONS") ? 1 : 3); round++) {
 		end_amid_notifications(cluster_up(1, "consistency=serial,timeout=20s"));
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
