@@ -1,6 +1,7 @@
 #include "fs/changes.h"
 
 #include "base/clock.h"
+#include "fs/connection.h"
 #include "fs/follow.h"
 #include "fs/names.h"
 #include "fs/page_inval.h"
@@ -161,7 +162,11 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		page_inval_attr(fs, n);
 	else if (behind)
 		supersede(fs, n);
+	bool obsolete = behind && !n->handles;
 	pthread_mutex_unlock(&n->file.lock);
+	/* A dentry that leads to the old version would cost the next caller a second LOOKUP. */
+	if (obsolete)
+		connection_prune(fs, inode_id(&fs->inodes, n));
 	record_done(&r);
 }
 

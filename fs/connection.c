@@ -14,6 +14,15 @@
 #define CLOSED (1u << 31) /* in fs->writers */
 #define CLOSE_NS INT64_C(5000000000)
 
+/* Of protocol 7.45, which the headers of Debian 12 lack. */
+#define NOTIFY_PRUNE 9
+struct prune {
+	struct fuse_out_header head;
+	uint32_t count;
+	uint32_t unused[3];
+	uint64_t node_id;
+};
+
 static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata)
 {
 	(void)userdata;
@@ -68,6 +77,14 @@ int connection_open(struct fs *fs)
 	int fd = fuse_session_fd(fs->session);
 
 	return fcntl(fd, F_SETFL, O_NONBLOCK) == 0 ? fuse_session_custom_io(fs->session, &io, fd) : -errno;
+}
+
+void connection_prune(struct fs *fs, uint64_t node_id)
+{
+	struct prune prune = {.head = {.len = sizeof(prune), .error = NOTIFY_PRUNE}, .count = 1, .node_id = node_id};
+
+	if (fs->prunes)
+		connection_write(fuse_session_fd(fs->session), &(struct iovec){&prune, sizeof(prune)}, 1, fs);
 }
 
 /* False if there was no request that waits for an answer. */

@@ -42,6 +42,7 @@ struct fs {
 	pthread_mutex_t open_lock; /* over the lists of what is open */
 	struct directory *directories;
 	struct handle *handles;
+	atomic_bool prunes;                  /* the kernel knows FUSE_NOTIFY_PRUNE */
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
 	struct timed_out timeouts[TIMEOUTS]; /* of ops_lookup.c: by thread */
 	_Atomic int64_t walks[TIMEOUTS];     /* of ops_open.c: when a thread was sent to look its path up again */

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #define ROUNDS 20
@@ -23,7 +24,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 
 /* --- what is asked of the daemon --- */
 
-static const char *const kinds[] = {"lookup", "getattr", "read", "flush", "opendir", "readdir", "readdirplus", "open"};
+static const char *const kinds[] = {"lookup", "getattr", "read", "flush", "opendir", "readdir", "readdirplus", "open", "forget"};
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
 
 struct asked {
@@ -417,6 +418,33 @@ static void writers_get_past_readers(void **state)
 	}
 }
 
+static bool has_forgotten(void *cluster)
+{
+	struct asked a = look(cluster, 1);
+	return of(&a, "forget") > 0;
+}
+
+static void a_remote_change_costs_no_second_lookup(void **state)
+{
+	(void)state;
+	struct utsname system;
+	assert_int_equal(uname(&system), 0);
+	if (strverscmp(system.release, "6.18") < 0) {
+		print_message("skipped: FUSE_NOTIFY_PRUNE needs Linux 6.18\n");
+		skip();
+	}
+	struct cluster *c = cluster_up(2, NULL);
+	make_files(c);
+	read_and_stat(c, 1);
+	assert_false(has_forgotten(c));
+	assert_int_equal(file_write(at(c, 0, "d/small"), "changed"), 0);
+	assert_true(wait_until(has_forgotten, c, 5000));
+	struct asked a = asked_by(c, 1, stat_it);
+	assert_int_equal(of(&a, "lookup"), ROUNDS);
+	assert_int_equal(a.barriers, ROUNDS);
+	assert_true(file_is(at(c, 1, "d/small"), "changed"));
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
@@ -432,6 +460,7 @@ int main(void)
 		TEST(attributes_of_an_open_file_change_in_place),
 		TEST(a_file_can_be_mapped_shared_for_reading),
 		TEST(writers_get_past_readers),
+		TEST(a_remote_change_costs_no_second_lookup),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
