@@ -124,7 +124,7 @@ struct raft_config {
 	 * Empty: this member has none yet. It never campaigns and grants no vote, but takes entries and snapshots from whoever leads, and its
 	 * configuration from them. `id` need not be in it: it may be a learner, join later, or have been removed. */
 	const struct raft_members *members;
-	uint32_t election_ms;           /* a follower campaigns after a random time in [election_ms, 2 * election_ms) without a leader */
+	uint32_t election_ms;           /* T: a member campaigns after a random time in [T, 2T); in [T, 1.5T) if it had a leader */
 	uint32_t heartbeat_ms;          /* less than election_ms */
 	uint32_t pace_ms;               /* under load, a leader delays by up to so long what nobody waits for; 0: nothing */
 	uint64_t seed;                  /* of the random election times */

@@ -13,7 +13,8 @@ static bool follow(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	r->election_due_ms = r->now_ms + r->timeout_ms;
+	/* Clients wait for the first campaign, so it uses half the random range. After a split vote, the whole range is used. */
+	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }
 

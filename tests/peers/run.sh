@@ -176,7 +176,7 @@ outage() {
 		await grep -x 'read_lease: held' "$scratch/leased/$node/@status"
 	done
 	echo "SIGKILL of $2, seconds: first saves $(xargs printf '%.3f ' <"$scratch/times.first")second saves $(xargs printf '%.3f ' <"$scratch/times.second")"
-	verdict "first save, median" "$(median <"$scratch/times.first")" "$3"
+	verdict "first save, slowest" "$(sort -g "$scratch/times.first" | tail -n 1)" "$3"
 }
 
 "$etcd" --version | sed -n 1p

@@ -55,6 +55,25 @@ static void a_follower_campaigns_after_a_random_time_between_one_and_two_electio
 	assert_true(most < 1000 && most > 950);
 }
 
+static void a_follower_gives_up_its_leader_within_one_and_a_half_election_timeouts(void **unused)
+{
+	(void)unused;
+	uint64_t least = 5000, most = 0;
+	for (uint64_t seed = 1; seed <= 200; seed++) {
+		struct net *n = net_new(3, seed);
+		net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .round = 1});
+		net_store(n, 1);
+		uint64_t wait = 0;
+		while (wait < 1000 && net_status(n, 1).role == RAFT_FOLLOWER)
+			raft_tick(net_raft(n, 1), n->now_ms + ++wait);
+		least = wait < least ? wait : least;
+		most = wait > most ? wait : most;
+		net_free(n);
+	}
+	assert_in_range(least, 500, 525);
+	assert_in_range(most, 725, 749);
+}
+
 static void a_leader_that_heartbeats_is_not_challenged(void **unused)
 {
 	(void)unused;
@@ -587,6 +606,7 @@ int main(void)
 		cmocka_unit_test(a_cluster_elects_one_leader_that_all_follow),
 		cmocka_unit_test(a_member_of_a_cluster_of_one_leads_at_its_first_tick_once_its_vote_is_stored),
 		cmocka_unit_test(a_follower_campaigns_after_a_random_time_between_one_and_two_election_timeouts),
+		cmocka_unit_test(a_follower_gives_up_its_leader_within_one_and_a_half_election_timeouts),
 		cmocka_unit_test(a_leader_that_heartbeats_is_not_challenged),
 		cmocka_unit_test(when_the_leader_dies_another_is_elected_within_two_timeouts),
 		cmocka_unit_test(without_a_majority_nobody_is_elected_and_no_term_is_spent),
