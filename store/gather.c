@@ -16,6 +16,12 @@ static size_t gather_next_size(size_t wanted, size_t count, size_t under_way)
 	return size < GROUP_MIN ? 0 : size < GROUP_MAX ? size : GROUP_MAX;
 }
 
+static int64_t gather_patience_ns(size_t wanted)
+{
+	int64_t ns = (int64_t)wanted * GATHER_EACH_NS;
+	return ns < GATHER_MIN_NS ? GATHER_MIN_NS : ns < GATHER_MAX_NS ? ns : GATHER_MAX_NS;
+}
+
 bool gather_waits(struct gather *g, size_t under_way, int64_t now_ns)
 {
 	size_t count = atomic_load(&g->count), wanted = atomic_load(&g->wanted);
@@ -23,7 +29,7 @@ bool gather_waits(struct gather *g, size_t under_way, int64_t now_ns)
 	if (count == 0)
 		return false;
 	if (g->due_ns == 0)
-		g->due_ns = now_ns + GATHER_NS;
+		g->due_ns = now_ns + gather_patience_ns(wanted);
 	if (count < wanted && now_ns < g->due_ns)
 		return true;
 	g->due_ns = 0;

@@ -12,8 +12,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The longest wait for a group to fill. */
-#define GATHER_NS INT64_C(2000000)
+/* A group waits GATHER_EACH_NS for each operation that it wants, within these limits. */
+#define GATHER_EACH_NS INT64_C(250000)
+#define GATHER_MIN_NS INT64_C(2000000)
+#define GATHER_MAX_NS INT64_C(8000000)
 
 struct gather {
 	atomic_size_t count; /* of operations in the present group */
