@@ -50,6 +50,24 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	return rc;
 }
 
+/* mvcc_open has verified the checksums, so store_salvage cannot find the damage that shows here. */
+static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
+{
+	int rc = apply_open(s->mvcc, &s->apply);
+	if (rc == 0)
+		rc = apply_share_leases(s->apply, s->leases);
+	if (rc == 0)
+		rc = apply_share_locks(s->apply, s->locks);
+	s->unreadable = rc == -EBADMSG;
+	if (s->unreadable)
+		snprintf(why, why_size, "%s/data.mdb: a record of sessions, reservations, members, drafts, leases or locks is damaged",
+			 dir);
+	else if (rc < 0)
+		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
+	s->unsalvageable = s->unreadable;
+	return rc;
+}
+
 static int open_mvcc(struct store *s, char *why, size_t why_size)
 {
 	char dir[FOLDER_PATH_BYTES];
@@ -66,10 +84,7 @@ static int open_mvcc(struct store *s, char *why, size_t why_size)
 		return rc;
 	s->dumps = dumps_new(s->mvcc, (uint64_t)clock_wall_ns());
 	s->watch = watch_hub_new(s->mvcc);
-	rc = apply_open(s->mvcc, &s->apply);
-	if (rc == 0)
-		rc = apply_share_leases(s->apply, s->leases);
-	return rc < 0 ? rc : apply_share_locks(s->apply, s->locks);
+	return open_apply(s, dir, why, why_size);
 }
 
 static int restore_entry(void *ctx, const struct raft_entry *entry)
@@ -280,10 +295,13 @@ static int open_without_damaged(const struct store_config *config, struct store 
 	return store_open(config, out, why, why_size);
 }
 
-static void advise_recovery(const char *data, char *why, size_t why_size)
+static void advise_recovery(const char *data, bool unsalvageable, char *why, size_t why_size)
 {
 	size_t used = strlen(why);
-	snprintf(why + used, why_size - used, "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
+	if (unsalvageable)
+		snprintf(why + used, why_size - used, "; if this node is alone, restore a backup with `tallyctl snapshot restore`");
+	else
+		snprintf(why + used, why_size - used, "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
 }
 
 int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
@@ -313,6 +331,7 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		char *data = strdup(config->data);
 		s->identity.lock_fd = -1; /* DATA stays locked until it is as it was */
 		bool damaged = s->unreadable, replaceable = damaged && knows_others(&identity, config);
+		bool unsalvageable = s->unsalvageable;
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
@@ -320,7 +339,7 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		if (replaceable)
 			return open_without_damaged(config, out, why, why_size);
 		if (damaged)
-			advise_recovery(config->data, why, why_size);
+			advise_recovery(config->data, unsalvageable, why, why_size);
 		return rc;
 	}
 	*out = s;
