@@ -189,7 +189,7 @@ static bool option_set_any(struct ctl_options *o, int code, const char *text)
 		return true;
 	case OPTION_EXCLUDE:
 		o->given |= GIVEN_EXCLUDE;
-		if (o->excludes_count == CTL_EXCLUDES_MAX || strchr(text, '/'))
+		if (o->excludes_count == CTL_EXCLUDES_MAX)
 			return false;
 		o->excludes[o->excludes_count++] = text;
 		return true;
@@ -208,6 +208,21 @@ static void malformed(struct ctl_options *o, const char *name, const char *text)
 {
 	if (!o->wrong[0])
 		snprintf(o->wrong, sizeof(o->wrong), "--%s: malformed value \"%s\"", name, text);
+}
+
+/* Only trailing slashes can be dropped. A part of a longer path would match more than was meant. */
+static void option_refuse_slash(struct ctl_options *o, const char *text)
+{
+	size_t size = strcspn(text, "/");
+	bool trailing = size > 0 && text[size + strspn(text + size, "/")] == '\0';
+	const char *rule = "--exclude matches names at any depth, not paths";
+
+	if (o->wrong[0])
+		return;
+	if (trailing)
+		snprintf(o->wrong, sizeof(o->wrong), "%s: write --exclude '%.*s'", rule, (int)size, text);
+	else
+		snprintf(o->wrong, sizeof(o->wrong), "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
 /* Is the next argument a command to run, with all that follows it? */
@@ -231,6 +246,8 @@ static void parse(int argc, char **argv, struct ctl_options *o)
 			wrong(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
 			wrong(o, "unknown option", argv[optind - 1]);
+		else if (code == OPTION_EXCLUDE && strchr(optarg, '/'))
+			option_refuse_slash(o, optarg);
 		else if (code != -1 && !option_set_any(o, code, optarg))
 			malformed(o, long_options[index].name, optarg);
 		if (code != -1)

@@ -154,6 +154,9 @@ static void what_is_refused_changes_nothing(void **state)
 	refuses("rm a/*; truncate -s 2M a/x; ctl1 publish a t", 1, "t/x: larger than max_file=");
 	refuses("cd a; truncate -s 1M x $(seq 16); ctl1 publish . t", 1, "quota=");
 	refuses("ctl1 publish a t --confirm 0", 2, "--confirm");
+	refuses("ctl1 publish a t --exclude .git/", 2, "write --exclude '.git'");
+	refuses("ctl1 publish a t --exclude './logs/*.tmp'", 2, "write a name without a slash");
+	refuses("ctl1 publish a t --exclude /", 2, "write a name without a slash");
 	refuses("ctl1 rollback f 2", 1, "compacted");
 	refuses("ctl1 rollback f 4", 1, "still to come");
 	refuses("ctl1 rollback g 3", 1, "did not exist");
