@@ -33,7 +33,7 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 
 	for (store_progress(s, &p); !p.complete && now - moved_ns < patience_ns(s, &p); store_progress(s, &p)) {
 		if (p.heard && now >= word_ns) {
-			fprintf(stderr, "tallyfs: %s\n", p.health);
+			fprintf(stderr, "tallyfs: %s\n", p.elects ? "waiting for the members to elect a leader" : p.health);
 			word_ns = now + WORDS_APART_NS;
 		}
 		if (is_to_end(background, signals)) {
@@ -49,4 +49,13 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 		return 0;
 	snprintf(why, why_size, "nobody answers, and this node has no data yet: start another member, or name one that runs in cluster=");
 	return -ETIMEDOUT;
+}
+
+void catch_up_tell_mounted(struct store *s, const char *mountpoint)
+{
+	struct store_progress p;
+
+	store_progress(s, &p);
+	if (!p.complete)
+		fprintf(stderr, "tallyfs: %s is mounted, and waits for the cluster (%s)\n", mountpoint, p.health);
 }

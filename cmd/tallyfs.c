@@ -230,6 +230,7 @@ static int mount_it(struct daemon *d)
 		d->device = fs_device(d->fs);
 		guard_watch(&d->guard, d->device);
 		holder_note(d->data, d->device);
+		catch_up_tell_mounted(d->store, d->mountpoint);
 	}
 	return error;
 }

@@ -72,6 +72,7 @@ void store_progress(struct store *s, struct store_progress *out)
 	memcpy(out->health, status.health, sizeof(out->health));
 	pthread_mutex_lock(&s->status_mutex);
 	out->begins = s->shown.begins;
+	out->elects = !s->joins && atomic_load(&s->takes_part) && s->status.leader == 0;
 	out->moved = s->shown.id + s->status.leader + status.applied_index + taken;
 	pthread_mutex_unlock(&s->status_mutex);
 }

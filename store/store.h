@@ -148,6 +148,7 @@ struct store_progress {
 	bool begins;    /* it is new, and has heard of no cluster that runs */
 	bool joins;     /* it is a member of one, and had nothing of it when it was opened */
 	bool heard;     /* another node has answered */
+	bool elects;    /* it takes part and knows no leader; never with `joins` */
 	uint64_t moved; /* another number whenever it has come further */
 	char health[STORE_HEALTH_BYTES];
 };

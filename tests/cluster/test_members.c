@@ -593,6 +593,26 @@ static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "its own"));
 }
 
+static void expect_logged(const struct cluster *c, int i, const char *words)
+{
+	char text[8192];
+	assert_true(file_read(c->nodes[i].log, text, sizeof(text)) >= 0);
+	if (!strstr(text, words))
+		cluster_fail("%s did not say: %s", c->nodes[i].name, words);
+}
+
+static void the_first_members_say_that_they_are_mounted_and_wait(void **state)
+{
+	(void)state;
+	cluster_require();
+	/* No election begins during the test. */
+	struct cluster *c = cluster_new(2, "election=30s,timeout=1500ms");
+	node_spawn(c, 0);
+	node_start(c, 1);
+	expect_logged(c, 1, "tallyfs: waiting for the members to elect a leader\n");
+	expect_logged(c, 1, path("tallyfs: %s is mounted, and waits for the cluster", c->nodes[1].mount));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -609,6 +629,7 @@ int main(void)
 		STORY(added_machines_that_name_only_each_other_join_all_the_same),
 		STORY(a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files),
 		STORY(a_node_that_joins_is_mounted_once_it_has_the_files),
+		STORY(the_first_members_say_that_they_are_mounted_and_wait),
 		STORY(a_node_with_a_cluster_of_its_own_is_not_added),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
