@@ -563,10 +563,16 @@ static void end_amid_notifications(struct cluster *c)
 		assert_true(run_wait(callers[i], PROMPT_MS, &status));
 }
 
+#if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
+#define SHUTDOWN_ROUNDS 1
+#else
+#define SHUTDOWN_ROUNDS 3
+#endif
+
 static void a_signal_ends_it_while_notifications_wait_for_callers(void **state)
 {
 	(void)state;
-	for (int round = 0; round < (getenv("TSAN_OPTIONS") ? 1 : 3); round++) {
+	for (int round = 0; round < SHUTDOWN_ROUNDS; round++) {
 		end_amid_notifications(cluster_up(1, "consistency=serial,timeout=20s"));
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
