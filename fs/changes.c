@@ -1,10 +1,10 @@
 #include "fs/changes.h"
 
 #include "base/clock.h"
-#include "fs/connection.h"
 #include "fs/follow.h"
 #include "fs/names.h"
 #include "fs/page_inval.h"
+#include "fs/prune.h"
 #include "fs/publish.h"
 
 #include <errno.h>
@@ -162,11 +162,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		page_inval_attr(fs, n);
 	else if (behind)
 		supersede(fs, n);
-	bool obsolete = behind && !n->handles;
 	pthread_mutex_unlock(&n->file.lock);
-	/* A dentry that leads to the old version would cost the next caller a second LOOKUP. */
-	if (obsolete)
-		connection_prune(fs, inode_id(&fs->inodes, n));
 	record_done(&r);
 }
 
@@ -224,13 +220,15 @@ void changes_of_names(struct fs *fs, uint64_t ino)
 	record_done(&r);
 }
 
-static void follow_files(struct fs *fs, uint64_t ino, uint64_t revision)
+static void follow_files(struct fs *fs, const struct mvcc_event *e)
 {
 	struct inode **found;
-	size_t count = inodes_of(&fs->inodes, ino, &found);
+	size_t count = inodes_of(&fs->inodes, e->ino, &found);
 
 	for (size_t i = 0; i < count; i++) {
-		follow_file(fs, found[i], revision);
+		follow_file(fs, found[i], e->rev.main);
+		if (e->type == MVCC_EVENT_PUT && found[i]->superseded)
+			prune_superseded(fs, found[i], e->key);
 		inode_put(&fs->inodes, found[i]);
 	}
 	free(found);
@@ -282,7 +280,7 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	if (e->type != MVCC_EVENT_PUT)
 		changes_of_names(fs, e->ino);
 	if (e->type != MVCC_EVENT_DELETE)
-		follow_files(fs, e->ino, e->rev.main);
+		follow_files(fs, e);
 	if (e->type == MVCC_EVENT_RENAME) {
 		follow_replaced(fs, e->to, e);
 		follow_parent(fs, e->to);

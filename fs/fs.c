@@ -94,8 +94,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	struct fs *fs = userdata;
 
 	/* Linux 6.18 (protocol 7.45) does, and Linux 7.3 (7.46) does not: findings/fuse-hidden-error-unmounts.sh. */
-	fs->prunes = conn->proto_minor >= 45;
 	fs->lookup_repeats = conn->proto_minor < 46;
+	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
 	conn->max_read = fs->config.max_read;
 	/* An inode stands for one version, so the kernel may keep pages and targets of links for as long as it knows the inode. */

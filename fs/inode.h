@@ -84,6 +84,8 @@ struct inode {
 	/* under the lock of page_inval.c */
 	struct inode *drop_next;
 	bool drop_queued;
+
+	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };
 
 struct inodes {

@@ -424,7 +424,7 @@ static bool has_forgotten(void *cluster)
 	return of(&a, "forget") > 0;
 }
 
-static void a_remote_change_costs_no_second_lookup(void **state)
+static void many_remote_changes_cost_no_second_lookups(void **state)
 {
 	(void)state;
 	struct utsname system;
@@ -435,8 +435,11 @@ static void a_remote_change_costs_no_second_lookup(void **state)
 	}
 	struct cluster *c = cluster_up(2, NULL);
 	make_files(c);
-	read_and_stat(c, 1);
+	assert_int_equal(access(at(c, 1, "d/large"), F_OK), 0);
+	stat_it(c, 1);
 	assert_false(has_forgotten(c));
+	/* The first changed file stays in the kernel, and with it the directory. */
+	assert_int_equal(file_write(at(c, 0, "d/large"), "changed"), 0);
 	assert_int_equal(file_write(at(c, 0, "d/small"), "changed"), 0);
 	assert_true(wait_until(has_forgotten, c, 5000));
 	struct asked a = asked_by(c, 1, stat_it);
@@ -460,7 +463,7 @@ int main(void)
 		TEST(attributes_of_an_open_file_change_in_place),
 		TEST(a_file_can_be_mapped_shared_for_reading),
 		TEST(writers_get_past_readers),
-		TEST(a_remote_change_costs_no_second_lookup),
+		TEST(many_remote_changes_cost_no_second_lookups),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

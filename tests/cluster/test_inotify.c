@@ -266,6 +266,23 @@ static void a_watched_file_tells_its_own_end_and_its_moves(void **state)
 	world_end(&x);
 }
 
+/* A watch on a file keeps no directory in the kernel's cache. */
+static void a_file_is_watched_without_its_directory(void **state)
+{
+	struct world x;
+
+	(void)state;
+	world_make(&x, "inotify");
+	shell(x.there, "mkdir e && echo 1 > e/f");
+	expect(&x, "");
+	watcher_add(&x.w, 1, path("%s/e/f", x.here));
+	for (int i = 0; i < 5; i++) {
+		shell(x.there, "echo 2 >> e/f");
+		expect(&x, "1.open 1.modify 1.close_write");
+	}
+	world_end(&x);
+}
+
 static void a_directory_moves_with_all_that_is_in_it(void **state)
 {
 	struct world x;
@@ -505,6 +522,7 @@ int main(void)
 		cmocka_unit_test_teardown(changes_made_elsewhere_raise_what_local_ones_raise, cluster_teardown),
 		cmocka_unit_test_teardown(on_a_serial_mount_too, cluster_teardown),
 		cmocka_unit_test_teardown(a_watched_file_tells_its_own_end_and_its_moves, cluster_teardown),
+		cmocka_unit_test_teardown(a_file_is_watched_without_its_directory, cluster_teardown),
 		cmocka_unit_test_teardown(a_directory_moves_with_all_that_is_in_it, cluster_teardown),
 		cmocka_unit_test_teardown(what_tallyctl_changes_counts_as_made_elsewhere, cluster_teardown),
 		cmocka_unit_test_teardown(nothing_outside_of_the_mount_is_touched, cluster_teardown),
