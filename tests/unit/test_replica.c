@@ -352,6 +352,14 @@ static void check_same_history(struct world *w)
 			fail_msg("write %llu was acknowledged and is lost", (unsigned long long)w->acknowledged[i]);
 }
 
+static bool has_majority(const struct world *w)
+{
+	int up = 0;
+	for (int i = 0; i < NODES; i++)
+		up += w->nodes[i].up;
+	return up > NODES / 2;
+}
+
 static void run_world(uint64_t seed, bool crashes)
 {
 	struct world *w = the_world = calloc(1, sizeof(*w));
@@ -361,7 +369,8 @@ static void run_world(uint64_t seed, bool crashes)
 		w->nodes[i].number = i;
 		start_node(w, &w->nodes[i]);
 	}
-	for (int t = 0; t < 4000; t++) {
+	/* Only time with a majority counts: some seeds keep two nodes down for seconds. */
+	for (int t = 0; t < 4000; t += has_majority(w)) {
 		struct node *n = &w->nodes[draw(w) % NODES];
 		if (n->up && draw(w) % 8 == 0)
 			submit(w, n, draw(w) % 2);
