@@ -152,14 +152,18 @@ demo: deps
 	@BUILD="$(BUILD)" tests/demo.sh
 
 # The unit tests, and the cluster tests with a tenth of the rounds. No warnings (-w): instrumented code raises false ones.
-asan:
-	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-asan OPT=-O1 \
-		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -w" tests
+asan: asan-programs
 	@tests/sanitize.sh address build-asan
 
-tsan:
-	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" tests
+asan-programs:
+	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-asan OPT=-O1 \
+		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -w" tests
+
+tsan: tsan-programs
 	@tests/sanitize.sh thread build-tsan
+
+tsan-programs:
+	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" tests
 
 lint:
 	@tests/deps.sh lint
@@ -168,11 +172,13 @@ lint:
 # Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
-fuzz:
+fuzz: fuzz-programs
+	@tests/fuzz/run.sh build-fuzz
+
+fuzz-programs:
 	@tests/deps.sh fuzz
 	@$(MAKE) --no-print-directory -j$$(nproc) CC=clang BUILD=build-fuzz OPT=-O1 \
 		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link -fno-omit-frame-pointer -w" fuzz-targets
-	@tests/fuzz/run.sh build-fuzz
 
 fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
 
@@ -256,6 +262,6 @@ check-deb: deb
 clean:
 	rm -rf build build-*
 
-.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan tsan lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
+.PHONY: all tests deps test test-programs unit cluster sim check check-long power mutants demo asan asan-programs tsan tsan-programs fuzz-programs lint bench bench-peers bench-soak stress faults locks fuzz fuzz-targets format install deb check-deb clean
 .SECONDARY:
 -include $(shell find $(BUILD) -name '*.d' 2>/dev/null)
