@@ -303,6 +303,7 @@ static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **stat
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "what a bit was flipped in"), 0);
+	cluster_agree(c);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(node_end(c, lost), 0);
