@@ -13,6 +13,7 @@
 
 #define CLOSED (1u << 31) /* in fs->writers */
 #define CLOSE_NS INT64_C(5000000000)
+#define RAISE_DESCRIPTORS 32 /* other threads open and close a few during the mount */
 
 /* Of protocol 7.45, which the headers of Debian 12 lack. */
 #define NOTIFY_PRUNE 9
@@ -71,12 +72,24 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	return size;
 }
 
+/* With auto_unmount, fusermount3 waits for the end of a socket, and unmounts only if the connection has ended before.
+ * Linux releases the files of a dead process from the highest descriptor down. So the connection moves above that socket. */
+static int connection_raise(int fd)
+{
+	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
+
+	if (high < 0)
+		return fd;
+	close(fd);
+	return high;
+}
+
 int connection_open(struct fs *fs)
 {
 	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
 	int fd = fuse_session_fd(fs->session);
 
-	return fcntl(fd, F_SETFL, O_NONBLOCK) == 0 ? fuse_session_custom_io(fs->session, &io, fd) : -errno;
+	return fcntl(fd, F_SETFL, O_NONBLOCK) == 0 ? fuse_session_custom_io(fs->session, &io, connection_raise(fd)) : -errno;
 }
 
 void connection_prune(struct fs *fs, uint64_t node_id)

@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <sched.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -289,6 +290,28 @@ static void what_fuse_8_offers_besides_works(void **state)
 	adopt(false);
 }
 
+/* fusermount3 gets the daemon's processor as soon as it wakes, and no guard cuts the connection before. */
+static void auto_unmount_works_when_fusermount_is_fastest(void **state)
+{
+	(void)state;
+	struct cluster *c = folders();
+	int status;
+	adopt(true);
+	for (int i = 0; i < 10; i++) {
+		expect_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(), c->nodes[0].data, c->nodes[0].mount));
+		int pid = process_with(c->nodes[0].data);
+		expect_shell(path("renice -n -20 -p $(pgrep -P %d fusermount)", pid));
+		int guard = (int)strtol(expect_shell(path("pgrep -P %d tally-guard", pid)), NULL, 10);
+		assert_int_equal(kill(guard, SIGKILL), 0);
+		assert_int_equal(kill(pid, SIGKILL), 0);
+		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+		assert_true(run_wait(guard, CLUSTER_WAIT_MS, &status));
+		assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, PROMPT_MS));
+		expect_ended();
+	}
+	adopt(false);
+}
+
 static void odd_names_of_data_are_shown_as_they_are(void **state)
 {
 	(void)state;
@@ -435,6 +458,7 @@ int main(void)
 		STORY(it_starts_from_anywhere_and_outlives_where_it_started),
 		STORY(any_name_will_do_for_a_mount_point),
 		STORY(what_fuse_8_offers_besides_works),
+		STORY(auto_unmount_works_when_fusermount_is_fastest),
 		STORY(odd_names_of_data_are_shown_as_they_are),
 		STORY(places_where_it_would_stand_in_its_own_way_are_refused),
 		STORY(a_time_limit_for_requests_is_refused),
