@@ -24,21 +24,33 @@ struct prune {
 	uint64_t node_id;
 };
 
-static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata)
-{
-	(void)userdata;
-	return read(fd, buffer, size);
-}
-
-/* The thread sanitizer looks at the buffers of writev(2) after the call. By then the kernel's next request may rightly have freed them.
- * A suppression would do no good: the sanitizer stops the daemon for up to seconds to match it. */
+/* The thread sanitizer can't see into the kernel, so it needs two hints.
+ *
+ * 1. An answer happens before the requests that follow it, such as READ after OPEN. The sanitizer
+ *    infers this only for some descriptors (findings/tsan-forgets-fcntl-duplicates.sh).
+ * 2. It looks at the buffers of writev(2) after the call, when the next request may rightly have
+ *    freed them. A suppression would stop the daemon for up to seconds at each match. */
 #ifdef __SANITIZE_THREAD__
+void AnnotateHappensBefore(const char *file, int line, void *object);
+void AnnotateHappensAfter(const char *file, int line, void *object);
 void AnnotateIgnoreReadsBegin(const char *file, int line);
 void AnnotateIgnoreReadsEnd(const char *file, int line);
 #else
+#define AnnotateHappensBefore(file, line, object) (void)(object)
+#define AnnotateHappensAfter(file, line, object) (void)(object)
 #define AnnotateIgnoreReadsBegin(file, line)
 #define AnnotateIgnoreReadsEnd(file, line)
 #endif
+
+static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata)
+{
+	struct fs *fs = userdata;
+	ssize_t got = read(fd, buffer, size);
+
+	if (got > 0)
+		AnnotateHappensAfter(__FILE__, __LINE__, &fs->session);
+	return got;
+}
 
 /* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory (FUSE_PARALLEL_DIROPS). */
 static void connection_amend_init(struct fs *fs, struct iovec *iov, int count)
@@ -62,6 +74,7 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	if (head->unique != 0 && !fs->answered && !atomic_exchange(&fs->answered, true))
 		connection_amend_init(fs, iov, count);
 	workers_expect();
+	AnnotateHappensBefore(__FILE__, __LINE__, &fs->session);
 	AnnotateIgnoreReadsBegin(__FILE__, __LINE__);
 	if (fs->writers++ & CLOSED)
 		errno = ENOENT;
