@@ -133,7 +133,6 @@ struct store {
 	atomic_bool stopping; /* end the loop */
 	bool ended;           /* the threads are gone */
 	bool unreadable;      /* it does not start, because its log or its store is damaged */
-	bool unsalvageable;   /* and store_salvage cannot repair that */
 
 	/* housekeeping.c; the loop's own, but for the atomics */
 	struct store_op compact_op;

@@ -50,7 +50,8 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	return rc;
 }
 
-/* mvcc_open has verified the checksums, so store_salvage cannot find the damage that shows here. */
+/* mvcc_open has verified the checksums, so a record that fails here was written that way. The other
+ * members probably hold it too, and a copy would not help. So the data is not set aside. */
 static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
 {
 	int rc = apply_open(s->mvcc, &s->apply);
@@ -58,13 +59,13 @@ static int open_apply(struct store *s, const char *dir, char *why, size_t why_si
 		rc = apply_share_leases(s->apply, s->leases);
 	if (rc == 0)
 		rc = apply_share_locks(s->apply, s->locks);
-	s->unreadable = rc == -EBADMSG;
-	if (s->unreadable)
-		snprintf(why, why_size, "%s/data.mdb: a record of sessions, reservations, members, drafts, leases or locks is damaged",
+	if (rc == -EBADMSG)
+		snprintf(why, why_size,
+			 "%s/data.mdb: this version of tallyfs cannot decode a record that passes its checksum; "
+			 "see \"Damaged data\" in operations.md",
 			 dir);
 	else if (rc < 0)
 		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s", dir, strerror(-rc));
-	s->unsalvageable = s->unreadable;
 	return rc;
 }
 
@@ -295,13 +296,10 @@ static int open_without_damaged(const struct store_config *config, struct store 
 	return store_open(config, out, why, why_size);
 }
 
-static void advise_recovery(const char *data, bool unsalvageable, char *why, size_t why_size)
+static void advise_recovery(const char *data, char *why, size_t why_size)
 {
 	size_t used = strlen(why);
-	if (unsalvageable)
-		snprintf(why + used, why_size - used, "; if this node is alone, restore a backup with `tallyctl snapshot restore`");
-	else
-		snprintf(why + used, why_size - used, "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
+	snprintf(why + used, why_size - used, "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
 }
 
 int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
@@ -331,7 +329,6 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		char *data = strdup(config->data);
 		s->identity.lock_fd = -1; /* DATA stays locked until it is as it was */
 		bool damaged = s->unreadable, replaceable = damaged && knows_others(&identity, config);
-		bool unsalvageable = s->unsalvageable;
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
@@ -339,7 +336,7 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		if (replaceable)
 			return open_without_damaged(config, out, why, why_size);
 		if (damaged)
-			advise_recovery(config->data, unsalvageable, why, why_size);
+			advise_recovery(config->data, why, why_size);
 		return rc;
 	}
 	*out = s;

@@ -551,30 +551,34 @@ static void plant_undecodable(const char *name)
 	mvcc_close(m);
 }
 
-static void state_that_cannot_be_decoded_is_damage(void **state)
+static void expect_undecodable(const struct store_config *config)
+{
+	struct store *s;
+	assert_int_equal(store_open(config, &s, why, sizeof(why)), -EBADMSG);
+	assert_string_equal(why, path("%s/store/data.mdb: this version of tallyfs cannot decode a record that passes its checksum; "
+				      "see \"Damaged data\" in operations.md",
+				      data));
+	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
+}
+
+/* The other members probably hold the same record. If all set their data aside, none could lead. */
+static void state_that_cannot_be_decoded_stays_in_place(void **state)
 {
 	static const char *const names[] = {"session/7", "lease/7", "drafts", "lock/7"};
 	(void)state;
 	for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++) {
 		struct store_config config = one_node();
-		struct store *s;
 		char address[64];
 		dir_remove(data);
 		assert_int_equal(mkdir(data, 0700), 0);
 		plant_undecodable(names[i]);
-		assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EBADMSG);
-		assert_string_equal(why, path("%s/store/data.mdb: a record of sessions, reservations, members, drafts, leases or locks "
-					      "is damaged; if this node is alone, restore a backup with `tallyctl snapshot restore`",
-					      data));
+		expect_undecodable(&config);
 		free_address(address);
 		config.listen = address;
 		config.members_count = 2;
 		config.members[0] = (struct store_member){"n1", ""};
 		config.members[1] = (struct store_member){"n2", "127.0.0.1:1"};
-		assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
-		assert_false(store_complete(s));
-		store_close(s);
-		assert_int_equal(access(path("%s/store.damaged/data.mdb", data), F_OK), 0);
+		expect_undecodable(&config);
 	}
 }
 
@@ -802,7 +806,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_snapshot_that_meets_damage_says_so_and_shows_it_in_health, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_is_damage, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_stays_in_place, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_node_alone_gets_back_what_is_not_damaged, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_survivor_gets_back_what_its_node_has_set_aside, new_data, remove_data),
 		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data, remove_data),
