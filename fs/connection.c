@@ -85,24 +85,21 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	return size;
 }
 
-/* With auto_unmount, fusermount3 waits for the end of a socket, and unmounts only if the connection has ended before.
- * Linux releases the files of a dead process from the highest descriptor down. So the connection moves above that socket. */
-static int connection_raise(int fd)
-{
-	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
-
-	if (high < 0)
-		return fd;
-	close(fd);
-	return high;
-}
-
+/* With auto_unmount, fusermount3 waits for the end of a socket. It unmounts only if the connection has
+ * ended before (findings/fusermount-auto-unmount-order.sh). Linux releases the files of a dead process
+ * from the highest descriptor down. So the connection moves above that socket, if a number is free. */
 int connection_open(struct fs *fs)
 {
 	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
 	int fd = fuse_session_fd(fs->session);
 
-	return fcntl(fd, F_SETFL, O_NONBLOCK) == 0 ? fuse_session_custom_io(fs->session, &io, connection_raise(fd)) : -errno;
+	if (fcntl(fd, F_SETFL, O_NONBLOCK) != 0)
+		return -errno;
+	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
+	int error = fuse_session_custom_io(fs->session, &io, high >= 0 ? high : fd);
+	if (high >= 0)
+		close(error ? high : fd); /* libfuse owns the other one */
+	return error;
 }
 
 void connection_prune(struct fs *fs, uint64_t node_id)
