@@ -106,6 +106,54 @@ static void send_text(struct peer_net *n, uint64_t to, const char *text)
 	assert_int_equal(rc, 0);
 }
 
+/* A sender with no manners. */
+static int raw_push(const char *address)
+{
+	char url[80];
+	int timeout_ms = WAIT_MS;
+	int s = nn_socket(AF_SP, NN_PUSH);
+	snprintf(url, sizeof(url), "tcp://%s", address);
+	assert_true(s >= 0);
+	assert_true(nn_connect(s, url) >= 0);
+	assert_int_equal(nn_setsockopt(s, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms, sizeof(timeout_ms)), 0);
+	return s;
+}
+
+static void push(int socket, const void *bytes, size_t size)
+{
+	assert_int_equal(nn_send(socket, bytes, size, 0), size);
+}
+
+struct small_frame {
+	uint8_t bytes[PEER_FRAME_HEAD_BYTES + 4];
+};
+
+static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
+{
+	struct small_frame f = {{0}};
+	struct peer_frame_head h = {.kind = PEER_RAFT, .size = 4, .cluster_id = CLUSTER, .from = from, .to = to, .epoch = epoch, .seq = 1};
+	memcpy(f.bytes + PEER_FRAME_HEAD_BYTES, "data", 4);
+	peer_frame_encode(&h, NULL, f.bytes);
+	return f;
+}
+
+/* Member 1 gets a frame from member 2 over the socket `answers`. */
+static void answer(struct pair *p, int answers)
+{
+	const struct small_frame good = frame_of(2, 1, 1);
+	struct peer_frame f;
+	push(answers, good.bytes, sizeof(good.bytes));
+	assert_true(receive(p->net[0], &f, WAIT_MS));
+	peer_frame_done(&f);
+}
+
+/* Member 2 answers first. Otherwise a slow sender takes the link for dead, and drops its backlog. */
+static int send_largest(struct pair *p, int answers, const uint8_t *payload)
+{
+	answer(p, answers);
+	return peer_net_send(p->net[0], 2, PEER_PROPOSE, (struct span){payload, PEER_PAYLOAD_MAX});
+}
+
 static void a_frame_reaches_the_member_it_is_for(void **state)
 {
 	struct pair *p = *state;
@@ -141,12 +189,13 @@ static void a_burst_over_a_busy_connection_arrives_whole_and_in_order(void **sta
 	send_text(p->net[0], 2, "first");
 	assert_true(receive(p->net[1], &f, WAIT_MS));
 	peer_frame_done(&f);
+	int answers = raw_push(p->address[0]);
 	uint64_t dropped_connecting = stats(p->net[0]).dropped;
 	for (int i = 0; i < COUNT; i++) {
 		memset(big, i, PEER_PAYLOAD_MAX);
-		int rc = peer_net_send(p->net[0], 2, PEER_PROPOSE, (struct span){big, PEER_PAYLOAD_MAX});
-		assert_int_equal(rc, 0);
+		assert_int_equal(send_largest(p, answers, big), 0);
 	}
+	nn_close(answers);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	for (int i = 0; i < COUNT && clock_mono_ns() < until;) {
 		struct peer_frame none;
@@ -174,22 +223,24 @@ static void the_fd_is_readable_when_a_busy_connection_takes_more(void **state)
 	send_text(p->net[0], 2, "first");
 	assert_true(receive(p->net[1], &f, WAIT_MS));
 	peer_frame_done(&f);
+	int answers = raw_push(p->address[0]);
 	uint64_t dropped_connecting = stats(p->net[0]).dropped;
 	int sent = 0;
-	while (sent < 1000 && peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){big, PEER_PAYLOAD_MAX}) == 0)
+	while (sent < 1000 && send_largest(p, answers, big) == 0)
 		sent++;
+	nn_close(answers);
 	assert_in_range(sent, 7, 999);
 	assert_int_equal(stats(p->net[0]).dropped, dropped_connecting + 1);
-	for (int i = 0; i < sent; i++) {
+	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
+	while (stats(p->net[1]).received < (uint64_t)sent + 1 && clock_mono_ns() < until) {
 		/* The sender moves only when its fd says so. */
 		struct pollfd pfd = {.fd = peer_net_fd(p->net[0]), .events = POLLIN};
 		while (poll(&pfd, 1, 0) == 1 && stats(p->net[0]).sent < (uint64_t)sent + 1)
 			assert_int_equal(peer_net_receive(p->net[0], &(struct peer_frame){0}), 0);
-		if (!receive(p->net[1], &f, STEP_MS)) {
-			i--;
+		if (!receive(p->net[1], &f, STEP_MS))
 			continue;
-		}
 		peer_frame_done(&f);
+		until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	}
 	assert_int_equal(stats(p->net[1]).received, (uint64_t)sent + 1);
 	free(big);
@@ -243,37 +294,6 @@ static void a_frame_of_another_cluster_is_counted_and_dropped(void **state)
 	send_text(p->net[1], 1, "intruder");
 	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 1);
 	assert_int_equal(stats(p->net[0]).received, 0);
-}
-
-/* A sender with no manners. */
-static int raw_push(const char *address)
-{
-	char url[80];
-	int timeout_ms = WAIT_MS;
-	int s = nn_socket(AF_SP, NN_PUSH);
-	snprintf(url, sizeof(url), "tcp://%s", address);
-	assert_true(s >= 0);
-	assert_true(nn_connect(s, url) >= 0);
-	assert_int_equal(nn_setsockopt(s, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms, sizeof(timeout_ms)), 0);
-	return s;
-}
-
-static void push(int socket, const void *bytes, size_t size)
-{
-	assert_int_equal(nn_send(socket, bytes, size, 0), size);
-}
-
-struct small_frame {
-	uint8_t bytes[PEER_FRAME_HEAD_BYTES + 4];
-};
-
-static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
-{
-	struct small_frame f = {{0}};
-	struct peer_frame_head h = {.kind = PEER_RAFT, .size = 4, .cluster_id = CLUSTER, .from = from, .to = to, .epoch = epoch, .seq = 1};
-	memcpy(f.bytes + PEER_FRAME_HEAD_BYTES, "data", 4);
-	peer_frame_encode(&h, NULL, f.bytes);
-	return f;
 }
 
 static void malformed_bytes_are_counted_and_dropped(void **state)
@@ -377,16 +397,11 @@ static int take_connection(int listener, int wait_ms)
 /* Sends for so long; true if a second connection came meanwhile. */
 static bool connects_anew(struct pair *p, int listener, int during_ms, int answers)
 {
-	const struct small_frame good = frame_of(2, 1, 1);
-	struct peer_frame f;
 	int64_t until = clock_mono_ns() + during_ms * INT64_C(1000000);
 	while (clock_mono_ns() < until) {
 		peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1});
-		if (answers >= 0) {
-			push(answers, good.bytes, sizeof(good.bytes));
-			if (receive(p->net[0], &f, WAIT_MS))
-				peer_frame_done(&f);
-		}
+		if (answers >= 0)
+			answer(p, answers);
 		int fd = take_connection(listener, 50);
 		if (fd < 0)
 			continue;
@@ -540,10 +555,8 @@ static void a_member_that_is_added_is_reached_and_one_that_is_left_out_is_not(vo
 	must_open(p, 1, CLUSTER, 1);
 	assert_int_equal(peer_net_set_members(p->net[0], &p->members[0], 1), 0); /* only itself */
 	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -ENOENT);
-	uint64_t foreign = stats(p->net[0]).foreign;
 	send_text(p->net[1], 1, "x");
-	assert_false(receive(p->net[0], &f, 100));
-	assert_true(stats(p->net[0]).foreign > foreign);
+	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 1);
 	assert_int_equal(peer_net_set_members(p->net[0], p->members, 2), 0);
 	send_text(p->net[1], 1, "y");
 	assert_true(receive(p->net[0], &f, WAIT_MS));
