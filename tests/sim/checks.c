@@ -124,6 +124,7 @@ static void *audit_main(void *arg)
 	if (error && !m->damaged)
 		violated("machine %u cannot read its store: error %d", m->number, error);
 	checks_view(m)->audited = a.hash | 1;
+	checks.audit_ended = checks.committed_last;
 	return NULL;
 }
 
@@ -137,8 +138,14 @@ bool checks_at_rest(void)
 	return true;
 }
 
+bool checks_audit_met_a_commit(void)
+{
+	return checks.audit_ended != checks.audit_began;
+}
+
 void checks_audit(void)
 {
+	checks.audit_began = checks.audit_ended = checks.committed_last;
 	for (uint32_t i = 0; i < machines_count; i++)
 		if (machines[i].store)
 			fiber_start(&machines[i], audit_main, &machines[i]);

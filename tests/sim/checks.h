@@ -10,11 +10,13 @@ void checks_begin(void);
 void checks_machine_died(struct machine *m);
 /* Its disk is new. */
 void checks_forget(struct machine *m);
-/* Every machine that runs begins to look through all of its store ... */
+/* Every machine that runs begins to read all of its store. */
 void checks_audit(void);
+/* Was an entry committed while they read? Then the results can't be compared. */
+bool checks_audit_met_a_commit(void);
 /* Has every member applied all that is committed? */
 bool checks_at_rest(void);
-/* ... and some time after: all have applied all, and hold the same. */
+/* Some time after the audit: every member has applied all entries, and holds the same data. */
 void checks_converged(void);
 /* Does it believe that it leads? */
 bool checks_leads(const struct machine *m);

@@ -21,12 +21,12 @@ static void note_replacing(struct view *v, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);
 	struct wal_record record;
-	while (wal_record_next(&r, &record)) {
-		if (record.kind != WAL_RECORD_ENTRY)
-			continue;
-		v->replacing = record.entry.index <= v->last ? record.entry.index : 0;
-		return;
-	}
+	uint64_t lowest = UINT64_MAX; /* one write can hold several saves, so this need not be the first */
+	while (wal_record_next(&r, &record))
+		if (record.kind == WAL_RECORD_ENTRY && record.entry.index < lowest)
+			lowest = record.entry.index;
+	if (lowest != UINT64_MAX)
+		v->replacing = lowest <= v->last ? lowest : 0;
 }
 
 int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)

@@ -65,6 +65,8 @@ struct checks {
 	struct committed *committed; /* by index */
 	size_t committed_capacity;
 	uint64_t committed_last;
+	uint64_t audit_began; /* committed_last when the audit began, and when its last reader ended */
+	uint64_t audit_ended;
 	uint64_t *leaders; /* by term */
 	size_t leaders_capacity;
 	struct view *views[VIEWS_MAX];

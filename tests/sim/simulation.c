@@ -109,6 +109,11 @@ static bool run(void)
 	if (!run_to_rest(END_AT))
 		return false;
 	clients_check_finished();
+	if (checks_audit_met_a_commit()) {
+		checks_audit();
+		if (!run_to_rest(END_AT + SECOND))
+			return false;
+	}
 	checks_converged();
 	clients_check_history();
 	return !world_is_violated();
