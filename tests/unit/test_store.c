@@ -2,8 +2,10 @@
 #include "store/identity.h"
 
 #include "raft/wal.h"
+#include "store/apply.h"
 #include "store/client/handler.h"
 #include "store/lease.h"
+#include "store/members.h"
 #include "store/mvcc/dump.h"
 #include "store/salvage.h"
 #include "store/survivor.h"
@@ -744,6 +746,19 @@ static void a_recovery_that_was_interrupted_is_done_again(const struct identity 
 	}
 }
 
+static uint64_t members_version(struct store *s)
+{
+	struct raft_members raft;
+	struct members members;
+	void *value;
+	size_t size;
+	assert_int_equal(mvcc_get_meta(store_mvcc(s), (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value, &size), 0);
+	assert_int_equal(raft_members_decode((struct span){value, size}, &raft), 0);
+	assert_int_equal(members_decode(&raft, &members), 0);
+	free(value);
+	return members.version;
+}
+
 static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(void **state)
 {
 	struct restored got;
@@ -754,6 +769,7 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	struct store *s = start();
 	put(s, "a", "1", 1);
 	assert_int_equal(store_recover(data, &got, why, sizeof(why)), -EBUSY);
+	uint64_t old_entries = mvcc_applied(store_mvcc(s));
 	store_close(s);
 	struct identity was = identity_now();
 	lose_the_majority(&was);
@@ -767,6 +783,8 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	a_recovery_that_was_interrupted_is_done_again(&was, now);
 	s = start();
 	assert_int_equal(barrier(s), 0);
+	/* A joining node believes the highest version, and each old entry could have raised it. */
+	assert_true(members_version(s) > old_entries);
 	assert_value(s, "a", "3");
 	store_close(s);
 }
