@@ -96,7 +96,7 @@ struct reporter {
 #define OP_MEMBERS 3
 
 /* As long as nobody else leads it may be the only whole copy. */
-#define STORE_DAMAGED_ADVICE "keep DATA until another member leads, then stop this node, remove its DATA and start it"
+#define STORE_DAMAGED_ADVICE "keep DATA until another member leads, then stop this node, remove its DATA and start it with cluster="
 
 struct store {
 	struct store_config config; /* its strings are in `strings` */

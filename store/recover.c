@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define RECOVER_LOST "if it is lost and another member leads, remove all in DATA and start this node again"
+#define RECOVER_LOST "if it is lost and another member leads, remove all in DATA and start this node with cluster="
 
 static int note_term(void *ctx, const struct raft_entry *entry)
 {
