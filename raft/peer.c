@@ -1,6 +1,6 @@
 /* The frame. One nanomsg message is one frame; integers are little-endian.
  *
- *    0 u32 magic "tlyP"      4 u8 format (1)    5 u8 seal      6 u8 kind    7 u8 upgraded (0 or 1)
+ *    0 u32 magic "tlyP"      4 u8 format (1)    5 u8 seal      6 u8 kind    7 u8 upgrades (0 to 2)
  *    8 u32 payload bytes    12 u32 zero
  *   16 u64 cluster id       24 u64 sender      32 u64 receiver
  *   40 u64 the sender's boot epoch             48 u64 seq: rises with every frame of this sender in that epoch
@@ -82,7 +82,7 @@ struct peer_net {
 	uint64_t self;
 	uint64_t epoch;
 	uint64_t seq; /* of the last frame sent */
-	bool upgraded;
+	uint8_t upgrades;
 	const struct secret *secret;
 	int socket;   /* PULL */
 	int epoll_fd; /* the PULL's receive fd, and the send fd of each link that has a backlog */
@@ -417,9 +417,9 @@ int peer_net_set_members(struct peer_net *n, const struct peer_member *members, 
 	return rc;
 }
 
-void peer_net_upgrade(struct peer_net *n)
+void peer_net_upgrade(struct peer_net *n, uint8_t upgrades)
 {
-	n->upgraded = true;
+	n->upgrades = upgrades;
 }
 
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch)
@@ -455,7 +455,7 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 {
 	struct peer_frame_head head = {
 		.kind = (uint8_t)kind,
-		.upgraded = n->upgraded,
+		.upgrades = n->upgrades,
 		.size = (uint32_t)payload.size,
 		.cluster_id = n->cluster_id,
 		.from = n->self,
@@ -579,7 +579,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 			.from = head.from,
 			.epoch = head.epoch,
 			.kind = head.kind,
-			.upgraded = head.upgraded,
+			.upgrades = head.upgrades,
 			.known = head.kind != PEER_JOIN && find_link(n, head.from) != NULL,
 			.payload = {(uint8_t *)message + peer_frame_payload(n->secret), head.size},
 			.memory = message,

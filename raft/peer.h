@@ -54,10 +54,10 @@ struct peer_config {
 
 struct peer_frame {
 	uint64_t from;
-	uint64_t epoch; /* the sender's boot */
-	uint8_t kind;   /* enum peer_kind */
-	bool known;     /* there is a link to its sender; only PEER_JOIN and PEER_MEMBERS come from others */
-	bool upgraded;  /* its sender has called peer_net_upgrade */
+	uint64_t epoch;   /* the sender's boot */
+	uint8_t kind;     /* enum peer_kind */
+	bool known;       /* there is a link to its sender; only PEER_JOIN and PEER_MEMBERS come from others */
+	uint8_t upgrades; /* what the sender gave to peer_net_upgrade, or 0 */
 	struct span payload;
 	void *memory; /* private */
 };
@@ -86,8 +86,10 @@ int peer_net_fd(const struct peer_net *n);
 int peer_net_set_members(struct peer_net *n, const struct peer_member *members, uint32_t members_count);
 /* A node that waited for its identity has got it: what is sent from now on, and what is taken, carries these. Links stay. */
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch);
-/* Marks all frames from now on. Versions that do not know the mark drop them as malformed. */
-void peer_net_upgrade(struct peer_net *n);
+/* Marks all frames from now on with the number of format upgrades that this node has made, at most
+ * PEER_UPGRADES_MAX. A version that knows fewer upgrades drops these frames as malformed. */
+void peer_net_upgrade(struct peer_net *n, uint8_t upgrades);
+#define PEER_UPGRADES_MAX 2u
 /* To whoever listens at an address, member or not: `to` is only what the frame says. The first frames to a stranger's address are dropped (-EAGAIN)
  * until the connection stands; a few such connections are kept. -EINVAL for an address that cannot be used. */
 int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind, struct span payload);

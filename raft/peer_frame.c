@@ -12,7 +12,7 @@ struct image {
 	uint8_t format;
 	uint8_t seal;
 	uint8_t kind;
-	uint8_t upgraded;
+	uint8_t upgrades;
 	uint32_t size;
 	uint32_t reserved1;
 	uint64_t cluster_id;
@@ -47,7 +47,7 @@ void peer_frame_encode(const struct peer_frame_head *h, const struct secret *sec
 		.format = PEER_FRAME_FORMAT,
 		.seal = secret ? PEER_SEAL_XCHACHA20_POLY1305 : PEER_SEAL_NONE,
 		.kind = h->kind,
-		.upgraded = h->upgraded,
+		.upgrades = h->upgrades,
 		.size = h->size,
 		.cluster_id = h->cluster_id,
 		.from = h->from,
@@ -75,7 +75,7 @@ static bool is_known(const struct image *i)
 
 static bool is_regular(const struct image *i)
 {
-	return i->kind >= PEER_RAFT && i->kind <= PEER_ROOM && i->upgraded <= 1 && i->reserved1 == 0 && i->reserved2 == 0;
+	return i->kind >= PEER_RAFT && i->kind <= PEER_ROOM && i->upgrades <= PEER_UPGRADES_MAX && i->reserved1 == 0 && i->reserved2 == 0;
 }
 
 /* Nothing in the header is believed before its seal was opened, or its CRC compared. */
@@ -111,7 +111,7 @@ enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const str
 		return PEER_FRAME_MALFORMED;
 	*out = (struct peer_frame_head){
 		.kind = i.kind,
-		.upgraded = i.upgraded,
+		.upgrades = i.upgrades,
 		.size = i.size,
 		.cluster_id = i.cluster_id,
 		.from = i.from,

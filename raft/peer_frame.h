@@ -15,7 +15,7 @@
 
 struct peer_frame_head {
 	uint8_t kind;
-	bool upgraded;
+	uint8_t upgrades;
 	uint32_t size; /* payload bytes */
 	uint64_t cluster_id;
 	uint64_t from;

@@ -238,6 +238,8 @@ static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
 	struct session *session = s->session;
+	if (s->c->checked)
+		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
 	if (s->c->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->c->author);

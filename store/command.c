@@ -12,7 +12,8 @@
  *       44     4  uid
  *       48     4  gid
  *       52     .  the fields of the type (table below), in the order of enum field; then the optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base, changed_ns, umask,
- *                   base_size, clock_ns; then, by the next bit, the author (author.h)
+ *                   base_size, clock_ns; then, by the next bit, the author (author.h); then, by the
+ *                   next bit, the checks
  *
  *   ino     u64
  *   key     bytes
@@ -87,6 +88,7 @@ enum field {
 /* Of any command. Log entries from before there were any have none. */
 #define OPTIONAL_FIELDS 7u
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
+#define HAS_CHECKS (HAS_AUTHOR << 1)
 
 /* 0: no command has that number yet. */
 static const uint32_t fields_of[] = {
@@ -258,6 +260,12 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	}
 }
 
+static void encode_checks(struct writer *w, const struct command *c)
+{
+	(void)w;
+	(void)c;
+}
+
 /* The end of a lease may undo a publish, which needs room. Versions that know no authors do not know that field either. */
 static unsigned command_fields(uint8_t type, unsigned present)
 {
@@ -269,7 +277,7 @@ void command_encode(struct writer *w, const struct command *c)
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
 						    c->base_size, (uint64_t)c->clock_ns};
-	unsigned present = c->author.known ? HAS_AUTHOR : 0;
+	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0);
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	writer_u8(w, COMMAND_FORMAT);
@@ -288,6 +296,8 @@ void command_encode(struct writer *w, const struct command *c)
 			writer_u64(w, optional[i]);
 	if (c->author.known)
 		author_encode(w, &c->author);
+	if (c->checked)
+		encode_checks(w, c);
 }
 
 int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t *count)
@@ -453,6 +463,12 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 	}
 }
 
+static void decode_checks(struct reader *r, struct command *c)
+{
+	(void)r;
+	c->checked = true;
+}
+
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
 {
 	uint64_t *const optional[OPTIONAL_FIELDS] = {
@@ -462,6 +478,8 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 			reader_fail(r);
 	if (present & HAS_AUTHOR)
 		author_decode(r, &c->author);
+	if (present & HAS_CHECKS)
+		decode_checks(r, c);
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
 		reader_fail(r);
 }
@@ -539,7 +557,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if (present >= 2 * HAS_AUTHOR)
+	if (present >= 2 * HAS_CHECKS)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);
 	c->id.epoch = reader_u64(r);

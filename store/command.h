@@ -167,8 +167,11 @@ struct command {
 	uint64_t base_size; /* WRITE: the size of the file as of `base`: what lies behind that was appended since */
 	uint64_t quota;     /* DRAFT: the most live data that it may lead to; 0: any. The store stamps it, like the next */
 	uint64_t room;      /* DRAFT, and LEASE_REVOKE with an author: the bytes that the disks still take */
-	/* The store stamps the node, and unless it is `known`, the user by `uid`. It leaves the author out until store_upgraded. */
+	/* The store stamps the node, and unless it is `known`, the user by `uid`. Format 2 has no author. */
 	struct author author;
+	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields below.
+	 * Without it the fields are not encoded, and apply does exactly what version 0.2.0 does. */
+	bool checked;
 };
 
 struct command_result {

@@ -178,7 +178,7 @@ static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1; i++) {
-		if (frame.known && !store_upgraded(s))
+		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
 			upgrade_frame(s, &frame, clock_mono_ns());
 		if (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS)
 			reach_hear(&s->reach, frame.from);

@@ -150,11 +150,12 @@ struct store {
 
 	/* upgrade.c; the loop's own, but for the atomic */
 	struct upgrade_offer {
+		uint32_t format;
 		uint64_t from;
 		int64_t at_ns;
 	} offers[STORE_MEMBERS_MAX];
-	int64_t offer_ns; /* when this node sends its next one */
-	atomic_bool upgraded;
+	int64_t offer_ns;        /* when this node sends its next one */
+	_Atomic uint32_t format; /* store_format */
 
 	/* standing.c; the loop's own */
 	uint64_t frames_forged; /* counted so far */
@@ -317,7 +318,7 @@ void reporting_heard(struct store *s, uint64_t from, struct span payload, int64_
 
 /* Once store and network are open; before the loop runs. */
 void upgrade_begin(struct store *s);
-/* Any frame of a member, until store_upgraded. */
+/* Takes any frame of a member. */
 void upgrade_frame(struct store *s, const struct peer_frame *frame, int64_t now_ns);
 /* In each turn of the loop. */
 void upgrade_run(struct store *s, const struct raft_status *status, int64_t now_ns);

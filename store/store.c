@@ -508,10 +508,12 @@ static void store_stamp(struct store *s, struct command *c)
 {
 	struct author *a = &c->author;
 	bool named = a->known;
+	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
 	c->quota = store_quota(s, 0);
 	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
-	a->known = store_upgraded(s) && (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
+	c->checked = format >= MVCC_FORMAT_CHECKS;
+	a->known = format >= MVCC_FORMAT_AUTHORS && (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
 	if (!a->known)
 		return;
 	if (!named)

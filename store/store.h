@@ -127,8 +127,10 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 /* May a read be answered from this node's state without asking the others? -EIO once it is known to have diverged from theirs. */
 int store_readable(struct store *s);
 
-/* Can all members apply commands with authors, and drafts? Until then a COMMAND_DRAFT fails with -EPROTONOSUPPORT. It stays true. Any thread. */
-bool store_upgraded(struct store *s);
+/* The newest format whose commands all members can apply. It never falls. Any thread.
+ * Below MVCC_FORMAT_AUTHORS, commands have no author, and a COMMAND_DRAFT is -EPROTONOSUPPORT.
+ * Below MVCC_FORMAT_CHECKS, commands are not `checked`. */
+uint32_t store_format(struct store *s);
 
 /* -EIO while this node's clock is wrong: nothing that it would date is written then. Any thread. */
 int store_writable(struct store *s);

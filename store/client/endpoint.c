@@ -208,10 +208,10 @@ static void limit_wait(struct endpoint *e, struct waiting *w)
 	pthread_mutex_unlock(&e->lock);
 }
 
-/* A new node learns from the leader that commands may have authors. */
+/* A new node learns from the leader which format its commands may have. */
 static void submit_write(struct endpoint *e, struct waiting *w, const struct command *c)
 {
-	if (store_upgraded(e->store) || store_complete(e->store)) {
+	if (store_format(e->store) == MVCC_FORMAT_CHECKS || store_complete(e->store)) {
 		store_submit(e->store, c, &w->op);
 		return;
 	}

@@ -96,8 +96,8 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 			"its state is damaged; restore this disk's content; while a majority of the other members runs, nothing is lost");
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
-			 "%s: in format %" PRIu32 ", this tallyfs reads format %u or %u; start the tallyfs that wrote it", o->file,
-			 out->format, MVCC_FORMAT, MVCC_FORMAT_AUTHORS);
+			 "%s: in format %" PRIu32 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it", o->file,
+			 out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
 	/* Made while its node waited to be told its cluster, or after it had lost its data: used by none so far. */

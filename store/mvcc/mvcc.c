@@ -79,7 +79,14 @@ void mvcc_sign(struct mvcc *m, struct span author)
 {
 	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
 	m->writing.author = author;
-	m->state.format = MVCC_FORMAT_AUTHORS;
+	mvcc_raise_format(m, MVCC_FORMAT_AUTHORS);
+}
+
+void mvcc_raise_format(struct mvcc *m, uint32_t format)
+{
+	assert(mvcc_is_writer(m));
+	if (m->state.format < format)
+		m->state.format = format;
 }
 
 uint32_t mvcc_format(struct mvcc *m)

@@ -35,9 +35,11 @@
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
 #define MVCC_ROOT_INO 1u
-/* Of the LMDB file: a store begins with the first, and has the second from the first mvcc_sign on. Any other is refused. */
+/* The formats of the LMDB file. A store begins with the first, and mvcc_raise_format moves it on.
+ * A store of any other format is refused. */
 #define MVCC_FORMAT 2u
 #define MVCC_FORMAT_AUTHORS 3u
+#define MVCC_FORMAT_CHECKS 4u
 #define MVCC_AUTHOR_MAX 255u
 /* Hashes of entries with these numbers are remembered for longer. */
 #define MVCC_HASH_STEP 256u
@@ -129,6 +131,9 @@ uint64_t mvcc_next_ino(struct mvcc *m);
 uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
 /* Before the first change: the revision, if one comes of this command, keeps these bytes. They are borrowed until mvcc_end. */
 void mvcc_sign(struct mvcc *m, struct span author);
+/* The store has at least this format from now on, so versions that do not know it refuse the data.
+ * mvcc_sign raises the format to MVCC_FORMAT_AUTHORS. */
+void mvcc_raise_format(struct mvcc *m, uint32_t format);
 /* Stores a record under its key at the next sub-revision, which is written to r->stored; copies everything. The caller fills modified,
  * created, version and all the rest; where their main is this command's, their sub is filled in. A key is put at most once a command. */
 void mvcc_put(struct mvcc *m, struct record *r);

@@ -1,4 +1,4 @@
-/* The state: u32 format, then (in formats 2 and 3) u64 cluster id, applied, term, revision, compact revision, next ino, last time, hash, and a u32 CRC32C
+/* The state: u32 format, then (in formats 2 to 4) u64 cluster id, applied, term, revision, compact revision, next ino, last time, hash, and a u32 CRC32C
  * of all that. Whatever the format, it begins with its number. */
 #include "store/mvcc/state.h"
 
@@ -24,17 +24,21 @@ void state_encode(const struct state *s, struct writer *w)
 
 bool state_is_known(const struct state *s)
 {
-	return s->format == MVCC_FORMAT || s->format == MVCC_FORMAT_AUTHORS;
+	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_CHECKS;
 }
 
-/* Does the checksum fit with this format number in place of the stored one? */
-static bool state_was_in(struct span bytes, uint32_t format)
+/* Does the checksum fit with a known format number in place of the stored one? */
+static bool state_was_known(struct span bytes)
 {
 	const uint8_t *data = bytes.data;
 	if (bytes.size < 8)
 		return false;
 	struct reader end = reader_over(data + bytes.size - 4, 4);
-	return reader_u32(&end) == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8);
+	uint32_t checksum = reader_u32(&end);
+	for (uint32_t format = MVCC_FORMAT; format <= MVCC_FORMAT_CHECKS; format++)
+		if (checksum == crc32c(crc32c(0, &format, 4), data + 4, bytes.size - 8))
+			return true;
+	return false;
 }
 
 int state_decode(struct span bytes, struct state *out)
@@ -52,7 +56,7 @@ int state_decode(struct span bytes, struct state *out)
 		s.hash = reader_u64(&r);
 		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) || !reader_done(&r))
 			return -EBADMSG;
-	} else if (state_was_in(bytes, MVCC_FORMAT) || state_was_in(bytes, MVCC_FORMAT_AUTHORS)) {
+	} else if (state_was_known(bytes)) {
 		return -EBADMSG;
 	}
 	if (r.failed)

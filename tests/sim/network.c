@@ -19,13 +19,13 @@ struct packet {
 	uint64_t from_id, to_id;
 	uint64_t epoch;
 	uint8_t kind;
-	bool upgraded;
+	uint8_t upgrades;
 	size_t size;
 	uint8_t data[];
 };
 
 struct peer_net {
-	bool upgraded;
+	uint8_t upgrades;
 	struct machine *machine;
 	uint64_t cluster_id;
 	uint64_t self;
@@ -228,9 +228,9 @@ int peer_net_fd(const struct peer_net *n)
 	return n->fd;
 }
 
-void peer_net_upgrade(struct peer_net *n)
+void peer_net_upgrade(struct peer_net *n, uint8_t upgrades)
 {
-	n->upgraded = true;
+	n->upgrades = upgrades;
 }
 
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch)
@@ -273,7 +273,7 @@ static int send_to(struct peer_net *n, uint32_t place, uint64_t to, enum peer_ki
 			     .to_id = to,
 			     .epoch = n->epoch,
 			     .kind = (uint8_t)kind,
-			     .upgraded = n->upgraded,
+			     .upgrades = n->upgrades,
 			     .size = payload.size};
 	memcpy(p->data, payload.data, payload.size);
 	transmit(p);
@@ -323,7 +323,7 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 	*out = (struct peer_frame){.from = p->from_id,
 				   .epoch = p->epoch,
 				   .kind = p->kind,
-				   .upgraded = p->upgraded,
+				   .upgrades = p->upgrades,
 				   .known = p->kind != PEER_JOIN && place_of(n, p->from_id) != 0,
 				   .payload = {p->data, p->size},
 				   .memory = p};
