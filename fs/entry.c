@@ -25,8 +25,11 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 {
 	if (name_seconds > 0)
 		n->named_ns = clock_mono_ns();
-	return (struct fuse_entry_param){
-		.ino = inode_id(&fs->inodes, n), .generation = 1, .attr = *st, .entry_timeout = name_seconds, .attr_timeout = attr_seconds};
+	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),
+					 .generation = fs->inodes.ids.generation,
+					 .attr = *st,
+					 .entry_timeout = name_seconds,
+					 .attr_timeout = attr_seconds};
 }
 
 void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds, double attr_seconds)

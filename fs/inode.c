@@ -13,6 +13,7 @@ void inodes_init(struct inodes *t, uint64_t unpublished_max)
 {
 	*t = (struct inodes){.buckets_count = BUCKETS_MIN};
 	pthread_mutex_init(&t->lock, NULL);
+	node_ids_init(&t->ids);
 	unpublished_init(&t->unpublished, unpublished_max);
 	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
 	if (!t->buckets)
@@ -22,12 +23,17 @@ void inodes_init(struct inodes *t, uint64_t unpublished_max)
 
 struct inode *inode_from_id(struct inodes *t, uint64_t id)
 {
-	return id == FUSE_ROOT_ID ? &t->root : (struct inode *)(uintptr_t)id;
+	if (id == FUSE_ROOT_ID)
+		return &t->root;
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = node_ids_find(&t->ids, id);
+	pthread_mutex_unlock(&t->lock);
+	return n;
 }
 
 uint64_t inode_id(const struct inodes *t, const struct inode *n)
 {
-	return n == &t->root ? FUSE_ROOT_ID : (uint64_t)(uintptr_t)n;
+	return n == &t->root ? FUSE_ROOT_ID : n->id;
 }
 
 /* --- with the table's lock, up to the next line like this one --- */
@@ -114,6 +120,7 @@ static void drop(struct inodes *t, struct inode *n)
 	while (n && !n->lookups && !n->refs) {
 		struct inode *parent = n->parent;
 		assert(!n->changed_at);
+		node_ids_remove(&t->ids, n->id);
 		table_remove(t, n);
 		if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 			file_done(&n->file);
@@ -134,6 +141,7 @@ static struct inode *allocate(struct inodes *t, enum inode_kind kind, mode_t typ
 		abort();
 	n->kind = kind;
 	n->type = type & S_IFMT;
+	n->id = node_ids_add(&t->ids, n);
 	n->number = ++t->numbered;
 	n->lookups = 1;
 	return n;
@@ -263,6 +271,7 @@ void inodes_done(struct inodes *t)
 			free(n);
 		}
 	free(t->buckets);
+	node_ids_done(&t->ids);
 	unpublished_done(&t->unpublished);
 	pthread_mutex_destroy(&t->lock);
 }

@@ -10,12 +10,13 @@
  * A path is a chain of names up to the root, so renaming a directory moves all below it by changing one inode. A file has a place in the tree
  * only until it is published; then its number in the store finds it.
  *
- * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is its address; that of the root is FUSE_ROOT_ID.
+ * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is never reused; that of the root is FUSE_ROOT_ID.
  * Any thread may call the functions here. The table's lock is taken last. */
 #ifndef TALLY_FS_INODE_H
 #define TALLY_FS_INODE_H
 
 #include "fs/file.h"
+#include "fs/node_ids.h"
 #include "fs/path.h"
 
 #include <stdatomic.h>
@@ -29,6 +30,7 @@ struct request;
 struct inode {
 	enum inode_kind kind;
 	mode_t type;          /* S_IFMT bits */
+	uint64_t id;          /* the kernel's node id (node_ids.h) */
 	uint64_t number;      /* counts inodes */
 	_Atomic uint64_t ino; /* in the store. Of a file that is not there yet: the number that it is to have */
 
@@ -95,6 +97,7 @@ struct inodes {
 	size_t count;         /* in them */
 	struct inode *changed;
 	uint64_t numbered;
+	struct node_ids ids;
 	struct unpublished unpublished; /* of all files in it; has a lock of its own */
 	struct inode root;
 };

@@ -122,12 +122,55 @@ static void on_three_linearizable_nodes(void **state)
 	numbers_are_kept_and_never_shared(cluster_up(3, NULL));
 }
 
+static struct file_handle *handle_for(const char *name)
+{
+	struct file_handle *h = calloc(1, sizeof(*h) + MAX_HANDLE_SZ);
+	int mount_id;
+	assert_non_null(h);
+	h->handle_bytes = MAX_HANDLE_SZ;
+	assert_int_equal(name_to_handle_at(AT_FDCWD, name, h, &mount_id, 0), 0);
+	return h;
+}
+
+/* Returns the inode number of what the handle opens, or a negative errno. */
+static int64_t open_handle(const char *mount, struct file_handle *h)
+{
+	int top = open(mount, O_RDONLY | O_CLOEXEC), fd = open_by_handle_at(top, h, O_RDONLY | O_CLOEXEC);
+	int64_t result = fd < 0 ? -errno : (int64_t)number_of(fd);
+	if (fd >= 0)
+		close(fd);
+	close(top);
+	return result;
+}
+
+/* The next daemon may give the same node id to another file. */
+static void a_file_handle_is_stale_after_a_restart(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, NULL);
+	const char *m = c->nodes[0].mount;
+	assert_int_equal(file_write(path("%s/motd", m), "motd"), 0);
+	assert_int_equal(file_write(path("%s/key", m), "key"), 0);
+	struct file_handle *old = handle_for(path("%s/motd", m));
+	assert_int_equal(open_handle(m, old), number_at(path("%s/motd", m)));
+	assert_int_equal(node_end(c, 0), 0);
+	node_start(c, 0);
+	struct file_handle *key = handle_for(path("%s/key", m));
+	/* The generation follows the 8 bytes of the node id. */
+	assert_memory_not_equal(old->f_handle + 8, key->f_handle + 8, 4);
+	memcpy(old->f_handle, key->f_handle, 8);
+	assert_int_equal(open_handle(m, old), -ESTALE);
+	free(old);
+	free(key);
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(on_one_node),
+		TEST(a_file_handle_is_stale_after_a_restart),
 		TEST(on_three_serial_nodes),
 		TEST(on_three_linearizable_nodes),
 	};

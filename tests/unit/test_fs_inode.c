@@ -239,6 +239,25 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	free(fs);
 }
 
+static void a_node_id_is_never_given_twice(void **state)
+{
+	struct inodes *t = *state;
+	struct record r = version_of(7, 100);
+	uint64_t ids[100];
+	for (size_t i = 0; i < 100; i++) {
+		struct inode *n = inode_file(t, &r, false);
+		ids[i] = inode_id(t, n);
+		for (size_t earlier = 0; earlier < i; earlier++)
+			assert_int_not_equal(ids[earlier], ids[i]);
+		inode_forget(t, n, 1);
+	}
+	assert_int_equal(t->ids.count, 1);
+	/* The last use of a slot retires it. */
+	t->ids.slots[0].uses = UINT32_MAX - 1;
+	inode_forget(t, inode_file(t, &r, false), 1);
+	assert_int_equal(inode_id(t, inode_file(t, &r, false)), UINT64_C(1) << 32 | 1);
+}
+
 int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -253,6 +272,7 @@ int main(void)
 		STORY(a_file_that_is_being_published_may_be_the_newest_version),
 		STORY(a_path_has_a_longest_length),
 		STORY(many_are_found),
+		STORY(a_node_id_is_never_given_twice),
 		cmocka_unit_test(what_was_written_to_a_deleted_file_goes_with_its_last_close),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
