@@ -14,6 +14,7 @@
 #include "fs/metrics.h"
 #include "fs/mountpoint.h"
 #include "fs/names.h"
+#include "fs/offload.h"
 #include "fs/ops.h"
 #include "fs/own_revisions.h"
 #include "fs/page_inval.h"
@@ -218,6 +219,8 @@ static int start_threads(struct fs *fs)
 
 	if (!error)
 		error = names_start(fs);
+	if (!error)
+		error = offload_start(fs);
 	return error ? error : changes_start(fs);
 }
 
@@ -377,6 +380,7 @@ void fs_free(struct fs *fs)
 {
 	if (!fs)
 		return;
+	offload_end(fs);
 	follow_end(fs->changes);
 	names_end(fs);
 	/* It answers those who waited for it. */

@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define OPEN_EXEC 0x20 /* __FMODE_EXEC: the kernel opens a program */
-
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 {
 	struct handle *h = calloc(1, sizeof(*h));

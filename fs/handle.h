@@ -4,6 +4,8 @@
 
 #include "fs/mount.h"
 
+#define OPEN_EXEC 0x20 /* __FMODE_EXEC: the kernel opens a program */
+
 struct stream;
 
 struct handle {

@@ -28,6 +28,7 @@ struct fs {
 	atomic_bool publish_timer; /* its thread will look for idle files (publish_due) ... */
 	int64_t publish_timer_ns;  /* ... at this time; 0: not chosen yet */
 	struct names *names;
+	struct offload *offload;
 	struct inotify *inotify;             /* NULL: off, like the next two */
 	struct own_revisions *own_revisions; /* for it */
 	_Atomic pid_t repeater;              /* its thread, which never waits for the cluster */

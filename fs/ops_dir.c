@@ -2,6 +2,7 @@
 
 #include "fs/directory.h"
 #include "fs/entry.h"
+#include "fs/offload.h"
 #include "fs/past.h"
 #include "fs/revision.h"
 
@@ -41,32 +42,29 @@ static void opendir_live(struct request *rq, int error)
 		open_reply(rq);
 }
 
-/* `rev` is that of the directory; of NAME@, that of the newest version in it. */
-static void opendir_past(struct request *rq, uint64_t rev)
+/* May the caller list a past directory, or the newest version in NAME@? */
+static int may_list(struct request *rq)
 {
 	const struct inode *n = rq->inode;
+	struct mvcc_version *v = NULL;
 	struct record r = {0};
-	int error = store_readable(rq->fs->store);
+	size_t count = 0;
+	uint64_t rev = n->rev;
 
-	if (!error)
-		error = past_get(rq, (struct span){n->key, n->key_size}, rev, R_OK, &r);
+	if (n->kind == INODE_VERSIONS && revision_list(rq->fs, n, &v, &count) == 0 && count)
+		rev = v[count - 1].rev.main;
+	free(v);
+	int error = rev ? past_get(rq, (struct span){n->key, n->key_size}, rev, R_OK, &r) : 0;
 	record_done(&r);
-	if (error)
-		request_error(rq, error);
-	else
-		open_reply(rq);
+	return error;
 }
 
-static void opendir_versions(struct request *rq)
+static void opendir_past(struct request *rq, int error)
 {
-	struct mvcc_version *v = NULL;
-	size_t count = 0;
-	int error = revision_list(rq->fs, rq->inode, &v, &count);
-	uint64_t newest = !error && count ? v[count - 1].rev.main : 0;
-
-	free(v);
-	if (newest)
-		opendir_past(rq, newest);
+	if (!error)
+		error = may_list(rq);
+	if (error)
+		request_error(rq, error);
 	else
 		open_reply(rq);
 }
@@ -83,10 +81,8 @@ void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		request_read(rq, opendir_live);
 		break;
 	case INODE_PAST:
-		opendir_past(rq, rq->inode->rev);
-		break;
 	case INODE_VERSIONS:
-		opendir_versions(rq);
+		past_enter(rq, opendir_past);
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:
@@ -174,6 +170,12 @@ static void readdir_now(struct request *rq, int error)
 	free(buffer);
 }
 
+/* NAME@ follows its path, so each listing may show versions of another file. */
+static void readdir_versions(struct request *rq, int error)
+{
+	readdir_now(rq, error ? error : may_list(rq));
+}
+
 static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file, bool plus)
 {
 	struct fs *fs = fs_of(req);
@@ -189,8 +191,10 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	bool again = offset == 0 && d->filled;
 	pthread_mutex_unlock(&d->lock);
 	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there now. */
-	if (again && rq->inode->kind != INODE_PAST)
-		request_read(rq, readdir_now);
+	if (rq->inode->kind == INODE_VERSIONS && (rq->uid || again))
+		offload_read(rq, readdir_versions);
+	else if (again && rq->inode->kind == INODE_DIR)
+		offload_read(rq, readdir_now);
 	else
 		readdir_now(rq, 0);
 }

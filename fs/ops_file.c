@@ -4,7 +4,7 @@
 #include "fs/locks.h"
 #include "fs/page_inval.h"
 #include "fs/publish.h"
-#include "fs/stream.h"
+#include "fs/watch_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -47,7 +47,7 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 	struct request *rq = file_request(req, ino, file);
 
 	if (rq->handle->stream)
-		stream_read(rq->handle->stream, rq, size, !(file->flags & O_NONBLOCK));
+		watch_file_read(rq, size);
 	else if (rq->inode->kind == INODE_CONTROL)
 		control_read(rq, rq->handle, size, offset);
 	else
@@ -159,15 +159,13 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 /* All files but @watch can be read and written at any time, as on every file system. */
 void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct fuse_pollhandle *handle)
 {
-	struct handle *h = handle_of(file);
-	unsigned events = POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM;
-
-	(void)ino;
-	if (h->stream)
-		events = stream_poll(h->stream, handle);
-	else if (handle)
+	if (handle_of(file)->stream) {
+		watch_file_poll(file_request(req, ino, file), handle);
+		return;
+	}
+	if (handle)
 		fuse_pollhandle_destroy(handle);
-	fuse_reply_poll(req, events);
+	fuse_reply_poll(req, POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM);
 }
 
 /* Later writes are published all the same, as on a disk that has lost a page. */

@@ -3,6 +3,8 @@
 #include "base/clock.h"
 #include "fs/control.h"
 #include "fs/entry.h"
+#include "fs/offload.h"
+#include "fs/past.h"
 #include "fs/revision.h"
 #include "fs/watch_file.h"
 
@@ -140,11 +142,11 @@ static void lookup_in_live(struct request *rq)
 		if (rq->uid == 0 && revision_reached(rq->fs, &p))
 			revision_lookup(rq, store_readable(rq->fs->store));
 		else
-			request_read(rq, revision_lookup);
+			offload_read(rq, revision_lookup);
 		break;
 	case PATH_BACK:
 	case PATH_VERSIONS:
-		request_read(rq, revision_lookup);
+		offload_read(rq, revision_lookup);
 		break;
 	case PATH_STATUS:
 	case PATH_MEMBERS:
@@ -173,12 +175,12 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		break;
 	case INODE_PAST:
 		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)
-			watch_file_lookup(rq, store_readable(fs->store));
+			past_enter(rq, watch_file_lookup);
 		else
-			revision_lookup_below(rq);
+			past_enter(rq, revision_lookup_below);
 		break;
 	case INODE_VERSIONS:
-		revision_lookup_version(rq);
+		past_enter(rq, revision_lookup_version);
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:

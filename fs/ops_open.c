@@ -113,14 +113,16 @@ static bool settled(struct fs *fs)
 	return fs->config.linearizable && !store_cut_off(fs->store);
 }
 
-static void open_past(struct request *rq)
+static void open_past(struct request *rq, int error)
 {
 	const struct inode *n = rq->inode;
 	struct record r = {0};
-	int error = writing(rq->file.flags) ? -EROFS : store_readable(rq->fs->store);
+	unsigned want = rq->file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
 
+	if (writing(rq->file.flags))
+		error = -EROFS;
 	if (!error)
-		error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, R_OK, &r);
+		error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
 	record_done(&r);
 	open_now(rq, error);
 }
@@ -138,7 +140,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		rq->inode->shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
 		break;
 	case INODE_PAST:
-		open_past(rq);
+		past_enter(rq, open_past);
 		break;
 	case INODE_FILE:
 		changes_catch_up(fs, rq->inode);

@@ -69,8 +69,11 @@ static int find_record(struct request *rq, struct record *r)
 	struct inode *n = rq->inode;
 	char key[INODE_KEY_SIZE];
 
+	/* The ACL belongs to the attributes, which the LOOKUP has allowed. */
+	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
+		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
 	if (n->kind == INODE_PAST)
-		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name && !is_acl(rq->name) ? R_OK : 0, r);
+		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name ? R_OK : 0, r);
 	if (n->kind == INODE_FILE)
 		return file_record(&n->file, fs->mvcc, r);
 	if (!has_record(n))
@@ -129,6 +132,14 @@ static void reply_value(struct request *rq, const struct record *r)
 		reply_sized(rq, value.data, value.size);
 }
 
+static void get_value(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		reply_from_record(rq, reply_value);
+}
+
 void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
 	struct fs *fs = fs_of(req);
@@ -141,7 +152,10 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	struct request *rq = request_new(fs, req);
 	request_name(rq, inode_of(fs, ino), name);
 	rq->size = size;
-	reply_from_record(rq, reply_value);
+	if (rq->inode->kind == INODE_PAST && !is_acl(name))
+		past_enter(rq, get_value);
+	else
+		get_value(rq, 0);
 }
 
 static int gather_name(void *ctx, struct span name, struct span value)
@@ -166,6 +180,14 @@ static void reply_names(struct request *rq, const struct record *r)
 		reply_sized(rq, rq->value.data, rq->value.size);
 }
 
+static void get_names(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		reply_from_record(rq, reply_names);
+}
+
 void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 {
 	struct fs *fs = fs_of(req);
@@ -173,7 +195,10 @@ void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 
 	rq->inode = inode_of(fs, ino);
 	rq->size = size;
-	reply_from_record(rq, reply_names);
+	if (rq->inode->kind == INODE_PAST)
+		past_enter(rq, get_names);
+	else
+		get_names(rq, 0);
 }
 
 static void changed(struct request *rq, int error)

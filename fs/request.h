@@ -24,6 +24,7 @@ struct request {
 	struct inode *held2; /* put at the end */
 	struct handle *handle;
 	struct directory *directory;
+	struct fuse_pollhandle *poll;
 	char *name;  /* freed at the end */
 	char *name2; /* freed at the end */
 	struct writer value;

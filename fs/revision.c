@@ -148,14 +148,15 @@ int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZ
 	return size < (int)INODE_KEY_SIZE ? size : -ENAMETOOLONG;
 }
 
-void revision_lookup_below(struct request *rq)
+void revision_lookup_below(struct request *rq, int error)
 {
 	char text[INODE_KEY_SIZE];
 	struct record r = {0};
 	uint64_t rev = rq->inode->rev;
 	int size = revision_key(rq->inode, rq->name, text);
-	int error = size < 0 ? size : get_at(rq, (struct span){text, (size_t)size}, rev, &r);
 
+	if (!error)
+		error = size < 0 ? size : get_at(rq, (struct span){text, (size_t)size}, rev, &r);
 	if (error) {
 		request_error(rq, error);
 		return;
@@ -179,13 +180,14 @@ static bool is_version(struct fs *fs, const struct record *r, uint64_t rev)
 	return (r->stored.main == rev && !(r->flags & RECORD_TOUCH)) || rev == mvcc_compact_revision(fs->mvcc);
 }
 
-void revision_lookup_version(struct request *rq)
+void revision_lookup_version(struct request *rq, int error)
 {
 	char *end;
 	struct record r = {0};
 	uint64_t rev = strtoull(rq->name, &end, 10);
-	int error = *end || rq->name[0] < '1' || rq->name[0] > '9' ? -ENOENT : 0;
 
+	if (!error && (*end || rq->name[0] < '1' || rq->name[0] > '9'))
+		error = -ENOENT;
 	if (!error)
 		error = get_at(rq, (struct span){rq->inode->key, rq->inode->key_size}, rev, &r);
 	if (!error && !is_version(rq->fs, &r, rev))

@@ -11,9 +11,14 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Batches that one look may take, so that a long search through the past holds nobody up: then the thread goes on with it, in turn. */
 #define LOOKS_MAX 16
+/* Records that the permission checks of a user may read in one turn. The rest waits for the next. */
+#define TURN_READS 4096u
+/* Users whose numbers are equal modulo this share their turns. */
+#define TURN_USERS 61u
 /* Events after which the thread answers whom it has found, though more are there. */
 #define ANSWER_EVENTS 256u
 /* A buffer that grew larger than this is not kept when it is empty. */
@@ -131,6 +136,12 @@ static void empty(struct stream *s)
 	writer_clear(&s->lines.out);
 }
 
+static void begin_turn(struct stream *s)
+{
+	s->reader.reads = 0;
+	s->lines.paused = false;
+}
+
 /* Where it goes on: where it was, unless the thread knows that nothing is there up to what it found, or has seen. */
 static void catch_up(struct stream *s)
 {
@@ -158,7 +169,7 @@ static bool look(struct stream *s)
 	struct watch_hub *hub = s->streams->hub;
 
 	catch_up(s);
-	for (int i = 0; i < LOOKS_MAX && s->behind && !s->error && !has_lines(s); i++) {
+	for (int i = 0; i < LOOKS_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused; i++) {
 		s->behind = watch_ready(hub, &s->watch);
 		empty(s);
 		if (s->behind)
@@ -217,11 +228,13 @@ static bool unfinished(const struct stream *s)
 
 /* --- the thread --- */
 
-static void look_after(struct stream *s)
+/* Returns how many records it read for permission checks. */
+static uint64_t look_after(struct stream *s)
 {
 	struct fuse_pollhandle *due = NULL;
 
 	pthread_mutex_lock(&s->lock);
+	begin_turn(s);
 	if (s->waiting)
 		answer_waiting(s);
 	if (s->poll && look(s)) {
@@ -229,6 +242,7 @@ static void look_after(struct stream *s)
 		s->poll = NULL;
 	}
 	bool again = unfinished(s);
+	uint64_t reads = s->reader.reads;
 	pthread_mutex_unlock(&s->lock);
 	if (due) {
 		fuse_lowlevel_notify_poll(due);
@@ -236,10 +250,14 @@ static void look_after(struct stream *s)
 	}
 	if (again)
 		hand_over(s);
+	return reads;
 }
 
+/* A user gets one turn in each call, however many streams the user has. */
 static void look_after_queue(struct streams *t)
 {
+	uint64_t reads[TURN_USERS] = {0};
+
 	pthread_mutex_lock(&t->lock);
 	struct stream *s = t->queue;
 	t->queue = NULL;
@@ -247,8 +265,13 @@ static void look_after_queue(struct streams *t)
 	while (s) {
 		struct stream *next = s->next_queued;
 		s->queued = false;
+		uint32_t uid = s->reader.user.uid;
+		bool has_turn = uid == 0 || t->over || reads[uid % TURN_USERS] < TURN_READS;
 		pthread_mutex_unlock(&t->lock);
-		look_after(s);
+		if (has_turn)
+			reads[uid % TURN_USERS] += look_after(s);
+		else
+			hand_over(s);
 		put(s);
 		pthread_mutex_lock(&t->lock);
 		s = next;
@@ -347,6 +370,8 @@ void streams_free(struct streams *t)
 {
 	if (!t)
 		return;
+	/* A read that overlapped streams_end may have queued its stream once more. */
+	look_after_queue(t);
 	assert(t->count == 0 && !t->queue);
 	pthread_mutex_destroy(&t->lock);
 	free(t);
@@ -401,16 +426,21 @@ static int list(struct streams *t, struct stream *s)
 	return error;
 }
 
-/* Whoever watches a file knows its name. */
-static bool knows(const struct stream *s, struct span key, uint64_t rev)
+/* Whoever watches a file knows its name, and only has to get to it. */
+static bool knows(struct stream *s, struct span key, uint64_t rev)
 {
-	return (!s->watcher.below && span_equal(key, s->watcher.key)) || past_names(&s->reader, key, rev);
+	bool named = !s->watcher.below && span_equal(key, s->watcher.key);
+	bool may = past_names(&s->reader, key, rev, named ? X_OK : R_OK);
+
+	s->lines.paused = s->reader.reads >= TURN_READS;
+	return may;
 }
 
-/* Whoever may know only one name of a rename is told of a deletion or a creation. */
+/* A name that goes belongs to the directory before the revision, and any other to that after it.
+ * Whoever may know only one name of a rename is told of a deletion or a creation. */
 static bool admits(void *ctx, struct mvcc_event *e)
 {
-	bool from = knows(ctx, e->key, e->rev.main);
+	bool from = knows(ctx, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT));
 
 	if (e->type != MVCC_EVENT_RENAME)
 		return from;
@@ -443,8 +473,8 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 	s->lines = (struct watch_batch){.format = watch_format_line,
 					.admit = rq->uid ? admits : NULL,
 					.ctx = s,
-					.bytes_soft = STREAM_BYTES,
-					.bytes_hard = STREAM_BYTES_HARD};
+					.bytes_soft = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES,
+					.bytes_hard = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
 	watch_begin(t->hub, &s->watch, (struct span){prefix.data, prefix.size}, below, rev);
 	writer_free(&prefix);
 	s->watcher.key = (struct span){s->watch.key, key.size};
@@ -506,6 +536,7 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
 	/* Whoever is answered may close it before this is over. */
 	atomic_fetch_add(&s->refs, 1);
 	pthread_mutex_lock(&s->lock);
+	begin_turn(s);
 	if (look(s))
 		answer(s, w, has_lines(s) ? 0 : s->error);
 	else if (wait)
@@ -524,6 +555,7 @@ unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle)
 	unsigned events = 0;
 
 	pthread_mutex_lock(&s->lock);
+	begin_turn(s);
 	if (handle) {
 		if (s->poll)
 			fuse_pollhandle_destroy(s->poll);

@@ -14,12 +14,13 @@
 #define STREAMS_MAX 4096u /* open at a time on a mount; each user has a share of them (base/share.h) */
 #define STREAM_BYTES 32768u
 #define STREAM_BYTES_HARD 262144u /* of one revision; one that changes more is taken in pieces */
+#define STREAM_USER_BYTES 16384u  /* in place of both, for users other than root */
 
 struct stream;
 struct streams;
 
 struct streams *streams_new(struct store *s);
-/* Reads that wait, and all later ones, fail with ESHUTDOWN. No other thread of the file system is left to make any. NULL is fine. */
+/* Reads that wait, and all later ones, fail with ESHUTDOWN. NULL is fine. */
 void streams_end(struct streams *t);
 /* After all streams are gone. NULL is fine. */
 void streams_free(struct streams *t);

@@ -2,6 +2,7 @@
 
 #include "fs/entry.h"
 #include "fs/handle.h"
+#include "fs/offload.h"
 #include "fs/past.h"
 #include "fs/revision.h"
 #include "fs/stream.h"
@@ -70,15 +71,24 @@ void watch_file_lookup(struct request *rq, int error)
 	request_error(rq, error);
 }
 
-void watch_file_getattr(struct request *rq)
+static void getattr_now(struct request *rq, int error)
 {
 	struct stat st;
-	int error = watched(rq, rq->inode, 0, &st);
 
+	if (!error)
+		error = watched(rq, rq->inode, 0, &st);
 	if (error)
 		request_error(rq, error == -ENOENT ? -ESTALE : error);
 	else
 		request_attr(rq, &st, 0);
+}
+
+void watch_file_getattr(struct request *rq)
+{
+	if (rq->inode->rev)
+		past_enter(rq, getattr_now);
+	else
+		getattr_now(rq, 0);
 }
 
 static void open_now(struct request *rq, int error)
@@ -97,6 +107,7 @@ static void open_now(struct request *rq, int error)
 	}
 	struct handle *h = handle_new(rq->fs, n, rq->pid);
 	h->stream = s;
+	h->uid = rq->uid;
 	rq->file.fh = (uint64_t)(uintptr_t)h;
 	rq->file.direct_io = 1;
 	rq->file.nonseekable = 1;
@@ -112,7 +123,43 @@ void watch_file_open(struct request *rq)
 	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
 		request_error(rq, -EROFS);
 	else if (rq->inode->rev)
-		open_now(rq, store_readable(rq->fs->store));
+		past_enter(rq, open_now);
 	else
-		request_read(rq, open_now);
+		offload_read(rq, open_now);
+}
+
+/* The stream knows by itself whether the store can be read. */
+static void read_now(struct request *rq, int error)
+{
+	(void)error;
+	stream_read(rq->handle->stream, rq, rq->size, !(rq->file.flags & O_NONBLOCK));
+}
+
+static void poll_now(struct request *rq, int error)
+{
+	unsigned events = stream_poll(rq->handle->stream, rq->poll);
+
+	(void)error;
+	request_answers(rq, 0);
+	fuse_reply_poll(rq->req, events);
+	request_end(rq);
+}
+
+/* A stream checks permissions for its opener, whoever reads it. The kernel may name no caller. */
+static void in_turn(struct request *rq, request_step *next)
+{
+	rq->uid = rq->handle->uid;
+	offload(rq, next);
+}
+
+void watch_file_read(struct request *rq, size_t size)
+{
+	rq->size = size;
+	in_turn(rq, read_now);
+}
+
+void watch_file_poll(struct request *rq, struct fuse_pollhandle *poll)
+{
+	rq->poll = poll;
+	in_turn(rq, poll_now);
 }

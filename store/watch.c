@@ -216,16 +216,18 @@ static void take(void *ctx, const struct mvcc_event *e)
 		r->bytes = b->out.size;
 		r->events = b->events;
 	}
-	if (!event_matches(r->w, e) || (b->admit && !(b->admit(b->ctx, &shown) && event_matches(r->w, &shown))))
+	if (!event_matches(r->w, e))
 		return;
-	b->format(&b->out, &shown);
-	b->events++;
+	if (!b->admit || (b->admit(b->ctx, &shown) && event_matches(r->w, &shown))) {
+		b->format(&b->out, &shown);
+		b->events++;
+	}
 	if (b->out.size > b->bytes_soft && r->events > 0) {
 		b->out.size = r->bytes;
 		b->events = r->events;
 		r->full = true;
 		r->resume = (struct rev){e->rev.main, 0};
-	} else if (b->out.size >= b->bytes_hard) {
+	} else if (b->out.size >= b->bytes_hard || b->paused) {
 		r->full = true;
 		r->resume = after(e->rev, e->type);
 	}

@@ -67,6 +67,7 @@ struct watch_batch {
 	/* Whole revisions are added as long as `out` stays within bytes_soft; one that is larger comes alone. Only one that passes bytes_hard is cut. */
 	size_t bytes_soft;
 	size_t bytes_hard;
+	bool paused; /* `admit` may set it to end the batch after its event; the caller clears it */
 };
 /* The watcher's next events. Bounded work: none may have been found and the watcher be ready still. -ENODATA: it fell behind, compaction has removed what
  * it wants next (and the ring has it no more). Any thread, but one at a time for a watcher. */

@@ -274,11 +274,86 @@ static void a_watch_tells_no_names_that_its_reader_may_not_list(void **state)
 	assert_int_equal(chdir("/"), 0);
 }
 
+/* Returns a descriptor that Bob has opened. The working directory is in the mount afterwards. */
+static int open_as_bob(struct cluster *c, int node, const char *name, int flags)
+{
+	assert_int_equal(chdir(c->nodes[node].mount), 0);
+	become(BOB);
+	int fd = open(name, flags | O_CLOEXEC);
+	become(0);
+	assert_true(fd >= 0);
+	return fd;
+}
+
+/* Returns errno, or 0. */
+static int bob_opens_at(int dir, const char *name)
+{
+	become(BOB);
+	int fd = openat(dir, name, O_RDONLY | O_CLOEXEC), error = fd < 0 ? errno : 0;
+	become(0);
+	if (fd >= 0)
+		close(fd);
+	return error;
+}
+
+static void descriptors_that_are_held_show_nothing_new(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "allow_other");
+	char names[256];
+	run(c, "mkdir d; echo 1 >d/f");
+	int versions = open_as_bob(c, 0, "d/f@", O_RDONLY), file = open_as_bob(c, 0, "d/f@watch", O_RDONLY | O_NONBLOCK);
+	run(c, "echo 2 >d/f");
+	assert_true(read(file, names, sizeof(names)) > 0);
+	run(c, "chmod 700 d; echo 3 >d/f");
+	assert_int_equal(read(file, names, sizeof(names)), -1);
+	assert_int_equal(errno, EAGAIN);
+	become(BOB);
+	int error = getdents64(versions, names, sizeof(names)) < 0 ? errno : 0;
+	become(0);
+	assert_int_equal(error, EACCES);
+	close(versions);
+	close(file);
+	assert_int_equal(chdir("/"), 0);
+}
+
+/* A node without a majority can't know whether the permissions have changed. */
+static void a_descriptor_in_the_past_does_not_spare_the_barrier(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, "allow_other,timeout=1s");
+	int then = run(c, "mkdir d; echo 1 >d/f");
+	int dir = open_as_bob(c, 0, path("@%d/d", then), O_PATH);
+	assert_int_equal(chdir("/"), 0);
+	assert_int_equal(bob_opens_at(dir, "f"), 0);
+	node_stop(c, 1);
+	int error = bob_opens_at(dir, "f");
+	node_continue(c, 1);
+	close(dir);
+	assert_int_equal(error, ETIMEDOUT);
+}
+
+/* The checks take many turns, and no line is lost between them. */
+static void a_watch_goes_on_after_long_checks(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, "allow_other");
+	int then = run(c, "mkdir -p $(printf 'a/%.0s' $(seq 100))");
+	run(c, "(cd $(printf 'a/%.0s' $(seq 100)); chmod 700 .; mkdir $(seq 60)); echo >end");
+	int fd = open_as_bob(c, 0, path("@%d/@watch", then + 1), O_RDONLY);
+	told(fd, "put\tend\n");
+	close(fd);
+	assert_int_equal(chdir("/"), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(nobody_reads_the_past_of_what_is_closed_today, cluster_teardown),
 		cmocka_unit_test_teardown(a_watch_tells_no_names_that_its_reader_may_not_list, cluster_teardown),
+		cmocka_unit_test_teardown(descriptors_that_are_held_show_nothing_new, cluster_teardown),
+		cmocka_unit_test_teardown(a_descriptor_in_the_past_does_not_spare_the_barrier, cluster_teardown),
+		cmocka_unit_test_teardown(a_watch_goes_on_after_long_checks, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
