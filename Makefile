@@ -172,6 +172,7 @@ lint:
 # Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
 FUZZ_SAN := -fsanitize=address,undefined
 FUZZ     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/fuzz/fuzz_*.c))
+FUZZ_LINKED := $(addprefix $(BUILD)/,tests/fuzz/fuzz.o tests/lib/intern.o libcmd.a libtally.a)
 fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 
@@ -182,11 +183,11 @@ fuzz-programs:
 
 fuzz-targets: $(FUZZ) $(BUILD)/tests/fuzz/seeds
 
-$(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(BUILD)/tests/fuzz/fuzz.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
+$(BUILD)/tests/fuzz/fuzz_%: $(BUILD)/tests/fuzz/fuzz_%.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
 	@$(CC) $(FUZZ_SAN) -fsanitize=fuzzer -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 
-$(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(BUILD)/tests/fuzz/fuzz.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
+$(BUILD)/tests/fuzz/seeds: $(BUILD)/tests/fuzz/seeds.o $(FUZZ_LINKED)
 	@echo "  LD   $@"
 	@$(CC) $(SAN) -Wl,--wrap=crc32c -o $@ $^ $(LIBS)
 

@@ -15,6 +15,7 @@
 #include "tests/lib/bench_publish.h"
 #include "tests/lib/bench_report.h"
 #include "tests/lib/bench_snapshot.h"
+#include "tests/lib/intern.h"
 
 #include <limits.h>
 #include <stdbool.h>
@@ -35,12 +36,12 @@ static double setting(const char *name, double value)
 /* emptyfs, beside this program. */
 static const char *empty_program(void)
 {
-	static char out[PATH_MAX + 16];
+	char out[PATH_MAX + 16];
 	ssize_t length = readlink("/proc/self/exe", out, PATH_MAX - 1);
 	while (length > 0 && out[length - 1] != '/')
 		length--;
 	snprintf(out + (length > 0 ? length : 0), 16, "emptyfs");
-	return out;
+	return intern(out);
 }
 
 static int end_part(unsigned failed)

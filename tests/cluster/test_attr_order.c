@@ -1,6 +1,7 @@
 /* Of all changes of an attribute the last one counts, whoever has the file open, and whatever is being published. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -100,7 +101,7 @@ static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 /* Says what is wrong first; NULL: nothing is. */
 static const char *make_and_set(const char *name)
 {
-	static char wrong[128];
+	char wrong[128];
 	struct stat before, after;
 	int fd = open(name, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0644);
 
@@ -112,7 +113,7 @@ static const char *make_and_set(const char *name)
 		return NULL;
 	snprintf(wrong, sizeof(wrong), "mode %o, owner %u, ctime %+lld ns", after.st_mode & 07777, after.st_uid,
 		 (long long)(ctime_ns(&after) - ctime_ns(&before)));
-	return wrong;
+	return intern(wrong);
 }
 
 /* In the mount itself, for short paths: what is set then comes soonest. */

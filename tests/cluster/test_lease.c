@@ -1,6 +1,7 @@
 /* Leases, locks and elections through tallyctl: they end in time and not before, whoever leads, and hold one at a time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -11,16 +12,16 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The id, which lives until the next call. */
+/* Grants a lease and returns its id. */
 static const char *grant(const struct cluster *c, int node, const char *ttl)
 {
-	static char id[32];
+	char id[32];
 	struct run_result r;
 	tallyctl(c, node, &r, "lease", "grant", ttl, NULL);
 	if (r.status != 0 || sscanf(r.out, "lease %31s granted", id) != 1)
 		cluster_fail("lease grant: %s%s", r.out, r.err);
 	run_done(&r);
-	return id;
+	return intern(id);
 }
 
 static void put_with(const struct cluster *c, int node, const char *key, const char *lease)

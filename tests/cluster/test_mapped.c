@@ -1,6 +1,7 @@
 /* Mappings: they are of one revision, that of the handle, whatever others do with the file, and none shows another's. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -24,9 +25,9 @@ static const char *at(const struct cluster *c, int node, const char *name)
 
 static const char *pages_of(char letter)
 {
-	static char text[SIZE + 1];
+	char text[SIZE + 1] = "";
 	memset(text, letter, SIZE);
-	return text;
+	return intern(text);
 }
 
 static bool shows(const char *text, size_t size, char letter)

@@ -1,6 +1,7 @@
 /* How it is mounted: by mount(8) and fstab, on places with odd names, by users; and which places are refused. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -25,17 +26,14 @@ static struct cluster *folders(void)
 	return cluster_new(1, NULL);
 }
 
-/* A shell command that must end with 0 and say nothing on stderr; what it printed, until 8 calls later. */
+/* Runs a shell command that must exit with 0 and keep stderr empty. Returns its output. */
 static const char *expect_shell(const char *script)
 {
-	static char said[8][4096];
-	static int next;
 	struct run_result r;
-	char *out = said[next++ % 8];
 	run_shell(&r, "%s", script);
 	if (r.status != 0 || r.err_size > 0)
 		cluster_fail("%s: status %d, said: %s%s", script, r.status, r.out, r.err);
-	snprintf(out, sizeof(said[0]), "%s", r.out);
+	const char *out = intern(r.out);
 	run_done(&r);
 	return out;
 }

@@ -1,6 +1,7 @@
 /* tallyctl snapshot: a running store into a file, the file checked, and a node made of it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -40,14 +41,13 @@ static bool wrote_fifty(void *ctx)
 }
 
 /* Runs tallyctl without a node; gives stdout, or fails the test unless the status is as expected. */
-static char *ctl(int status, const char *arguments)
+static const char *ctl(int status, const char *arguments)
 {
-	static char out[4096];
 	struct run_result r;
 	run_shell(&r, "'%s' %s", tallyctl_binary(), arguments);
 	if (r.status != status || (status && (r.err_size == 0 || strchr(r.err, '\n') != r.err + r.err_size - 1)))
 		cluster_fail("tallyctl %s: status %d, not %d: %s%s", arguments, r.status, status, r.out, r.err);
-	snprintf(out, sizeof(out), "%s", status ? r.err : r.out);
+	const char *out = intern(status ? r.err : r.out);
 	run_done(&r);
 	return out;
 }

@@ -1,6 +1,7 @@
 /* Files that grow while they are open: tail -f and tail -F, what that costs, and that nobody sees a mix. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -49,17 +50,15 @@ static void assert_tells(struct tail *t)
 }
 
 /* `how` is -f or -F. What is there at the start is told by the time of the return. */
-static struct tail *tail_start(const struct cluster *c, const char *how, const char *name, const char *text)
+static void tail_start(struct tail *t, const char *dir, const char *how, const char *name, const char *text)
 {
-	static struct tail t;
-	const char *const argv[] = {"sh",  "-c", "exec tail -n +1 -s 0.02 --max-unchanged-stats=1 \"$0\" \"$1\" 2>\"$2.errors\"", how, name,
-				    t.log, NULL};
-	snprintf(t.log, sizeof(t.log), "%s/tail%s", c->dir, how);
-	snprintf(t.expected, sizeof(t.expected), "%s", text);
-	t.pid = run_spawn(argv, t.log);
-	assert_true(t.pid > 0);
-	assert_tells(&t);
-	return &t;
+	const char *const argv[] = {
+		"sh", "-c", "exec tail -n +1 -s 0.02 --max-unchanged-stats=1 \"$0\" \"$1\" 2>\"$2.errors\"", how, name, t->log, NULL};
+	snprintf(t->log, sizeof(t->log), "%s/tail%s", dir, how);
+	snprintf(t->expected, sizeof(t->expected), "%s", text);
+	t->pid = run_spawn(argv, t->log);
+	assert_true(t->pid > 0);
+	assert_tells(t);
 }
 
 static void tail_end(struct tail *t)
@@ -87,17 +86,18 @@ static void append(struct tail *t, const char *name, const char *text)
 /* Lines of 4,000 bytes, so that a file grows out of its record and from block to block. */
 static const char *long_line(int i)
 {
-	static char line[4002];
+	char line[4002] = "";
 	memset(line, 'a' + i % 26, 4000);
 	line[4000] = '\n';
-	return line;
+	return intern(line);
 }
 
 static void a_file_that_grows_is_followed(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(mknod(at(c, writer, "log"), S_IFREG | 0644, 0), 0);
 	cluster_agree(c);
-	struct tail *t = tail_start(c, "-f", at(c, reader, "log"), "");
+	struct tail *t = &(struct tail){0};
+	tail_start(t, c->dir, "-f", at(c, reader, "log"), "");
 	append(t, at(c, writer, "log"), "from nothing\n");
 	append(t, at(c, writer, "log"), "in ");
 	append(t, at(c, writer, "log"), "two\n");
@@ -125,7 +125,8 @@ static void a_name_is_followed(struct cluster *c, int reader, int writer)
 {
 	assert_int_equal(file_write(at(c, writer, "name"), "the first file\n"), 0);
 	cluster_agree(c);
-	struct tail *t = tail_start(c, "-F", at(c, reader, "name"), "the first file\n");
+	struct tail *t = &(struct tail){0};
+	tail_start(t, c->dir, "-F", at(c, reader, "name"), "the first file\n");
 	append(t, at(c, writer, "name"), "its second line\n");
 	assert_int_equal(rename(at(c, writer, "name"), at(c, writer, "name.1")), 0);
 	append(t, at(c, writer, "name"), "the second file\n");
@@ -142,7 +143,8 @@ static void a_file_that_is_cut_is_followed(struct cluster *c, int reader, int wr
 {
 	assert_int_equal(file_write(at(c, writer, "cut"), "what was in it before\n"), 0);
 	cluster_agree(c);
-	struct tail *t = tail_start(c, "-f", at(c, reader, "cut"), "what was in it before\n");
+	struct tail *t = &(struct tail){0};
+	tail_start(t, c->dir, "-f", at(c, reader, "cut"), "what was in it before\n");
 	assert_int_equal(truncate(at(c, writer, "cut"), 0), 0);
 	append(t, at(c, writer, "cut"), "after the cut\n");
 	append(t, at(c, writer, "cut"), "and on\n");

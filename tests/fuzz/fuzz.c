@@ -1,4 +1,5 @@
 #include "tests/fuzz/fuzz.h"
+#include "tests/lib/intern.h"
 
 #include <fcntl.h>
 #include <ftw.h>
@@ -48,11 +49,9 @@ const char *fuzz_folder(void)
 
 const char *fuzz_path(const char *name)
 {
-	static char paths[8][128];
-	static unsigned next;
-	char *path = paths[next++ % 8];
-	snprintf(path, sizeof(paths[0]), "%s/%s", fuzz_folder(), name);
-	return path;
+	char path[128];
+	snprintf(path, sizeof(path), "%s/%s", fuzz_folder(), name);
+	return intern(path);
 }
 
 void fuzz_make(const char *path)

@@ -25,7 +25,7 @@ extern bool fuzz_weak_crc;
 
 /* An empty folder of this process, in memory if the machine has such a file system; it is removed when the process ends. */
 const char *fuzz_folder(void);
-/* A path in it. Lives until 8 calls later. */
+/* Returns a path in that folder. The string stays valid until the process ends. */
 const char *fuzz_path(const char *name);
 /* Removes what is below a folder, and the folder. */
 void fuzz_remove(const char *folder);

@@ -1,5 +1,6 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <errno.h>
@@ -118,7 +119,7 @@ struct cluster *cluster_up(int count, const char *options)
 
 void node_argv(const struct cluster *c, int i, const char **argv)
 {
-	static char options[2048];
+	char options[2048];
 	const struct cluster_node *n = &c->nodes[i];
 	size_t at = (size_t)snprintf(options, sizeof(options), "name=%s", n->name);
 	if (n->cluster[0])
@@ -134,21 +135,17 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", c->options);
 	if (n->options[0])
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", n->options);
-	static char enter[80], preload[sizeof(c->clock_library) + 16], clock[sizeof(c->dir) + 32];
 	int k = 0;
 	if (n->netns[0]) {
 		/* Not `ip netns exec`: that would hide the mount from us in a mount namespace of its own. */
-		snprintf(enter, sizeof(enter), "--net=%s", n->netns);
 		argv[k++] = "nsenter";
-		argv[k++] = enter;
+		argv[k++] = path("--net=%s", n->netns);
 		argv[k++] = "--";
 	}
 	if (c->clock_library[0]) {
-		snprintf(preload, sizeof(preload), "LD_PRELOAD=%s", c->clock_library);
-		snprintf(clock, sizeof(clock), "WRONG_CLOCK=%s/clock%d", c->dir, i);
 		argv[k++] = "env";
-		argv[k++] = preload;
-		argv[k++] = clock;
+		argv[k++] = path("LD_PRELOAD=%s", c->clock_library);
+		argv[k++] = path("WRONG_CLOCK=%s/clock%d", c->dir, i);
 	}
 	argv[k++] = tallyfs_binary();
 	argv[k++] = n->data;
@@ -156,7 +153,7 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		argv[k++] = n->mount;
 	argv[k++] = "-f";
 	argv[k++] = "-o";
-	argv[k++] = options;
+	argv[k++] = intern(options);
 	argv[k] = NULL;
 }
 

@@ -60,7 +60,8 @@ void cluster_start(struct cluster *c);
 struct cluster *cluster_up(int count, const char *options);
 int cluster_teardown(void **state);
 
-/* The command line of a node, for tests that start one in their own way: argv has room for 16 pointers; strings live until the next call. */
+/* Fills `argv`, which has room for 16 pointers, with the command line of a node.
+ * The strings stay valid as long as the cluster does. */
 void node_argv(const struct cluster *c, int i, const char **argv);
 /* Starts it and does not wait. */
 void node_spawn(struct cluster *c, int i);

@@ -1,6 +1,7 @@
 #include "tests/lib/faults.h"
 
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/mixed_load.h"
 #include "tests/lib/netns.h"
 #include "tests/lib/run.h"
@@ -55,7 +56,7 @@ bool fault_lets_read(enum fault_kind kind)
 
 const char *faults_disks(struct cluster *c, int megabytes)
 {
-	static char why[256];
+	char why[256];
 	struct run_result r;
 	disks = false;
 	for (int i = 0; i < c->count; i++) {
@@ -69,7 +70,7 @@ const char *faults_disks(struct cluster *c, int megabytes)
 		int status = r.status;
 		run_done(&r);
 		if (status != 0)
-			return why;
+			return intern(why);
 	}
 	disks = true;
 	return NULL;

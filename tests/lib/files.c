@@ -1,4 +1,5 @@
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/run.h"
 
 #include <dirent.h>
@@ -13,18 +14,14 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#define PATH_RING 32
-
 const char *path(const char *format, ...)
 {
-	static _Thread_local char ring[PATH_RING][PATH_MAX];
-	static _Thread_local unsigned next;
-	char *out = ring[next++ % PATH_RING];
+	char out[PATH_MAX];
 	va_list args;
 	va_start(args, format);
 	vsnprintf(out, PATH_MAX, format, args);
 	va_end(args);
-	return out;
+	return intern(out);
 }
 
 int file_put(const char *name, int flags, const void *data, size_t size)

@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* A path, printed into one of a few buffers of this thread: it lives until 32 calls later. */
+/* Formats a string shorter than PATH_MAX. It stays valid until the process ends: see intern.h. */
 const char *path(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* open (with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC), write, close. 0, or what the first of them that failed said. */

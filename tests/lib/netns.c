@@ -1,6 +1,7 @@
 #include "tests/lib/netns.h"
 
 #include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
 #include "tests/lib/run.h"
 
 #include <stdarg.h>
@@ -20,16 +21,13 @@ static struct {
 /* The host's namespace; that of the bridge is the one after the last. */
 const char *netns_name(int host)
 {
-	static char names[NETNS_HOSTS_MAX + 1][32];
-	snprintf(names[host], sizeof(names[host]), "tally%d-%d", (int)getpid(), host);
-	return names[host];
+	return path("tally%d-%d", (int)getpid(), host);
 }
 
 const char *netns_address(int host)
 {
-	static char addresses[NETNS_HOSTS_MAX][48];
-	snprintf(addresses[host], sizeof(addresses[host]), "10.%d.%d.%d", 100 + (int)getpid() / 256 % 100, (int)getpid() % 256, host + 1);
-	return addresses[host];
+	int pid = (int)getpid();
+	return path("10.%d.%d.%d", 100 + pid / 256 % 100, pid % 256, host + 1);
 }
 
 static bool runs(const char *script)

@@ -16,8 +16,9 @@
 #define TALLYCTL_LIMIT_MS 30000
 
 /* $variable, or `name` three folders above the test program: BUILD/tests/cluster/test_x -> BUILD/name. */
-static const char *find_program(const char *variable, const char *name, char *out)
+static const char *find_program(const char *variable, const char *name)
 {
+	char out[PATH_MAX];
 	const char *given = getenv(variable);
 	if (given && *given)
 		return given;
@@ -30,21 +31,17 @@ static const char *find_program(const char *variable, const char *name, char *ou
 		if (slash)
 			*slash = '\0';
 	}
-	size_t at = strlen(out);
-	snprintf(out + at, PATH_MAX - at, "/%s", name);
-	return out;
+	return path("%s/%s", out, name);
 }
 
 const char *tallyfs_binary(void)
 {
-	static _Thread_local char out[PATH_MAX];
-	return find_program("TALLYFS", "tallyfs", out);
+	return find_program("TALLYFS", "tallyfs");
 }
 
 const char *tallyctl_binary(void)
 {
-	static _Thread_local char out[PATH_MAX];
-	return find_program("TALLYCTL", "tallyctl", out);
+	return find_program("TALLYCTL", "tallyctl");
 }
 
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "store/mvcc/inside.h"
+#include "tests/lib/intern.h"
 
 #include <poll.h>
 
@@ -49,11 +50,9 @@ static inline uint64_t throw_dice(struct model *m, uint64_t sides)
 
 static inline const char *key_name(int key)
 {
-	static char name[4][16];
-	static int turn;
-	char *out = name[turn++ % 4];
-	snprintf(out, sizeof name[0], "%c/%d", "xy"[key % 2], key);
-	return out;
+	char out[16];
+	snprintf(out, sizeof out, "%c/%d", "xy"[key % 2], key);
+	return intern(out);
 }
 
 /* What a key shows at a revision; NULL: nothing. */

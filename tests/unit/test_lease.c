@@ -1,6 +1,7 @@
 #include "tests/unit/test_apply_store.h"
 
 #include "store/txn.h"
+#include "tests/lib/intern.h"
 
 #include <inttypes.h>
 
@@ -51,7 +52,7 @@ static int put_with(struct leased *x, const char *key, uint64_t lease)
 /* The keys of a lease, one after another, each with a blank behind it. */
 static const char *keys_of(struct leased *x, uint64_t id)
 {
-	static char out[1024];
+	char out[1024];
 	struct writer keys = {0};
 	uint32_t ttl_s;
 	int64_t remaining_ns;
@@ -64,7 +65,7 @@ static const char *keys_of(struct leased *x, uint64_t id)
 		size += (size_t)snprintf(out + size, sizeof(out) - size, "%.*s ", (int)key.size, (const char *)key.data);
 	}
 	writer_free(&keys);
-	return out;
+	return intern(out);
 }
 
 static void a_lease_ends_with_all_its_keys_in_one_revision(void **state)

@@ -2,6 +2,7 @@
 #include "tests/unit/test_apply_store.h"
 
 #include "store/txn.h"
+#include "tests/lib/intern.h"
 
 #include <inttypes.h>
 #include <sys/xattr.h>
@@ -19,7 +20,7 @@ static int unlink_of(struct world *w, const char *key)
 /* All names of the file at `key`, each followed by a blank. They must agree in all that is the file's. */
 static const char *names_of(struct world *w, const char *key)
 {
-	static char out[1024];
+	char out[1024];
 	struct record file = stat_of(w, key);
 	struct mvcc_list names;
 	size_t size = 0;
@@ -42,7 +43,7 @@ static const char *names_of(struct world *w, const char *key)
 		size += (size_t)snprintf(out + size, sizeof(out) - size, "%s ", names.names[i].name);
 	}
 	mvcc_list_done(&names);
-	return out;
+	return intern(out);
 }
 
 /* Events from a revision on: REV p KEY, p+ if the key is new, p= if only attributes changed; REV d KEY; REV r OLD NEW. */
@@ -67,11 +68,11 @@ static void tell(void *ctx, const struct mvcc_event *e)
 /* Those of the last revision. */
 static const char *events(struct world *w)
 {
-	static struct told t;
+	struct told t;
 	struct rev from = {mvcc_revision(w->m), 0};
 	t = (struct told){.size = 0};
 	assert_int_equal(mvcc_events(w->m, &from, 1000, tell, &t), 0);
-	return t.text;
+	return intern(t.text);
 }
 
 static void a_second_name_leads_to_the_same_file(void **state)

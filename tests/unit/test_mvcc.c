@@ -1,5 +1,6 @@
 /* What is written can be read: now, at every revision, before and after a commit, and after a restart. */
 #include "test_mvcc.h"
+#include "tests/lib/intern.h"
 
 static void a_new_store_has_a_root_and_nothing_else(void **state)
 {
@@ -243,10 +244,10 @@ static int see(void *ctx, const struct record *r)
 
 static const char *range(struct fixture *f, const char *start, const char *stop, uint64_t rev, uint64_t limit, size_t stop_after)
 {
-	static struct seen s;
+	struct seen s;
 	s = (struct seen){.stop_after = stop_after};
 	assert_int_equal(mvcc_range(f->m, text(start), text(stop), rev, limit, see, &s), 0);
-	return s.text;
+	return intern(s.text);
 }
 
 static uint64_t count_of(struct fixture *f, const char *start, const char *stop, uint64_t rev)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "store/mvcc/mvcc.h"
+#include "tests/lib/intern.h"
 
 #define CLUSTER 0xc0ffee
 
@@ -151,10 +152,10 @@ static inline uint64_t touch_dir(struct fixture *f, const char *key, uint32_t nl
 	return end(f);
 }
 
-/* The file's content at a revision, or an error's name; good until the next call. */
+/* Returns the file's content at a revision, or the name of an error. */
 static inline const char *content(struct fixture *f, const char *key, uint64_t rev)
 {
-	static char buffer[8192];
+	char buffer[8192];
 	struct record r = {0};
 	int error = mvcc_get(f->m, text(key), rev, &r);
 	if (error == -ENOENT)
@@ -166,13 +167,13 @@ static inline const char *content(struct fixture *f, const char *key, uint64_t r
 	assert_true(n >= 0);
 	buffer[n] = 0;
 	record_done(&r);
-	return buffer;
+	return intern(buffer);
 }
 
 /* The names in a directory, each followed by a blank. */
 static inline const char *names(struct fixture *f, const char *dir, uint64_t rev)
 {
-	static char buffer[4096];
+	char buffer[4096];
 	struct mvcc_list l = {0};
 	int error = mvcc_list(f->m, text(dir), rev, &l);
 	if (error)
@@ -181,7 +182,7 @@ static inline const char *names(struct fixture *f, const char *dir, uint64_t rev
 	for (size_t i = 0, at = 0; i < l.count; i++)
 		at += (size_t)snprintf(buffer + at, sizeof buffer - at, "%s ", l.names[i].name);
 	mvcc_list_done(&l);
-	return buffer;
+	return intern(buffer);
 }
 
 #endif

@@ -1,5 +1,6 @@
 /* Large files in blocks, and large writes in stages. */
 #include "test_mvcc.h"
+#include "tests/lib/intern.h"
 
 #define BLOCK MVCC_BLOCK_BYTES
 
@@ -235,12 +236,12 @@ static int collect(void *ctx, struct span data)
 
 static const char *staged(struct fixture *f, const struct stage_id *id)
 {
-	static char all[256];
+	char all[256];
 	all[0] = 0;
 	begin(f);
 	int error = mvcc_stage_read(f->m, id, collect, all);
 	end(f);
-	return error == -ENOENT ? "ENOENT" : error ? "?" : all;
+	return error == -ENOENT ? "ENOENT" : error ? "?" : intern(all);
 }
 
 static void chunks_come_back_in_order_from_wherever_they_are(void **state)

@@ -18,6 +18,7 @@
  *   state                a line a member
  *   # comment */
 #include "tests/unit/test_raft_net_members.h"
+#include "tests/lib/intern.h"
 
 #include <ctype.h>
 
@@ -137,7 +138,7 @@ static void run_line(struct net **n, const char *line, FILE *out)
 	}
 }
 
-static char *read_file(const char *path)
+static const char *read_file(const char *path)
 {
 	static char text[1 << 18];
 	FILE *f = fopen(path, "r");
@@ -146,7 +147,7 @@ static char *read_file(const char *path)
 	size_t size = fread(text, 1, sizeof(text) - 1, f);
 	fclose(f);
 	text[size] = 0;
-	return text;
+	return intern(text);
 }
 
 /* The scenario with what happens now below each command. */
@@ -186,7 +187,8 @@ static void first_difference(const char *expected, const char *found)
 
 static void check(const char *path)
 {
-	char *expected = read_file(path), *found = run_scenario(expected);
+	const char *expected = read_file(path);
+	char *found = run_scenario(expected);
 	const char *mode = getenv("RAFT_GOLDEN");
 	if (mode && !strcmp(mode, "write")) {
 		FILE *f = fopen(path, "w");

@@ -3,6 +3,7 @@
 #define TALLY_TESTS_UNIT_TEST_RAFT_NET_MEMBERS_H
 
 #include "tests/unit/test_raft_net.h"
+#include "tests/lib/intern.h"
 
 #include <errno.h>
 
@@ -38,11 +39,11 @@ NET_FN char *net_put_ids(char *at, char mark, const uint64_t *ids, uint32_t coun
 
 NET_FN const char *net_members_text(const struct raft_members *m)
 {
-	static char text[64];
+	char text[64];
 	char *at = net_put_ids(text, 0, m->voters, m->voters_count);
 	at = net_put_ids(at, '/', m->outgoing, m->outgoing_count);
 	net_put_ids(at, '+', m->learners, m->learners_count);
-	return text;
+	return intern(text);
 }
 
 /* What is in force on a member. */

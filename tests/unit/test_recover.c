@@ -3,6 +3,7 @@
 #include "store/folders.h"
 #include "store/mvcc/dump.h"
 #include "store/recover.h"
+#include "tests/lib/intern.h"
 
 #include <errno.h>
 #include <ftw.h>
@@ -28,9 +29,9 @@ struct fixture {
 
 static const char *below(const struct fixture *f, const char *folder)
 {
-	static char path[FOLDER_PATH_BYTES];
+	char path[FOLDER_PATH_BYTES];
 	folder_path(f->data, folder, path);
-	return path;
+	return intern(path);
 }
 
 static bool exists(const struct fixture *f, const char *folder)

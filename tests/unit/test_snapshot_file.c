@@ -2,6 +2,7 @@
 #include "tests/unit/test_mvcc.h"
 
 #include "store/snapshot_file.h"
+#include "tests/lib/intern.h"
 
 #include <fcntl.h>
 
@@ -9,16 +10,16 @@ static char why[512];
 
 static const char *file_path(const struct fixture *f)
 {
-	static char path[300];
+	char path[300];
 	snprintf(path, sizeof path, "%s.snap", f->dir);
-	return path;
+	return intern(path);
 }
 
 static const char *temporary_path(const struct fixture *f)
 {
-	static char path[310];
+	char path[310];
 	snprintf(path, sizeof path, "%s.tmp", file_path(f));
-	return path;
+	return intern(path);
 }
 
 static struct snapshot_file *create(struct fixture *f, struct span manifest)

@@ -10,6 +10,7 @@
 #include "store/salvage.h"
 #include "store/survivor.h"
 #include "tests/lib/files.h"
+#include "tests/lib/intern.h"
 #include "tests/lib/port.h"
 #include "tests/lib/run.h"
 
@@ -316,7 +317,7 @@ static void a_second_daemon_on_the_same_data_is_refused(void **state)
 /* The last name in DATA of which `watch` has told. */
 static const char *last_event(int watch)
 {
-	static union {
+	union {
 		struct inotify_event event;
 		char bytes[65536];
 	} told;
@@ -325,7 +326,7 @@ static const char *last_event(int watch)
 	assert_true(size > 0);
 	for (ssize_t at = 0; at < size; at += (ssize_t)(sizeof(*e) + e->len))
 		e = (const struct inotify_event *)(told.bytes + at);
-	return e->name;
+	return intern(e->name);
 }
 
 static void a_start_that_fails_on_new_data_leaves_it_new(void **state)

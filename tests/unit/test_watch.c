@@ -1,6 +1,7 @@
 #include "tests/unit/test_apply_store.h"
 
 #include "store/watch.h"
+#include "tests/lib/intern.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -27,10 +28,10 @@ static int hub_teardown(void **state)
 	return teardown(state);
 }
 
-/* Reads until the watcher is not ready any more; the lines, as a string that lives until the next call. */
+/* Reads until the watcher is no longer ready, and returns the lines. */
 static const char *lines_of(struct watched *x, struct watch *w, size_t soft, size_t hard)
 {
-	static char text[1 << 16];
+	char text[1 << 16];
 	struct watch_batch b = {.format = watch_format_line, .bytes_soft = soft, .bytes_hard = hard};
 	size_t size = 0;
 	do {
@@ -44,7 +45,7 @@ static const char *lines_of(struct watched *x, struct watch *w, size_t soft, siz
 	} while (watch_ready(x->h, w));
 	text[size] = '\0';
 	writer_free(&b.out);
-	return text;
+	return intern(text);
 }
 
 static const char *all_lines(struct watched *x, struct watch *w)
