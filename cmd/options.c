@@ -1,5 +1,6 @@
 #include "cmd/options.h"
 
+#include "base/log.h"
 #include "base/loopback.h"
 #include "cmd/cluster_option.h"
 #include "cmd/quantity.h"
@@ -249,6 +250,16 @@ static int on_allow_other(struct options *o, const char *value, char *why, size_
 	return set_flag(&o->allow_other, true, "allow_other", value, why, why_size);
 }
 
+static int on_allow_suid(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_flag(&o->allow_suid, true, "allow_suid", value, why, why_size);
+}
+
+static int on_allow_dev(struct options *o, const char *value, char *why, size_t why_size)
+{
+	return set_flag(&o->allow_dev, true, "allow_dev", value, why, why_size);
+}
+
 static int on_acl(struct options *o, const char *value, char *why, size_t why_size)
 {
 	return set_flag(&o->acl, true, "acl", value, why, why_size);
@@ -324,6 +335,8 @@ static const struct option_rule rules[] = {
 	{"rw", on_rw},
 	{"remount", on_remount},
 	{"allow_other", on_allow_other},
+	{"allow_suid", on_allow_suid},
+	{"allow_dev", on_allow_dev},
 	{"acl", on_acl},
 	{"noacl", on_noacl},
 	{"fsname", on_fsname},
@@ -364,7 +377,14 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 			 has_value && o->store.members_count == 1 ? "; members of cluster= are separated by /" : "");
 		return -EINVAL;
 	}
-	return pass_word(o, name, why, why_size);
+	/* mount.fuse3 adds suid and dev by itself, so they do not tell what the operator wants. */
+	if (strcmp(name, "suid") == 0)
+		o->ignored_suid = true;
+	else if (strcmp(name, "dev") == 0)
+		o->ignored_dev = true;
+	else
+		return pass_word(o, name, why, why_size);
+	return 0;
 }
 
 static int set_option(struct options *o, char *text, char *why, size_t why_size)
@@ -543,4 +563,29 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
 		free(copy);
 	}
 	return error;
+}
+
+void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX])
+{
+	const char *suid = o->allow_suid ? "suid" : "nosuid";
+	const char *dev = o->allow_dev ? "dev" : "nodev";
+	const char *comma = o->mount_words[0] ? "," : "";
+
+	/* Later words override earlier ones. */
+	snprintf(out, OPTIONS_WORDS_MAX, "%s,%s%s%s", suid, dev, comma, o->mount_words);
+}
+
+static void warn_ignored(const char *name)
+{
+	log_warn("option %s is ignored, because mount.fuse3 adds it by itself: "
+		 "write allow_%s if you need it, or else no%s",
+		 name, name, name);
+}
+
+void options_warn_ignored(const struct options *o)
+{
+	if (o->ignored_suid && !o->allow_suid)
+		warn_ignored("suid");
+	if (o->ignored_dev && !o->allow_dev)
+		warn_ignored("dev");
 }

@@ -17,6 +17,10 @@ struct options {
 	bool remount; /* what is mounted is to be changed: ro and the words of mount(8) are all that counts */
 	bool read_only;
 	bool allow_other;
+	bool allow_suid;
+	bool allow_dev;
+	bool ignored_suid; /* The option suid was given. It has no effect. */
+	bool ignored_dev;  /* The option dev was given. It has no effect. */
 	bool acl;
 	uint32_t max_threads;
 	uint32_t lock_ttl_s;
@@ -42,5 +46,13 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 /* Of mount -o remount, with a command line that options_parse took, and the options of the daemon that runs: -EINVAL, and one line in `why` that names
  * the option, if one would have to change that only a new mount can change. */
 int options_check_remount(int argc, char **argv, const struct options *running, char *why, size_t why_size);
+
+#define OPTIONS_WORDS_MAX (OPTIONS_TEXT_MAX + 16)
+
+/* Writes the options for the kernel into `out`, separated by commas. They contain nosuid and
+ * nodev, unless allow_suid and allow_dev lift them. A nosuid or nodev that was given stays. */
+void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
+/* Logs a warning for suid and for dev, if the option was given and has no effect. */
+void options_warn_ignored(const struct options *o);
 
 #endif

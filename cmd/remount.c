@@ -1,5 +1,6 @@
 #include "cmd/remount.h"
 
+#include "base/log.h"
 #include "cmd/holder.h"
 #include "fs/fs.h"
 
@@ -31,9 +32,19 @@ static bool find_running(const char *data, struct options *out)
 int remount(const struct options *o, int argc, char **argv, char *why, size_t why_size)
 {
 	static struct options running;
-	int error = 0;
+	struct options wanted = *o;
+	char words[OPTIONS_WORDS_MAX];
 
-	if (find_running(o->data, &running))
-		error = options_check_remount(argc, argv, &running, why, why_size);
-	return error ? error : mountpoint_remount(o->mountpoint, o->read_only, o->mount_words, why, why_size);
+	if (find_running(o->data, &running)) {
+		int error = options_check_remount(argc, argv, &running, why, why_size);
+		if (error)
+			return error;
+		/* Without a line in fstab, mount(8) repeats only what the kernel shows. */
+		wanted.allow_suid = running.allow_suid;
+		wanted.allow_dev = running.allow_dev;
+	}
+	log_setup(o->name, LOG_LEVEL_WARN, true);
+	options_warn_ignored(&wanted);
+	options_mount_words(&wanted, words);
+	return mountpoint_remount(o->mountpoint, o->read_only, words, why, why_size);
 }

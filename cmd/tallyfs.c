@@ -55,6 +55,7 @@ static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION..
 			    "  inotify                           changes of other machines raise inotify events here\n"
 			    "  nomount                           run a node without a file system\n"
 			    "  noacl                             ignore POSIX ACLs on this mount\n"
+			    "  allow_suid, allow_dev             lift the default nosuid, nodev\n"
 			    "  max_threads=N                     threads that take requests (4)\n"
 			    "  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
 
@@ -63,6 +64,7 @@ struct daemon {
 	char mountpoint[PATH_MAX];  /* absolute */
 	char data[PATH_MAX];        /* absolute */
 	char secret_file[PATH_MAX]; /* absolute; empty: none */
+	char mount_words[OPTIONS_WORDS_MAX];
 	struct secret *secret;
 	struct rekey rekey;
 	struct daemonize background;
@@ -209,7 +211,7 @@ static int mount_it(struct daemon *d)
 	struct fs_config config = {
 		.mountpoint = d->mountpoint,
 		.fsname = o->fsname[0] ? o->fsname : d->data,
-		.mount_options = o->mount_words,
+		.mount_options = d->mount_words,
 		.linearizable = !o->store.serial,
 		.read_only = o->read_only,
 		.allow_other = o->allow_other,
@@ -225,6 +227,8 @@ static int mount_it(struct daemon *d)
 		.ready_ctx = d,
 	};
 
+	options_warn_ignored(o);
+	options_mount_words(o, d->mount_words);
 	int error = fs_mount(d->store, &config, &d->fs, d->why, WHY_SIZE);
 	if (!error) {
 		d->device = fs_device(d->fs);

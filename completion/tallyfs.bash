@@ -17,7 +17,8 @@ _tallyfs() {
 		*=*) how=(-W '') ;;
 		*) how=(-W 'consistency= degraded= name= cluster= listen= client= metrics= secret= timeout=
 			heartbeat= election= lock_ttl= publish_idle= max_file= quota= retain= rev_mark= inotify
-			nomount ro rw remount allow_other acl noacl fsname= max_threads= max_read=') ;;
+			nomount ro rw remount allow_other allow_suid allow_dev acl noacl
+			fsname= max_threads= max_read=') ;;
 		esac
 	elif [[ $cur == -* ]]; then
 		how=(-W '-o -f -d -V -h --version --help')

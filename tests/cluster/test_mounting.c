@@ -15,6 +15,7 @@
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -196,6 +197,71 @@ static void what_is_mounted_can_be_made_read_only_and_writable_again(void **stat
 	expect_shell(path("umount %s", m));
 	expect_ended();
 	adopt(false);
+}
+
+/* Runs `command`. Of ST_NOSUID and ST_NODEV, the mount must then have exactly `flags`. */
+static void expect_flags(const struct cluster *c, const char *command, unsigned long flags)
+{
+	struct statvfs st;
+	expect_shell(command);
+	assert_true(mount_answers(c->nodes[0].mount));
+	assert_int_equal(statvfs(c->nodes[0].mount, &st), 0);
+	unsigned long found = st.f_flag & (ST_NOSUID | ST_NODEV);
+	if (found != flags)
+		cluster_fail("%s: flags %lu instead of %lu", command, found, flags);
+}
+
+/* The mount keeps `flags` through a remount, with and without its line in fstab. */
+static void expect_lasting_flags(const struct cluster *c, const char *command, unsigned long flags)
+{
+	const char *m = c->nodes[0].mount;
+	expect_flags(c, command, flags);
+	expect_flags(c, path("mount -o remount,ro %s", m), flags);
+	assert_int_equal(file_write("/etc/fstab", ""), 0);
+	expect_flags(c, path("mount -o remount,rw %s", m), flags);
+	expect_shell(path("umount %s", m));
+	expect_ended();
+}
+
+static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
+{
+	static const struct {
+		const char *options;
+		unsigned long flags;
+	} cases[] = {
+		{"name=n1,allow_other,_netdev", ST_NOSUID | ST_NODEV},
+		{"name=n1,suid,dev", ST_NOSUID | ST_NODEV},
+		{"name=n1,allow_suid", ST_NODEV},
+		{"name=n1,allow_dev", ST_NOSUID},
+		{"name=n1,nosuid,nodev,allow_suid,allow_dev", ST_NOSUID | ST_NODEV},
+	};
+	(void)state;
+	struct cluster *c = folders();
+	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
+	const char *helper = path("%s/mount.tallyfs", c->dir);
+	expect_shell(path("sed 's|@PREFIX@|/usr/local|' system/mount.tallyfs > %s", helper));
+	adopt(true);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		const char *arguments = path("%s %s -o %s", data, m, cases[i].options);
+		write_fstab(c, cases[i].options);
+		expect_lasting_flags(c, path("mount %s", m), cases[i].flags);
+		expect_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
+		expect_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
+	}
+	adopt(false);
+}
+
+static void the_log_tells_that_suid_is_ignored(void **state)
+{
+	char log[8192];
+	(void)state;
+	struct cluster *c = folders();
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "suid");
+	cluster_start(c);
+	assert_true(file_read(c->nodes[0].log, log, sizeof(log)) > 0);
+	assert_non_null(strstr(log, "option suid is ignored"));
+	assert_non_null(strstr(log, "allow_suid"));
+	assert_null(strstr(log, "option dev"));
 }
 
 static void it_starts_from_anywhere_and_outlives_where_it_started(void **state)
@@ -452,6 +518,8 @@ int main(void)
 		STORY(what_mount_8_is_told_wrong_is_said_in_a_line),
 		STORY(a_line_of_fstab_mounts_it),
 		STORY(what_is_mounted_can_be_made_read_only_and_writable_again),
+		STORY(a_mount_is_nosuid_and_nodev_unless_allowed),
+		STORY(the_log_tells_that_suid_is_ignored),
 		STORY(it_starts_from_anywhere_and_outlives_where_it_started),
 		STORY(any_name_will_do_for_a_mount_point),
 		STORY(what_fuse_8_offers_besides_works),
