@@ -1,4 +1,5 @@
 /* Asking the cluster, and saying what went wrong. */
+#include "base/escape.h"
 #include "cmd/ctl.h"
 #include "cmd/progress.h"
 
@@ -17,10 +18,7 @@ void ctl_say(const char *format, ...)
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	for (char *c = text; *c; c++) {
-		if ((unsigned char)*c < ' ' || *c == 0x7f)
-			*c = ' ';
-	}
+	escape_message(text);
 	progress_break();
 	fprintf(stderr, "tallyctl: %s\n", text);
 }

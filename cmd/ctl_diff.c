@@ -1,11 +1,10 @@
 /* tallyctl diff, and the changes that --dry-run prints. diff(1) finds the changed lines. */
+#include "base/escape.h"
 #include "cmd/ctl_json.h"
 #include "cmd/ctl_when.h"
 #include "cmd/listing.h"
 #include "cmd/table.h"
-#include "store/watch.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
@@ -49,7 +48,7 @@ static void diff_print_key(struct span key)
 {
 	struct writer w = {0};
 
-	watch_escape(&w, key);
+	escape_name(&w, key);
 	fwrite(w.data, 1, w.size, stdout);
 	writer_free(&w);
 }
@@ -111,7 +110,6 @@ static int diff_run(FILE *files[SIDES + 1])
 /* Any user may have written the lines, so a terminal gets none of their control characters. */
 static void diff_print_lines(const struct difference *d, FILE *from)
 {
-	bool terminal = isatty(STDOUT_FILENO);
 	char *line = NULL;
 	size_t capacity = 0;
 
@@ -128,8 +126,7 @@ static void diff_print_lines(const struct difference *d, FILE *from)
 				  : *line == '@' ? COLOUR_CYAN
 						 : COLOUR_NONE),
 		      stdout);
-		for (const char *c = line; *c && *c != '\n'; c++)
-			putchar(terminal && *c != '\t' && iscntrl((unsigned char)*c) ? '?' : *c);
+		terminal_print_content((struct span){line, strcspn(line, "\n")});
 		puts(colour_code(COLOUR_NONE));
 	}
 	free(line);

@@ -49,12 +49,12 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 {
 	bool keys_only = o->given & GIVEN_KEYS_ONLY;
 
-	/* A single key gives its value as it is stored, as cat does. */
+	/* A single key gives only its value, without a newline after it. */
 	if (keys_only || (o->given & GIVEN_PREFIX))
 		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
 	if (keys_only)
 		return;
-	fwrite(kv->value.data ? kv->value.data : "", 1, kv->value.size, stdout);
+	terminal_print_content(kv->value);
 	if (o->given & GIVEN_PREFIX)
 		putchar('\n');
 }

@@ -1,30 +1,15 @@
 #include "cmd/ctl_json.h"
 
+#include "base/escape.h"
+
 #include <stdio.h>
-
-/* The length of the UTF-8 sequence at p (RFC 3629: no overlong forms, no surrogates, at most U+10FFFF), or 0. */
-static size_t sequence_length(const unsigned char *p, size_t left)
-{
-	size_t n = p[0] < 0x80 ? 1 : p[0] >= 0xc2 && p[0] <= 0xdf ? 2 : (p[0] & 0xf0) == 0xe0 ? 3 : p[0] >= 0xf0 && p[0] <= 0xf4 ? 4 : 0;
-
-	if (n == 0 || n > left)
-		return 0;
-	for (size_t i = 1; i < n; i++) {
-		if ((p[i] & 0xc0) != 0x80)
-			return 0;
-	}
-	if ((p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xed && p[1] > 0x9f) || (p[0] == 0xf0 && p[1] < 0x90) ||
-	    (p[0] == 0xf4 && p[1] > 0x8f))
-		return 0;
-	return n;
-}
 
 bool json_is_utf8(struct span s)
 {
 	const unsigned char *p = s.data;
 
 	for (size_t at = 0; at < s.size;) {
-		size_t n = sequence_length(p + at, s.size - at);
+		size_t n = escape_utf8_size(p + at, s.size - at);
 		if (n == 0)
 			return false;
 		at += n;
@@ -52,9 +37,11 @@ void json_string(struct span s)
 
 	putchar('"');
 	for (size_t at = 0; at < s.size;) {
-		size_t n = sequence_length(p + at, s.size - at);
+		size_t n = escape_utf8_size(p + at, s.size - at);
 		if (n == 1)
 			put_ascii(p[at]);
+		else if (n == 2 && p[at] == 0xc2 && p[at + 1] < 0xa0) /* a C1 control */
+			printf("\\u%04x", p[at + 1]);
 		else if (n > 1)
 			fwrite(p + at, 1, n, stdout);
 		else

@@ -2,6 +2,7 @@
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
+#include "cmd/table.h"
 #include "store/lease.h"
 
 #include <errno.h>
@@ -140,7 +141,7 @@ static void keys_print(const struct ctl *ctl, struct reader *in)
 		if (json)
 			json_string(key);
 		else
-			fwrite(key.data, 1, key.size, stdout);
+			terminal_print_name(key);
 	}
 	printf("%s", json ? "]" : "])");
 }

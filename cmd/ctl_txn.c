@@ -1,6 +1,7 @@
 /* tallyctl txn: a transaction from stdin. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
+#include "cmd/table.h"
 #include "cmd/txn_text.h"
 
 #include <errno.h>
@@ -19,9 +20,9 @@ static void result_text(const struct txn_op *op, const struct kv *kv)
 	} else if (op->type == TXN_DELETE) {
 		printf("%" PRIu64 "\n", kv->size);
 	} else if (!(kv->flags & KV_DELETED)) {
-		fwrite(op->key.data, 1, op->key.size, stdout);
+		terminal_print_name(op->key);
 		putchar('\n');
-		fwrite(kv->value.data ? kv->value.data : "", 1, kv->value.size, stdout);
+		terminal_print_content(kv->value);
 		putchar('\n');
 	}
 }

@@ -1,6 +1,6 @@
 /* A cell waits in `cells` as: u8 colour, u32 width, u32 length, escaped text. ROW_END follows the last cell of a row. */
 #include "cmd/table.h"
-#include "store/watch.h"
+#include "base/escape.h"
 
 #include <assert.h>
 #include <locale.h>
@@ -32,6 +32,32 @@ const char *colour_code(enum colour colour)
 		coloured = terminal_capable(STDOUT_FILENO) && !(no && *no);
 	}
 	return coloured ? codes[colour] : "";
+}
+
+static void terminal_print(struct span text, void (*escape)(struct writer *, struct span))
+{
+	static int terminal = -1;
+	struct writer escaped = {0};
+
+	if (terminal < 0)
+		terminal = isatty(STDOUT_FILENO);
+	if (terminal) {
+		escape(&escaped, text);
+		text = (struct span){escaped.data, escaped.size};
+	}
+	if (text.size > 0)
+		fwrite(text.data, 1, text.size, stdout);
+	writer_free(&escaped);
+}
+
+void terminal_print_name(struct span name)
+{
+	terminal_print(name, escape_name);
+}
+
+void terminal_print_content(struct span content)
+{
+	terminal_print(content, escape_content);
 }
 
 /* The columns that UTF-8 text takes on a terminal. */
@@ -131,7 +157,7 @@ void table_cell(struct table *t, enum colour colour, const char *format, ...)
 	va_end(args);
 	for (char *rest = text; rest;) {
 		const char *word = strsep(&rest, " ");
-		watch_escape(&escaped, (struct span){word, strlen(word)});
+		escape_name(&escaped, (struct span){word, strlen(word)});
 		if (rest)
 			writer_u8(&escaped, ' ');
 	}
@@ -142,7 +168,7 @@ void table_name(struct table *t, enum colour colour, struct span name)
 {
 	struct writer escaped = {0};
 
-	watch_escape(&escaped, name);
+	escape_name(&escaped, name);
 	table_add(t, colour, &escaped);
 }
 

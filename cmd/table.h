@@ -18,6 +18,11 @@ bool terminal_capable(int fd);
 /* What begins a colour on stdout; COLOUR_NONE ends it. "" unless stdout is a capable terminal and NO_COLOR is unset or empty. */
 const char *colour_code(enum colour colour);
 
+/* These print bytes that a user chose. A terminal gets them escaped, as base/escape.h describes.
+ * A pipe or a file gets them exactly. */
+void terminal_print_name(struct span name);
+void terminal_print_content(struct span content);
+
 struct table {
 	bool aligned; /* stdout is a terminal. Set it before the first row to get heading and alignment anyway. */
 	/* The rest is private. */

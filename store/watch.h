@@ -75,7 +75,5 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b);
 
 /* A line: REV put KEY, REV delete KEY, REV rename OLD NEW, with tabs between and names escaped as in ls -b. */
 void watch_format_line(struct writer *out, const struct mvcc_event *e);
-/* A name escaped as in ls -b: what is not printable, backslashes and blanks. */
-void watch_escape(struct writer *out, struct span name);
 
 #endif

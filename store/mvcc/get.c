@@ -1,6 +1,6 @@
+#include "base/escape.h"
 #include "store/mvcc/inside.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,18 +82,12 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 	return 0;
 }
 
-void mvcc_make_printable(char *text)
-{
-	for (; *text; text++)
-		*text = iscntrl((unsigned char)*text) ? '?' : *text;
-}
-
 void mvcc_note_damage(struct mvcc *m, struct span key)
 {
 	pthread_mutex_lock(&m->committer.lock);
 	if (!atomic_load(&m->damaged)) {
 		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size, (const char *)key.data);
-		mvcc_make_printable(m->damaged_key);
+		escape_message(m->damaged_key);
 	}
 	atomic_store(&m->damaged, true);
 	pthread_mutex_unlock(&m->committer.lock);

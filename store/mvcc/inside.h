@@ -106,8 +106,6 @@ void mvcc_publish(struct mvcc *m);
 
 /* With the lock: the last main revision that a read at `rev_main` sees. -ENOENT, -ENODATA as in mvcc.h. */
 int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out);
-/* For a line that a user reads: without control characters. */
-void mvcc_make_printable(char *text);
 /* Something of this key failed its checksum. */
 void mvcc_note_damage(struct mvcc *m, struct span key);
 /* Reads the record at a revision that the index has shown for `bound`. -ENODATA if the floor has risen above that since. */

@@ -1,4 +1,5 @@
 /* Taking out of a damaged store what fails its checksum, so that the rest opens. */
+#include "base/escape.h"
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -16,7 +17,7 @@ static void salvage_tell(struct salvage *s, const char *what, struct span name)
 {
 	char line[512];
 	snprintf(line, sizeof line, "%s%.*s", what, (int)name.size, (const char *)name.data);
-	mvcc_make_printable(line);
+	escape_message(line);
 	s->events->lost(s->events->ctx, line);
 	s->dropped++;
 }

@@ -1,3 +1,4 @@
+#include "base/escape.h"
 #include "tests/unit/test_apply_store.h"
 
 #include "store/watch.h"
@@ -284,7 +285,7 @@ static void names_are_escaped_as_ls_does(void **state)
 {
 	(void)state;
 	struct writer out = {0};
-	watch_escape(&out, text("a b\\c\n\t\a\b\f\r\v\033\177\"'\303\251\302\205\377\340\240\200z"));
+	escape_name(&out, text("a b\\c\n\t\a\b\f\r\v\033\177\"'\303\251\302\205\377\340\240\200z"));
 	writer_u8(&out, 0);
 	assert_string_equal((const char *)out.data, "a\\ b\\\\c\\n\\t\\a\\b\\f\\r\\v\\033\\177\"'\303\251\\302\\205\\377\340\240\200z");
 	writer_free(&out);

@@ -1,0 +1,90 @@
+#include "base/escape.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static size_t escape_announced_size(unsigned char first)
+{
+	if (first < 0x80)
+		return 1;
+	if (first < 0xc2 || first > 0xf4)
+		return 0;
+	return first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
+}
+
+size_t escape_utf8_size(const unsigned char *p, size_t left)
+{
+	size_t size = escape_announced_size(p[0]);
+
+	if (size > left)
+		return 0;
+	for (size_t i = 1; i < size; i++) {
+		if ((p[i] & 0xc0) != 0x80)
+			return 0;
+	}
+	bool overlong = (p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xf0 && p[1] < 0x90);
+	bool surrogate = p[0] == 0xed && p[1] > 0x9f;
+	bool beyond_unicode = p[0] == 0xf4 && p[1] > 0x8f;
+	return overlong || surrogate || beyond_unicode ? 0 : size;
+}
+
+/* Returns the size of the character at `p`, or 0 if it is not printable. */
+static size_t escape_printable_size(const unsigned char *p, size_t left)
+{
+	size_t size = escape_utf8_size(p, left);
+	bool c1 = size == 2 && p[0] == 0xc2 && p[1] < 0xa0;
+
+	return p[0] < ' ' || p[0] == 0x7f || c1 ? 0 : size;
+}
+
+static void escape_byte(struct writer *out, unsigned char c)
+{
+	static const char from[] = "\a\b\f\n\r\t\v\\ ";
+	static const char to[] = "abfnrtv\\ ";
+	const char *known = c ? strchr(from, c) : NULL;
+	char text[8];
+
+	if (known)
+		snprintf(text, sizeof(text), "\\%c", to[known - from]);
+	else
+		snprintf(text, sizeof(text), "\\%03o", c);
+	writer_raw(out, text, strlen(text));
+}
+
+static void escape_span(struct writer *out, struct span text, bool is_name)
+{
+	const unsigned char *p = text.data;
+
+	for (size_t at = 0; at < text.size;) {
+		size_t size = escape_printable_size(p + at, text.size - at);
+		if (is_name && (p[at] == ' ' || p[at] == '\\'))
+			size = 0;
+		if (!is_name && (p[at] == '\t' || p[at] == '\n'))
+			size = 1;
+		if (size > 0)
+			writer_raw(out, p + at, size);
+		else
+			escape_byte(out, p[at]);
+		at += size > 0 ? size : 1;
+	}
+}
+
+void escape_name(struct writer *out, struct span name)
+{
+	escape_span(out, name, true);
+}
+
+void escape_content(struct writer *out, struct span content)
+{
+	escape_span(out, content, false);
+}
+
+void escape_message(char *message)
+{
+	for (size_t at = 0, end = strlen(message); at < end;) {
+		size_t size = escape_printable_size((const unsigned char *)message + at, end - at);
+		if (size == 0)
+			message[at] = '?';
+		at += size > 0 ? size : 1;
+	}
+}
