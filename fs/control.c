@@ -45,6 +45,11 @@ void control_open(struct request *rq)
 	}
 	struct handle *h = handle_new(rq->fs, rq->inode, rq->pid);
 	write_text(rq->fs, rq->inode->shape, &h->text);
+	int error = handle_charge(rq->fs, h, rq->uid);
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
 	rq->file.fh = (uint64_t)(uintptr_t)h;
 	rq->file.direct_io = 1;
 	rq->file.noflush = 1;

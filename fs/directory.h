@@ -1,30 +1,55 @@
-/* directory.h: open directories: a picture of the names, taken when reading begins. */
+/* directory.h: open directories.
+ *
+ * A listing shows the names of one revision, chosen when reading begins. An open directory keeps
+ * only that revision and its position, and reads the names from the store in parts. If compaction
+ * removes the revision of a live directory, the listing goes on in the present after the same name. */
 #ifndef TALLY_FS_DIRECTORY_H
 #define TALLY_FS_DIRECTORY_H
 
 #include "fs/request.h"
 
+/* What an open directory costs its user, besides the memory of what it points to. */
+#define DIRECTORY_COST 1024u
+
+/* A position among the names that the store has. */
+struct directory_place {
+	size_t index;
+	struct writer after; /* the name before it; empty at the first one */
+};
+
 struct directory {
 	struct inode *inode;    /* held */
 	struct directory *next; /* of all that are open, under fs->open_lock */
 	struct directory **at;
+	uint32_t uid;         /* the user who opened it */
 	pthread_mutex_t lock; /* over what follows */
 	bool filled;
-	uint64_t parent_ino;           /* of "..", in the live tree; else 0 */
-	struct mvcc_list list;         /* of a live or past directory */
-	struct writer created;         /* files in it that are not in the store yet, as inode_created_name writes them */
+	struct budget_part part; /* of fs->open_budget */
+	uint64_t parent_ino;     /* of "..", in the live tree; else 0 */
+	struct writer key;       /* of a live or past directory, at `rev` */
+	uint64_t rev;
+	/* Where the last read began and ended. The kernel may take only a part of an answer. */
+	struct directory_place start, end;
+	struct mvcc_list created;      /* files in it that were not in the store yet, sorted */
 	struct mvcc_version *versions; /* of NAME@ */
 	size_t versions_count;
 };
 
-struct directory *directory_open(struct fs *fs, struct inode *n);
+/* Takes an entry; `next` is the position after it. Returns false if the entry does not fit. */
+typedef bool directory_take(void *ctx, const char *name, const struct stat *st, off_t next);
+
+/* Returns NULL if the user has too much open. */
+struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid);
 void directory_close(struct fs *fs, struct directory *d);
 /* The end of the file system: those whose RELEASEDIR the kernel did not send any more. No other thread is left. */
 void directories_drop(struct fs *fs);
-/* Takes the picture (anew). d->lock is held. */
+/* Begins a listing (anew). -ENOENT: the directory was removed. -ENOMEM: its user has too much open.
+ * d->lock is held. */
 int directory_fill(struct fs *fs, struct directory *d);
-/* Names and numbers at position `index`: "." and ".." first. false past the end. `name` lives as long as the picture, or in `text`. */
-bool directory_entry(const struct directory *d, size_t index, char text[32], const char **name, struct stat *st);
+/* Can a read begin at this position without going over many names first? d->lock is held. */
+bool directory_is_near(const struct directory *d, size_t index);
+/* Gives the entries from position `index` on, "." and ".." first. d->lock is held. */
+int directory_read(struct fs *fs, struct directory *d, size_t index, directory_take *take, void *ctx);
 
 static inline struct directory *directory_of(const struct fuse_file_info *file)
 {

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "fs/page_inval.h"
+#include "fs/prune.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -36,6 +37,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 {
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 
+	prune_charge(rq, n);
 	request_answers(rq, 0);
 	/* The kernel gave up on the request, so it won't forget the inode either. */
 	if (fuse_reply_entry(rq->req, &e) == -ENOENT)

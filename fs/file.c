@@ -1,9 +1,11 @@
 #include "fs/file.h"
 
 #include "base/clock.h"
+#include "store/acl.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 void file_init(struct file *f, const struct record *r, uint64_t rev)
 {
@@ -22,7 +24,7 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 static void count_bytes(struct file *f)
 {
 	if (f->unpublished)
-		unpublished_count(f->unpublished, &f->part, f->part.uid, f->sent.bytes + f->written.bytes);
+		budget_count(f->unpublished, &f->part, f->part.uid, write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
 }
 
 void file_done(struct file *f)
@@ -66,6 +68,32 @@ int file_record(struct file *f, struct mvcc *m, struct record *out)
 	return created ? 0 : get_stored(m, stored, out);
 }
 
+void file_keep_record(struct file *f, const struct record *r)
+{
+	const struct span name = {ACL_ACCESS, strlen(ACL_ACCESS)};
+	struct writer kept = {0};
+	struct span acl;
+
+	record_done(&f->record);
+	f->record = *r;
+	f->loaded = true;
+	if (r->xattrs.size <= ACL_BYTES_MAX)
+		return;
+	writer_raw(&kept, r->key.data, r->key.size);
+	writer_raw(&kept, r->data.data, r->data.size);
+	size_t xattrs_at = kept.size;
+	if (xattrs_find(r->xattrs, name, &acl) == 0)
+		xattrs_add(&kept, name, acl);
+	uint8_t *memory = realloc(kept.data, kept.size + 1);
+	if (!memory)
+		abort();
+	free(f->record.memory);
+	f->record.memory = memory;
+	f->record.key.data = memory;
+	f->record.data.data = memory + f->record.key.size;
+	f->record.xattrs = (struct span){memory + xattrs_at, kept.size - xattrs_at};
+}
+
 int file_load_record(struct file *f, struct mvcc *m)
 {
 	struct record r = {0};
@@ -75,8 +103,7 @@ int file_load_record(struct file *f, struct mvcc *m)
 	int error = get_stored(m, f->stored, &r);
 	if (error)
 		return error;
-	f->record = r;
-	f->loaded = true;
+	file_keep_record(f, &r);
 	return 0;
 }
 
@@ -141,11 +168,11 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 		return error;
 	if (size > store_settings(s)->max_file)
 		return -EFBIG;
-	if (!unpublished_allows(f->unpublished, uid, bytes))
+	if (!budget_allows(f->unpublished, uid, bytes))
 		return -ENOSPC;
 	error = size > file_size(f) && size > stored ? store_admit(s, size - stored, uid) : 0;
 	if (!error)
-		unpublished_count(f->unpublished, &f->part, uid, f->part.bytes);
+		budget_count(f->unpublished, &f->part, uid, f->part.bytes);
 	return error;
 }
 
@@ -343,7 +370,7 @@ void file_stand_for(struct file *f, struct record *r)
 	writer_free(&f->inherited);
 	record_done(&f->record);
 	if (f->loaded)
-		f->record = *r;
+		file_keep_record(f, r);
 	else
 		record_done(r);
 	*r = (struct record){0};

@@ -8,11 +8,16 @@
 #define TALLY_FS_FILE_H
 
 #include "fs/attr.h"
-#include "fs/unpublished.h"
+#include "fs/budget.h"
 #include "fs/write_buffer.h"
 #include "store/store.h"
 
 #include <pthread.h>
+
+/* What all users together may have written and not published: so many of the largest files, and
+ * never less than so many bytes. A file counts for the user who wrote to it last. */
+#define UNPUBLISHED_FILES 16u
+#define UNPUBLISHED_BYTES_MIN (UINT64_C(1) << 30)
 
 struct file {
 	pthread_mutex_t lock; /* over what follows */
@@ -26,8 +31,8 @@ struct file {
 	bool unlinked;           /* no name leads to the file any more: nothing is published */
 	struct write_buffer sent;
 	struct write_buffer written;
-	struct unpublished *unpublished; /* counts what both hold; NULL: nobody does */
-	struct unpublished_part part;    /* as it was counted last */
+	struct budget *unpublished; /* counts what both hold; NULL: nobody does */
+	struct budget_part part;    /* as it was counted last */
 	struct attr_change sent_attr;
 	struct attr_change attr;
 	uint32_t sent_writer;
@@ -43,6 +48,9 @@ void file_init(struct file *f, const struct record *r, uint64_t rev);
 /* No lock: nobody uses it any more. */
 void file_done(struct file *f);
 
+/* Loads the file with this record, which is taken over. Of extended attributes that are larger
+ * than an ACL can be, only the access ACL is kept: file_record has the others. */
+void file_keep_record(struct file *f, const struct record *r);
 /* Reads the record, unless it is there. -ESTALE: compaction has removed the version. */
 int file_load_record(struct file *f, struct mvcc *m);
 /* The record of what the file stands for, in *out, whether it is loaded or not. Of a file that is not in the store yet it has owner, mode and xattrs, and no
@@ -63,7 +71,7 @@ bool file_has_data(const struct file *f);
 bool file_cuts(const struct file *f);
 
 /* May `uid` write so many bytes, after which the file has this size? -EFBIG over max_file=. What it takes of the quota is its size, so -ENOSPC if what it has in the
- * store grows too much; and if the user has its share of memory (unpublished.h). If it may, the file counts for this user from now on. */
+ * store grows too much; and if the user has its share of memory (budget.h). If it may, the file counts for this user from now on. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes);
 
 /* Up to `size` bytes from `offset` on; returns how many, 0 at the end. The file is loaded. */

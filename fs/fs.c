@@ -256,6 +256,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max : UNPUBLISHED_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
+	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
 	pthread_mutex_init(&fs->idle_lock, NULL);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -393,6 +394,7 @@ void fs_free(struct fs *fs)
 	fuse_set_log_func(NULL);
 	handles_drop(fs);
 	directories_drop(fs);
+	budget_done(&fs->open_budget);
 	streams_free(fs->streams);
 	inodes_done(&fs->inodes);
 	lock_waits_free(fs);

@@ -33,12 +33,27 @@ static int load_past(struct fs *fs, struct inode *n)
 	struct record r = {0};
 	int error = mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, &r);
 
-	if (error)
-		return error;
-	record_done(&n->file.record);
-	n->file.record = r;
-	n->file.loaded = true;
-	return 0;
+	if (!error)
+		file_keep_record(&n->file, &r);
+	return error;
+}
+
+static void add_writing(struct inode *n, struct handle *h)
+{
+	h->writing_next = n->writing;
+	h->writing_at = &n->writing;
+	if (h->writing_next)
+		h->writing_next->writing_at = &h->writing_next;
+	n->writing = h;
+}
+
+static void remove_writing(struct handle *h)
+{
+	if (!h->writing_at)
+		return;
+	*h->writing_at = h->writing_next;
+	if (h->writing_next)
+		h->writing_next->writing_at = h->writing_at;
 }
 
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out)
@@ -54,11 +69,22 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	pthread_mutex_lock(&n->file.lock);
 	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
 	h->executes = flags & OPEN_EXEC;
+	if (h->writes)
+		add_writing(n, h);
 	n->writers += h->writes;
 	n->executors += h->executes;
 	pthread_mutex_unlock(&n->file.lock);
 	*out = h;
 	return 0;
+}
+
+int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
+{
+	h->uid = uid;
+	if (budget_take(&fs->open_budget, &h->part, uid, HANDLE_COST + h->text.capacity))
+		return 0;
+	handle_close(fs, h);
+	return -ENFILE;
 }
 
 void handle_close(struct fs *fs, struct handle *h)
@@ -72,6 +98,7 @@ void handle_close(struct fs *fs, struct handle *h)
 	pthread_mutex_unlock(&fs->open_lock);
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
 		pthread_mutex_lock(&n->file.lock);
+		remove_writing(h);
 		n->writers -= h->writes;
 		n->executors -= h->executes;
 		/* Whoever wrote it has been told. */
@@ -84,6 +111,7 @@ void handle_close(struct fs *fs, struct handle *h)
 			file_discard(&n->file);
 		pthread_mutex_unlock(&n->file.lock);
 	}
+	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);
 	stream_close(h->stream);
 	writer_free(&h->text);
 	inode_put(&fs->inodes, n);
@@ -106,14 +134,18 @@ static bool same_process(pid_t thread, pid_t other)
 	return access(name, F_OK) == 0;
 }
 
-bool handle_writes(struct fs *fs, const struct inode *n, pid_t thread)
+bool handle_writes(const struct inode *n, pid_t thread)
 {
-	pthread_mutex_lock(&fs->open_lock);
-	const struct handle *h = fs->handles;
-	while (h && !(h->inode == n && h->writes && same_process(thread, h->opener)))
-		h = h->next;
-	pthread_mutex_unlock(&fs->open_lock);
-	return h != NULL;
+	pid_t other = -1; /* an opener that is known to be another process */
+
+	for (const struct handle *h = n->writing; h; h = h->writing_next) {
+		if (!h->writes || h->opener == other)
+			continue;
+		if (same_process(thread, h->opener))
+			return true;
+		other = h->opener;
+	}
+	return false;
 }
 
 static bool handle_is_finished(const struct handle *h)
@@ -121,13 +153,12 @@ static bool handle_is_finished(const struct handle *h)
 	return h->may_end_empty && h->inode->file.version && h->wrote <= h->inode->published;
 }
 
-bool handle_others_write(struct fs *fs, const struct inode *n, const struct handle *but)
+bool handle_others_write(const struct inode *n, const struct handle *but)
 {
-	pthread_mutex_lock(&fs->open_lock);
-	const struct handle *h = n->writers ? fs->handles : NULL;
-	while (h && !(h->inode == n && h != but && h->writes && !handle_is_finished(h)))
-		h = h->next;
-	pthread_mutex_unlock(&fs->open_lock);
+	const struct handle *h = n->writers ? n->writing : NULL;
+
+	while (h && !(h != but && h->writes && !handle_is_finished(h)))
+		h = h->writing_next;
 	return h != NULL;
 }
 

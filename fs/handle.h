@@ -6,6 +6,9 @@
 
 #define OPEN_EXEC 0x20 /* __FMODE_EXEC: the kernel opens a program */
 
+/* What an open file costs its user, with the record that it keeps loaded. */
+#define HANDLE_COST 8192u
+
 struct stream;
 
 struct handle {
@@ -18,7 +21,12 @@ struct handle {
 	struct writer text;    /* of a control file: what it said when it was opened */
 	struct stream *stream; /* of an @watch; else NULL */
 
+	struct budget_part part; /* of fs->open_budget */
+
 	/* under the inode's file.lock */
+	struct handle *writing_next;
+	struct handle **writing_at; /* in inode->writing; NULL: it was opened for reading */
+
 	bool writes;           /* or has made or emptied the file; until it is released */
 	uint64_t wrote;        /* the publication that takes along what this one last changed, by the inode's generation; 0: it never did */
 	bool may_end_empty;    /* a duplicate was closed, or ftruncate(2) was called: the next close publishes an empty file too */
@@ -37,16 +45,19 @@ static inline struct handle *handle_of(const struct fuse_file_info *file)
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener);
 /* The same for a file, which is loaded. -ESTALE: its version is gone. `flags` are those of open(2). */
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out);
+/* Makes it a handle of this user, and charges the user for it and its text. -ENFILE: the user has
+ * too much open, and the handle is closed. */
+int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
 /* The kernel has released it. */
 void handle_close(struct fs *fs, struct handle *h);
 /* The end of the file system: those whose RELEASE the kernel did not send any more. No other thread is left. */
 void handles_drop(struct fs *fs);
 
 /* Does the process of this thread have the inode open for writing? Its file.lock is held. */
-bool handle_writes(struct fs *fs, const struct inode *n, pid_t thread);
+bool handle_writes(const struct inode *n, pid_t thread);
 /* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and whose changes are all published, is not: its RELEASE may
  * just be late. n->file.lock is held. */
-bool handle_others_write(struct fs *fs, const struct inode *n, const struct handle *but);
+bool handle_others_write(const struct inode *n, const struct handle *but);
 /* Does the process of this thread share its descriptors with the one that opened the file? Then a close of it is the opener's. What the kernel
  * tells no number of, and an opener that has ended, count as the same. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);

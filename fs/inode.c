@@ -8,13 +8,19 @@
 #include <string.h>
 
 #define BUCKETS_MIN 1024u
+/* An inode's slot and bucket, and what malloc(3) adds. */
+#define INODE_OVERHEAD 96u
+#define CHAIN_USUAL 16u
+#define CHAIN_COST 256u
+#define SWEEP_SLOTS 64u
 
 void inodes_init(struct inodes *t, uint64_t unpublished_max)
 {
 	*t = (struct inodes){.buckets_count = BUCKETS_MIN};
 	pthread_mutex_init(&t->lock, NULL);
 	node_ids_init(&t->ids);
-	unpublished_init(&t->unpublished, unpublished_max);
+	budget_init(&t->budget, INODES_BYTES_MAX);
+	budget_init(&t->unpublished, unpublished_max);
 	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
 	if (!t->buckets)
 		abort();
@@ -121,6 +127,8 @@ static void drop(struct inodes *t, struct inode *n)
 		struct inode *parent = n->parent;
 		assert(!n->changed_at);
 		node_ids_remove(&t->ids, n->id);
+		t->bytes -= n->bytes;
+		budget_count(&t->budget, &n->charged, n->charged.uid, 0);
 		table_remove(t, n);
 		if (n->kind == INODE_FILE || n->kind == INODE_PAST)
 			file_done(&n->file);
@@ -272,7 +280,8 @@ void inodes_done(struct inodes *t)
 		}
 	free(t->buckets);
 	node_ids_done(&t->ids);
-	unpublished_done(&t->unpublished);
+	budget_done(&t->budget);
+	budget_done(&t->unpublished);
 	pthread_mutex_destroy(&t->lock);
 }
 
@@ -306,6 +315,46 @@ uint64_t inode_lookups(struct inodes *t, const struct inode *n)
 	uint64_t lookups = n->lookups;
 	pthread_mutex_unlock(&t->lock);
 	return lookups;
+}
+
+/* All versions of a file are in one hash chain, and each change of the file visits them all. So a
+ * long chain costs more, which limits a user to about 1,000 versions. */
+static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
+{
+	uint64_t length = 0;
+
+	for (const struct inode *other = *bucket_of(t, n); other; other = other->next)
+		length++;
+	return length > CHAIN_USUAL ? length * CHAIN_COST : 0;
+}
+
+void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
+{
+	if (n->bytes)
+		return;
+	pthread_mutex_lock(&t->lock);
+	if (!n->bytes) {
+		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->key_size + (n->name ? strlen(n->name) : 0));
+		t->bytes += n->bytes;
+		if (uid)
+			budget_count(&t->budget, &n->charged, uid, n->bytes + chain_cost(t, n));
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count)
+{
+	size_t found = 0;
+
+	pthread_mutex_lock(&t->lock);
+	for (size_t i = 0; i < count * SWEEP_SLOTS && i < t->ids.count && found < count; i++) {
+		t->sweep_slot = (t->sweep_slot + 1) % t->ids.count;
+		const struct inode *n = t->ids.slots[t->sweep_slot].inode;
+		if (n && n->bytes && (uid == 0 || n->charged.uid == uid))
+			ids[found++] = n->id;
+	}
+	pthread_mutex_unlock(&t->lock);
+	return found;
 }
 
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)

@@ -22,9 +22,12 @@
 #include <stdatomic.h>
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
+/* The memory for inodes that users other than root share. */
+#define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
 enum inode_kind { INODE_DIR, INODE_FILE, INODE_PAST, INODE_VERSIONS, INODE_CONTROL };
 
+struct handle;
 struct request;
 
 struct inode {
@@ -87,6 +90,12 @@ struct inode {
 	struct inode *drop_next;
 	bool drop_queued;
 
+	/* Set once by inode_charge, under the table's lock. */
+	_Atomic uint32_t bytes;
+	struct budget_part charged;
+
+	struct handle *writing; /* those that were opened for writing, under file.lock */
+
 	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };
 
@@ -98,7 +107,11 @@ struct inodes {
 	struct inode *changed;
 	uint64_t numbered;
 	struct node_ids ids;
-	struct unpublished unpublished; /* of all files in it; has a lock of its own */
+	uint32_t sweep_slot;    /* where inodes_sweep goes on */
+	_Atomic uint64_t bytes; /* of all that were charged. Anybody may read it */
+	struct budget budget;   /* of those that users other than root were charged for */
+
+	struct budget unpublished; /* of all files in it; has a lock of its own */
 	struct inode root;
 };
 
@@ -116,6 +129,11 @@ void inode_put(struct inodes *t, struct inode *n);
 void inode_remember(struct inodes *t, struct inode *n);
 /* How many lookups the kernel has not forgotten yet. */
 uint64_t inode_lookups(struct inodes *t, const struct inode *n);
+/* Counts the memory of an inode for the user who looks it up first. */
+void inode_charge(struct inodes *t, struct inode *n, uint32_t uid);
+/* Writes the ids of up to `count` charged inodes, going round the table from call to call. Unless
+ * `uid` is 0, they are this user's. Looks at 64 slots for each at most. Returns how many. */
+size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count);
 /* The kernel forgets so many lookups. */
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 

@@ -8,6 +8,7 @@
 #include <fuse_lowlevel.h>
 
 #define TIMEOUTS 64u
+#define OPEN_BYTES_MAX (UINT64_C(256) << 20)
 
 /* A look-up that waited for timeout= in vain. */
 struct timed_out {
@@ -43,6 +44,9 @@ struct fs {
 	pthread_mutex_t open_lock; /* over the lists of what is open */
 	struct directory *directories;
 	struct handle *handles;
+
+	struct budget open_budget; /* the memory of both, of users other than root */
+
 	atomic_bool prunes;                  /* the kernel knows FUSE_NOTIFY_PRUNE */
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
 	struct timed_out timeouts[TIMEOUTS]; /* of ops_lookup.c: by thread */

@@ -8,7 +8,7 @@
 #include <string.h>
 
 /* One revision can change a whole tree. A name that finds no room here expires by its time. */
-#define QUEUE_MAX (1u << 20)
+#define QUEUE_BYTES_MAX (64u << 20)
 
 struct expiry {
 	struct expiry *next;
@@ -24,6 +24,7 @@ struct names {
 	struct expiry *first;
 	struct expiry *last;
 	size_t count;
+	size_t bytes;
 	bool ending;
 };
 
@@ -43,6 +44,12 @@ static void drop(struct fs *fs, struct expiry *x)
 	free(x);
 }
 
+/* With what malloc(3) adds. */
+static size_t expiry_bytes(const struct expiry *x)
+{
+	return 2 * sizeof(*x) + strlen(x->name);
+}
+
 /* Takes over the reference. */
 static void queue(struct names *q, struct inode *parent, const char *name)
 {
@@ -53,11 +60,12 @@ static void queue(struct names *q, struct inode *parent, const char *name)
 	x->parent = parent;
 	memcpy(x->name, name, strlen(name));
 	pthread_mutex_lock(&q->lock);
-	bool room = q->count < QUEUE_MAX;
+	bool room = q->bytes < QUEUE_BYTES_MAX;
 	if (room) {
 		*(q->first ? &q->last->next : &q->first) = x;
 		q->last = x;
 		q->count++;
+		q->bytes += expiry_bytes(x);
 	}
 	pthread_cond_signal(&q->more);
 	pthread_mutex_unlock(&q->lock);
@@ -121,6 +129,7 @@ static bool take_next(struct names *q, struct expiry **x)
 		*x = q->first;
 		q->first = q->first->next;
 		q->count--;
+		q->bytes -= expiry_bytes(*x);
 	}
 	pthread_mutex_unlock(&q->lock);
 	return there;

@@ -225,7 +225,7 @@ static void resize(struct request *rq, int error)
 			h->may_end_empty = true;
 		}
 	}
-	bool publish = !error && !h && !handle_others_write(fs, n, NULL);
+	bool publish = !error && !h && !handle_others_write(n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
 	if (publish)
 		publish_start(rq, resized);
@@ -243,7 +243,7 @@ static bool set_pending(struct request *rq)
 	if (n->kind != INODE_FILE)
 		return false;
 	pthread_mutex_lock(&n->file.lock);
-	bool own = n->writers && handle_writes(rq->fs, n, rq->pid);
+	bool own = n->writers && handle_writes(n, rq->pid);
 	bool gone = n->file.unlinked, made = !n->file.version;
 	bool along = gone || made || (own && (n->publishing || file_pending(&n->file)));
 	if (along)

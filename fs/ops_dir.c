@@ -4,6 +4,7 @@
 #include "fs/entry.h"
 #include "fs/offload.h"
 #include "fs/past.h"
+#include "fs/prune.h"
 #include "fs/revision.h"
 
 #include <errno.h>
@@ -11,10 +12,17 @@
 #include <string.h>
 #include <unistd.h>
 
+/* The least that an entry with attributes takes of an answer. */
+#define PLUS_ENTRY_MIN 160u
+
 static void open_reply(struct request *rq)
 {
-	struct directory *d = directory_open(rq->fs, rq->inode);
+	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid);
 
+	if (!d) {
+		request_error(rq, -ENFILE);
+		return;
+	}
 	rq->file.fh = (uint64_t)(uintptr_t)d;
 	/* The past does not change. */
 	rq->file.cache_readdir = rq->file.keep_cache = rq->inode->kind == INODE_PAST;
@@ -24,7 +32,7 @@ static void open_reply(struct request *rq)
 	request_end(rq);
 }
 
-/* The kernel walks the path again if no directory is there any more. */
+/* The kernel walks the path again if its directory is not there any more. */
 static void opendir_live(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE];
@@ -33,7 +41,7 @@ static void opendir_live(struct request *rq, int error)
 
 	if (!error && size >= 0)
 		error = mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
-	if (error == -ENOENT || (!error && size >= 0 && !S_ISDIR(r.mode)))
+	if (error == -ENOENT || (!error && size >= 0 && r.ino != rq->inode->ino))
 		error = -ESTALE;
 	record_done(&r);
 	if (error)
@@ -109,65 +117,71 @@ static size_t add_plus(struct request *rq, char *at, size_t left, const char *na
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 	struct inode *n = NULL;
-	bool plain = rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
 	int size = plain ? -1 : inode_key(&fs->inodes, rq->inode, name, key, NULL);
 
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0) {
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
 		/* The kernel would forget the ACL of what it knows. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_file(n, &e.attr))) {
+			prune_charge(rq, n);
 			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n), ATTR_DAY_SECONDS);
 		} else {
 			inode_forget(&fs->inodes, n, 1);
 			n = NULL;
 		}
-		record_done(&r);
 	}
+	record_done(&r);
 	size_t used = fuse_add_direntry_plus(rq->req, at, left, name, &e, next);
 	if (n && used > left)
 		inode_forget(&fs->inodes, n, 1);
 	return used;
 }
 
-/* As many entries from rq->offset on as fit. The directory's lock is held. */
-static size_t gather(struct request *rq, char *buffer)
-{
-	size_t used = 0;
-	char text[32];
-	const char *name;
-	struct stat st;
+/* The answer to a READDIR on its way. */
+struct answer {
+	struct request *rq;
+	char *buffer;
+	size_t used;
+};
 
-	for (size_t i = (size_t)rq->offset; directory_entry(rq->directory, i, text, &name, &st); i++) {
-		size_t left = rq->size - used;
-		size_t size = rq->flags ? add_plus(rq, buffer + used, left, name, &st, (off_t)i + 1)
-					: fuse_add_direntry(rq->req, buffer + used, left, name, &st, (off_t)i + 1);
-		if (size > left)
-			break;
-		used += size;
-	}
-	return used;
+static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t next)
+{
+	struct answer *a = ctx;
+	struct request *rq = a->rq;
+	char *at = a->buffer + a->used;
+	size_t left = rq->size - a->used;
+	size_t size = rq->flags ? add_plus(rq, at, left, name, st, next) : fuse_add_direntry(rq->req, at, left, name, st, next);
+
+	if (size <= left)
+		a->used += size;
+	return size <= left;
 }
 
 static void readdir_now(struct request *rq, int error)
 {
 	struct directory *d = rq->directory;
-	char *buffer = malloc(rq->size);
+	struct answer a = {.rq = rq, .buffer = malloc(rq->size)};
 
-	if (!buffer)
+	if (!a.buffer)
 		abort();
 	pthread_mutex_lock(&d->lock);
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
-	size_t used = error ? 0 : gather(rq, buffer);
+	if (!error)
+		error = directory_read(rq->fs, d, (size_t)rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);
+	/* The entries count as lookups, so they must reach the kernel. The next read fails again. */
+	if (a.used)
+		error = 0;
 	/* Removed since it was opened: it has no names any more. */
 	if (error == -ENOENT || error == -ENOTDIR)
 		error = 0;
 	if (error)
 		request_error(rq, error);
 	else
-		request_data(rq, buffer, used);
-	free(buffer);
+		request_data(rq, a.buffer, a.used);
+	free(a.buffer);
 }
 
 /* NAME@ follows its path, so each listing may show versions of another file. */
@@ -187,14 +201,18 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->size = size;
 	rq->offset = offset;
 	rq->flags = plus;
+	rq->names_only = plus && prune_admit(rq, size / PLUS_ENTRY_MIN) != 0;
 	pthread_mutex_lock(&d->lock);
-	bool again = offset == 0 && d->filled;
+	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
+	bool seeks = offset != 0 && !directory_is_near(d, (size_t)offset);
 	pthread_mutex_unlock(&d->lock);
 	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there now. */
-	if (rq->inode->kind == INODE_VERSIONS && (rq->uid || again))
+	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))
 		offload_read(rq, readdir_versions);
 	else if (again && rq->inode->kind == INODE_DIR)
 		offload_read(rq, readdir_now);
+	else if (seeks)
+		offload(rq, readdir_now);
 	else
 		readdir_now(rq, 0);
 }

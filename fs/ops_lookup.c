@@ -5,6 +5,7 @@
 #include "fs/entry.h"
 #include "fs/offload.h"
 #include "fs/past.h"
+#include "fs/prune.h"
 #include "fs/revision.h"
 #include "fs/watch_file.h"
 
@@ -164,8 +165,9 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 
-	if (strlen(name) > NAME_MAX) {
-		request_error(rq, -ENAMETOOLONG);
+	int error = strlen(name) > NAME_MAX ? -ENAMETOOLONG : prune_admit(rq, 1);
+	if (error) {
+		request_error(rq, error);
 		return;
 	}
 	request_name(rq, inode_of(fs, parent), name);

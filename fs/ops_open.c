@@ -7,6 +7,7 @@
 #include "fs/numbers.h"
 #include "fs/page_inval.h"
 #include "fs/past.h"
+#include "fs/prune.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
 #include "store/acl.h"
@@ -37,9 +38,10 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 
 	if (!error)
 		error = handle_open(rq->fs, n, rq->pid, rq->file.flags, out);
+	if (!error)
+		error = handle_charge(rq->fs, *out, rq->uid);
 	if (error)
 		return error;
-	(*out)->uid = rq->uid;
 	if (!(rq->file.flags & O_TRUNC)) {
 		if (n->kind == INODE_FILE)
 			changes_opened(rq->fs, n);
@@ -163,6 +165,7 @@ static void create_answer(struct request *rq, int error)
 	struct fuse_entry_param e = entry_param(rq->fs, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
 
 	(void)error;
+	prune_charge(rq, n);
 	describe(&rq->file, rq->handle);
 	request_answers(rq, 0);
 	if (fuse_reply_create(rq->req, &e, &rq->file) == -ENOENT) {
@@ -321,6 +324,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);
+	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
+		error = -ENFILE;
 	/* Before it takes a number: what is refused over and over would use them up, and new ones come from the log, which may have no room. */
 	if (!error)
 		error = store_admit(fs->store, MVCC_KEY_COST, rq->uid);

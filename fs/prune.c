@@ -2,8 +2,13 @@
 
 #include "fs/connection.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* Inodes differ in size, and some are in use. So several are pruned for each new one. */
+#define PRUNE_PER_INODE 8u
+#define PRUNE_BATCH 256u
 
 static bool kernel_knows(struct inodes *t, uint64_t ino)
 {
@@ -31,4 +36,38 @@ void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 	if (n->ino != dir->spared_ino)
 		connection_prune(fs, inode_id(&fs->inodes, n));
 	inode_put(&fs->inodes, dir);
+}
+
+void prune_charge(struct request *rq, struct inode *n)
+{
+	bool live = n->kind == INODE_DIR || n->kind == INODE_FILE;
+
+	if (rq->fs->prunes && !(live && rq->fs->config.inotify))
+		inode_charge(&rq->fs->inodes, n, rq->uid);
+}
+
+/* Returns how many it has asked for: at most PRUNE_BATCH. */
+static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
+{
+	uint64_t ids[PRUNE_BATCH];
+	size_t found = inodes_sweep(&fs->inodes, uid, ids, count < PRUNE_BATCH ? count : PRUNE_BATCH);
+
+	for (size_t i = 0; i < found; i++)
+		connection_prune(fs, ids[i]);
+	return found;
+}
+
+int prune_admit(struct request *rq, size_t count)
+{
+	struct inodes *t = &rq->fs->inodes;
+
+	if (rq->uid && !budget_allows(&t->budget, rq->uid, 1)) {
+		prune_some(rq->fs, rq->uid, PRUNE_BATCH);
+		return -ENOMEM;
+	}
+	for (size_t left = count * PRUNE_PER_INODE; left && t->bytes > PRUNE_BYTES;) {
+		size_t pruned = prune_some(rq->fs, 0, left);
+		left = pruned ? left - pruned : 0;
+	}
+	return 0;
 }

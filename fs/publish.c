@@ -70,7 +70,7 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 {
 	struct file *f = &n->file;
 
-	if (!(n->publishing || file_pending(f)) || handle_others_write(fs, n, told))
+	if (!(n->publishing || file_pending(f)) || handle_others_write(n, told))
 		return;
 	file_discard(f);
 	/* What is on its way cannot be called back. */

@@ -25,6 +25,8 @@ struct request {
 	struct handle *handle;
 	struct directory *directory;
 	struct fuse_pollhandle *poll;
+	bool names_only; /* of a READDIRPLUS: its caller gets no more inodes */
+
 	char *name;  /* freed at the end */
 	char *name2; /* freed at the end */
 	struct writer value;

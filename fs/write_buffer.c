@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define RANGE_CAPACITY_MIN 256u
+#define RANGE_CAPACITY_MIN 32u
+#define RANGES_CAPACITY_MIN 4u
 
 void write_buffer_init(struct write_buffer *d)
 {
@@ -40,6 +41,19 @@ static void range_reserve(struct written_range *r, size_t size)
 	r->capacity = capacity;
 }
 
+/* Gives memory back if the range uses half of it or less. realloc(3) could keep a whole page. */
+static void range_shrink(struct written_range *r)
+{
+	if (r->capacity <= RANGE_CAPACITY_MIN || r->size > r->capacity / 2)
+		return;
+	uint8_t *old = r->data;
+	r->data = NULL;
+	r->capacity = 0;
+	range_reserve(r, r->size);
+	memcpy(r->data, old, r->size);
+	free(old);
+}
+
 /* The first range that ends at or after `offset`. */
 static uint32_t range_find(const struct write_buffer *d, uint64_t offset)
 {
@@ -64,7 +78,7 @@ static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 	if (d->count == COMMAND_RANGES_MAX - 1)
 		return -EFBIG;
 	if (d->count == d->capacity) {
-		d->capacity = d->capacity ? d->capacity * 2 : 4;
+		d->capacity = d->capacity ? d->capacity * 2 : RANGES_CAPACITY_MIN;
 		d->ranges = realloc(d->ranges, d->capacity * sizeof(*d->ranges));
 		if (!d->ranges)
 			abort();
@@ -81,6 +95,12 @@ static void ranges_remove(struct write_buffer *d, uint32_t from, uint32_t to)
 		free(d->ranges[i].data);
 	memmove(&d->ranges[from], &d->ranges[to], (d->count - to) * sizeof(*d->ranges));
 	d->count -= to - from;
+	while (d->capacity > RANGES_CAPACITY_MIN && d->count <= d->capacity / 4) {
+		d->capacity /= 2;
+		d->ranges = realloc(d->ranges, d->capacity * sizeof(*d->ranges));
+		if (!d->ranges)
+			abort();
+	}
 }
 
 /* Makes range `at` cover up to `end`, taking in the ranges after it that it meets. */
@@ -182,6 +202,7 @@ static void cut(struct write_buffer *d, uint64_t size)
 		struct written_range *r = &d->ranges[d->count - 1];
 		d->bytes -= range_end(r) - size;
 		r->size = (size_t)(size - r->offset);
+		range_shrink(r);
 	}
 }
 
@@ -198,6 +219,11 @@ int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t s
 uint64_t write_buffer_size(const struct write_buffer *d, uint64_t base_size)
 {
 	return end_before_tail(d, base_size) + d->tail.size;
+}
+
+uint64_t write_buffer_cost(const struct write_buffer *d)
+{
+	return d->bytes + (d->count > 1 ? (d->count - 1) * (uint64_t)WRITE_BUFFER_RANGE_COST : 0);
 }
 
 bool write_buffer_empty(const struct write_buffer *d)

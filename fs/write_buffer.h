@@ -10,6 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#define WRITE_BUFFER_RANGE_COST 128u
+
 struct written_range {
 	uint64_t offset;
 	size_t size;
@@ -33,6 +35,9 @@ void write_buffer_done(struct write_buffer *d);
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset, const void *data, size_t size);
 void write_buffer_append(struct write_buffer *d, const void *data, size_t size);
 int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t size);
+/* What its user is charged: the bytes, and WRITE_BUFFER_RANGE_COST for each range but the first.
+ * The buffer takes at most twice as much memory, and 512 bytes. */
+uint64_t write_buffer_cost(const struct write_buffer *d);
 /* Nothing was written or cut. */
 bool write_buffer_empty(const struct write_buffer *d);
 /* The size that a file of base_size has after this. */

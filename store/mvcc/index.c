@@ -360,10 +360,11 @@ void index_next(struct index_cursor *c)
 	c->slot++;
 }
 
-void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+void index_children_after(const struct index *x, struct span dir, struct span after,
+			  bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
 {
 	char key[MVCC_KEY_MAX + 3];
-	if (dir.size > MVCC_KEY_MAX)
+	if (dir.size + after.size > MVCC_KEY_MAX)
 		return;
 	size_t prefix = 0;
 	if (dir.size > 0) {
@@ -371,7 +372,11 @@ void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx
 		key[dir.size] = '/';
 		prefix = dir.size + 1;
 	}
-	struct index_cursor c = index_seek(x, (struct span){key, prefix});
+	/* No key has a NUL, so this comes right behind `after`. */
+	if (after.size > 0)
+		memcpy(key + prefix, after.data, after.size);
+	key[prefix + after.size] = '\0';
+	struct index_cursor c = index_seek(x, (struct span){key, prefix + after.size + 1});
 	struct index_node *n;
 	while ((n = index_at(&c)) && n->key_size >= prefix && memcmp(n->key, key, prefix) == 0) {
 		struct span name = {n->key + prefix, n->key_size - prefix};
@@ -388,6 +393,11 @@ void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx
 			return;
 		index_next(&c);
 	}
+}
+
+void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+{
+	index_children_after(x, dir, (struct span){0}, fn, ctx);
 }
 
 static void free_marks(struct index *x)

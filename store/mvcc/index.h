@@ -113,6 +113,9 @@ void index_next(struct index_cursor *c);
 
 /* Calls fn for each direct child of a directory, dead ones too, jumping over whatever lies below them. fn returns true to stop. */
 void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
+/* The same for those whose names come after `after`. */
+void index_children_after(const struct index *x, struct span dir, struct span after,
+			  bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
 
 int key_compare(struct span a, struct span b);
 

@@ -17,15 +17,19 @@ struct listing {
 	size_t count;
 	size_t capacity;
 	struct writer text;
-	size_t unknown; /* whose record must be read */
+	size_t unknown;     /* whose record must be read */
+	size_t left;        /* children that may still be looked at */
+	struct writer last; /* the name of the child at which they were used up */
 };
 
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
 {
 	struct listing *l = ctx;
 	struct index_view view;
+	if (--l->left == 0)
+		writer_raw(&l->last, name.data, name.size);
 	if (!index_view_at(n, l->bound, &view))
-		return false;
+		return l->left == 0;
 	if (l->count == l->capacity) {
 		l->capacity = l->capacity ? l->capacity * 2 : 32;
 		l->found = realloc(l->found, l->capacity * sizeof *l->found);
@@ -36,7 +40,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	l->found[l->count++] = (struct found){view, l->text.size};
 	writer_raw(&l->text, name.data, name.size);
 	writer_u8(&l->text, 0);
-	return false;
+	return l->left == 0;
 }
 
 /* The index knows keys as they are now; of a former incarnation the record must tell. */
@@ -82,9 +86,10 @@ static void finish(struct listing *l, struct mvcc_list *out)
 	l->text = (struct writer){0};
 }
 
-static int list_at(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out)
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after, size_t limit, struct mvcc_list *out,
+		   struct writer *last)
 {
-	struct listing l = {0};
+	struct listing l = {.left = limit};
 	uint64_t bound;
 	int error = check_dir(m, dir, rev_main, &l.bound);
 	if (error)
@@ -92,12 +97,15 @@ static int list_at(struct mvcc *m, struct span dir, uint64_t rev_main, struct mv
 	mvcc_lock_shared(m);
 	error = mvcc_bound(m, l.bound, &bound);
 	if (!error)
-		index_children(&m->index, dir, add_child, &l);
+		index_children_after(&m->index, dir, after, add_child, &l);
 	mvcc_unlock_shared(m);
 	for (size_t i = 0; i < l.count && l.unknown > 0 && !error; i++)
 		error = complete(m, l.bound, &l.found[i].view);
 	if (!error)
 		finish(&l, out);
+	if (!error && last)
+		writer_raw(last, l.last.data, l.last.size);
+	writer_free(&l.last);
 	free(l.found);
 	writer_free(&l.text);
 	return error;
@@ -108,7 +116,7 @@ int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_li
 	int error;
 	/* As in mvcc_get. */
 	do {
-		error = list_at(m, dir, rev_main, out);
+		error = mvcc_list_part(m, dir, rev_main, (struct span){0}, SIZE_MAX, out, NULL);
 	} while (error == -ENODATA && rev_main == 0);
 	return error;
 }

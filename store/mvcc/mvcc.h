@@ -237,6 +237,11 @@ struct mvcc_list {
 /* The children of a directory at a revision, in byte order; costs their number, not that of their descendants.
  * -ENOTDIR if it is something else. */
 int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out);
+/* The same for a part: the children after the name `after` (empty: from the first one on). It looks
+ * at `limit` names at most, those of other revisions included. If more may follow, it appends the
+ * name to go on after to `last` (NULL is fine). `limit` is not 0. */
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after, size_t limit, struct mvcc_list *out,
+		   struct writer *last);
 void mvcc_list_done(struct mvcc_list *l);
 /* All live keys that have this inode number now, whole, in byte order: a file with hard links has several. -ENOENT if there is none. */
 int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out);

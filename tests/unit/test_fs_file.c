@@ -284,26 +284,26 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 {
 	struct world *w = *state;
 	struct file f;
-	struct unpublished u;
-	struct unpublished_part other = {0};
-	unpublished_init(&u, 100);
+	struct budget u;
+	struct budget_part other = {0};
+	budget_init(&u, 100);
 	put(w, "f", "");
 	file_open(w, &f, "f");
 	f.unpublished = &u;
 	f.part.uid = USER;
-	assert_true(unpublished_allows(&u, USER, 50));
-	assert_false(unpublished_allows(&u, USER, 51));
+	assert_true(budget_allows(&u, USER, 50));
+	assert_false(budget_allows(&u, USER, 51));
 	add(&f, 0, "0123456789012345678901234567890123456789");
-	assert_true(unpublished_allows(&u, USER, 10));
-	assert_false(unpublished_allows(&u, USER, 11));
-	assert_true(unpublished_allows(&u, USER + 1, 30));
-	assert_false(unpublished_allows(&u, USER + 1, 31));
-	assert_true(unpublished_allows(&u, 0, 60));
-	assert_false(unpublished_allows(&u, 0, 61));
-	unpublished_count(&u, &other, USER + 1, 30);
+	assert_true(budget_allows(&u, USER, 10));
+	assert_false(budget_allows(&u, USER, 11));
+	assert_true(budget_allows(&u, USER + 1, 30));
+	assert_false(budget_allows(&u, USER + 1, 31));
+	assert_true(budget_allows(&u, 0, 60));
+	assert_false(budget_allows(&u, 0, 61));
+	budget_count(&u, &other, USER + 1, 30);
 	/* Others have taken of the user's share since. Whoever needs no more, as to shorten a file, is let. */
-	assert_false(unpublished_allows(&u, USER, 1));
-	assert_true(unpublished_allows(&u, USER, 0));
+	assert_false(budget_allows(&u, USER, 1));
+	assert_true(budget_allows(&u, USER, 0));
 	/* What is on its way counts, and what has arrived does not. */
 	file_freeze(&f);
 	append(&f, "x", 40);
@@ -313,9 +313,9 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	assert_int_equal(u.bytes, 31);
 	file_done(&f);
 	assert_int_equal(u.bytes, 30);
-	unpublished_count(&u, &other, 0, 0);
+	budget_count(&u, &other, 0, 0);
 	assert_int_equal(u.count, 0);
-	unpublished_done(&u);
+	budget_done(&u);
 }
 
 int main(void)

@@ -58,7 +58,7 @@ static void assert_same(const struct plain *a, const struct plain *b)
 
 static void assert_well_formed(const struct write_buffer *d)
 {
-	uint64_t bytes = d->tail.size;
+	uint64_t bytes = d->tail.size, memory = d->tail.capacity + d->capacity * sizeof(*d->ranges);
 
 	for (uint32_t i = 0; i < d->count; i++) {
 		assert_true(d->ranges[i].size > 0);
@@ -66,8 +66,10 @@ static void assert_well_formed(const struct write_buffer *d)
 		if (i)
 			assert_true(d->ranges[i - 1].offset + d->ranges[i - 1].size < d->ranges[i].offset);
 		bytes += d->ranges[i].size;
+		memory += d->ranges[i].capacity;
 	}
 	assert_true(bytes == d->bytes);
+	assert_true(memory <= 2 * write_buffer_cost(d) + 512);
 }
 
 /* Reads [offset, offset + size) of the result through the overlay. */
@@ -223,6 +225,24 @@ static void more_ranges_than_a_command_holds_are_refused(void **state)
 	write_buffer_done(&d);
 }
 
+static void memory_follows_what_is_charged(void **state)
+{
+	(void)state;
+	static const char large[1 << 20];
+	struct write_buffer d;
+	write_buffer_init(&d);
+	assert_int_equal(write_buffer_write(&d, 0, 0, large, sizeof(large)), 0);
+	assert_int_equal(write_buffer_truncate(&d, 0, 1), 0);
+	assert_well_formed(&d);
+	for (uint64_t i = 1; i < 10000; i++)
+		assert_int_equal(write_buffer_write(&d, 0, 2 * i, "x", 1), 0);
+	assert_well_formed(&d);
+	assert_int_equal(write_buffer_truncate(&d, 0, 1), 0);
+	assert_well_formed(&d);
+	assert_int_equal(write_buffer_cost(&d), 1);
+	write_buffer_done(&d);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -231,6 +251,7 @@ int main(void)
 		cmocka_unit_test(appends_stay_appends_until_an_offset_is_needed),
 		cmocka_unit_test(cutting_an_empty_file_changes_nothing),
 		cmocka_unit_test(more_ranges_than_a_command_holds_are_refused),
+		cmocka_unit_test(memory_follows_what_is_charged),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
