@@ -245,6 +245,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	if (!fs)
 		abort();
 	fs->store = s;
+	fs->repeater = -1;
 	fs->mvcc = store_mvcc(s);
 	fs->settings = store_settings(s);
 	fs->config = *config;

@@ -32,7 +32,7 @@ struct fs {
 	struct offload *offload;
 	struct inotify *inotify;             /* NULL: off, like the next two */
 	struct own_revisions *own_revisions; /* for it */
-	_Atomic pid_t repeater;              /* its thread, which never waits for the cluster */
+	_Atomic pid_t repeater;              /* its thread, which never waits for the cluster; or -1 */
 	struct streams *streams;             /* open @watch files */
 	struct lock_session *lock_session;
 	struct lock_waits *lock_waits;
