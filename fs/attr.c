@@ -90,7 +90,7 @@ void attr_change_resolve(struct attr_change *a, int64_t now_ns)
 void attr_change_merge(struct attr_change *into, const struct attr_change *later)
 {
 	if (later->mask & (SET_UID | SET_GID))
-		into->mode = attr_without_privileges(into->mode);
+		into->mode = mode_without_privileges(into->mode);
 	if (later->mask & SET_MODE)
 		into->mode = later->mode;
 	if (later->mask & SET_UID)
@@ -102,11 +102,10 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 	if (later->mask & SET_MTIME)
 		into->mtime_ns = later->mtime_ns;
 	into->mask |= later->mask;
-}
-
-mode_t attr_without_privileges(mode_t mode)
-{
-	return mode & ~(mode_t)(S_ISUID | (mode & S_IXGRP ? S_ISGID : 0));
+	if (!into->setter) {
+		into->setter = later->setter;
+		into->cached = later->cached;
+	}
 }
 
 void attr_change_show(const struct attr_change *a, struct stat *st)
@@ -116,7 +115,7 @@ void attr_change_show(const struct attr_change *a, struct stat *st)
 	if (a->mask & SET_GID)
 		st->st_gid = a->gid;
 	if (a->mask & (SET_UID | SET_GID) && !S_ISDIR(st->st_mode))
-		st->st_mode = attr_without_privileges(st->st_mode);
+		st->st_mode = mode_without_privileges(st->st_mode);
 	if (a->mask & SET_MODE)
 		st->st_mode = (st->st_mode & S_IFMT) | (a->mode & 07777);
 	if (a->mask & SET_ATIME)

@@ -29,6 +29,9 @@ struct attr_change {
 	uint32_t gid;
 	int64_t atime_ns;
 	int64_t mtime_ns;
+	/* The first user other than root who set any of them, or 0. Apply checks this user's rights. */
+	uint32_t setter;
+	struct permissions cached; /* what the kernel checked this user by; zeroed if not known */
 };
 
 /* From a SETATTR: to_set holds FUSE_SET_ATTR_* bits. */
@@ -41,7 +44,5 @@ void attr_change_resolve(struct attr_change *a, int64_t now_ns);
 void attr_change_show(const struct attr_change *a, struct stat *st);
 /* Fills the command's set_mask and the fields that belong to it. c->mode keeps its type bits. */
 void attr_change_command(const struct attr_change *a, struct command *c);
-/* The mode after a write by somebody who is not root. */
-mode_t attr_without_privileges(mode_t mode);
 
 #endif

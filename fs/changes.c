@@ -4,6 +4,7 @@
 #include "fs/follow.h"
 #include "fs/names.h"
 #include "fs/page_inval.h"
+#include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/publish.h"
 
@@ -14,8 +15,7 @@
 /* An answer with the old version's attributes may be on its way for so long. */
 #define CATCH_UP_NS INT64_C(1000000000)
 
-/* The newest record of a file, wherever it is. */
-static int newest(struct fs *fs, uint64_t ino, struct record *r)
+int changes_newest_record(struct fs *fs, uint64_t ino, struct record *r)
 {
 	char key[MVCC_KEY_MAX];
 	int error = -ENOENT;
@@ -34,18 +34,36 @@ static int newest(struct fs *fs, uint64_t ino, struct record *r)
 	return error;
 }
 
+bool changes_is_deleted(struct fs *fs, const struct inode *n)
+{
+	char key[MVCC_KEY_MAX];
+
+	return n->kind == INODE_FILE && mvcc_key_of(fs->mvcc, n->ino, key) == -ENOENT;
+}
+
 /* n->file.lock is held. */
 static void move_on(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
-	if (newest(fs, n->ino, &r) == 0 && r.modified.main > n->file.version) {
+	if (changes_newest_record(fs, n->ino, &r) == 0 && r.modified.main > n->file.version) {
 		inode_set_apart(n, &r);
+		permission_shown(fs, n, &r);
 		file_stand_for(&n->file, &r);
 		n->superseded = false;
 		page_inval(fs, n);
 	}
 	record_done(&r);
+}
+
+/* file_take_over, and the kernel is going to be told. n->file.lock is held. */
+static bool take_over(struct fs *fs, struct inode *n, struct record *r)
+{
+	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
+
+	if (taken)
+		permission_shown(fs, n, &n->file.record);
+	return taken;
 }
 
 /* Only attributes or names differ from what the inode stands for. n->file.lock is held. */
@@ -67,13 +85,18 @@ void changes_made_here(struct fs *fs, struct inode *told, const struct record *a
 		pthread_mutex_lock(&n->file.lock);
 		bool behind = n->file.version && n->file.version < attr->modified.main && !n->publishing;
 		if (behind && has_content_of(n, attr) && mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
-			if (n != told)
+			if (n == told) {
+				permission_set_here(fs, n, &r);
+			} else {
 				inode_set_apart(n, &r);
+				permission_shown(fs, n, &r);
+			}
 			file_stand_for(&n->file, &r);
 			n->superseded = false;
 			if (n != told)
 				page_inval_attr(fs, n);
 		} else if (n == told && n->file.version < attr->modified.main) {
+			permission_forget(fs, n);
 			file_show_attr(&n->file, attr);
 		}
 		pthread_mutex_unlock(&n->file.lock);
@@ -99,11 +122,11 @@ bool changes_newest(struct fs *fs, struct inode *n)
 	struct record r = {0};
 
 	pthread_mutex_lock(&f->lock);
-	int error = f->version ? newest(fs, n->ino, &r) : 0;
+	int error = f->version ? changes_newest_record(fs, n->ino, &r) : 0;
 	bool behind = r.modified.main > f->version, busy = n->handles || n->publishing || n->marked;
 	if (behind && !busy)
 		move_on(fs, n);
-	else if (behind && f->loaded && !n->publishing && file_take_over(f, fs->mvcc, &r) == 1)
+	else if (behind && f->loaded && !n->publishing && take_over(fs, n, &r))
 		page_inval(fs, n);
 	bool current = error != -ENOENT && (n->publishing || f->version >= r.modified.main);
 	pthread_mutex_unlock(&f->lock);
@@ -151,9 +174,9 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		publish_await(rq, follow_again);
 		return;
 	}
-	if (behind && n->handles && newest(fs, n->ino, &r) == 0) {
+	if (behind && n->handles && changes_newest_record(fs, n->ino, &r) == 0) {
 		inode_set_apart(n, &r);
-		taken = file_take_over(&n->file, fs->mvcc, &r) == 1;
+		taken = take_over(fs, n, &r);
 		n->superseded = n->superseded && !taken;
 	}
 	if (taken && (uint64_t)n->file.st.st_size != size)
@@ -177,7 +200,7 @@ static void follow_newest(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
-	if (newest(fs, n->ino, &r) == 0)
+	if (changes_newest_record(fs, n->ino, &r) == 0)
 		follow_file(fs, n, r.modified.main);
 	record_done(&r);
 }
@@ -215,7 +238,7 @@ void changes_of_names(struct fs *fs, uint64_t ino)
 
 	if (mvcc_key_of(fs->mvcc, ino, key) == -ENOENT)
 		set_unlinked(fs, ino);
-	else if (newest(fs, ino, &r) == 0)
+	else if (changes_newest_record(fs, ino, &r) == 0)
 		changes_made_here(fs, NULL, &r);
 	record_done(&r);
 }
@@ -241,6 +264,18 @@ static void follow_directory(struct fs *fs, const char *path, size_t size)
 
 	if (n)
 		page_inval_attr(fs, n);
+	inode_put(&fs->inodes, n);
+}
+
+/* The key is that of a directory which was made, moved or given attributes. */
+static void follow_permissions(struct fs *fs, struct span key)
+{
+	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);
+	struct record r = {0};
+
+	if (n && mvcc_get(fs->mvcc, key, 0, &r) == 0)
+		permission_follow(fs, n, &r);
+	record_done(&r);
 	inode_put(&fs->inodes, n);
 }
 
@@ -291,7 +326,24 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 		follow_parent(fs, e->key);
 	else if (S_ISDIR(e->mode))
 		follow_directory(fs, e->key.data, e->key.size);
+	if (S_ISDIR(e->mode))
+		follow_permissions(fs, e->type == MVCC_EVENT_RENAME ? e->to : e->key);
 	follow_names(fs, e);
+}
+
+/* The root directory has no events, so any change of a directory may have been one of the root. */
+static void on_passed(void *ctx, uint64_t revision)
+{
+	struct fs *fs = ctx;
+	struct record r = {0};
+
+	if (mvcc_directories_revision(fs->mvcc) > fs->followed && mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
+		permission_shown(fs, &fs->inodes.root, &r);
+		if (r.modified.main > fs->followed)
+			page_inval_attr(fs, &fs->inodes.root);
+	}
+	record_done(&r);
+	fs->followed = revision;
 }
 
 static int on_idle(void *ctx)
@@ -302,6 +354,10 @@ static int on_idle(void *ctx)
 static void look_again(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
+		char key[INODE_KEY_SIZE];
+		int size = inode_key(&fs->inodes, n, NULL, key, NULL);
+		if (size >= 0)
+			follow_permissions(fs, (struct span){key, (size_t)size});
 		page_inval_attr(fs, n);
 		return;
 	}
@@ -326,7 +382,8 @@ static void on_lost(void *ctx, uint64_t revision)
 
 int changes_start(struct fs *fs)
 {
-	const struct follow_events events = {.ctx = fs, .event = on_event, .idle = on_idle, .lost = on_lost};
+	const struct follow_events events = {.ctx = fs, .event = on_event, .idle = on_idle, .passed = on_passed, .lost = on_lost};
 
+	fs->followed = mvcc_revision(fs->mvcc);
 	return follow_start(store_watch(fs->store), "changes", &events, &fs->changes);
 }

@@ -10,6 +10,12 @@
 /* A negative errno if there can be no thread. */
 int changes_start(struct fs *fs);
 
+/* The newest record of a file or directory, wherever it is. -ENOENT: it has no name any more. */
+int changes_newest_record(struct fs *fs, uint64_t ino, struct record *r);
+
+/* Is the inode that of a file which has no name in the store any more? */
+bool changes_is_deleted(struct fs *fs, const struct inode *n);
+
 /* A command of this mount left a file with these attributes. Its inodes go on to stand for them, unless others changed the content meanwhile; `told` then shows the
  * attributes, and keeps its content and size. The kernel gets the
  * attributes of `told` with the reply; NULL: of none. */

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "fs/page_inval.h"
+#include "fs/permission.h"
 #include "fs/prune.h"
 
 #include <errno.h>
@@ -56,6 +57,11 @@ double entry_name_seconds(const struct fs *fs, const struct inode *n)
 	return n->kind == INODE_DIR || (!fs->config.linearizable && n->file.version) ? ENTRY_NAME_SECONDS : 0;
 }
 
+double entry_attr_seconds(const struct inode *n)
+{
+	return n->kind == INODE_DIR ? ENTRY_DIR_ATTR_SECONDS : ATTR_DAY_SECONDS;
+}
+
 void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 {
 	int64_t names_ns = n->names_ns;
@@ -75,6 +81,7 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 
 	if (S_ISDIR(r->mode)) {
 		struct inode *n = inode_dir(t, rq->inode, name, r->ino);
+		permission_shown(rq->fs, n, r);
 		entry_stat_dir(n, r, st);
 		return n;
 	}
@@ -84,18 +91,22 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 	return inode_file(t, r, !settled);
 }
 
+/* A name that is kept below a stale directory would be open to all who hold that directory. */
+static void reply_live(struct request *rq, struct inode *n)
+{
+	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n), entry_attr_seconds(n));
+}
+
 static void reply_file(struct request *rq, int error)
 {
-	struct inode *n = rq->held;
-
 	(void)error;
-	entry_reply(rq, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
+	reply_live(rq, rq->held);
 }
 
 void entry_reply_live(struct request *rq, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
-		entry_reply(rq, n, &rq->attr, ENTRY_NAME_SECONDS, ATTR_DAY_SECONDS);
+		reply_live(rq, n);
 		return;
 	}
 	rq->held = n;

@@ -6,6 +6,9 @@
 
 /* How long the kernel may go by a name without asking. Notifications correct it at once (names.h), unless they meet an answer that is on its way. */
 #define ENTRY_NAME_SECONDS 10.0
+/* How long the kernel may keep the attributes that come with a directory's name. A notification is
+ * lost while the kernel has not made its inode yet. One for the GETATTR that follows is not. */
+#define ENTRY_DIR_ATTR_SECONDS 0.02
 
 /* What a name in a directory of the live tree means on this mount. */
 struct path_name entry_parse(const struct fs *fs, const struct inode *parent, const char *name);
@@ -20,6 +23,8 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r, struct stat *st);
 /* For how long the kernel may keep the name of a live inode. */
 double entry_name_seconds(const struct fs *fs, const struct inode *n);
+/* For how long the kernel may keep the attributes that come with that name. */
+double entry_attr_seconds(const struct inode *n);
 /* Has the kernel a name of the inode that it will go by for a while? */
 bool entry_is_kept(const struct inode *n);
 /* Replies with what entry_live gave, once the kernel has no stale pages of it. */

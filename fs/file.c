@@ -70,9 +70,8 @@ int file_record(struct file *f, struct mvcc *m, struct record *out)
 
 void file_keep_record(struct file *f, const struct record *r)
 {
-	const struct span name = {ACL_ACCESS, strlen(ACL_ACCESS)};
+	const struct span name = {ACL_ACCESS, strlen(ACL_ACCESS)}, acl = acl_access(r->xattrs);
 	struct writer kept = {0};
-	struct span acl;
 
 	record_done(&f->record);
 	f->record = *r;
@@ -82,7 +81,7 @@ void file_keep_record(struct file *f, const struct record *r)
 	writer_raw(&kept, r->key.data, r->key.size);
 	writer_raw(&kept, r->data.data, r->data.size);
 	size_t xattrs_at = kept.size;
-	if (xattrs_find(r->xattrs, name, &acl) == 0)
+	if (acl.size)
 		xattrs_add(&kept, name, acl);
 	uint8_t *memory = realloc(kept.data, kept.size + 1);
 	if (!memory)
@@ -137,7 +136,9 @@ void file_stat(const struct file *f, struct stat *st)
 	if (!write_buffer_empty(&f->sent) || !write_buffer_empty(&f->written))
 		st->st_mtim = attr_time(f->written_ns);
 	if (f->writer || f->sent_writer)
-		st->st_mode = attr_without_privileges(st->st_mode);
+		st->st_mode = mode_without_privileges(st->st_mode);
+	if (f->outsider)
+		st->st_mode &= ~(mode_t)S_ISGID;
 	attr_change_show(&f->sent_attr, st);
 	attr_change_show(&f->attr, st);
 	st->st_size = (off_t)file_size(f);
@@ -210,7 +211,7 @@ static void changed_by(struct file *f, uint32_t uid)
 	if (!uid)
 		return;
 	f->writer = uid;
-	f->attr.mode = attr_without_privileges(f->attr.mode);
+	f->attr.mode = mode_without_privileges(f->attr.mode);
 }
 
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append, uint32_t uid)
@@ -244,6 +245,12 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 	return 0;
 }
 
+void file_drop_setgid(struct file *f)
+{
+	f->outsider = true;
+	f->attr.mode &= ~(uint32_t)S_ISGID;
+}
+
 void file_set_attr(struct file *f, const struct attr_change *a)
 {
 	struct attr_change now = *a;
@@ -255,11 +262,13 @@ void file_set_attr(struct file *f, const struct attr_change *a)
 
 void file_heed_attr(struct file *f, const struct attr_change *a)
 {
-	uint32_t pending = f->attr.mask;
+	uint32_t pending = f->attr.mask, setter = f->attr.setter;
 
 	if (!is_changed(f))
 		return;
 	file_set_attr(f, a);
+	if (!(pending & a->mask))
+		f->attr.setter = setter;
 	/* A publication of content sets the time of its last write. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
@@ -282,10 +291,12 @@ static void keep_privileges(const struct file *f, struct attr_change *attr)
 {
 	struct stat st = f->st;
 
-	if (f->version || st.st_mode == attr_without_privileges(st.st_mode))
+	if (f->version || st.st_mode == mode_without_privileges(st.st_mode))
 		return;
 	if (f->sent_writer)
-		st.st_mode = attr_without_privileges(st.st_mode);
+		st.st_mode = mode_without_privileges(st.st_mode);
+	if (f->outsider)
+		st.st_mode &= ~(mode_t)S_ISGID;
 	attr_change_show(&f->sent_attr, &st);
 	attr->mode = st.st_mode & 07777;
 	attr->mask |= SET_MODE;
@@ -297,7 +308,7 @@ static bool empties_nothing(const struct file *f)
 	const struct write_buffer *sent = &f->sent;
 	bool empty = f->st.st_size == 0 && sent->count == 0 && !sent->tail.size && !sent->extend_to;
 
-	return empty && (!f->version || f->st.st_mode == attr_without_privileges(f->st.st_mode));
+	return empty && (!f->version || f->st.st_mode == mode_without_privileges(f->st.st_mode));
 }
 
 void file_command(const struct file *f, struct command *c)
@@ -320,12 +331,14 @@ void file_command(const struct file *f, struct command *c)
 	c->base = f->version;
 	c->base_size = (uint64_t)f->st.st_size;
 	c->changed_ns = f->changed_ns;
+	c->outsider = f->outsider;
 	if (empties_nothing(f))
 		c->truncate_to = COMMAND_NO_TRUNCATE;
 	if (!f->version) {
 		c->uid = f->st.st_uid;
 		c->gid = f->st.st_gid;
 		c->mode = f->st.st_mode;
+		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
 	} else if (!c->uid) {
 		c->uid = f->sent_writer;
 	}
@@ -360,6 +373,7 @@ void file_discard(struct file *f)
 	count_bytes(f);
 	f->attr = (struct attr_change){0};
 	f->writer = 0;
+	f->outsider = f->outsider && f->sent_writer;
 }
 
 void file_stand_for(struct file *f, struct record *r)
@@ -393,6 +407,7 @@ void file_published(struct file *f, struct record *r)
 	count_bytes(f);
 	f->sent_attr = (struct attr_change){0};
 	f->sent_writer = 0;
+	f->outsider = f->outsider && f->writer;
 }
 
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer)

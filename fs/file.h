@@ -37,6 +37,7 @@ struct file {
 	struct attr_change attr;
 	uint32_t sent_writer;
 	uint32_t writer; /* a user other than root who changed the content: set-user-ID goes. 0: none */
+	bool outsider;   /* such a user is not in the file's group: set-group-ID goes in any case */
 	int64_t sent_written_ns;
 	int64_t written_ns; /* the last change of the content that is not published, by the wall clock */
 	int64_t changed_ns; /* the last change of any kind that was made here */
@@ -79,6 +80,8 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 /* `uid` writes. With `append` the bytes go to the end; *at is then where that is. -EFBIG: too many separate ranges. */
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append, uint32_t uid);
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
+/* A user who is not in the file's group is about to change its content. */
+void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);
 /* The store is told of `a` now, and of what is pending later: that is not to undo it. Nothing else becomes pending. */
 void file_heed_attr(struct file *f, const struct attr_change *a);

@@ -102,6 +102,8 @@ static void step(struct follow *f)
 	hand_over(f);
 	if (error)
 		go_on_from_now(f);
+	if (f->events.passed && wait_told(f, f->watch.next.main - 1))
+		f->events.passed(f->events.ctx, f->watch.next.main - 1);
 }
 
 /* For up to so many milliseconds; -1: for ever. */

@@ -18,6 +18,8 @@ struct follow_events {
 	/* Nothing more is there for now: what was put off is to be done. Returns in how many milliseconds it wants to be called again, though nothing may happen;
 	 * -1: not for that. NULL is fine. */
 	int (*idle)(void *ctx);
+	/* All events up to this revision have been handed over. The root has none. NULL is fine. */
+	void (*passed)(void *ctx, uint64_t revision);
 	/* Events were lost: anything may have changed up to this revision. */
 	void (*lost)(void *ctx, uint64_t revision);
 };

@@ -134,12 +134,13 @@ static bool same_process(pid_t thread, pid_t other)
 	return access(name, F_OK) == 0;
 }
 
-bool handle_writes(const struct inode *n, pid_t thread)
+bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
 	pid_t other = -1; /* an opener that is known to be another process */
 
 	for (const struct handle *h = n->writing; h; h = h->writing_next) {
-		if (!h->writes || h->opener == other)
+		/* All processes of another PID namespace have the number 0. */
+		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
 			continue;
 		if (same_process(thread, h->opener))
 			return true;

@@ -54,7 +54,7 @@ void handle_close(struct fs *fs, struct handle *h);
 void handles_drop(struct fs *fs);
 
 /* Does the process of this thread have the inode open for writing? Its file.lock is held. */
-bool handle_writes(const struct inode *n, pid_t thread);
+bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid);
 /* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and whose changes are all published, is not: its RELEASE may
  * just be late. n->file.lock is held. */
 bool handle_others_write(const struct inode *n, const struct handle *but);

@@ -374,7 +374,7 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	if (n && n->ino == ino) {
 		n->lookups++;
 	} else {
-		/* Who sits in the old one goes on by its path, but makes nothing there. */
+		/* A process that holds the old directory gets ESTALE from now on. */
 		if (n)
 			dir_hide(t, n);
 		n = allocate(t, INODE_DIR, S_IFDIR);
@@ -417,6 +417,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	if (!n) {
 		n = allocate(t, INODE_FILE, r->mode);
 		n->ino = r->ino;
+		n->cached.permissions = permissions_of(r);
 		file_init(&n->file, r, 0);
 		n->file.unpublished = &t->unpublished;
 		table_add(t, n);
@@ -460,6 +461,7 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = allocate(t, INODE_FILE, r->mode);
 	n->ino = r->ino;
+	n->cached.permissions = permissions_of(r);
 	file_init(&n->file, r, 0);
 	n->file.unpublished = &t->unpublished;
 	place(n, parent, name);
@@ -514,6 +516,31 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
 		n->refs++;
 	pthread_mutex_unlock(&t->lock);
 	return n;
+}
+
+struct inode *inode_parent(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *parent = n->parent;
+	if (parent)
+		parent->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return parent;
+}
+
+struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	const struct cached_permissions cached = n->cached;
+	pthread_mutex_unlock(&t->lock);
+	return cached;
+}
+
+void inode_set_permissions(struct inodes *t, struct inode *n, const struct cached_permissions *cached)
+{
+	pthread_mutex_lock(&t->lock);
+	n->cached = *cached;
+	pthread_mutex_unlock(&t->lock);
 }
 
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)

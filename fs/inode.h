@@ -1,6 +1,6 @@
 /* inode.h: the table of inodes: what the kernel's node ids stand for.
  *
- *	INODE_DIR       a directory of the live tree: a path, whatever directory is there by now. `ino` is the one that was found when the kernel asked
+ *	INODE_DIR       a directory of the live tree, by its path. It is stale once another than `ino` is there
  *	INODE_FILE      anything else in the live tree: one version of it, and what is written to it here (file.h). A version that was made elsewhere gets
  *	                another inode, so sizes, pages and attributes that the kernel keeps always belong together
  *	INODE_PAST      a key as it was at a revision
@@ -30,6 +30,12 @@ enum inode_kind { INODE_DIR, INODE_FILE, INODE_PAST, INODE_VERSIONS, INODE_CONTR
 struct handle;
 struct request;
 
+/* The permissions that the kernel has for an inode (permission.h). */
+struct cached_permissions {
+	struct permissions permissions; /* zeroed: they are not known */
+	int64_t changed_ns;             /* when another machine last changed them (clock_mono_ns), or 0 */
+};
+
 struct inode {
 	enum inode_kind kind;
 	mode_t type;          /* S_IFMT bits */
@@ -48,6 +54,7 @@ struct inode {
 	atomic_bool gone; /* a directory that was removed or replaced on this mount: nothing is in it any more. Anybody may read it */
 	_Atomic int64_t names_ns;        /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
 	_Atomic uint32_t mode, uid, gid; /* of a directory, as last shown: for when it is gone. Anybody may use them */
+	struct cached_permissions cached;
 	struct inode *changed_next;
 	struct inode **changed_at; /* among the files with changes to publish; NULL: not among them */
 
@@ -65,13 +72,17 @@ struct inode {
 	_Atomic uint32_t writers; /* those of them that may write. Anybody may read it */
 	uint32_t executors;       /* those by which a program runs */
 	uint64_t reservation;     /* of its name, if it was made with O_EXCL and is not published; or 0 */
-	uint64_t session;         /* of locks, under which it was written to: what is published lands while that lasts; or 0 */
-	uint64_t sent_session;    /* the same of what is on its way */
-	uint64_t generation;      /* counts publications */
-	uint64_t published;       /* the last of them that succeeded */
-	atomic_bool publishing;   /* one is on its way. Anybody may read it */
-	bool failed;              /* the last one did, and its caller was told */
-	bool owed;                /* one failed, and nobody was told: it is tried again */
+	/* Of a file that is not in the store yet: */
+	struct permissions made_in; /* its directory at its creation */
+	int64_t made_ns;            /* its creation, by the monotonic clock */
+	bool shared;                /* a user other than its creator has opened it, or set attributes */
+	uint64_t session;           /* of locks, under which it was written to: what is published lands while that lasts; or 0 */
+	uint64_t sent_session;      /* the same of what is on its way */
+	uint64_t generation;        /* counts publications */
+	uint64_t published;         /* the last of them that succeeded */
+	atomic_bool publishing;     /* one is on its way. Anybody may read it */
+	bool failed;                /* the last one did, and its caller was told */
+	bool owed;                  /* one failed, and nobody was told: it is tried again */
 	int lost; /* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and close(2) say so while somebody writes to the file */
 	struct request *waiting;  /* for the end of the publication */
 	struct request *heir;     /* waits for its outcome when no caller does any more; NULL: none is under way */
@@ -158,6 +169,10 @@ struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name)
 struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name);
 /* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not know it. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
+/* The directory that has the inode in it, held; or NULL. */
+struct inode *inode_parent(struct inodes *t, struct inode *n);
+struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
+void inode_set_permissions(struct inodes *t, struct inode *n, const struct cached_permissions *cached);
 /* A file was published, and got this number: usually the one that it was to have. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
 /* The file is about to stand for a record that others made. The kernel takes no attributes that it asked for before a write to the same inode. While somebody

@@ -51,6 +51,10 @@ struct fs {
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
 	struct timed_out timeouts[TIMEOUTS]; /* of ops_lookup.c: by thread */
 	_Atomic int64_t walks[TIMEOUTS];     /* of ops_open.c: when a thread was sent to look its path up again */
+	/* permission.c uses these three. Times are by the monotonic clock. */
+	_Atomic uint64_t followed;              /* the kernel has been told of all changes up to this revision */
+	_Atomic int64_t directories_changed_ns; /* when it was last told of new permissions of a directory */
+	_Atomic int64_t rewalks[TIMEOUTS];      /* by thread: when it last met a stale directory */
 	struct fuse_session *session;
 	dev_t device; /* of the mount; 0: not known */
 	bool mounted;

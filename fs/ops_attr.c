@@ -1,11 +1,13 @@
 #include "fs/ops.h"
 
+#include "fs/caller.h"
 #include "fs/changes.h"
 #include "fs/control.h"
 #include "fs/entry.h"
 #include "fs/handle.h"
 #include "fs/locks.h"
 #include "fs/page_inval.h"
+#include "fs/permission.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
 
@@ -21,9 +23,11 @@
 
 /* --- reading attributes: what an inode shows is known here, so nothing waits for the cluster --- */
 
-/* A path stands for whatever directory is there. If none is, the kernel walks the path again. */
-static int stat_dir(struct fs *fs, struct inode *n, struct stat *st)
+/* If the directory has left its path, the kernel walks the path again. */
+static int stat_dir(struct request *rq, struct stat *st)
 {
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 
@@ -35,8 +39,12 @@ static int stat_dir(struct fs *fs, struct inode *n, struct stat *st)
 	int error = size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
 	if (!error && !S_ISDIR(r.mode))
 		error = -ESTALE;
-	if (!error)
+	if (!error && r.ino != n->ino && !(permission_has_rewalked(rq, n) && permission_reaches(rq, n, 0)))
+		error = -ESTALE;
+	if (!error) {
+		permission_shown(fs, n, &r);
 		entry_stat_dir(n, &r, st);
+	}
 	record_done(&r);
 	return error == -ENOENT ? -ESTALE : error;
 }
@@ -60,7 +68,7 @@ static void getattr_dir(struct request *rq)
 	int error = store_readable(rq->fs->store);
 
 	if (!error)
-		error = stat_dir(rq->fs, rq->inode, &st);
+		error = stat_dir(rq, &st);
 	if (error)
 		request_error(rq, error);
 	else
@@ -113,6 +121,17 @@ static void setattr_reply(struct request *rq, int error)
 		page_inval_await(rq, rq->inode, getattr_file);
 }
 
+/* What the request sets, and for whom. */
+static struct attr_change requested(const struct request *rq)
+{
+	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+
+	a.setter = rq->uid;
+	if (rq->uid)
+		a.cached = permission_cached(rq->fs, rq->inode, rq->arrived_ns);
+	return a;
+}
+
 /* The file was replaced or deleted since this call has looked it up: so it was changed first, and is gone now. */
 static void set_gone(struct request *rq)
 {
@@ -127,9 +146,7 @@ static void set_gone(struct request *rq)
 
 static void setattr_done(struct request *rq, int error)
 {
-	bool is_file = rq->inode->kind == INODE_FILE;
-
-	if (error == -ESTALE && is_file) {
+	if (error == -ESTALE && changes_is_deleted(rq->fs, rq->inode)) {
 		set_gone(rq);
 		return;
 	}
@@ -139,9 +156,29 @@ static void setattr_done(struct request *rq, int error)
 		changes_made_here(rq->fs, rq->inode, &rq->op.result.attr);
 		setattr_reply(rq, 0);
 	} else {
+		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 		entry_stat_dir(rq->inode, &rq->op.result.attr, &rq->attr);
 		request_attr(rq, &rq->attr, ATTR_DAY_SECONDS);
 	}
+}
+
+/* Fits the command and the pending attributes of a file to each other. n->file.lock is held. */
+static void setattr_prepare(struct request *rq, struct attr_change *a, struct command *c)
+{
+	struct file *f = &rq->inode->file;
+	bool chowns = a->mask == 0 || a->mask & (SET_UID | SET_GID);
+	struct stat st;
+
+	file_stat(f, &st);
+	c->outsider = chowns && st.st_mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
+	if (a->mask == 0)
+		f->attr.mode = mode_without_privileges(f->attr.mode);
+	/* Root sees the mode that the old owner has pending. After the chown, apply would refuse it. */
+	if (rq->uid == 0 && a->mask & SET_UID && f->attr.setter && f->attr.mask & ~a->mask & SET_MODE) {
+		a->mask |= SET_MODE;
+		a->mode = mode_without_privileges(f->attr.mode);
+	}
+	file_heed_attr(f, a);
 }
 
 /* Not while a publication is under way, which may set the same attributes: nobody knows which of two commands is applied first. */
@@ -149,7 +186,7 @@ static void setattr_submit(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct command c = request_command(rq, COMMAND_SETATTR);
-	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+	struct attr_change a = requested(rq);
 
 	/* What the store will refuse must not change what is pending. */
 	if (!error)
@@ -162,7 +199,7 @@ static void setattr_submit(struct request *rq, int error)
 		pthread_mutex_lock(&n->file.lock);
 		bool waits = n->publishing;
 		if (!waits)
-			file_heed_attr(&n->file, &a);
+			setattr_prepare(rq, &a, &c);
 		pthread_mutex_unlock(&n->file.lock);
 		if (waits) {
 			publish_await(rq, setattr_submit);
@@ -171,6 +208,9 @@ static void setattr_submit(struct request *rq, int error)
 	}
 	c.ino = rq->inode->ino;
 	attr_change_command(&a, &c);
+	permission_attach(rq, n, &c);
+	if (rq->uid && a.mask & SET_GID)
+		caller_complete(&c.rights.caller, rq->pid);
 	request_submit(rq, &c, setattr_done);
 }
 
@@ -203,6 +243,8 @@ static void resize(struct request *rq, int error)
 	struct handle *h = rq->handle;
 	uint64_t size = (uint64_t)rq->attr.st_size;
 
+	if (!error && !h)
+		error = permission_check_file(rq, n, W_OK);
 	if (error) {
 		request_error(rq, error);
 		return;
@@ -214,8 +256,10 @@ static void resize(struct request *rq, int error)
 		return;
 	}
 	error = h && locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, rq->uid, size, 0);
-	if (!error)
+	if (!error) {
+		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, size, rq->uid);
+	}
 	if (!error) {
 		if (h && h->lock_session)
 			n->session = h->lock_session;
@@ -233,19 +277,40 @@ static void resize(struct request *rq, int error)
 		resized(rq, error);
 }
 
+/* Apply checks the pending attributes of a file for one user, and takes all of them or none. */
+static bool may_join(const struct attr_change *pending, uint32_t uid)
+{
+	return pending->setter == uid || (!pending->setter && !(pending->mask & (SET_MODE | SET_UID | SET_GID)));
+}
+
 /* Those who write to a file and set its attributes mean one change, as cp -p and touch do: so they go along with the content. What others set on a file in the
- * store is a change of its own. A file without a name concerns those alone who have it open. Returns whether it was seen to. */
-static bool set_pending(struct request *rq)
+ * store is a change of its own. A file without a name concerns those alone who have it open. n->file.lock is held. */
+static bool goes_along(const struct request *rq, bool *own)
+{
+	const struct inode *n = rq->inode;
+	const struct file *f = &n->file;
+
+	*own = n->writers && handle_writes(n, rq->pid, rq->uid);
+	if (f->unlinked || !f->version)
+		return true;
+	bool alone = may_join(&f->attr, rq->uid) && may_join(&f->sent_attr, rq->uid);
+	return *own && alone && (n->publishing || file_pending(f));
+}
+
+static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+	struct attr_change a = requested(rq);
+	bool own;
 
-	if (n->kind != INODE_FILE)
-		return false;
+	if (error || (error = permission_check_setattr(rq, n, &a))) {
+		request_error(rq, error);
+		return;
+	}
+	if (!n->file.version)
+		publish_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
-	bool own = n->writers && handle_writes(n, rq->pid);
-	bool gone = n->file.unlinked, made = !n->file.version;
-	bool along = gone || made || (own && (n->publishing || file_pending(&n->file)));
+	bool along = goes_along(rq, &own), gone = n->file.unlinked, made = !n->file.version;
 	if (along)
 		file_set_attr(&n->file, &a);
 	if (along && !gone)
@@ -255,30 +320,58 @@ static bool set_pending(struct request *rq)
 		publish_start(rq, setattr_reply);
 	else if (along)
 		setattr_reply(rq, 0);
-	return along;
+	else
+		setattr_submit(rq, 0);
 }
 
-/* chown(2) that leaves owner and group asks for nothing but the loss of set-user-ID (FUSE_HANDLE_KILLPRIV_V2), which libfuse does not pass on. */
-static void take_privileges(struct request *rq)
+/* A user's change that concerns set-ID bits must not wait for a close: the file may have another
+ * owner by then. Any other change that will wait is checked by what the cluster has now. */
+static void setattr_user(struct request *rq)
 {
-	const int named =
-		FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID | FUSE_SET_ATTR_SIZE | FUSE_SET_ATTR_ATIME | FUSE_SET_ATTR_MTIME;
-
-	if (rq->to_set & named || rq->inode->kind != INODE_FILE)
-		return;
-	pthread_mutex_lock(&rq->inode->file.lock);
-	file_stat(&rq->inode->file, &rq->attr);
-	pthread_mutex_unlock(&rq->inode->file.lock);
-	rq->attr.st_mode = attr_without_privileges(rq->attr.st_mode);
-	rq->to_set |= FUSE_SET_ATTR_MODE;
-}
-
-/* Such a mode must not wait for a close: the file may have another owner by then. */
-static bool user_grants_privileges(const struct request *rq)
-{
+	struct inode *n = rq->inode;
 	mode_t mode = rq->attr.st_mode;
+	struct stat st;
+	bool own;
 
-	return rq->uid != 0 && rq->inode->kind == INODE_FILE && rq->to_set & FUSE_SET_ATTR_MODE && mode != attr_without_privileges(mode);
+	pthread_mutex_lock(&n->file.lock);
+	file_stat(&n->file, &st);
+	bool stored = n->file.version && !n->file.unlinked;
+	bool waits = stored && goes_along(rq, &own);
+	pthread_mutex_unlock(&n->file.lock);
+	bool grants = rq->to_set & FUSE_SET_ATTR_MODE && (mode != mode_without_privileges(mode) || (stored && mode & S_ISGID));
+	bool chowns = rq->to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID);
+	if (grants || (chowns && st.st_mode & S_ISGID))
+		publish_start(rq, setattr_submit);
+	else if (waits)
+		request_read(rq, setattr_file);
+	else
+		setattr_file(rq, 0);
+}
+
+/* A SETATTR that names nothing asks for the loss of the set-ID bits (FUSE_HANDLE_KILLPRIV_V2). The
+ * kernel sends it without a check for chown(-1, -1), and also before a write to a file with such
+ * bits. Only root and the owner change the file by it. A write takes the bits away by itself. */
+static void drop_privileges(struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	file_stat(&n->file, &rq->attr);
+	bool stored = n->file.version && !n->file.unlinked, pending = file_pending(&n->file);
+	pthread_mutex_unlock(&n->file.lock);
+	mode_t mode = mode_without_privileges(rq->attr.st_mode);
+	if (mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), rq->attr.st_gid))
+		mode &= ~(mode_t)S_ISGID;
+	bool drops = mode != rq->attr.st_mode, owns = rq->uid == 0 || rq->uid == rq->attr.st_uid;
+	if (!owns || (pending && !drops)) {
+		setattr_reply(rq, drops && !n->writers ? -EPERM : 0);
+	} else if (stored) {
+		setattr_submit(rq, 0);
+	} else {
+		rq->attr.st_mode = mode;
+		rq->to_set |= FUSE_SET_ATTR_MODE;
+		setattr_file(rq, 0);
+	}
 }
 
 void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *file)
@@ -286,20 +379,26 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 	struct inode *n = inode_of(fs, ino);
+	bool resizes = to_set & FUSE_SET_ATTR_SIZE, empty = attr_change_from(attr, to_set).mask == 0;
 
 	rq->inode = n;
 	rq->attr = *attr;
 	rq->to_set = to_set;
 	rq->handle = file ? handle_of(file) : NULL;
-	take_privileges(rq);
-	if (n->kind != INODE_DIR && n->kind != INODE_FILE)
+	if (n->kind == INODE_DIR)
+		empty ? getattr_dir(rq) : permission_revalidate(rq, setattr_submit);
+	else if (n->kind != INODE_FILE)
 		request_error(rq, -EROFS);
-	else if (to_set & FUSE_SET_ATTR_SIZE)
+	else if (resizes && !file && rq->uid && request_may_be_behind(rq))
+		request_barrier(rq, resize);
+	else if (resizes)
 		resize(rq, 0);
-	else if (user_grants_privileges(rq))
-		publish_start(rq, setattr_submit);
-	else if (!set_pending(rq))
-		setattr_submit(rq, 0);
+	else if (empty)
+		drop_privileges(rq);
+	else if (rq->uid)
+		setattr_user(rq);
+	else
+		setattr_file(rq, 0);
 }
 
 /* --- the rest --- */

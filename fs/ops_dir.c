@@ -1,9 +1,11 @@
 #include "fs/ops.h"
 
+#include "fs/changes.h"
 #include "fs/directory.h"
 #include "fs/entry.h"
 #include "fs/offload.h"
 #include "fs/past.h"
+#include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/revision.h"
 
@@ -32,19 +34,27 @@ static void open_reply(struct request *rq)
 	request_end(rq);
 }
 
+/* The directory has left its path during this call. It is listed wherever it is. */
+static int check_moved(struct request *rq)
+{
+	struct record r = {0};
+	int error = changes_newest_record(rq->fs, rq->inode->ino, &r);
+
+	if (!error)
+		error = permission_check(rq, rq->inode, &r, R_OK);
+	record_done(&r);
+	return error;
+}
+
 /* The kernel walks the path again if its directory is not there any more. */
 static void opendir_live(struct request *rq, int error)
 {
-	char key[INODE_KEY_SIZE];
-	struct record r = {0};
-	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
-
-	if (!error && size >= 0)
-		error = mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
-	if (error == -ENOENT || (!error && size >= 0 && r.ino != rq->inode->ino))
-		error = -ESTALE;
-	record_done(&r);
-	if (error)
+	if (!error)
+		error = permission_check_dir(rq, rq->inode, UINT64_MAX, R_OK);
+	if (error == -ESTALE && permission_has_rewalked(rq, rq->inode))
+		error = check_moved(rq);
+	/* A directory that was removed can be opened, and is empty. */
+	if (error && error != -ENOENT)
 		request_error(rq, error);
 	else
 		open_reply(rq);
@@ -125,7 +135,7 @@ static size_t add_plus(struct request *rq, char *at, size_t left, const char *na
 		/* The kernel would forget the ACL of what it knows. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_file(n, &e.attr))) {
 			prune_charge(rq, n);
-			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n), ATTR_DAY_SECONDS);
+			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n), entry_attr_seconds(n));
 		} else {
 			inode_forget(&fs->inodes, n, 1);
 			n = NULL;

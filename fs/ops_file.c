@@ -3,6 +3,7 @@
 #include "fs/control.h"
 #include "fs/locks.h"
 #include "fs/page_inval.h"
+#include "fs/permission.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
 
@@ -84,8 +85,10 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t end = append ? file_size(&n->file) : at;
 	int error = locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, h->uid, end + size, size);
-	if (!error)
+	if (!error) {
+		permission_before_write(fs, n, fuse_req_ctx(req));
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
+	}
 	error = written(fs, h, error);
 	/* Others have appended: the kernel has the bytes where it took the end to be. */
 	if (!error && at != (uint64_t)offset)
@@ -98,7 +101,7 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 }
 
 /* Zeros in [offset, offset + size), as far as the file goes. */
-static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size, uint32_t uid)
+static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size, const struct fuse_ctx *caller)
 {
 	struct inode *n = h->inode;
 	uint64_t end = file_size(&n->file);
@@ -110,8 +113,9 @@ static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size
 	int error = file_admit(&n->file, fs->store, h->uid, end, size);
 	if (error)
 		return error;
+	permission_before_write(fs, n, caller);
 	void *zeros = calloc(1, (size_t)size);
-	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, false, uid) : -ENOMEM;
+	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, false, caller->uid) : -ENOMEM;
 	free(zeros);
 	return error;
 }
@@ -133,12 +137,14 @@ static void allocate(struct request *rq, int error)
 	if (locks_lost(fs, rq->handle))
 		error = -EIO;
 	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
-		error = written(fs, rq->handle, punch(fs, rq->handle, offset, rq->size, rq->uid));
+		error = written(fs, rq->handle, punch(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
 	else if (rq->flags)
 		error = -EOPNOTSUPP;
 	else if (end > file_size(&n->file) && !(waits = n->publishing) &&
-		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0)))
+		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
+		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = written(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
+	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		publish_await(rq, allocate);

@@ -5,12 +5,14 @@
 #include "fs/entry.h"
 #include "fs/offload.h"
 #include "fs/past.h"
+#include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/revision.h"
 #include "fs/watch_file.h"
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 /* The inode of a file that the kernel knew already needs no look at its record. */
 static struct inode *lookup_known(struct fs *fs, struct span key)
@@ -110,20 +112,69 @@ static bool has_waited(struct request *rq)
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < AGAIN_NS;
 }
 
+/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? A stale directory
+ * is -ESTALE, so that the kernel walks the path again. It does not do that twice in one call, nor
+ * for the last name of mkdir(2). There the answer is what the caller would get by the path. */
+static int lookup_check(struct request *rq, uint64_t revision, int found)
+{
+	int error = permission_check_dir(rq, rq->inode, revision, X_OK);
+
+	if (error == -ESTALE && (found == -ENOENT || permission_has_rewalked(rq, rq->inode)))
+		rq->by_path = permission_reaches(rq, rq->inode, X_OK);
+	return error && !rq->by_path ? error : found;
+}
+
+/* The thread that follows changes may have passed the directory before it had an inode. */
+static void lookup_follow(struct request *rq, struct inode *n, struct span key)
+{
+	struct record r = {0};
+
+	if (mvcc_get(rq->fs->mvcc, key, 0, &r) == 0)
+		permission_follow(rq->fs, n, &r);
+	record_done(&r);
+}
+
 static void lookup_live(struct request *rq, int error)
 {
 	struct inode *there = NULL;
 	struct record r = {0};
+	uint64_t revision = mvcc_revision(rq->fs->mvcc);
 
-	if (!error)
-		error = find(rq, &r, &there);
+	if (!error && ((error = find(rq, &r, &there)) == 0 || error == -ENOENT))
+		error = lookup_check(rq, revision, error);
+	if (error && there)
+		inode_forget(&rq->fs->inodes, there, 1);
+	if (!error && !there) {
+		there = entry_live(rq, rq->name, &r, &rq->attr);
+		if (there->kind == INODE_DIR && mvcc_directories_revision(rq->fs->mvcc) > revision)
+			lookup_follow(rq, there, r.key);
+	}
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error)
 		request_error(rq, error);
 	else
-		entry_reply_live(rq, there ? there : entry_live(rq, rq->name, &r, &rq->attr));
+		entry_reply_live(rq, there);
 	record_done(&r);
+}
+
+/* Revision paths and @watch check today's permissions themselves, but not that a name exists. */
+static int lookup_check_special(struct request *rq, int error)
+{
+	return error || rq->uid == 0 ? error : lookup_check(rq, UINT64_MAX, 0);
+}
+
+static void lookup_revision(struct request *rq, int error)
+{
+	if ((error = lookup_check_special(rq, error)))
+		request_error(rq, error);
+	else
+		revision_lookup(rq, 0);
+}
+
+static void lookup_watch(struct request *rq, int error)
+{
+	watch_file_lookup(rq, lookup_check_special(rq, error));
 }
 
 static void lookup_in_live(struct request *rq)
@@ -143,11 +194,11 @@ static void lookup_in_live(struct request *rq)
 		if (rq->uid == 0 && revision_reached(rq->fs, &p))
 			revision_lookup(rq, store_readable(rq->fs->store));
 		else
-			offload_read(rq, revision_lookup);
+			offload_read(rq, lookup_revision);
 		break;
 	case PATH_BACK:
 	case PATH_VERSIONS:
-		offload_read(rq, revision_lookup);
+		offload_read(rq, lookup_revision);
 		break;
 	case PATH_STATUS:
 	case PATH_MEMBERS:
@@ -155,7 +206,7 @@ static void lookup_in_live(struct request *rq)
 		control_lookup(rq, p.shape);
 		break;
 	case PATH_WATCH:
-		request_read(rq, watch_file_lookup);
+		request_read(rq, lookup_watch);
 		break;
 	}
 }

@@ -3,12 +3,14 @@
 #include "base/clock.h"
 #include "fs/changes.h"
 #include "fs/entry.h"
+#include "fs/permission.h"
 #include "fs/publish.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
@@ -30,6 +32,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 		return;
 	}
 	c->key = (struct span){key, (size_t)size};
+	permission_attach(rq, rq->inode, c);
 	request_submit(rq, c, next);
 }
 
@@ -37,12 +40,17 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 
 static void made(struct request *rq, int error)
 {
-	const struct record *r = &rq->op.result.attr;
+	const struct record *attr = &rq->op.result.attr;
+	struct record r = {0};
 
-	if (error)
+	if (error) {
 		request_error(rq, error);
-	else
-		entry_reply_live(rq, entry_live(rq, rq->name, r, &rq->attr));
+		return;
+	}
+	/* The result lacks the ACL, which belongs to the permissions. */
+	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
+	entry_reply_live(rq, entry_live(rq, rq->name, whole ? &r : attr, &rq->attr));
+	record_done(&r);
 }
 
 static void make(struct request *rq, struct command *c)
@@ -103,6 +111,7 @@ static void link_submit(struct request *rq, int error)
 	}
 	rq->inode = rq->held2;
 	c.ino = rq->inode2->ino;
+	permission_attach(rq, rq->inode2, &c);
 	submit_named(rq, &c, linked);
 }
 
@@ -142,19 +151,28 @@ static void dir_removed(struct request *rq, int error)
 	request_error(rq, error);
 }
 
+static void rmdir_submit(struct request *rq, int error)
+{
+	struct command c = request_command(rq, COMMAND_RMDIR);
+
+	if (error)
+		request_error(rq, error);
+	else
+		submit_named(rq, &c, dir_removed);
+}
+
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
-	struct command c = request_command(rq, COMMAND_RMDIR);
 	int error = removable(rq->fs, rq->inode, name);
 
 	rq->held = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
 	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
 		error = -ENOTEMPTY;
-	if (error)
-		request_error(rq, error);
+	if (error || rq->uid == 0)
+		rmdir_submit(rq, error);
 	else
-		submit_named(rq, &c, dir_removed);
+		permission_revalidate(rq, rmdir_submit);
 }
 
 /* The number of what the store has under a name; 0: nothing. */
@@ -239,6 +257,11 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	rq->held = n;
+	/* No command follows for a file that is not in the store, so apply checks nothing. */
+	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
+		request_error(rq, error);
+		return;
+	}
 	rq->inode2 = rq->inode;
 	rq->inode = n;
 	publish_await(rq, unlink_created);
@@ -261,6 +284,16 @@ static void renamed(struct request *rq, int error)
 	request_error(rq, 0);
 }
 
+/* A directory that moves to another parent needs a right of its own. */
+static void attach_moved(struct request *rq, struct inode *parent, const char *name, struct command *c)
+{
+	struct inode *n = rq->uid ? inode_at(&rq->fs->inodes, parent, name) : NULL;
+
+	if (n && n->kind == INODE_DIR)
+		permission_attach(rq, n, c);
+	inode_put(&rq->fs->inodes, n);
+}
+
 static void rename_submit(struct request *rq, int error)
 {
 	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
@@ -278,15 +311,39 @@ static void rename_submit(struct request *rq, int error)
 	c.key = (struct span){key, (size_t)size};
 	c.key2 = (struct span){key2, (size_t)size2};
 	c.rename_flags = rq->flags;
+	permission_attach(rq, rq->inode, &c);
+	if (rq->inode2 != rq->inode) {
+		permission_attach(rq, rq->inode2, &c);
+		attach_moved(rq, rq->inode, rq->name, &c);
+		attach_moved(rq, rq->inode2, rq->name2, &c);
+	}
 	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
 	request_submit(rq, &c, renamed);
 }
 
-/* The file with this name that is new or has changes to publish, held; or NULL. */
-static struct inode *changed_at(struct fs *fs, struct inode *parent, const char *name)
+/* The new file with this name, held; or NULL. If the store has the name too, another user's new file
+ * does not count: the caller has not seen it, and must not fail with it. */
+static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
+	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);
+
+	if (!n)
+		return NULL;
+	uint64_t stored = ino_at(rq->fs, parent, name);
+	pthread_mutex_lock(&n->file.lock);
+	bool hidden = stored && stored != n->ino && n->file.st.st_uid != rq->uid;
+	pthread_mutex_unlock(&n->file.lock);
+	if (hidden)
+		inode_put(&rq->fs->inodes, n);
+	return hidden ? NULL : n;
+}
+
+/* The file with this name that is new or has changes to publish, held; or NULL. */
+static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
+{
+	struct fs *fs = rq->fs;
 	struct inodes *t = &fs->inodes;
-	struct inode *n = inode_created_at(t, parent, name), **found = NULL;
+	struct inode *n = created_at(rq, parent, name), **found = NULL;
 
 	if (n)
 		return n;
@@ -324,9 +381,30 @@ static void rename_publish_other(struct request *rq, int error)
 	if (error)
 		rename_submit(rq, error);
 	else if (rq->flags & RENAME_EXCHANGE)
-		rename_publish(rq, changed_at(rq->fs, rq->inode2, rq->name2), rename_submit);
+		rename_publish(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
 	else
-		rename_publish(rq, inode_created_at(&rq->fs->inodes, rq->inode2, rq->name2), rename_submit);
+		rename_publish(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
+}
+
+static void rename_begin(struct request *rq, int error)
+{
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	rq->held2 = rq->inode;
+	inode_hold(&rq->fs->inodes, rq->held2);
+	/* What was written is there under the new name from the beginning. */
+	rename_publish(rq, changed_at(rq, rq->inode, rq->name), rename_publish_other);
+}
+
+static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+	bool known = n && n->kind == INODE_DIR;
+
+	inode_put(&fs->inodes, n);
+	return known;
 }
 
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
@@ -349,12 +427,8 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 	if (replaced && inode_has_created(&fs->inodes, replaced) && replaced->ino == ino_at(fs, rq->inode2, name2))
 		error = -ENOTEMPTY;
 	inode_put(&fs->inodes, replaced);
-	if (error) {
-		request_error(rq, error);
-		return;
-	}
-	rq->held2 = rq->inode;
-	inode_hold(&fs->inodes, rq->held2);
-	/* What was written is there under the new name from the beginning. */
-	rename_publish(rq, changed_at(fs, rq->inode, name), rename_publish_other);
+	if (!error && rq->uid && (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2)))
+		permission_revalidate(rq, rename_begin);
+	else
+		rename_begin(rq, error);
 }

@@ -1,12 +1,14 @@
 #include "fs/ops.h"
 
 #include "base/clock.h"
+#include "fs/caller.h"
 #include "fs/changes.h"
 #include "fs/control.h"
 #include "fs/entry.h"
 #include "fs/numbers.h"
 #include "fs/page_inval.h"
 #include "fs/past.h"
+#include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
@@ -20,6 +22,14 @@
 static bool writing(int flags)
 {
 	return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
+}
+
+/* The rights that open(2) needs with these flags, as for access(2). */
+static unsigned wanted(int flags)
+{
+	if (flags & OPEN_EXEC)
+		return X_OK;
+	return ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | (writing(flags) ? W_OK : 0);
 }
 
 /* An inode stands for one version, so the kernel's pages of it are always right. */
@@ -42,13 +52,20 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = handle_charge(rq->fs, *out, rq->uid);
 	if (error)
 		return error;
+	if (n->kind != INODE_FILE)
+		return 0;
+	if (!n->file.version)
+		publish_note_user(n, rq->uid);
 	if (!(rq->file.flags & O_TRUNC)) {
-		if (n->kind == INODE_FILE)
-			changes_opened(rq->fs, n);
+		changes_opened(rq->fs, n);
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : file_truncate(&n->file, 0, rq->uid);
+	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : 0;
+	if (!error) {
+		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
+		error = file_truncate(&n->file, 0, rq->uid);
+	}
 	if (!error) {
 		(*out)->wrote = n->generation + 1;
 		publish_later(rq->fs, n);
@@ -65,6 +82,8 @@ static void open_now(struct request *rq, int error)
 {
 	struct handle *h = NULL;
 
+	if (!error && rq->inode->kind == INODE_FILE)
+		error = permission_check_file(rq, rq->inode, wanted(rq->file.flags));
 	if (!error)
 		error = open_file(rq, rq->inode, &h);
 	if (error == -EAGAIN) {
@@ -109,12 +128,6 @@ static void open_newest(struct request *rq, int error)
 	}
 }
 
-/* Has a LOOKUP just passed a barrier, and not gone on without a quorum? */
-static bool settled(struct fs *fs)
-{
-	return fs->config.linearizable && !store_cut_off(fs->store);
-}
-
 static void open_past(struct request *rq, int error)
 {
 	const struct inode *n = rq->inode;
@@ -147,7 +160,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	case INODE_FILE:
 		changes_catch_up(fs, rq->inode);
 		/* The LOOKUP of the same call has passed a barrier on a linearizable mount. A writer passes one in any case. */
-		if (writing(file->flags) && !settled(fs))
+		if (writing(file->flags) && request_may_be_behind(rq))
 			request_barrier(rq, next);
 		else
 			next(rq, store_readable(fs->store));
@@ -204,6 +217,9 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 			   .ctime_ns = now};
 	struct writer xattrs = {0};
 
+	/* The kernel may not have known that the file gets the directory's group. */
+	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP && !caller_in_group(fuse_req_ctx(rq->req), r.gid))
+		r.mode &= ~(uint32_t)S_ISGID;
 	acl_inherit(dir->xattrs, fuse_req_ctx(rq->req)->umask, &r.mode, &xattrs);
 	r.xattrs = (struct span){xattrs.data, xattrs.size};
 	struct inode *n = inode_create(&rq->fs->inodes, rq->inode, rq->name, &r);
@@ -211,6 +227,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	rq->inode->names_ns = now;
 	pthread_mutex_lock(&n->file.lock);
 	n->reservation = reservation;
+	n->made_in = permissions_of(dir);
+	n->made_ns = clock_mono_ns();
 	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);
@@ -220,7 +238,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	create_reply(rq, n);
 }
 
-/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is to be walked again. */
+/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is to be walked again.
+ * -EACCES: the caller may not create a file in it. */
 static int find_directory(struct request *rq, struct record *dir)
 {
 	char key[INODE_KEY_SIZE];
@@ -229,6 +248,8 @@ static int find_directory(struct request *rq, struct record *dir)
 
 	if (!error && dir->ino != rq->inode->ino)
 		error = -ESTALE;
+	if (!error)
+		error = permission_check(rq, rq->inode, dir, W_OK | X_OK);
 	return error == -ENOENT && size >= 0 ? -ESTALE : error;
 }
 
@@ -251,7 +272,7 @@ static void create_now(struct request *rq, int error)
 	if (!error)
 		error = find_child(rq, &r);
 	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
-	if (!error && S_ISREG(r.mode) && rq->uid == 0)
+	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, inode_file(t, &r, false));
 	else if (!error || made)
 		/* The kernel has not judged whether the caller may open this: it looks the name up again. */
@@ -277,7 +298,7 @@ static void create_reserved(struct request *rq, int error)
 		create_new(rq, &dir, reservation);
 	} else {
 		/* The store is past waiting for the operation, so it cannot come into effect behind the one that takes it back. */
-		if (reservation && (error == -ETIMEDOUT || error == -EINTR || error == -ESTALE))
+		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
 			publish_give_back(rq->fs, reservation);
 		request_error(rq, error);
 	}
@@ -297,6 +318,7 @@ static void reserve(struct request *rq)
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
+	permission_attach(rq, rq->inode, &c);
 	request_submit(rq, &c, create_reserved);
 }
 
@@ -306,7 +328,7 @@ static void create_numbered(struct request *rq, int error)
 		request_error(rq, error);
 	else if (rq->file.flags & O_EXCL)
 		reserve(rq);
-	else if (settled(rq->fs))
+	else if (request_has_looked(rq))
 		/* The kernel never remembers that a name is missing, so a LOOKUP within this same open(2) has just passed a barrier. */
 		create_now(rq, 0);
 	else

@@ -1,7 +1,9 @@
 #include "fs/ops.h"
 
+#include "fs/caller.h"
 #include "fs/changes.h"
 #include "fs/past.h"
+#include "fs/permission.h"
 #include "fs/publish.h"
 #include "store/acl.h"
 
@@ -83,6 +85,20 @@ static int find_record(struct request *rq, struct record *r)
 	return error == -ENOENT ? -ESTALE : error;
 }
 
+/* The kernel fetches ACLs for its own checks. Other values need the right to read. */
+static int check_live(struct request *rq, const struct record *r)
+{
+	struct inode *n = rq->inode;
+
+	if (!has_record(n) || n->kind == INODE_PAST || (rq->name && is_acl(rq->name)))
+		return 0;
+	if (n->kind == INODE_FILE)
+		return rq->name ? permission_check_file(rq, n, R_OK) : 0;
+	if (r->ino != n->ino)
+		return -ESTALE;
+	return rq->name ? permission_check(rq, n, r, R_OK) : 0;
+}
+
 static void reply_from_record(struct request *rq, void (*reply)(struct request *rq, const struct record *r))
 {
 	struct record r = {0};
@@ -90,6 +106,8 @@ static void reply_from_record(struct request *rq, void (*reply)(struct request *
 
 	if (!error)
 		error = find_record(rq, &r);
+	if (!error)
+		error = check_live(rq, &r);
 	if (error)
 		request_error(rq, error);
 	else
@@ -205,8 +223,10 @@ static void changed(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
 		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
+	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name))
+		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 	/* The file was replaced since this call has looked it up: so it was changed first, and is gone now. */
-	request_error(rq, error == -ESTALE && rq->inode->kind == INODE_FILE ? 0 : error);
+	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
 static void change_submit(struct request *rq, int error)
@@ -221,6 +241,7 @@ static void change_submit(struct request *rq, int error)
 	c.key2 = (struct span){rq->name, strlen(rq->name)};
 	c.value = (struct span){rq->value.data, rq->value.size};
 	c.xattr_flags = rq->flags;
+	permission_attach(rq, rq->inode, &c);
 	request_submit(rq, &c, changed);
 }
 
@@ -249,6 +270,8 @@ static void change(struct request *rq)
 		error = -EPERM;
 	if (error)
 		request_error(rq, error);
+	else if (n->kind == INODE_DIR)
+		permission_revalidate(rq, change_submit);
 	else if (to_be_published(rq))
 		publish_start(rq, change_submit);
 	else
@@ -259,11 +282,9 @@ static void change(struct request *rq)
 static bool in_group(struct request *rq)
 {
 	struct record r = {0};
-	struct past_reader p = past_reader_of(rq);
-	bool found = find_record(rq, &r) == 0 && (rq->uid == 0 || acl_in_group(&p.user, r.gid));
+	bool found = find_record(rq, &r) == 0 && caller_in_group(fuse_req_ctx(rq->req), r.gid);
 
 	record_done(&r);
-	past_reader_done(&p);
 	return found;
 }
 

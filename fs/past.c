@@ -35,7 +35,7 @@ struct past_reader past_reader_of(const struct request *rq)
 	int got = room ? fuse_req_getgroups(rq->req, count, p.user.groups) : 0;
 	p.user.groups_count = got < 0 ? 0 : (size_t)got < room ? (size_t)got : room;
 	p.user.groups[p.user.groups_count++] = rq->gid;
-	p.groups_unknown = count < 0 || got < 0;
+	p.user.more_groups = count < 0 || got < 0;
 	return p;
 }
 
@@ -58,12 +58,8 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 	const struct past_reader *p = c->reader;
 	struct acl_guard g = {.uid = r->uid, .gid = r->gid, .mode = r->mode};
 
-	if (p->acl && r->xattrs.size)
-		xattrs_find(r->xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)}, &g.acl);
-	/* A group can have fewer rights than all others. */
-	bool may_be_barred = want && (g.acl.size || (r->mode >> 3 & want) != want);
-	if (p->groups_unknown && r->uid != p->user.uid && may_be_barred)
-		return false;
+	if (p->acl)
+		g.acl = acl_access(r->xattrs);
 	return acl_permits(&p->user, &g, want);
 }
 
@@ -281,7 +277,7 @@ static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 	if (!S_ISCHR(r->mode) && !S_ISBLK(r->mode))
 		return true;
 	for (unsigned want = R_OK; want >= W_OK; want >>= 1)
-		if ((c->reader->groups_unknown || past_permits(c, r, want)) && !past_today(c, r, rev, want))
+		if ((c->reader->user.more_groups || past_permits(c, r, want)) && !past_today(c, r, rev, want))
 			return false;
 	return true;
 }
@@ -294,7 +290,7 @@ static bool past_allows(struct check *c, const struct record *r, uint64_t rev, u
 		return true;
 	/* An old program must not run with rights that were taken from it, or with holes that were
 	 * mended since. */
-	if (want & X_OK && r->mode != attr_without_privileges(r->mode))
+	if (want & X_OK && r->mode != mode_without_privileges(r->mode))
 		return false;
 	if (!rev)
 		return past_permits(c, r, want);

@@ -29,8 +29,7 @@ struct past_reader {
 	struct mvcc *m;
 	bool acl; /* ACLs count on this mount */
 	struct acl_user user;
-	bool groups_unknown; /* the user may be in any further group */
-	uint64_t reads;      /* counts the records that all checks have read */
+	uint64_t reads; /* counts the records that all checks have read */
 };
 
 /* The caller of a request. To be ended with past_reader_done; a zeroed one is fine there. */

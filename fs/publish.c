@@ -2,9 +2,11 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/caller.h"
 #include "fs/follow.h"
 #include "fs/lock_session.h"
 #include "fs/page_inval.h"
+#include "fs/permission.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -31,6 +33,13 @@ void publish_later(struct fs *fs, struct inode *n)
 	n->marked = true;
 	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
 		publish_set_timer(fs);
+}
+
+void publish_note_user(struct inode *n, uint32_t uid)
+{
+	pthread_mutex_lock(&n->file.lock);
+	n->shared = n->shared || (uid != 0 && uid != n->file.st.st_uid);
+	pthread_mutex_unlock(&n->file.lock);
 }
 
 static void unmark(struct fs *fs, struct inode *n)
@@ -110,6 +119,13 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	if (error == -ESTALE) {
 		f->unlinked = true;
 		f->st.st_nlink = 0;
+	} else if (!f->version && (error == -EEXIST || error == -EACCES)) {
+		/* The name is another file's, or closed to the creator. No later try may take it. */
+		uint64_t reservation = publish_unlink(fs, n);
+		if (reservation)
+			publish_give_back(fs, reservation);
+		n->lost = error;
+		page_inval_attr(fs, n);
 	} else {
 		n->failed = !n->owed;
 		if (decided && (f->version || f->sent.tail.size)) {
@@ -147,8 +163,16 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 	f->loaded = n->handles;
 	if (!f->loaded)
 		r = result->attr;
-	if (merged)
+	if (merged) {
 		inode_set_apart(n, &r);
+		permission_forget(fs, n);
+	}
+	if (merged && f->loaded)
+		permission_shown(fs, n, &r);
+	else if (!merged && f->sent_attr.mask & (SET_MODE | SET_UID | SET_GID))
+		permission_set_here(fs, n, &r);
+	else if (!merged && made && f->loaded)
+		permission_shown(fs, n, &r);
 	file_published(f, &r);
 	if (merged)
 		page_inval(fs, n);
@@ -272,6 +296,37 @@ static void published(struct request *rq, int error)
 		settle(rq, error);
 }
 
+/* Names the user who created a new file. That user's right to its directory is checked again if
+ * another machine has changed the directory since. n->file.lock is held. */
+static void fill_creator(struct request *rq, struct command *c)
+{
+	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
+	struct rights *rights = &c->rights;
+	uint32_t uid = n->file.st.st_uid;
+
+	c->shared = n->shared;
+	if (uid && dir) {
+		caller_init(&rights->caller, rq->fs, uid, rq->gid);
+		rights->cached[rights->cached_count++] = n->made_in;
+		const struct permissions now = permission_cached(rq->fs, dir, n->made_ns);
+		if (now.ino && !permissions_equal(&now, &n->made_in))
+			rights->cached[rights->cached_count++] = now;
+		if (rq->uid != uid)
+			rights->caller.groups_count = 0;
+		else if (!now.ino)
+			caller_complete(&rights->caller, rq->pid);
+	}
+	inode_put(&rq->fs->inodes, dir);
+}
+
+/* Names the user who set attributes. That user's groups counted when the attributes were set. */
+static void fill_setter(const struct attr_change *a, struct rights *rights)
+{
+	rights->caller.uid = a->setter;
+	rights->cached[0] = a->cached;
+	rights->cached_count = a->cached.ino != 0;
+}
+
 /* n->file.lock is held. The frozen layer is this request's alone until published() is called. */
 static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 {
@@ -279,6 +334,7 @@ static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 
 	if (n->file.version) {
 		c->ino = n->ino;
+		fill_setter(&n->file.sent_attr, &c->rights);
 	} else {
 		int size = inode_key(&rq->fs->inodes, n, NULL, key, &c->dir_ino);
 		if (size < 0)
@@ -287,6 +343,7 @@ static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 		c->write_flags = WRITE_CREATE | WRITE_NUMBERED;
 		c->ino = n->ino;
 		c->reservation = n->reservation;
+		fill_creator(rq, c);
 	}
 	if (n->sent_session) {
 		c->write_flags |= WRITE_FENCED;

@@ -26,6 +26,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->gid = caller->gid;
 		users_expect(rq->uid);
 		rq->call = metrics_take();
+		rq->arrived_ns = rq->uid ? clock_mono_ns() : 0;
 	}
 	fs->under_way++;
 	return rq;
@@ -146,6 +147,23 @@ void request_read(struct request *rq, request_step *next)
 		launch(rq, NULL, NULL, complete ? store_read : store_barrier, next);
 	else
 		next(rq, store_readable(rq->fs->store));
+}
+
+bool request_has_looked(const struct request *rq)
+{
+	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);
+}
+
+bool request_may_be_behind(const struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	if (rq->uid == 0)
+		return !request_has_looked(rq);
+	pthread_mutex_lock(&n->file.lock);
+	bool held = n->handles && n->file.version;
+	pthread_mutex_unlock(&n->file.lock);
+	return held || !request_has_looked(rq);
 }
 
 void request_submit(struct request *rq, const struct command *c, request_step *next)

@@ -43,7 +43,9 @@ struct request {
 	pid_t pid;      /* of the calling thread */
 	uint32_t uid;
 	uint32_t gid;
-	uint64_t number; /* of numbers_take */
+	int64_t arrived_ns; /* by the monotonic clock */
+	bool by_path;       /* a LOOKUP whose directory is stale goes on in the one that has its path */
+	uint64_t number;    /* of numbers_take */
 	request_step *number_taken;
 	struct lock_ask *ask;   /* freed at the end */
 	request_step *after;    /* where to go on after a publication, or once the kernel has dropped pages */
@@ -69,6 +71,11 @@ void request_name(struct request *rq, struct inode *parent, const char *name);
 void request_barrier(struct request *rq, request_step *next);
 /* A barrier if the mount is linearizable (store_read), else `next` at once. */
 void request_read(struct request *rq, request_step *next);
+/* Does each LOOKUP on this mount pass a barrier with a quorum? Then the same call needs no other. */
+bool request_has_looked(const struct request *rq);
+/* Does a call that changes the file rq->inode need a barrier of its own? It does if no LOOKUP has
+ * passed one. A user can reach a file that is open without a LOOKUP, through /proc/self/fd. */
+bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);
 /* The same. If the caller is let go before the outcome is known (rq->op.inherited), `next` is called for `heir` as well, once it is. */

@@ -156,6 +156,14 @@ void acl_inherit(struct span dir, uint32_t umask, uint32_t *mode, struct writer 
 		xattrs_add(out, acl_name(ACL_DEFAULT), acl);
 }
 
+struct span acl_access(struct span xattrs)
+{
+	struct span acl = {0};
+	if (xattrs.size > 0)
+		xattrs_find(xattrs, acl_name(ACL_ACCESS), &acl);
+	return acl;
+}
+
 bool acl_in_group(const struct acl_user *u, uint32_t gid)
 {
 	for (size_t i = 0; i < u->groups_count; i++)
@@ -178,10 +186,11 @@ static bool acl_grants(const struct acl_user *u, const struct acl_guard *g, unsi
 			return grants && masked;
 		if (tag == ACL_OTHER && !member)
 			return grants;
-		if ((tag == ACL_GROUP_OBJ || tag == ACL_GROUP) && acl_in_group(u, tag == ACL_GROUP ? id : g->gid)) {
-			member = true;
-			granted |= grants;
-		}
+		if (tag != ACL_GROUP_OBJ && tag != ACL_GROUP)
+			continue;
+		bool in_group = acl_in_group(u, tag == ACL_GROUP ? id : g->gid);
+		member |= in_group || (u->more_groups && !(grants && masked));
+		granted |= in_group && grants;
 	}
 	return granted && masked;
 }
@@ -193,5 +202,7 @@ bool acl_permits(const struct acl_user *u, const struct acl_guard *g, unsigned w
 	/* Without permissions for the group class the kernel does not look at the ACL. */
 	if (g->acl.size > 0 && g->mode & 070)
 		return acl_grants(u, g, want);
-	return (want & ~(acl_in_group(u, g->gid) ? g->mode >> 3 : g->mode)) == 0;
+	if (acl_in_group(u, g->gid))
+		return (want & ~(g->mode >> 3)) == 0;
+	return (want & ~(u->more_groups ? g->mode & g->mode >> 3 : g->mode)) == 0;
 }

@@ -25,6 +25,7 @@ struct acl_user {
 	uint32_t uid;
 	uint32_t *groups;
 	size_t groups_count;
+	bool more_groups; /* the user may be in any further group, which can take rights away */
 };
 
 /* What belongs to a user and a group, with its mode, and its access ACL (empty: none). */
@@ -35,6 +36,8 @@ struct acl_guard {
 	struct span acl;
 };
 
+/* The access ACL among a record's xattrs; empty if there is none. */
+struct span acl_access(struct span xattrs);
 bool acl_in_group(const struct acl_user *u, uint32_t gid);
 /* May the user do all of `want` (bits as of access(2))? Decides as the kernel does for somebody without capabilities. The ACL is valid. */
 bool acl_permits(const struct acl_user *u, const struct acl_guard *g, unsigned want);

@@ -183,6 +183,8 @@ static int check_stage(const struct session *s, const struct command *c)
 static int plan_command(struct plan *p, const struct command *c)
 {
 	int err = name_check_dirs(p, c);
+	if (err == 0)
+		err = rights_check(p, c);
 	return err < 0 ? err : commands[c->type](p, c);
 }
 

@@ -7,6 +7,11 @@
 
 #define XATTR_NAME_BYTES_MAX 255u
 
+void attr_drop_privileges(const struct command *c, struct record *r)
+{
+	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(c->outsider ? S_ISGID : 0);
+}
+
 static void set_owner(const struct command *c, struct record *r)
 {
 	if (!(c->set_mask & (SET_UID | SET_GID)))
@@ -16,18 +21,15 @@ static void set_owner(const struct command *c, struct record *r)
 	if (c->set_mask & SET_GID)
 		r->gid = c->set_gid;
 	/* Root is treated like others, as on Linux's own file systems. */
-	if (S_ISDIR(r->mode))
-		return;
-	r->mode &= ~(uint32_t)S_ISUID;
-	if (r->mode & S_IXGRP)
-		r->mode &= ~(uint32_t)S_ISGID;
+	if (!S_ISDIR(r->mode))
+		attr_drop_privileges(c, r);
 }
 
-static void set_mode(const struct command *c, struct change *at)
+static void set_mode(const struct command *c, struct change *at, bool setgid)
 {
 	struct record *r = &at->record;
 	struct writer xattrs = {0};
-	r->mode = (r->mode & S_IFMT) | (c->mode & 07777);
+	r->mode = (r->mode & S_IFMT) | (c->mode & (setgid ? 07777 : 07777 & ~S_ISGID));
 	if (acl_chmod(r->xattrs, r->mode, &xattrs))
 		plan_set_xattrs(at, &xattrs);
 }
@@ -35,9 +37,10 @@ static void set_mode(const struct command *c, struct change *at)
 void attr_set(struct plan *p, const struct command *c, struct change *at)
 {
 	struct record *r = &at->record;
+	bool setgid = at->created || rights_may_setgid(c, r);
 	set_owner(c, r);
 	if (c->set_mask & SET_MODE)
-		set_mode(c, at);
+		set_mode(c, at, setgid);
 	if (c->set_mask & SET_ATIME)
 		r->atime_ns = c->atime_ns;
 	if (c->set_mask & SET_ATIME_NOW)
@@ -65,9 +68,11 @@ int apply_setattr(struct plan *p, const struct command *c)
 	if ((c->set_mask & SET_SIZE) && (err = set_size(p, c, at, &resized)) < 0)
 		return err;
 	p->target = at;
-	if (c->set_mask == 0)
+	if (c->set_mask == 0 && (!c->checked || change_is_dir(at)))
 		return 0;
 	plan_update(p, at);
+	if (c->set_mask == 0)
+		attr_drop_privileges(c, &at->record);
 	at->attributes = !resized;
 	/* truncate(2) sets the times even where it leaves the size. */
 	if (c->set_mask & SET_SIZE)
@@ -90,7 +95,10 @@ static int set_acl(const struct command *c, struct change *at, struct writer *xa
 	int err = acl_set(at->record.xattrs, c->key2, c->value, &mode, xattrs);
 	if (err < 0)
 		return err;
-	at->record.mode = c->xattr_flags & COMMAND_XATTR_OUTSIDER ? mode & ~(uint32_t)S_ISGID : mode;
+	bool outsider = c->xattr_flags & COMMAND_XATTR_OUTSIDER;
+	if (span_equal(c->key2, (struct span){ACL_ACCESS, sizeof(ACL_ACCESS) - 1}))
+		outsider |= !rights_may_setgid(c, &at->record);
+	at->record.mode = outsider ? mode & ~(uint32_t)S_ISGID : mode;
 	return 0;
 }
 

@@ -34,6 +34,16 @@ int apply_lock_cancel(struct plan *p, const struct command *c);
 
 /* Are the parents of the command's keys the directories that it names? -ESTALE if not. Asked before any command is looked at. */
 int name_check_dirs(struct plan *p, const struct command *c);
+/* Has the caller the rights that the command needs? -EACCES or -EPERM; -ESTALE if that depends on
+ * groups which the command does not name. Asked after name_check_dirs. */
+int rights_check(struct plan *p, const struct command *c);
+/* May the caller act as the record's owner? */
+bool rights_may_own(const struct command *c, const struct record *r);
+/* May the caller set set-group-ID for the record's group? */
+bool rights_may_setgid(const struct command *c, const struct record *r);
+/* May the new file of a WRITE, `made`, merge into the file that has taken its name? The caller must
+ * be allowed to open that file, and the file must not be open to more users than the new one. */
+bool rights_may_merge(const struct command *c, const struct record *there, const struct record *made);
 /* Does a WRITE find its file by number, wherever that is, and not by key? */
 bool write_by_ino(const struct command *c);
 /* Is c->key free for a new thing: nothing there (-EEXIST), in a directory (-ENOENT, -ENOTDIR), and not reserved by another (-EEXIST)? Gives its
@@ -46,6 +56,8 @@ int name_removable(const struct command *c, const struct change *parent, const s
 int put_whole(struct plan *p, const struct command *c, struct span key, struct span value, uint64_t lease);
 /* Sets what c->set_mask says, SET_SIZE aside. */
 void attr_set(struct plan *p, const struct command *c, struct change *at);
+/* Takes away the set-ID bits that a write or a chown by the command's caller ends. */
+void attr_drop_privileges(const struct command *c, struct record *r);
 /* -EISDIR for a directory, -EINVAL for what else has no content. */
 int regular_only(const struct record *r);
 /* After its content changed: times, and the set-id bits, which do not survive a write by anybody but root. */

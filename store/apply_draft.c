@@ -143,7 +143,7 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	struct draft *d = g->draft;
 	if (!d->restores && drafts_unconfirmed(&g->drafts, d->path))
 		return -EALREADY;
-	*s = (struct swap){.p = p, .draft = d};
+	*s = (struct swap){.p = p, .draft = d, .checked = c->checked};
 	int err = swap_read(s);
 	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;

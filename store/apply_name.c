@@ -42,6 +42,8 @@ static int make(struct plan *p, const struct command *c, uint32_t mode)
 	int err = name_free(p, c, &parent, &at);
 	if (err < 0)
 		return err;
+	if (parent->record.mode & S_ISGID && !rights_may_setgid(c, &parent->record))
+		mode &= ~(uint32_t)S_ISGID;
 	plan_create(p, c, parent, at, mode, (uint32_t)c->umask);
 	p->target = at;
 	return 0;

@@ -22,6 +22,16 @@ bool plan_reserved(struct plan *p, const struct command *c, struct span key)
 	return false;
 }
 
+bool plan_reserved_by_other_user(struct plan *p, struct span key, uint32_t uid)
+{
+	const struct reservations *all = p->reservations;
+	uint32_t slot = reservations_find(all, key, 0);
+	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
+		if (is_live(p, slot) && all->slots[slot].uid != uid)
+			return true;
+	return false;
+}
+
 void plan_unreserve(struct plan *p, struct span key)
 {
 	uint32_t slot = reservations_find(p->reservations, key, 0);

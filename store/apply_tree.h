@@ -20,14 +20,16 @@ struct wanted {
 	uint32_t first; /* the first name of its file, which alone has the fields below */
 	uint32_t names;
 	uint32_t heritage_bytes; /* of a published directory: the most xattrs that a new key in it inherits */
+	bool public;             /* of a directory: all users can search it and the directories above it */
 	uint8_t fate;            /* enum fate */
 	void *content;           /* of a FATE_EDIT with blocks */
 };
 
-/* Begins zeroed, but for the first two fields. The plan borrows from it. */
+/* Begins zeroed, but for the first three fields. The plan borrows from it. */
 struct swap {
 	struct plan *p;
 	const struct draft *draft;
+	bool checked; /* as in the command */
 	struct writer entries;
 	struct wanted *wanted;
 	uint32_t count;

@@ -100,6 +100,34 @@ static bool judge_same_names(struct swap *s, const struct wanted *w, const struc
 	return inside == w->names && wanted == w->names;
 }
 
+/* Do the mode and the ACL give these permissions to all users? */
+static bool judge_open_to_all(uint32_t mode, struct span xattrs, uint32_t bits)
+{
+	return (mode & bits) == bits && acl_access(xattrs).size == 0;
+}
+
+/* Will all users be able to search the directories above a key? */
+static bool judge_way_is_public(struct swap *s, struct span key)
+{
+	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
+	struct change *at;
+	if (parent)
+		return parent->public;
+	while (key.size > 0)
+		if (plan_at(s->p, key = key_parent(key), &at) < 0 || !judge_open_to_all(at->record.mode, at->record.xattrs, 011))
+			return false;
+	return true;
+}
+
+/* New content in the old inode reaches all who hold the file open, whatever they may open today.
+ * So a file keeps its inode only if its permissions stay, and all users can read it anyway. */
+static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now, const struct record *want)
+{
+	bool same = now->mode == want->mode && now->uid == want->uid && now->gid == want->gid;
+	bool public = judge_open_to_all(now->mode, now->xattrs, 044) && acl_access(want->xattrs).size == 0;
+	return !s->checked || (same && public && judge_way_is_public(s, w->entry.key));
+}
+
 static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now, const struct record *want)
 {
 	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
@@ -115,6 +143,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 		return FATE_NEW;
 	if (content)
 		return FATE_ATTRIBUTES;
+	if (!judge_may_edit(s, w, now, want))
+		return FATE_NEW;
 	uint64_t bytes = content_blocks(want) * MVCC_BLOCK_BYTES;
 	if (!S_ISREG(now->mode) || now->size > EDIT_FILE_BYTES_MAX || want->size > EDIT_FILE_BYTES_MAX ||
 	    s->edited_bytes + bytes > EDIT_BYTES_MAX)
@@ -181,6 +211,9 @@ static int judge_file(struct swap *s, struct wanted *w)
 	if (err < 0)
 		return err;
 	bool there = plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
+	if (S_ISDIR(want.mode))
+		w->public = judge_open_to_all(want.mode, s->draft->restores ? want.xattrs : now.xattrs, 011) &&
+			    judge_way_is_public(s, w->entry.key);
 	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
 	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
 	size_t xattrs_bytes = s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now);

@@ -1,5 +1,6 @@
 /* apply_write.c: what a handle wrote becomes the file's next version. */
 #include "store/apply_commands.h"
+#include "store/acl.h"
 #include "store/apply_content.h"
 
 #include <errno.h>
@@ -14,11 +15,8 @@ int regular_only(const struct record *r)
 void content_changed(const struct command *c, struct record *r)
 {
 	r->mtime_ns = r->ctime_ns;
-	if (c->uid == 0)
-		return;
-	r->mode &= ~(uint32_t)S_ISUID;
-	if (r->mode & S_IXGRP)
-		r->mode &= ~(uint32_t)S_ISGID;
+	if (c->uid != 0)
+		attr_drop_privileges(c, r);
 }
 
 struct joined {
@@ -76,6 +74,51 @@ int apply_numbers(struct plan *p, const struct command *c)
 	return 0;
 }
 
+/* The permissions that a mount gave its new file at open(2). made->xattrs borrows from `xattrs`. */
+static int write_made(const struct command *c, struct record *made, struct writer *xattrs)
+{
+	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
+	struct writer inherited = {0};
+	*made = (struct record){.mode = S_IFREG | (c->mode & 07777), .uid = c->uid, .gid = c->gid};
+	if (c->acl.size == 0)
+		return 0;
+	int err = acl_set((struct span){0}, name, c->acl, &(uint32_t){made->mode}, &inherited);
+	if (err == 0 && acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
+		made->xattrs = (struct span){xattrs->data, xattrs->size};
+	writer_free(&inherited);
+	return err;
+}
+
+static bool write_is_from_mount(const struct command *c)
+{
+	return c->checked && c->write_flags & WRITE_NUMBERED;
+}
+
+/* The directory's default ACL may have changed since the file was created. */
+static int keep_permissions(const struct command *c, struct change *at)
+{
+	struct writer xattrs = {0};
+	struct record made;
+	int err = write_made(c, &made, &xattrs);
+	at->record.mode = made.mode;
+	plan_set_xattrs(at, &xattrs);
+	return err;
+}
+
+/* A mount's new file has met another file of its name. A repeated command meets the file itself. */
+static int check_merge(const struct command *c, const struct record *there)
+{
+	struct writer xattrs = {0};
+	struct record made;
+	if (there->ino == c->ino)
+		return 0;
+	int err = c->reservation ? -EEXIST : write_made(c, &made, &xattrs);
+	if (err == 0 && !(S_ISREG(there->mode) && rights_may_merge(c, there, &made)))
+		err = S_ISDIR(there->mode) ? -EISDIR : -EEXIST;
+	writer_free(&xattrs);
+	return err;
+}
+
 static int make_target(struct plan *p, const struct command *c, struct change *at)
 {
 	struct change *parent;
@@ -88,7 +131,7 @@ static int make_target(struct plan *p, const struct command *c, struct change *a
 	if (c->write_flags & WRITE_NUMBERED)
 		at->record.gid = c->gid;
 	take_number(p, c, at);
-	return 0;
+	return write_is_from_mount(c) ? keep_permissions(c, at) : 0;
 }
 
 bool write_by_ino(const struct command *c)
@@ -103,6 +146,8 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	int err = plan_at(p, c->key, out);
 	if (err < 0)
 		return err;
+	if ((*out)->live && write_is_from_mount(c) && (err = check_merge(c, &(*out)->record)) < 0)
+		return err;
 	if ((*out)->live || ((c->write_flags & WRITE_EXCL) && plan_reserved(p, c, c->key)))
 		return (c->write_flags & WRITE_EXCL) ? -EEXIST : 0;
 	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
@@ -115,16 +160,26 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size : 0;
 }
 
+/* The user who set attributes may have lost the file since. Then the content lands without them,
+ * unless it would show to users whom the new mode was to keep out (-EPERM). */
+static int attributes_allowed(const struct command *c, const struct change *at, bool *out)
+{
+	*out = at->created || rights_may_own(c, &at->record);
+	return !*out && c->set_mask & SET_MODE && at->record.mode & ~c->mode & 044 ? -EPERM : 0;
+}
+
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->truncate_to, .extend_to = c->extend_to, .append = c->write_flags & WRITE_APPEND};
 	struct change *at;
-	bool wrote;
+	bool wrote, sets;
 	int err = plan_check_fence(p, c);
 	if (err < 0)
 		return err;
 	err = write_target(p, c, &at);
 	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
+		return err;
+	if ((err = attributes_allowed(c, at, &sets)) < 0)
 		return err;
 	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
 	if (p->merged && c->truncate_to != COMMAND_NO_TRUNCATE)
@@ -133,7 +188,8 @@ int apply_write(struct plan *p, const struct command *c)
 		return err;
 	p->target = at;
 	plan_unreserve_own(p, c);
-	uint32_t set = c->set_mask & ~(uint32_t)SET_SIZE;
+	p->merged |= !sets;
+	uint32_t set = sets ? c->set_mask & ~(uint32_t)SET_SIZE : 0;
 	if (!wrote && set == 0)
 		return 0;
 	plan_update(p, at);
@@ -142,7 +198,8 @@ int apply_write(struct plan *p, const struct command *c)
 	/* To cut a file that was there is to change it, as for ftruncate(2), even where it leaves the size. */
 	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
-	attr_set(p, c, at);
+	if (sets)
+		attr_set(p, c, at);
 	/* A user's new file has met another of its name, whose owner or group may be more powerful. */
 	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);

@@ -38,11 +38,15 @@
  *   room    u64 quota, u64 room
  *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
  *
+ *   checks  rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl
+ *
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to its end
  *
  * Valid is what has a known type, fields within their limits, keys as command_key_valid has it, and no byte too few or too many. */
 #include "store/command.h"
+
+#include "store/acl.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -262,8 +266,10 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 
 static void encode_checks(struct writer *w, const struct command *c)
 {
-	(void)w;
-	(void)c;
+	rights_encode(w, &c->rights);
+	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1));
+	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
+		writer_bytes(w, c->acl.data, c->acl.size);
 }
 
 /* The end of a lease may undo a publish, which needs room. Versions that know no authors do not know that field either. */
@@ -465,8 +471,15 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 
 static void decode_checks(struct reader *r, struct command *c)
 {
-	(void)r;
 	c->checked = true;
+	rights_decode(r, &c->rights);
+	uint8_t flags = reader_u8(r);
+	if (flags > 3)
+		reader_fail(r);
+	c->outsider = flags & 1;
+	c->shared = flags & 2;
+	if (c->write_flags & WRITE_NUMBERED)
+		c->acl = reader_bytes(r, ACL_BYTES_MAX);
 }
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)

@@ -8,6 +8,7 @@
 #include "store/author.h"
 #include "store/lock.h"
 #include "store/mvcc/mvcc.h"
+#include "store/rights.h"
 
 enum command_type {
 	COMMAND_WRITE = 1,        /* a handle's changes to a file, which it may create: see the fields below */
@@ -17,7 +18,7 @@ enum command_type {
 	COMMAND_RENAME = 5,       /* key -> key2, rename_flags */
 	COMMAND_SYMLINK = 6,      /* key, target in key2 */
 	COMMAND_MKNOD = 7,        /* key, mode (fifo, socket, device, empty regular file), rdev; exclusive */
-	COMMAND_SETATTR = 8,      /* set_mask and its fields; size too */
+	COMMAND_SETATTR = 8,      /* set_mask and its fields; size too. An empty mask is chown(-1, -1) */
 	COMMAND_SETXATTR = 9,     /* key2: name; value; xattr_flags */
 	COMMAND_REMOVEXATTR = 10, /* key2: name */
 	COMMAND_STAGE = 11,       /* value: the next chunk of a write too large for one entry; stage, stage_chunk */
@@ -61,7 +62,8 @@ enum command_write_flag {
 	WRITE_NUMBERED =
 		32, /* with WRITE_CREATE: the target is found by key; if it is made, it gets the number `ino`, if the issuer was given it (NUMBERS) in
 				the same boot and has not used it yet, else a fresh one. Its group is `gid`, as the issuer made it earlier: the
-				directory may have got the set-group-ID bit since */
+				directory may have got the set-group-ID bit since. If another file has the key, the two
+				merge or the result is -EEXIST (apply_rights.c) */
 	WRITE_FENCED = 64, /* WRITE: -EIO if there is no such lease: what it held locked may be another's by now */
 	WRITE_STAGED = 8   /* the ranges are in the stage, encoded as below, cut into chunks; of a PUT: the value is */
 };
@@ -172,6 +174,14 @@ struct command {
 	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields below.
 	 * Without it the fields are not encoded, and apply does exactly what version 0.2.0 does. */
 	bool checked;
+	/* In a WRITE, the caller is the user who created the file or set its attributes. */
+	struct rights rights;
+	/* The caller is not in the file's group, so a write or a chown takes set-group-ID away. */
+	bool outsider;
+	/* With WRITE_NUMBERED: other users than its creator have used the new file. */
+	bool shared;
+	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or nothing. */
+	struct span acl;
 };
 
 struct command_result {

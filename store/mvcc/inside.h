@@ -82,6 +82,7 @@ struct mvcc {
 	struct committer committer;
 	/* Copies of the state for those without the lock. */
 	_Atomic uint64_t revision;
+	_Atomic uint64_t directories_revision;
 	_Atomic uint64_t compact_revision;
 	_Atomic uint64_t applied;
 	_Atomic uint64_t durable;

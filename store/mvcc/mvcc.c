@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sys/stat.h>
 
 /* Of the active generation while the other one is being committed. Twice that is the most memory that both take, a larger command aside, and
  * LMDB keeps as much again for the pages of its largest transaction. */
@@ -121,7 +122,14 @@ static void store_record(struct mvcc *m, struct record *r)
 void mvcc_put(struct mvcc *m, struct record *r)
 {
 	assert(mvcc_is_writer(m) && !(r->flags & RECORD_TOMBSTONE) && r->key.size <= MVCC_KEY_MAX);
+	if (S_ISDIR(r->mode) && !(r->flags & RECORD_TOUCH))
+		atomic_store(&m->directories_revision, mvcc_next_revision(m));
 	store_record(m, r);
+}
+
+uint64_t mvcc_directories_revision(const struct mvcc *m)
+{
+	return atomic_load(&m->directories_revision);
 }
 
 void mvcc_tombstone(struct mvcc *m, struct span key)

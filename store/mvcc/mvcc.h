@@ -178,6 +178,9 @@ uint64_t mvcc_compact_revision(const struct mvcc *m); /* oldest revision that ca
 uint64_t mvcc_applied(const struct mvcc *m);          /* log index of the last mvcc_end */
 uint64_t mvcc_durable(const struct mvcc *m);          /* applied index that would survive a power cut now */
 int64_t mvcc_last_time(const struct mvcc *m);         /* time of the last revision; the next must be later */
+/* No directory was made, moved or given attributes after this revision, since the store was opened.
+ * The revision may be that of the command which is being applied. */
+uint64_t mvcc_directories_revision(const struct mvcc *m);
 /* A revision made at `time_ns` or before, the newest such one or a little older; 0 if none is known. */
 uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns);
 

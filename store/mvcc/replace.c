@@ -91,6 +91,7 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	pthread_rwlock_wrlock(&m->lock);
 	exchange(m, with);
 	/* First the floor, then the holds: whoever takes one in this moment finds the floor raised (get.c). */
+	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	atomic_store(&m->compacted, atomic_load(&with->compacted));

@@ -262,7 +262,7 @@ void posix_finish(void)
 		cluster_fail("%u checks failed", failures);
 }
 
-static int leave(void **state)
+int posix_leave(void **state)
 {
 	(void)state;
 	posix_as_root();
@@ -271,7 +271,7 @@ static int leave(void **state)
 
 int posix_teardown(void **state)
 {
-	return leave(state) + cluster_teardown(state);
+	return posix_leave(state) + cluster_teardown(state);
 }
 
 static void run_rule(void **state)
@@ -297,8 +297,10 @@ static int run_on(const struct posix_rule *rules, size_t count, const char *kind
 		abort();
 	for (size_t i = 0; i < count; i++) {
 		snprintf(names[i], sizeof(names[i]), "%s: %s", kind, rules[i].name);
-		tests[i] = (struct CMUnitTest){
-			.name = names[i], .test_func = run_rule, .teardown_func = leave, .initial_state = (void *)(uintptr_t)&rules[i]};
+		tests[i] = (struct CMUnitTest){.name = names[i],
+					       .test_func = run_rule,
+					       .teardown_func = posix_leave,
+					       .initial_state = (void *)(uintptr_t)&rules[i]};
 	}
 	serial = strcmp(kind, "serial") == 0;
 	cluster = NULL;

@@ -30,6 +30,8 @@ bool posix_is_serial(void);
 void posix_start(void);
 void posix_finish(void);
 int posix_teardown(void **state);
+/* The same teardown for a test whose cluster lives on. */
+int posix_leave(void **state);
 
 /* Types of files, all of them but hard links. */
 enum posix_type { REGULAR, DIRECTORY, FIFO, BLOCK_DEVICE, CHAR_DEVICE, SOCKET, SYMLINK, POSIX_TYPES };

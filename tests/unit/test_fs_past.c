@@ -210,7 +210,7 @@ static void an_old_program_or_device_keeps_no_power(void **state)
 static void a_user_with_unknown_groups_may_be_in_one_that_is_barred(void **state)
 {
 	struct world *w = *state;
-	struct past_reader p = {.m = w->m, .user.uid = 1000, .groups_unknown = true};
+	struct past_reader p = {.m = w->m, .user.uid = 1000, .user.more_groups = true};
 	uint64_t then = make(w, "f");
 	assert_true(reads(&p, "f", then, R_OK));
 	set_mode(w, "f", 0604);

@@ -1,0 +1,493 @@
+/* No user gets what a local disk would refuse, whatever other machines do meanwhile.
+ *
+ * Each test has a directory of its own on a cluster of two. Root acts on the first machine, "there",
+ * and a user on the second, "here". Nothing waits for the change to arrive, unless the test says so. */
+#include "tests/lib/files.h"
+#include "tests/lib/posix.h"
+#include "tests/lib/run.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define ALICE 61001
+#define BOB 61002
+#define STAFF 61000
+#define ACCESS "system.posix_acl_access"
+#define DEFAULT "system.posix_acl_default"
+#define FDS_MAX 256
+
+static struct cluster *cluster;
+static int number; /* of the running test, which names its directory */
+static bool was_open[FDS_MAX];
+
+static const char *there(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[0].mount, number, name);
+}
+
+static const char *here(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[1].mount, number, name);
+}
+
+static const char *through(int fd)
+{
+	return path("/proc/self/fd/%d", fd);
+}
+
+static void as_alice(void)
+{
+	posix_as(ALICE, ALICE, STAFF);
+}
+
+/* Root gives the file this content, owner and mode on the other machine. */
+static void put_there(const char *name, const char *text, uid_t owner, mode_t mode)
+{
+	posix_as_root();
+	equal(file_write(there(name), text), 0);
+	works(chown(there(name), owner, owner));
+	works(chmod(there(name), mode));
+}
+
+static void expect_there(const char *name, const char *text, uid_t owner, mode_t mode)
+{
+	posix_as_root();
+	holds(file_is(there(name), text));
+	equal(posix_stat(there(name)).st_uid, owner);
+	equal(posix_mode(there(name)), mode);
+}
+
+/* An ACL that lets the owner and BOB do everything. */
+static const struct {
+	uint32_t version;
+	struct {
+		uint16_t tag, permissions;
+		uint32_t id;
+	} entries[5];
+} for_bob = {2, {{0x01, 7, ~0u}, {0x02, 7, BOB}, {0x04, 0, ~0u}, {0x10, 7, ~0u}, {0x20, 0, ~0u}}};
+
+/* --- old attributes --- */
+
+static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
+{
+	const struct timespec times[2] = {{1, 0}, {1, 0}};
+
+	put_there("f", "draft", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "reviewed", 0, 0600);
+	as_alice();
+	refused(EACCES, open(through(fd), O_WRONLY | O_TRUNC));
+	refused(EACCES, open(through(fd), O_RDONLY));
+	refused(EACCES, truncate(through(fd), 0));
+	refused(EPERM, fchmod(fd, 04755));
+	refused(EPERM, fchmod(fd, 0666));
+	refused(EPERM, fchown(fd, ALICE, STAFF));
+	refused(EPERM, futimens(fd, times));
+	refused(EACCES, futimens(fd, NULL));
+	refused(EACCES, fsetxattr(fd, "user.a", "1", 1, 0));
+	refused(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
+	refused(EPERM, linkat(AT_FDCWD, through(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
+	expect_there("f", "reviewed", 0, 0600);
+}
+
+static void a_descriptor_that_was_opened_rightly_goes_on_writing(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "new", 0, 04711);
+	as_alice();
+	works(write(fd, "f", 1));
+	works(close(fd));
+	expect_there("f", "few", 0, 0711);
+}
+
+static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "a", 1));
+	works(fchmod(fd, 0666));
+	put_there("f", "new", 0, 0600);
+	as_alice();
+	refused(EPERM, fchmod(fd, 0777));
+	works(fsync(fd));
+	refused(EACCES, open(through(fd), O_RDONLY));
+	expect_there("f", "aew", 0, 0600);
+}
+
+static void content_does_not_land_without_the_mode_that_hides_it(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "secret", 6));
+	works(fchmod(fd, 0600));
+	put_there("f", "old", BOB, 0644);
+	as_alice();
+	refused(EPERM, close(fd));
+	expect_there("f", "old", BOB, 0644);
+}
+
+static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
+{
+	works(mkdir(there("d"), 0777));
+	put_there("d/f", "1", 0, 0644);
+	works(chown(there("d"), ALICE, ALICE));
+	as_alice();
+	int dir = (int)works(open(here("d"), O_RDONLY));
+	posix_as_root();
+	works(chown(there("d"), 0, 0));
+	works(chmod(there("d"), 0755));
+	as_alice();
+	refused(EPERM, fchmod(dir, 0777));
+	refused(EACCES, mkdirat(dir, "sub", 0755));
+	refused(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0644));
+	refused(EACCES, unlinkat(dir, "f", 0));
+	posix_as_root();
+	works(rename(there("d"), there("moved")));
+	as_alice();
+	holds(fchmod(dir, 0777) < 0);
+	holds(fsetxattr(dir, DEFAULT, &for_bob, sizeof(for_bob), 0) < 0);
+	equal(posix_mode(there("moved")), 0755);
+}
+
+static void a_supplementary_group_counts_right_after_a_change(void)
+{
+	works(mkdir(there("d"), 0777));
+	as_alice();
+	equal(file_write(here("d/f"), "1"), 0);
+	posix_as_root();
+	works(chown(there("d"), 0, STAFF));
+	works(chmod(there("d"), 0770));
+	as_alice();
+	equal(file_write(here("d/g"), "2"), 0);
+	works(mkdir(here("d/sub"), 0755));
+	works(unlink(here("d/f")));
+}
+
+/* --- set-user-ID and set-group-ID --- */
+
+static void a_chown_of_nothing_changes_no_file_of_another_user(void)
+{
+	put_there("program", "1", 0, 06755);
+	put_there("f", "1", 0, 0666);
+	as_alice();
+	refused(EPERM, chown(here("program"), (uid_t)-1, (gid_t)-1));
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "2", 0, 0600);
+	as_alice();
+	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_there("program", "1", 0, 06755);
+	expect_there("f", "2", 0, 0600);
+}
+
+static void a_chown_of_nothing_by_root_puts_no_old_mode_back(void)
+{
+	put_there("f", "1", 0, 0666);
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "2", 0, 04700);
+	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_there("f", "2", 0, 0700);
+}
+
+static void an_outsiders_write_takes_setgid_away(void)
+{
+	put_there("outsider", "1", 0, 02666);
+	put_there("member", "1", STAFF, 02666);
+	put_there("program", "1", 0, 04777);
+	as_alice();
+	equal(file_append(here("outsider"), "2"), 0);
+	equal(file_append(here("member"), "2"), 0);
+	int fd = (int)works(open(here("program"), O_WRONLY | O_APPEND));
+	works(write(fd, "2", 1));
+	struct statx cached;
+	works(statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &cached));
+	equal(cached.stx_mode & 07777, 0777);
+	works(close(fd));
+	expect_there("outsider", "12", 0, 0666);
+	expect_there("member", "12", STAFF, 02666);
+	expect_there("program", "12", 0, 0777);
+}
+
+/* --- new files --- */
+
+static void a_users_new_file_does_not_merge_into_roots(void)
+{
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
+	works(write(fd, "alice", 5));
+	works(fchmod(fd, 0666));
+	put_there("f", "secret", 0, 0600);
+	as_alice();
+	refused(EEXIST, fsync(fd));
+	char text[16] = "";
+	works(pread(fd, text, sizeof(text) - 1, 0));
+	holds(strcmp(text, "alice") == 0);
+	refused(EEXIST, close(fd));
+	expect_there("f", "secret", 0, 0600);
+}
+
+static void roots_new_file_does_not_merge_into_a_users(void)
+{
+	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT, 0600));
+	works(write(fd, "secret", 6));
+	as_alice();
+	equal(file_write(here("f"), "alice"), 0);
+	posix_as_root();
+	refused(EEXIST, close(fd));
+	expect_there("f", "alice", ALICE, 0644);
+}
+
+static void a_name_that_root_has_won_is_not_for_a_user(void)
+{
+	works(chmod(there(""), 01777));
+	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	as_alice();
+	equal(file_write(here("f"), "alice"), -EACCES);
+	equal(file_write(here("g"), "alice"), 0);
+	refused(EPERM, rename(here("g"), here("f")));
+	posix_as_root();
+	works(write(fd, "secret", 6));
+	works(close(fd));
+	expect_there("f", "secret", 0, 0600);
+}
+
+static void an_exclusive_file_never_merges(void)
+{
+	put_there("g", "the renamed file", 0, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	works(write(fd, "old", 3));
+	works(rename(there("g"), there("f")));
+	refused(EEXIST, close(fd));
+	expect_there("f", "the renamed file", 0, 0644);
+}
+
+static void two_new_files_of_one_user_merge(void)
+{
+	as_alice();
+	int fd = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0666));
+	works(write(fd, "b", 1));
+	equal(file_append(there("log"), "a"), 0);
+	works(close(fd));
+	holds(file_is(there("log"), "ab"));
+}
+
+static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
+{
+	works(mkdir(there("d"), 0777));
+	as_alice();
+	int fd = (int)works(open(here("d/job"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "1", 1));
+	posix_as_root();
+	works(chmod(there("d"), 0755));
+	as_alice();
+	refused(EACCES, close(fd));
+	refused(ENOENT, access(there("d/job"), F_OK));
+}
+
+static void a_new_file_has_the_default_acl_of_its_creation(void)
+{
+	int plain = (int)works(open(here("plain"), O_WRONLY | O_CREAT, 0660));
+	works(setxattr(there(""), DEFAULT, &for_bob, sizeof(for_bob), 0));
+	int heir = (int)works(open(here("heir"), O_WRONLY | O_CREAT, 0660));
+	works(fsync(plain));
+	works(removexattr(there(""), DEFAULT));
+	works(fsync(heir));
+	posix_as(BOB, BOB, BOB);
+	equal(try_open(there("plain"), O_RDONLY), -EACCES);
+	equal(try_open(there("heir"), O_RDWR), 0);
+}
+
+/* --- directories --- */
+
+static bool top_is_closed(void *ctx)
+{
+	return posix_mode(ctx) == 0700;
+}
+
+static void a_chmod_of_the_top_directory_arrives(void)
+{
+	put_there("f", "1", 0, 0644);
+	as_alice();
+	holds(file_is(here("f"), "1"));
+	posix_as_root();
+	works(chmod(cluster->nodes[0].mount, 0700));
+	as_alice();
+	equal(try_open(here("f"), O_RDONLY), -EACCES);
+	posix_as_root();
+	holds(wait_until(top_is_closed, cluster->nodes[1].mount, 5000));
+	works(chmod(cluster->nodes[1].mount, 0755));
+	works(chmod(cluster->nodes[0].mount, 0755));
+}
+
+static void a_closed_directory_is_closed_at_once_on_other_machines(void)
+{
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("a/b"), 0755));
+	put_there("a/b/f", "1", 0, 0644);
+	for (int i = 0; i < rounds(400); i++) {
+		works(chmod(here("a"), 0755));
+		as_alice();
+		equal(try_open(here("a/b/f"), O_RDONLY), 0);
+		posix_as_root();
+		works(chmod(there("a"), 0700));
+		as_alice();
+		equal(try_open(here(i % 2 ? "a/b/f" : "a/b"), O_RDONLY), -EACCES);
+		posix_as_root();
+	}
+}
+
+static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
+{
+	works(mkdir(there("app"), 0755));
+	works(mkdir(there("app/tls"), 0755));
+	works(chdir(here("app/tls")));
+	works(rename(there("app"), there("old")));
+	works(mkdir(there("app"), 0700));
+	works(mkdir(there("app/tls"), 0755));
+	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
+	put_there("app/tls/key", "secret", 0, 0644);
+	as_alice();
+	refused(ESTALE, open("key", O_RDONLY));
+	refused(ESTALE, open("no such name", O_RDONLY));
+	refused(ESTALE, open("key@", O_RDONLY));
+	refused(ESTALE, open(".", O_RDONLY));
+	refused(ESTALE, getxattr(".", "user.a", NULL, 0));
+}
+
+static void a_path_leads_into_a_directory_that_was_just_replaced(void)
+{
+	works(mkdir(there("d"), 0777));
+	for (int i = 0; i < rounds(200); i++) {
+		as_alice();
+		equal(try_open(here("d"), O_RDONLY), 0);
+		posix_as_root();
+		works(rename(there("d"), there(path("old%d", i))));
+		works(mkdir(there("d"), 0777));
+		equal(file_write(there("d/f"), "1"), 0);
+		as_alice();
+		if (i % 3 == 0)
+			holds(file_is(here("d/f"), "1"));
+		else if (i % 3 == 1)
+			works(mkdir(here("d/sub"), 0755));
+		posix_as_root();
+		works(chmod(here("d"), 01777));
+		equal(posix_mode(there(path("old%d", i))) & 01000, i ? 01000 : 0);
+	}
+}
+
+/* --- publish --- */
+
+static void publish(const char *text, mode_t dir_mode, mode_t mode)
+{
+	const char *tree = path("%s/tree%d", cluster->dir, number);
+	struct run_result r;
+
+	posix_as_root();
+	mkdir(tree, 0755);
+	equal(file_write(path("%s/key", tree), text), 0);
+	works(chmod(path("%s/key", tree), mode));
+	works(chmod(tree, dir_mode));
+	tallyctl(cluster, 0, &r, "publish", tree, path("%d/tls", number), NULL);
+	equal(r.status, 0);
+	run_done(&r);
+}
+
+static bool reads_under_lock(int fd, const char *expected)
+{
+	char text[32] = "";
+
+	works(flock(fd, LOCK_SH));
+	works(pread(fd, text, sizeof(text) - 1, 0));
+	works(close(fd));
+	return strcmp(text, expected) == 0;
+}
+
+static int open_placeholder(void)
+{
+	publish("placeholder", 0755, 0644);
+	as_alice();
+	return (int)works(open(there("tls/key"), O_RDONLY));
+}
+
+static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
+{
+	int fd = open_placeholder();
+	publish("secret", 0755, 0600);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("placeholder", 0755, 0600);
+	publish("secret", 0755, 0600);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("secret", 0700, 0644);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("public", 0755, 0644);
+	holds(reads_under_lock(fd, "public"));
+}
+
+static void run_on_two(void **state)
+{
+	const struct posix_rule *rule = *state;
+
+	if (!cluster)
+		cluster = cluster_up(2, "allow_other,publish_idle=0,timeout=30s");
+	posix_start();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
+	number++;
+	works(chmod(cluster->dir, 0755));
+	works(mkdir(there(""), 0777));
+	rule->check();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		if (!was_open[fd])
+			close(fd);
+	posix_finish();
+}
+
+#define TEST(body)                                                                                                                         \
+	{                                                                                                                                  \
+		.name = #body, .test_func = run_on_two, .teardown_func = posix_leave,                                                      \
+		.initial_state = &(struct posix_rule)POSIX_RULE(body)                                                                      \
+	}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
+		TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
+		TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
+		TEST(content_does_not_land_without_the_mode_that_hides_it),
+		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
+		TEST(a_supplementary_group_counts_right_after_a_change),
+		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
+		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
+		TEST(an_outsiders_write_takes_setgid_away),
+		TEST(a_users_new_file_does_not_merge_into_roots),
+		TEST(roots_new_file_does_not_merge_into_a_users),
+		TEST(a_name_that_root_has_won_is_not_for_a_user),
+		TEST(an_exclusive_file_never_merges),
+		TEST(two_new_files_of_one_user_merge),
+		TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
+		TEST(a_new_file_has_the_default_acl_of_its_creation),
+		TEST(a_chmod_of_the_top_directory_arrives),
+		TEST(a_closed_directory_is_closed_at_once_on_other_machines),
+		TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
+		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
+		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+}
