@@ -198,6 +198,6 @@ void store_status_text(struct store *s, struct writer *out);
 /* The value of consistency=, as a static string. */
 const char *store_consistency(const struct store_config *config);
 
-#define TALLYFS_VERSION "0.2.0"
+#define TALLYFS_VERSION "0.3.0"
 
 #endif
