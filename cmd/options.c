@@ -232,11 +232,13 @@ static int on_inotify(struct options *o, const char *value, char *why, size_t wh
 
 static int on_ro(struct options *o, const char *value, char *why, size_t why_size)
 {
+	o->by_mount = true;
 	return set_flag(&o->read_only, true, "ro", value, why, why_size);
 }
 
 static int on_rw(struct options *o, const char *value, char *why, size_t why_size)
 {
+	o->by_mount = true;
 	return set_flag(&o->read_only, false, "rw", value, why, why_size);
 }
 
@@ -377,11 +379,11 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 			 has_value && o->store.members_count == 1 ? "; members of cluster= are separated by /" : "");
 		return -EINVAL;
 	}
-	/* mount.fuse3 adds suid and dev by itself, so they do not tell what the operator wants. */
+	/* Under mount(8), mount.fuse3 adds suid and dev by itself. They mean nothing then. */
 	if (strcmp(name, "suid") == 0)
-		o->ignored_suid = true;
+		*(o->by_mount ? &o->ignored_suid : &o->allow_suid) = true;
 	else if (strcmp(name, "dev") == 0)
-		o->ignored_dev = true;
+		*(o->by_mount ? &o->ignored_dev : &o->allow_dev) = true;
 	else
 		return pass_word(o, name, why, why_size);
 	return 0;

@@ -19,6 +19,7 @@ struct options {
 	bool allow_other;
 	bool allow_suid;
 	bool allow_dev;
+	bool by_mount;     /* The options began with rw or ro, as those of mount(8) always do. */
 	bool ignored_suid; /* The option suid was given. It has no effect. */
 	bool ignored_dev;  /* The option dev was given. It has no effect. */
 	bool acl;

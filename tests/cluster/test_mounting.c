@@ -230,7 +230,7 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 		unsigned long flags;
 	} cases[] = {
 		{"name=n1,allow_other,_netdev", ST_NOSUID | ST_NODEV},
-		{"name=n1,suid,dev", ST_NOSUID | ST_NODEV},
+		{"rw,name=n1,suid,dev", ST_NOSUID | ST_NODEV},
 		{"name=n1,allow_suid", ST_NODEV},
 		{"name=n1,allow_dev", ST_NOSUID},
 		{"name=n1,nosuid,nodev,allow_suid,allow_dev", ST_NOSUID | ST_NODEV},
@@ -248,6 +248,7 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 		expect_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
 		expect_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
 	}
+	expect_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m), ST_NODEV);
 	adopt(false);
 }
 
@@ -256,7 +257,7 @@ static void the_log_tells_that_suid_is_ignored(void **state)
 	char log[8192];
 	(void)state;
 	struct cluster *c = folders();
-	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "suid");
+	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "rw,suid");
 	cluster_start(c);
 	assert_true(file_read(c->nodes[0].log, log, sizeof(log)) > 0);
 	assert_non_null(strstr(log, "option suid is ignored"));
