@@ -154,6 +154,22 @@ static void supersede(struct fs *fs, struct inode *n)
 	page_inval_attr(fs, n);
 }
 
+/* The kernel opens fifos, sockets and devices without a request, so their inodes take new attributes
+ * at once. If the file is deleted by now, its last permissions are not known, and it gets none. */
+static void follow_special(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (changes_newest_record(fs, n->ino, &r) == 0) {
+		permission_shown(fs, n, &r);
+		file_stand_for(&n->file, &r);
+	} else {
+		n->file.st.st_mode &= S_IFMT;
+		n->superseded = true;
+	}
+	page_inval_attr(fs, n);
+}
+
 static void follow_again(struct request *rq, int error);
 
 /* The file has a newer version than the inode stands for, unless that was made here. What is being published may be on top of that version. */
@@ -183,6 +199,8 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		page_inval(fs, n);
 	else if (taken)
 		page_inval_attr(fs, n);
+	else if (behind && n->type != S_IFREG && n->type != S_IFLNK)
+		follow_special(fs, n);
 	else if (behind)
 		supersede(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -267,13 +285,14 @@ static void follow_directory(struct fs *fs, const char *path, size_t size)
 	inode_put(&fs->inodes, n);
 }
 
-/* The key is that of a directory which was made, moved or given attributes. */
-static void follow_permissions(struct fs *fs, struct span key)
+/* The key is that of a directory which was made, moved or given attributes in this revision.
+ * A later change has an event of its own, and may be one that this mount has not answered yet. */
+static void follow_permissions(struct fs *fs, struct span key, uint64_t revision)
 {
 	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);
 	struct record r = {0};
 
-	if (n && mvcc_get(fs->mvcc, key, 0, &r) == 0)
+	if (n && mvcc_get(fs->mvcc, key, 0, &r) == 0 && r.modified.main <= revision)
 		permission_follow(fs, n, &r);
 	record_done(&r);
 	inode_put(&fs->inodes, n);
@@ -327,7 +346,7 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	else if (S_ISDIR(e->mode))
 		follow_directory(fs, e->key.data, e->key.size);
 	if (S_ISDIR(e->mode))
-		follow_permissions(fs, e->type == MVCC_EVENT_RENAME ? e->to : e->key);
+		follow_permissions(fs, e->type == MVCC_EVENT_RENAME ? e->to : e->key, e->rev.main);
 	follow_names(fs, e);
 }
 
@@ -338,7 +357,8 @@ static void on_passed(void *ctx, uint64_t revision)
 	struct record r = {0};
 
 	if (mvcc_directories_revision(fs->mvcc) > fs->followed && mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
-		permission_shown(fs, &fs->inodes.root, &r);
+		if (r.modified.main <= revision)
+			permission_shown(fs, &fs->inodes.root, &r);
 		if (r.modified.main > fs->followed)
 			page_inval_attr(fs, &fs->inodes.root);
 	}
@@ -357,7 +377,7 @@ static void look_again(struct fs *fs, struct inode *n)
 		char key[INODE_KEY_SIZE];
 		int size = inode_key(&fs->inodes, n, NULL, key, NULL);
 		if (size >= 0)
-			follow_permissions(fs, (struct span){key, (size_t)size});
+			follow_permissions(fs, (struct span){key, (size_t)size}, UINT64_MAX);
 		page_inval_attr(fs, n);
 		return;
 	}

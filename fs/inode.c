@@ -134,6 +134,7 @@ static void drop(struct inodes *t, struct inode *n)
 			file_done(&n->file);
 		free(n->name);
 		free(n->key);
+		free(n->creator);
 		free(n);
 		if (parent)
 			parent->refs--;
@@ -276,6 +277,7 @@ void inodes_done(struct inodes *t)
 				file_done(&n->file);
 			free(n->name);
 			free(n->key);
+			free(n->creator);
 			free(n);
 		}
 	free(t->buckets);
@@ -516,6 +518,15 @@ struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
 		n->refs++;
 	pthread_mutex_unlock(&t->lock);
 	return n;
+}
+
+bool inode_is_replaced(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	while (n->found)
+		n = n->parent;
+	pthread_mutex_unlock(&t->lock);
+	return n != &t->root;
 }
 
 struct inode *inode_parent(struct inodes *t, struct inode *n)

@@ -73,16 +73,17 @@ struct inode {
 	uint32_t executors;       /* those by which a program runs */
 	uint64_t reservation;     /* of its name, if it was made with O_EXCL and is not published; or 0 */
 	/* Of a file that is not in the store yet: */
-	struct permissions made_in; /* its directory at its creation */
-	int64_t made_ns;            /* its creation, by the monotonic clock */
-	bool shared;                /* a user other than its creator has opened it, or set attributes */
-	uint64_t session;           /* of locks, under which it was written to: what is published lands while that lasts; or 0 */
-	uint64_t sent_session;      /* the same of what is on its way */
-	uint64_t generation;        /* counts publications */
-	uint64_t published;         /* the last of them that succeeded */
-	atomic_bool publishing;     /* one is on its way. Anybody may read it */
-	bool failed;                /* the last one did, and its caller was told */
-	bool owed;                  /* one failed, and nobody was told: it is tried again */
+	struct permissions made_in;  /* its directory at its creation */
+	struct credentials *creator; /* malloc'ed; NULL for root */
+	int64_t made_ns;             /* its creation, by the monotonic clock */
+	bool shared;                 /* a user other than its creator has opened it, or set attributes */
+	uint64_t session;            /* of locks, under which it was written to: what is published lands while that lasts; or 0 */
+	uint64_t sent_session;       /* the same of what is on its way */
+	uint64_t generation;         /* counts publications */
+	uint64_t published;          /* the last of them that succeeded */
+	atomic_bool publishing;      /* one is on its way. Anybody may read it */
+	bool failed;                 /* the last one did, and its caller was told */
+	bool owed;                   /* one failed, and nobody was told: it is tried again */
 	int lost; /* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and close(2) say so while somebody writes to the file */
 	struct request *waiting;  /* for the end of the publication */
 	struct request *heir;     /* waits for its outcome when no caller does any more; NULL: none is under way */
@@ -169,6 +170,9 @@ struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name)
 struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name);
 /* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not know it. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
+/* Has the path of this directory, or of one above it, led to another inode since? The kernel is no
+ * longer told of its changes then, even if the directory has come back. */
+bool inode_is_replaced(struct inodes *t, const struct inode *n);
 /* The directory that has the inode in it, held; or NULL. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);

@@ -39,7 +39,8 @@ static int stat_dir(struct request *rq, struct stat *st)
 	int error = size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
 	if (!error && !S_ISDIR(r.mode))
 		error = -ESTALE;
-	if (!error && r.ino != n->ino && !(permission_has_rewalked(rq, n) && permission_reaches(rq, n, 0)))
+	bool stale = r.ino != n->ino || inode_is_replaced(&fs->inodes, n);
+	if (!error && stale && !(permission_has_rewalked(rq, n) && permission_reaches(rq, n, 0)))
 		error = -ESTALE;
 	if (!error) {
 		permission_shown(fs, n, &r);
@@ -128,7 +129,7 @@ static struct attr_change requested(const struct request *rq)
 
 	a.setter = rq->uid;
 	if (rq->uid)
-		a.cached = permission_cached(rq->fs, rq->inode, rq->arrived_ns);
+		a.cached = permission_cached(rq->fs, rq->inode, PERMISSION_EVER_NS);
 	return a;
 }
 
@@ -148,6 +149,11 @@ static void setattr_done(struct request *rq, int error)
 {
 	if (error == -ESTALE && changes_is_deleted(rq->fs, rq->inode)) {
 		set_gone(rq);
+		return;
+	}
+	/* The kernel may have sent an empty SETATTR for a write, which an old owner may still make. */
+	if (error == -EPERM && rq->inode->writers && attr_change_from(&rq->attr, rq->to_set).mask == 0) {
+		setattr_reply(rq, 0);
 		return;
 	}
 	if (error) {
@@ -173,7 +179,7 @@ static void setattr_prepare(struct request *rq, struct attr_change *a, struct co
 	c->outsider = chowns && st.st_mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
 	if (a->mask == 0)
 		f->attr.mode = mode_without_privileges(f->attr.mode);
-	/* Root sees the mode that the old owner has pending. After the chown, apply would refuse it. */
+	/* Root sees the mode that the old owner has pending. After the chown, apply would drop it. */
 	if (rq->uid == 0 && a->mask & SET_UID && f->attr.setter && f->attr.mask & ~a->mask & SET_MODE) {
 		a->mask |= SET_MODE;
 		a->mode = mode_without_privileges(f->attr.mode);
@@ -208,9 +214,7 @@ static void setattr_submit(struct request *rq, int error)
 	}
 	c.ino = rq->inode->ino;
 	attr_change_command(&a, &c);
-	permission_attach(rq, n, &c);
-	if (rq->uid && a.mask & SET_GID)
-		caller_complete(&c.rights.caller, rq->pid);
+	permission_attach_target(rq, n, &c);
 	request_submit(rq, &c, setattr_done);
 }
 
@@ -297,6 +301,18 @@ static bool goes_along(const struct request *rq, bool *own)
 	return *own && alone && (n->publishing || file_pending(f));
 }
 
+/* Does the change give a stored file to other users, or set-ID bits? n->file.lock is held. */
+static bool changes_hands(const struct file *f, const struct attr_change *a)
+{
+	struct stat st = f->st;
+
+	attr_change_show(a, &st);
+	bool grants = a->mask & SET_MODE && st.st_mode & (S_ISUID | S_ISGID);
+	return grants || st.st_uid != f->st.st_uid || st.st_gid != f->st.st_gid;
+}
+
+/* Only a change that takes no right from any user may wait for the close. A narrower mode does no harm
+ * to the old content, and goes ahead alone. Any other change is published now, with the content. */
 static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -307,16 +323,22 @@ static void setattr_file(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	if (!n->file.version)
-		publish_note_user(n, rq->uid);
+	if (!n->file.version && !publish_note_user(n, rq->uid)) {
+		publish_await(rq, setattr_file);
+		return;
+	}
 	pthread_mutex_lock(&n->file.lock);
 	bool along = goes_along(rq, &own), gone = n->file.unlinked, made = !n->file.version;
+	mode_t stored = n->file.st.st_mode & 07777, mode = a.mask & SET_MODE ? a.mode : stored;
+	bool urgent = made ? !own : changes_hands(&n->file, &a) || stored & ~mode;
+	if (!made && !gone && a.mask == SET_MODE && mode != stored && !(mode & ~stored))
+		along = false;
 	if (along)
 		file_set_attr(&n->file, &a);
 	if (along && !gone)
 		publish_later(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
-	if (along && made && !own && !gone)
+	if (along && urgent && !gone)
 		publish_start(rq, setattr_reply);
 	else if (along)
 		setattr_reply(rq, 0);

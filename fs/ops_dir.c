@@ -53,6 +53,8 @@ static void opendir_live(struct request *rq, int error)
 		error = permission_check_dir(rq, rq->inode, UINT64_MAX, R_OK);
 	if (error == -ESTALE && permission_has_rewalked(rq, rq->inode))
 		error = check_moved(rq);
+	if (error != -ESTALE)
+		permission_end_walk(rq);
 	/* A directory that was removed can be opened, and is empty. */
 	if (error && error != -ENOENT)
 		request_error(rq, error);

@@ -149,6 +149,8 @@ static void lookup_live(struct request *rq, int error)
 		if (there->kind == INODE_DIR && mvcc_directories_revision(rq->fs->mvcc) > revision)
 			lookup_follow(rq, there, r.key);
 	}
+	if (error ? error != -ESTALE : there->kind != INODE_DIR)
+		permission_end_walk(rq);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error)

@@ -111,7 +111,7 @@ static void link_submit(struct request *rq, int error)
 	}
 	rq->inode = rq->held2;
 	c.ino = rq->inode2->ino;
-	permission_attach(rq, rq->inode2, &c);
+	permission_attach_target(rq, rq->inode2, &c);
 	submit_named(rq, &c, linked);
 }
 

@@ -16,6 +16,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -41,7 +42,8 @@ static void describe(struct fuse_file_info *file, struct handle *h)
 }
 
 /* Opens what rq->inode stands for. The kernel protects programs that run, but with O_TRUNC it leaves that to the file system.
- * -EAGAIN: O_TRUNC is to cut what the file is once the publication that is under way has ended. */
+ * -EAGAIN: O_TRUNC is to cut what the file is once the publication that is under way has ended.
+ * The same goes for another user's new file, which may merge into a file with other permissions. */
 static int open_file(struct request *rq, struct inode *n, struct handle **out)
 {
 	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
@@ -54,8 +56,10 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		return error;
 	if (n->kind != INODE_FILE)
 		return 0;
-	if (!n->file.version)
-		publish_note_user(n, rq->uid);
+	if (!n->file.version && !publish_note_user(n, rq->uid)) {
+		handle_close(rq->fs, *out);
+		return -EAGAIN;
+	}
 	if (!(rq->file.flags & O_TRUNC)) {
 		changes_opened(rq->fs, n);
 		return 0;
@@ -202,6 +206,19 @@ static void create_reply(struct request *rq, struct inode *n)
 	}
 }
 
+/* The file may be published when its creator has gone. The owner of the directory needs no groups. */
+static struct credentials *creator_of(const struct request *rq, const struct record *dir)
+{
+	struct credentials *c = malloc(sizeof(*c));
+
+	if (!c)
+		abort();
+	caller_init(c, rq->fs, rq->uid, rq->gid);
+	if (dir->uid != rq->uid)
+		caller_complete(c, rq->pid);
+	return c;
+}
+
 /* The file is on this mount alone until it is published, so that no other machine sees it empty. */
 static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
 {
@@ -216,6 +233,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 			   .mtime_ns = now,
 			   .ctime_ns = now};
 	struct writer xattrs = {0};
+	struct credentials *creator = rq->uid ? creator_of(rq, dir) : NULL;
 
 	/* The kernel may not have known that the file gets the directory's group. */
 	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP && !caller_in_group(fuse_req_ctx(rq->req), r.gid))
@@ -229,6 +247,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->reservation = reservation;
 	n->made_in = permissions_of(dir);
 	n->made_ns = clock_mono_ns();
+	n->creator = creator;
 	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);

@@ -85,18 +85,19 @@ static int find_record(struct request *rq, struct record *r)
 	return error == -ENOENT ? -ESTALE : error;
 }
 
-/* The kernel fetches ACLs for its own checks. Other values need the right to read. */
+/* The kernel fetches access ACLs for its own checks. User attributes need the right to read. */
 static int check_live(struct request *rq, const struct record *r)
 {
 	struct inode *n = rq->inode;
 
-	if (!has_record(n) || n->kind == INODE_PAST || (rq->name && is_acl(rq->name)))
+	if (!has_record(n) || n->kind == INODE_PAST || (rq->name && strcmp(rq->name, ACL_ACCESS) == 0))
 		return 0;
+	bool reads = rq->name && !is_acl(rq->name);
 	if (n->kind == INODE_FILE)
-		return rq->name ? permission_check_file(rq, n, R_OK) : 0;
+		return reads ? permission_check_file(rq, n, R_OK) : 0;
 	if (r->ino != n->ino)
 		return -ESTALE;
-	return rq->name ? permission_check(rq, n, r, R_OK) : 0;
+	return reads ? permission_check(rq, n, r, R_OK) : 0;
 }
 
 static void reply_from_record(struct request *rq, void (*reply)(struct request *rq, const struct record *r))
@@ -219,11 +220,20 @@ void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 		get_names(rq, 0);
 }
 
+static bool has_cached_owner(const struct request *rq)
+{
+	const struct permissions cached = inode_permissions(&rq->fs->inodes, rq->inode).permissions;
+	const struct record *r = &rq->op.result.attr;
+
+	return cached.uid == r->uid && cached.gid == r->gid && !((cached.mode ^ r->mode) & S_ISVTX);
+}
+
 static void changed(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
 		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
-	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name))
+	/* The kernel takes no attributes with this answer, so it may still have another owner. */
+	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 	/* The file was replaced since this call has looked it up: so it was changed first, and is gone now. */
 	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
@@ -241,7 +251,7 @@ static void change_submit(struct request *rq, int error)
 	c.key2 = (struct span){rq->name, strlen(rq->name)};
 	c.value = (struct span){rq->value.data, rq->value.size};
 	c.xattr_flags = rq->flags;
-	permission_attach(rq, rq->inode, &c);
+	permission_attach_target(rq, rq->inode, &c);
 	request_submit(rq, &c, changed);
 }
 

@@ -43,12 +43,15 @@ void permission_shown(struct fs *fs, struct inode *n, const struct record *r)
 
 void permission_set_here(struct fs *fs, struct inode *n, const struct record *r)
 {
+	struct cached_permissions cached = inode_permissions(&fs->inodes, n);
 	struct record whole = {0};
 
-	if (mvcc_get_stored(fs->mvcc, r->stored, &whole) == 0)
-		inode_set_permissions(&fs->inodes, n, &(struct cached_permissions){permissions_of(&whole), 0});
-	else
+	if (mvcc_get_stored(fs->mvcc, r->stored, &whole) != 0) {
 		permission_forget(fs, n);
+		return;
+	}
+	cached.permissions = permissions_of(&whole);
+	inode_set_permissions(&fs->inodes, n, &cached);
 	record_done(&whole);
 }
 
@@ -105,8 +108,9 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 	return permission_decide(rq, &caller, r, want);
 }
 
-/* Reads the newest record of a file, unless the kernel's decision stands without it (-ENOENT). */
-static int permission_newest(const struct request *rq, struct inode *n, struct record *r)
+/* Reads the newest record of a file, unless the kernel's decision stands without it (-ENOENT).
+ * It does not stand if the permissions have changed since `since_ns`. */
+static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns, struct record *r)
 {
 	char key[MVCC_KEY_MAX];
 	uint64_t ino;
@@ -114,9 +118,11 @@ static int permission_newest(const struct request *rq, struct inode *n, struct r
 
 	if (rq->uid == 0 || !n->file.version)
 		return -ENOENT;
+	uint64_t version = n->file.version;
+	bool settled = permission_cached(rq->fs, n, since_ns).ino != 0;
 	int size = mvcc_key_of(rq->fs->mvcc, n->ino, key);
 	bool found = size >= 0 && mvcc_look(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
-	if (found && ino == n->ino && stored.main == n->file.version && permission_is_settled(rq, n))
+	if (found && ino == n->ino && stored.main == version && settled)
 		return -ENOENT;
 	int error = changes_newest_record(rq->fs, n->ino, r);
 	if (error != -ENOENT)
@@ -124,13 +130,13 @@ static int permission_newest(const struct request *rq, struct inode *n, struct r
 	/* The file is deleted. The inode has its last permissions only if it has missed no version. */
 	if (n->superseded)
 		return -ESTALE;
-	return permission_is_settled(rq, n) ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
+	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
 
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, &r);
+	int error = permission_newest(rq, n, rq->arrived_ns, &r);
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);
@@ -148,9 +154,10 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
 {
 	struct record r = {0};
-	int error = permission_newest(rq, n, &r);
+	int error = permission_newest(rq, n, PERMISSION_EVER_NS, &r);
+	const struct permissions now = permissions_of(&r);
 
-	if (!error && !permission_stands(rq, n, &r)) {
+	if (!error && !permissions_equal(&a->cached, &now)) {
 		struct command c = request_command(rq, COMMAND_SETATTR);
 		caller_init(&c.rights.caller, rq->fs, rq->uid, rq->gid);
 		caller_complete(&c.rights.caller, rq->pid);
@@ -225,6 +232,8 @@ int permission_check_dir(const struct request *rq, struct inode *n, uint64_t rev
 	int size = inode_key(&rq->fs->inodes, n, NULL, text, NULL);
 	if (size < 0)
 		return size;
+	if (inode_is_replaced(&rq->fs->inodes, n))
+		return -ESTALE;
 	const struct span key = {text, (size_t)size};
 	int error = permission_check_at(rq, n, key, revision, want);
 	return error || rq->uid == 0 ? error : permission_check_above(rq, n, key);
@@ -242,7 +251,11 @@ static void permission_revalidated(struct request *rq, int error)
 {
 	if (!error)
 		error = permission_recheck(rq, rq->inode);
-	rq->after(rq, error ? error : permission_recheck(rq, rq->inode2));
+	if (!error)
+		error = permission_recheck(rq, rq->inode2);
+	if (error != -ESTALE)
+		permission_end_walk(rq);
+	rq->after(rq, error);
 }
 
 void permission_revalidate(struct request *rq, request_step *next)
@@ -287,9 +300,17 @@ bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 	return false;
 }
 
+void permission_end_walk(const struct request *rq)
+{
+	_Atomic int64_t *slot = &rq->fs->rewalks[(size_t)rq->pid % TIMEOUTS];
+
+	if (*slot)
+		*slot = 0;
+}
+
 /* --- commands --- */
 
-void permission_attach(const struct request *rq, struct inode *n, struct command *c)
+static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns, struct command *c)
 {
 	struct rights *rights = &c->rights;
 
@@ -297,12 +318,22 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 		return;
 	if (rights->caller.uid == 0)
 		caller_init(&rights->caller, rq->fs, rq->uid, rq->gid);
-	const struct permissions cached = permission_cached(rq->fs, n, rq->arrived_ns);
+	const struct permissions cached = permission_cached(rq->fs, n, since_ns);
 	assert(rights->cached_count < RIGHTS_CACHED_MAX);
 	if (cached.ino != 0)
 		rights->cached[rights->cached_count++] = cached;
-	if (cached.ino == 0 || n->superseded)
+	if (cached.ino == 0 || n->superseded || c->set_mask & SET_GID || c->mode & S_ISGID)
 		caller_complete(&rights->caller, rq->pid);
+}
+
+void permission_attach(const struct request *rq, struct inode *n, struct command *c)
+{
+	permission_attach_since(rq, n, rq->arrived_ns, c);
+}
+
+void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
+{
+	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
 }
 
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller)

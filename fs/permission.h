@@ -16,6 +16,10 @@
  * after the kernel was told of new ones. */
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
+/* The kernel does not ask for new attributes before it checks who owns a file. So its decisions of
+ * that kind stand only for an inode that no other machine has changed since this time. */
+#define PERMISSION_EVER_NS 0
+
 /* The kernel gets the attributes of this record for `n`, by an answer or a notification.
  * For a file, n->file.lock is held. */
 void permission_shown(struct fs *fs, struct inode *n, const struct record *r);
@@ -53,9 +57,13 @@ bool permission_reaches(const struct request *rq, struct inode *n, unsigned want
 /* For a stale directory: has the kernel just walked the path again for this caller, and found `n`?
  * It does so only once a call, so a second ESTALE would reach the program. */
 bool permission_has_rewalked(const struct request *rq, const struct inode *n);
+/* The caller's walk has reached its last name. */
+void permission_end_walk(const struct request *rq);
 
-/* The command needs a right on `n`. Adds what apply needs to check that (store/rights.h). */
+/* The command needs a right on the directory `n`. Adds what apply needs to check that. */
 void permission_attach(const struct request *rq, struct inode *n, struct command *c);
+/* The same for a command that links `n` or changes its attributes. */
+void permission_attach_target(const struct request *rq, struct inode *n, struct command *c);
 /* The permissions that the kernel has gone by for `n` since `since_ns` (clock_mono_ns). They are
  * zeroed if another machine has changed them meanwhile. */
 struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t since_ns);

@@ -2,7 +2,6 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/caller.h"
 #include "fs/follow.h"
 #include "fs/lock_session.h"
 #include "fs/page_inval.h"
@@ -35,11 +34,13 @@ void publish_later(struct fs *fs, struct inode *n)
 		publish_set_timer(fs);
 }
 
-void publish_note_user(struct inode *n, uint32_t uid)
+bool publish_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
-	n->shared = n->shared || (uid != 0 && uid != n->file.st.st_uid);
+	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid, late = first && n->publishing;
+	n->shared = n->shared || (first && !late);
 	pthread_mutex_unlock(&n->file.lock);
+	return !late;
 }
 
 static void unmark(struct fs *fs, struct inode *n)
@@ -155,6 +156,8 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
 		n->reservation = 0;
+		free(n->creator);
+		n->creator = NULL;
 	}
 	if (n->handles && mvcc_get_stored(fs->mvcc, result->attr.stored, &r) != 0) {
 		f->unlinked = true;
@@ -302,19 +305,14 @@ static void fill_creator(struct request *rq, struct command *c)
 {
 	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
 	struct rights *rights = &c->rights;
-	uint32_t uid = n->file.st.st_uid;
 
 	c->shared = n->shared;
-	if (uid && dir) {
-		caller_init(&rights->caller, rq->fs, uid, rq->gid);
-		rights->cached[rights->cached_count++] = n->made_in;
+	if (n->creator && dir) {
 		const struct permissions now = permission_cached(rq->fs, dir, n->made_ns);
+		rights->caller = *n->creator;
+		rights->cached[rights->cached_count++] = n->made_in;
 		if (now.ino && !permissions_equal(&now, &n->made_in))
 			rights->cached[rights->cached_count++] = now;
-		if (rq->uid != uid)
-			rights->caller.groups_count = 0;
-		else if (!now.ino)
-			caller_complete(&rights->caller, rq->pid);
 	}
 	inode_put(&rq->fs->inodes, dir);
 }

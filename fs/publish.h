@@ -20,8 +20,9 @@ void publish_behind(struct fs *fs, struct inode *n);
 
 /* The file was changed: n->file.lock is held. It will be published, at the latest when it has been left alone for publish_idle=. */
 void publish_later(struct fs *fs, struct inode *n);
-/* This user opens a file that is not in the store yet, or sets its attributes. Takes n->file.lock. */
-void publish_note_user(struct inode *n, uint32_t uid);
+/* This user opens a file that is not in the store yet, or sets its attributes. Takes n->file.lock.
+ * Returns false if that comes too late for the publication which is under way. */
+bool publish_note_user(struct inode *n, uint32_t uid);
 /* Publishes the files whose time has come. Returns in how many milliseconds it wants to be called again; -1: not for that. */
 int publish_due(struct fs *fs);
 /* Gives up what is pending and not on its way, as its writers were told that it failed. `told` is the handle of that writer, or NULL. If others still write to the file, they go on with it.

@@ -157,8 +157,8 @@ void plan_commit_links(struct plan *p);
 
 /* Is a key that is not there reserved by anybody else? */
 bool plan_reserved(struct plan *p, const struct command *c, struct span key);
-/* Does a user other than `uid` hold a reservation of the key? */
-bool plan_reserved_by_other_user(struct plan *p, struct span key, uint32_t uid);
+/* Does a user other than `uid` hold a reservation of the key, or with `below` of one below it? */
+bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid);
 /* All reservations of a key end, as it is made. */
 void plan_unreserve(struct plan *p, struct span key);
 /* The reservation that the command names ends; false if there is none. */

@@ -22,13 +22,16 @@ bool plan_reserved(struct plan *p, const struct command *c, struct span key)
 	return false;
 }
 
-bool plan_reserved_by_other_user(struct plan *p, struct span key, uint32_t uid)
+bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid)
 {
 	const struct reservations *all = p->reservations;
-	uint32_t slot = reservations_find(all, key, 0);
-	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
-		if (is_live(p, slot) && all->slots[slot].uid != uid)
+	for (uint32_t slot = 0; slot < all->end; slot++) {
+		const struct reservation *r = &all->slots[slot];
+		if (!r->key.data || r->uid == uid || !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
+			continue;
+		if (is_live(p, slot))
 			return true;
+	}
 	return false;
 }
 

@@ -58,13 +58,21 @@ static int rights_check_reserved(struct plan *p, const struct command *c)
 	int err = plan_at(p, key_parent(c->key2), &dir);
 	if (err < 0 || !(dir->record.mode & S_ISVTX) || rights_owns(c, &dir->record))
 		return err;
-	return plan_reserved_by_other_user(p, c->key2, c->rights.caller.uid) ? -EPERM : 0;
+	return plan_reserved_by_other_user(p, c->key2, false, c->rights.caller.uid) ? -EPERM : 0;
+}
+
+/* For the same reason, a directory with such a name in it is not empty. */
+static int rights_check_empty(struct plan *p, const struct command *c, struct span dir)
+{
+	return plan_reserved_by_other_user(p, dir, true, c->rights.caller.uid) ? -ENOTEMPTY : 0;
 }
 
 static int rights_check_rename(struct plan *p, const struct command *c)
 {
 	int err = rights_check_parent(p, c, c->key);
 	if (err < 0 || (err = rights_check_reserved(p, c)) < 0)
+		return err;
+	if (c->rename_flags == 0 && !span_equal(c->key, c->key2) && (err = rights_check_empty(p, c, c->key2)) < 0)
 		return err;
 	if (span_equal(key_parent(c->key), key_parent(c->key2)))
 		return 0;
@@ -99,8 +107,9 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	if (err < 0)
 		return err;
 	/* No decision of a kernel is enough for a user to make a program run as root. */
-	bool grants = c->set_mask & SET_MODE && c->mode != mode_without_privileges(c->mode);
-	if (grants && at->record.uid == 0)
+	uint32_t mode = c->set_mask & SET_MODE ? c->mode : at->record.mode;
+	bool sets_mode = c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
+	if (sets_mode && mode != mode_without_privileges(mode) && at->record.uid == 0)
 		return -EPERM;
 	if (rights_stand(&c->rights, &at->record))
 		return 0;
@@ -116,7 +125,7 @@ static int rights_check_target(struct plan *p, const struct command *c)
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;
-	if (plan_reserved_by_other_user(p, c->key, c->rights.caller.uid))
+	if (plan_reserved_by_other_user(p, c->key, false, c->rights.caller.uid))
 		return -EACCES;
 	int err = plan_at(p, key_parent(c->key), &dir);
 	if (err < 0 || !dir->live || rights_owns(c, &dir->record))
@@ -135,8 +144,10 @@ int rights_check(struct plan *p, const struct command *c)
 	case COMMAND_SYMLINK:
 	case COMMAND_RESERVE:
 	case COMMAND_UNLINK:
-	case COMMAND_RMDIR:
 		return rights_check_parent(p, c, c->key);
+	case COMMAND_RMDIR:
+		err = rights_check_parent(p, c, c->key);
+		return err < 0 ? err : rights_check_empty(p, c, c->key);
 	case COMMAND_RENAME:
 		return rights_check_rename(p, c);
 	case COMMAND_LINK:

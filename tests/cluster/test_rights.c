@@ -2,6 +2,7 @@
  *
  * Each test has a directory of its own on a cluster of two. Root acts on the first machine, "there",
  * and a user on the second, "here". Nothing waits for the change to arrive, unless the test says so. */
+#include "fs/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"
@@ -125,11 +126,11 @@ static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
 
 static void content_does_not_land_without_the_mode_that_hides_it(void)
 {
-	put_there("f", "old", ALICE, 0644);
+	put_there("f", "old", ALICE, 0600);
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	works(write(fd, "secret", 6));
-	works(fchmod(fd, 0600));
+	works(fchmod(fd, 0700));
 	put_there("f", "old", BOB, 0644);
 	as_alice();
 	refused(EPERM, close(fd));
@@ -157,6 +158,59 @@ static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 	holds(fchmod(dir, 0777) < 0);
 	holds(fsetxattr(dir, DEFAULT, &for_bob, sizeof(for_bob), 0) < 0);
 	equal(posix_mode(there("moved")), 0755);
+}
+
+/* The kernel's checks for owners use what it has cached, also after it was told to ask again. So this
+ * test lets the time pass during which the daemon checks every call. */
+static void old_owners_have_no_rights_later_either(void)
+{
+	put_there("f", "1", ALICE, 0644);
+	works(mkdir(there("d"), 0755));
+	works(chown(there("d"), ALICE, ALICE));
+	as_alice();
+	const int fds[] = {(int)works(open(here("f"), O_RDONLY)), (int)works(open(here("d"), O_RDONLY))};
+	posix_as_root();
+	works(chown(there("f"), BOB, BOB));
+	works(chown(there("d"), BOB, BOB));
+	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000, .tv_nsec = 500000000}, NULL);
+	as_alice();
+	for (int i = 0; i < 2; i++) {
+		refused(EPERM, fchmod(fds[i], 06777));
+		refused(EPERM, fchown(fds[i], ALICE, ALICE));
+		refused(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
+	}
+	expect_there("f", "1", BOB, 0644);
+}
+
+static void what_a_writer_takes_away_is_gone_before_its_close(void)
+{
+	put_there("given", "old", ALICE, 0644);
+	put_there("closed", "old", 0, 0666);
+	int given = (int)works(open(there("given"), O_WRONLY)), closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
+	works(write(given, "new", 3));
+	works(fchown(given, 0, 0));
+	works(fchmod(closed, 0644));
+	as_alice();
+	refused(EPERM, chmod(here("given"), 0666));
+	equal(try_open(here("closed"), O_WRONLY), -EACCES);
+	holds(file_is(here("closed"), "old"));
+}
+
+static bool is_refused(void *ctx)
+{
+	return try_open(ctx, O_RDWR) == -EACCES;
+}
+
+static void a_held_fifo_gets_new_permissions(void)
+{
+	works(mkfifo(there("fifo"), 0666));
+	as_alice();
+	int fd = (int)works(open(here("fifo"), O_PATH));
+	posix_as_root();
+	works(chmod(there("fifo"), 0600));
+	works(unlink(there("fifo")));
+	as_alice();
+	holds(wait_until(is_refused, (void *)through(fd), 5000));
 }
 
 static void a_supplementary_group_counts_right_after_a_change(void)
@@ -293,6 +347,28 @@ static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
 	refused(ENOENT, access(there("d/job"), F_OK));
 }
 
+static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
+{
+	works(mkdir(there("d"), 0770));
+	works(chown(there("d"), 0, STAFF));
+	as_alice();
+	int fd = (int)works(open(here("d/f"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "1", 1));
+	posix_as_root();
+	works(chmod(there("d"), 0775));
+	works(fsync(fd));
+	expect_there("d/f", "1", ALICE, 0644);
+}
+
+static void a_directory_with_roots_new_file_is_not_empty(void)
+{
+	works(mkdir(there("d"), 0755));
+	int fd = (int)works(open(there("d/f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	as_alice();
+	refused(ENOTEMPTY, rmdir(here("d")));
+	works(fsync(fd));
+}
+
 static void a_new_file_has_the_default_acl_of_its_creation(void)
 {
 	int plain = (int)works(open(here("plain"), O_WRONLY | O_CREAT, 0660));
@@ -361,6 +437,23 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	refused(ESTALE, open("key@", O_RDONLY));
 	refused(ESTALE, open(".", O_RDONLY));
 	refused(ESTALE, getxattr(".", "user.a", NULL, 0));
+	refused(ESTALE, getxattr(".", DEFAULT, NULL, 0));
+}
+
+/* The daemon tells the kernel of changes by path, and the path leads to another inode by then. */
+static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
+{
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("other"), 0755));
+	works(chdir(here("d")));
+	for (int i = 0; i < 2; i++) {
+		works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
+		equal(try_open(here("d"), O_RDONLY), 0);
+	}
+	works(chmod(there("d"), 0700));
+	put_there("d/key", "secret", 0, 0644);
+	as_alice();
+	refused(ESTALE, open("key", O_RDONLY));
 }
 
 static void a_path_leads_into_a_directory_that_was_just_replaced(void)
@@ -471,6 +564,9 @@ int main(void)
 		TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
 		TEST(content_does_not_land_without_the_mode_that_hides_it),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
+		TEST(old_owners_have_no_rights_later_either),
+		TEST(what_a_writer_takes_away_is_gone_before_its_close),
+		TEST(a_held_fifo_gets_new_permissions),
 		TEST(a_supplementary_group_counts_right_after_a_change),
 		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
 		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
@@ -481,10 +577,13 @@ int main(void)
 		TEST(an_exclusive_file_never_merges),
 		TEST(two_new_files_of_one_user_merge),
 		TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
+		TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
+		TEST(a_directory_with_roots_new_file_is_not_empty),
 		TEST(a_new_file_has_the_default_acl_of_its_creation),
 		TEST(a_chmod_of_the_top_directory_arrives),
 		TEST(a_closed_directory_is_closed_at_once_on_other_machines),
 		TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
+		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
 	};

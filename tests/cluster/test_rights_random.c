@@ -23,6 +23,7 @@
 #define NODES 3
 #define USERS 3
 #define SLOTS 3
+#define RECENT 100
 #define STAFF 61000u
 #define ACL "system.posix_acl_access"
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -89,6 +90,7 @@ static struct {
 	const char *top[NODES][2];
 	struct held files[USERS][NODES][SLOTS];
 	struct held dirs[USERS][NODES][SLOTS];
+	char recent[RECENT][512];
 	unsigned allowed, allowed_held, refused, refused_held, late;
 } t;
 
@@ -291,26 +293,42 @@ static bool may_lag(const struct call *c)
 	return c->kind == REOPEN && c->flags == O_RDONLY;
 }
 
-static void fail_call(const struct call *c, unsigned number, const char *what, int error)
+/* Adds a line to the recent calls. A descriptor is named by its path on the local disk. */
+static void remember(const struct call *c, unsigned number)
 {
-	cluster_fail("call %u, %s %s %s (mode %o, owner %d:%d, flags %o) by user %d on n%d%s: %s: %s", number, kind_names[c->kind],
-		     c->by ? "a descriptor" : c->name, c->name2, c->mode, (int)c->uid, (int)c->gid, c->flags, c->user, c->node + 1,
-		     c->from ? " from a held directory" : "", what, strerror(error));
+	const struct held *h = c->by ? c->by : c->from;
+	char held[256] = "";
+
+	if (h && readlink(path("/proc/self/fd/%d", h->fd[LOCAL]), held, sizeof(held) - 1) < 0)
+		abort();
+	const char *name = c->by ? "" : c->name, *base = h ? held + strlen(t.top[0][LOCAL]) : "";
+	snprintf(t.recent[number % RECENT], sizeof(t.recent[0]), "%u: user %d on n%d: %s [%s] %s %s, mode %o, owner %d:%d, flags %o",
+		 number, c->user, c->node + 1, kind_names[c->kind], h && !*base ? "/" : base, name, c->name2, c->mode, (int)c->uid,
+		 (int)c->gid, c->flags);
+}
+
+static void fail_call(unsigned number, const char *what, int error)
+{
+	for (unsigned i = 1; i <= RECENT; i++)
+		fprintf(stderr, "%s\n", t.recent[(number + i) % RECENT]);
+	cluster_fail("call %u: %s: %s", number, what, strerror(error));
 }
 
 static void make_call(unsigned number)
 {
 	struct call c = pick_call();
 	bool held = c.by || c.from, lags = may_lag(&c);
+
+	remember(&c, number);
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
 	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local && local == 0)
-		fail_call(&c, number, "tallyfs fails", error);
+		fail_call(number, "tallyfs fails", error);
 	if (!error && local && !lags)
-		fail_call(&c, number, "tallyfs allows it, and the local disk says", local);
+		fail_call(number, "tallyfs allows it, and the local disk says", local);
 	if (error && !local && !wait_until(succeeds, &c, CLUSTER_WAIT_MS))
-		fail_call(&c, number, "the local disk allows it, and tallyfs says", error);
+		fail_call(number, "the local disk allows it, and tallyfs says", error);
 	t.late += error && !local;
 	*(local ? (held ? &t.refused_held : &t.refused) : (held ? &t.allowed_held : &t.allowed)) += 1;
 	if (!local && c.opened[TALLY] >= 0) {
@@ -319,9 +337,8 @@ static void make_call(unsigned number)
 	} else {
 		close_both(c.opened);
 	}
-	if (getenv("TRACE"))
-		printf("%u: u%d n%d %s %s%s %s m%o %d:%d f%o: %d %d\n", number, c.user, c.node + 1, kind_names[c.kind],
-		       c.from ? "cwd/" : "", c.by ? "fd" : c.name, c.name2, c.mode, (int)c.uid, (int)c.gid, c.flags, error, local);
+	if (local)
+		snprintf(strchr(t.recent[number % RECENT], 0), 16, ": error %d", local);
 }
 
 static void each_held(void (*fn)(int fd[2]))
@@ -355,8 +372,8 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 	assert_int_equal(chmod(t.c->dir, 0755) + mkdir(t.top[0][TALLY], 0777) + mkdir(t.top[0][LOCAL], 0777), 0);
 	for (unsigned number = 1; number <= calls; number++) {
 		make_call(number);
-		if ((number % 100 == 0 || number == calls || getenv("TRACE")) && !wait_until(all_are_equal, NULL, CLUSTER_WAIT_MS))
-			cluster_fail("after call %u, %s", number, difference);
+		if ((number % 100 == 0 || number == calls) && !wait_until(all_are_equal, NULL, CLUSTER_WAIT_MS))
+			fail_call(number, difference, 0);
 	}
 	note("by path: %u allowed (%u of them late), %u refused; by descriptor: %u allowed, %u refused", t.allowed, t.late, t.refused,
 	     t.allowed_held, t.refused_held);
