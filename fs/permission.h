@@ -35,7 +35,7 @@ void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 /* May the caller do `want` (bits as for access(2)) with `n`, whose newest record is `r`?
  * -EACCES, or -ESTALE if that depends on groups that can't be read. */
 int permission_check(const struct request *rq, struct inode *n, const struct record *r, unsigned want);
-/* The same by the newest record that this node has of a file. 
+/* The same by the newest record that this node has of a file.
  * -ESTALE: the file was changed and deleted elsewhere. */
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
 /* May the caller set these attributes of a file? -EPERM, or an error as above. */

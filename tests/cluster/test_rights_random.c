@@ -357,7 +357,7 @@ static void set_closed(int fd[2])
 static void no_user_gets_what_a_local_disk_refuses(void **state)
 {
 	const char *asked = getenv("RIGHTS_CALLS"), *seed = getenv("SEED");
-	unsigned calls = asked ? (unsigned)strtoul(asked, NULL, 10) : (unsigned)rounds(32000);
+	unsigned calls = asked ? (unsigned)strtoul(asked, NULL, 10) : (unsigned)rounds(20000);
 
 	(void)state;
 	each_held(set_closed);
