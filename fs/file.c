@@ -106,8 +106,19 @@ int file_load_record(struct file *f, struct mvcc *m)
 	return 0;
 }
 
+void file_hold_for(struct file *f, uint32_t uid)
+{
+	if (uid == 0)
+		return;
+	pthread_mutex_lock(&f->lock);
+	f->holder = uid;
+	record_hold_for(&f->record, uid);
+	pthread_mutex_unlock(&f->lock);
+}
+
 void file_unload(struct file *f)
 {
+	f->holder = 0;
 	record_done(&f->record);
 	f->loaded = false;
 }
@@ -387,6 +398,7 @@ void file_stand_for(struct file *f, struct record *r)
 		file_keep_record(f, r);
 	else
 		record_done(r);
+	record_hold_for(&f->record, f->holder);
 	*r = (struct record){0};
 }
 

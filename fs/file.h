@@ -35,6 +35,7 @@ struct file {
 	struct budget_part part;    /* as it was counted last */
 	struct attr_change sent_attr;
 	struct attr_change attr;
+	uint32_t holder; /* the last user other than root who opened it (record_hold_for); 0: none */
 	uint32_t sent_writer;
 	uint32_t writer; /* a user other than root who changed the content: set-user-ID goes. 0: none */
 	bool outsider;   /* such a user is not in the file's group: set-group-ID goes in any case */
@@ -57,6 +58,8 @@ int file_load_record(struct file *f, struct mvcc *m);
 /* The record of what the file stands for, in *out, whether it is loaded or not. Of a file that is not in the store yet it has owner, mode and xattrs, and no
  * revisions. No lock. -ESTALE as above. */
 int file_record(struct file *f, struct mvcc *m, struct record *out);
+/* A user has opened the file, and is charged if the version outlives its name. No lock. */
+void file_hold_for(struct file *f, uint32_t uid);
 /* Nobody has the file open any more. */
 void file_unload(struct file *f);
 

@@ -459,7 +459,8 @@ void op_statfs(fuse_req_t req, fuse_ino_t ino)
 
 	(void)ino;
 	mvcc_stats(fs->mvcc, &stats);
-	uint64_t left = stats.live_bytes < quota ? quota - stats.live_bytes : 0, reserve = quota / STORE_RESERVE;
+	uint64_t used = stats.live_bytes + stats.held_bytes;
+	uint64_t left = used < quota ? quota - used : 0, reserve = quota / STORE_RESERVE;
 	struct statvfs st = {
 		.f_bsize = STATFS_BLOCK,
 		.f_frsize = STATFS_BLOCK,

@@ -4,6 +4,7 @@
 #include "raft/raft.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +15,8 @@ struct apply {
 	struct leases *own_leases; /* unless others look at them too */
 	struct locks *own_locks;   /* likewise */
 	struct draft_cache drafts;
+	struct ledger ledger;
+	_Atomic uint64_t written; /* ledger.written, once readers see what it counts */
 	struct plan plan;
 	struct writer session_bytes;
 	struct writer author_bytes;
@@ -82,6 +85,9 @@ static int load(struct apply *a)
 		err = leases_load(a->plan.leases, a->m);
 	if (err == 0)
 		err = locks_load(a->plan.locks, a->m);
+	if (err == 0)
+		err = ledger_load(a->m, &a->ledger);
+	atomic_store(&a->written, a->ledger.written);
 	return err;
 }
 
@@ -110,6 +116,7 @@ int apply_open(struct mvcc *m, struct apply **out)
 	a->plan.reservations = &a->reservations;
 	a->plan.sessions = &a->sessions;
 	a->plan.drafts = &a->drafts;
+	a->plan.ledger = &a->ledger;
 	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
 	a->plan.locks = a->own_locks = locks_new();
@@ -140,6 +147,11 @@ void apply_close(struct apply *a)
 struct draft_cache *apply_drafts(struct apply *a)
 {
 	return &a->drafts;
+}
+
+uint64_t apply_written(struct apply *a)
+{
+	return atomic_load(&a->written);
 }
 
 int apply_share_leases(struct apply *a, struct leases *l)
@@ -199,9 +211,12 @@ static void step_plan(struct step *s)
 	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
 	p->clock_ns = s->c->clock_ns > 0 ? s->c->clock_ns : p->time_ns;
 	p->changed_ns = s->c->changed_ns > 0 && s->c->changed_ns < p->clock_ns ? s->c->changed_ns : p->clock_ns;
+	p->budget = s->c->checked ? &s->c->budget : NULL;
 	s->error = s->c->type == COMMAND_STAGE ? check_stage(s->session, s->c) : plan_command(p, s->c);
 	if (s->error == 0)
 		s->error = plan_links(p);
+	if (s->error == 0)
+		s->error = plan_room(p, s->c);
 }
 
 static void keep_stage(struct step *s)
@@ -248,6 +263,7 @@ static void step_commit(struct step *s)
 		mvcc_sign(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
 	}
 	if (s->fresh && s->error == 0) {
+		plan_commit_room(&a->plan, s->c);
 		plan_commit(&a->plan);
 		commit_numbers(s);
 		if (s->c->type == COMMAND_STAGE)
@@ -304,6 +320,7 @@ static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply
 	bool changes = s->fresh && s->error == 0 && !plan_is_empty(p);
 	step_commit(s);
 	uint64_t revision = mvcc_end(s->a->m, changes ? p->time_ns : mvcc_last_time(s->a->m));
+	atomic_store(&s->a->written, s->a->ledger.written);
 	fill(s, out);
 	out->result.changed = changes;
 	out->result.revision = revision;

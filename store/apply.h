@@ -31,6 +31,8 @@ int apply_reload(struct apply *a);
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
 /* The drafts as applied. The cache lives as long as `a`. Any thread. */
 struct draft_cache *apply_drafts(struct apply *a);
+/* The bytes that all commands have stored so far (ledger.h). Any thread. */
+uint64_t apply_written(struct apply *a);
 /* From now on the leases are kept in `l`, which is the caller's, outlives `a` and is for other threads to look at: what it holds is forgotten, and read from the store.
  * Errors as of apply_open. */
 int apply_share_leases(struct apply *a, struct leases *l);

@@ -49,7 +49,7 @@ static bool drafting_fits(struct plan *p, const struct command *c, uint64_t grow
 {
 	struct mvcc_stats stats;
 	mvcc_stats(p->m, &stats);
-	return growth == 0 || c->quota == 0 || (growth <= c->quota && stats.live_bytes <= c->quota - growth);
+	return growth == 0 || c->quota == 0 || (growth <= c->quota && stats.nominal_bytes <= c->quota - growth);
 }
 
 static int drafting_count(void *ctx, const struct record *r)

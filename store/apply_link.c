@@ -112,9 +112,11 @@ static int follow(const struct group *g)
 		if (is_moved(p, key) || !stays(g, key) || (at && at->action == CHANGE_PUT))
 			continue;
 		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
+		if (err == 0)
+			err = plan_cost_follower(p, g->put ? &g->put->at->record : &r, key);
+		record_done(&r);
 		if (err < 0)
 			return err;
-		record_done(&r);
 		writer_u32(&p->followers, g->put ? (uint32_t)(g->put - p->linked) : UINT32_MAX);
 		writer_u32(&p->followers, g->left);
 		writer_bytes(&p->followers, key.data, key.size);

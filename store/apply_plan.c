@@ -114,6 +114,8 @@ void plan_reset(struct plan *p)
 	p->target = NULL;
 	p->done = p->undone = p->abandoned = p->number = 0;
 	p->floor = 0;
+	p->budget = NULL;
+	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
 }
 
@@ -322,6 +324,12 @@ void plan_update(struct plan *p, struct change *at)
 	plan_put(p, at);
 	if (!at->created)
 		at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
+}
+
+void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at))
+{
+	for (size_t i = 0; i < p->count; i++)
+		fn(p, change_of(p, i));
 }
 
 bool plan_is_empty(const struct plan *p)

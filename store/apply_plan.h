@@ -10,6 +10,7 @@
 #define TALLY_STORE_APPLY_PLAN_H
 
 #include "store/lease.h"
+#include "store/ledger.h"
 #include "store/reservation.h"
 
 #include <stdbool.h>
@@ -69,6 +70,20 @@ struct linked {
 	struct change *at; /* the name that is put; NULL: it goes, or is among the moves */
 };
 
+/* What a plan takes, in bytes as store/mvcc/cost.h counts them. */
+struct plan_cost {
+	uint64_t records; /* that it stores, with tombstones and touches */
+	uint64_t touches; /* the part of them for directories that only get new times */
+	uint64_t blocks;
+	uint64_t holes;       /* that mark blocks as cut off */
+	uint64_t read;        /* stands for the extended attributes that it reads, and does not store */
+	uint64_t freed_names; /* the live records of the keys that it deletes */
+	int64_t growth;       /* of the live data */
+	int64_t tombstones;   /* growth of what it takes to delete all keys */
+	bool replaces;        /* a version of a file becomes history */
+	bool moves;           /* it renames the keys below a directory */
+};
+
 struct plan {
 	struct mvcc *m;
 	struct reservations *reservations; /* as before the command */
@@ -76,6 +91,9 @@ struct plan {
 	struct leases *leases;
 	struct locks *locks;
 	struct draft_cache *drafts;
+	struct ledger *ledger;
+	const struct command_budget *budget; /* of the command; NULL if it is not `checked` */
+	struct plan_cost cost;
 	int64_t time_ns;    /* of the revision: later than those of all before */
 	int64_t clock_ns;   /* when it was issued, by its issuer's clock */
 	int64_t changed_ns; /* when its issuer changed what it changes, at the latest at clock_ns */
@@ -191,6 +209,20 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 /* Is the key among those? */
 bool plan_is_doomed(const struct plan *p, struct span key);
 
+/* These count a record that the plan stores without keeping it: one that moves to a key of
+ * `to_size` bytes, one that is put under another name of its file, and a tombstone.
+ * -ENOSPC: the revision is too large already. */
+int plan_cost_move(struct plan *p, const struct record *r, size_t to_size);
+int plan_cost_follower(struct plan *p, const struct record *r, struct span key);
+void plan_cost_doomed(struct plan *p, struct span key);
+/* Counts a change of the finished plan. */
+void plan_cost_change(struct plan *p, const struct change *at);
+/* After plan_links: -ENOSPC if the plan exceeds the budget. */
+int plan_room(struct plan *p, const struct command *c);
+/* Before plan_commit: enters the cost in the ledger. */
+void plan_commit_room(struct plan *p, const struct command *c);
+
+void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at));
 /* No revision comes of it. */
 bool plan_is_empty(const struct plan *p);
 /* Between mvcc_begin and mvcc_end. */

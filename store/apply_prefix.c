@@ -16,6 +16,7 @@ static int doom(void *ctx, const struct record *r)
 	struct doomed *d = ctx;
 	writer_bytes(&d->p->doomed, r->key.data, r->key.size);
 	plan_note_link(d->p, r, NULL);
+	plan_cost_doomed(d->p, r->key);
 	d->count++;
 	if (S_ISDIR(r->mode) && key_parent(r->key).size == d->parent_size)
 		d->dirs++;

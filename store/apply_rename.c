@@ -61,6 +61,9 @@ static int move_one(void *ctx, const struct record *r)
 		m->err = -ENAMETOOLONG;
 		return 1;
 	}
+	m->err = plan_cost_move(m->p, r, m->to.size + rest);
+	if (m->err < 0)
+		return 1;
 	plan_note_link(m->p, r, NULL);
 	writer_bytes(moves, r->key.data, r->key.size);
 	writer_u32(moves, (uint32_t)(m->to.size + rest));

@@ -38,7 +38,8 @@
  *   room    u64 quota, u64 room
  *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
  *
- *   checks  rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl
+ *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
+ *           rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to its end
@@ -264,8 +265,19 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	}
 }
 
+static void encode_budget(struct writer *w, const struct command_budget *b)
+{
+	writer_u64(w, b->live_max);
+	writer_u64(w, b->shared);
+	writer_u64(w, b->revision_max);
+	writer_u64(w, b->written_max);
+	writer_u64(w, b->capacity);
+	writer_u64(w, b->written_free);
+}
+
 static void encode_checks(struct writer *w, const struct command *c)
 {
+	encode_budget(w, &c->budget);
 	rights_encode(w, &c->rights);
 	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1));
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
@@ -469,9 +481,20 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 	}
 }
 
+static void decode_budget(struct reader *r, struct command_budget *b)
+{
+	b->live_max = reader_u64(r);
+	b->shared = reader_u64(r);
+	b->revision_max = reader_u64(r);
+	b->written_max = reader_u64(r);
+	b->capacity = reader_u64(r);
+	b->written_free = reader_u64(r);
+}
+
 static void decode_checks(struct reader *r, struct command *c)
 {
 	c->checked = true;
+	decode_budget(r, &c->budget);
 	rights_decode(r, &c->rights);
 	uint8_t flags = reader_u8(r);
 	if (flags > 3)

@@ -100,6 +100,18 @@ struct command_range {
 #define COMMAND_RANGES_MAX 65536u
 #define COMMAND_NO_TRUNCATE UINT64_MAX
 
+/* Limits in bytes, by which apply refuses a command with -ENOSPC (docs/internals/room.md).
+ * A limit of 0 allows any amount. */
+struct command_budget {
+	uint64_t live_max;     /* the live data may grow up to this */
+	uint64_t shared;       /* the live data that the user shares with the others, as in base/share.h */
+	uint64_t revision_max; /* the records of the command's revision */
+	uint64_t written_max;  /* the sum that all commands have stored (ledger.h) may rise to this */
+	/* Live data and history take this much before history goes. 0: the user has no account. */
+	uint64_t capacity;
+	uint64_t written_free; /* until the sum reaches this, the user's account is not looked at */
+};
+
 struct command {
 	uint8_t type; /* enum command_type */
 	struct command_id id;
@@ -174,6 +186,7 @@ struct command {
 	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields below.
 	 * Without it the fields are not encoded, and apply does exactly what version 0.2.0 does. */
 	bool checked;
+	struct command_budget budget; /* the store stamps it */
 	/* In a WRITE, the caller is the user who created the file or set its attributes. */
 	struct rights rights;
 	/* The caller is not in the file's group, so a write or a chown takes set-group-ID away. */

@@ -1,13 +1,11 @@
 /* What the loop looks after now and then besides raft: how much history there is, and whether this node still holds what the others do. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/share.h"
 #include "store/draft.h"
 #include "store/node.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #define POINTS_OF_A_KIND 4u
 
@@ -49,7 +47,7 @@ void housekeeping_history(struct store *s)
 		.floor = mvcc_compact_revision(s->mvcc),
 		.compacted = stats.compacted,
 		.by_age = ages ? mvcc_revision_by(s->mvcc, least_ns - rules.retain_ns) : 0,
-		.used_bytes = stats.used_bytes,
+		.used_bytes = room_used(&stats),
 	};
 	uint64_t upto = retention_due(&s->retention, &rules, &view);
 	uint64_t needed = draft_cache_oldest(apply_drafts(s->apply));
@@ -134,65 +132,6 @@ void housekeeping_hashes(struct store *s)
 		  "else; it "
 		  "takes no more part",
 		  (unsigned long long)index);
-}
-
-/* --- quota --- */
-
-/* What a write of this user must leave free. */
-static uint64_t reserve(const struct store *s, uint32_t uid)
-{
-	return uid == 0 ? 0 : store_quota(s, uid) / STORE_RESERVE;
-}
-
-static bool fits(struct store *s, uint64_t bytes, uint32_t uid)
-{
-	struct mvcc_stats stats;
-	uint64_t quota = store_quota(s, uid);
-	mvcc_stats(s->mvcc, &stats);
-	bytes += reserve(s, uid);
-	return quota == 0 || (stats.live_bytes <= quota && bytes <= quota - stats.live_bytes);
-}
-
-/* History yields to live data, so it counts as free here. The user who runs the node has no share to keep to. */
-static bool fits_share(struct store *s, uint64_t bytes, uint32_t uid)
-{
-	struct mvcc_stats stats;
-	uint64_t total = store_quota(s, uid);
-	if (uid == 0 || total == 0)
-		return true;
-	mvcc_stats(s->mvcc, &stats);
-	if (stats.used_bytes > stats.live_bytes)
-		total += stats.used_bytes - stats.live_bytes;
-	if (s->config.quota > 0 && total > s->config.quota)
-		total = s->config.quota;
-	return share_allows(uid, mvcc_owned_bytes(s->mvcc, uid), stats.live_bytes + reserve(s, uid), total, bytes) || uid == geteuid();
-}
-
-int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
-{
-	if (fits(s, bytes, uid))
-		return fits_share(s, bytes, uid) ? 0 : -ENOSPC;
-	/* One file that is far too large says little about the others. */
-	uint64_t most = store_quota(s, uid) / 8;
-	atomic_store(&s->refused_bytes, (bytes < most ? bytes : most) + reserve(s, uid));
-	return -ENOSPC;
-}
-
-int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
-{
-	struct record r = {0};
-	if (fits(s, size, uid) && fits_share(s, size, uid))
-		return 0;
-	int error = mvcc_get(s->mvcc, key, 0, &r);
-	uint64_t was = error ? 0 : r.size;
-	record_done(&r);
-	return !error && size <= was ? 0 : store_admit(s, size - was, uid);
-}
-
-bool housekeeping_quota_reached(struct store *s, const struct mvcc_stats *stats)
-{
-	/* What was last refused would be refused again. */
-	return s->config.quota > 0 && stats->live_bytes + atomic_load(&s->refused_bytes) > s->config.quota;
 }
 
 int store_readable(struct store *s)

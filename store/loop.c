@@ -242,6 +242,17 @@ static void keep_house(struct store *s, const struct raft_status *status, uint64
 	housekeeping_hashes(s);
 }
 
+/* Fast writers fill a small disk with the log between two rounds of keep_house. The log can be
+ * trimmed only as far as the store is durable. */
+static void shorten_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
+{
+	if (!atomic_load(&s->log_is_long))
+		return;
+	loop_trim_log(s, status, trimmed);
+	if (mvcc_durable(s->mvcc) < mvcc_applied(s->mvcc))
+		mvcc_flush_soon(s->mvcc);
+}
+
 static bool wants_lease(struct store *s)
 {
 	return s->config.leased && s->replica && atomic_load(&s->disk_error) == 0 && !atomic_load(&s->closing);
@@ -339,10 +350,12 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	}
 	if (now_ns - t->room_ns >= ROOM_NS && !t->failed) {
 		room_watch(s, now_ns);
+		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
 			housekeeping_history(s);
 		t->room_ns = now_ns;
 	}
+	throttle_run(s, now_ns);
 	reporting_run(s, now_ns);
 }
 

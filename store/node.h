@@ -92,6 +92,9 @@ struct reporter {
 	struct survey_report report;
 };
 
+/* The looks at the disks in one second. */
+#define ROOM_LOOKS 10u
+
 /* store_op.kind besides those of pending.c */
 #define OP_MEMBERS 3
 
@@ -169,7 +172,15 @@ struct store {
 	atomic_uint_fast64_t room_left;  /* on that disk */
 	atomic_uint_fast64_t room_spare; /* likewise */
 	atomic_uint_fast64_t room_member;
-	atomic_uint_fast64_t room_live; /* live data when that was known */
+	atomic_uint_fast64_t room_live;        /* live data when that was known */
+	atomic_uint_fast64_t room_capacity;    /* for live data and history together; 0: any */
+	atomic_uint_fast64_t room_written_max; /* room_written_max for root */
+	uint64_t room_capacities[ROOM_LOOKS];  /* what the disks took at the last looks; 0: any */
+	uint32_t room_looks;
+	uint64_t room_written_last;            /* apply_written at the last look */
+	_Atomic(struct throttled *) throttled; /* throttle.c: the newest first */
+	atomic_uint_fast64_t log_taken;        /* by what has passed the throttle since the last look */
+	atomic_bool log_is_long;               /* room_log_is_long */
 	atomic_bool room_known;
 	atomic_uint_fast64_t room_taken;     /* by what was admitted here since then */
 	atomic_uint_fast64_t room_under_way; /* and between the last two looks */
@@ -273,8 +284,41 @@ void housekeeping_history(struct store *s);
 void housekeeping_hashes(struct store *s);
 /* A PEER_HASH frame. */
 void housekeeping_heard(struct store *s, uint64_t from, struct span payload);
-/* Would a write as large as the last that was refused be refused now? Any thread. */
-bool housekeeping_quota_reached(struct store *s, const struct mvcc_stats *stats);
+
+/* --- quota.c: what a command may take --- */
+
+/* Sets c->budget by the command's type and user. */
+void quota_stamp_budget(struct store *s, struct command *c);
+/* -ENOSPC if a stamped command that is not `checked` seems to exceed its budget. */
+int quota_admit_unchecked(struct store *s, const struct command *c);
+/* May the user stage so many bytes, besides the large writes that are under way? */
+bool quota_allows_stage(struct store *s, uint64_t bytes, uint32_t uid);
+/* Would so many bytes overfill the store, while compaction is making room? */
+bool quota_awaits_compaction(struct store *s, uint64_t bytes, uint32_t uid);
+/* Is the store short of room that compaction is making, or is about to make? */
+bool quota_needs_compaction(struct store *s, const struct mvcc_stats *stats);
+/* The records that a stamped command stores again, as far as this node's index tells. */
+uint64_t quota_estimate(struct store *s, const struct command *c);
+/* Would a write as large as the last that was refused be refused now? */
+bool quota_is_reached(struct store *s, const struct mvcc_stats *stats);
+/* On the loop: if old versions that users keep open fill the store, one user loses them. */
+void quota_limit_holds(struct store *s, const struct mvcc_stats *stats);
+
+/* --- throttle.c: writes that wait for room --- */
+
+struct staging;
+/* What a write takes, in bytes. */
+struct throttle_need {
+	uint64_t content; /* in the log and in the store */
+	uint64_t records; /* in the store alone */
+	uint32_t uid;
+};
+/* May the write go on now? If so, it is counted. Any thread. */
+bool throttle_passes(struct store *s, const struct throttle_need *need);
+/* The write waits until throttle_passes, but not for long. Any thread. */
+void throttle_add(struct store *s, struct staging *staging, const struct throttle_need *need);
+/* Calls stage_resume for each write whose wait is over; with INT64_MAX, for all. One thread. */
+void throttle_run(struct store *s, int64_t now_ns);
 
 /* --- timekeeping.c: what time it is --- */
 
@@ -299,6 +343,10 @@ void room_watch(struct store *s, int64_t now_ns);
 void room_frame(struct store *s, uint64_t from, struct span payload, int64_t now_ns);
 /* The quota for live data and history together; 0: none. The disks of the members cap it (room_for_history). */
 uint64_t room_history(const struct store *s, const struct mvcc_stats *stats, int64_t now_ns);
+/* What live data and history take. Chunks of large writes go soon, and must not cost history. */
+uint64_t room_used(const struct mvcc_stats *stats);
+/* When apply_written reaches this, a disk has no more room for this user. Any thread. */
+uint64_t room_written_max(const struct store *s, uint32_t uid);
 /* -ENOSPC if a disk has no room for `bytes` of content from this user, whether or not the live data grows by it. Any thread. */
 int room_admit(struct store *s, uint64_t bytes, uint32_t uid);
 /* The same for a write that goes on in pieces, and takes `bytes` from now on. *counted is what others see of it; it begins with 0. */
@@ -351,8 +399,12 @@ int64_t expiry_deadline_ns(struct store *s);
 
 /* --- stage.c: writes too large for one entry --- */
 
-/* True if the command needs a stage, and the write is under way; false if it fits into one entry. */
-bool stage_submit(struct store *s, const struct command *c, struct store_op *op);
+/* True if the command needs a stage or has to wait (throttle.c), and the write is under way. False
+ * if the caller is to send it as one entry. `waits` is NULL if the write has passed the
+ * throttle. */
+bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits, struct store_op *op);
+/* The wait of such a write is over. */
+void stage_resume(struct staging *g);
 /* Of the ranges and the value. */
 size_t stage_content_bytes(const struct command *c);
 /* Is it too large for one log entry? */

@@ -5,7 +5,6 @@
 #define STEP_SHARE 100u
 #define PATIENCE_NS INT64_C(5000000000)
 /* From 7/8 of the quota on, an eighth of the history goes at a time; above the quota, half of it. */
-#define TIGHT(quota) ((quota) - (quota) / 8)
 #define TIGHT_SHARE 8u
 #define OVER_SHARE 2u
 
@@ -18,9 +17,14 @@ static uint64_t aged(const struct retention_rules *rules, const struct retention
 	return by_number > by_age ? by_number : by_age;
 }
 
+uint64_t retention_tight_bytes(uint64_t quota)
+{
+	return quota - quota / 8;
+}
+
 bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *v)
 {
-	return rules->quota > 0 && v->used_bytes > TIGHT(rules->quota);
+	return rules->quota > 0 && v->used_bytes > retention_tight_bytes(rules->quota);
 }
 
 /* What was given up before has to be gone first, or it would be counted again. */

@@ -29,6 +29,8 @@ struct retention {
 
 /* The revision to compact up to now; 0: let it be. */
 uint64_t retention_due(struct retention *r, const struct retention_rules *rules, const struct retention_view *view);
+/* History yields once the store takes more than this. */
+uint64_t retention_tight_bytes(uint64_t quota);
 /* Is history to yield because the store is near its quota? */
 bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *view);
 

@@ -7,6 +7,7 @@
 #define MIB (UINT64_C(1) << 20)
 #define SEGMENTS_SHARE 32u /* a segment takes this part of a small disk */
 #define SEGMENTS_MORE 2u   /* the log has more than WAL_KEEP_SEGMENTS: one that is being prepared, and one that LMDB still needs */
+#define LOG_FREE_TIMES 8u  /* a long log does no harm while so many times its room is free */
 #define HELD_SHARE 16u     /* held back: this part of the disk, within bounds */
 #define HELD_MIN (2 * MIB)
 #define HELD_MAX (256 * MIB)
@@ -28,11 +29,27 @@ static uint64_t beyond(uint64_t value, uint64_t held)
 	return value > held ? value - held : 0;
 }
 
+static uint64_t room_for_log(const struct room_disk *d)
+{
+	return (WAL_KEEP_SEGMENTS + SEGMENTS_MORE) * (uint64_t)room_segment_bytes(d->size);
+}
+
+bool room_log_is_long(const struct room_disk *d)
+{
+	/* The log cannot use free pages in LMDB's file. */
+	uint64_t segment = room_segment_bytes(d->size);
+	bool cramped = d->free < SEGMENTS_MORE * segment && d->log > (SEGMENTS_MORE + 1) * segment;
+	return cramped || (d->log > room_for_log(d) && d->free < LOG_FREE_TIMES * room_for_log(d));
+}
+
 struct room_bytes room_of(const struct room_disk *d)
 {
-	uint64_t log_most = (WAL_KEEP_SEGMENTS + SEGMENTS_MORE) * (uint64_t)room_segment_bytes(d->size);
+	uint64_t log_most = room_for_log(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
-	uint64_t free = d->full ? 0 : beyond(d->free + d->reusable, d->buffered + beyond(log_most, d->log));
+	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
+	/* A log beyond its share is about to be trimmed, and then has room again. */
+	bool full = d->full || (d->log_full && d->log <= log_most);
+	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
 	return (struct room_bytes){.left = beyond(free, held), .spare = beyond(free, held / 4), .size = d->size, .compacted = d->compacted};
 }
 

@@ -18,8 +18,10 @@ struct room_disk {
 	uint64_t free;
 	uint64_t reusable;  /* free pages in LMDB's file */
 	uint64_t buffered;  /* applied, and not in LMDB yet */
+	uint64_t deleting;  /* the tombstones of all live keys would take this */
 	uint64_t log;       /* taken by the log */
-	bool full;          /* the log or the store waits for room */
+	bool full;          /* the store waits for room */
+	bool log_full;      /* the log waits for room */
 	uint64_t compacted; /* the revision up to which history is deleted */
 };
 
@@ -31,6 +33,8 @@ struct room_bytes {
 	uint64_t compacted;
 };
 struct room_bytes room_of(const struct room_disk *d);
+/* Does the log take room that the disk is about to need? */
+bool room_log_is_long(const struct room_disk *d);
 /* The size of the log's segments, so that the whole log takes a fifth of a small disk at most. */
 uint32_t room_segment_bytes(uint64_t disk_size);
 

@@ -3,6 +3,7 @@
 #include "store/node.h"
 
 #include <errno.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -32,8 +33,10 @@ static bool look(struct store *s, const struct mvcc_stats *stats, struct room_di
 				  .free = st.f_bavail * st.f_frsize,
 				  .reusable = bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
 				  .buffered = stats->buffered_bytes,
+				  .deleting = stats->delete_bytes,
 				  .log = log.bytes,
-				  .full = log.full || stats->full,
+				  .full = stats->full,
+				  .log_full = log.full,
 				  .compacted = stats->compacted};
 	return true;
 }
@@ -60,15 +63,31 @@ static void tell(struct store *s, struct room_bytes bytes, int64_t now_ns)
 	writer_free(&w);
 }
 
+uint64_t room_used(const struct mvcc_stats *stats)
+{
+	return stats->used_bytes - MIN(stats->staged_bytes, stats->used_bytes);
+}
+
+/* quota=, or less if a disk takes less. Disks count once their history is deleted up to `floor`. */
+static uint64_t room_capacity(const struct store *s, const struct mvcc_stats *stats, uint64_t floor, int64_t now_ns)
+{
+	uint64_t quota = s->config.quota;
+	uint64_t most = room_for_history(&s->room, stats->used_bytes + stats->buffered_bytes, floor, now_ns);
+	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
+}
+
 void room_watch(struct store *s, int64_t now_ns)
 {
 	struct mvcc_stats stats;
 	struct room_disk disk;
+	uint64_t written = apply_written(s->apply);
 	mvcc_stats(s->mvcc, &stats);
 	if (!look(s, &stats, &disk))
 		return;
 	atomic_store(&s->own_disk_free_bytes, disk.free);
 	atomic_store(&s->own_disk_bytes, disk.size);
+	atomic_store(&s->log_taken, 0);
+	atomic_store(&s->log_is_long, room_log_is_long(&disk));
 	struct room_bytes bytes = room_of(&disk);
 	room_keep(&s->room, raft_members_now(s->raft), s->identity.id);
 	room_hear(&s->room, s->identity.id, bytes, now_ns);
@@ -80,7 +99,18 @@ void room_watch(struct store *s, int64_t now_ns)
 	atomic_store(&s->room_spare, least->bytes.spare);
 	atomic_store(&s->room_live, stats.live_bytes);
 	atomic_store(&s->room_under_way, atomic_exchange(&s->room_taken, 0));
+	uint64_t capacity = room_capacity(s, &stats, 0, now_ns);
+	atomic_store(&s->room_capacity, capacity);
+	s->room_capacities[s->room_looks++ % ROOM_LOOKS] = capacity == s->config.quota ? 0 : capacity;
+	/* The other members have looked at their disks up to one period earlier. */
+	bool late = least->id != s->identity.id && atomic_load(&s->room_known);
+	uint64_t seen = late ? s->room_written_last : written;
+	atomic_store(&s->room_written_max, seen + least->bytes.spare);
+	s->room_written_last = written;
 	atomic_store(&s->room_known, true);
+	quota_limit_holds(s, &stats);
+	if (quota_needs_compaction(s, &stats))
+		mvcc_compact_soon(s->mvcc);
 }
 
 void room_frame(struct store *s, uint64_t from, struct span payload, int64_t now_ns)
@@ -94,9 +124,19 @@ void room_frame(struct store *s, uint64_t from, struct span payload, int64_t now
 
 uint64_t room_history(const struct store *s, const struct mvcc_stats *stats, int64_t now_ns)
 {
-	uint64_t quota = s->config.quota;
-	uint64_t most = room_for_history(&s->room, stats->used_bytes, mvcc_compact_revision(s->mvcc), now_ns);
-	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
+	uint64_t capacity = room_capacity(s, stats, mvcc_compact_revision(s->mvcc), now_ns);
+	/* A burst of writes makes the log long for a moment, which must not cost history. */
+	for (uint32_t i = 0; capacity > 0 && i < ROOM_LOOKS; i++)
+		capacity = MAX(capacity, s->room_capacities[i]);
+	return capacity;
+}
+
+uint64_t room_written_max(const struct store *s, uint32_t uid)
+{
+	if (!atomic_load(&s->room_known))
+		return UINT64_MAX;
+	uint64_t most = atomic_load(&s->room_written_max);
+	return uid == 0 ? most : most - MIN(most, atomic_load(&s->disk_bytes) / ROOT_SHARE);
 }
 
 uint64_t store_quota(const struct store *s, uint32_t uid)

@@ -1,6 +1,9 @@
 /* A write too large for one log entry travels as chunks (COMMAND_STAGE), a few at a time so that heartbeats and small writes pass between
  * them, and then one command that uses them. That last one takes its sequence first: it names the stage, and keeps the state machine from
- * dropping the chunks. The chunks' progress prolongs its deadline: timeout= bounds the wait for the cluster, not the size of a file. */
+ * dropping the chunks. The chunks' progress prolongs its deadline: timeout= bounds the wait for the
+ * cluster, not the size of a file.
+ *
+ * A write that waits for compaction (throttle.c) is held in the same way, even without chunks. */
 #include "base/clock.h"
 #include "store/node.h"
 
@@ -22,9 +25,11 @@ struct staging {
 	struct store *store;
 	pthread_mutex_t mutex;
 	uint64_t sequence;   /* of the last command */
-	struct command last; /* its key is `key` */
-	char *key;
-	struct writer content; /* what is staged */
+	struct command last; /* decoded from `last_bytes` */
+	struct writer last_bytes;
+	bool waits;
+	struct throttle_need need; /* if it waits */
+	struct writer content;     /* what is staged */
 	size_t sent;
 	uint32_t next_chunk;
 	uint32_t in_flight;
@@ -37,7 +42,8 @@ static void chunk_done(struct store_op *op);
 static void staging_free(struct staging *g)
 {
 	room_count_off(g->store, g->counted);
-	free(g->key);
+	command_done(&g->last);
+	writer_free(&g->last_bytes);
 	writer_free(&g->content);
 	pthread_mutex_destroy(&g->mutex);
 	free(g);
@@ -123,15 +129,9 @@ static uint32_t chunks_of(size_t bytes)
 	return (uint32_t)((bytes + CHUNK_BYTES - 1) / CHUNK_BYTES);
 }
 
-void stage_admitted(void *staging, uint64_t sequence)
+static void stage_begin(struct staging *g)
 {
-	struct staging *g = staging;
-	if (sequence == 0) {
-		staging_free(g); /* overdue before it had a place */
-		return;
-	}
 	pthread_mutex_lock(&g->mutex);
-	g->sequence = g->last.stage = sequence;
 	bool over = advance(g);
 	struct store *s = g->store;
 	pthread_mutex_unlock(&g->mutex);
@@ -141,24 +141,50 @@ void stage_admitted(void *staging, uint64_t sequence)
 		loop_wake(s);
 }
 
-static void fill(struct staging *g, const struct command *c)
+void stage_resume(struct staging *g)
 {
-	if (c->type == COMMAND_WRITE)
-		command_ranges_encode(&g->content, c->ranges, c->ranges_count);
+	quota_stamp_budget(g->store, &g->last);
+	if (g->content.size > 0 && !quota_allows_stage(g->store, g->content.size, g->last.uid))
+		g->error = -ENOSPC;
+	stage_begin(g);
+}
+
+void stage_admitted(void *staging, uint64_t sequence)
+{
+	struct staging *g = staging;
+	if (sequence == 0) {
+		staging_free(g); /* overdue before it had a place */
+		return;
+	}
+	g->sequence = g->last.stage = sequence;
+	if (g->waits)
+		throttle_add(g->store, g, &g->need);
 	else
-		writer_raw(&g->content, c->value.data, c->value.size);
-	g->key = malloc(c->key.size + 1);
-	if (!g->key)
-		abort();
-	if (c->key.size > 0)
-		memcpy(g->key, c->key.data, c->key.size);
-	g->last = *c;
-	g->last.key.data = g->key;
-	g->last.write_flags |= WRITE_STAGED;
-	g->last.stage_chunk = chunks_of(g->content.size);
-	g->last.ranges = NULL;
-	g->last.ranges_count = 0;
-	g->last.value = (struct span){NULL, 0};
+		stage_resume(g);
+}
+
+/* The content goes into the stage, and `last` refers to it. */
+static void stage_take_content(struct staging *g, struct command *last)
+{
+	if (last->type == COMMAND_WRITE)
+		command_ranges_encode(&g->content, last->ranges, last->ranges_count);
+	else
+		writer_raw(&g->content, last->value.data, last->value.size);
+	last->write_flags |= WRITE_STAGED;
+	last->stage_chunk = chunks_of(g->content.size);
+	last->ranges = NULL;
+	last->ranges_count = 0;
+	last->value = (struct span){NULL, 0};
+}
+
+/* Copies the command. -EBADMSG is what apply would say of it. */
+static int fill(struct staging *g, const struct command *c)
+{
+	struct command last = *c;
+	if (stage_takes(c))
+		stage_take_content(g, &last);
+	command_encode(&g->last_bytes, &last);
+	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
 }
 
 bool stage_takes(const struct command *c)
@@ -166,9 +192,9 @@ bool stage_takes(const struct command *c)
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
 }
 
-bool stage_submit(struct store *s, const struct command *c, struct store_op *op)
+bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits, struct store_op *op)
 {
-	if (!stage_takes(c))
+	if (!stage_takes(c) && !waits)
 		return false;
 	if (chunks_of(stage_content_bytes(c)) > CHUNKS_MAX) {
 		pending_add_failed(s->pending, op, -EFBIG);
@@ -179,7 +205,15 @@ bool stage_submit(struct store *s, const struct command *c, struct store_op *op)
 		abort();
 	pthread_mutex_init(&g->mutex, NULL);
 	g->store = s;
-	fill(g, c);
-	pending_add_held(s->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+	g->waits = waits != NULL;
+	if (waits)
+		g->need = *waits;
+	int error = fill(g, c);
+	if (error < 0) {
+		staging_free(g);
+		pending_add_failed(s->pending, op, error);
+	} else {
+		pending_add_held(s->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+	}
 	return true;
 }

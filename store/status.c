@@ -94,10 +94,10 @@ static void describe_health(struct store *s, const struct raft_status *raft, con
 		return;
 	else if (room_is_short(s))
 		describe_room(s, shown, out);
-	else if (housekeeping_quota_reached(s, mvcc))
+	else if (quota_is_reached(s, mvcc))
 		snprintf(out->health, sizeof(out->health),
-			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64 "; deleting works", mvcc->live_bytes,
-			 s->config.quota);
+			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64 "; deleting works",
+			 mvcc->live_bytes + mvcc->held_bytes, s->config.quota);
 	else
 		snprintf(out->health, sizeof(out->health), "ok");
 }

@@ -216,6 +216,7 @@ static void end_threads(struct store *s)
 	applier_stop(s->applier);
 	if (s->pending)
 		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
+	throttle_run(s, INT64_MAX);
 	if (s->membership)
 		standing_close(s);
 	s->ended = true;
@@ -261,6 +262,7 @@ static struct store *store_new(const struct store_config *config)
 	if (!s)
 		abort();
 	keep_config(s, config);
+	s->room_capacity = config->quota;
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();
 	s->locks = locks_new();
@@ -482,6 +484,8 @@ static int admit(struct store *s, const struct command *c)
 	int error = dates_files(c) ? store_writable(s) : 0;
 	if (!error)
 		error = room_admit(s, content_in_one_entry(c), c->uid);
+	if (!error && !c->checked && dates_files(c))
+		error = quota_admit_unchecked(s, c);
 	if (error)
 		return error;
 	switch (c->type) {
@@ -513,6 +517,8 @@ static void store_stamp(struct store *s, struct command *c)
 	c->quota = store_quota(s, 0);
 	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
 	c->checked = format >= MVCC_FORMAT_CHECKS;
+	if (dates_files(c) || c->type == COMMAND_LEASE_REVOKE)
+		quota_stamp_budget(s, c);
 	a->known = format >= MVCC_FORMAT_AUTHORS && (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
 	if (!a->known)
 		return;
@@ -521,16 +527,26 @@ static void store_stamp(struct store *s, struct command *c)
 	memcpy(a->node, s->author_node, sizeof(a->node));
 }
 
+/* A draft keeps history, and is paced by its client. */
+static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
+{
+	if (!dates_files(c) || c->type == COMMAND_DRAFT)
+		return false;
+	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), c->uid};
+	return !throttle_passes(s, need);
+}
+
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
 {
 	struct command stamped = *c;
+	struct throttle_need need;
 	store_stamp(s, &stamped);
 	int error = admit(s, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
 		pending_add_failed(s->pending, op, error);
-	} else if (!stage_submit(s, &stamped, op)) {
+	} else if (!stage_submit(s, &stamped, store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
 		if (!gather_add(&s->gather))

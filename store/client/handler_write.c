@@ -169,6 +169,8 @@ const char *handler_error_text(int error)
 		return "a part of its path is a file";
 	case -EISDIR:
 		return "is a directory";
+	case -ENOSPC:
+		return "no room: this does not fit quota=, the disk of a member, or one revision; nothing has changed";
 	case -ETIMEDOUT:
 		return "the cluster did not answer in time; the write may still take effect";
 	case -ESHUTDOWN:

@@ -60,8 +60,9 @@ int backend_commit(struct backend *b, const struct buffer *changes, const struct
 int backend_sync(struct backend *b);
 /* The file, to its end. */
 uint64_t backend_file_bytes(struct backend *b);
-/* Its pages that hold anything, by a look at the list of those that do not. The thread that writes. */
-int backend_used_bytes(struct backend *b, uint64_t *out);
+/* Its pages that hold anything, by a look at the list of those that do not. The thread that writes.
+ * *staged is the part of them that holds chunks of large writes. */
+int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged);
 
 /* What compaction deletes in one transaction. */
 struct removal {

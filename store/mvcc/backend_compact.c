@@ -55,7 +55,7 @@ static int count_free(MDB_txn *txn, uint64_t *out)
 	return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
-int backend_used_bytes(struct backend *b, uint64_t *out)
+int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged)
 {
 	MDB_txn *txn;
 	MDB_stat stat;
@@ -66,10 +66,12 @@ int backend_used_bytes(struct backend *b, uint64_t *out)
 	/* Before the lists: what is freed meanwhile is then counted as used. */
 	uint64_t bytes = backend_file_bytes(b);
 	int rc = count_free(txn, &free_pages);
+	if (rc == 0)
+		rc = mdb_stat(txn, b->stages, &stat);
 	backend_end(b, txn);
-	if (rc == 0)
-		rc = mdb_env_stat(b->env, &stat);
-	if (rc == 0)
-		*out = bytes - free_pages * stat.ms_psize;
-	return backend_errno(rc);
+	if (rc)
+		return backend_errno(rc);
+	*out = bytes - free_pages * stat.ms_psize;
+	*staged = (uint64_t)stat.ms_overflow_pages * stat.ms_psize;
+	return 0;
 }

@@ -1,6 +1,7 @@
 #include "store/mvcc/buffer.h"
 
 #include "base/crc32c.h"
+#include "store/mvcc/cost.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -53,6 +54,7 @@ void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 	void *bytes = arena_alloc(&b->memory, size);
 	b->records[b->records_count++] = (struct buffer_record){.rev = rev, .bytes = {bytes, size}};
 	b->bytes += size + ENTRY_COST;
+	b->cost += cost_of_entry(size);
 	return bytes;
 }
 
@@ -132,6 +134,7 @@ uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct sp
 		grow_blocks(b);
 	b->blocks[b->blocks_count] = (struct buffer_block){.id = *id, .crc = crc, .data = copy_in(b, data)};
 	chain(b, b->blocks_count++);
+	b->cost += cost_of_entry(data.size);
 	return crc;
 }
 

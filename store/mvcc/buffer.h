@@ -48,6 +48,7 @@ struct buffer_stage {
 struct buffer {
 	struct arena memory;
 	size_t bytes;
+	uint64_t cost; /* what its records and blocks will take in LMDB (cost.h) */
 	uint64_t commands;
 	struct buffer_record *records; /* in order of revision */
 	size_t records_count;

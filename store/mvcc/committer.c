@@ -38,6 +38,8 @@ static int64_t compaction_ns(const struct mvcc *m)
 	const struct compaction *work = &c->compaction;
 	if (!compaction_pending(work) || atomic_load(&m->error))
 		return INT64_MAX;
+	if (!compaction_runs(work) && c->hurried)
+		return 0;
 	if (!compaction_runs(work) && (work->committed - work->done) * PASS_SHARE >= work->visited_last)
 		return 0;
 	return c->compact_ns;
@@ -68,6 +70,8 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 	}
 	if (work == WORK_COMMIT)
 		atomic_store(&c->urgency, COMMIT_IDLE);
+	if (work == WORK_COMPACT)
+		c->hurried = false;
 	*flush = c->flush_wanted;
 	c->busy = work != WORK_STOP;
 	pthread_mutex_unlock(&c->lock);
@@ -92,6 +96,8 @@ static void drop(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	struct buffer old = *m->committing;
+	/* This estimate stands until count_used has counted. */
+	atomic_fetch_add(&m->used_bytes, old.cost);
 	*m->committing = (struct buffer){0};
 	m->committing = NULL;
 	pthread_rwlock_unlock(&m->lock);
@@ -127,13 +133,15 @@ static int commit(struct mvcc *m)
 static int count_used(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
-	uint64_t used = 0;
+	uint64_t used = 0, staged = 0;
 	int64_t now_ns = clock_mono_ns();
 	if (now_ns < c->used_ns)
 		return 0;
-	int error = backend_used_bytes(m->backend, &used);
-	if (!error)
+	int error = backend_used_bytes(m->backend, &used, &staged);
+	if (!error) {
+		atomic_store(&m->staged_bytes, staged);
 		atomic_store(&m->used_bytes, used);
+	}
 	int64_t after_ns = clock_mono_ns();
 	c->used_ns = after_ns + USED_PAUSES * (after_ns - now_ns);
 	return error;
@@ -294,6 +302,24 @@ int mvcc_flush(struct mvcc *m)
 	pthread_mutex_unlock(&c->lock);
 	int error = atomic_load(&m->error);
 	return error == 0 && atomic_load(&m->full) ? -ENOSPC : error;
+}
+
+void mvcc_flush_soon(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->flush_wanted++;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
+}
+
+void mvcc_compact_soon(struct mvcc *m)
+{
+	struct committer *c = &m->committer;
+	pthread_mutex_lock(&c->lock);
+	c->hurried = true;
+	pthread_cond_signal(&c->wake);
+	pthread_mutex_unlock(&c->lock);
 }
 
 void mvcc_give_up(struct mvcc *m)

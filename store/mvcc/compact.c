@@ -181,7 +181,8 @@ static void judge(const struct mvcc *m, uint64_t floor, struct judged *j)
 
 static bool has_blocks(const struct record_outline *r)
 {
-	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX && !(r->flags & RECORD_TOMBSTONE);
+	bool content = S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX;
+	return (content || r->apart_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
 }
 
 /* --- files that end --- */

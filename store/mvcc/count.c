@@ -23,12 +23,9 @@ static int count_entry(void *ctx, uint8_t database, struct span key, struct span
 	struct record_outline r;
 	if (database != BACKEND_RECORDS || record_peek(value, &r))
 		return 0;
-	struct mark mark = {backend_key_u64(key.data), backend_key_u32((const uint8_t *)key.data + 8) & MARK_SUB};
-	if (r.flags & RECORD_TOMBSTONE)
-		mark.sub |= MARK_TOMBSTONE;
-	if (r.flags & RECORD_TOUCH)
-		mark.sub |= MARK_TOUCH;
-	index_put(&c->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode, r.uid});
+	struct rev rev = {.main = backend_key_u64(key.data)};
+	rev.sub = backend_key_u32((const uint8_t *)key.data + 8) & MARK_SUB;
+	index_put_record(&c->index, rev, &r);
 	return 0;
 }
 

@@ -25,9 +25,12 @@ static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out
 	return buffer_find_record(m->active, rev, out) || (m->committing && buffer_find_record(m->committing, rev, out));
 }
 
+/* The copy has room behind it for extended attributes that lie in blocks. */
 static void *copy_of(struct span bytes)
 {
-	void *copy = malloc(bytes.size);
+	struct record_outline r;
+	bool sound = record_peek(bytes, &r) == 0 && r.apart_bytes <= MVCC_XATTRS_MAX;
+	void *copy = malloc(bytes.size + (sound ? r.apart_bytes : 0));
 	if (!copy)
 		abort();
 	return memcpy(copy, bytes.data, bytes.size);
@@ -39,8 +42,18 @@ static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
 		return 0;
-	r->hold = holds_take(&m->holds, r->ino, r->stored.main);
+	r->hold = holds_take(&m->holds, r->ino, r->stored.main, r->size);
 	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
+}
+
+/* Compaction deletes blocks only after the floor has risen. So what was read is right if the floor
+ * is still at or below `bound` afterwards. */
+static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
+{
+	r->flags &= (uint8_t)~RECORD_XATTRS_APART;
+	r->xattrs.data = (char *)r->memory + record_size;
+	int error = xattr_blocks_read(m, r, (char *)r->memory + record_size);
+	return bound < mvcc_compact_revision(m) ? -ENODATA : error;
 }
 
 static int no_record(struct mvcc *m, uint64_t bound, int error)
@@ -72,6 +85,8 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 		error = record_decode((struct span){copy, found.size}, &r);
 	r.stored = rev;
 	r.memory = copy;
+	if (!error && (r.flags & RECORD_XATTRS_APART))
+		error = load_xattrs(m, &r, found.size, bound);
 	if (!error)
 		error = hold_blocks(m, &r, bound);
 	if (error) {

@@ -6,9 +6,11 @@
 #ifndef TALLY_STORE_MVCC_INDEX_H
 #define TALLY_STORE_MVCC_INDEX_H
 
+#include "store/mvcc/cost.h"
 #include "store/mvcc/inodes.h"
 #include "store/mvcc/mvcc.h"
 #include "store/mvcc/pool.h"
+#include "store/mvcc/record.h"
 
 #define MARK_TOMBSTONE 0x80000000u
 #define MARK_TOUCH 0x40000000u
@@ -39,7 +41,9 @@ struct index_node {
 		struct marks *many;
 	};
 	uint32_t sub;
-	uint32_t uid; /* the owner */
+	uint32_t uid;         /* the owner */
+	uint16_t name_cost;   /* of its record, in COST_UNIT */
+	uint16_t xattrs_cost; /* of the blocks of its extended attributes, in COST_UNIT */
 	uint16_t key_size;
 	uint8_t bits;
 	char key[];
@@ -66,9 +70,13 @@ struct index_put {
 	uint64_t size;
 	uint32_t mode;
 	uint32_t uid;
+	uint32_t inline_bytes; /* as in struct record_outline */
+	uint32_t apart_bytes;
 };
 /* Adds a mark, later than all others of the key. */
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put);
+/* The same for a record that is stored at `rev`. */
+void index_put_record(struct index *x, struct rev rev, const struct record_outline *r);
 /* The same for a key whose node is known; NULL makes a new node, which is not in the tree yet. For index.c. */
 struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key, struct mark mark, const struct index_put *put);
 /* Forgets the oldest mark of a node. With the last one, which must be a tombstone, the node goes. */
@@ -82,6 +90,23 @@ struct index_node *index_find(const struct index *x, struct span key);
 static inline struct span index_node_key(const struct index_node *n)
 {
 	return (struct span){n->key, n->key_size};
+}
+
+/* What a live node counts, as in struct cost_live. */
+static inline uint64_t index_name_cost(const struct index_node *n)
+{
+	uint64_t cost = (uint64_t)n->name_cost * COST_UNIT;
+	return cost > MVCC_KEY_COST ? cost : MVCC_KEY_COST;
+}
+
+static inline uint64_t index_xattrs_cost(const struct index_node *n)
+{
+	return (uint64_t)n->xattrs_cost * COST_UNIT;
+}
+
+static inline uint64_t index_content_cost(const struct index_node *n)
+{
+	return n->size > MVCC_INLINE_MAX ? cost_of_blocks(n->size) : 0;
 }
 
 /* Its marks, oldest first. `one` is room for the list of a node that has a single one. */

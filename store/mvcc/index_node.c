@@ -6,7 +6,7 @@
 
 #define TRAIL_MAX 8
 
-_Static_assert(offsetof(struct index_node, key) == 35, "a node with a key of 29 bytes fills 64");
+_Static_assert(offsetof(struct index_node, key) == 39, "a node with a key of 25 bytes fills 64");
 
 int key_compare(struct span a, struct span b)
 {
@@ -169,6 +169,8 @@ static void node_lives(struct index *x, struct index_node *n, const struct index
 {
 	n->ino = put->ino;
 	n->uid = put->uid;
+	n->name_cost = (uint16_t)(cost_of_record(put->inline_bytes) / COST_UNIT);
+	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->apart_bytes) / COST_UNIT);
 	n->size = S_ISREG(put->mode) ? put->size : 0;
 	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((put->mode & S_IFMT) >> 12));
 	inodes_add(&x->inodes, n);
@@ -189,4 +191,15 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 	if (!(mark.sub & MARK_TOMBSTONE))
 		node_lives(x, n, put);
 	return n;
+}
+
+void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
+{
+	const struct index_put put = {r->ino, r->size, r->mode, r->uid, r->inline_bytes, r->apart_bytes};
+	struct mark mark = {rev.main, rev.sub};
+	if (r->flags & RECORD_TOMBSTONE)
+		mark.sub |= MARK_TOMBSTONE;
+	if (r->flags & RECORD_TOUCH)
+		mark.sub |= MARK_TOUCH;
+	index_put(x, r->key, mark, &put);
 }

@@ -71,7 +71,8 @@ struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, siz
 
 static void grow(struct inodes *t)
 {
-	struct inodes bigger = {.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .bytes = t->bytes, .usage = t->usage};
+	struct inodes bigger = {
+		.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .totals = t->totals, .usage = t->usage};
 	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	if (!bigger.slots)
 		abort();
@@ -129,22 +130,28 @@ static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
-/* The content of a file counts under its first name. */
+/* The blocks of a file count under its first name. */
 static void inodes_charge(struct inodes *t, const struct index_node *first)
 {
-	t->bytes += first->size;
-	usage_add(&t->usage, first->uid, first->size);
+	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
+	t->totals.sizes += first->size;
+	t->totals.cost += cost;
+	usage_add(&t->usage, first->uid, cost);
 }
 
 static void inodes_refund(struct inodes *t, const struct index_node *first)
 {
-	t->bytes -= first->size;
-	usage_subtract(&t->usage, first->uid, first->size);
+	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
+	t->totals.sizes -= first->size;
+	t->totals.cost -= cost;
+	usage_subtract(&t->usage, first->uid, cost);
 }
 
 void inodes_add(struct inodes *t, struct index_node *node)
 {
-	usage_add(&t->usage, node->uid, MVCC_KEY_COST);
+	t->totals.cost += index_name_cost(node);
+	t->totals.tombstones += cost_of_record(node->key_size);
+	usage_add(&t->usage, node->uid, index_name_cost(node));
 	if (!t->slots || t->count >= ((size_t)1 << t->bits) / 4 * 3)
 		grow(t);
 	uintptr_t *slot = &t->slots[slot_of(t, node->ino)];
@@ -191,7 +198,9 @@ void inodes_remove(struct inodes *t, const struct index_node *node)
 	size_t i = slot_of(t, node->ino);
 	struct names *names = names_of(t->slots[i]);
 	inodes_refund(t, first_of(t->slots[i]));
-	usage_subtract(&t->usage, node->uid, MVCC_KEY_COST);
+	t->totals.cost -= index_name_cost(node);
+	t->totals.tombstones -= cost_of_record(node->key_size);
+	usage_subtract(&t->usage, node->uid, index_name_cost(node));
 	if (names) {
 		t->slots[i] = names_remove(names, node);
 		inodes_charge(t, first_of(t->slots[i]));

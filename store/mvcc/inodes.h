@@ -10,13 +10,21 @@
 
 struct index_node;
 
-/* A zeroed table is empty and ready. A node's ino, size and uid must not change while it is in the table. */
+/* Sums over all nodes of the table, in bytes. */
+struct inodes_totals {
+	uint64_t sizes;      /* of their files, each counted once */
+	uint64_t cost;       /* of their records, and once for each file of its blocks (cost.h) */
+	uint64_t tombstones; /* the cost of a tombstone for each */
+};
+
+/* A zeroed table is empty and ready. A node's ino, size, costs and uid must not change while it is
+ * in the table. */
 struct inodes {
 	uintptr_t *slots;
-	unsigned bits;      /* the table has 1 << bits slots, or none */
-	size_t count;       /* of numbers */
-	uint64_t bytes;     /* the sizes of their files, each counted once */
-	struct usage usage; /* the same by owner, and MVCC_KEY_COST for each name */
+	unsigned bits; /* the table has 1 << bits slots, or none */
+	size_t count;  /* of numbers */
+	struct inodes_totals totals;
+	struct usage usage; /* totals.cost by owner */
 };
 
 /* The node with the first key, in byte order; NULL if there is none. */

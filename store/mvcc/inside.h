@@ -36,6 +36,7 @@ struct committer {
 	uint64_t cycles;
 	bool stop;
 	bool paused;
+	bool hurried; /* the next pass of compaction begins without a pause */
 	bool busy;
 	struct state taken; /* with the generation that is being committed; the thread's own, like what follows */
 	uint64_t committed; /* applied index in the last commit */
@@ -55,10 +56,11 @@ struct stage {
 struct writing {
 	uint64_t index;
 	uint64_t term;
-	uint32_t sub;         /* the next */
-	size_t records_first; /* its records in the buffer begin here */
-	struct span author;   /* goes into its first record */
-	bool urgent;          /* worth a commit, though nothing is in the buffer */
+	uint32_t sub;          /* the next */
+	size_t records_first;  /* its records in the buffer begin here */
+	struct span author;    /* goes into its first record */
+	struct writer unnamed; /* inode numbers of large files that lose a name, each a u64 */
+	bool urgent;           /* worth a commit, though nothing is in the buffer */
 };
 
 struct mvcc {
@@ -90,6 +92,7 @@ struct mvcc {
 	_Atomic uint64_t commits;
 	struct histogram commit_durations;
 	_Atomic uint64_t used_bytes;
+	_Atomic uint64_t staged_bytes;
 	_Atomic uint64_t compacted;
 	atomic_int error;
 	atomic_bool full;    /* a commit waits for room on the disk */
@@ -115,6 +118,17 @@ static inline struct rev mark_rev(struct mark mark)
 {
 	return (struct rev){mark.main, mark.sub & MARK_SUB};
 }
+
+/* The writer is about to store `r`: puts the blocks of its extended attributes that differ. Returns
+ * true if the attributes lie in blocks. */
+bool xattr_blocks_put(struct mvcc *m, const struct record *r);
+/* Reads the r->xattrs.size bytes of a record whose extended attributes lie in blocks. */
+int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to);
+
+/* The writer is about to store `r`, which may make held versions old. */
+void held_note(struct mvcc *m, const struct record *r);
+/* The writer has stored the last record of the command. */
+void held_end(struct mvcc *m);
 
 int committer_start(struct mvcc *m);
 /* Nothing may be buffered that matters. */

@@ -108,15 +108,17 @@ static void store_record(struct mvcc *m, struct record *r)
 	if (r->created.main == r->stored.main)
 		r->created = r->stored;
 	const struct span author = r->stored.sub == 0 ? m->writing.author : (struct span){NULL, 0};
-	void *bytes = buffer_add_record(m->active, r->stored, record_bytes(r) + author.size);
-	record_encode(r, bytes);
-	record_sign(r, bytes, author);
-	struct mark mark = {r->stored.main, r->stored.sub};
-	if (r->flags & RECORD_TOMBSTONE)
-		mark.sub |= MARK_TOMBSTONE;
-	if (r->flags & RECORD_TOUCH)
-		mark.sub |= MARK_TOUCH;
-	index_put(&m->index, r->key, mark, &(struct index_put){r->ino, r->size, r->mode, r->uid});
+	struct record stored = *r;
+	struct record_outline outline;
+	if (xattr_blocks_put(m, r))
+		stored.flags |= RECORD_XATTRS_APART;
+	size_t size = record_bytes(&stored) + author.size;
+	void *bytes = buffer_add_record(m->active, r->stored, size);
+	record_encode(&stored, bytes);
+	record_sign(&stored, bytes, author);
+	record_peek((struct span){bytes, size}, &outline);
+	held_note(m, r);
+	index_put_record(&m->index, r->stored, &outline);
 }
 
 void mvcc_put(struct mvcc *m, struct record *r)
@@ -175,6 +177,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	struct buffer *b = m->active;
 	struct state *s = &m->state;
 	seal_records(m, time_ns);
+	held_end(m);
 	if (m->writing.sub > 0) {
 		s->revision++;
 		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;
@@ -256,19 +259,31 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 	return bytes;
 }
 
+/* `cost` leaves stages and metas out, and `bytes` the rounding to pages. */
+static uint64_t buffered_bytes_of(const struct buffer *b)
+{
+	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;
+}
+
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 {
 	mvcc_lock_shared(m);
 	uint64_t keys = m->index.live > 0 ? m->index.live - 1 : 0;
-	uint64_t live_bytes = m->index.inodes.bytes + keys * MVCC_KEY_COST;
+	const struct inodes_totals totals = m->index.inodes.totals;
 	uint64_t db_bytes = backend_file_bytes(m->backend);
-	uint64_t buffered_bytes = m->active->bytes + (m->committing ? m->committing->bytes : 0);
+	uint64_t used_bytes = atomic_load(&m->used_bytes);
+	uint64_t buffered_bytes = buffered_bytes_of(m->active) + buffered_bytes_of(m->committing);
 	mvcc_unlock_shared(m);
 	*out = (struct mvcc_stats){
 		.keys = keys,
 		.db_bytes = db_bytes,
-		.used_bytes = atomic_load(&m->used_bytes),
-		.live_bytes = live_bytes,
+		.used_bytes = used_bytes,
+		.staged_bytes = atomic_load(&m->staged_bytes),
+		/* A store without keys counts as empty, although it has a root. */
+		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
+		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
+		.delete_bytes = totals.tombstones,
+		.held_bytes = holds_bytes(&m->holds),
 		.commits = atomic_load(&m->commits),
 		.buffered_bytes = buffered_bytes,
 		.compacted = atomic_load(&m->compacted),

@@ -34,6 +34,9 @@
 #define MVCC_COMMIT_BYTES (16u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
+/* From format 4 on, larger extended attributes lie in blocks, and all names of a file share
+ * them. */
+#define MVCC_XATTRS_INLINE_MAX 512u
 #define MVCC_ROOT_INO 1u
 /* The formats of the LMDB file. A store begins with the first, and mvcc_raise_format moves it on.
  * A store of any other format is refused. */
@@ -114,6 +117,10 @@ uint64_t mvcc_cluster_id(struct mvcc *m);
 void mvcc_close(struct mvcc *m);
 /* Commits now and waits until it is durable. -ENOSPC: the disk has no room now. */
 int mvcc_flush(struct mvcc *m);
+/* Asks for the same, and does not wait. */
+void mvcc_flush_soon(struct mvcc *m);
+/* Room is short, so a pass of compaction that is due does not wait until it pays. */
+void mvcc_compact_soon(struct mvcc *m);
 /* The store is about to be closed: from now on it does not wait for room on the disk. If there is none, it commits nothing more. */
 void mvcc_give_up(struct mvcc *m);
 
@@ -292,12 +299,17 @@ bool mvcc_has_children(struct mvcc *m, struct span dir);
 /* Was there a key whose record or content failed its checksum (-EIO)? The first one since the store was opened goes to `key`, cut to fit. */
 bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES]);
 
+/* The least that a live key counts. */
 #define MVCC_KEY_COST 256u
 struct mvcc_stats {
 	uint64_t keys;           /* live, the root not counted */
 	uint64_t db_bytes;       /* of the LMDB file */
 	uint64_t used_bytes;     /* of it, without the pages that were freed and will be used again; as of the last commit */
-	uint64_t live_bytes;     /* sizes of live files, each counted once, and MVCC_KEY_COST for each key */
+	uint64_t staged_bytes;   /* the part of used_bytes that holds chunks of large writes */
+	uint64_t live_bytes;     /* what the live keys and their files take of it (cost.h) */
+	uint64_t nominal_bytes;  /* the same in format 3: sizes of files, and MVCC_KEY_COST a key */
+	uint64_t delete_bytes;   /* what the tombstones of all live keys would take */
+	uint64_t held_bytes;     /* old versions of files that are still open on this node */
 	uint64_t commits;        /* LMDB commits so far */
 	uint64_t buffered_bytes; /* applied, and not in LMDB yet */
 	uint64_t compacted;      /* the floor up to which all is deleted that can be */
@@ -307,6 +319,14 @@ struct mvcc_stats {
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
 /* The part of live_bytes that this user owns. */
 uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid);
+/* The user has this record open. Once the file is deleted or rewritten, the blocks that the record
+ * keeps count for this user. A record counts for root until this call. */
+void record_hold_for(const struct record *r, uint32_t uid);
+/* The part of held_bytes that counts for this user. */
+uint64_t mvcc_held_bytes(struct mvcc *m, uint32_t uid);
+/* Takes all old versions from the user, other than root, who holds the most. mvcc_read of them
+ * gives -ESTALE from now on. Returns the user, or 0 if there is none. */
+uint32_t mvcc_revoke_holds(struct mvcc *m);
 /* How long the commits to LMDB took. */
 void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out);
 

@@ -40,12 +40,7 @@ static int index_record(void *ctx, struct rev rev, struct span bytes)
 	struct record_outline r;
 	if (rev.main > m->state.revision || rev.sub > MARK_SUB || record_peek(bytes, &r))
 		return -EIO;
-	struct mark mark = {rev.main, rev.sub};
-	if (r.flags & RECORD_TOMBSTONE)
-		mark.sub |= MARK_TOMBSTONE;
-	if (r.flags & RECORD_TOUCH)
-		mark.sub |= MARK_TOUCH;
-	index_put(&m->index, r.key, mark, &(struct index_put){r.ino, r.size, r.mode, r.uid});
+	index_put_record(&m->index, rev, &r);
 	times_add(&m->times, rev.main, r.time_ns);
 	return 0;
 }

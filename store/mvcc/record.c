@@ -1,7 +1,7 @@
 /* A record, little-endian:
  *
  *	offset  size
- *	0       1     flags (enum record_flag)
+ *	0       1     flags (enum record_flag, and in format 4 RECORD_XATTRS_APART)
  *	1       1     bytes of author: only the first record of a revision has one, and only in format 3
  *	2       2     bytes of key
  *	4       4     mode
@@ -22,7 +22,7 @@
  *	96      8     ctime, ns
  *	104     4     bytes of xattrs
  *	108     4     bytes of data
- *	112           key, xattrs, data, author
+ *	112           key, xattrs unless they are apart, data, author
  *
  * Valid if the lengths add up and stay within their limits, and the data of a regular file is either all of it or nothing. Of a tombstone only flags,
  * key, time and revisions mean anything. */
@@ -93,9 +93,14 @@ void record_done(struct record *r)
 	*r = (struct record){0};
 }
 
+static struct span record_inline_xattrs(const struct record *r)
+{
+	return r->flags & RECORD_XATTRS_APART ? (struct span){NULL, 0} : r->xattrs;
+}
+
 size_t record_bytes(const struct record *r)
 {
-	return HEADER_BYTES + r->key.size + r->xattrs.size + r->data.size;
+	return HEADER_BYTES + r->key.size + record_inline_xattrs(r).size + r->data.size;
 }
 
 static bool sizes_fit(const struct record *r)
@@ -133,7 +138,7 @@ void record_encode(const struct record *r, void *bytes)
 	put32(p + 104, (uint32_t)r->xattrs.size);
 	put32(p + 108, (uint32_t)r->data.size);
 	p = put_span(p + HEADER_BYTES, r->key);
-	p = put_span(p, r->xattrs);
+	p = put_span(p, record_inline_xattrs(r));
 	put_span(p, r->data);
 }
 
@@ -173,6 +178,8 @@ int record_peek(struct span bytes, struct record_outline *out)
 	out->time_ns = (int64_t)get64(p + 24);
 	out->created_main = get64(p + 40);
 	out->uid = get32(p + 60);
+	out->apart_bytes = p[0] & RECORD_XATTRS_APART ? get32(p + 104) : 0;
+	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->apart_bytes + get32(p + 108);
 	return 0;
 }
 
@@ -201,7 +208,7 @@ int record_decode(struct span bytes, struct record *out)
 	r.xattrs = (struct span){p + HEADER_BYTES + r.key.size, get32(p + 104)};
 	if (!sizes_fit(&(struct record){.key = r.key, .xattrs = r.xattrs}))
 		return -EIO;
-	r.data = (struct span){p + HEADER_BYTES + r.key.size + r.xattrs.size, get32(p + 108)};
+	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size, get32(p + 108)};
 	if (!sizes_fit(&r) || record_bytes(&r) + p[1] != bytes.size)
 		return -EIO;
 	*out = r;

@@ -4,6 +4,10 @@
 
 #include "store/mvcc/mvcc.h"
 
+/* A flag of stored records only. The extended attributes lie in blocks (xattr_blocks.c). A decoded
+ * record with this flag has their size, and no data. */
+#define RECORD_XATTRS_APART 0x80u
+
 /* Does the content of this file live in its record, rather than in blocks? */
 static inline bool record_inline(const struct record *r)
 {
@@ -31,6 +35,8 @@ struct record_outline {
 	uint64_t created_main;
 	uint32_t mode;
 	uint32_t uid;
+	uint32_t inline_bytes; /* of key, extended attributes and data in the record */
+	uint32_t apart_bytes;  /* of extended attributes in blocks */
 	uint8_t flags;
 };
 int record_peek(struct span bytes, struct record_outline *out);

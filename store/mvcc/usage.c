@@ -42,6 +42,8 @@ static void usage_insert(struct usage *u, size_t at, uint32_t uid)
 
 void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
 {
+	if (bytes == 0)
+		return;
 	size_t at = usage_place(u, uid);
 	if (at == u->count || u->owners[at].uid != uid)
 		usage_insert(u, at, uid);
@@ -53,6 +55,15 @@ void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
 void usage_subtract(struct usage *u, uint32_t uid, uint64_t bytes)
 {
 	usage_add(u, uid, -bytes);
+}
+
+uint32_t usage_largest_user(const struct usage *u)
+{
+	struct usage_owner largest = {0};
+	for (size_t i = 0; i < u->count; i++)
+		if (u->owners[i].uid != 0 && u->owners[i].bytes > largest.bytes)
+			largest = u->owners[i];
+	return largest.uid;
 }
 
 void usage_free(struct usage *u)

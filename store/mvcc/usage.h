@@ -1,4 +1,4 @@
-/* usage.h: how many bytes of live data each user owns. It follows from the index, so it is not stored. The index's lock guards it. */
+/* usage.h: a number of bytes for each user, in memory. The owner of a table guards it. */
 #ifndef TALLY_STORE_MVCC_USAGE_H
 #define TALLY_STORE_MVCC_USAGE_H
 
@@ -17,6 +17,8 @@ uint64_t usage_of(const struct usage *u, uint32_t uid);
 void usage_add(struct usage *u, uint32_t uid, uint64_t bytes);
 /* The user owns at least that much. */
 void usage_subtract(struct usage *u, uint32_t uid, uint64_t bytes);
+/* The user other than root with the most bytes, or 0 if there is none. */
+uint32_t usage_largest_user(const struct usage *u);
 void usage_free(struct usage *u);
 
 #endif

@@ -220,14 +220,28 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 	return c;
 }
 
+/* Small limits, so that some commands exceed them. */
+static void draw_budget(struct reader *in, struct command *c)
+{
+	struct command_budget *b = &c->budget;
+	uint64_t *const limits[] = {&b->live_max, &b->shared, &b->revision_max, &b->written_max, &b->capacity, &b->written_free};
+	uint8_t which = reader_u8(in);
+	c->checked = true;
+	c->uid = which / 64u;
+	for (unsigned i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)
+		*limits[i] = which >> i & 1 ? reader_u16(in) : 0;
+}
+
 /* --- applying --- */
 
 static struct span next_command(struct reader *in, const struct world *w, struct writer *out)
 {
 	writer_clear(out);
-	uint8_t kind = reader_u8(in) % 4;
+	uint8_t how = reader_u8(in), kind = how % 4;
 	if (kind == 2) {
-		const struct command c = draw_draft(in, mvcc_revision(w->m));
+		struct command c = draw_draft(in, mvcc_revision(w->m));
+		if (how >= 128)
+			draw_budget(in, &c);
 		command_encode(out, &c);
 	} else if (kind == 0) {
 		struct span raw = reader_bytes(in, 1 << 16);
@@ -237,6 +251,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		/* A kind without a meaning of its own cannot be encoded: those come as bytes. */
 		if (c.type > COMMAND_LINK)
 			c.type = COMMAND_PUT;
+		if (how >= 128)
+			draw_budget(in, &c);
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};

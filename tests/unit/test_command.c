@@ -72,6 +72,7 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write_flags = WRITE_STAGED, .stage = 11},
 	{.type = COMMAND_DELETE, .key = TEXT("a/"), .prefix = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .recursive = true},
+	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checked = true, .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_LOAD, .value = {PAIRS, sizeof(PAIRS) - 1}},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reservation = 12},
@@ -159,6 +160,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.stage, all[i].stage);
 		assert_int_equal(c.stage_chunk, all[i].stage_chunk);
 		assert_int_equal(c.reservation, all[i].reservation);
+		assert_memory_equal(&c.budget, &all[i].budget, sizeof(c.budget));
 		assert_int_equal(c.ranges_count, all[i].ranges_count);
 		for (uint32_t r = 0; r < c.ranges_count; r++) {
 			assert_int_equal(c.ranges[r].offset, all[i].ranges[r].offset);

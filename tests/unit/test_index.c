@@ -16,7 +16,7 @@ static uint64_t roll(void)
 
 static void add(struct index *x, const char *key, uint64_t main, uint64_t ino)
 {
-	index_put(x, text(key), (struct mark){main, 0}, &(struct index_put){ino, 10, S_IFREG | 0644, 0});
+	index_put(x, text(key), (struct mark){main, 0}, &(struct index_put){.ino = ino, .size = 10, .mode = S_IFREG | 0644});
 }
 
 static int by_bytes(const void *a, const void *b)
@@ -43,7 +43,7 @@ static void check_order(char **keys, size_t count)
 	assert_null(index_find(&x, text("k")));
 	assert_null(index_find(&x, text("zzz")));
 	assert_int_equal(x.live, count);
-	assert_int_equal(x.inodes.bytes, count * 10);
+	assert_int_equal(x.inodes.totals.sizes, count * 10);
 	index_free(&x);
 }
 
@@ -95,7 +95,7 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	add(&x, "k", 10, 5);
 	index_put(&x, text("k"), (struct mark){20, MARK_TOMBSTONE | 1}, &(struct index_put){0});
 	add(&x, "k", 30, 6);
-	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH}, &(struct index_put){6, 10, S_IFREG, 0});
+	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH}, &(struct index_put){.ino = 6, .size = 10, .mode = S_IFREG});
 	const struct index_node *n = index_find(&x, text("k"));
 	assert_false(index_view_at(n, 9, &v));
 	assert_true(index_view_at(n, 10, &v));
@@ -130,7 +130,7 @@ static void inode_numbers_follow_renames_exchanges_and_deletions(void **state)
 	index_put(&x, text("b"), (struct mark){5, MARK_TOMBSTONE}, &(struct index_put){0});
 	assert_null(inodes_find(&x.inodes, 101));
 	assert_int_equal(x.live, 1);
-	assert_int_equal(x.inodes.bytes, 10);
+	assert_int_equal(x.inodes.totals.sizes, 10);
 	assert_int_equal(x.inodes.count, 1);
 	index_free(&x);
 }

@@ -401,7 +401,7 @@ static void each_name_has_its_history(void **state)
 	free(new);
 }
 
-static void the_quota_counts_content_once(void **state)
+static void the_quota_of_format_3_counts_content_once(void **state)
 {
 	struct world *w = *state;
 	struct mvcc_stats s;
@@ -409,14 +409,14 @@ static void the_quota_counts_content_once(void **state)
 	link_to(w, "b", "a");
 	link_to(w, "b", "c");
 	mvcc_stats(w->m, &s);
-	assert_int_equal(s.live_bytes, 3 * MVCC_KEY_COST + 5);
+	assert_int_equal(s.nominal_bytes, 3 * MVCC_KEY_COST + 5);
 	put(w, "b", "1234567");
 	unlink_of(w, "a");
 	mvcc_stats(w->m, &s);
-	assert_int_equal(s.live_bytes, 2 * MVCC_KEY_COST + 7);
+	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
 	world_restart(w);
 	mvcc_stats(w->m, &s);
-	assert_int_equal(s.live_bytes, 2 * MVCC_KEY_COST + 7);
+	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
 }
 
 static void an_open_file_goes_on_under_another_name(void **state)
@@ -455,7 +455,7 @@ int main(void)
 		STORY(a_lease_takes_the_name_that_it_was_given),
 		STORY(a_transaction_sees_the_file_through_all_names_and_writes_it_once),
 		STORY(each_name_has_its_history),
-		STORY(the_quota_counts_content_once),
+		STORY(the_quota_of_format_3_counts_content_once),
 		STORY(an_open_file_goes_on_under_another_name),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

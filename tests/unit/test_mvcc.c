@@ -377,7 +377,8 @@ static void check_stats(struct fixture *f)
 	struct mvcc_stats s;
 	mvcc_stats(f->m, &s);
 	assert_int_equal(s.keys, 2);
-	assert_int_equal(s.live_bytes, 2 * 256 + 6);
+	assert_int_equal(s.nominal_bytes, 2 * 256 + 6);
+	assert_int_equal(s.live_bytes, 2 * 256);
 	assert_int_equal(s.error, 0);
 	assert_in_range(s.db_bytes, 4096, 1 << 20);
 }

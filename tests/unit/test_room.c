@@ -34,6 +34,33 @@ static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **st
 	assert_int_equal(room_of(&d).left, 0);
 }
 
+static void room_is_kept_for_deleting_every_key(void **state)
+{
+	struct room_disk d = {.size = 96 * MIB, .free = 60 * MIB};
+	uint64_t spare = room_of(&d).spare;
+	(void)state;
+	d.deleting = 9 * MIB;
+	assert_int_equal(room_of(&d).spare, spare - 9 * MIB);
+}
+
+static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **state)
+{
+	struct room_disk d = {.size = 96 * MIB, .reusable = 40 * MIB, .log = 18 * MIB, .log_full = true};
+	(void)state;
+	assert_int_equal(room_of(&d).spare, 0);
+	d.log = 21 * MIB;
+	assert_true(room_of(&d).spare > 30 * MIB);
+}
+
+static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
+{
+	(void)state;
+	assert_false(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 18 * MIB}));
+	assert_true(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 21 * MIB}));
+	assert_true(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 5 * MIB, .log = 12 * MIB}));
+	assert_false(room_log_is_long(&(struct room_disk){.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
+}
+
 static void a_disk_on_which_something_waits_for_room_has_none(void **state)
 {
 	const struct room_disk d = {.size = 1000 * MIB, .free = 900 * MIB, .full = true};
@@ -147,6 +174,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting),
+		cmocka_unit_test(room_is_kept_for_deleting_every_key),
+		cmocka_unit_test(a_full_log_stops_writes_unless_it_is_about_to_be_trimmed),
+		cmocka_unit_test(a_long_log_matters_only_on_a_disk_with_little_room),
 		cmocka_unit_test(a_disk_on_which_something_waits_for_room_has_none),
 		cmocka_unit_test(segments_of_the_log_are_smaller_on_a_small_disk),
 		cmocka_unit_test(the_member_with_the_least_room_counts_as_long_as_it_is_heard),

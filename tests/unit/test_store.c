@@ -258,13 +258,13 @@ static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
-	static const char value[17000];
+	static const char value[16368]; /* four pages */
 	(void)state;
 
-	config.quota = 20000;
+	config.quota = 19800;
 	assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
 	assert_int_equal(put_as(s, 1, "d/a", value, 1000).error, 0);
-	assert_int_equal(put(s, "b", value, 17000).error, 0);
+	assert_int_equal(put(s, "b", value, sizeof(value)).error, 0);
 	assert_int_equal(put_as(s, 1, "d/c", value, 1000).error, -ENOSPC);
 	assert_int_equal(put_as(s, 2, "d/c", value, 1000).error, -ENOSPC);
 	assert_int_equal(put(s, "d/c", value, 1000).error, 0);

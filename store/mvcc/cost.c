@@ -1,0 +1,105 @@
+#include "store/mvcc/cost.h"
+
+#include "store/mvcc/inside.h"
+
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#define PAGE_BYTES 4096u
+#define PAGE_HEADER_BYTES 16u
+/* A larger entry gets whole pages for its value. */
+#define LEAF_ENTRY_MAX 2038u
+/* An entry's header, its place in the page's table, and its key with the checksum. */
+#define ENTRY_BYTES 40u
+/* The fixed fields of a record, and an author of the usual length. */
+#define RECORD_BYTES 128u
+
+uint64_t cost_of_entry(uint64_t value_bytes)
+{
+	if (ENTRY_BYTES + value_bytes > LEAF_ENTRY_MAX)
+		return ENTRY_BYTES + roundup(PAGE_HEADER_BYTES + value_bytes, PAGE_BYTES);
+	uint64_t in_a_page = (PAGE_BYTES - PAGE_HEADER_BYTES) / (ENTRY_BYTES + value_bytes);
+	return roundup(PAGE_BYTES / in_a_page, COST_UNIT);
+}
+
+uint64_t cost_of_record(uint64_t bytes)
+{
+	return cost_of_entry(RECORD_BYTES + bytes);
+}
+
+uint64_t cost_of_blocks(uint64_t bytes)
+{
+	uint64_t rest = bytes % MVCC_BLOCK_BYTES;
+	uint64_t full = bytes / MVCC_BLOCK_BYTES * cost_of_entry(MVCC_BLOCK_BYTES);
+	return rest > 0 ? full + cost_of_entry(rest) : full;
+}
+
+uint64_t cost_of_name(const struct record *r, size_t key_size)
+{
+	size_t xattrs_size = r->xattrs.size > MVCC_XATTRS_INLINE_MAX ? 0 : r->xattrs.size;
+	return cost_of_record(key_size + xattrs_size + r->data.size);
+}
+
+uint64_t cost_of_xattrs(const struct record *r)
+{
+	return r->xattrs.size > MVCC_XATTRS_INLINE_MAX ? cost_of_blocks(r->xattrs.size) : 0;
+}
+
+uint64_t cost_of_content(const struct record *r)
+{
+	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? cost_of_blocks(r->size) : 0;
+}
+
+/* The caller holds the lock. */
+static struct cost_live cost_at_node(const struct mvcc *m, const struct index_node *n)
+{
+	size_t names;
+	if (!n || !index_node_live(n))
+		return (struct cost_live){0};
+	inodes_names(&m->index.inodes, n->ino, &names);
+	return (struct cost_live){
+		.ino = n->ino,
+		.names = (uint32_t)names,
+		.directory = (n->bits & NODE_TYPE) == S_IFDIR >> 12,
+		.name = index_name_cost(n),
+		.xattrs = index_xattrs_cost(n),
+		.content = index_content_cost(n),
+	};
+}
+
+struct cost_live cost_at_key(struct mvcc *m, struct span key)
+{
+	mvcc_lock_shared(m);
+	struct cost_live cost = cost_at_node(m, index_find(&m->index, key));
+	mvcc_unlock_shared(m);
+	return cost;
+}
+
+struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino)
+{
+	mvcc_lock_shared(m);
+	struct cost_live cost = cost_at_node(m, inodes_find(&m->index.inodes, ino));
+	mvcc_unlock_shared(m);
+	return cost;
+}
+
+uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most)
+{
+	char prefix[MVCC_KEY_MAX + 1];
+	size_t size = dir.size + 1;
+	uint64_t sum = 0;
+	if (dir.size == 0 || dir.size >= MVCC_KEY_MAX)
+		return 0;
+	memcpy(prefix, dir.data, dir.size);
+	prefix[dir.size] = '/';
+	mvcc_lock_shared(m);
+	struct index_cursor c = index_seek(&m->index, (struct span){prefix, size});
+	for (const struct index_node *n; sum <= most && (n = index_at(&c)); index_next(&c)) {
+		if (n->key_size < size || memcmp(n->key, prefix, size) != 0)
+			break;
+		sum += index_node_live(n) ? index_name_cost(n) : 0;
+	}
+	mvcc_unlock_shared(m);
+	return sum;
+}

@@ -1,0 +1,59 @@
+/* xattr_blocks.c: large extended attributes lie in blocks of their inode, from format 4 on.
+ *
+ * A record is stored anew under each name of a file, for each rename, and for each change in a
+ * directory. A block is stored only when it changes. The blocks of attributes have the last
+ * numbers, which no content reaches. Compaction and snapshots treat them like those of content. */
+#include "store/mvcc/inside.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define XATTR_BLOCKS ((MVCC_XATTRS_MAX + MVCC_BLOCK_BYTES - 1) / MVCC_BLOCK_BYTES)
+#define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
+
+/* A hole and a missing block are the same here, because compaction deletes holes at any time. */
+static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
+{
+	struct span stored = {0};
+	MDB_txn *txn;
+	if (buffer_find_block(m->active, id, &stored))
+		return span_equal(stored, wanted);
+	if (m->committing && buffer_find_block(m->committing, id, &stored))
+		return span_equal(stored, wanted);
+	/* A guess would make this node store other blocks than the others. After a restart, the
+	 * log has the command again. */
+	if (backend_begin(m->backend, &txn))
+		abort();
+	int error = backend_find_block(m->backend, txn, id, &stored);
+	bool same = (!error || error == -ENOENT) && span_equal(stored, wanted);
+	backend_end(m->backend, txn);
+	return same;
+}
+
+bool xattr_blocks_put(struct mvcc *m, const struct record *r)
+{
+	if (m->state.format < MVCC_FORMAT_CHECKS || (r->flags & RECORD_TOMBSTONE))
+		return false;
+	bool apart = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
+	const struct index_node *before = inodes_find(&m->index.inodes, r->ino);
+	if (!apart && !(before && before->xattrs_cost > 0))
+		return false;
+	struct reader in = reader_over(r->xattrs.data, apart ? r->xattrs.size : 0);
+	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
+		const struct block_id id = {.ino = r->ino, .block = XATTR_BLOCK_FIRST + i, .main = mvcc_next_revision(m)};
+		const struct span data = reader_raw(&in, MIN(reader_left(&in), MVCC_BLOCK_BYTES));
+		if (!xattr_block_is(m, &id, data))
+			mvcc_put_block(m, id.ino, id.block, data);
+	}
+	return apart;
+}
+
+int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to)
+{
+	const uint64_t offset = (uint64_t)XATTR_BLOCK_FIRST * MVCC_BLOCK_BYTES;
+	struct record blocks = {.key = r->key, .ino = r->ino, .stored = r->stored};
+	blocks.size = offset + r->xattrs.size;
+	ssize_t got = mvcc_read(m, &blocks, offset, to, r->xattrs.size);
+	return got < 0 ? (int)got : 0;
+}

@@ -1,0 +1,227 @@
+/* Nothing takes more room than it was admitted for: through the mount, with real quotas and
+ * disks. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/fsuid.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define USER 1000
+#define MIB (1u << 20)
+#define QUOTA (8 * MIB)
+
+static char bytes[2 * MIB];
+
+/* One node, whose mount is the working directory, and is open to all. */
+static struct cluster *up(const char *options, const char *disk)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(1, path("allow_other,%s", options));
+	if (disk)
+		assert_int_equal(mount("tmpfs", c->nodes[0].data, "tmpfs", 0, disk), 0);
+	cluster_start(c);
+	assert_int_equal(chdir(c->nodes[0].mount), 0);
+	assert_int_equal(chmod(".", 0777), 0);
+	return c;
+}
+
+static int down(void **state)
+{
+	setfsuid(0);
+	return chdir("/") | cluster_teardown(state);
+}
+
+static void shell(struct cluster *c, const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "ctl() { %s --endpoints %s \"$@\"; }; cd %s && %s", tallyctl_binary(), c->nodes[0].data, c->dir, script);
+	if (r.status != 0)
+		cluster_fail("%s: %s", script, r.err);
+	run_done(&r);
+}
+
+static int put_as(uid_t uid, const char *name, size_t size)
+{
+	setfsuid(uid);
+	int error = file_put(name, O_TRUNC, bytes, size);
+	setfsuid(0);
+	return error;
+}
+
+/* Returns the first error, or 0 if the user could write the file so often. */
+static int rewrite_as(uid_t uid, const char *name, size_t size, int times)
+{
+	int error = 0;
+	while (!error && times-- > 0)
+		error = put_as(uid, name, size);
+	return error;
+}
+
+static void assert_within_quota(struct cluster *c)
+{
+	assert_in_range(node_number(c, 0, "used_bytes"), 1, QUOTA + QUOTA / 4);
+}
+
+static bool is_renamed(void *ctx)
+{
+	(void)ctx;
+	return rename("zones", "moved") == 0;
+}
+
+static void a_rename_that_the_disk_cannot_take_is_refused(void **state)
+{
+	(void)state;
+	struct cluster *c = up("timeout=5s", "size=40m");
+	shell(c, "mkdir t && head -c 3800000 /dev/zero | split -b 3800 - t/");
+	shell(c, "for i in 1 2 3 4; do ctl publish t zones/$i || exit; done");
+	assert_int_equal(rename("zones", "moved"), -1);
+	assert_int_equal(errno, ENOSPC);
+	assert_int_equal(file_write("other", "goes on"), 0);
+	shell(c, "ctl del zones/1 --recursive && ctl del zones/2 --recursive");
+	assert_true(wait_until(is_renamed, NULL, CLUSTER_WAIT_MS));
+	assert_int_equal(access("moved/4/aa", F_OK), 0);
+}
+
+/* Each unlink stores the other names again: 40 MB in all. */
+static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
+{
+	(void)state;
+	up("timeout=10s", "size=32m");
+	assert_int_equal(put_as(USER, "f", 1), 0);
+	for (int i = 0; i < 100; i++)
+		assert_int_equal(link("f", path("%d", i)), 0);
+	assert_int_equal(put_as(USER, "f", 4000), 0);
+	for (int i = 0; i < 100; i++)
+		assert_int_equal(unlink(path("%d", i)), 0);
+}
+
+static void attributes_count_towards_the_share(void **state)
+{
+	(void)state;
+	up("quota=2M", NULL);
+	int files = 0;
+	setfsuid(USER);
+	for (; files < 40; files++)
+		if (mknod(path("%d", files), S_IFREG | 0644, 0) || setxattr(path("%d", files), "user.a", bytes, 60000, 0))
+			break;
+	assert_int_equal(errno, ENOSPC);
+	assert_in_range(files, 15, 16);
+}
+
+static void a_user_is_refused_before_the_history_of_root_goes(void **state)
+{
+	(void)state;
+	struct cluster *c = up("quota=8M", NULL);
+	int touches = 0;
+	assert_int_equal(file_write("app", "good"), 0);
+	assert_int_equal(file_write("app", "bad"), 0);
+	assert_int_equal(put_as(USER, "f", 1), 0);
+	setfsuid(USER);
+	for (int i = 0; i < 50; i++)
+		assert_int_equal(link("f", path("%d", i)), 0);
+	assert_int_equal(put_as(USER, "f", 4000), 0);
+	setfsuid(USER);
+	while (touches < 100 && utimensat(AT_FDCWD, "f", NULL, 0) == 0)
+		touches++;
+	assert_int_equal(errno, ENOSPC);
+	assert_in_range(touches, 8, 16);
+	assert_int_equal(put_as(USER + 1, "other", 4000), 0);
+	assert_int_equal(node_number(c, 0, "compact_revision"), 0);
+	assert_true(file_is("app@-1", "good"));
+}
+
+static void a_user_who_works_alone_is_slowed_and_never_refused(void **state)
+{
+	(void)state;
+	struct cluster *c = up("quota=8M", NULL);
+	for (int i = 0; i < 100; i++) {
+		assert_int_equal(put_as(USER, "f", 300000), 0);
+		assert_within_quota(c);
+	}
+}
+
+static void history_that_an_unconfirmed_publish_keeps_has_a_limit(void **state)
+{
+	(void)state;
+	struct cluster *c = up("quota=8M", NULL);
+	shell(c, "mkdir t && echo new > t/f && ctl publish t tree --confirm 10m");
+	uint64_t published = node_number(c, 0, "revision");
+	assert_int_equal(rewrite_as(USER, "f", 100000, 200), -ENOSPC);
+	assert_int_equal(file_write("root", "has a reserve"), 0);
+	assert_int_equal(rewrite_as(0, "root", 100000, 200), -ENOSPC);
+	assert_within_quota(c);
+	shell(c, path("ctl publish confirm %llu", (unsigned long long)published));
+	assert_int_equal(rewrite_as(0, "root", 100000, 20), 0);
+}
+
+static void deleted_files_that_are_open_count_towards_the_share(void **state)
+{
+	(void)state;
+	up("quota=8M", NULL);
+	int kept[16], count = 0;
+	char byte;
+	setfsuid(USER);
+	for (; count < 16; count++) {
+		assert_true((kept[count] = open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644)) >= 0);
+		if (write(kept[count], bytes, MIB) != MIB || fsync(kept[count]) != 0)
+			break;
+		assert_int_equal(unlink("f"), 0);
+	}
+	assert_int_equal(errno, ENOSPC);
+	assert_int_equal(count, 3);
+	close(kept[count]);
+	assert_int_equal(put_as(USER + 1, "other", MIB), 0);
+	while (count-- > 0) {
+		assert_int_equal(pread(kept[count], &byte, 1, MIB / 2), 1);
+		close(kept[count]);
+	}
+}
+
+static bool is_stale(void *ctx)
+{
+	char byte;
+	posix_fadvise(*(int *)ctx, 0, 0, POSIX_FADV_DONTNEED);
+	return pread(*(int *)ctx, &byte, 1, 0) < 0 && errno == ESTALE;
+}
+
+static void a_reader_cannot_fill_the_store_with_old_versions_of_root(void **state)
+{
+	(void)state;
+	up("quota=8M", NULL);
+	int kept[12];
+	for (int i = 0; i < 12; i++) {
+		assert_int_equal(put_as(0, "new", MIB), 0);
+		assert_int_equal(rename("new", "f"), 0);
+		setfsuid(USER);
+		assert_true((kept[i] = open("f", O_RDONLY | O_CLOEXEC)) >= 0);
+		setfsuid(0);
+	}
+	assert_true(wait_until(is_stale, &kept[0], CLUSTER_WAIT_MS));
+	assert_false(is_stale(&kept[11]));
+	for (int i = 0; i < 12; i++)
+		close(kept[i]);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, down)
+	const struct CMUnitTest tests[] = {
+		STORY(a_rename_that_the_disk_cannot_take_is_refused),
+		STORY(root_removes_hard_links_whose_history_exceeds_the_disk),
+		STORY(attributes_count_towards_the_share),
+		STORY(a_user_is_refused_before_the_history_of_root_goes),
+		STORY(a_user_who_works_alone_is_slowed_and_never_refused),
+		STORY(history_that_an_unconfirmed_publish_keeps_has_a_limit),
+		STORY(deleted_files_that_are_open_count_towards_the_share),
+		STORY(a_reader_cannot_fill_the_store_with_old_versions_of_root),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
