@@ -93,9 +93,9 @@ int plan_room(struct plan *p, const struct command *c)
 	if (!room_is_within(cost->records + cost->read, p->budget->revision_max))
 		return -ENOSPC;
 	mvcc_stats(p->m, &stats);
-	if (!room_for_growth(p, c->uid, stats.live_bytes))
+	if (!room_for_growth(p, command_payer(c), stats.live_bytes))
 		return -ENOSPC;
-	return room_spares_history(p, c->uid, stats.live_bytes) ? 0 : -ENOSPC;
+	return room_spares_history(p, command_payer(c), stats.live_bytes) ? 0 : -ENOSPC;
 }
 
 void plan_commit_room(struct plan *p, const struct command *c)
@@ -107,13 +107,13 @@ void plan_commit_room(struct plan *p, const struct command *c)
 		return;
 	l->written += room_stored(&p->cost) + room_tombstones(&p->cost);
 	if (p->cost.replaces)
-		ledger_note_replaced(l, c->uid, mvcc_next_revision(p->m));
+		ledger_note_replaced(l, command_payer(c), mvcc_next_revision(p->m));
 	if (b->capacity > 0) {
 		mvcc_stats(p->m, &stats);
 		uint64_t room = room_for_accounts(b, stats.live_bytes);
 		ledger_forgive(l, p->time_ns, room, mvcc_compact_revision(p->m));
 		uint64_t made = room_history_made(&p->cost);
-		ledger_charge(l, c->uid, made, b->capacity, mvcc_next_revision(p->m));
+		ledger_charge(l, command_payer(c), made, b->capacity, mvcc_next_revision(p->m));
 	}
 	ledger_save(p->m, l);
 }

@@ -197,6 +197,13 @@ struct command {
 	struct span acl;
 };
 
+/* The user whom the command is charged to. The daemon publishes as root what a user has only set
+ * attributes of. */
+static inline uint32_t command_payer(const struct command *c)
+{
+	return c->uid != 0 ? c->uid : c->rights.caller.uid;
+}
+
 struct command_result {
 	int error;    /* 0 or a negative errno */
 	bool changed; /* it made `revision` */

@@ -142,21 +142,21 @@ static bool quota_swaps_trees(const struct command *c)
 
 static uint64_t quota_written_max(struct store *s, const struct command *c, uint64_t written, uint64_t kept)
 {
-	uint64_t disks = room_written_max(s, c->uid);
+	uint64_t disks = room_written_max(s, command_payer(c));
 	if (quota_swaps_trees(c))
 		return disks;
-	if (c->uid == 0)
+	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
 	/* History makes room for root, unless a draft keeps it. */
-	if (quota_trusts(c->uid) && draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
+	if (quota_trusts(command_payer(c)) && draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
 		return disks;
-	return MIN(disks, written + beyond(quota_store_max(s, c->uid), kept));
+	return MIN(disks, written + beyond(quota_store_max(s, command_payer(c)), kept));
 }
 
 static uint64_t quota_revision_max(struct store *s, const struct command *c, uint64_t live)
 {
-	uint64_t memory = quota_trusts(c->uid) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
-	uint64_t room = MAX(beyond(quota_store_max(s, c->uid), live), ROOT_BYTES_MIN);
+	uint64_t memory = quota_trusts(command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t room = MAX(beyond(quota_store_max(s, command_payer(c)), live), ROOT_BYTES_MIN);
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
 
@@ -168,12 +168,12 @@ void quota_stamp_budget(struct store *s, struct command *c)
 	mvcc_stats(s->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&s->room_capacity);
 	c->budget = (struct command_budget){
-		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(s, &stats, c->uid),
-		.shared = quota_shared(s, &stats, c->uid),
+		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(s, &stats, command_payer(c)),
+		.shared = quota_shared(s, &stats, command_payer(c)),
 		.revision_max = quota_revision_max(s, c, stats.live_bytes),
 		.written_max = MAX(quota_written_max(s, c, written, kept), 1),
 	};
-	if (quota_trusts(c->uid))
+	if (quota_trusts(command_payer(c)))
 		return;
 	c->budget.capacity = retention_tight_bytes(capacity);
 	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
@@ -246,7 +246,7 @@ int quota_admit_unchecked(struct store *s, const struct command *c)
 		return 0;
 	uint64_t most = MIN(b->revision_max, beyond(b->written_max, apply_written(s->apply)));
 	uint64_t bytes = quota_estimate(s, c);
-	if (bytes > most || (most == 0 && c->uid != 0))
+	if (bytes > most || (most == 0 && command_payer(c) != 0))
 		return -ENOSPC;
-	return c->type == COMMAND_SETXATTR && c->uid != 0 ? store_admit(s, bytes, c->uid) : 0;
+	return c->type == COMMAND_SETXATTR && command_payer(c) != 0 ? store_admit(s, bytes, command_payer(c)) : 0;
 }

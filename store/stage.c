@@ -10,9 +10,15 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #define CHUNK_BYTES (256u << 10)
-#define CHUNKS_AT_ONCE 4
+#define BYTES_AT_ONCE (1u << 20)
+/* LMDB needs adjacent free pages for a chunk, and finds few long runs once they are scattered. Its
+ * file then grows far beyond a small quota. A small chunk takes as many pages as a block. */
+#define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
+#define SMALL_STORE_BYTES (UINT64_C(1) << 30)
+#define SMALL_CONTENT_BYTES (16u << 20) /* more would take too many places in the window */
 #define CHUNKS_MAX (COMMAND_WINDOW / 2) /* 512 MiB: they and the last command need places in the window at the same time */
 #define ENTRY_OVERHEAD (64u << 10)      /* room for keys, names and the fixed fields of a command */
 
@@ -30,6 +36,7 @@ struct staging {
 	bool waits;
 	struct throttle_need need; /* if it waits */
 	struct writer content;     /* what is staged */
+	size_t chunk_bytes;
 	size_t sent;
 	uint32_t next_chunk;
 	uint32_t in_flight;
@@ -51,7 +58,7 @@ static void staging_free(struct staging *g)
 
 static void send_chunk(struct staging *g)
 {
-	size_t size = g->content.size - g->sent < CHUNK_BYTES ? g->content.size - g->sent : CHUNK_BYTES;
+	size_t size = MIN(g->content.size - g->sent, g->chunk_bytes);
 	struct command c = {.type = COMMAND_STAGE,
 			    .truncate_to = COMMAND_NO_TRUNCATE,
 			    .value = {g->content.data + g->sent, size},
@@ -76,7 +83,7 @@ static bool advance(struct staging *g)
 		g->error = -ECANCELED;
 	if (g->error == 0 && g->sent < g->content.size)
 		g->error = room_admit_rest(g->store, 2 * g->content.size - g->sent, &g->counted, g->last.uid);
-	while (g->error == 0 && g->in_flight < CHUNKS_AT_ONCE && g->sent < g->content.size)
+	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes && g->sent < g->content.size)
 		send_chunk(g);
 	return g->in_flight == 0;
 }
@@ -124,9 +131,11 @@ size_t stage_content_bytes(const struct command *c)
 	return bytes;
 }
 
-static uint32_t chunks_of(size_t bytes)
+static size_t stage_chunk_bytes(struct store *s, size_t content_bytes)
 {
-	return (uint32_t)((bytes + CHUNK_BYTES - 1) / CHUNK_BYTES);
+	uint64_t capacity = atomic_load(&s->room_capacity);
+	bool small = capacity > 0 && capacity <= SMALL_STORE_BYTES;
+	return small && content_bytes <= SMALL_CONTENT_BYTES ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
 }
 
 static void stage_begin(struct staging *g)
@@ -171,7 +180,8 @@ static void stage_take_content(struct staging *g, struct command *last)
 	else
 		writer_raw(&g->content, last->value.data, last->value.size);
 	last->write_flags |= WRITE_STAGED;
-	last->stage_chunk = chunks_of(g->content.size);
+	g->chunk_bytes = stage_chunk_bytes(g->store, g->content.size);
+	last->stage_chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
 	last->ranges = NULL;
 	last->ranges_count = 0;
 	last->value = (struct span){NULL, 0};
@@ -196,7 +206,7 @@ bool stage_submit(struct store *s, const struct command *c, const struct throttl
 {
 	if (!stage_takes(c) && !waits)
 		return false;
-	if (chunks_of(stage_content_bytes(c)) > CHUNKS_MAX) {
+	if (howmany(stage_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
 		pending_add_failed(s->pending, op, -EFBIG);
 		return true;
 	}
@@ -205,6 +215,7 @@ bool stage_submit(struct store *s, const struct command *c, const struct throttl
 		abort();
 	pthread_mutex_init(&g->mutex, NULL);
 	g->store = s;
+	g->chunk_bytes = CHUNK_BYTES;
 	g->waits = waits != NULL;
 	if (waits)
 		g->need = *waits;

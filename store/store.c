@@ -532,7 +532,7 @@ static bool store_must_wait(struct store *s, const struct command *c, struct thr
 {
 	if (!dates_files(c) || c->type == COMMAND_DRAFT)
 		return false;
-	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), c->uid};
+	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), command_payer(c)};
 	return !throttle_passes(s, need);
 }
 
