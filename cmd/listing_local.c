@@ -1,6 +1,8 @@
 /* listing_local.c: reads a local directory. No symbolic link in it is followed, even if one replaces a directory meanwhile. */
 #include "cmd/listing.h"
 
+#include "store/acl.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -9,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 struct scan {
@@ -105,11 +108,24 @@ static uint64_t local_file_number(const struct stat *st)
 	return st->st_nlink > 1 && !S_ISDIR(st->st_mode) ? st->st_ino ^ (st->st_dev + 1) * UINT64_C(0x9e3779b97f4a7c15) : 0;
 }
 
+/* ACLs are not copied. The group bits of a file with an ACL are its mask, which may allow far more
+ * than the group has. */
+static uint32_t local_mode(int dir, const char *name, const struct stat *st)
+{
+	char file[NAME_MAX + 32], acl[ACL_BYTES_MAX];
+
+	snprintf(file, sizeof(file), "/proc/self/fd/%d/%s", dir, name);
+	ssize_t size = lgetxattr(file, ACL_ACCESS, acl, sizeof(acl));
+	if (size < 0 && errno != ERANGE)
+		return st->st_mode;
+	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, st->st_mode);
+}
+
 /* Not inlined: its buffers must not be in each level of the recursion. */
 static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir, const char *name, const struct stat *st)
 {
 	struct tree_entry e = {.key = key,
-			       .mode = st->st_mode,
+			       .mode = local_mode(dir, name, st),
 			       .uid = st->st_uid,
 			       .gid = st->st_gid,
 			       .source = TREE_DIGESTS,

@@ -80,6 +80,26 @@ static uint32_t acl_mode(struct span acl, bool *extended)
 	return owner << 6 | group << 3 | other;
 }
 
+uint32_t acl_narrow(struct span acl, uint32_t mode)
+{
+	struct reader r = reader_over(acl.data, acl.size);
+	uint32_t mask = mode >> 3 & 7, group = mask, other = mode & 7;
+	if (acl_check(acl) < 0)
+		return mode & ~077u;
+	reader_u32(&r);
+	while (reader_left(&r) > 0) {
+		unsigned tag = reader_u16(&r);
+		uint32_t permissions = reader_u16(&r) & mask;
+		reader_u32(&r);
+		/* A named user may be in the owning group, or among all others. */
+		if (tag == ACL_GROUP_OBJ || tag == ACL_USER)
+			group &= permissions;
+		if (tag & TAGS_NAMED)
+			other &= permissions;
+	}
+	return (mode & ~077u) | group << 3 | other;
+}
+
 void acl_fit(uint8_t *acl, size_t size, uint32_t mode)
 {
 	uint8_t *group = NULL;

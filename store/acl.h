@@ -47,6 +47,9 @@ bool acl_is_name(struct span name);
 /* Sets one of the two: writes to `out` (empty before) what `xattrs` becomes. An access ACL also changes *mode (with S_IFMT).
  * -EINVAL: not valid; -ENOSPC: too long; -EACCES: a default ACL is for directories alone; -EOPNOTSUPP: a symbolic link has none. */
 int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode, struct writer *out);
+/* The widest mode that, without the access ACL `acl`, gives no user more than `mode` does with it.
+ * An ACL that is not valid leaves only the owner's permissions. */
+uint32_t acl_narrow(struct span acl, uint32_t mode);
 /* Gives the owner, the mask (without one, the owning group) and all others the permissions of `mode`. `acl` is valid. */
 void acl_fit(uint8_t *acl, size_t size, uint32_t mode);
 /* Writes to `out` (empty before) what `xattrs` becomes when the mode is set. False, and nothing written, if there is no access ACL. */
