@@ -10,6 +10,7 @@
 #include "fs/permission.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
+#include "store/acl.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -301,14 +302,15 @@ static bool goes_along(const struct request *rq, bool *own)
 	return *own && alone && (n->publishing || file_pending(f));
 }
 
-/* Does the change give a stored file to other users, or set-ID bits? n->file.lock is held. */
+/* Does the change take a stored file from its owner or its group, or give it set-ID bits? n->file.lock is held. */
 static bool changes_hands(const struct file *f, const struct attr_change *a)
 {
 	struct stat st = f->st;
 
 	attr_change_show(a, &st);
 	bool grants = a->mask & SET_MODE && st.st_mode & (S_ISUID | S_ISGID);
-	return grants || st.st_uid != f->st.st_uid || st.st_gid != f->st.st_gid;
+	bool group_counts = (f->st.st_mode >> 3 ^ f->st.st_mode) & 07 || acl_access(f->record.xattrs).size;
+	return grants || (st.st_uid != f->st.st_uid && f->st.st_uid != 0) || (st.st_gid != f->st.st_gid && group_counts);
 }
 
 /* Only a change that takes no right from any user may wait for the close. A narrower mode does no harm

@@ -125,6 +125,8 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 		uint64_t reservation = publish_unlink(fs, n);
 		if (reservation)
 			publish_give_back(fs, reservation);
+		log_warn("a new file of user %u is dropped: another machine has %s", f->st.st_uid,
+			 error == -EEXIST ? "taken its name" : "closed the name to this user");
 		n->lost = error;
 		page_inval_attr(fs, n);
 	} else {

@@ -41,9 +41,9 @@ int rights_check(struct plan *p, const struct command *c);
 bool rights_may_own(const struct command *c, const struct record *r);
 /* May the caller set set-group-ID for the record's group? */
 bool rights_may_setgid(const struct command *c, const struct record *r);
-/* May the new file of a WRITE, `made`, merge into the file that has taken its name? The caller must
- * be allowed to open that file, and the file must not be open to more users than the new one. */
-bool rights_may_merge(const struct command *c, const struct record *there, const struct record *made);
+/* The new file of a WRITE, `made`, is to merge into the file `at`, which has taken its name. That file
+ * may get a narrower mode. -EEXIST if the two may not merge; -EISDIR. */
+int merge_plan(struct plan *p, const struct command *c, struct change *at, const struct record *made);
 /* Does a WRITE find its file by number, wherever that is, and not by key? */
 bool write_by_ino(const struct command *c);
 /* Is c->key free for a new thing: nothing there (-EEXIST), in a directory (-ENOENT, -ENOTDIR), and not reserved by another (-EEXIST)? Gives its

@@ -163,32 +163,3 @@ int rights_check(struct plan *p, const struct command *c)
 		return 0;
 	}
 }
-
-/* Does `there` show the content to a user, or take writes from one, whom `made` keeps out? */
-static bool rights_are_wider(const struct record *there, const struct record *made)
-{
-	bool public = (made->mode & 066) == 066 && acl_access(made->xattrs).size == 0;
-	bool group_counts = ((there->mode >> 3 ^ there->mode) | (made->mode >> 3 ^ made->mode)) & 06;
-	if (public)
-		return false;
-	if (there->uid != made->uid && there->uid != 0)
-		return true;
-	if (!span_equal(acl_access(there->xattrs), acl_access(made->xattrs)))
-		return true;
-	return there->mode & ~made->mode & 066 || (there->gid != made->gid && group_counts);
-}
-
-bool rights_may_merge(const struct command *c, const struct record *there, const struct record *made)
-{
-	const struct permissions a = permissions_of(there), b = permissions_of(made);
-	bool same = a.uid == b.uid && a.gid == b.gid && a.mode == b.mode && a.acl_crc == b.acl_crc;
-	if (c->set_mask & SET_UID && c->set_uid != there->uid)
-		return false;
-	if (c->set_mask & SET_GID && c->set_gid != there->gid)
-		return false;
-	if (same || c->shared)
-		return same;
-	if (rights_are_wider(there, made))
-		return false;
-	return c->rights.caller.uid == 0 || credentials_permit(&c->rights.caller, there, R_OK | W_OK) == 0;
-}

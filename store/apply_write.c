@@ -106,15 +106,15 @@ static int keep_permissions(const struct command *c, struct change *at)
 }
 
 /* A mount's new file has met another file of its name. A repeated command meets the file itself. */
-static int check_merge(const struct command *c, const struct record *there)
+static int write_merge(struct plan *p, const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
 	struct record made;
-	if (there->ino == c->ino)
+	if (at->record.ino == c->ino)
 		return 0;
-	int err = c->reservation ? -EEXIST : write_made(c, &made, &xattrs);
-	if (err == 0 && !(S_ISREG(there->mode) && rights_may_merge(c, there, &made)))
-		err = S_ISDIR(there->mode) ? -EISDIR : -EEXIST;
+	int err = write_made(c, &made, &xattrs);
+	if (err == 0)
+		err = merge_plan(p, c, at, &made);
 	writer_free(&xattrs);
 	return err;
 }
@@ -146,7 +146,7 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	int err = plan_at(p, c->key, out);
 	if (err < 0)
 		return err;
-	if ((*out)->live && write_is_from_mount(c) && (err = check_merge(c, &(*out)->record)) < 0)
+	if ((*out)->live && write_is_from_mount(c) && (err = write_merge(p, c, *out)) < 0)
 		return err;
 	if ((*out)->live || ((c->write_flags & WRITE_EXCL) && plan_reserved(p, c, c->key)))
 		return (c->write_flags & WRITE_EXCL) ? -EEXIST : 0;

@@ -63,7 +63,7 @@ enum command_write_flag {
 		32, /* with WRITE_CREATE: the target is found by key; if it is made, it gets the number `ino`, if the issuer was given it (NUMBERS) in
 				the same boot and has not used it yet, else a fresh one. Its group is `gid`, as the issuer made it earlier: the
 				directory may have got the set-group-ID bit since. If another file has the key, the two
-				merge or the result is -EEXIST (apply_rights.c) */
+				merge or the result is -EEXIST (apply_merge.c) */
 	WRITE_FENCED = 64, /* WRITE: -EIO if there is no such lease: what it held locked may be another's by now */
 	WRITE_STAGED = 8   /* the ranges are in the stage, encoded as below, cut into chunks; of a PUT: the value is */
 };

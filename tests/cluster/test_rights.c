@@ -334,6 +334,21 @@ static void two_new_files_of_one_user_merge(void)
 	holds(file_is(there("log"), "ab"));
 }
 
+static void members_of_a_group_append_to_one_new_file(void)
+{
+	works(chown(there(""), 0, STAFF));
+	works(chmod(there(""), 02770));
+	as_alice();
+	int alice = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	works(write(alice, "a", 1));
+	posix_as(BOB, BOB, STAFF);
+	int bob = (int)works(open(there("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	works(write(bob, "b", 1));
+	works(close(bob));
+	works(close(alice));
+	holds(file_is(there("log"), "ba"));
+}
+
 static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
 {
 	works(mkdir(there("d"), 0777));
@@ -453,7 +468,8 @@ static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
 	works(chmod(there("d"), 0700));
 	put_there("d/key", "secret", 0, 0644);
 	as_alice();
-	refused(ESTALE, open("key", O_RDONLY));
+	/* The kernel refuses by itself if it has asked for the attributes meanwhile. */
+	holds(open("key", O_RDONLY) < 0 && (errno == ESTALE || errno == EACCES));
 }
 
 static void a_path_leads_into_a_directory_that_was_just_replaced(void)
@@ -531,6 +547,19 @@ static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
 	holds(reads_under_lock(fd, "public"));
 }
 
+static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
+{
+	const char *key = path("%s/tree%d/key", cluster->dir, number);
+	struct run_result r;
+
+	publish("secret", 0755, 0600);
+	works(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
+	equal(posix_mode(key), 0770);
+	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number), path("%d/tls", number), NULL);
+	run_done(&r);
+	equal(posix_mode(there("tls/key")), 0700);
+}
+
 static void run_on_two(void **state)
 {
 	const struct posix_rule *rule = *state;
@@ -576,6 +605,7 @@ int main(void)
 		TEST(a_name_that_root_has_won_is_not_for_a_user),
 		TEST(an_exclusive_file_never_merges),
 		TEST(two_new_files_of_one_user_merge),
+		TEST(members_of_a_group_append_to_one_new_file),
 		TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
 		TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
 		TEST(a_directory_with_roots_new_file_is_not_empty),
@@ -586,6 +616,7 @@ int main(void)
 		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
+		TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, cluster_teardown);

@@ -97,29 +97,34 @@ static void setgid_needs_the_group_that_the_file_has_now(void **state)
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
 }
 
-static void a_new_file_merges_only_into_one_that_is_no_more_open(void **state)
+static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 {
 	static const struct {
+		uint32_t dir;       /* the mode of the directory */
 		uint32_t uid, mode; /* of the file that is there */
 		uint32_t made;      /* the mode of Alice's new file */
 		bool shared;
-		int error;
+		uint32_t merged; /* the mode afterwards; 0: refused */
 	} cases[] = {
-		{ALICE, 0644, 0644, true, 0},        {ALICE, 0600, 0644, false, 0},     {ALICE, 0600, 0644, true, -EEXIST},
-		{ALICE, 0644, 0600, false, -EEXIST}, {0, 0644, 0644, false, -EEXIST},   {0, 0666, 0666, false, 0},
-		{BOB, 0666, 0666, false, 0},         {BOB, 0666, 0644, false, -EEXIST},
+		{0777, ALICE, 0644, 0644, true, 0644},  {0777, ALICE, 0600, 0644, false, 0600}, {0777, ALICE, 0600, 0644, true, 0},
+		{0777, ALICE, 0644, 0640, false, 0640}, {0777, 0, 0644, 0644, false, 0},        {0777, 0, 0666, 0666, false, 0666},
+		{0777, 0, 0666, 0660, false, 0},        {0777, BOB, 0664, 0644, false, 0664},   {01777, BOB, 0664, 0644, false, 0},
+		{01777, BOB, 0666, 0666, false, 0666},  {02770, BOB, 0660, 0660, true, 0660},   {02777, BOB, 0660, 0660, false, 0},
+		{02770, BOB, 0660, 0600, false, 0},
 	};
 	struct world *w = *state;
 
-	own(w, "", 0, 0, 0777);
-	const struct rights rights = seen(w, "");
 	assert_int_equal(put(w, "f", "1"), 0);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		own(w, "", 0, ALICE, cases[i].dir);
 		own(w, "f", cases[i].uid, ALICE, cases[i].mode);
+		struct rights rights = seen(w, "");
+		rights.caller.groups[rights.caller.groups_count++] = ALICE;
 		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999, .mode = cases[i].made,
 				     .shared = cases[i].shared, .write_flags = WRITE_CREATE | WRITE_NUMBERED);
-		if (error != cases[i].error)
-			fail_msg("case %zu: %d", i, error);
+		uint32_t mode = stat_of(w, "f").mode & 07777;
+		if (cases[i].merged ? error || mode != cases[i].merged : error != -EEXIST)
+			fail_msg("case %zu: error %d, mode %o", i, error, mode);
 	}
 }
 
@@ -166,7 +171,7 @@ int main(void)
 		STORY(a_directory_moves_to_another_parent_only_with_a_right_of_its_own),
 		STORY(no_user_makes_a_program_run_as_root),
 		STORY(setgid_needs_the_group_that_the_file_has_now),
-		STORY(a_new_file_merges_only_into_one_that_is_no_more_open),
+		STORY(a_new_file_merges_unless_that_opens_it_to_others),
 		STORY(a_command_of_format_3_is_not_checked),
 		STORY(rights_are_decoded_as_they_were_encoded),
 	};
