@@ -101,6 +101,8 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 		into->atime_ns = later->atime_ns;
 	if (later->mask & SET_MTIME)
 		into->mtime_ns = later->mtime_ns;
+	if (!(into->mask & SET_PERMISSIONS))
+		into->before = later->before;
 	into->mask |= later->mask;
 	if (!into->setter) {
 		into->setter = later->setter;
@@ -127,6 +129,7 @@ void attr_change_show(const struct attr_change *a, struct stat *st)
 void attr_change_command(const struct attr_change *a, struct command *c)
 {
 	c->set_mask = a->mask;
+	c->before = a->before;
 	c->set_uid = a->uid;
 	c->set_gid = a->gid;
 	c->atime_ns = a->atime_ns;

@@ -32,6 +32,7 @@ struct attr_change {
 	/* The first user other than root who set any of them, or 0. Apply checks this user's rights. */
 	uint32_t setter;
 	struct permissions cached; /* what the kernel checked this user by; zeroed if not known */
+	struct permissions before; /* as in struct command */
 };
 
 /* From a SETATTR: to_set holds FUSE_SET_ATTR_* bits. */

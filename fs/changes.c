@@ -371,6 +371,14 @@ static int on_idle(void *ctx)
 	return publish_due(ctx);
 }
 
+static bool is_unlinked(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool unlinked = n->file.unlinked;
+	pthread_mutex_unlock(&n->file.lock);
+	return unlinked;
+}
+
 static void look_again(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
@@ -381,6 +389,9 @@ static void look_again(struct fs *fs, struct inode *n)
 		page_inval_attr(fs, n);
 		return;
 	}
+	/* A file that is gone may have had other permissions before. */
+	if (changes_is_deleted(fs, n) && !is_unlinked(n))
+		follow_file(fs, n, UINT64_MAX);
 	changes_of_names(fs, n->ino);
 	follow_newest(fs, n);
 }

@@ -278,8 +278,9 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 	if (!is_changed(f))
 		return;
 	file_set_attr(f, a);
-	if (!(pending & a->mask))
-		f->attr.setter = setter;
+	f->attr.setter = setter;
+	/* Apply may refuse the new permissions, so they must not become pending under another name. */
+	pending &= ~(a->mask & SET_PERMISSIONS);
 	/* A publication of content sets the time of its last write. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
@@ -371,6 +372,8 @@ void file_thaw(struct file *f)
 	f->written = f->sent;
 	write_buffer_init(&f->sent);
 	count_bytes(f);
+	if (f->writer)
+		attr.mode = mode_without_privileges(attr.mode);
 	attr_change_merge(&attr, &f->attr);
 	f->attr = attr;
 	f->sent_attr = (struct attr_change){0};

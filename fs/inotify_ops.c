@@ -4,6 +4,7 @@
 
 #include "fs/entry.h"
 #include "fs/ops.h"
+#include "fs/permission.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -64,6 +65,7 @@ static struct found enter(struct fs *fs, struct inode *parent, const struct scen
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
 		f.inode = inode_dir(&fs->inodes, parent, n->name, ino);
+		permission_shown(fs, f.inode, &r);
 	} else {
 		f.inode = known_file(fs, ino);
 		if (!f.inode)
@@ -107,8 +109,12 @@ static void stat_dir(struct fs *fs, struct inode *n, struct stat *st)
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
 
 	*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | 0700, .st_nlink = 2, .st_uid = geteuid(), .st_gid = getegid()};
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && S_ISDIR(r.mode))
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && S_ISDIR(r.mode)) {
+		permission_shown(fs, n, &r);
 		attr_from_record(&r, 0, st);
+	} else {
+		permission_forget(fs, n);
+	}
 	record_done(&r);
 }
 

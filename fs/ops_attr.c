@@ -10,7 +10,6 @@
 #include "fs/permission.h"
 #include "fs/publish.h"
 #include "fs/watch_file.h"
-#include "store/acl.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -137,13 +136,19 @@ static struct attr_change requested(const struct request *rq)
 /* The file was replaced or deleted since this call has looked it up: so it was changed first, and is gone now. */
 static void set_gone(struct request *rq)
 {
-	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
+	struct inode *n = rq->inode;
+	struct attr_change a = requested(rq);
 
-	changes_of_names(rq->fs, rq->inode->ino);
-	pthread_mutex_lock(&rq->inode->file.lock);
-	file_set_attr(&rq->inode->file, &a);
-	pthread_mutex_unlock(&rq->inode->file.lock);
-	setattr_reply(rq, 0);
+	changes_of_names(rq->fs, n->ino);
+	/* Apply has checked no right. A program can still be run from a deleted file. */
+	int error = permission_check_setattr(rq, n, &a);
+	pthread_mutex_lock(&n->file.lock);
+	if (rq->uid && a.mask & SET_MODE && a.mode != mode_without_privileges(a.mode) && n->file.st.st_uid != rq->uid)
+		error = -EPERM;
+	if (!error)
+		file_set_attr(&n->file, &a);
+	pthread_mutex_unlock(&n->file.lock);
+	setattr_reply(rq, error);
 }
 
 static void setattr_done(struct request *rq, int error)
@@ -170,7 +175,7 @@ static void setattr_done(struct request *rq, int error)
 }
 
 /* Fits the command and the pending attributes of a file to each other. n->file.lock is held. */
-static void setattr_prepare(struct request *rq, struct attr_change *a, struct command *c)
+static void setattr_prepare(struct request *rq, const struct attr_change *a, struct command *c)
 {
 	struct file *f = &rq->inode->file;
 	bool chowns = a->mask == 0 || a->mask & (SET_UID | SET_GID);
@@ -178,13 +183,6 @@ static void setattr_prepare(struct request *rq, struct attr_change *a, struct co
 
 	file_stat(f, &st);
 	c->outsider = chowns && st.st_mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
-	if (a->mask == 0)
-		f->attr.mode = mode_without_privileges(f->attr.mode);
-	/* Root sees the mode that the old owner has pending. After the chown, apply would drop it. */
-	if (rq->uid == 0 && a->mask & SET_UID && f->attr.setter && f->attr.mask & ~a->mask & SET_MODE) {
-		a->mask |= SET_MODE;
-		a->mode = mode_without_privileges(f->attr.mode);
-	}
 	file_heed_attr(f, a);
 }
 
@@ -285,7 +283,7 @@ static void resize(struct request *rq, int error)
 /* Apply checks the pending attributes of a file for one user, and takes all of them or none. */
 static bool may_join(const struct attr_change *pending, uint32_t uid)
 {
-	return pending->setter == uid || (!pending->setter && !(pending->mask & (SET_MODE | SET_UID | SET_GID)));
+	return pending->setter == uid || (!pending->setter && !(pending->mask & SET_PERMISSIONS));
 }
 
 /* Those who write to a file and set its attributes mean one change, as cp -p and touch do: so they go along with the content. What others set on a file in the
@@ -302,19 +300,37 @@ static bool goes_along(const struct request *rq, bool *own)
 	return *own && alone && (n->publishing || file_pending(f));
 }
 
-/* Does the change take a stored file from its owner or its group, or give it set-ID bits? n->file.lock is held. */
-static bool changes_hands(const struct file *f, const struct attr_change *a)
-{
-	struct stat st = f->st;
+/* How a change of attributes that goes along with the content reaches the store. */
+enum route {
+	ROUTE_CLOSE, /* It takes no right from any user, and waits for the close. */
+	ROUTE_AHEAD, /* It only narrows the mode. That does no harm to the old content, so it goes alone. */
+	ROUTE_NOW    /* It is published now, with the content. */
+};
 
-	attr_change_show(a, &st);
-	bool grants = a->mask & SET_MODE && st.st_mode & (S_ISUID | S_ISGID);
-	bool group_counts = (f->st.st_mode >> 3 ^ f->st.st_mode) & 07 || acl_access(f->record.xattrs).size;
-	return grants || (st.st_uid != f->st.st_uid && f->st.st_uid != 0) || (st.st_gid != f->st.st_gid && group_counts);
+static enum route route_of(const struct permissions *now, const struct attr_change *a)
+{
+	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
+	bool group_counts = (old >> 3 ^ old) & 07 || now->acl_crc;
+	bool owner_loses = a->mask & SET_UID && a->uid != now->uid && now->uid != 0;
+	bool group_loses = a->mask & SET_GID && a->gid != now->gid && group_counts;
+	bool grants = a->mask & SET_MODE && mode & (S_ISUID | S_ISGID);
+
+	if (a->mask == SET_MODE && mode != old && !(mode & ~old))
+		return ROUTE_AHEAD;
+	return owner_loses || group_loses || grants || old & ~mode ? ROUTE_NOW : ROUTE_CLOSE;
 }
 
-/* Only a change that takes no right from any user may wait for the close. A narrower mode does no harm
- * to the old content, and goes ahead alone. Any other change is published now, with the content. */
+/* The permissions that the file has in the store; zeroed if it is not there. */
+static struct permissions stored_permissions(struct fs *fs, const struct inode *n)
+{
+	struct record r = {0};
+	bool found = n->file.version && changes_newest_record(fs, n->ino, &r) == 0;
+	const struct permissions p = found ? permissions_of(&r) : (struct permissions){0};
+
+	record_done(&r);
+	return p;
+}
+
 static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -325,49 +341,52 @@ static void setattr_file(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	if (!n->file.version && !publish_note_user(n, rq->uid)) {
-		publish_await(rq, setattr_file);
-		return;
-	}
+	bool waits = !n->file.version && !publish_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
-	bool along = goes_along(rq, &own), gone = n->file.unlinked, made = !n->file.version;
-	mode_t stored = n->file.st.st_mode & 07777, mode = a.mask & SET_MODE ? a.mode : stored;
-	bool urgent = made ? !own : changes_hands(&n->file, &a) || stored & ~mode;
-	if (!made && !gone && a.mask == SET_MODE && mode != stored && !(mode & ~stored))
-		along = false;
-	if (along)
+	bool gone = n->file.unlinked, made = !n->file.version;
+	/* A publication that is under way may change the permissions that these are compared with. */
+	waits = waits || (n->publishing && !made && a.mask & SET_PERMISSIONS);
+	enum route route = goes_along(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
+	if (route == ROUTE_CLOSE && !gone && made)
+		route = own ? ROUTE_CLOSE : ROUTE_NOW;
+	if (route == ROUTE_CLOSE && !gone && !made && a.mask & SET_PERMISSIONS) {
+		a.before = stored_permissions(rq->fs, n);
+		route = route_of(&a.before, &a);
+	}
+	if (!waits && route != ROUTE_AHEAD)
 		file_set_attr(&n->file, &a);
-	if (along && !gone)
+	if (!waits && route != ROUTE_AHEAD && !gone)
 		publish_later(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
-	if (along && urgent && !gone)
+	if (waits)
+		publish_await(rq, setattr_file);
+	else if (route == ROUTE_NOW)
 		publish_start(rq, setattr_reply);
-	else if (along)
+	else if (route == ROUTE_CLOSE)
 		setattr_reply(rq, 0);
 	else
 		setattr_submit(rq, 0);
 }
 
-/* A user's change that concerns set-ID bits must not wait for a close: the file may have another
- * owner by then. Any other change that will wait is checked by what the cluster has now. */
-static void setattr_user(struct request *rq)
+/* A user's change that concerns set-ID bits is a command of its own: the file may have another owner
+ * by the close. A change that may wait for the close is compared with what the cluster has now. */
+static void setattr_begin(struct request *rq)
 {
 	struct inode *n = rq->inode;
-	mode_t mode = rq->attr.st_mode;
+	const struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
 	struct stat st;
 	bool own;
 
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
 	bool stored = n->file.version && !n->file.unlinked;
-	bool waits = stored && goes_along(rq, &own);
+	bool along = stored && goes_along(rq, &own);
 	pthread_mutex_unlock(&n->file.lock);
-	bool grants = rq->to_set & FUSE_SET_ATTR_MODE && (mode != mode_without_privileges(mode) || (stored && mode & S_ISGID));
-	bool chowns = rq->to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID);
-	if (grants || (chowns && st.st_mode & S_ISGID))
+	bool grants = a.mask & SET_MODE && (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
+	if (rq->uid && (grants || (a.mask & (SET_UID | SET_GID) && st.st_mode & S_ISGID)))
 		publish_start(rq, setattr_submit);
-	else if (waits)
-		request_read(rq, setattr_file);
+	else if (along && (rq->uid || a.mask & SET_PERMISSIONS))
+		request_barrier(rq, setattr_file);
 	else
 		setattr_file(rq, 0);
 }
@@ -419,10 +438,8 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 		resize(rq, 0);
 	else if (empty)
 		drop_privileges(rq);
-	else if (rq->uid)
-		setattr_user(rq);
 	else
-		setattr_file(rq, 0);
+		setattr_begin(rq);
 }
 
 /* --- the rest --- */

@@ -133,6 +133,18 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
 
+/* The kernel may show new permissions with old content, which those of its own time still guard. */
+static int permission_check_version(const struct request *rq, struct inode *n, unsigned want)
+{
+	struct record r = {0};
+	int error = file_record(&n->file, rq->fs->mvcc, &r);
+
+	if (!error)
+		error = permission_check(rq, n, &r, want & ~(unsigned)W_OK);
+	record_done(&r);
+	return error;
+}
+
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
@@ -140,6 +152,8 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 
 	if (!error)
 		error = permission_check(rq, n, &r, want);
+	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
+		error = permission_check_version(rq, n, want);
 	/* The kernel would run the program with the set-ID bits and the owner that it has cached. */
 	if (!error && want & X_OK && !permission_stands(rq, n, &r)) {
 		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;

@@ -12,13 +12,13 @@ void attr_drop_privileges(const struct command *c, struct record *r)
 	r->mode = mode_without_privileges(r->mode) & ~(uint32_t)(c->outsider ? S_ISGID : 0);
 }
 
-static void set_owner(const struct command *c, struct record *r)
+static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 {
-	if (!(c->set_mask & (SET_UID | SET_GID)))
+	if (!(mask & (SET_UID | SET_GID)))
 		return;
-	if (c->set_mask & SET_UID)
+	if (mask & SET_UID)
 		r->uid = c->set_uid;
-	if (c->set_mask & SET_GID)
+	if (mask & SET_GID)
 		r->gid = c->set_gid;
 	/* Root is treated like others, as on Linux's own file systems. */
 	if (!S_ISDIR(r->mode))
@@ -34,20 +34,20 @@ static void set_mode(const struct command *c, struct change *at, bool setgid)
 		plan_set_xattrs(at, &xattrs);
 }
 
-void attr_set(struct plan *p, const struct command *c, struct change *at)
+void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at)
 {
 	struct record *r = &at->record;
 	bool setgid = at->created || rights_may_setgid(c, r);
-	set_owner(c, r);
-	if (c->set_mask & SET_MODE)
+	set_owner(c, mask, r);
+	if (mask & SET_MODE)
 		set_mode(c, at, setgid);
-	if (c->set_mask & SET_ATIME)
+	if (mask & SET_ATIME)
 		r->atime_ns = c->atime_ns;
-	if (c->set_mask & SET_ATIME_NOW)
+	if (mask & SET_ATIME_NOW)
 		r->atime_ns = p->clock_ns;
-	if (c->set_mask & SET_MTIME)
+	if (mask & SET_MTIME)
 		r->mtime_ns = c->mtime_ns;
-	if (c->set_mask & SET_MTIME_NOW)
+	if (mask & SET_MTIME_NOW)
 		r->mtime_ns = p->clock_ns;
 }
 
@@ -77,7 +77,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 	/* truncate(2) sets the times even where it leaves the size. */
 	if (c->set_mask & SET_SIZE)
 		content_changed(c, &at->record);
-	attr_set(p, c, at);
+	attr_set(p, c, c->set_mask, at);
 	return 0;
 }
 

@@ -54,8 +54,8 @@ int name_removable(const struct command *c, const struct change *parent, const s
 /* The key gets this content, borrowed until plan_commit; a key that was not there is made, with the directories above it. It is attached to the
  * lease (-ENOENT if there is none), or with 0 to none. */
 int put_whole(struct plan *p, const struct command *c, struct span key, struct span value, uint64_t lease);
-/* Sets what c->set_mask says, SET_SIZE aside. */
-void attr_set(struct plan *p, const struct command *c, struct change *at);
+/* Sets the command's attributes that `mask` names, SET_SIZE aside. */
+void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at);
 /* Takes away the set-ID bits that a write or a chown by the command's caller ends. */
 void attr_drop_privileges(const struct command *c, struct record *r);
 /* -EISDIR for a directory, -EINVAL for what else has no content. */

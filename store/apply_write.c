@@ -160,27 +160,37 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size : 0;
 }
 
-/* The user who set attributes may have lost the file since. Then the content lands without them,
- * unless it would show to users whom the new mode was to keep out (-EPERM). */
-static int attributes_allowed(const struct command *c, const struct change *at, bool *out)
+/* Returns the attributes of the command that still count. They have waited for a close: their setter
+ * may have lost the file since, and other callers may have set the same attributes later. */
+static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
-	*out = at->created || rights_may_own(c, &at->record);
-	return !*out && c->set_mask & SET_MODE && at->record.mode & ~c->mode & 044 ? -EPERM : 0;
+	const struct permissions now = permissions_of(&at->record), *before = &c->before;
+	uint32_t set = c->set_mask & ~(uint32_t)SET_SIZE;
+	if (at->created)
+		return set;
+	if (!rights_may_own(c, &at->record))
+		return 0;
+	if (before->ino == 0)
+		return set;
+	if (now.mode != before->mode || now.acl_crc != before->acl_crc)
+		set &= ~(uint32_t)SET_MODE;
+	if (now.uid != before->uid)
+		set &= ~(uint32_t)SET_UID;
+	return now.gid != before->gid ? set & ~(uint32_t)SET_GID : set;
 }
 
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->truncate_to, .extend_to = c->extend_to, .append = c->write_flags & WRITE_APPEND};
 	struct change *at;
-	bool wrote, sets;
+	bool wrote;
 	int err = plan_check_fence(p, c);
 	if (err < 0)
 		return err;
 	err = write_target(p, c, &at);
 	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
 		return err;
-	if ((err = attributes_allowed(c, at, &sets)) < 0)
-		return err;
+	uint32_t set = attributes_left(c, at);
 	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
 	if (p->merged && c->truncate_to != COMMAND_NO_TRUNCATE)
 		e.kept = appended_since(c, &at->record);
@@ -188,8 +198,7 @@ int apply_write(struct plan *p, const struct command *c)
 		return err;
 	p->target = at;
 	plan_unreserve_own(p, c);
-	p->merged |= !sets;
-	uint32_t set = sets ? c->set_mask & ~(uint32_t)SET_SIZE : 0;
+	p->merged |= set != (c->set_mask & ~(uint32_t)SET_SIZE);
 	if (!wrote && set == 0)
 		return 0;
 	plan_update(p, at);
@@ -198,8 +207,7 @@ int apply_write(struct plan *p, const struct command *c)
 	/* To cut a file that was there is to change it, as for ftruncate(2), even where it leaves the size. */
 	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
-	if (sets)
-		attr_set(p, c, at);
+	attr_set(p, c, set, at);
 	/* A user's new file has met another of its name, whose owner or group may be more powerful. */
 	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);

@@ -39,7 +39,8 @@
  *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
- *           rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl
+ *           rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl;
+ *           in a WRITE that sets mode, owner or group: the permissions `before`
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to its end
@@ -282,6 +283,8 @@ static void encode_checks(struct writer *w, const struct command *c)
 	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1));
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
 		writer_bytes(w, c->acl.data, c->acl.size);
+	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
+		permissions_encode(w, &c->before);
 }
 
 /* The end of a lease may undo a publish, which needs room. Versions that know no authors do not know that field either. */
@@ -503,6 +506,8 @@ static void decode_checks(struct reader *r, struct command *c)
 	c->shared = flags & 2;
 	if (c->write_flags & WRITE_NUMBERED)
 		c->acl = reader_bytes(r, ACL_BYTES_MAX);
+	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
+		permissions_decode(r, &c->before);
 }
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)

@@ -54,6 +54,8 @@ enum command_set {
 	SET_MTIME_NOW = 128
 };
 
+#define SET_PERMISSIONS (SET_MODE | SET_UID | SET_GID)
+
 enum command_write_flag {
 	WRITE_CREATE = 1,  /* make the file if it is not there */
 	WRITE_EXCL = 2,    /* ... and fail with -EEXIST if it is */
@@ -195,6 +197,9 @@ struct command {
 	bool shared;
 	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or nothing. */
 	struct span acl;
+	/* WRITE: the file's permissions when its writer set mode, owner or group. A field that differs by
+	 * now was set later by another caller, and stays. Zeroed: the command's values count. */
+	struct permissions before;
 };
 
 /* The user whom the command is charged to. The daemon publishes as root what a user has only set

@@ -22,6 +22,24 @@ struct permissions permissions_of(const struct record *r)
 	return (struct permissions){r->ino, r->uid, r->gid, r->mode, crc};
 }
 
+void permissions_encode(struct writer *w, const struct permissions *p)
+{
+	writer_u64(w, p->ino);
+	writer_u32(w, p->uid);
+	writer_u32(w, p->gid);
+	writer_u32(w, p->mode);
+	writer_u32(w, p->acl_crc);
+}
+
+void permissions_decode(struct reader *r, struct permissions *out)
+{
+	out->ino = reader_u64(r);
+	out->uid = reader_u32(r);
+	out->gid = reader_u32(r);
+	out->mode = reader_u32(r);
+	out->acl_crc = reader_u32(r);
+}
+
 bool permissions_equal(const struct permissions *a, const struct permissions *b)
 {
 	bool owners = a->uid == b->uid && a->gid == b->gid;
@@ -86,14 +104,8 @@ void rights_encode(struct writer *w, const struct rights *rights)
 	for (uint8_t i = 0; i < c->groups_count; i++)
 		writer_u32(w, c->groups[i]);
 	writer_u8(w, rights->cached_count);
-	for (uint8_t i = 0; i < rights->cached_count; i++) {
-		const struct permissions *p = &rights->cached[i];
-		writer_u64(w, p->ino);
-		writer_u32(w, p->uid);
-		writer_u32(w, p->gid);
-		writer_u32(w, p->mode);
-		writer_u32(w, p->acl_crc);
-	}
+	for (uint8_t i = 0; i < rights->cached_count; i++)
+		permissions_encode(w, &rights->cached[i]);
 }
 
 /* Reads a u8, and fails the reader if it is above `max`. */
@@ -118,12 +130,6 @@ void rights_decode(struct reader *r, struct rights *out)
 	for (uint8_t i = 0; i < c->groups_count; i++)
 		c->groups[i] = reader_u32(r);
 	out->cached_count = rights_read_small(r, RIGHTS_CACHED_MAX);
-	for (uint8_t i = 0; i < out->cached_count; i++) {
-		struct permissions *p = &out->cached[i];
-		p->ino = reader_u64(r);
-		p->uid = reader_u32(r);
-		p->gid = reader_u32(r);
-		p->mode = reader_u32(r);
-		p->acl_crc = reader_u32(r);
-	}
+	for (uint8_t i = 0; i < out->cached_count; i++)
+		permissions_decode(r, &out->cached[i]);
 }

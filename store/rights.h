@@ -47,6 +47,8 @@ struct rights {
 uint32_t mode_without_privileges(uint32_t mode);
 
 struct permissions permissions_of(const struct record *r);
+void permissions_encode(struct writer *w, const struct permissions *p);
+void permissions_decode(struct reader *r, struct permissions *out);
 bool permissions_equal(const struct permissions *a, const struct permissions *b);
 
 /* Is the caller known to be in the group? */

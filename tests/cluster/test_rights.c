@@ -124,17 +124,68 @@ static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
 	expect_there("f", "aew", 0, 0600);
 }
 
-static void content_does_not_land_without_the_mode_that_hides_it(void)
+static void a_pending_mode_does_not_undo_a_later_one(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "n", 1));
+	works(fchmod(fd, 0644));
+	works(fchown(fd, ALICE, ALICE));
+	put_there("f", "secret", 0, 0600);
+	works(close(fd));
+	expect_there("f", "necret", 0, 0600);
+}
+
+static void a_mode_that_changes_nothing_here_closes_the_file_all_the_same(void)
+{
+	put_there("f", "old", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "n", 1));
+	put_there("f", "new", 0, 0666);
+	works(fchmod(fd, 0600));
+	as_alice();
+	equal(try_open(there("f"), O_RDONLY), -EACCES);
+}
+
+static void an_old_owners_pending_mode_costs_root_no_write(void)
 {
 	put_there("f", "old", ALICE, 0600);
+	int roots = (int)works(open(here("f"), O_WRONLY));
 	as_alice();
 	int fd = (int)works(open(here("f"), O_WRONLY));
-	works(write(fd, "secret", 6));
+	works(write(fd, "a", 1));
 	works(fchmod(fd, 0700));
-	put_there("f", "old", BOB, 0644);
+	put_there("f", "new", 0, 0644);
+	works(fchown(roots, 0, 0));
+	works(pwrite(roots, "r", 1, 1));
+	works(fsync(roots));
+	expect_there("f", "arw", 0, 0644);
+}
+
+static void a_deleted_file_of_root_gets_no_mode_from_a_user(void)
+{
 	as_alice();
-	refused(EPERM, close(fd));
-	expect_there("f", "old", BOB, 0644);
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0666));
+	works(write(fd, "a", 1));
+	put_there("f", "", 0, 0666);
+	as_alice();
+	works(fsync(fd));
+	works(unlink(there("f")));
+	holds(fchmod(fd, 04755) < 0);
+	struct stat st;
+	works(fstat(fd, &st));
+	equal(st.st_mode & S_ISUID, 0);
+}
+
+static void a_wider_mode_does_not_open_the_content_before_it(void)
+{
+	put_there("f", "secret", 0, 0622);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "public text", 0, 0666);
+	as_alice();
+	works(futimens(fd, NULL));
+	holds(!file_is(through(fd), "secret"));
 }
 
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
@@ -591,7 +642,11 @@ int main(void)
 		TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
 		TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
 		TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
-		TEST(content_does_not_land_without_the_mode_that_hides_it),
+		TEST(a_pending_mode_does_not_undo_a_later_one),
+		TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
+		TEST(an_old_owners_pending_mode_costs_root_no_write),
+		TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
+		TEST(a_wider_mode_does_not_open_the_content_before_it),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
