@@ -108,12 +108,10 @@ int file_load_record(struct file *f, struct mvcc *m)
 
 void file_hold_for(struct file *f, uint32_t uid)
 {
-	if (uid == 0)
+	if (uid == f->holder)
 		return;
-	pthread_mutex_lock(&f->lock);
 	f->holder = uid;
 	record_hold_for(&f->record, uid);
-	pthread_mutex_unlock(&f->lock);
 }
 
 void file_unload(struct file *f)
@@ -287,6 +285,14 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 	f->attr.mask &= pending;
 }
 
+void file_keep_ctime(struct file *f, int64_t ctime_ns)
+{
+	pthread_mutex_lock(&f->lock);
+	if (is_changed(f) && f->changed_ns <= ctime_ns)
+		f->changed_ns = ctime_ns + 1;
+	pthread_mutex_unlock(&f->lock);
+}
+
 void file_freeze(struct file *f)
 {
 	f->sent = f->written;
@@ -401,7 +407,8 @@ void file_stand_for(struct file *f, struct record *r)
 		file_keep_record(f, r);
 	else
 		record_done(r);
-	record_hold_for(&f->record, f->holder);
+	if (f->holder)
+		record_hold_for(&f->record, f->holder);
 	*r = (struct record){0};
 }
 

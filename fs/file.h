@@ -35,7 +35,7 @@ struct file {
 	struct budget_part part;    /* as it was counted last */
 	struct attr_change sent_attr;
 	struct attr_change attr;
-	uint32_t holder; /* the last user other than root who opened it (record_hold_for); 0: none */
+	uint32_t holder; /* the user who is charged for the open version (record_hold_for) */
 	uint32_t sent_writer;
 	uint32_t writer; /* a user other than root who changed the content: set-user-ID goes. 0: none */
 	bool outsider;   /* such a user is not in the file's group: set-group-ID goes in any case */
@@ -58,7 +58,7 @@ int file_load_record(struct file *f, struct mvcc *m);
 /* The record of what the file stands for, in *out, whether it is loaded or not. Of a file that is not in the store yet it has owner, mode and xattrs, and no
  * revisions. No lock. -ESTALE as above. */
 int file_record(struct file *f, struct mvcc *m, struct record *out);
-/* A user has opened the file, and is charged if the version outlives its name. No lock. */
+/* This user has the file open, and is charged if the version outlives its name. */
 void file_hold_for(struct file *f, uint32_t uid);
 /* Nobody has the file open any more. */
 void file_unload(struct file *f);
@@ -88,6 +88,10 @@ void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);
 /* The store is told of `a` now, and of what is pending later: that is not to undo it. Nothing else becomes pending. */
 void file_heed_attr(struct file *f, const struct attr_change *a);
+
+/* The store has given the file this ctime. What is pending gets a later one, which then stays when it
+ * is published. No lock. */
+void file_keep_ctime(struct file *f, int64_t ctime_ns);
 
 /* Everything pending becomes `sent`, which is empty. */
 void file_freeze(struct file *f);

@@ -87,6 +87,42 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 	return -ENFILE;
 }
 
+/* n->file.lock is held. */
+static void charge_holder(struct inode *n)
+{
+	const struct handle *user = LIST_FIRST(&n->of_users);
+
+	file_hold_for(&n->file, user && !n->of_root ? user->uid : 0);
+}
+
+void handle_hold(struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	h->holds = true;
+	if (h->uid)
+		LIST_INSERT_HEAD(&n->of_users, h, of_users);
+	else
+		n->of_root++;
+	charge_holder(n);
+	pthread_mutex_unlock(&n->file.lock);
+}
+
+/* The inode's file.lock is held. */
+static void end_hold(struct handle *h)
+{
+	if (!h->holds)
+		return;
+	if (h->uid)
+		LIST_REMOVE(h, of_users);
+	else
+		h->inode->of_root--;
+	/* The last handle gives the version up altogether. */
+	if (h->inode->handles > 1)
+		charge_holder(h->inode);
+}
+
 void handle_close(struct fs *fs, struct handle *h)
 {
 	struct inode *n = h->inode;
@@ -99,6 +135,7 @@ void handle_close(struct fs *fs, struct handle *h)
 	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
 		pthread_mutex_lock(&n->file.lock);
 		remove_writing(h);
+		end_hold(h);
 		n->writers -= h->writes;
 		n->executors -= h->executes;
 		/* Whoever wrote it has been told. */

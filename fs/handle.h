@@ -24,6 +24,8 @@ struct handle {
 	struct budget_part part; /* of fs->open_budget */
 
 	/* under the inode's file.lock */
+	bool holds; /* handle_hold has counted it */
+	LIST_ENTRY(handle) of_users;
 	struct handle *writing_next;
 	struct handle **writing_at; /* in inode->writing; NULL: it was opened for reading */
 
@@ -48,6 +50,9 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 /* Makes it a handle of this user, and charges the user for it and its text. -ENFILE: the user has
  * too much open, and the handle is closed. */
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
+/* The handle of a file keeps its version in the store. Root is charged for that while it has the
+ * file open, and else a user who has. */
+void handle_hold(struct handle *h);
 /* The kernel has released it. */
 void handle_close(struct fs *fs, struct handle *h);
 /* The end of the file system: those whose RELEASE the kernel did not send any more. No other thread is left. */

@@ -20,6 +20,7 @@
 #include "fs/path.h"
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
 /* The memory for inodes that users other than root share. */
@@ -106,7 +107,9 @@ struct inode {
 	_Atomic uint32_t bytes;
 	struct budget_part charged;
 
-	struct handle *writing; /* those that were opened for writing, under file.lock */
+	LIST_HEAD(, handle) of_users; /* the open files of users other than root, under file.lock */
+	uint32_t of_root;             /* how many root has open, under file.lock */
+	struct handle *writing;       /* those that were opened for writing, under file.lock */
 
 	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };

@@ -166,6 +166,7 @@ static void setattr_done(struct request *rq, int error)
 		request_error(rq, error);
 	} else if (rq->inode->kind == INODE_FILE) {
 		changes_made_here(rq->fs, rq->inode, &rq->op.result.attr);
+		file_keep_ctime(&rq->inode->file, rq->op.result.attr.ctime_ns);
 		setattr_reply(rq, 0);
 	} else {
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);

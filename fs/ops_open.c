@@ -54,7 +54,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		error = handle_charge(rq->fs, *out, rq->uid);
 	if (error)
 		return error;
-	file_hold_for(&n->file, rq->uid);
+	handle_hold(*out);
 	if (n->kind != INODE_FILE)
 		return 0;
 	if (!n->file.version && !publish_note_user(n, rq->uid)) {

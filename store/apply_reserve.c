@@ -7,6 +7,15 @@
 /* How often, by their number, the table is searched for dead reservations that nobody meets by their key. */
 #define SWEEP_EVERY 64u
 
+/* A reservation counts once more for each so many bytes of its key, so that all take at most 2 MiB. */
+#define WEIGHT_BYTES 256u
+
+/* Before format 4, each reservation counts once. */
+static uint32_t weight(const struct plan *p, size_t key_size)
+{
+	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
+}
+
 static bool is_live(const struct plan *p, uint32_t slot)
 {
 	return reservation_is_live(&p->reservations->slots[slot], p->sessions, p->time_ns);
@@ -58,7 +67,7 @@ static void move(struct plan *p, uint32_t slot, struct span from, struct span to
 {
 	struct span key = p->reservations->slots[slot].key;
 	size_t rest = key.size - from.size;
-	if (to.size + rest > MVCC_KEY_MAX) {
+	if (to.size + rest > MVCC_KEY_MAX || weight(p, to.size + rest) > weight(p, key.size)) {
 		writer_u32(&p->unreserved, slot);
 		return;
 	}
@@ -99,7 +108,7 @@ void plan_commit_reserved(struct plan *p)
 }
 
 /* Ends those that are dead. Is there room for one more of this user among those that stay? */
-static bool sweep(struct plan *p, uint32_t uid)
+static bool sweep(struct plan *p, uint32_t uid, uint32_t more)
 {
 	const struct reservations *all = p->reservations;
 	uint32_t left = 0, own = 0;
@@ -107,13 +116,14 @@ static bool sweep(struct plan *p, uint32_t uid)
 		if (!all->slots[slot].key.data)
 			continue;
 		if (is_live(p, slot)) {
-			left++;
-			own += all->slots[slot].uid == uid;
+			uint32_t counts = weight(p, all->slots[slot].key.size);
+			left += counts;
+			own += all->slots[slot].uid == uid ? counts : 0;
 		} else {
 			writer_u32(&p->unreserved, slot);
 		}
 	}
-	return share_allows(uid, own, left, RESERVATIONS_MAX, 1);
+	return share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
 static int reserve(struct plan *p, const struct command *c)
@@ -124,9 +134,10 @@ static int reserve(struct plan *p, const struct command *c)
 	if (err < 0)
 		return err;
 	uint32_t count = p->reservations->count;
-	/* There is room if there would be with all of them this user's. */
-	bool roomy = share_allows(c->uid, count, count, RESERVATIONS_MAX, 1);
-	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) && !sweep(p, c->uid))
+	uint32_t most = count * weight(p, MVCC_KEY_MAX), more = weight(p, c->key.size);
+	/* Fast path: assume that all reservations are this user's, and have the longest keys. */
+	bool roomy = share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
+	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) && !sweep(p, c->uid, more))
 		return -EBUSY;
 	plan_unreserve(p, c->key);
 	p->reserve = c;

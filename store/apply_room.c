@@ -33,11 +33,14 @@ static uint64_t room_history_made(const struct plan_cost *cost)
 	return (uint64_t)MAX(made, 0) + 2 * room_tombstones(cost);
 }
 
-/* Deleting is how one makes room, so it needs none. The disks keep room for all tombstones. */
-static bool room_only_deletes(const struct plan_cost *cost)
+/* Deleting is how one makes room, so it needs none. The disks keep room for all tombstones.
+ * Emptying a file counts as deleting. Cutting it shorter does not, as that can be done many times. */
+static bool room_only_deletes(const struct plan *p)
 {
+	const struct plan_cost *cost = &p->cost;
+	bool ends = cost->freed_names > 0 || (p->target && (p->target->record.size == 0 || p->target->attributes));
 	bool small = cost->records - cost->touches <= cost->freed_names + DELETION_EXTRA_BYTES;
-	return cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
+	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
 }
 
 static bool room_is_within(uint64_t bytes, uint64_t most)
@@ -82,7 +85,7 @@ int plan_room(struct plan *p, const struct command *c)
 	if (!p->budget || plan_is_empty(p))
 		return 0;
 	plan_each_change(p, plan_cost_change);
-	if (room_only_deletes(cost)) {
+	if (room_only_deletes(p)) {
 		/* Nobody could end a lease in smaller steps. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;

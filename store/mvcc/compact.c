@@ -323,9 +323,11 @@ static void judge_block(struct pruning *p, uint64_t end, bool newest)
 	bool needed = b->id.main > p->task.bound || (p->task.bound != ENDED && (newest || end > p->task.bound));
 	/* With nothing before it a hole says what no block at all says. */
 	bool idle = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
+	/* A record that was read has a copy of its attributes, so a hold keeps only content. */
+	bool content = b->id.block < XATTR_BLOCK_FIRST;
 	if (idle)
 		needed = false;
-	else if (!needed && holds_between(&p->m->holds, b->id.ino, b->id.main, end)) {
+	else if (!needed && content && holds_between(&p->m->holds, b->id.ino, b->id.main, end)) {
 		c->to.spared = true;
 		needed = true;
 	}

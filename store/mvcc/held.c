@@ -44,7 +44,7 @@ static enum hold_part held_part(struct mvcc *m, const struct record *r)
 
 void record_hold_for(const struct record *r, uint32_t uid)
 {
-	if (r->hold && uid != 0)
+	if (r->hold)
 		hold_assign(r->hold, uid, held_part(hold_context(r->hold), r));
 }
 

@@ -63,6 +63,10 @@ struct writing {
 	bool urgent;           /* worth a commit, though nothing is in the buffer */
 };
 
+/* Large extended attributes lie in the last blocks of their inode (xattr_blocks.c). */
+#define XATTR_BLOCKS ((MVCC_XATTRS_MAX + MVCC_BLOCK_BYTES - 1) / MVCC_BLOCK_BYTES)
+#define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
+
 struct mvcc {
 	struct backend
 		*backend; /* another one once a snapshot has replaced the store: taken under the lock, then kept by its transactions */

@@ -9,9 +9,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define XATTR_BLOCKS ((MVCC_XATTRS_MAX + MVCC_BLOCK_BYTES - 1) / MVCC_BLOCK_BYTES)
-#define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
-
 /* A hole and a missing block are the same here, because compaction deletes holes at any time. */
 static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
 {

@@ -11,6 +11,7 @@
 #include <sys/fsuid.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -185,6 +186,30 @@ static void deleted_files_that_are_open_count_towards_the_share(void **state)
 	}
 }
 
+static uint64_t free_bytes(void)
+{
+	struct statvfs st;
+	assert_int_equal(statvfs(".", &st), 0);
+	return st.f_bfree * st.f_frsize;
+}
+
+static void a_user_does_not_pay_for_what_only_root_keeps_open(void **state)
+{
+	(void)state;
+	up("quota=8M", NULL);
+	assert_int_equal(put_as(0, "lib", 2 * MIB), 0);
+	int kept = open("lib", O_RDONLY | O_CLOEXEC);
+	setfsuid(USER);
+	assert_int_equal(try_open("lib", O_RDONLY), 0);
+	setfsuid(0);
+	assert_int_equal(unlink("lib"), 0);
+	assert_in_range(free_bytes(), 5 * MIB, 6 * MIB);
+	assert_int_equal(put_as(USER, "a", MIB), 0);
+	assert_int_equal(put_as(USER, "b", MIB), 0);
+	assert_int_equal(put_as(USER, "c", MIB / 4), 0);
+	close(kept);
+}
+
 static bool is_stale(void *ctx)
 {
 	char byte;
@@ -221,6 +246,7 @@ int main(void)
 		STORY(a_user_who_works_alone_is_slowed_and_never_refused),
 		STORY(history_that_an_unconfirmed_publish_keeps_has_a_limit),
 		STORY(deleted_files_that_are_open_count_towards_the_share),
+		STORY(a_user_does_not_pay_for_what_only_root_keeps_open),
 		STORY(a_reader_cannot_fill_the_store_with_old_versions_of_root),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -385,6 +385,56 @@ static void an_open_version_counts_for_its_reader_once_the_file_gives_it_up(void
 	record_done(&b);
 }
 
+static void an_open_version_keeps_no_attributes(void **state)
+{
+	struct world *w = *state;
+	struct record held[16];
+	for (size_t i = 0; i < 16; i++) {
+		put_size(w, "f", MVCC_INLINE_MAX + 1);
+		set_attribute(w, "f", "user.a", bytes_of(60000));
+		held[i] = open_as(w, "f", 0, USER);
+		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
+	}
+	put_size(w, "last", 1);
+	compact_all(w);
+	for (int i = 0; i < 10000 && (stats_of(w).compacted < mvcc_compact_revision(w->m) || stats_of(w).used_bytes > 400 * KIB); i++) {
+		assert_int_equal(mvcc_flush(w->m), 0);
+		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+	}
+	uint64_t used = stats_of(w).used_bytes;
+	for (size_t i = 0; i < 16; i++)
+		record_done(&held[i]);
+	assert_in_range(used, 1, 400 * KIB);
+}
+
+static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
+{
+	struct world *w = *state;
+	const struct command_budget none = {.written_max = 1};
+	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 3 * MVCC_BLOCK_BYTES, .budget = none),
+		-ENOSPC);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 0, .budget = none), 0);
+}
+
+static void a_long_reserved_name_counts_as_several(void **state)
+{
+	struct world *w = *state;
+	char key[MVCC_KEY_MAX + 1];
+	int count = 0;
+	for (size_t i = 0; i < 4000; i++)
+		key[i] = i % 200 == 199 ? '/' : 'x';
+	snprintf(key + 4000, 16, "first");
+	put_size(w, key, 1);
+	w->uid = USER;
+	do
+		snprintf(key + 4000, 16, "%d", count++);
+	while (CHECKED(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
+	assert_int_equal(w->out.result.error, -EBUSY);
+	assert_in_range(count, 120, 130);
+}
+
 static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
 {
 	static const char *const names[] = {"d/root", "d/most", "d/less"};
@@ -428,6 +478,9 @@ int main(void)
 		STORY(the_blocks_of_attributes_go_when_nothing_needs_them),
 		STORY(old_commands_store_what_they_did_and_new_ones_convert_it),
 		STORY(an_open_version_counts_for_its_reader_once_the_file_gives_it_up),
+		STORY(an_open_version_keeps_no_attributes),
+		STORY(a_file_is_not_cut_in_steps_beyond_the_budget),
+		STORY(a_long_reserved_name_counts_as_several),
 		STORY(the_user_who_holds_the_most_loses_the_old_versions),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
