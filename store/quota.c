@@ -205,10 +205,13 @@ bool quota_awaits_compaction(struct store *s, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
 	uint64_t capacity = atomic_load(&s->room_capacity);
-	uint64_t on_disks = beyond(room_written_max(s, uid), apply_written(s->apply));
+	uint64_t written = apply_written(s->apply), on_disks = beyond(room_written_max(s, uid), written);
 	mvcc_stats(s->mvcc, &stats);
 	/* A large write is in the store twice for a moment. */
 	bytes = 2 * bytes + atomic_load(&s->room_staged);
+	/* After a burst, only the next look at the disks tells whether history can make room. */
+	if (bytes > on_disks && written != atomic_load(&s->room_written_last))
+		return true;
 	bool fits = quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;
 	return !fits && quota_needs_compaction(s, &stats);
 }

@@ -101,7 +101,8 @@ static void root_removes_hard_links_whose_history_exceeds_the_disk(void **state)
 		assert_int_equal(link("f", path("%d", i)), 0);
 	assert_int_equal(put_as(USER, "f", 4000), 0);
 	for (int i = 0; i < 100; i++)
-		assert_int_equal(unlink(path("%d", i)), 0);
+		if (unlink(path("%d", i)) != 0)
+			cluster_fail("unlink of name %d: %s", i, strerror(errno));
 }
 
 static void attributes_count_towards_the_share(void **state)
