@@ -287,7 +287,7 @@ void housekeeping_heard(struct store *s, uint64_t from, struct span payload);
 
 /* --- quota.c: what a command may take --- */
 
-/* Sets c->budget by the command's type and user. */
+/* Sets c->budget by the command's type and user, and c->quota and c->room. */
 void quota_stamp_budget(struct store *s, struct command *c);
 /* -ENOSPC if a stamped command that is not `checked` seems to exceed its budget. */
 int quota_admit_unchecked(struct store *s, const struct command *c);
@@ -312,6 +312,7 @@ struct throttle_need {
 	uint64_t content; /* in the log and in the store */
 	uint64_t records; /* in the store alone */
 	uint32_t uid;
+	bool draft; /* a step of a draft: even the small last one needs the room of the log */
 };
 /* May the write go on now? If so, it is counted. Any thread. */
 bool throttle_passes(struct store *s, const struct throttle_need *need);

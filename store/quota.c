@@ -167,6 +167,8 @@ void quota_stamp_budget(struct store *s, struct command *c)
 	uint64_t written = apply_written(s->apply);
 	mvcc_stats(s->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&s->room_capacity);
+	c->quota = store_quota(s, 0);
+	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
 	c->budget = (struct command_budget){
 		.live_max = c->type == COMMAND_LEASE_REVOKE ? 0 : quota_live_max(s, &stats, command_payer(c)),
 		.shared = quota_shared(s, &stats, command_payer(c)),

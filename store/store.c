@@ -514,8 +514,6 @@ static void store_stamp(struct store *s, struct command *c)
 	bool named = a->known;
 	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
-	c->quota = store_quota(s, 0);
-	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
 	c->checked = format >= MVCC_FORMAT_CHECKS;
 	if (dates_files(c) || c->type == COMMAND_LEASE_REVOKE)
 		quota_stamp_budget(s, c);
@@ -527,12 +525,11 @@ static void store_stamp(struct store *s, struct command *c)
 	memcpy(a->node, s->author_node, sizeof(a->node));
 }
 
-/* A draft keeps history, and is paced by its client. */
 static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
 {
-	if (!dates_files(c) || c->type == COMMAND_DRAFT)
+	if (!dates_files(c))
 		return false;
-	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), command_payer(c)};
+	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), command_payer(c), c->type == COMMAND_DRAFT};
 	return !throttle_passes(s, need);
 }
 

@@ -22,10 +22,10 @@ struct throttled {
 	int64_t until_ns;
 };
 
-static bool throttle_awaits_log(struct store *s, uint64_t bytes, uint32_t uid)
+static bool throttle_awaits_log(struct store *s, const struct throttle_need *need)
 {
-	uint64_t taken = atomic_load(&s->log_taken);
-	if (!atomic_load(&s->room_known) || (uid == 0 && bytes <= SMALL_BYTES))
+	uint64_t taken = atomic_load(&s->log_taken), bytes = need->content;
+	if (!atomic_load(&s->room_known) || (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
 		return false;
 	bool too_much = taken + bytes > atomic_load(&s->own_disk_free_bytes) / LOG_PART;
 	return atomic_load(&s->log_is_long) || (taken > SMALL_BYTES && too_much);
@@ -33,9 +33,10 @@ static bool throttle_awaits_log(struct store *s, uint64_t bytes, uint32_t uid)
 
 bool throttle_passes(struct store *s, const struct throttle_need *need)
 {
-	if (throttle_awaits_log(s, need->content, need->uid))
+	if (throttle_awaits_log(s, need))
 		return false;
-	if (quota_awaits_compaction(s, need->content + need->records, need->uid))
+	/* A draft may keep the history that compaction would have to delete. */
+	if (!need->draft && quota_awaits_compaction(s, need->content + need->records, need->uid))
 		return false;
 	atomic_fetch_add(&s->log_taken, need->content);
 	return true;
