@@ -36,9 +36,9 @@ int changes_newest_record(struct fs *fs, uint64_t ino, struct record *r)
 
 bool changes_is_deleted(struct fs *fs, const struct inode *n)
 {
-	char key[MVCC_KEY_MAX];
+	struct rev stored;
 
-	return n->kind == INODE_FILE && mvcc_key_of(fs->mvcc, n->ino, key) == -ENOENT;
+	return n->kind == INODE_FILE && mvcc_look_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
 }
 
 /* n->file.lock is held. */

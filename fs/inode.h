@@ -111,7 +111,8 @@ struct inode {
 	uint32_t of_root;             /* how many root has open, under file.lock */
 	struct handle *writing;       /* those that were opened for writing, under file.lock */
 
-	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
+	_Atomic uint64_t checked; /* of a directory. permission_check_found owns it */
+	uint64_t spared_ino;      /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };
 
 struct inodes {

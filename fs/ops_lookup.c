@@ -117,7 +117,7 @@ static bool has_waited(struct request *rq)
  * for the last name of mkdir(2). There the answer is what the caller would get by the path. */
 static int lookup_check(struct request *rq, uint64_t revision, int found)
 {
-	int error = permission_check_dir(rq, rq->inode, revision, X_OK);
+	int error = found == 0 ? permission_check_found(rq, rq->inode, revision) : permission_check_dir(rq, rq->inode, revision, X_OK);
 
 	if (error == -ESTALE && (found == -ENOENT || permission_has_rewalked(rq, rq->inode)))
 		rq->by_path = permission_reaches(rq, rq->inode, X_OK);

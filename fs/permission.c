@@ -112,17 +112,13 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
  * It does not stand if the permissions have changed since `since_ns`. */
 static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns, struct record *r)
 {
-	char key[MVCC_KEY_MAX];
-	uint64_t ino;
 	struct rev stored;
 
 	if (rq->uid == 0 || !n->file.version)
 		return -ENOENT;
 	uint64_t version = n->file.version;
 	bool settled = permission_cached(rq->fs, n, since_ns).ino != 0;
-	int size = mvcc_key_of(rq->fs->mvcc, n->ino, key);
-	bool found = size >= 0 && mvcc_look(rq->fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
-	if (found && ino == n->ino && stored.main == version && settled)
+	if (settled && mvcc_look_inode(rq->fs->mvcc, n->ino, &stored) == 0 && stored.main == version)
 		return -ENOENT;
 	int error = changes_newest_record(rq->fs, n->ino, r);
 	if (error != -ENOENT)
@@ -251,6 +247,21 @@ int permission_check_dir(const struct request *rq, struct inode *n, uint64_t rev
 	const struct span key = {text, (size_t)size};
 	int error = permission_check_at(rq, n, key, revision, want);
 	return error || rq->uid == 0 ? error : permission_check_above(rq, n, key);
+}
+
+int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision)
+{
+	struct fs *fs = rq->fs;
+	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
+
+	/* The 1 keeps a new inode from passing in a store without directories. */
+	if (n->checked == directories + 1)
+		return 0;
+	bool quiet = directories <= followed && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
+	int error = permission_check_dir(rq, n, revision, X_OK);
+	if (!error && quiet && permission_is_settled(rq, n))
+		n->checked = directories + 1;
+	return error;
 }
 
 static int permission_recheck(const struct request *rq, struct inode *n)

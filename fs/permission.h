@@ -47,6 +47,9 @@ int permission_check_setattr(const struct request *rq, struct inode *n, const st
  * have changed, the caller must be able to search that directory too.
  * Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
 int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision, unsigned want);
+/* The same with X_OK, for a LOOKUP that has found a name in `n`. A directory that has passed with
+ * settled permissions passes again without a look at the store, until any directory changes. */
+int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
 /* The kernel keeps the names of directories, so a call can reach one without any LOOKUP. This passes
  * the barrier that a LOOKUP would have passed, and checks rq->inode and, unless it is NULL,
  * rq->inode2. Then it calls `next`. Uses rq->after. */

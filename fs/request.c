@@ -26,7 +26,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->gid = caller->gid;
 		users_expect(rq->uid);
 		rq->call = metrics_take();
-		rq->arrived_ns = rq->uid ? clock_mono_ns() : 0;
+		rq->arrived_ns = clock_mono_ns();
 	}
 	fs->under_way++;
 	return rq;

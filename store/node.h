@@ -177,6 +177,7 @@ struct store {
 	atomic_uint_fast64_t room_written_max; /* room_written_max for root */
 	uint64_t room_capacities[ROOM_LOOKS];  /* what the disks took at the last looks; 0: any */
 	uint32_t room_looks;
+	uint32_t own_uid;                       /* of the user who runs the node */
 	atomic_uint_fast64_t room_written_last; /* apply_written at the last look */
 	_Atomic(struct throttled *) throttled;  /* throttle.c: the newest first */
 	atomic_uint_fast64_t log_taken;         /* by what has passed the throttle since the last look */

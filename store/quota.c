@@ -11,7 +11,6 @@
 
 #include <errno.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 /* The records of one revision are in memory several times over. */
 #define REVISION_BYTES_USER (UINT64_C(32) << 20)
@@ -34,9 +33,9 @@ static uint64_t beyond(uint64_t value, uint64_t taken)
 }
 
 /* The user who runs the node has no share to keep to, and may do what root does to history. */
-static bool quota_trusts(uint32_t uid)
+static bool quota_trusts(const struct store *s, uint32_t uid)
 {
-	return uid == 0 || uid == geteuid();
+	return uid == 0 || uid == s->own_uid;
 }
 
 /* --- live data --- */
@@ -65,7 +64,7 @@ static uint64_t quota_live_max(struct store *s, const struct mvcc_stats *stats, 
 static uint64_t quota_shared(struct store *s, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t total = store_quota(s, uid);
-	if (total == 0 || quota_trusts(uid))
+	if (total == 0 || quota_trusts(s, uid))
 		return 0;
 	total += beyond(stats->used_bytes, stats->live_bytes);
 	if (s->config.quota > 0)
@@ -104,7 +103,7 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 	struct record r = {0};
 	struct mvcc_stats stats;
 	mvcc_stats(s->mvcc, &stats);
-	if (quota_trusts(uid) && quota_fits(s, &stats, size, uid))
+	if (quota_trusts(s, uid) && quota_fits(s, &stats, size, uid))
 		return 0;
 	int error = mvcc_get(s->mvcc, key, 0, &r);
 	uint64_t was = error ? 0 : r.size;
@@ -130,7 +129,7 @@ static uint64_t quota_kept(const struct mvcc_stats *stats)
 static uint64_t quota_store_max(const struct store *s, uint32_t uid)
 {
 	uint64_t quota = s->config.quota;
-	uint64_t excess = quota / (quota_trusts(uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
+	uint64_t excess = quota / (quota_trusts(s, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
@@ -148,14 +147,14 @@ static uint64_t quota_written_max(struct store *s, const struct command *c, uint
 	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
 	/* History makes room for root, unless a draft keeps it. */
-	if (quota_trusts(command_payer(c)) && draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
+	if (quota_trusts(s, command_payer(c)) && draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
 		return disks;
 	return MIN(disks, written + beyond(quota_store_max(s, command_payer(c)), kept));
 }
 
 static uint64_t quota_revision_max(struct store *s, const struct command *c, uint64_t live)
 {
-	uint64_t memory = quota_trusts(command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t memory = quota_trusts(s, command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
 	uint64_t room = MAX(beyond(quota_store_max(s, command_payer(c)), live), ROOT_BYTES_MIN);
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
@@ -175,7 +174,7 @@ void quota_stamp_budget(struct store *s, struct command *c)
 		.revision_max = quota_revision_max(s, c, stats.live_bytes),
 		.written_max = MAX(quota_written_max(s, c, written, kept), 1),
 	};
-	if (quota_trusts(command_payer(c)))
+	if (quota_trusts(s, command_payer(c)))
 		return;
 	c->budget.capacity = retention_tight_bytes(capacity);
 	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
@@ -185,7 +184,7 @@ bool quota_allows_stage(struct store *s, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
 	uint64_t others = atomic_load(&s->room_staged);
-	if (quota_trusts(uid))
+	if (quota_trusts(s, uid))
 		return true;
 	mvcc_stats(s->mvcc, &stats);
 	return quota_kept(&stats) + others + 2 * bytes <= quota_store_max(s, uid);

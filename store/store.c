@@ -263,6 +263,7 @@ static struct store *store_new(const struct store_config *config)
 		abort();
 	keep_config(s, config);
 	s->room_capacity = config->quota;
+	s->own_uid = geteuid();
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();
 	s->locks = locks_new();

@@ -155,6 +155,20 @@ int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *
 	return error;
 }
 
+int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
+{
+	struct mark one;
+	size_t count = 0;
+	mvcc_lock_shared(m);
+	const struct index_node *n = inodes_find(&m->index.inodes, ino);
+	if (n) {
+		const struct mark *marks = index_marks(n, &one, &count);
+		*stored = mark_rev(marks[count - 1]);
+	}
+	mvcc_unlock_shared(m);
+	return n ? 0 : -ENOENT;
+}
+
 int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
 {
 	struct mark one;

@@ -218,6 +218,8 @@ int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
 /* Which record mvcc_get would give for the present, without reading it: the inode number, and where it is stored. */
 int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
+/* The same for the live key that has this inode number. */
+int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
 /* The record that is stored at `rev`, from its `stored`. -ENODATA: no revision that can still be read shows it. */
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out);
 /* The bytes of that version of a file, wherever they are stored; returns how many (0 at the end). -ESTALE: mvcc_replace has put a store in place
