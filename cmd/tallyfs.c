@@ -17,7 +17,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -376,9 +375,6 @@ int main(int argc, char **argv)
 	hold_standard_streams();
 	int error = options_parse(argc, argv, &d.options, d.why, WHY_SIZE);
 
-	/* What is freed in one arena is of no use to the threads of another. With several arenas, each
-	 * could grow to the limits that the manual states for the daemon. */
-	mallopt(M_ARENA_MAX, 1);
 	if (!error && d.options.help) {
 		fputs(usage, stdout);
 		return 0;

@@ -48,6 +48,7 @@ struct fs {
 	struct budget open_budget; /* the memory of both, of users other than root */
 
 	atomic_bool prunes;                  /* the kernel knows FUSE_NOTIFY_PRUNE */
+	atomic_size_t pruned;                /* how many inodes the kernel was asked to forget for their memory */
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
 	struct timed_out timeouts[TIMEOUTS]; /* of ops_lookup.c: by thread */
 	_Atomic int64_t walks[TIMEOUTS];     /* of ops_open.c: when a thread was sent to look its path up again */

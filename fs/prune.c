@@ -3,12 +3,16 @@
 #include "fs/connection.h"
 
 #include <errno.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
 /* Inodes differ in size, and some are in use. So several are pruned for each new one. */
 #define PRUNE_PER_INODE 8u
 #define PRUNE_BATCH 256u
+/* Memory that is freed in one arena of malloc(3) is of no use to the threads of another. So it goes
+ * back to the system each time that so many inodes have been pruned. */
+#define PRUNE_TRIM 2048u
 
 static bool kernel_knows(struct inodes *t, uint64_t ino)
 {
@@ -54,6 +58,8 @@ static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 
 	for (size_t i = 0; i < found; i++)
 		connection_prune(fs, ids[i]);
+	if (atomic_fetch_add(&fs->pruned, found) % PRUNE_TRIM + found >= PRUNE_TRIM)
+		malloc_trim(0);
 	return found;
 }
 

@@ -1,6 +1,7 @@
 /* The memory of the daemon stays bounded, whatever a reader keeps open or looks up. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
+#include "tests/lib/run.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -122,6 +123,7 @@ static void the_kernel_is_made_to_forget_inodes(void **state)
 		snprintf(name, sizeof(name), "%d@%d", i % 200, newest - i / 200);
 		assert_int_equal(stat(name, &st), 0);
 	}
+	note("%ld MiB more", memory_mib(c) - before);
 	assert_in_range(memory_mib(c), 0, before + 160);
 }
 
