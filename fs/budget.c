@@ -37,6 +37,11 @@ static bool budget_has_room(const struct budget *b, uint32_t uid, uint64_t more)
 
 bool budget_allows(struct budget *b, uint32_t uid, uint64_t more)
 {
+	uint64_t used = b->bytes;
+
+	/* Fast path: assume that all is this user's. */
+	if (share_allows(uid, used, used, b->bytes_max, more))
+		return true;
 	pthread_mutex_lock(&b->lock);
 	bool allows = budget_has_room(b, uid, more);
 	pthread_mutex_unlock(&b->lock);

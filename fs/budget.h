@@ -20,8 +20,8 @@ struct budget_part {
 
 struct budget {
 	uint64_t bytes_max;
-	pthread_mutex_t lock; /* over what follows */
-	uint64_t bytes;
+	pthread_mutex_t lock;      /* over what follows */
+	_Atomic uint64_t bytes;    /* It may be read without the lock. */
 	struct budget_part *users; /* those who have any */
 	size_t count;
 	size_t capacity;

@@ -56,6 +56,7 @@ struct inode {
 	_Atomic int64_t names_ns;        /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
 	_Atomic uint32_t mode, uid, gid; /* of a directory, as last shown: for when it is gone. Anybody may use them */
 	struct cached_permissions cached;
+	_Atomic uint64_t checked; /* when it last passed a check. permission.c owns it, without the lock */
 	struct inode *changed_next;
 	struct inode **changed_at; /* among the files with changes to publish; NULL: not among them */
 
@@ -74,7 +75,8 @@ struct inode {
 	uint32_t executors;       /* those by which a program runs */
 	uint64_t reservation;     /* of its name, if it was made with O_EXCL and is not published; or 0 */
 	/* Of a file that is not in the store yet: */
-	struct permissions made_in;  /* its directory at its creation */
+	struct permissions made_in; /* its directory at its creation */
+	pid_t creator_thread;
 	struct credentials *creator; /* malloc'ed; NULL for root */
 	int64_t made_ns;             /* its creation, by the monotonic clock */
 	bool shared;                 /* a user other than its creator has opened it, or set attributes */
@@ -111,8 +113,7 @@ struct inode {
 	uint32_t of_root;             /* how many root has open, under file.lock */
 	struct handle *writing;       /* those that were opened for writing, under file.lock */
 
-	_Atomic uint64_t checked; /* of a directory. permission_check_found owns it */
-	uint64_t spared_ino;      /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
+	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };
 
 struct inodes {

@@ -207,16 +207,14 @@ static void create_reply(struct request *rq, struct inode *n)
 	}
 }
 
-/* The file may be published when its creator has gone. The owner of the directory needs no groups. */
-static struct credentials *creator_of(const struct request *rq, const struct record *dir)
+/* The groups of a file's creator are read only if apply asks for them (publish.c). */
+static struct credentials *creator_of(const struct request *rq)
 {
 	struct credentials *c = malloc(sizeof(*c));
 
 	if (!c)
 		abort();
 	caller_init(c, rq->fs, rq->uid, rq->gid);
-	if (dir->uid != rq->uid)
-		caller_complete(c, rq->pid);
 	return c;
 }
 
@@ -234,7 +232,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 			   .mtime_ns = now,
 			   .ctime_ns = now};
 	struct writer xattrs = {0};
-	struct credentials *creator = rq->uid ? creator_of(rq, dir) : NULL;
+	struct credentials *creator = rq->uid ? creator_of(rq) : NULL;
 
 	/* The kernel may not have known that the file gets the directory's group. */
 	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP && !caller_in_group(fuse_req_ctx(rq->req), r.gid))
@@ -249,6 +247,7 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->made_in = permissions_of(dir);
 	n->made_ns = clock_mono_ns();
 	n->creator = creator;
+	n->creator_thread = rq->pid;
 	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
 	if (rq->file.flags & O_TRUNC)
 		file_truncate(&n->file, 0, 0);

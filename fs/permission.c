@@ -118,8 +118,13 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 		return -ENOENT;
 	uint64_t version = n->file.version;
 	bool settled = permission_cached(rq->fs, n, since_ns).ino != 0;
-	if (settled && mvcc_look_inode(rq->fs->mvcc, n->ino, &stored) == 0 && stored.main == version)
+	uint64_t revision = mvcc_revision(rq->fs->mvcc);
+	if (settled && n->checked == revision)
 		return -ENOENT;
+	if (settled && mvcc_look_inode(rq->fs->mvcc, n->ino, &stored) == 0 && stored.main == version) {
+		n->checked = revision;
+		return -ENOENT;
+	}
 	int error = changes_newest_record(rq->fs, n->ino, r);
 	if (error != -ENOENT)
 		return error;

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/caller.h"
 #include "fs/follow.h"
 #include "fs/lock_session.h"
 #include "fs/page_inval.h"
@@ -249,6 +250,17 @@ static void let_go(struct request *rq, int error)
 
 static void send(struct request *rq);
 
+/* Apply needs the groups of a new file's creator. Returns whether they are known now, and were not
+ * before. The creator may have ended, and the caller be another process of the same user. */
+static bool learn_groups(const struct request *rq, struct inode *n)
+{
+	if (!n->creator || n->creator->complete)
+		return false;
+	caller_complete(n->creator, n->creator_thread);
+	caller_complete(n->creator, rq->pid);
+	return n->creator->complete;
+}
+
 static void settle(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -260,15 +272,15 @@ static void settle(struct request *rq, int error)
 	n->publishing = false;
 	n->heir = NULL;
 	/* The directory was renamed here, or another machine has removed it. */
-	if (unplaced && has_directory(fs, n)) {
+	if ((unplaced && has_directory(fs, n)) || (error == -EAGAIN && learn_groups(rq, n))) {
 		take_back(n);
 		send(rq);
 		if (spare)
 			request_end(spare);
 		return;
 	}
-	if (unplaced)
-		error = -ENOENT;
+	if (unplaced || error == -EAGAIN)
+		error = unplaced ? -ENOENT : -EACCES;
 	if (!error)
 		error = settle_published(fs, n, &rq->op.result);
 	if (error)

@@ -35,14 +35,15 @@ int apply_lock_cancel(struct plan *p, const struct command *c);
 /* Are the parents of the command's keys the directories that it names? -ESTALE if not. Asked before any command is looked at. */
 int name_check_dirs(struct plan *p, const struct command *c);
 /* Has the caller the rights that the command needs? -EACCES or -EPERM; -ESTALE if that depends on
- * groups which the command does not name. Asked after name_check_dirs. */
+ * groups which the command does not name, or for a WRITE -EAGAIN.
+ * Asked after name_check_dirs. */
 int rights_check(struct plan *p, const struct command *c);
 /* May the caller act as the record's owner? */
 bool rights_may_own(const struct command *c, const struct record *r);
 /* May the caller set set-group-ID for the record's group? */
 bool rights_may_setgid(const struct command *c, const struct record *r);
 /* The new file of a WRITE, `made`, is to merge into the file `at`, which has taken its name. That file
- * may get a narrower mode. -EEXIST if the two may not merge; -EISDIR. */
+ * may get a narrower mode. -EEXIST if the two may not merge; -EISDIR; -EAGAIN as above. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at, const struct record *made);
 /* Does a WRITE find its file by number, wherever that is, and not by key? */
 bool write_by_ino(const struct command *c);

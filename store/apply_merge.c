@@ -67,8 +67,8 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at, const
 		return -EEXIST;
 	if (c->shared && !merge_suits_holders(there, made))
 		return -EEXIST;
-	if (caller->uid != 0 && caller->uid != there->uid && credentials_permit(caller, there, R_OK | W_OK) < 0)
-		return -EEXIST;
+	if (caller->uid != 0 && caller->uid != there->uid && (err = credentials_permit(caller, there, R_OK | W_OK)) < 0)
+		return err == -ESTALE ? -EAGAIN : -EEXIST;
 	if (mode != there->mode) {
 		there->mode = mode;
 		plan_update(p, at);

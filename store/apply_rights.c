@@ -130,7 +130,8 @@ static int rights_check_new_file(struct plan *p, const struct command *c)
 	int err = plan_at(p, key_parent(c->key), &dir);
 	if (err < 0 || !dir->live || rights_owns(c, &dir->record))
 		return err;
-	return rights_permit(c, &dir->record, W_OK | X_OK) < 0 ? -EACCES : 0;
+	err = rights_permit(c, &dir->record, W_OK | X_OK);
+	return err == -ESTALE ? -EAGAIN : err;
 }
 
 int rights_check(struct plan *p, const struct command *c)

@@ -396,6 +396,7 @@ static void members_of_a_group_append_to_one_new_file(void)
 	int bob = (int)works(open(there("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
 	works(write(bob, "b", 1));
 	works(close(bob));
+	as_alice();
 	works(close(alice));
 	holds(file_is(there("log"), "ba"));
 }
@@ -422,7 +423,8 @@ static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
 	works(write(fd, "1", 1));
 	posix_as_root();
 	works(chmod(there("d"), 0775));
-	works(fsync(fd));
+	as_alice();
+	works(close(fd));
 	expect_there("d/f", "1", ALICE, 0644);
 }
 

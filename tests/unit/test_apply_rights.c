@@ -120,6 +120,7 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 		own(w, "f", cases[i].uid, ALICE, cases[i].mode);
 		struct rights rights = seen(w, "");
 		rights.caller.groups[rights.caller.groups_count++] = ALICE;
+		rights.caller.complete = true;
 		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999, .mode = cases[i].made,
 				     .shared = cases[i].shared, .write_flags = WRITE_CREATE | WRITE_NUMBERED);
 		uint32_t mode = stat_of(w, "f").mode & 07777;
