@@ -29,7 +29,8 @@ struct attr_change {
 	uint32_t gid;
 	int64_t atime_ns;
 	int64_t mtime_ns;
-	/* The first user other than root who set any of them, or 0. Apply checks this user's rights. */
+	/* The first user other than root who set any of them, or 0. Apply checks this user's
+	 * rights. */
 	uint32_t setter;
 	struct permissions cached; /* what the kernel checked this user by; zeroed if not known */
 	struct permissions before; /* as in struct command */

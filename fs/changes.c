@@ -154,8 +154,9 @@ static void supersede(struct fs *fs, struct inode *n)
 	page_inval_attr(fs, n);
 }
 
-/* The kernel opens fifos, sockets and devices without a request, so their inodes take new attributes
- * at once. If the file is deleted by now, its last permissions are not known, and it gets none. */
+/* The kernel opens fifos, sockets and devices without a request, so their inodes take new
+ * attributes at once. If the file is deleted by now, its last permissions are not known, and it
+ * gets none. */
 static void follow_special(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};

@@ -2,7 +2,8 @@
  *
  * A listing shows the names of one revision, chosen when reading begins. An open directory keeps
  * only that revision and its position, and reads the names from the store in parts. If compaction
- * removes the revision of a live directory, the listing goes on in the present after the same name. */
+ * removes the revision of a live directory, the listing goes on in the present after the same
+ * name. */
 #ifndef TALLY_FS_DIRECTORY_H
 #define TALLY_FS_DIRECTORY_H
 

@@ -277,7 +277,8 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 		return;
 	file_set_attr(f, a);
 	f->attr.setter = setter;
-	/* Apply may refuse the new permissions, so they must not become pending under another name. */
+	/* Apply may refuse the new permissions, so they must not become pending under another
+	 * name. */
 	pending &= ~(a->mask & SET_PERMISSIONS);
 	/* A publication of content sets the time of its last write. */
 	if (!write_buffer_empty(&f->written))

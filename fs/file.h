@@ -74,8 +74,9 @@ bool file_has_data(const struct file *f);
 /* Was something cut off that the store may still have? */
 bool file_cuts(const struct file *f);
 
-/* May `uid` write so many bytes, after which the file has this size? -EFBIG over max_file=. What it takes of the quota is its size, so -ENOSPC if what it has in the
- * store grows too much; and if the user has its share of memory (budget.h). If it may, the file counts for this user from now on. */
+/* May `uid` write so many bytes, after which the file has this size? -EFBIG over max_file=. What it
+ * takes of the quota is its size, so -ENOSPC if what it has in the store grows too much; and if the
+ * user has its share of memory (budget.h). If it may, the file counts for this user from now on. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes);
 
 /* Up to `size` bytes from `offset` on; returns how many, 0 at the end. The file is loaded. */
@@ -89,8 +90,8 @@ void file_set_attr(struct file *f, const struct attr_change *a);
 /* The store is told of `a` now, and of what is pending later: that is not to undo it. Nothing else becomes pending. */
 void file_heed_attr(struct file *f, const struct attr_change *a);
 
-/* The store has given the file this ctime. What is pending gets a later one, which then stays when it
- * is published. No lock. */
+/* The store has given the file this ctime. What is pending gets a later one, which then stays when
+ * it is published. No lock. */
 void file_keep_ctime(struct file *f, int64_t ctime_ns);
 
 /* Everything pending becomes `sent`, which is empty. */

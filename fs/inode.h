@@ -1,17 +1,18 @@
 /* inode.h: the table of inodes: what the kernel's node ids stand for.
  *
- *	INODE_DIR       a directory of the live tree, by its path. It is stale once another than `ino` is there
- *	INODE_FILE      anything else in the live tree: one version of it, and what is written to it here (file.h). A version that was made elsewhere gets
- *	                another inode, so sizes, pages and attributes that the kernel keeps always belong together
- *	INODE_PAST      a key as it was at a revision
- *	INODE_VERSIONS  NAME@
- *	INODE_CONTROL   @status, @watch and their like
+ * 	INODE_DIR       a directory of the live tree, by its path. It is stale once another than `ino` is there
+ * 	INODE_FILE      anything else in the live tree: one version of it, and what is written to it here (file.h). A version that was made elsewhere gets
+ * 	                another inode, so sizes, pages and attributes that the kernel keeps always belong together
+ * 	INODE_PAST      a key as it was at a revision
+ * 	INODE_VERSIONS  NAME@
+ * 	INODE_CONTROL   @status, @watch and their like
  *
  * A path is a chain of names up to the root, so renaming a directory moves all below it by changing one inode. A file has a place in the tree
  * only until it is published; then its number in the store finds it.
  *
- * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is never reused; that of the root is FUSE_ROOT_ID.
- * Any thread may call the functions here. The table's lock is taken last. */
+ * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is never
+ * reused; that of the root is FUSE_ROOT_ID. Any thread may call the functions here. The table's
+ * lock is taken last. */
 #ifndef TALLY_FS_INODE_H
 #define TALLY_FS_INODE_H
 

@@ -157,7 +157,8 @@ static void setattr_done(struct request *rq, int error)
 		set_gone(rq);
 		return;
 	}
-	/* The kernel may have sent an empty SETATTR for a write, which an old owner may still make. */
+	/* The kernel may have sent an empty SETATTR for a write, which an old owner may still
+	 * make. */
 	if (error == -EPERM && rq->inode->writers && attr_change_from(&rq->attr, rq->to_set).mask == 0) {
 		setattr_reply(rq, 0);
 		return;
@@ -287,8 +288,9 @@ static bool may_join(const struct attr_change *pending, uint32_t uid)
 	return pending->setter == uid || (!pending->setter && !(pending->mask & SET_PERMISSIONS));
 }
 
-/* Those who write to a file and set its attributes mean one change, as cp -p and touch do: so they go along with the content. What others set on a file in the
- * store is a change of its own. A file without a name concerns those alone who have it open. n->file.lock is held. */
+/* Those who write to a file and set its attributes mean one change, as cp -p and touch do: so they
+ * go along with the content. What others set on a file in the store is a change of its own. A file
+ * without a name concerns those alone who have it open. n->file.lock is held. */
 static bool goes_along(const struct request *rq, bool *own)
 {
 	const struct inode *n = rq->inode;
@@ -345,7 +347,8 @@ static void setattr_file(struct request *rq, int error)
 	bool waits = !n->file.version && !publish_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	bool gone = n->file.unlinked, made = !n->file.version;
-	/* A publication that is under way may change the permissions that these are compared with. */
+	/* A publication that is under way may change the permissions that these are compared
+	 * with. */
 	waits = waits || (n->publishing && !made && a.mask & SET_PERMISSIONS);
 	enum route route = goes_along(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
@@ -369,8 +372,9 @@ static void setattr_file(struct request *rq, int error)
 		setattr_submit(rq, 0);
 }
 
-/* A user's change that concerns set-ID bits is a command of its own: the file may have another owner
- * by the close. A change that may wait for the close is compared with what the cluster has now. */
+/* A user's change that concerns set-ID bits is a command of its own: the file may have another
+ * owner by the close. A change that may wait for the close is compared with what the cluster has
+ * now. */
 static void setattr_begin(struct request *rq)
 {
 	struct inode *n = rq->inode;

@@ -183,7 +183,8 @@ static void readdir_now(struct request *rq, int error)
 	if (!error)
 		error = directory_read(rq->fs, d, (size_t)rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);
-	/* The entries count as lookups, so they must reach the kernel. The next read fails again. */
+	/* The entries count as lookups, so they must reach the kernel. The next read fails
+	 * again. */
 	if (a.used)
 		error = 0;
 	/* Removed since it was opened: it has no names any more. */

@@ -112,9 +112,10 @@ static bool has_waited(struct request *rq)
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < AGAIN_NS;
 }
 
-/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? A stale directory
- * is -ESTALE, so that the kernel walks the path again. It does not do that twice in one call, nor
- * for the last name of mkdir(2). There the answer is what the caller would get by the path. */
+/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? A stale
+ * directory is -ESTALE, so that the kernel walks the path again. It does not do that twice in one
+ * call, nor for the last name of mkdir(2). There the answer is what the caller would get by the
+ * path. */
 static int lookup_check(struct request *rq, uint64_t revision, int found)
 {
 	int error = found == 0 ? permission_check_found(rq, rq->inode, revision) : permission_check_dir(rq, rq->inode, revision, X_OK);

@@ -321,8 +321,8 @@ static void rename_submit(struct request *rq, int error)
 	request_submit(rq, &c, renamed);
 }
 
-/* The new file with this name, held; or NULL. If the store has the name too, another user's new file
- * does not count: the caller has not seen it, and must not fail with it. */
+/* The new file with this name, held; or NULL. If the store has the name too, another user's new
+ * file does not count: the caller has not seen it, and must not fail with it. */
 static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);

@@ -257,8 +257,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	create_reply(rq, n);
 }
 
-/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is to be walked again.
- * -EACCES: the caller may not create a file in it. */
+/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is
+ * to be walked again. -EACCES: the caller may not create a file in it. */
 static int find_directory(struct request *rq, struct record *dir)
 {
 	char key[INODE_KEY_SIZE];

@@ -196,7 +196,8 @@ static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned w
 	return may;
 }
 
-/* Could the reader do that with a deleted inode to the end? Its owner could have changed the mode. */
+/* Could the reader do that with a deleted inode to the end? Its owner could have changed the
+ * mode. */
 static bool past_deleted(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record last = {0};

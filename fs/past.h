@@ -6,11 +6,11 @@
  *
  * Today's permissions are those of both the path and the inode:
  *
- *	the path    Each directory that is there now counts, also if it has replaced another one.
- *	            So does a file of the same owner and type, as editors save that way.
- *	            Without such a file, only the owner of the old version may read.
- *	the inode   If it lives on elsewhere, its permissions and the directories above it there count.
- *	            If it is deleted, those of its last place count, as they were in the end.
+ * 	the path    Each directory that is there now counts, also if it has replaced another one.
+ * 	            So does a file of the same owner and type, as editors save that way.
+ * 	            Without such a file, only the owner of the old version may read.
+ * 	the inode   If it lives on elsewhere, its permissions and the directories above it there count.
+ * 	            If it is deleted, those of its last place count, as they were in the end.
  *
  * The kernel checks the permissions of then, but keeps no names of the past: each call comes here
  * with a LOOKUP. */

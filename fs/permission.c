@@ -128,7 +128,8 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	int error = changes_newest_record(rq->fs, n->ino, r);
 	if (error != -ENOENT)
 		return error;
-	/* The file is deleted. The inode has its last permissions only if it has missed no version. */
+	/* The file is deleted. The inode has its last permissions only if it has missed no
+	 * version. */
 	if (n->superseded)
 		return -ESTALE;
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
@@ -155,7 +156,8 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 		error = permission_check(rq, n, &r, want);
 	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
 		error = permission_check_version(rq, n, want);
-	/* The kernel would run the program with the set-ID bits and the owner that it has cached. */
+	/* The kernel would run the program with the set-ID bits and the owner that it has
+	 * cached. */
 	if (!error && want & X_OK && !permission_stands(rq, n, &r)) {
 		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
 		bool same = cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;

@@ -1,4 +1,5 @@
-/* permission.h: a second check of permissions, for calls that the kernel may have checked by old ones.
+/* permission.h: a second check of permissions, for calls that the kernel may have checked by old
+ * ones.
  *
  * The kernel checks each call by the attributes that it has cached. Each inode remembers these
  * permissions, and when another machine last changed them. The kernel's decision stands if the
@@ -17,7 +18,8 @@
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
 /* The kernel does not ask for new attributes before it checks who owns a file. So its decisions of
- * that kind stand only for an inode that no other machine has changed since this time. */
+ * that kind stand only for an inode that no other machine has ever changed. As `since_ns`, this
+ * value means the whole life of the inode. */
 #define PERMISSION_EVER_NS 0
 
 /* The kernel gets the attributes of this record for `n`, by an answer or a notification.
@@ -50,8 +52,8 @@ int permission_check_dir(const struct request *rq, struct inode *n, uint64_t rev
 /* The same with X_OK, for a LOOKUP that has found a name in `n`. A directory that has passed with
  * settled permissions passes again without a look at the store, until any directory changes. */
 int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
-/* The kernel keeps the names of directories, so a call can reach one without any LOOKUP. This passes
- * the barrier that a LOOKUP would have passed, and checks rq->inode and, unless it is NULL,
+/* The kernel keeps the names of directories, so a call can reach one without any LOOKUP. This
+ * passes the barrier that a LOOKUP would have passed, and checks rq->inode and, unless it is NULL,
  * rq->inode2. Then it calls `next`. Uses rq->after. */
 void permission_revalidate(struct request *rq, request_step *next);
 /* For a stale directory: may the caller use the directory that has the path of `n` now, if any? */

@@ -1,7 +1,8 @@
 /* prune.h: lets the kernel forget versions that were replaced elsewhere. Their dentries would cost the next caller a second LOOKUP.
  * This only saves time and memory: freshness does not depend on it.
  *
- * The kernel keeps inodes until the machine is short of memory. So pruning also limits their table. */
+ * The kernel keeps inodes until the machine is short of memory. So pruning also limits their
+ * table. */
 #ifndef TALLY_FS_PRUNE_H
 #define TALLY_FS_PRUNE_H
 

@@ -122,7 +122,8 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 		f->unlinked = true;
 		f->st.st_nlink = 0;
 	} else if (!f->version && (error == -EEXIST || error == -EACCES)) {
-		/* The name is another file's, or closed to the creator. No later try may take it. */
+		/* The name is another file's, or closed to the creator. No later try may take
+		 * it. */
 		uint64_t reservation = publish_unlink(fs, n);
 		if (reservation)
 			publish_give_back(fs, reservation);

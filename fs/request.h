@@ -71,7 +71,8 @@ void request_name(struct request *rq, struct inode *parent, const char *name);
 void request_barrier(struct request *rq, request_step *next);
 /* A barrier if the mount is linearizable (store_read), else `next` at once. */
 void request_read(struct request *rq, request_step *next);
-/* Does each LOOKUP on this mount pass a barrier with a quorum? Then the same call needs no other. */
+/* Does each LOOKUP on this mount pass a barrier with a quorum? Then the same call needs no
+ * other. */
 bool request_has_looked(const struct request *rq);
 /* Does a call that changes the file rq->inode need a barrier of its own? It does if no LOOKUP has
  * passed one. A user can reach a file that is open without a LOOKUP, through /proc/self/fd. */

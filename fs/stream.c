@@ -15,7 +15,8 @@
 
 /* Batches that one look may take, so that a long search through the past holds nobody up: then the thread goes on with it, in turn. */
 #define LOOKS_MAX 16
-/* Records that the permission checks of a user may read in one turn. The rest waits for the next. */
+/* Records that the permission checks of a user may read in one turn. The rest waits for the
+ * next. */
 #define TURN_READS 4096u
 /* Users whose numbers are equal modulo this share their turns. */
 #define TURN_USERS 61u

@@ -42,8 +42,8 @@ int rights_check(struct plan *p, const struct command *c);
 bool rights_may_own(const struct command *c, const struct record *r);
 /* May the caller set set-group-ID for the record's group? */
 bool rights_may_setgid(const struct command *c, const struct record *r);
-/* The new file of a WRITE, `made`, is to merge into the file `at`, which has taken its name. That file
- * may get a narrower mode. -EEXIST if the two may not merge; -EISDIR; -EAGAIN as above. */
+/* The new file of a WRITE, `made`, is to merge into the file `at`, which has taken its name. That
+ * file may get a narrower mode. -EEXIST if the two may not merge; -EISDIR; -EAGAIN as above. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at, const struct record *made);
 /* Does a WRITE find its file by number, wherever that is, and not by key? */
 bool write_by_ino(const struct command *c);

@@ -1,8 +1,10 @@
-/* apply_merge.c: two machines have created a file of one name. May the later file merge into the first?
+/* apply_merge.c: two machines have created a file of one name. May the later file merge into the
+ * first?
  *
- * On a local disk, one creator would have opened the other's file. So the merge needs the rights for
- * such an open. It must also keep what the later creator relied on, having seen no file there: that
- * its content is as secret as its mode says, and in a sticky directory, that the file is its own. */
+ * On a local disk, one creator would have opened the other's file. So the merge needs the rights
+ * for such an open. It must also keep what the later creator relied on, having seen no file there:
+ * that its content is as secret as its mode says, and in a sticky directory, that the file is its
+ * own. */
 #include "store/acl.h"
 #include "store/apply_commands.h"
 
@@ -16,7 +18,8 @@ static bool merge_owner_is_member(const struct record *dir, const struct record 
 	return !(dir->mode & S_IWOTH) && (there->gid == made->gid || acl_access(made->xattrs).size > 0);
 }
 
-/* Does `there`, with the permission bits `mode`, show the content to a user whom `made` keeps out? */
+/* Does `there`, with the permission bits `mode`, show the content to a user whom `made` keeps
+ * out? */
 static bool merge_discloses(const struct record *dir, const struct record *there, uint32_t mode, const struct record *made)
 {
 	const struct span acl = acl_access(made->xattrs);
@@ -30,15 +33,16 @@ static bool merge_discloses(const struct record *dir, const struct record *there
 	return there->uid != made->uid && there->uid != 0 && !(member && made->mode & S_IRGRP);
 }
 
-/* This is the rule of fs.protected_regular. In other directories, whoever could create the first file
- * can also replace the later one. */
+/* This is the rule of fs.protected_regular. In other directories, whoever could create the first
+ * file can also replace the later one. */
 static bool merge_is_foreign(const struct record *dir, const struct record *there, const struct record *made)
 {
 	bool trusted = there->uid == made->uid || there->uid == 0 || there->uid == dir->uid;
 	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
 }
 
-/* Users who hold the later file open get to the first one, and were checked by the later one's rights. */
+/* Users who hold the later file open get to the first one, and were checked by the later one's
+ * rights. */
 static bool merge_suits_holders(const struct record *there, const struct record *made)
 {
 	bool acl = span_equal(acl_access(there->xattrs), acl_access(made->xattrs));

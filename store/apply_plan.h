@@ -81,7 +81,7 @@ struct plan_cost {
 	int64_t growth;       /* of the live data */
 	int64_t tombstones;   /* growth of what it takes to delete all keys */
 	bool replaces;        /* a version of a file becomes history */
-	bool moves;           /* it renames the keys below a directory */
+	bool moves;           /* the plan renames keys below a directory */
 };
 
 struct plan {

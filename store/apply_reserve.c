@@ -7,7 +7,8 @@
 /* How often, by their number, the table is searched for dead reservations that nobody meets by their key. */
 #define SWEEP_EVERY 64u
 
-/* A reservation counts once more for each so many bytes of its key, so that all take at most 2 MiB. */
+/* A reservation counts once more for each so many bytes of its key, so that all take at most 2
+ * MiB. */
 #define WEIGHT_BYTES 256u
 
 /* Before format 4, each reservation counts once. */

@@ -51,7 +51,8 @@ static int rights_check_moved(struct plan *p, const struct command *c, struct sp
 	return err < 0 || !at->live || !change_is_dir(at) ? err : rights_permit(c, &at->record, W_OK);
 }
 
-/* A name that is reserved with O_EXCL is another user's file already, so the sticky bit guards it. */
+/* A name that is reserved with O_EXCL is another user's file already, so the sticky bit guards
+ * it. */
 static int rights_check_reserved(struct plan *p, const struct command *c)
 {
 	struct change *dir;

@@ -34,7 +34,8 @@ static uint64_t room_history_made(const struct plan_cost *cost)
 }
 
 /* Deleting is how one makes room, so it needs none. The disks keep room for all tombstones.
- * Emptying a file counts as deleting. Cutting it shorter does not, as that can be done many times. */
+ * Emptying a file counts as deleting. Cutting it shorter does not, as that can be done many
+ * times. */
 static bool room_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;

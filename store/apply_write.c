@@ -160,8 +160,8 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size : 0;
 }
 
-/* Returns the attributes of the command that still count. They have waited for a close: their setter
- * may have lost the file since, and other callers may have set the same attributes later. */
+/* Returns the attributes of the command that still count. They have waited for a close: their
+ * setter may have lost the file since, and other callers may have set the same attributes later. */
 static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
 	const struct permissions now = permissions_of(&at->record), *before = &c->before;

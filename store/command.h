@@ -183,10 +183,12 @@ struct command {
 	uint64_t base_size; /* WRITE: the size of the file as of `base`: what lies behind that was appended since */
 	uint64_t quota;     /* DRAFT: the most live data that it may lead to; 0: any. The store stamps it, like the next */
 	uint64_t room;      /* DRAFT, and LEASE_REVOKE with an author: the bytes that the disks still take */
-	/* The store stamps the node, and unless it is `known`, the user by `uid`. Format 2 has no author. */
+	/* The store stamps the node, and unless it is `known`, the user by `uid`. Format 2 has no
+	 * author. */
 	struct author author;
-	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields below.
-	 * Without it the fields are not encoded, and apply does exactly what version 0.2.0 does. */
+	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields
+	 * below. Without it the fields are not encoded, and apply does exactly what version 0.2.0
+	 * does. */
 	bool checked;
 	struct command_budget budget; /* the store stamps it */
 	/* In a WRITE, the caller is the user who created the file or set its attributes. */
@@ -195,10 +197,12 @@ struct command {
 	bool outsider;
 	/* With WRITE_NUMBERED: other users than its creator have used the new file. */
 	bool shared;
-	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or nothing. */
+	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or
+	 * nothing. */
 	struct span acl;
-	/* WRITE: the file's permissions when its writer set mode, owner or group. A field that differs by
-	 * now was set later by another caller, and stays. Zeroed: the command's values count. */
+	/* WRITE: the file's permissions when its writer set mode, owner or group. A field that
+	 * differs by now was set later by another caller, and stays. Zeroed: the command's values
+	 * count. */
 	struct permissions before;
 };
 

@@ -1,7 +1,7 @@
 /* upgrade.c: decides which format this node's commands may have.
  *
- * docs/internals/store.md has the rules, under "Versions". An offer names the newest format that its
- * sender can apply. It is a PEER_HASH frame without points: u32 0, u32 the format. */
+ * docs/internals/store.md has the rules, under "Versions". An offer names the newest format that
+ * its sender can apply. It is a PEER_HASH frame without points: u32 0, u32 the format. */
 #include "store/node.h"
 
 #include <sys/param.h>
@@ -54,8 +54,8 @@ static uint32_t upgrade_offered(const struct store *s, uint64_t by, int64_t now_
 	return 0;
 }
 
-/* Sends an offer to the other members. Returns the newest format that all of them have offered, or 0.
- * A node that lacks data may not know all members. */
+/* Sends an offer to the other members. Returns the newest format that all of them have offered, or
+ * 0. A node that lacks data may not know all members. */
 static uint32_t upgrade_exchange(struct store *s, int64_t now_ns)
 {
 	static const uint8_t offer[8] = {[4] = MVCC_FORMAT_CHECKS};

@@ -1,5 +1,6 @@
-/* The state: u32 format, then (in formats 2 to 4) u64 cluster id, applied, term, revision, compact revision, next ino, last time, hash, and a u32 CRC32C
- * of all that. Whatever the format, it begins with its number. */
+/* The state: u32 format, then (in formats 2 to 4) u64 cluster id, applied, term, revision, compact
+ * revision, next ino, last time, hash, and a u32 CRC32C of all that. Whatever the format, it begins
+ * with its number. */
 #include "store/mvcc/state.h"
 
 #include "base/crc32c.h"

@@ -1,5 +1,5 @@
-/* A daemon in a PID namespace of its own, as in a container. The kernel reports the number 0 for every
- * caller outside of that namespace. */
+/* A daemon in a PID namespace of its own, as in a container. The kernel reports the number 0 for
+ * every caller outside of that namespace. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 

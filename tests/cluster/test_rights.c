@@ -1,7 +1,8 @@
 /* No user gets what a local disk would refuse, whatever other machines do meanwhile.
  *
- * Each test has a directory of its own on a cluster of two. Root acts on the first machine, "there",
- * and a user on the second, "here". Nothing waits for the change to arrive, unless the test says so. */
+ * Each test has a directory of its own on a cluster of two. Root acts on the first machine,
+ * "there", and a user on the second, "here". Nothing waits for the change to arrive, unless the
+ * test says so. */
 #include "fs/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
@@ -211,8 +212,8 @@ static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 	equal(posix_mode(there("moved")), 0755);
 }
 
-/* The kernel's checks for owners use what it has cached, also after it was told to ask again. So this
- * test lets the time pass during which the daemon checks every call. */
+/* The kernel's checks for owners use what it has cached, also after it was told to ask again. So
+ * this test lets the time pass during which the daemon checks every call. */
 static void old_owners_have_no_rights_later_either(void)
 {
 	put_there("f", "1", ALICE, 0644);

@@ -1,10 +1,10 @@
-/* Root and two users make random calls on three mounts, and hold descriptors of files and directories
- * across each other's changes. The same calls run on a local directory.
+/* Root and two users make random calls on three mounts, and hold descriptors of files and
+ * directories across each other's changes. The same calls run on a local directory.
  *
- * tallyfs must never allow what the local disk refuses. It may refuse more through a descriptor whose
- * file has changed elsewhere, and the local disk is then left alone. A call by path that the local disk
- * allows must succeed once the kernel has been told of the last change. In the end, and now and then
- * before, both trees have the same names, modes, owners and ACLs.
+ * tallyfs must never allow what the local disk refuses. It may refuse more through a descriptor
+ * whose file has changed elsewhere, and the local disk is then left alone. A call by path that the
+ * local disk allows must succeed once the kernel has been told of the last change. In the end, and
+ * now and then before, both trees have the same names, modes, owners and ACLs.
  *
  * RIGHTS_CALLS=n sets the number of calls, and SEED=n repeats a run. */
 #include "tests/lib/files.h"
