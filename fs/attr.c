@@ -101,7 +101,7 @@ void attr_change_merge(struct attr_change *into, const struct attr_change *later
 		into->atime_ns = later->atime_ns;
 	if (later->mask & SET_MTIME)
 		into->mtime_ns = later->mtime_ns;
-	if (!(into->mask & SET_PERMISSIONS))
+	if (later->mask & SET_MODE)
 		into->before = later->before;
 	into->mask |= later->mask;
 	if (!into->setter) {

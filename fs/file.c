@@ -379,6 +379,9 @@ void file_thaw(struct file *f)
 	f->written = f->sent;
 	write_buffer_init(&f->sent);
 	count_bytes(f);
+	/* The caller that set these has been told of the failure. They must not land later. */
+	if (f->version)
+		attr.mask &= ~(uint32_t)(attr.before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
 	if (f->writer)
 		attr.mode = mode_without_privileges(attr.mode);
 	attr_change_merge(&attr, &f->attr);
@@ -418,6 +421,8 @@ void file_show_attr(struct file *f, const struct record *r)
 	struct stat now;
 
 	attr_from_record(r, 0, &now);
+	/* Set-ID bits were given to other content than this. */
+	now.st_mode = mode_without_privileges(now.st_mode);
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;
 	f->st = now;

@@ -138,12 +138,16 @@ static void set_gone(struct request *rq)
 {
 	struct inode *n = rq->inode;
 	struct attr_change a = requested(rq);
+	struct stat st;
 
 	changes_of_names(rq->fs, n->ino);
 	/* Apply has checked no right. A program can still be run from a deleted file. */
 	int error = permission_check_setattr(rq, n, &a);
 	pthread_mutex_lock(&n->file.lock);
-	if (rq->uid && a.mask & SET_MODE && a.mode != mode_without_privileges(a.mode) && n->file.st.st_uid != rq->uid)
+	file_stat(&n->file, &st);
+	bool setuid = a.mode & S_ISUID && rq->uid != 0 && rq->uid != st.st_uid;
+	bool setgid = a.mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
+	if (a.mask & SET_MODE && (setuid || setgid))
 		error = -EPERM;
 	if (!error)
 		file_set_attr(&n->file, &a);
@@ -310,17 +314,20 @@ enum route {
 	ROUTE_NOW    /* It is published now, with the content. */
 };
 
-static enum route route_of(const struct permissions *now, const struct attr_change *a)
+/* `now` are the permissions in the store. A chown that changes nothing is taken out of `a`. Any other
+ * chown never waits: the kernel would keep the new owner even if the content is refused. */
+static enum route route_of(const struct permissions *now, struct attr_change *a)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
-	bool group_counts = (old >> 3 ^ old) & 07 || now->acl_crc;
-	bool owner_loses = a->mask & SET_UID && a->uid != now->uid && now->uid != 0;
-	bool group_loses = a->mask & SET_GID && a->gid != now->gid && group_counts;
-	bool grants = a->mask & SET_MODE && mode & (S_ISUID | S_ISGID);
+	bool chowns = (a->mask & SET_UID && a->uid != now->uid) || (a->mask & SET_GID && a->gid != now->gid);
 
 	if (a->mask == SET_MODE && mode != old && !(mode & ~old))
 		return ROUTE_AHEAD;
-	return owner_loses || group_loses || grants || old & ~mode ? ROUTE_NOW : ROUTE_CLOSE;
+	if (chowns || mode & (S_ISUID | S_ISGID) || old & ~mode)
+		return ROUTE_NOW;
+	a->mask &= ~(uint32_t)(SET_UID | SET_GID);
+	a->before = *now;
+	return ROUTE_CLOSE;
 }
 
 /* The permissions that the file has in the store; zeroed if it is not there. */
@@ -354,8 +361,8 @@ static void setattr_file(struct request *rq, int error)
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
 	if (route == ROUTE_CLOSE && !gone && !made && a.mask & SET_PERMISSIONS) {
-		a.before = stored_permissions(rq->fs, n);
-		route = route_of(&a.before, &a);
+		const struct permissions now = stored_permissions(rq->fs, n);
+		route = route_of(&now, &a);
 	}
 	if (!waits && route != ROUTE_AHEAD)
 		file_set_attr(&n->file, &a);

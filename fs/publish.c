@@ -83,6 +83,8 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 
 	if (!(n->publishing || file_pending(f)) || handle_others_write(n, told))
 		return;
+	if (f->attr.mask & SET_PERMISSIONS)
+		permission_forget(fs, n);
 	file_discard(f);
 	/* What is on its way cannot be called back. */
 	if (n->publishing) {
@@ -118,6 +120,11 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 {
 	struct file *f = &n->file;
 
+	/* The kernel may have seen attributes that the file is not going to have. */
+	if (f->sent_attr.mask & SET_PERMISSIONS) {
+		permission_forget(fs, n);
+		page_inval_attr(fs, n);
+	}
 	if (error == -ESTALE) {
 		f->unlinked = true;
 		f->st.st_nlink = 0;

@@ -161,7 +161,7 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 }
 
 /* Returns the attributes of the command that still count. They have waited for a close: their
- * setter may have lost the file since, and other callers may have set the same attributes later. */
+ * setter may have lost the file since, and other callers may have set the mode later. */
 static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
 	const struct permissions now = permissions_of(&at->record), *before = &c->before;
@@ -170,13 +170,8 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 		return set;
 	if (!rights_may_own(c, &at->record))
 		return 0;
-	if (before->ino == 0)
-		return set;
-	if (now.mode != before->mode || now.acl_crc != before->acl_crc)
-		set &= ~(uint32_t)SET_MODE;
-	if (now.uid != before->uid)
-		set &= ~(uint32_t)SET_UID;
-	return now.gid != before->gid ? set & ~(uint32_t)SET_GID : set;
+	bool set_since = before->ino != 0 && (now.mode != before->mode || now.acl_crc != before->acl_crc);
+	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
 int apply_write(struct plan *p, const struct command *c)

@@ -200,9 +200,8 @@ struct command {
 	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or
 	 * nothing. */
 	struct span acl;
-	/* WRITE: the file's permissions when its writer set mode, owner or group. A field that
-	 * differs by now was set later by another caller, and stays. Zeroed: the command's values
-	 * count. */
+	/* WRITE: the file's permissions when its writer set the mode. If mode or ACL differ by now,
+	 * another caller has set them later, and they stay. Zeroed: the command's mode counts. */
 	struct permissions before;
 };
 

@@ -39,7 +39,7 @@ static void what_others_set_is_not_undone_by_the_writers_close(void **state)
 	int fd = open(here, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "new", 3), 3);
 	assert_int_equal(fchmod(fd, 0644), 0);
-	assert_int_equal(fchown(fd, 1, 1), 0);
+	assert_int_equal(fchown(fd, 0, 0), 0);
 	struct stat before = stat_of(here);
 	struct run_result r;
 	run_shell(&r, "chown 2:2 %s && chmod 600 %s && touch -d @%d %s", here, here, LONG_AGO, here);

@@ -178,6 +178,51 @@ static void a_deleted_file_of_root_gets_no_mode_from_a_user(void)
 	equal(st.st_mode & S_ISUID, 0);
 }
 
+static void a_deleted_file_gets_no_setgid_for_another_group(void)
+{
+	struct stat st;
+
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0755));
+	works(write(fd, "a", 1));
+	put_there("f", "", ALICE, 0755);
+	works(chown(there("f"), ALICE, BOB));
+	as_alice();
+	works(fsync(fd));
+	works(unlink(there("f")));
+	holds(fchmod(fd, 02755) < 0);
+	works(fstat(fd, &st));
+	equal(st.st_mode & S_ISGID, 0);
+}
+
+/* The kernel would keep the group of a chgrp that is discarded, and allow set-group-ID by it. */
+static void a_writers_chgrp_is_not_discarded_with_its_content(void)
+{
+	put_there("f", "1", ALICE, 0755);
+	works(chown(there("f"), ALICE, BOB));
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY)), other = (int)works(open(here("f"), O_RDONLY));
+	works(write(fd, "2", 1));
+	works(fchown(fd, (uid_t)-1, ALICE));
+	refused(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
+	refused(EFBIG, close(fd));
+	works(fchmod(other, 02755));
+	equal(posix_stat(there("f")).st_gid, ALICE);
+}
+
+static void the_last_mode_of_a_writer_counts(void)
+{
+	put_there("f", "old", 0, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "new", 3));
+	works(fchown(fd, 0, 0));
+	works(fchmod(fd, 0744));
+	works(chmod(there("f"), 0664));
+	works(fchmod(fd, 0700));
+	works(close(fd));
+	expect_there("f", "new", 0, 0700);
+}
+
 static void a_wider_mode_does_not_open_the_content_before_it(void)
 {
 	put_there("f", "secret", 0, 0622);
@@ -649,6 +694,9 @@ int main(void)
 		TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
 		TEST(an_old_owners_pending_mode_costs_root_no_write),
 		TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
+		TEST(a_deleted_file_gets_no_setgid_for_another_group),
+		TEST(a_writers_chgrp_is_not_discarded_with_its_content),
+		TEST(the_last_mode_of_a_writer_counts),
 		TEST(a_wider_mode_does_not_open_the_content_before_it),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
