@@ -232,6 +232,21 @@ static void draw_budget(struct reader *in, struct command *c)
 		*limits[i] = which >> i & 1 ? reader_u16(in) : 0;
 }
 
+/* A caller whose kernel has decided nothing, and whose new file comes from a mount. */
+static void draw_rights(struct reader *in, struct command *c)
+{
+	uint8_t how = reader_u8(in);
+	c->rights.caller = (struct credentials){.uid = c->uid, .acl = how & 1, .complete = how & 2};
+	c->rights.caller.groups_count = how >> 2 & 1;
+	c->outsider = how & 8;
+	c->shared = how & 16;
+	c->before = (struct permissions){.ino = how >> 5 & 1, .mode = S_IFREG | 0644};
+	if (c->type == COMMAND_WRITE && how & 64) {
+		c->write_flags |= WRITE_CREATE | WRITE_NUMBERED;
+		c->acl = how & 128 ? reader_bytes(in, 64) : (struct span){0};
+	}
+}
+
 /* --- applying --- */
 
 static struct span next_command(struct reader *in, const struct world *w, struct writer *out)
@@ -253,6 +268,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 			c.type = COMMAND_PUT;
 		if (how >= 128)
 			draw_budget(in, &c);
+		if (how >= 192)
+			draw_rights(in, &c);
 		command_encode(out, &c);
 	}
 	return (struct span){out->data, out->size};
