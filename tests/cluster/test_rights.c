@@ -540,8 +540,16 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	works(mkdir(there("app"), 0755));
 	works(mkdir(there("app/tls"), 0755));
 	works(chdir(here("app/tls")));
+	/* The kernel now keeps the attributes and the ACL, so later calls begin with a LOOKUP. */
+	as_alice();
+	works(statx(AT_FDCWD, ".", AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0}));
+	refused(ENOENT, open("key", O_RDONLY));
+	posix_as_root();
 	works(rename(there("app"), there("old")));
 	works(mkdir(there("app"), 0700));
+	as_alice();
+	refused(ESTALE, open("key", O_RDONLY));
+	posix_as_root();
 	works(mkdir(there("app/tls"), 0755));
 	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
 	put_there("app/tls/key", "secret", 0, 0644);
