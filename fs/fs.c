@@ -383,6 +383,8 @@ void fs_free(struct fs *fs)
 	if (!fs)
 		return;
 	offload_end(fs);
+	/* A read on that thread may have queued its stream again, whose poll needs the session. */
+	streams_end(fs->streams);
 	follow_end(fs->changes);
 	names_end(fs);
 	/* It answers those who waited for it. */

@@ -371,8 +371,6 @@ void streams_free(struct streams *t)
 {
 	if (!t)
 		return;
-	/* A read that overlapped streams_end may have queued its stream once more. */
-	look_after_queue(t);
 	assert(t->count == 0 && !t->queue);
 	pthread_mutex_destroy(&t->lock);
 	free(t);

@@ -20,7 +20,8 @@ struct stream;
 struct streams;
 
 struct streams *streams_new(struct store *s);
-/* Reads that wait, and all later ones, fail with ESHUTDOWN. NULL is fine. */
+/* Reads that wait, and all later ones, fail with ESHUTDOWN. Call it once more when no read can be
+ * under way, before the FUSE session ends. NULL is fine. */
 void streams_end(struct streams *t);
 /* After all streams are gone. NULL is fine. */
 void streams_free(struct streams *t);
