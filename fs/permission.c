@@ -366,6 +366,9 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
 {
 	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
+	/* The kernel repeats no call through a descriptor, so ESTALE would reach the caller. */
+	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
+		caller_complete(&c->rights.caller, rq->pid);
 }
 
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller)

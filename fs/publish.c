@@ -183,7 +183,7 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 	}
 	if (merged && f->loaded)
 		permission_shown(fs, n, &r);
-	else if (!merged && f->sent_attr.mask & (SET_MODE | SET_UID | SET_GID))
+	else if (!merged && (f->sent_attr.mask & SET_PERMISSIONS || r.mode != f->st.st_mode))
 		permission_set_here(fs, n, &r);
 	else if (!merged && made && f->loaded)
 		permission_shown(fs, n, &r);

@@ -368,6 +368,18 @@ static void an_outsiders_write_takes_setgid_away(void)
 	expect_there("program", "12", 0, 0777);
 }
 
+static void a_member_links_a_file_that_its_write_took_setgid_from(void)
+{
+	put_there("f", "1", 0, 0775);
+	works(chown(there("f"), 0, STAFF));
+	works(chmod(there("f"), 02775));
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "2", 1));
+	works(fsync(fd));
+	works(link(here("f"), here("g")));
+}
+
 /* --- new files --- */
 
 static void a_users_new_file_does_not_merge_into_roots(void)
@@ -714,6 +726,7 @@ int main(void)
 		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
 		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
 		TEST(an_outsiders_write_takes_setgid_away),
+		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
 		TEST(a_users_new_file_does_not_merge_into_roots),
 		TEST(roots_new_file_does_not_merge_into_a_users),
 		TEST(a_name_that_root_has_won_is_not_for_a_user),
