@@ -485,6 +485,9 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 	if (l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	bool connected = is_connected(l);
+	/* The connection may have come up since the first try. A queued frame would wait for the next call. */
+	if (connected && l->backlog_count == 0 && try_send(n, l, q.message))
+		return 0;
 	if (connected && backlog_push(n, l, q))
 		return 0;
 	nn_freemsg(q.message);
