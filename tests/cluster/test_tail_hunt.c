@@ -34,6 +34,8 @@ struct hunt {
 	_Atomic long done[FILES];  /* generation and lines, as published */
 	_Atomic long begun[FILES]; /* the newest generation, which may not be */
 	atomic_int writing;        /* that many writers */
+	/* This counter rises before and after each append, so it is odd during one. */
+	atomic_uint appends[NODES][FILES];
 	atomic_uint grown;
 	atomic_uint mapped;
 	atomic_uint replaced;
@@ -125,7 +127,10 @@ static void write_on(struct actor *a)
 			error = begin_generation(a, generation, count);
 			h->replaced++;
 		} else {
-			error = file_put(a->name, O_APPEND, a->text, compose(a->text, generation, lines, count));
+			size_t size = compose(a->text, generation, lines, count);
+			h->appends[a->node][a->file]++;
+			error = file_put(a->name, O_APPEND, a->text, size);
+			h->appends[a->node][a->file]++;
 		}
 		if (error)
 			blame(a, "cannot be written", error, generation);
@@ -235,10 +240,15 @@ static bool copy_mapped(const char *from, size_t size, char *to)
 static void map_it(struct actor *a, struct held *d)
 {
 	struct stat st;
+	unsigned appends = a->h->appends[a->node][a->file];
 	if (fstat(d->fd, &st) != 0) {
 		blame(a, "has no attributes", errno, d->lines);
 		return;
 	}
+	/* During a write(2) on the same mount, Linux reports a size that it does not go by yet
+	 * (findings/fuse-fstat-runs-ahead-of-mappings.sh). */
+	if (appends % 2 || appends != a->h->appends[a->node][a->file])
+		return;
 	size_t size = (size_t)st.st_size;
 	if (size == 0 || size > sizeof(a->text))
 		return;
