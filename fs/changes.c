@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "fs/follow.h"
+#include "fs/mapping.h"
 #include "fs/names.h"
 #include "fs/page_inval.h"
 #include "fs/permission.h"
@@ -49,6 +50,7 @@ static void move_on(struct fs *fs, struct inode *n)
 	if (changes_newest_record(fs, n->ino, &r) == 0 && r.modified.main > n->file.version) {
 		inode_set_apart(n, &r);
 		permission_shown(fs, n, &r);
+		mapping_save_bases(fs, n, &r);
 		file_stand_for(&n->file, &r);
 		n->superseded = false;
 		page_inval(fs, n);
@@ -59,8 +61,10 @@ static void move_on(struct fs *fs, struct inode *n)
 /* file_take_over, and the kernel is going to be told. n->file.lock is held. */
 static bool take_over(struct fs *fs, struct inode *n, struct record *r)
 {
+	uint64_t size = file_size(&n->file);
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
 
+	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
 	if (taken)
 		permission_shown(fs, n, &n->file.record);
 	return taken;

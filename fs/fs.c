@@ -4,11 +4,13 @@
 #include "fs/changes.h"
 #include "fs/connection.h"
 #include "fs/directory.h"
+#include "fs/fence.h"
 #include "fs/follow.h"
 #include "fs/fusermount.h"
 #include "fs/counted.h"
 #include "fs/handle.h"
 #include "fs/inotify.h"
+#include "fs/lock_owners.h"
 #include "fs/lock_session.h"
 #include "fs/locks.h"
 #include "fs/metrics.h"
@@ -96,6 +98,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 
 	/* Linux 6.18 (protocol 7.45) does, and Linux 7.3 (7.46) does not: findings/fuse-hidden-error-unmounts.sh. */
 	fs->lookup_repeats = conn->proto_minor < 46;
+	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
 	conn->max_read = fs->config.max_read;
@@ -253,6 +256,8 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->metrics = metrics_new();
 	fs->streams = streams_new(s);
 	fs->lock_session = lock_session_new(fs, lock_waits_lost);
+	fs->lock_owners = lock_owners_new(fs);
+	fs->fences = fences_new();
 	uint64_t unpublished_max = fs->settings->max_file * UNPUBLISHED_FILES;
 	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max : UNPUBLISHED_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
@@ -365,6 +370,7 @@ void fs_unmount(struct fs *fs)
 	follow_stop(fs->changes);
 	streams_end(fs->streams);
 	lock_waits_end(fs);
+	lock_owners_end(fs->lock_owners);
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_sec += fs->settings->timeout_ns / 1000000000 + 1;
 	/* While the connection is there, whoever waits still gets the answer. */
@@ -401,6 +407,8 @@ void fs_free(struct fs *fs)
 	streams_free(fs->streams);
 	inodes_done(&fs->inodes);
 	lock_waits_free(fs);
+	lock_owners_free(fs->lock_owners);
+	fences_free(fs->fences);
 	lock_session_free(fs->lock_session);
 	metrics_free(fs->metrics);
 	pthread_cond_destroy(&fs->idle);

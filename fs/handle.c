@@ -69,6 +69,10 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	pthread_mutex_lock(&n->file.lock);
 	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
 	h->executes = flags & OPEN_EXEC;
+	h->writable = (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR;
+	h->mappable = (flags & O_ACCMODE) == O_RDWR;
+	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
+	n->direct_handles += h->direct;
 	if (h->writes)
 		add_writing(n, h);
 	n->writers += h->writes;
@@ -138,6 +142,9 @@ void handle_close(struct fs *fs, struct handle *h)
 		end_hold(h);
 		n->writers -= h->writes;
 		n->executors -= h->executes;
+		n->direct_handles -= h->direct;
+		if (!n->writing)
+			n->mapping.shared_memory = false;
 		/* Whoever wrote it has been told. */
 		if (!n->writers)
 			n->lost = 0;

@@ -36,6 +36,15 @@ struct handle {
 	uint64_t lock_number;  /* what it is called among this mount's locks; 0: it never asked for one */
 	uint64_t lock_session; /* under which it holds locks, or may; 0: none */
 	uint32_t lock_asks;    /* requests for locks under way */
+
+	bool writable;          /* The access mode allows writes. It never changes. */
+	bool direct;            /* It was opened with O_DIRECT. It never changes. */
+	bool uncached;          /* It bypasses the kernel's pages, so it allows no shared mapping. */
+	bool mappable;          /* It allows a writable shared mapping. */
+	bool fenced;            /* Its writes were dropped with a lost lock, so further ones fail. */
+	uint64_t claim_session; /* It has a claim in this session (mapping_claim.h), or 0. */
+
+	struct fence *fence; /* It is NULL without a lock. The lock of fence.c guards it. */
 };
 
 static inline struct handle *handle_of(const struct fuse_file_info *file)

@@ -38,6 +38,18 @@ struct cached_permissions {
 	int64_t changed_ns;             /* when another machine last changed them (clock_mono_ns), or 0 */
 };
 
+/* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
+struct mapping {
+	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
+	uint8_t **bases;     /* Each page has its malloc'ed base here, or NULL. */
+	size_t bases_count;
+	struct budget_part part; /* The bases count as unpublished data. */
+	int error;               /* A base is missing, so page writes fail with this error. */
+	bool grown;              /* Another machine made the file longer since pages were dropped. */
+	bool shared_memory;      /* Programs change the pages without a write lock. */
+	bool refusal_logged;
+};
+
 struct inode {
 	enum inode_kind kind;
 	mode_t type;          /* S_IFMT bits */
@@ -101,6 +113,9 @@ struct inode {
 	int64_t written_ns;       /* the last write, by the monotonic clock */
 	bool dropping;            /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
 	struct request *answers;  /* those with attributes wait for that */
+
+	struct mapping mapping;          /* file.lock guards it. */
+	_Atomic uint32_t direct_handles; /* This many handles were opened with O_DIRECT. */
 
 	/* under the lock of page_inval.c */
 	struct inode *drop_next;

@@ -1,9 +1,21 @@
-/* lock_ask.h: a request for a lock, as lock_session.c and locks.c pass it on. Private to them. */
+/* lock_ask.h: a request for a lock, as the modules for locks pass it on. Private to them. */
 #ifndef TALLY_FS_LOCK_ASK_H
 #define TALLY_FS_LOCK_ASK_H
 
 #include "fs/request.h"
 #include "store/lock.h"
+
+/* The state of a walk over the inodes of a file (lock_sync.h). */
+struct lock_sync {
+	struct inode **inodes; /* The array is malloc'ed, and its inodes are held. */
+	size_t count;
+	size_t visited;
+	struct inode *locked; /* The request names this inode. */
+	uint64_t writebacks;  /* The current inode had this count before its pages were dropped. */
+	/* It returns false if the current inode needs nothing, and else takes over the request. */
+	bool (*visit)(struct request *rq);
+	request_step *next;
+};
 
 /* What a request asks for. */
 struct lock_ask {
@@ -19,6 +31,11 @@ struct lock_ask {
 	struct request *rq; /* of a cancel: who was interrupted; NULL: nobody waits for the outcome */
 	struct request *next;
 	struct request *prev;
+
+	struct lock_sync sync;
+	bool publishes;    /* The lock covers what all users of this mount write to the file. */
+	bool found_dirty;  /* The kernel wrote mapped pages back for this request. */
+	bool uses_session; /* This release keeps the session alive until it is decided. */
 };
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/lock_ask.h"
+#include "store/lease.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -138,7 +139,8 @@ static void go_on(struct request *joins, uint64_t id, int error)
 
 static void tell_lost(struct lock_session *s, uint64_t id)
 {
-	log_warn("the session %016llx of this mount's locks is lost: its files fail until they are closed", (unsigned long long)id);
+	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files fail until their holders close them",
+		 (unsigned long long)id);
 	s->lost(s->fs);
 }
 
@@ -271,6 +273,14 @@ void lock_session_join(struct request *rq, request_step *next)
 bool lock_session_is(struct lock_session *s, uint64_t id)
 {
 	return id && lock_session_now(s) == id;
+}
+
+bool lock_session_valid(struct lock_session *s, uint64_t id)
+{
+	uint32_t ttl_s;
+	int64_t remaining_ns;
+
+	return lock_session_is(s, id) && leases_look(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns, NULL) == 0;
 }
 
 uint64_t lock_session_now(struct lock_session *s)

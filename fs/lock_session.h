@@ -22,6 +22,8 @@ void lock_session_free(struct lock_session *s);
 void lock_session_join(struct request *rq, request_step *next);
 /* Is this one alive? */
 bool lock_session_is(struct lock_session *s, uint64_t id);
+/* The same, and this node has not applied its end. The mount may learn of that only later. */
+bool lock_session_valid(struct lock_session *s, uint64_t id);
 /* The one that is alive, or 0. */
 uint64_t lock_session_now(struct lock_session *s);
 /* How many handles need it. */

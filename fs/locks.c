@@ -1,8 +1,12 @@
 #include "fs/locks.h"
 
 #include "fs/changes.h"
+#include "fs/fence.h"
 #include "fs/interrupt.h"
+#include "fs/lock_owners.h"
 #include "fs/lock_session.h"
+#include "fs/lock_sync.h"
+#include "fs/mapping_claim.h"
 #include "fs/page_inval.h"
 #include "fs/publish.h"
 #include "store/lease.h"
@@ -117,6 +121,9 @@ static void end_ask(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
+	/* An flock(2) that waited in vain has given up the lock that the handle had. */
+	if (locks_of_handle(table(rq->fs), &rq->ask->lock) == 0)
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	pthread_mutex_lock(&h->inode->file.lock);
 	h->lock_asks--;
 	let_session_go(rq->fs, h, &rq->ask->lock);
@@ -129,15 +136,29 @@ static void finish_refreshed(struct request *rq, int error)
 	request_error(rq, error);
 }
 
+static void finish_claimed(struct request *rq, int error)
+{
+	(void)error;
+	lock_owners_watch(rq, finish_refreshed);
+}
+
+static void finish_dropped(struct request *rq, int error)
+{
+	(void)error;
+	mapping_claim(rq, finish_claimed);
+}
+
 /* What the holder before wrote is to be read from here on. So a publication that was under way is to be over. */
 static void refresh(struct request *rq, int error)
 {
-	if (error)
+	if (error) {
 		finish_refreshed(rq, error);
-	else if (changes_refresh(rq->fs, rq->inode))
-		page_inval_await(rq, rq->inode, finish_refreshed);
-	else
+	} else if (changes_refresh(rq->fs, rq->inode)) {
+		fence_add(rq);
+		page_inval_await(rq, rq->inode, finish_dropped);
+	} else {
 		publish_await(rq, refresh);
+	}
 }
 
 static void finish(struct request *rq, int error)
@@ -150,7 +171,7 @@ static void finish(struct request *rq, int error)
 		finish_refreshed(rq, error);
 		return;
 	}
-	refresh(rq, 0);
+	lock_sync_refresh(rq, refresh);
 }
 
 /* --- commands that must take effect, whoever waits for them --- */
@@ -191,10 +212,15 @@ static void release_submit(struct request *rq);
 
 static void released(struct request *rq, int error)
 {
-	if (again(rq, error))
+	if (again(rq, error)) {
 		release_submit(rq);
-	else
-		request_end(rq);
+		return;
+	}
+	if (!error)
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
+	if (rq->ask->uses_session)
+		lock_session_use(rq->fs->lock_session, -1);
+	request_end(rq);
 }
 
 static void release_submit(struct request *rq)
@@ -436,17 +462,47 @@ static void ask_published(struct request *rq, int error)
 
 /* A file that exists for its maker alone so far is published: others who make it must come to lock the same. And what a shell cuts off before it asks must not
  * go after others have written under their lock. */
-void locks_get(struct request *rq)
+static void ask_written_back(struct request *rq, int error)
 {
 	struct file *f = &rq->inode->file;
 
 	pthread_mutex_lock(&f->lock);
+	fence_drop_lost_writes(rq->fs, rq->inode);
 	bool publishes = !f->version || file_cuts(f);
+	/* A pending ftruncate(2), as before mmap(2), would keep the inode from moving on. */
+	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE && f->written.extend_to;
 	pthread_mutex_unlock(&f->lock);
-	if (publishes)
+	if (!error && (publishes || resized || rq->ask->publishes))
 		publish_start(rq, ask_published);
 	else
-		ask_published(rq, 0);
+		ask_published(rq, error);
+}
+
+static void ask_settled(struct request *rq, int error)
+{
+	(void)error;
+	lock_sync_write_back(rq, ask_written_back);
+}
+
+/* A read lock that replaces a write lock lets other machines in, like an unlock. */
+static bool downgrades(const struct request *rq)
+{
+	struct lock held = rq->ask->lock, found;
+
+	held.session = lock_session_now(rq->fs->lock_session);
+	held.ino = rq->inode->ino;
+	const struct lock reader = {.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
+	return !held.exclusive && fence_is_for_all(rq->fs, rq->handle) && locks_conflict(table(rq->fs), &reader, &found) &&
+	       found.session == held.session && found.owner == held.owner;
+}
+
+void locks_get(struct request *rq)
+{
+	rq->ask->publishes = downgrades(rq);
+	if (rq->ask->lock.kind == LOCK_KIND_POSIX)
+		lock_owners_settle(rq, ask_settled);
+	else
+		ask_settled(rq, 0);
 }
 
 /* --- giving back --- */
@@ -457,6 +513,8 @@ static void given_back(struct request *rq, int error)
 
 	if (again(rq, error))
 		release_submit(background(rq->fs, rq->ask));
+	if (!error)
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	pthread_mutex_lock(&h->inode->file.lock);
 	if (!error)
 		let_session_go(rq->fs, h, &rq->ask->lock);
@@ -464,7 +522,10 @@ static void given_back(struct request *rq, int error)
 	/* A session that is over has no locks: nothing is left to give back, but for the data, which was told of. */
 	if (rq->ask->closes && error == -EIO)
 		error = 0;
-	request_error(rq, rq->ask->error ? rq->ask->error : error);
+	if (rq->ask->error || error || rq->ask->closes)
+		request_error(rq, rq->ask->error ? rq->ask->error : error);
+	else
+		mapping_claim(rq, request_error);
 }
 
 /* A close was told that nobody knows of its data. They may still land, and the next holder must not have the lock before that. */
@@ -500,6 +561,9 @@ static void unlock_published(struct request *rq, int error)
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
+	/* A program that unlocks the whole file no longer relies on the lock that it has lost. */
+	if (ask->lock.start == 0 && ask->lock.end == UINT64_MAX)
+		fence_remove_lost(rq->fs, rq->handle, ask->lock.owner);
 	if (!session || (error && !ask->closes)) {
 		request_error(rq, error);
 		return;
@@ -515,12 +579,21 @@ static void unlock_published(struct request *rq, int error)
 	request_submit(rq, &c, given_back);
 }
 
-void locks_give_back(struct request *rq, int error)
+static void unlock_written_back(struct request *rq, int error)
 {
 	if (error)
 		unlock_published(rq, error);
 	else
 		publish_start(rq, unlock_published);
+}
+
+void locks_give_back(struct request *rq, int error)
+{
+	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
+	if (error)
+		unlock_written_back(rq, error);
+	else
+		lock_sync_write_back(rq, unlock_written_back);
 }
 
 bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
@@ -539,17 +612,39 @@ static void drop_published(struct request *rq, int error)
 		publish_quietly(rq, drop_published);
 		return;
 	}
-	lock_session_use(s, -1);
 	if (lock_session_is(s, rq->ask->lock.session))
 		release_submit(rq);
 	else
-		request_end(rq);
+		released(rq, -EIO);
+}
+
+static void drop_written_back(struct request *rq, int error)
+{
+	if (again(rq, error))
+		lock_sync_write_back(rq, drop_written_back);
+	else
+		publish_quietly(rq, drop_published);
+}
+
+static void drop_claim(struct fs *fs, const struct handle *h)
+{
+	struct lock_ask ask = {.by_handle = true};
+
+	ask.lock = (struct lock){
+		.session = h->claim_session, .ino = h->inode->ino | MAPPING_CLAIM_BIT, .handle = h->lock_number, .kind = LOCK_KIND_POSIX};
+	if (h->claim_session && lock_session_is(fs->lock_session, h->claim_session))
+		release_submit(background(fs, &ask));
 }
 
 void locks_drop_handle(struct fs *fs, struct handle *h)
 {
-	struct lock_ask ask = {.by_handle = true};
+	struct lock_ask ask = {.by_handle = true, .uses_session = true};
 
+	drop_claim(fs, h);
+	if (!h->lock_number)
+		return;
+	ask.publishes = fence_is_for_all(fs, h);
+	fence_remove(fs, h);
 	if (!h->lock_session)
 		return;
 	ask.lock = (struct lock){
@@ -562,5 +657,5 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	struct request *rq = background(fs, &ask);
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
-	publish_quietly(rq, drop_published);
+	lock_sync_write_back(rq, drop_written_back);
 }

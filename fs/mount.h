@@ -36,6 +36,8 @@ struct fs {
 	struct streams *streams;             /* open @watch files */
 	struct lock_session *lock_session;
 	struct lock_waits *lock_waits;
+	struct lock_owners *lock_owners;
+	struct fences *fences;
 	const struct endpoint *clients; /* for metrics_text; NULL: none */
 	struct inodes inodes;
 	pthread_mutex_t numbers_lock; /* of numbers.h */
@@ -47,6 +49,7 @@ struct fs {
 
 	struct budget open_budget; /* the memory of both, of users other than root */
 
+	atomic_bool skips_flush;             /* The kernel knows FOPEN_NOFLUSH. */
 	atomic_bool prunes;                  /* the kernel knows FUSE_NOTIFY_PRUNE */
 	atomic_size_t pruned;                /* how many inodes the kernel was asked to forget for their memory */
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */

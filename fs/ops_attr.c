@@ -3,9 +3,10 @@
 #include "fs/caller.h"
 #include "fs/changes.h"
 #include "fs/control.h"
+#include "fs/direct_read.h"
 #include "fs/entry.h"
+#include "fs/fence.h"
 #include "fs/handle.h"
-#include "fs/locks.h"
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
@@ -60,7 +61,11 @@ static void stat_file(struct inode *n, struct stat *st)
 static void getattr_file(struct request *rq, int error)
 {
 	(void)error;
-	request_attr(rq, &rq->attr, rq->inode->superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
+	/* A read with O_DIRECT has to ask whether the file has grown. */
+	if (rq->inode->direct_handles)
+		request_attr(rq, &rq->attr, 0);
+	else
+		request_attr(rq, &rq->attr, rq->inode->superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
 }
 
 static void getattr_dir(struct request *rq)
@@ -83,12 +88,14 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	struct inode *n = inode_of(fs, ino);
 	struct stat st;
 
-	(void)file;
 	rq->inode = n;
 	switch (n->kind) {
 	case INODE_FILE:
 		changes_catch_up(fs, n);
-		page_inval_await(rq, n, getattr_file);
+		if (file && handle_of(file)->direct)
+			direct_read_size(rq, getattr_file);
+		else
+			page_inval_await(rq, n, getattr_file);
 		break;
 	case INODE_DIR:
 		getattr_dir(rq);
@@ -264,14 +271,14 @@ static void resize(struct request *rq, int error)
 		publish_await(rq, resize);
 		return;
 	}
-	error = h && locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, rq->uid, size, 0);
+	error = fence_write(fs, n, h, h ? h->uid : rq->uid);
+	if (!error)
+		error = file_admit(&n->file, fs->store, rq->uid, size, 0);
 	if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, size, rq->uid);
 	}
 	if (!error) {
-		if (h && h->lock_session)
-			n->session = h->lock_session;
 		publish_later(fs, n);
 		if (h) {
 			h->wrote = n->generation + 1;

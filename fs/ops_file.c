@@ -1,7 +1,10 @@
 #include "fs/ops.h"
 
 #include "fs/control.h"
+#include "fs/direct_read.h"
+#include "fs/fence.h"
 #include "fs/locks.h"
+#include "fs/mapping.h"
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
@@ -35,6 +38,8 @@ static void read_file(struct request *rq, size_t size, off_t offset)
 	pthread_mutex_lock(&n->file.lock);
 	if (!got)
 		got = file_read_at(&n->file, rq->fs->mvcc, (uint64_t)offset, buffer, size);
+	if (got > 0 && !rq->handle->uncached)
+		mapping_cached(n, (uint64_t)offset, buffer, (size_t)got);
 	pthread_mutex_unlock(&n->file.lock);
 	if (got < 0)
 		request_error(rq, (int)got);
@@ -47,10 +52,14 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 {
 	struct request *rq = file_request(req, ino, file);
 
+	rq->size = size;
+	rq->offset = offset;
 	if (rq->handle->stream)
 		watch_file_read(rq, size);
 	else if (rq->inode->kind == INODE_CONTROL)
 		control_read(rq, rq->handle, size, offset);
+	else if (rq->inode->kind == INODE_FILE && direct_read_is(file))
+		direct_read(rq);
 	else
 		read_file(rq, size, offset);
 }
@@ -66,10 +75,30 @@ static int written(struct fs *fs, struct handle *h, int error)
 		return error;
 	}
 	h->wrote = n->generation + 1;
-	if (h->lock_session)
-		n->session = h->lock_session;
 	publish_later(fs, n);
 	return 0;
+}
+
+static void write_synced(struct request *rq, int error)
+{
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	request_answers(rq, 0);
+	fuse_reply_write(rq->req, rq->size);
+	request_end(rq);
+}
+
+/* For a handle that bypasses its pages, the kernel leaves O_SYNC and set-ID bits to the daemon. */
+static void write_uncached(struct request *rq, size_t size)
+{
+	rq->size = size;
+	page_inval_attr(rq->fs, rq->inode);
+	if (rq->file.flags & O_DSYNC)
+		publish_start(rq, write_synced);
+	else
+		write_synced(rq, 0);
 }
 
 void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset, struct fuse_file_info *file)
@@ -81,21 +110,31 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	bool append = file->flags & O_APPEND && !file->writepage;
 	uint64_t at = (uint64_t)offset;
 
-	(void)ino;
 	pthread_mutex_lock(&n->file.lock);
+	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	int error = locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, h->uid, end + size, size);
-	if (!error) {
+	if (!error)
+		error = file->writepage && locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, h->uid, end + size, size);
+	if (!error && file->writepage) {
+		error = mapping_write(fs, n, at, data, size);
+	} else if (!error) {
 		permission_before_write(fs, n, fuse_req_ctx(req));
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
 	}
 	error = written(fs, h, error);
+	if (!error && !h->uncached)
+		mapping_cached(n, (uint64_t)offset, data, size);
+	/* The kernel's pages have bytes that were refused, or lack bytes that bypassed them. */
+	if (error ? file->writepage : h->uncached)
+		page_inval(fs, n);
 	/* Others have appended: the kernel has the bytes where it took the end to be. */
 	if (!error && at != (uint64_t)offset)
 		page_inval(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
 		request_refuse(req, error);
+	else if (h->uncached)
+		write_uncached(file_request(req, ino, file), size);
 	else
 		fuse_reply_write(req, size);
 }
@@ -134,7 +173,7 @@ static void allocate(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	if (locks_lost(fs, rq->handle))
+	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
 	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
 		error = written(fs, rq->handle, punch(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
@@ -232,6 +271,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 	bool unlocks = locks_go_with_close(fs, h, file->lock_owner);
 
+	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
 	bool pending = file_pending(&n->file) || n->publishing;

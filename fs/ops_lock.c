@@ -1,6 +1,7 @@
 /* ops_lock.c: flock(2), and fcntl(2) with F_SETLK, F_SETLKW and F_GETLK. */
 #include "fs/ops.h"
 
+#include "fs/lock_owners.h"
 #include "fs/lock_session.h"
 #include "fs/locks.h"
 
@@ -87,6 +88,12 @@ static void getlk_now(struct request *rq, int error)
 	request_end(rq);
 }
 
+static void getlk_settled(struct request *rq, int error)
+{
+	(void)error;
+	request_barrier(rq, getlk_now);
+}
+
 /* On any mount: what is decided by the cluster is asked of the cluster. */
 void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock)
 {
@@ -101,5 +108,5 @@ void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struc
 	if (lost)
 		request_error(rq, -EIO);
 	else
-		request_barrier(rq, getlk_now);
+		lock_owners_settle(rq, getlk_settled);
 }

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "fs/changes.h"
 #include "fs/entry.h"
+#include "fs/fence.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
 
@@ -26,9 +27,11 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 {
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c->dir_ino);
+	/* rq->number is the file that an unlink removes. */
+	int error = size < 0 ? size : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number, rq->uid, &c->fence);
 
-	if (size < 0) {
-		request_error(rq, size);
+	if (error) {
+		request_error(rq, error);
 		return;
 	}
 	c->key = (struct span){key, (size_t)size};
@@ -318,7 +321,14 @@ static void rename_submit(struct request *rq, int error)
 		attach_moved(rq, rq->inode2, rq->name2, &c);
 	}
 	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
-	request_submit(rq, &c, renamed);
+	if (fence_any(rq->fs))
+		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid, &c.fence);
+	if (!error)
+		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
+	if (error)
+		request_error(rq, error);
+	else
+		request_submit(rq, &c, renamed);
 }
 
 /* The new file with this name, held; or NULL. If the store has the name too, another user's new

@@ -5,6 +5,8 @@
 #include "fs/changes.h"
 #include "fs/control.h"
 #include "fs/entry.h"
+#include "fs/fence.h"
+#include "fs/mapping_claim.h"
 #include "fs/numbers.h"
 #include "fs/page_inval.h"
 #include "fs/past.h"
@@ -38,6 +40,7 @@ static void describe(struct fuse_file_info *file, struct handle *h)
 {
 	file->fh = (uint64_t)(uintptr_t)h;
 	file->keep_cache = 1;
+	file->direct_io = h->uncached;
 	file->noflush = !h->writes;
 }
 
@@ -61,12 +64,15 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		handle_close(rq->fs, *out);
 		return -EAGAIN;
 	}
+	mapping_claim_check(rq->fs, *out);
+	if ((*out)->direct)
+		page_inval_attr(rq->fs, n);
 	if (!(rq->file.flags & O_TRUNC)) {
 		changes_opened(rq->fs, n);
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : 0;
+	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, 0, rq->uid);
@@ -354,6 +360,16 @@ static void create_numbered(struct request *rq, int error)
 		request_barrier(rq, create_now);
 }
 
+/* Another machine may have removed a file that was locked here. */
+static int create_fenced(struct request *rq)
+{
+	char key[INODE_KEY_SIZE];
+	uint64_t session;
+	int size = fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
+
+	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &session) : 0;
+}
+
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -365,6 +381,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	int error = entry_admissible(fs, rq->inode, name);
 	if (!error)
 		error = store_writable(fs->store);
+	if (!error)
+		error = create_fenced(rq);
 	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
 		error = -ENFILE;
 	/* Before it takes a number: what is refused over and over would use them up, and new ones come from the log, which may have no room. */

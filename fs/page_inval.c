@@ -1,5 +1,7 @@
 #include "fs/page_inval.h"
 
+#include "fs/mapping.h"
+
 #include "base/thread.h"
 
 #include <stdlib.h>
@@ -72,13 +74,14 @@ static struct inode *take_next(struct page_inval *p)
 
 /* The kernel ignores the attributes in an answer that it had asked for before it dropped the pages: fstat(2) would say more than can be read or mapped. So it
  * gets the size first, with the last byte. Where programs on this mount write to the file, the size that the kernel has is theirs. */
-static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last)
+static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last, bool grown)
 {
 	struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
-	bool holds = size > 0 && !n->writers && file_size(&n->file) >= size;
+	/* A mapping would get SIGBUS in bytes that another machine added. They are not dirty. */
+	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) && file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
 	if (!holds)
 		return;
@@ -94,15 +97,18 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t size = file_size(&n->file);
+	bool grown = n->mapping.grown;
+	n->mapping.grown = false;
 	if (size > 0)
 		file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1);
 	pthread_mutex_unlock(&n->file.lock);
 	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
-	tell_size(p, n, size, last);
+	tell_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
 	pthread_mutex_lock(&p->lock);
 	if (!n->drop_queued) {
 		n->dropping = false;
+		mapping_drop_bases(n);
 		answers = n->answers;
 		n->answers = NULL;
 		for (struct request *rq = answers; rq; rq = rq->queued)

@@ -5,6 +5,7 @@
 #include "fs/caller.h"
 #include "fs/follow.h"
 #include "fs/lock_session.h"
+#include "fs/mapping.h"
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 
@@ -187,6 +188,8 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 		permission_set_here(fs, n, &r);
 	else if (!merged && made && f->loaded)
 		permission_shown(fs, n, &r);
+	if (merged && f->loaded)
+		mapping_save_bases(fs, n, &r);
 	file_published(f, &r);
 	if (merged)
 		page_inval(fs, n);

@@ -197,6 +197,8 @@ static int plan_command(struct plan *p, const struct command *c)
 	int err = name_check_dirs(p, c);
 	if (err == 0)
 		err = rights_check(p, c);
+	if (err == 0 && c->fence)
+		err = plan_check_fence(p, c);
 	return err < 0 ? err : commands[c->type](p, c);
 }
 

@@ -12,6 +12,8 @@ static bool is_over(struct plan *p, uint64_t session)
 
 int plan_check_fence(struct plan *p, const struct command *c)
 {
+	if (c->checked && c->fence && is_over(p, c->fence))
+		return -EIO;
 	return (c->write_flags & WRITE_FENCED) && is_over(p, c->lease) ? -EIO : 0;
 }
 

@@ -39,7 +39,8 @@
  *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
- *           rights (rights.h), u8 (1 outsider, 2 shared); with WRITE_NUMBERED: bytes acl;
+ *           rights (rights.h), u8 (1 outsider, 2 shared, 128 fenced); if fenced: u64 fence, not 0;
+ *           with WRITE_NUMBERED: bytes acl;
  *           in a WRITE that sets mode, owner or group: the permissions `before`
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
@@ -63,6 +64,7 @@
 #define SEGMENT_MAX 255u
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
+#define CHECKS_FENCED 128u
 
 _Static_assert(ID_OFFSET + 4 * sizeof(uint64_t) == TIME_OFFSET, "the time follows the identity");
 _Static_assert(TIME_OFFSET + sizeof(int64_t) + 2 * sizeof(uint32_t) == HEADER_BYTES, "the header has no gaps");
@@ -280,7 +282,9 @@ static void encode_checks(struct writer *w, const struct command *c)
 {
 	encode_budget(w, &c->budget);
 	rights_encode(w, &c->rights);
-	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1));
+	writer_u8(w, (uint8_t)(c->outsider | c->shared << 1 | (c->fence ? CHECKS_FENCED : 0)));
+	if (c->fence)
+		writer_u64(w, c->fence);
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_NUMBERED)
 		writer_bytes(w, c->acl.data, c->acl.size);
 	if (c->type == COMMAND_WRITE && c->set_mask & SET_PERMISSIONS)
@@ -500,6 +504,9 @@ static void decode_checks(struct reader *r, struct command *c)
 	decode_budget(r, &c->budget);
 	rights_decode(r, &c->rights);
 	uint8_t flags = reader_u8(r);
+	if (flags & CHECKS_FENCED && (c->fence = reader_u64(r)) == 0)
+		reader_fail(r);
+	flags &= (uint8_t)~CHECKS_FENCED;
 	if (flags > 3)
 		reader_fail(r);
 	c->outsider = flags & 1;

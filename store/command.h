@@ -203,6 +203,9 @@ struct command {
 	/* WRITE: the file's permissions when its writer set the mode. If mode or ACL differ by now,
 	 * another caller has set them later, and they stay. Zeroed: the command's mode counts. */
 	struct permissions before;
+	/* The command fails with -EIO if this session of locks has ended. 0: it depends on none.
+	 * A WRITE uses WRITE_FENCED instead, which older formats have too. */
+	uint64_t fence;
 };
 
 /* The user whom the command is charged to. The daemon publishes as root what a user has only set

@@ -74,6 +74,7 @@ else
 	need_command dotlockfile liblockfile-bin
 	need_command lockfile-create lockfile-progs
 	need_command cdb tinycdb
+	need_command tdbtool tdb-tools
 fi
 
 root=

@@ -73,6 +73,7 @@ static const struct command one_of_each[] = {
 	{.type = COMMAND_DELETE, .key = TEXT("a/"), .prefix = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .recursive = true},
 	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checked = true, .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
+	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checked = true, .fence = 7},
 	{.type = COMMAND_LOAD, .value = {PAIRS, sizeof(PAIRS) - 1}},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reservation = 12},
@@ -135,6 +136,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(c.gid, 20);
 		assert_same(c.key, all[i].key);
 		assert_same(c.key2, all[i].key2);
+		assert_int_equal(c.fence, all[i].fence);
 		assert_same(c.value, all[i].value);
 		assert_int_equal(c.ino, all[i].ino);
 		assert_int_equal(c.dir_ino, all[i].dir_ino);

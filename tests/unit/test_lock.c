@@ -340,6 +340,17 @@ static void what_was_written_under_a_session_that_is_over_never_lands(void **sta
 	assert_int_equal(fenced_write(x, 2), 0);
 }
 
+static void a_name_does_not_change_under_a_session_that_is_over(void **state)
+{
+	struct locked *x = *state;
+	assert_int_equal(fenced_write(x, 1), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"), .checked = true, .fence = 1), 0);
+	assert_int_equal(end_session(x, 1), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"), .checked = true, .fence = 1), -EIO);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checked = true, .fence = 1), -EIO);
+	assert_true(is_there(&x->w, "g"));
+}
+
 static void locks_are_bounded(void **state)
 {
 	struct locked *x = *state;
@@ -567,6 +578,7 @@ int main(void)
 		LOCK_TEST(a_session_takes_all_its_locks_with_it_and_the_next_get_theirs),
 		LOCK_TEST(the_last_close_takes_what_was_set_through_its_handle),
 		LOCK_TEST(what_was_written_under_a_session_that_is_over_never_lands),
+		LOCK_TEST(a_name_does_not_change_under_a_session_that_is_over),
 		LOCK_TEST(locks_are_bounded),
 		LOCK_TEST(each_user_has_a_share_of_the_locks),
 		LOCK_TEST(random_locks_are_those_of_a_model_and_the_same_after_a_restart),

@@ -1,0 +1,276 @@
+/* A lost lock fences its file on the machine that held it. A read lock ends with its process. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define OPTIONS "publish_idle=0,lock_ttl=1h"
+#define USER 1234
+
+static const char *at(const struct cluster *c, int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+static int open_ok(const char *name, int flags)
+{
+	int fd = open(name, flags | O_CLOEXEC, 0644);
+	assert_true(fd >= 0);
+	return fd;
+}
+
+static int outcome(ssize_t result)
+{
+	return result < 0 ? -errno : 0;
+}
+
+static int lock_all(int fd, int command, short type)
+{
+	return outcome(fcntl(fd, command, &(struct flock){.l_type = type}));
+}
+
+/* Revokes the only lease of the cluster, which is the session of the locks. */
+static void lose_locks(const struct cluster *c)
+{
+	struct run_result list, r;
+	tallyctl(c, 0, &list, "lease", "list", NULL);
+	const char *line = list.out ? strchr(list.out, '\n') : NULL;
+	assert_non_null(line);
+	tallyctl(c, 0, &r, "lease", "revoke", path("%.16s", line + 1), NULL);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+	run_done(&list);
+}
+
+/* The file "f" holds "old". The first node locks it through a read-only descriptor. */
+static int lock_file(const struct cluster *c)
+{
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int fd = open_ok(at(c, 0, "f"), O_RDONLY);
+	assert_int_equal(flock(fd, LOCK_EX), 0);
+	return fd;
+}
+
+static bool can_be_saved(void *name)
+{
+	return file_write(name, "next") == 0;
+}
+
+static void assert_fenced(const struct cluster *c)
+{
+	const char *f = at(c, 0, "f"), *tmp = at(c, 0, "tmp");
+	assert_int_equal(file_write(tmp, "other files are not fenced"), 0);
+	assert_int_equal(file_write(f, "late"), -EIO);
+	assert_int_equal(file_append(f, "late"), -EIO);
+	assert_int_equal(file_put(f, 0, "late", 4), -EIO);
+	assert_int_equal(outcome(rename(tmp, f)), -EIO);
+}
+
+static void no_way_of_changing_the_file_passes_a_lost_lock(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, OPTIONS);
+	const char *f = at(c, 0, "f");
+	int locked = lock_file(c), other = open_ok(f, O_RDWR);
+	char *map = mmap(NULL, 3, PROT_READ | PROT_WRITE, MAP_SHARED, other, 0);
+	assert_ptr_not_equal(map, MAP_FAILED);
+	assert_int_equal(link(f, at(c, 0, "link")), 0);
+	lose_locks(c);
+	assert_fenced(c);
+	assert_int_equal(file_write(at(c, 0, "link"), "late"), -EIO);
+	assert_int_equal(outcome(truncate(f, 1)), -EIO);
+	assert_int_equal(outcome(ftruncate(other, 1)), -EIO);
+	assert_int_equal(outcome(fallocate(other, 0, 0, 100)), -EIO);
+	assert_int_equal(outcome(unlink(f)), -EIO);
+	assert_int_equal(outcome(rename(f, at(c, 0, "away"))), -EIO);
+	assert_int_equal(outcome(renameat2(AT_FDCWD, at(c, 0, "tmp"), AT_FDCWD, f, RENAME_EXCHANGE)), -EIO);
+	map[0] = 'X';
+	assert_int_equal(outcome(msync(map, 3, MS_SYNC)), -EIO);
+	munmap(map, 3);
+	close(other);
+	assert_true(file_is(f, "old"));
+	/* The kernel reports the last close a moment after close(2) has returned. */
+	close(locked);
+	assert_true(wait_until(can_be_saved, (void *)f, CLUSTER_WAIT_MS));
+}
+
+static void the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, OPTIONS);
+	int locked = lock_file(c);
+	lose_locks(c);
+	assert_int_equal(file_write(at(c, 1, "new"), "newer"), 0);
+	assert_int_equal(rename(at(c, 1, "new"), at(c, 1, "f")), 0);
+	assert_fenced(c);
+	assert_true(file_is(at(c, 1, "f"), "newer"));
+	assert_int_equal(unlink(at(c, 1, "f")), 0);
+	assert_fenced(c);
+	assert_int_equal(outcome(flock(locked, LOCK_UN)), -EIO);
+	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	close(locked);
+}
+
+static void the_close_of_its_owner_ends_the_fence_of_an_fcntl_lock(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int locked = open_ok(at(c, 0, "f"), O_RDWR), duplicate = dup(locked);
+	assert_int_equal(lock_all(locked, F_SETLK, F_WRLCK), 0);
+	lose_locks(c);
+	struct run_result r;
+	run_shell(&r, "echo late > %s", at(c, 0, "f"));
+	assert_int_not_equal(r.status, 0);
+	run_done(&r);
+	close(locked);
+	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	close(duplicate);
+}
+
+static bool can_be_locked(void *fd)
+{
+	return flock(*(int *)fd, LOCK_EX | LOCK_NB) == 0;
+}
+
+static void the_next_holder_does_not_publish_writes_of_a_lost_lock(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, OPTIONS);
+	const char *f = at(c, 0, "f");
+	int locked = lock_file(c), writer = open_ok(f, O_WRONLY), probe = open_ok(f, O_RDONLY);
+	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
+	lose_locks(c);
+	/* The mount learns of the loss by its next request. */
+	assert_int_equal(outcome(flock(probe, LOCK_EX)), -EIO);
+	int next = open_ok(f, O_RDWR);
+	assert_int_equal(flock(next, LOCK_EX), 0);
+	assert_int_equal(pwrite(next, "Y", 1, 2), 1);
+	assert_int_equal(fsync(next), 0);
+	assert_true(file_is(f, "olY"));
+	close(locked);
+	assert_int_equal(outcome(pwrite(writer, "X", 1, 0)), -EIO);
+	assert_int_equal(outcome(close(writer)), -EIO);
+	close(next);
+	close(probe);
+}
+
+static void writes_after_an_unlock_do_not_depend_on_the_lock(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, OPTIONS);
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int locked = open_ok(at(c, 0, "f"), O_RDONLY);
+	/* The writer gets another inode than the lock, so a read lock's end publishes nothing. */
+	assert_int_equal(file_write(at(c, 1, "f"), "new"), 0);
+	int writer = open_ok(at(c, 0, "f"), O_WRONLY);
+	assert_int_equal(flock(locked, LOCK_SH), 0);
+	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
+	assert_int_equal(flock(locked, LOCK_UN), 0);
+	lose_locks(c);
+	assert_int_equal(close(writer), 0);
+	assert_true(file_is(at(c, 1, "f"), "Xew"));
+	close(locked);
+}
+
+static void an_unlock_publishes_what_another_descriptor_wrote(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, OPTIONS);
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int locked = open_ok(at(c, 0, "f"), O_RDONLY), next = open_ok(at(c, 1, "f"), O_RDONLY);
+	assert_int_equal(file_write(at(c, 1, "f"), "new"), 0);
+	int writer = open_ok(at(c, 0, "f"), O_WRONLY);
+	assert_int_equal(flock(locked, LOCK_EX), 0);
+	assert_int_equal(pwrite(writer, "X", 1, 0), 1);
+	close(locked);
+	assert_true(wait_until(can_be_locked, &next, CLUSTER_WAIT_MS));
+	assert_true(file_is(at(c, 1, "f"), "Xew"));
+	close(writer);
+	close(next);
+}
+
+static void a_user_who_may_only_read_fences_nobody_else(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(1, OPTIONS);
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int locked = open_ok(at(c, 0, "f"), O_RDONLY);
+	assert_int_equal(seteuid(USER), 0);
+	int result = flock(locked, LOCK_EX);
+	assert_int_equal(seteuid(0), 0);
+	assert_int_equal(result, 0);
+	lose_locks(c);
+	assert_int_equal(file_write(at(c, 0, "f"), "next"), 0);
+	close(locked);
+}
+
+/* A child sets a read lock through `fd` and ends. It is left as a zombie. */
+static pid_t read_lock_and_exit(int fd, int command)
+{
+	siginfo_t info;
+	pid_t child = fork();
+	if (child == 0) {
+		/* The close of a writable descriptor at the exit would release the lock. */
+		if (close_range((unsigned)fd + 1, ~0u, 0) != 0)
+			_exit(2);
+		_exit(lock_all(fd, command, F_RDLCK) != 0);
+	}
+	assert_int_equal(waitid(P_PID, (id_t)child, &info, WEXITED | WNOWAIT), 0);
+	assert_int_equal(info.si_status, 0);
+	return child;
+}
+
+static bool can_be_write_locked(void *fd)
+{
+	return lock_all(*(int *)fd, F_SETLK, F_WRLCK) == 0;
+}
+
+static void a_read_lock_ends_with_its_process(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(2, NULL);
+	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
+	int reader = open_ok(at(c, 0, "f"), O_RDONLY);
+	int here = open_ok(at(c, 0, "f"), O_RDWR), there = open_ok(at(c, 1, "f"), O_RDWR);
+	pid_t child = read_lock_and_exit(reader, F_SETLK);
+	assert_true(can_be_write_locked(&here));
+	assert_int_equal(lock_all(here, F_SETLK, F_UNLCK), 0);
+	waitpid(child, NULL, 0);
+	waitpid(read_lock_and_exit(reader, F_SETLKW), NULL, 0);
+	assert_true(wait_until(can_be_write_locked, &there, CLUSTER_WAIT_MS));
+	assert_int_equal(lock_all(there, F_SETLK, F_UNLCK), 0);
+	/* The lock of an open file description stays as long as any process has that open. */
+	waitpid(read_lock_and_exit(reader, F_OFD_SETLK), NULL, 0);
+	assert_int_equal(lock_all(here, F_SETLK, F_WRLCK), -EAGAIN);
+	close(reader);
+	close(here);
+	close(there);
+}
+
+#define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(no_way_of_changing_the_file_passes_a_lost_lock),
+		TEST(the_fence_covers_the_name_of_a_file_that_was_replaced_or_removed),
+		TEST(the_close_of_its_owner_ends_the_fence_of_an_fcntl_lock),
+		TEST(the_next_holder_does_not_publish_writes_of_a_lost_lock),
+		TEST(writes_after_an_unlock_do_not_depend_on_the_lock),
+		TEST(an_unlock_publishes_what_another_descriptor_wrote),
+		TEST(a_user_who_may_only_read_fences_nobody_else),
+		TEST(a_read_lock_ends_with_its_process),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,290 @@
+/* Files that programs on several machines map and lock, or read with O_DIRECT. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#define OPTIONS "publish_idle=0"
+#define PAGE 4096
+#define WORK_MS 120000
+
+static const char *at(const struct cluster *c, int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+static int open_on(const struct cluster *c, int node, int flags)
+{
+	int fd = open(at(c, node, "f"), flags | O_CLOEXEC);
+	assert_true(fd >= 0);
+	return fd;
+}
+
+static bool lock_byte(int fd, short type, off_t byte)
+{
+	return fcntl(fd, F_OFD_SETLKW, &(struct flock){.l_type = type, .l_start = byte, .l_len = 1}) == 0;
+}
+
+/* The file "f" is one page of zeros. */
+static struct cluster *cluster_with_page(int count, const char *options)
+{
+	static const char zeros[PAGE];
+	struct cluster *c = cluster_up(count, options);
+	assert_int_equal(file_put(at(c, 0, "f"), 0, zeros, PAGE), 0);
+	cluster_agree(c);
+	return c;
+}
+
+struct mapped {
+	int fd;
+	uint8_t *bytes;
+};
+
+static struct mapped map_on(const struct cluster *c, int node)
+{
+	struct mapped m = {.fd = open_on(c, node, O_RDWR)};
+	m.bytes = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, m.fd, 0);
+	assert_ptr_not_equal(m.bytes, MAP_FAILED);
+	return m;
+}
+
+static void unmap(struct mapped m)
+{
+	munmap(m.bytes, PAGE);
+	assert_int_equal(close(m.fd), 0);
+}
+
+static int byte_on(const struct cluster *c, int node, size_t offset)
+{
+	static char text[2 * PAGE];
+	assert_true(file_read(at(c, node, "f"), text, sizeof(text)) > (ssize_t)offset);
+	return (uint8_t)text[offset];
+}
+
+static void machines_take_turns_on_a_mapping(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	for (int turn = 0; turn < 4; turn++) {
+		struct mapped *own = &m[turn % 2];
+		assert_int_equal(ftruncate(own->fd, PAGE), 0);
+		assert_true(lock_byte(own->fd, F_WRLCK, 0));
+		assert_int_equal(own->bytes[0]++, turn);
+		assert_true(lock_byte(own->fd, F_UNLCK, 0));
+	}
+	/* The lock may be that of another descriptor, and end with its close. */
+	for (int turn = 4; turn < 8; turn++) {
+		int fd = open_on(c, turn % 2, O_RDONLY);
+		assert_int_equal(flock(fd, LOCK_EX), 0);
+		assert_int_equal(m[turn % 2].bytes[0]++, turn);
+		close(fd);
+	}
+	unmap(m[0]);
+	unmap(m[1]);
+}
+
+/* The kernel has to learn the new size without a call of fstat(2). */
+static void a_mapping_reaches_what_another_machine_has_added(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	int fd = open_on(c, 0, O_RDWR), other = open_on(c, 1, O_RDWR);
+	char *bytes = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	assert_ptr_not_equal(bytes, MAP_FAILED);
+	assert_int_equal(pwrite(other, "ab", 2, PAGE - 1), 2);
+	assert_int_equal(close(other), 0);
+	assert_true(lock_byte(fd, F_WRLCK, 0));
+	assert_int_equal(bytes[PAGE], 'b');
+	munmap(bytes, 2 * PAGE);
+	close(fd);
+}
+
+static void a_downgrade_publishes_like_an_unlock(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped m = map_on(c, 0);
+	assert_int_equal(flock(m.fd, LOCK_EX), 0);
+	m.bytes[0] = 1;
+	assert_int_equal(flock(m.fd, LOCK_SH), 0);
+	assert_int_equal(byte_on(c, 1, 0), 1);
+	unmap(m);
+}
+
+static void machines_change_different_bytes_of_one_page_at_once(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	for (int i = 0; i < 2; i++) {
+		assert_true(lock_byte(m[i].fd, F_WRLCK, i));
+		m[i].bytes[i] = 7;
+	}
+	for (int i = 0; i < 2; i++)
+		assert_true(lock_byte(m[i].fd, F_UNLCK, i));
+	assert_int_equal(byte_on(c, 0, 0), 7);
+	assert_int_equal(byte_on(c, 0, 1), 7);
+	unmap(m[0]);
+	unmap(m[1]);
+}
+
+/* The page is dirty whenever the first node moves on to a version of the second. */
+static void a_page_that_is_dirty_all_the_time_undoes_no_other_write(void **state)
+{
+	(void)state;
+	int status;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped m[2] = {map_on(c, 0), map_on(c, 1)};
+	assert_true(lock_byte(m[0].fd, F_WRLCK, 100));
+	pid_t child = fork();
+	if (child == 0) {
+		for (double until = now_seconds() + WORK_MS / 1000.0; now_seconds() < until;)
+			((volatile uint8_t *)m[0].bytes)[100]++;
+		_exit(0);
+	}
+	int turn = 0;
+	for (bool right = true; right && turn < 40; turn += right) {
+		struct mapped *own = &m[turn % 2];
+		right = lock_byte(own->fd, F_WRLCK, 0) && own->bytes[0]++ == turn;
+		right = lock_byte(own->fd, F_UNLCK, 0) && right;
+	}
+	kill(child, SIGKILL);
+	assert_true(run_wait(child, CLUSTER_WAIT_MS, &status));
+	assert_int_equal(turn, 40);
+	unmap(m[0]);
+	unmap(m[1]);
+}
+
+/* Each changed byte would be a range of its own, and one command takes 65,536. */
+static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
+{
+	(void)state;
+	const size_t size = 64 * PAGE;
+	size_t got;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	int fd = open_on(c, 0, O_RDWR);
+	assert_int_equal(ftruncate(fd, (off_t)size), 0);
+	char *bytes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	assert_ptr_not_equal(bytes, MAP_FAILED);
+	for (size_t i = 0; i < size; i += 2)
+		bytes[i] = 'x';
+	assert_int_equal(msync(bytes, size, MS_SYNC), 0);
+	char *text = file_load(at(c, 1, "f"), &got);
+	assert_int_equal(got, size);
+	assert_memory_equal(text, bytes, size);
+	free(text);
+	munmap(bytes, size);
+	close(fd);
+}
+
+static void three_tdbtools_keep_all_keys(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = cluster_up(3, "timeout=30s");
+	const char *script = path("echo create %s | tdbtool >/dev/null; node=0; for db in %s %s %s; do node=$((node + 1)); "
+				  "seq 40 | sed \"s/.*/store key$node-& value/\" | tdbtool $db >/dev/null || echo status $? & done; wait; "
+				  "tdbtool $db keys | grep -c '^key '; tdbtool $db check",
+				  at(c, 0, "db"), at(c, 0, "db"), at(c, 1, "db"), at(c, 2, "db"));
+	run_command(&r, (const char *const[]){"sh", "-c", script, NULL}, NULL, 0, WORK_MS);
+	if (!strstr(r.out, "120\nDatabase integrity is OK and has 120 records."))
+		cluster_fail("tdbtool said: %s%s", r.out, r.err);
+	run_done(&r);
+}
+
+/* LMDB sets up its lock file like this. */
+static void shared_memory_is_mapped_on_one_machine_only(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_with_page(2, OPTIONS);
+	struct mapped first = map_on(c, 0);
+	assert_true(lock_byte(first.fd, F_WRLCK, 0));
+	first.bytes[0] = 1;
+	assert_true(lock_byte(first.fd, F_RDLCK, 0));
+	unmap(map_on(c, 0));
+	int second = open_on(c, 1, O_RDWR | O_SYNC);
+	assert_ptr_equal(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0), MAP_FAILED);
+	assert_int_equal(errno, ENODEV);
+	char *log = file_load(c->nodes[1].log, &(size_t){0});
+	assert_non_null(strstr(log, "another machine uses the file as shared memory"));
+	free(log);
+	/* Programs such as tdb go on without a mapping. */
+	assert_int_equal(byte_on(c, 1, 9), 0);
+	assert_int_equal(pwrite(second, "\2", 1, 9), 1);
+	assert_int_equal(byte_on(c, 0, 9), 2);
+	assert_int_equal(byte_on(c, 1, 9), 2);
+	close(second);
+	assert_true(lock_byte(first.fd, F_UNLCK, 0));
+	unmap(map_on(c, 1));
+	unmap(first);
+}
+
+static void direct_reads_are_fresh(const char *options)
+{
+	static _Alignas(PAGE) char buffer[2 * PAGE], text[2 * PAGE];
+	struct cluster *c = cluster_with_page(2, options);
+	int direct = open_on(c, 0, O_RDWR | O_DIRECT), plain = open_on(c, 0, O_RDONLY);
+	memset(text, 'a', sizeof(text));
+	assert_int_equal(file_put(at(c, 1, "f"), 0, text, PAGE), 0);
+	assert_int_equal(pread(direct, buffer, PAGE, 0), PAGE);
+	assert_memory_equal(buffer, text, PAGE);
+	/* Other descriptors keep their version. */
+	assert_int_equal(pread(plain, buffer, 1, 0), 1);
+	assert_int_equal(buffer[0], 0);
+	/* The file is rewritten and grows, and then shrinks. */
+	memset(text, 'b', sizeof(text));
+	assert_int_equal(file_put(at(c, 1, "f"), 0, text, sizeof(text)), 0);
+	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), sizeof(buffer));
+	assert_memory_equal(buffer, text, sizeof(text));
+	assert_int_equal(file_write(at(c, 1, "f"), "c"), 0);
+	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), 1);
+	/* Own writes that are not published lie on top. */
+	assert_int_equal(pwrite(direct, text, PAGE, PAGE), PAGE);
+	assert_int_equal(file_write(at(c, 1, "f"), "d"), 0);
+	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), sizeof(buffer));
+	assert_string_equal(buffer, "d");
+	assert_memory_equal(buffer + PAGE, text, PAGE);
+	close(direct);
+	close(plain);
+}
+
+static void direct_reads_are_fresh_on_a_linearizable_mount(void **state)
+{
+	(void)state;
+	direct_reads_are_fresh(OPTIONS);
+}
+
+static void direct_reads_are_fresh_on_a_serial_mount(void **state)
+{
+	(void)state;
+	direct_reads_are_fresh(OPTIONS ",consistency=serial");
+}
+
+#define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(machines_take_turns_on_a_mapping),
+		TEST(a_mapping_reaches_what_another_machine_has_added),
+		TEST(a_downgrade_publishes_like_an_unlock),
+		TEST(machines_change_different_bytes_of_one_page_at_once),
+		TEST(a_page_that_is_dirty_all_the_time_undoes_no_other_write),
+		TEST(a_mapping_takes_more_changes_than_a_command_has_ranges),
+		TEST(three_tdbtools_keep_all_keys),
+		TEST(shared_memory_is_mapped_on_one_machine_only),
+		TEST(direct_reads_are_fresh_on_a_linearizable_mount),
+		TEST(direct_reads_are_fresh_on_a_serial_mount),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
