@@ -400,6 +400,18 @@ void file_discard(struct file *f)
 	f->outsider = f->outsider && f->sent_writer;
 }
 
+bool file_discard_deleted(struct file *f)
+{
+	struct stat st;
+
+	if (write_buffer_empty(&f->written))
+		return false;
+	file_stat(f, &st);
+	file_discard(f);
+	f->st.st_mode &= st.st_mode;
+	return true;
+}
+
 void file_stand_for(struct file *f, struct record *r)
 {
 	f->version = r->modified.main;

@@ -105,6 +105,9 @@ void file_command(const struct file *f, struct command *c);
 void file_thaw(struct file *f);
 /* Drops what is pending. */
 void file_discard(struct file *f);
+/* Frees what was written to a deleted file that nobody has open. An O_PATH descriptor can open the
+ * file again, so it gets no permission bit back. Returns whether the kernel's pages are stale. */
+bool file_discard_deleted(struct file *f);
 /* The file stands for that record from now on, which is taken over. What was changed since stays on top of it. */
 void file_stand_for(struct file *f, struct record *r);
 /* The file shows the attributes of that newer record, and goes on to stand for its own content. */

@@ -1,5 +1,6 @@
 #include "fs/handle.h"
 
+#include "fs/page_inval.h"
 #include "fs/stream.h"
 
 #include <errno.h>
@@ -150,9 +151,9 @@ void handle_close(struct fs *fs, struct handle *h)
 			n->lost = 0;
 		if (--n->handles == 0)
 			file_unload(&n->file);
-		/* Nobody gets to it any more, but the kernel may keep the inode for long. */
-		if (n->handles == 0 && n->file.unlinked)
-			file_discard(&n->file);
+		/* The kernel may keep the inode of a deleted file for long. */
+		if (n->handles == 0 && n->file.unlinked && file_discard_deleted(&n->file))
+			page_inval(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);

@@ -25,6 +25,9 @@ void page_inval(struct fs *fs, struct inode *n)
 {
 	struct page_inval *p = fs->page_inval;
 
+	/* Handles that are left are closed after the mount has ended. */
+	if (!p)
+		return;
 	n->dropping = true;
 	pthread_mutex_lock(&p->lock);
 	if (!n->drop_queued) {

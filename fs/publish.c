@@ -151,8 +151,8 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	}
 	take_back(n);
 	/* It was closed meanwhile. */
-	if (f->unlinked && !n->handles)
-		file_discard(f);
+	if (f->unlinked && !n->handles && file_discard_deleted(f))
+		page_inval(fs, n);
 }
 
 /* The file stands for what was committed, which others' changes may be part of. -ESTALE: that is gone already. */

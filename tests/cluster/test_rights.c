@@ -42,6 +42,15 @@ static const char *through(int fd)
 	return path("/proc/self/fd/%d", fd);
 }
 
+/* The mode that the daemon shows, whatever the kernel has cached. */
+static mode_t mode_of(int fd)
+{
+	struct statx st;
+
+	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st));
+	return st.stx_mode & 07777;
+}
+
 static void as_alice(void)
 {
 	posix_as(ALICE, ALICE, STAFF);
@@ -232,6 +241,47 @@ static void a_wider_mode_does_not_open_the_content_before_it(void)
 	as_alice();
 	works(futimens(fd, NULL));
 	holds(!file_is(through(fd), "secret"));
+}
+
+static bool is_empty(void *ctx)
+{
+	struct statx st;
+
+	works(statx(*(int *)ctx, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
+	return st.stx_size == 0;
+}
+
+/* The kernel's pages have what the user wrote, and O_PATH can run them. */
+static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
+{
+	put_there("f", "", 0, 04777);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	posix_as_root();
+	works(unlink(here("f")));
+	as_alice();
+	works(write(fd, "a", 1));
+	works(close(fd));
+	holds(wait_until(is_empty, &held, 30000));
+	equal(mode_of(held), 0777);
+}
+
+static void a_deleted_file_stays_closed_after_its_last_close(void)
+{
+	put_there("f", "", 0, 0644);
+	put_there("g", "", 0, 04755);
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	int program = (int)works(open(here("g"), O_RDONLY)), held_program = (int)works(open(here("g"), O_PATH));
+	works(unlink(here("f")));
+	works(unlink(here("g")));
+	works(fchmod(program, 0755));
+	works(close(program));
+	works(fchmod(fd, 0600));
+	works(write(fd, "secret", 6));
+	works(close(fd));
+	holds(wait_until(is_empty, &held, 30000));
+	equal(mode_of(held), 0600);
+	equal(mode_of(held_program), 0755);
 }
 
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
@@ -718,6 +768,8 @@ int main(void)
 		TEST(a_writers_chgrp_is_not_discarded_with_its_content),
 		TEST(the_last_mode_of_a_writer_counts),
 		TEST(a_wider_mode_does_not_open_the_content_before_it),
+		TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
+		TEST(a_deleted_file_stays_closed_after_its_last_close),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
