@@ -139,6 +139,8 @@ static bool is_changed(const struct file *f)
 void file_stat(const struct file *f, struct stat *st)
 {
 	*st = f->st;
+	if (f->changed_while_run)
+		st->st_mode = mode_without_privileges(st->st_mode);
 	if (!is_changed(f))
 		return;
 	st->st_ctim = attr_time(f->changed_ns);

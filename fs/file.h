@@ -39,6 +39,8 @@ struct file {
 	uint32_t sent_writer;
 	uint32_t writer; /* a user other than root who changed the content: set-user-ID goes. 0: none */
 	bool outsider;   /* such a user is not in the file's group: set-group-ID goes in any case */
+	/* The content has changed under a program that still runs, so set-ID bits are not shown. */
+	bool changed_while_run;
 	int64_t sent_written_ns;
 	int64_t written_ns; /* the last change of the content that is not published, by the wall clock */
 	int64_t changed_ns; /* the last change of any kind that was made here */

@@ -146,6 +146,10 @@ void handle_close(struct fs *fs, struct handle *h)
 		n->direct_handles -= h->direct;
 		if (!n->writing)
 			n->mapping.shared_memory = false;
+		if (!n->executors && n->file.changed_while_run) {
+			n->file.changed_while_run = false;
+			page_inval(fs, n);
+		}
 		/* Whoever wrote it has been told. */
 		if (!n->writers)
 			n->lost = 0;

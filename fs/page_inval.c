@@ -108,6 +108,10 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
 	tell_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
+	/* execve(2) reads the program first and its set-ID bits later. Its caller can make it wait
+	 * in between. */
+	if (n->executors)
+		n->apart = n->file.changed_while_run = true;
 	pthread_mutex_lock(&p->lock);
 	if (!n->drop_queued) {
 		n->dropping = false;

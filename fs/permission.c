@@ -157,10 +157,11 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
 		error = permission_check_version(rq, n, want);
 	/* The kernel would run the program with the set-ID bits and the owner that it has
-	 * cached. */
-	if (!error && want & X_OK && !permission_stands(rq, n, &r)) {
+	 * cached, and with content that may have been mended since. */
+	bool old = r.rewritten > n->file.version;
+	if (!error && want & X_OK && (old || !permission_stands(rq, n, &r))) {
 		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
-		bool same = cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
+		bool same = !old && cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
 		if (!same && cached.ino && cached.mode != mode_without_privileges(cached.mode))
 			error = -ESTALE;
 	}

@@ -10,7 +10,9 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/xattr.h>
@@ -282,6 +284,55 @@ static void a_deleted_file_stays_closed_after_its_last_close(void)
 	holds(wait_until(is_empty, &held, 30000));
 	equal(mode_of(held), 0600);
 	equal(mode_of(held_program), 0755);
+}
+
+/* Puts sleep(1) there, with `last` as one more byte. */
+static void put_program_there(const char *name, char last, uid_t owner, mode_t mode)
+{
+	size_t size;
+	char *program = file_load("/bin/sleep", &size);
+
+	program[size] = last;
+	equal(file_put(there(name), O_TRUNC, program, size + 1), 0);
+	free(program);
+	works(chown(there(name), owner, owner));
+	works(chmod(there(name), mode));
+}
+
+static bool runs_from_here(void *ctx)
+{
+	char name[4096] = "";
+
+	return readlink(path("/proc/%d/exe", *(int *)ctx), name, sizeof(name) - 1) > 0 && strstr(name, here("sleep"));
+}
+
+/* The daemon can't tell a program that runs from an execve(2) that has yet to read the mode. */
+static void a_program_that_runs_gets_no_setuid_of_later_content(void)
+{
+	int status;
+
+	put_program_there("sleep", 'a', ALICE, 0755);
+	int fd = (int)works(open(here("sleep"), O_RDONLY));
+	int pid = run_spawn((const char *const[]){here("sleep"), "60", NULL}, "/dev/null");
+	holds(wait_until(runs_from_here, &pid, 30000));
+	put_program_there("sleep", 'b', 0, 04755);
+	works(flock(fd, LOCK_SH));
+	mode_t held = mode_of(fd), named = posix_mode(here("sleep"));
+	kill(pid, SIGKILL);
+	holds(run_wait(pid, 30000, &status));
+	equal(held, 0755);
+	equal(named, 04755);
+}
+
+static void a_setuid_program_does_not_run_as_it_was_before(void)
+{
+	put_there("f", "no program", 0, 04755);
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "mended", 0, 04755);
+	works(access(here("f"), F_OK));
+	as_alice();
+	refused(ESTALE, execl(through(fd), "f", (char *)NULL));
+	refused(ENOEXEC, execl(here("f"), "f", (char *)NULL));
 }
 
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
@@ -770,6 +821,8 @@ int main(void)
 		TEST(a_wider_mode_does_not_open_the_content_before_it),
 		TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
 		TEST(a_deleted_file_stays_closed_after_its_last_close),
+		TEST(a_program_that_runs_gets_no_setuid_of_later_content),
+		TEST(a_setuid_program_does_not_run_as_it_was_before),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
