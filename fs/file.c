@@ -171,6 +171,18 @@ bool file_cuts(const struct file *f)
 	return f->written.truncate_to < size_with_sent(f);
 }
 
+static bool buffer_overwrites(const struct write_buffer *b, uint64_t size)
+{
+	return b->truncate_to < size || (b->count > 0 && b->ranges[0].offset < size);
+}
+
+bool file_overwrites(const struct file *f)
+{
+	uint64_t size = (uint64_t)f->st.st_size;
+
+	return buffer_overwrites(&f->sent, size) || buffer_overwrites(&f->written, size);
+}
+
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
 {
 	uint64_t stored = f->version ? (uint64_t)f->st.st_size : 0;
@@ -282,6 +294,9 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 	/* Apply may refuse the new permissions, so they must not become pending under another
 	 * name. */
 	pending &= ~(a->mask & SET_PERMISSIONS);
+	/* A user's pending mode ends with that user's ownership. */
+	if (a->mask & SET_UID && setter && a->uid != setter)
+		pending &= ~(uint32_t)SET_MODE;
 	/* A publication of content sets the time of its last write. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;

@@ -75,6 +75,8 @@ bool file_has_data(const struct file *f);
 
 /* Was something cut off that the store may still have? */
 bool file_cuts(const struct file *f);
+/* Does the store still have bytes that were cut off or overwritten here? */
+bool file_overwrites(const struct file *f);
 
 /* May `uid` write so many bytes, after which the file has this size? -EFBIG over max_file=. What it
  * takes of the quota is its size, so -ENOSPC if what it has in the store grows too much; and if the

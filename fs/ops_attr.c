@@ -317,35 +317,47 @@ static bool goes_along(const struct request *rq, bool *own)
 /* How a change of attributes that goes along with the content reaches the store. */
 enum route {
 	ROUTE_CLOSE, /* It takes no right from any user, and waits for the close. */
-	ROUTE_AHEAD, /* It only narrows the mode. That does no harm to the old content, so it goes alone. */
-	ROUTE_NOW    /* It is published now, with the content. */
+	ROUTE_AHEAD, /* It does no harm to the old content, and goes alone. */
+	ROUTE_NOW,   /* It is published now, with the content. */
+	ROUTE_AFTER  /* It would open old content to other users, so the content is published first. */
 };
 
-/* `now` are the permissions in the store. A chown that changes nothing is taken out of `a`. Any other
+static bool changes_owner(const struct record *now, const struct attr_change *a)
+{
+	return (a->mask & SET_UID && a->uid != now->uid) || (a->mask & SET_GID && a->gid != now->gid);
+}
+
+/* `now` is the record in the store. A chown that changes nothing is taken out of `a`. Any other
  * chown never waits: the kernel would keep the new owner even if the content is refused. */
-static enum route route_of(const struct permissions *now, struct attr_change *a)
+static enum route route_of(const struct record *now, struct attr_change *a)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
-	bool chowns = (a->mask & SET_UID && a->uid != now->uid) || (a->mask & SET_GID && a->gid != now->gid);
 
 	if (a->mask == SET_MODE && mode != old && !(mode & ~old))
 		return ROUTE_AHEAD;
-	if (chowns || mode & (S_ISUID | S_ISGID) || old & ~mode)
+	if (changes_owner(now, a) || mode & (S_ISUID | S_ISGID) || old & ~mode)
 		return ROUTE_NOW;
 	a->mask &= ~(uint32_t)(SET_UID | SET_GID);
-	a->before = *now;
+	a->before = permissions_of(now);
 	return ROUTE_CLOSE;
 }
 
-/* The permissions that the file has in the store; zeroed if it is not there. */
-static struct permissions stored_permissions(struct fs *fs, const struct inode *n)
+/* Routes a change of the permissions of a stored file. Old content is what the store has and this
+ * mount has overwritten, or the other way round. n->file.lock is held. */
+static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a, bool along)
 {
-	struct record r = {0};
-	bool found = n->file.version && changes_newest_record(fs, n->ino, &r) == 0;
-	const struct permissions p = found ? permissions_of(&r) : (struct permissions){0};
+	struct record now = {0};
+	enum route route = ROUTE_AHEAD;
 
-	record_done(&r);
-	return p;
+	changes_newest_record(fs, n->ino, &now);
+	uint32_t gained = a->mask & SET_MODE ? a->mode & ~now.mode : 0;
+	bool grants = permission_is_public(&now) ? gained & (S_ISUID | S_ISGID) : gained || changes_owner(&now, a);
+	if (grants && (along ? now.rewritten > n->file.version : file_overwrites(&n->file)))
+		route = ROUTE_AFTER;
+	else if (along)
+		route = route_of(&now, a);
+	record_done(&now);
+	return route;
 }
 
 static void setattr_file(struct request *rq, int error)
@@ -367,19 +379,20 @@ static void setattr_file(struct request *rq, int error)
 	enum route route = goes_along(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
-	if (route == ROUTE_CLOSE && !gone && !made && a.mask & SET_PERMISSIONS) {
-		const struct permissions now = stored_permissions(rq->fs, n);
-		route = route_of(&now, &a);
-	}
-	if (!waits && route != ROUTE_AHEAD)
+	if (!gone && !made && a.mask & SET_PERMISSIONS && (route == ROUTE_CLOSE || file_overwrites(&n->file)))
+		route = route_permissions(rq->fs, n, &a, route == ROUTE_CLOSE);
+	bool pends = !waits && (route == ROUTE_CLOSE || route == ROUTE_NOW);
+	if (pends)
 		file_set_attr(&n->file, &a);
-	if (!waits && route != ROUTE_AHEAD && !gone)
+	if (pends && !gone)
 		publish_later(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
 		publish_await(rq, setattr_file);
 	else if (route == ROUTE_NOW)
 		publish_start(rq, setattr_reply);
+	else if (route == ROUTE_AFTER)
+		publish_start(rq, setattr_submit);
 	else if (route == ROUTE_CLOSE)
 		setattr_reply(rq, 0);
 	else

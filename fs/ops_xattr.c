@@ -255,7 +255,26 @@ static void change_submit(struct request *rq, int error)
 	request_submit(rq, &c, changed);
 }
 
-/* The cluster can change only what it has. And a mode that was set before an ACL counts before it. */
+/* May the change of a file's ACL give a right to some user? Editors mostly set the ACL that is
+ * there. */
+static bool acl_may_grant(const struct request *rq)
+{
+	const struct span name = {rq->name, strlen(rq->name)}, value = {rq->value.data, rq->value.size};
+	struct writer xattrs = {0};
+	struct record now = {0};
+
+	changes_newest_record(rq->fs, rq->inode->ino, &now);
+	uint32_t mode = now.mode;
+	bool valid = !rq->to_set || acl_set(now.xattrs, name, value, &mode, &xattrs) == 0;
+	bool same = span_equal(acl_access((struct span){xattrs.data, xattrs.size}), acl_access(now.xattrs));
+	bool grants = valid && !permission_is_public(&now) && (!same || mode & ~now.mode);
+	writer_free(&xattrs);
+	record_done(&now);
+	return grants;
+}
+
+/* The cluster can change only what it has. A mode that was set before an ACL counts before it. An
+ * ACL must not open content that has been overwritten here. */
 static bool to_be_published(const struct request *rq)
 {
 	struct file *f = &rq->inode->file;
@@ -264,8 +283,9 @@ static bool to_be_published(const struct request *rq)
 		return false;
 	pthread_mutex_lock(&f->lock);
 	bool mode = (f->attr.mask | f->sent_attr.mask) & SET_MODE, created = !f->version;
+	bool overwrites = file_overwrites(f) && strcmp(rq->name, ACL_ACCESS) == 0;
 	pthread_mutex_unlock(&f->lock);
-	return created || (mode && is_acl(rq->name));
+	return created || (mode && is_acl(rq->name)) || (overwrites && acl_may_grant(rq));
 }
 
 /* rq->to_set: set it, else remove it. */

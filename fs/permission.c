@@ -4,6 +4,7 @@
 #include "fs/caller.h"
 #include "fs/changes.h"
 #include "fs/page_inval.h"
+#include "store/acl.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -184,6 +185,11 @@ int permission_check_setattr(const struct request *rq, struct inode *n, const st
 	}
 	record_done(&r);
 	return error == -ENOENT ? 0 : error;
+}
+
+bool permission_is_public(const struct record *r)
+{
+	return (r->mode & (S_ISUID | S_ISGID | 044)) == 044 && acl_access(r->xattrs).size == 0;
 }
 
 /* --- directories --- */

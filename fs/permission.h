@@ -42,6 +42,8 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
 /* May the caller set these attributes of a file? -EPERM, or an error as above. */
 int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a);
+/* Can all users read the file, and has it no set-ID bit? Only such a bit would open it further. */
+bool permission_is_public(const struct record *r);
 
 /* Checks the live directory `n`, after the caller has read from it. `revision` is what
  * mvcc_revision returned before that read. The directory must have been at its path all the time,

@@ -335,6 +335,62 @@ static void a_setuid_program_does_not_run_as_it_was_before(void)
 	refused(ENOEXEC, execl(here("f"), "f", (char *)NULL));
 }
 
+static int overwrite_secret(const char *name)
+{
+	put_there(name, "secret", 0, 0600);
+	int fd = (int)works(open(here(name), O_WRONLY | O_TRUNC));
+	works(write(fd, "public", 6));
+	return fd;
+}
+
+static void chmod_and_chown(void)
+{
+	works(chmod(here("mode"), 0644));
+	works(chown(here("owner"), BOB, BOB));
+}
+
+/* cp -p sets the mode by way of an ACL. In a shell, another process than the writer sets it. */
+static void wider_permissions_do_not_open_what_was_overwritten(void)
+{
+	const char *const names[] = {"acl", "mode", "owner"};
+
+	works(fsetxattr(overwrite_secret("acl"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	overwrite_secret("mode");
+	overwrite_secret("owner");
+	posix_in_child(chmod_and_chown);
+	posix_as(BOB, BOB, BOB);
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+		posix_about("%s", names[i]);
+		holds(file_is(there(names[i]), "public"));
+		holds(!file_is(path("%s@-1", there(names[i])), "secret"));
+	}
+}
+
+static void a_writers_wider_mode_does_not_open_an_old_version(void)
+{
+	put_there("f", "a secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "a public", 0, 0600);
+	works(write(fd, "A", 1));
+	works(fchmod(fd, 0644));
+	as_alice();
+	holds(!file_is(through(fd), "A secret"));
+}
+
+static void a_pending_mode_ends_with_a_chown_on_the_same_machine(void)
+{
+	put_there("f", "old", ALICE, 0600);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY | O_APPEND));
+	works(write(fd, "a", 1));
+	works(fchmod(fd, 0666));
+	posix_as_root();
+	works(chown(here("f"), 0, 0));
+	works(chmod(there("f"), 0600));
+	as_alice();
+	refused(EACCES, open(through(fd), O_RDONLY));
+}
+
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 {
 	works(mkdir(there("d"), 0777));
@@ -823,6 +879,9 @@ int main(void)
 		TEST(a_deleted_file_stays_closed_after_its_last_close),
 		TEST(a_program_that_runs_gets_no_setuid_of_later_content),
 		TEST(a_setuid_program_does_not_run_as_it_was_before),
+		TEST(wider_permissions_do_not_open_what_was_overwritten),
+		TEST(a_writers_wider_mode_does_not_open_an_old_version),
+		TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
