@@ -42,9 +42,11 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 }
 
 /* Users who hold the later file open get to the first one, and were checked by the later one's
- * rights. */
-static bool merge_suits_holders(const struct record *there, const struct record *made)
+ * rights. If these were changed after its creation, `made` does not tell what they were. */
+static bool merge_suits_holders(const struct command *c, const struct record *there, const struct record *made)
 {
+	if (c->set_mask & (SET_MODE | SET_UID | SET_GID))
+		return false;
 	bool acl = span_equal(acl_access(there->xattrs), acl_access(made->xattrs));
 	return acl && there->gid == made->gid && there->mode == made->mode;
 }
@@ -69,7 +71,7 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at, const
 	uint32_t mode = narrows ? there->mode & (made->mode | ~077u) : there->mode;
 	if (merge_discloses(&parent->record, there, mode, made) || merge_is_foreign(&parent->record, there, made))
 		return -EEXIST;
-	if (c->shared && !merge_suits_holders(there, made))
+	if (c->shared && !merge_suits_holders(c, there, made))
 		return -EEXIST;
 	if (caller->uid != 0 && caller->uid != there->uid && (err = credentials_permit(caller, there, R_OK | W_OK)) < 0)
 		return err == -ESTALE ? -EAGAIN : -EEXIST;

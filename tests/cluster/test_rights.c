@@ -566,6 +566,20 @@ static void roots_new_file_does_not_merge_into_a_users(void)
 	expect_there("f", "alice", ALICE, 0644);
 }
 
+static void a_new_file_takes_no_reader_of_its_first_mode_into_another(void)
+{
+	put_there("key", "a secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "A", 1));
+	as_alice();
+	works(open(here("f"), O_RDONLY));
+	posix_as_root();
+	works(fchmod(fd, 0600));
+	works(rename(there("key"), there("f")));
+	refused(EEXIST, close(fd));
+	expect_there("f", "a secret", 0, 0600);
+}
+
 static void a_name_that_root_has_won_is_not_for_a_user(void)
 {
 	works(chmod(there(""), 01777));
@@ -893,6 +907,7 @@ int main(void)
 		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
 		TEST(a_users_new_file_does_not_merge_into_roots),
 		TEST(roots_new_file_does_not_merge_into_a_users),
+		TEST(a_new_file_takes_no_reader_of_its_first_mode_into_another),
 		TEST(a_name_that_root_has_won_is_not_for_a_user),
 		TEST(an_exclusive_file_never_merges),
 		TEST(two_new_files_of_one_user_merge),
