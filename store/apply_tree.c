@@ -39,11 +39,13 @@ static int swap_make_parents(struct swap *s, const struct command *c)
 }
 
 /* A published file keeps the extended attributes of its key. A new one inherits the default ACL of its directory. */
-static int swap_published_xattrs(struct plan *p, const struct change *at, uint32_t mode, struct writer *out)
+static int swap_published_xattrs(struct swap *s, const struct change *at, const struct record *want, struct writer *out)
 {
+	struct plan *p = s->p;
+	uint32_t mode = want->mode;
 	struct writer inherited = {0};
 	struct span xattrs = at->record.xattrs;
-	if (!at->live || ((at->record.mode ^ mode) & S_IFMT)) {
+	if (!at->live || !swap_keeps_xattrs(s, &at->record, want)) {
 		struct change *parent;
 		int err = plan_at(p, key_parent(at->key), &parent);
 		if (err < 0)
@@ -85,7 +87,7 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 	if (err < 0)
 		return err;
 	if (!s->draft->restores) {
-		err = swap_published_xattrs(s->p, at, r->mode, &at->xattrs);
+		err = swap_published_xattrs(s, at, r, &at->xattrs);
 		r->xattrs = (struct span){at->xattrs.data, at->xattrs.size};
 	}
 	r->ino = w->fate == FATE_NEW ? s->draft->first_ino + w->first : now->ino;

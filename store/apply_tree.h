@@ -58,6 +58,9 @@ int swap_read(struct swap *s);
 const struct wanted *swap_find(const struct swap *s, struct span key);
 /* The record that a first name asks for. Only that of a TREE_PAST entry has an inode number, blocks and extended attributes. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
+/* Does a published key keep the extended attributes of `now`? The ACL of a user's file does not
+ * pass to another owner's. */
+bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
 int swap_judge(struct swap *s);
 /* After swap_judge: completes undo_records_bytes and undo_blocks_bytes. */
 int swap_judge_undo(struct swap *s);

@@ -196,10 +196,16 @@ static uint32_t judge_heritage_above(struct swap *s, struct span key)
 	return 0;
 }
 
-/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if the key is new. */
-static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now)
+bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want)
 {
-	bool keeps = ((now->mode ^ w->entry.mode) & S_IFMT) == 0;
+	bool foreign = s->checked && !S_ISDIR(now->mode) && now->uid != 0 && now->uid != want->uid;
+	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
+}
+
+/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if the key is new. */
+static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now, const struct record *want)
+{
+	bool keeps = swap_keeps_xattrs(s, now, want);
 	w->heritage_bytes = keeps ? judge_heritage(now) : judge_heritage_above(s, w->entry.key);
 	return keeps ? now->xattrs.size : w->heritage_bytes;
 }
@@ -216,7 +222,7 @@ static int judge_file(struct swap *s, struct wanted *w)
 			    judge_way_is_public(s, w->entry.key);
 	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
 	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
-	size_t xattrs_bytes = s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now);
+	size_t xattrs_bytes = s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now, &want);
 	s->puts |= w->fate != FATE_KEEP;
 	s->undo_records_bytes += there ? 0 : w->names * (DRAFT_KEY_COST + w->entry.key.size);
 	if (w->fate != FATE_KEEP)

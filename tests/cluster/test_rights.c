@@ -837,6 +837,16 @@ static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
 	holds(reads_under_lock(fd, "public"));
 }
 
+static void publish_keeps_no_acl_that_a_user_has_put_in_its_way(void)
+{
+	works(mkdir(there("tls"), 0755));
+	put_there("tls/key", "", BOB, 0600);
+	works(setxattr(there("tls/key"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	publish("secret", 0755, 0640);
+	posix_as(BOB, BOB, BOB);
+	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
+}
+
 static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 {
 	const char *key = path("%s/tree%d/key", cluster->dir, number);
@@ -922,6 +932,7 @@ int main(void)
 		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
 		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
 		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
+		TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
 		TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
 	};
 
