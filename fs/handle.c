@@ -1,6 +1,7 @@
 #include "fs/handle.h"
 
 #include "fs/page_inval.h"
+#include "fs/publish.h"
 #include "fs/stream.h"
 
 #include <errno.h>
@@ -156,8 +157,7 @@ void handle_close(struct fs *fs, struct handle *h)
 		if (--n->handles == 0)
 			file_unload(&n->file);
 		/* The kernel may keep the inode of a deleted file for long. */
-		if (n->handles == 0 && n->file.unlinked && file_discard_deleted(&n->file))
-			page_inval(fs, n);
+		publish_discard_deleted(fs, n);
 		pthread_mutex_unlock(&n->file.lock);
 	}
 	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);

@@ -102,6 +102,15 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 	page_inval(fs, n);
 }
 
+void publish_discard_deleted(struct fs *fs, struct inode *n)
+{
+	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
+		return;
+	/* The kernel may keep an owner that came with the discarded content. */
+	permission_forget(fs, n);
+	page_inval(fs, n);
+}
+
 /* The cluster did not answer in time. */
 static bool is_unanswered(int error)
 {
@@ -151,8 +160,7 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	}
 	take_back(n);
 	/* It was closed meanwhile. */
-	if (f->unlinked && !n->handles && file_discard_deleted(f))
-		page_inval(fs, n);
+	publish_discard_deleted(fs, n);
 }
 
 /* The file stands for what was committed, which others' changes may be part of. -ESTALE: that is gone already. */

@@ -28,6 +28,8 @@ int publish_due(struct fs *fs);
 /* Gives up what is pending and not on its way, as its writers were told that it failed. `told` is the handle of that writer, or NULL. If others still write to the file, they go on with it.
  * A file that was never published loses its name. n->file.lock is held. */
 void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told);
+/* Frees what was written to a file if it is deleted and nobody has it open. n->file.lock is held. */
+void publish_discard_deleted(struct fs *fs, struct inode *n);
 
 /* Goes on with `next` once no publication of rq->inode is under way: with 0, or with -ETIMEDOUT, -EINTR or -ESHUTDOWN if nobody knows what becomes of it; it may be under way
  * then. */

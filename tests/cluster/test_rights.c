@@ -391,6 +391,21 @@ static void a_pending_mode_ends_with_a_chown_on_the_same_machine(void)
 	refused(EACCES, open(through(fd), O_RDONLY));
 }
 
+static void the_owner_of_discarded_content_gets_no_older_content(void)
+{
+	put_there("f", "secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	works(unlink(here("f")));
+	works(ftruncate(fd, 0));
+	works(fchown(fd, ALICE, ALICE));
+	works(close(fd));
+	/* A write gives the RELEASE time. A look at the file would tell the kernel its owner. */
+	equal(file_write(here("g"), "1"), 0);
+	as_alice();
+	chmod(through(held), 0644);
+	holds(!file_is(through(held), "secret"));
+}
+
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 {
 	works(mkdir(there("d"), 0777));
@@ -906,6 +921,7 @@ int main(void)
 		TEST(wider_permissions_do_not_open_what_was_overwritten),
 		TEST(a_writers_wider_mode_does_not_open_an_old_version),
 		TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
+		TEST(the_owner_of_discarded_content_gets_no_older_content),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
