@@ -124,11 +124,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	error = written(fs, h, error);
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
-	/* The kernel's pages have bytes that were refused, or lack bytes that bypassed them. */
-	if (error ? file->writepage : h->uncached)
-		page_inval(fs, n);
-	/* Others have appended: the kernel has the bytes where it took the end to be. */
-	if (!error && at != (uint64_t)offset)
+	/* The kernel's pages keep bytes that were refused, and lack bytes that bypassed them. If others
+	 * have appended, the kernel has the bytes where it took the end to be. */
+	if (error || h->uncached || at != (uint64_t)offset)
 		page_inval(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)

@@ -406,6 +406,27 @@ static void the_owner_of_discarded_content_gets_no_older_content(void)
 	holds(!file_is(through(held), "secret"));
 }
 
+/* The kernel copies a write into its pages first. A refused one takes no set-ID bit away. */
+static void a_refused_write_is_not_read(void)
+{
+	static char page[4096], got[sizeof(page)];
+
+	put_there("f", "", 0, 0666);
+	works(truncate(there("f"), 1 << 20));
+	as_alice();
+	int reader = (int)works(open(here("f"), O_RDONLY)), other = (int)works(open(here("f"), O_WRONLY));
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	/* One publication holds only so many separate ranges. */
+	for (off_t at = 2 * sizeof(page); at < 1 << 20 && pwrite(fd, "", 1, at) == 1;)
+		at += 2;
+	memset(page, 'a', sizeof(page));
+	refused(EFBIG, pwrite(fd, page, sizeof(page), 0));
+	works(fsync(other));
+	mode_of(reader);
+	works(read(reader, got, sizeof(got)));
+	equal(got[0], 0);
+}
+
 static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 {
 	works(mkdir(there("d"), 0777));
@@ -922,6 +943,7 @@ int main(void)
 		TEST(a_writers_wider_mode_does_not_open_an_old_version),
 		TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
 		TEST(the_owner_of_discarded_content_gets_no_older_content),
+		TEST(a_refused_write_is_not_read),
 		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
 		TEST(old_owners_have_no_rights_later_either),
 		TEST(what_a_writer_takes_away_is_gone_before_its_close),
