@@ -59,6 +59,20 @@ static int drafting_count(void *ctx, const struct record *r)
 	return 0;
 }
 
+/* Is `undo` the undo of an unconfirmed tree that a rollback of `path` to `revision` takes back? */
+static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
+{
+	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision && tree_has(path, undo->path);
+}
+
+static bool drafting_cancels_undo(const struct drafting *g)
+{
+	for (uint32_t i = 0; i < g->drafts.count; i++)
+		if (drafting_takes_back(g->draft->path, g->draft->revision, &g->drafts.all[i]))
+			return true;
+	return false;
+}
+
 static int drafting_begin(struct plan *p, const struct command *c, struct drafting *g)
 {
 	const struct draft_step *s = &g->step;
@@ -79,7 +93,7 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision, drafting_count, &d->count));
 		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
 			return err;
-		return d->count > 0 || now->live ? 0 : -ENOENT;
+		return d->count > 0 || now->live || (c->checked && drafting_cancels_undo(g)) ? 0 : -ENOENT;
 	}
 	d->count = s->count;
 	if (d->count == 0 || d->count > DRAFT_RECORDS_BYTES_MAX / TREE_ENTRY_BYTES_MIN)
@@ -259,13 +273,15 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 				   .count = g->swap.present,
 				   .path = g->draft->path};
 	drafting_close(p, g->draft, &g->swap);
-	if (plan_is_empty(p))
+	bool changes = !plan_is_empty(p);
+	/* A rollback cancels the undo of each unconfirmed tree that it takes back. In version
+	 * 0.2.0, a rollback with nothing to change does not. */
+	if (!changes && !g->swap.checked)
 		return;
-	/* A rollback settles the unconfirmed trees that it takes back. */
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)
-		if (d->lease != 0 && d->undo_ns != 0 && g->draft->revision <= d->revision && tree_has(undo.path, d->path))
+		if (drafting_takes_back(undo.path, g->draft->revision, d))
 			drafting_close(p, d, NULL);
-	if (g->step.confirm_s > 0) {
+	if (changes && g->step.confirm_s > 0) {
 		*g->draft = undo;
 		drafting_open(p, g->draft, g->step.confirm_s);
 	}

@@ -23,7 +23,8 @@ enum draft_verb {
 	 * -ENODATA, -ERANGE: the revision is compacted, or still to come. -EMFILE: there are DRAFTS_MAX. -ENOSPC: `growth` does not fit the quota.
 	 * -EALREADY: an overlapping tree awaits its confirmation. */
 	DRAFT_PUBLISH = 1,
-	/* Begins a draft that holds `path` as it was at `revision`. -ENOENT: it was not there then, and is not now. */
+	/* Begins a draft that holds `path` as it was at `revision`.
+	 * -ENOENT: it was not there then, is not there now, and the rollback cancels no undo. */
 	DRAFT_ROLLBACK,
 	/* `data`: the next entries. -E2BIG. */
 	DRAFT_ENTRIES,

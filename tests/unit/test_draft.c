@@ -12,13 +12,14 @@
 static char filler[LARGE];
 static struct draft_outcome outcome; /* of the last step */
 static bool other_draft;             /* steps go to a second draft */
+static bool checked;                 /* Steps are commands of MVCC_FORMAT_CHECKS. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
 	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft, .value = {value.data, value.size}, .quota = quota,
-		      .room = room);
+		      .room = room, .checked = checked);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -332,6 +333,41 @@ static void a_rollback_to_a_later_revision_leaves_the_undo(void **state)
 	assert_false(is_there(w, "t"));
 }
 
+/* Publishes "t" with an undo and deletes it again. Then rolls `path` back to the revision before
+ * the publish, which changes nothing. Returns whether the undo still deletes later work. */
+static bool undo_outlasts_rollback(struct world *w, const char *path, bool is_checked, int error)
+{
+	uint64_t before = mvcc_revision(w->m);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t")), 0);
+	other_draft = true;
+	checked = is_checked;
+	int begun = STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = before);
+	int committed = begun ? begun : STEP(w, DRAFT_COMMIT);
+	other_draft = checked = false;
+	assert_int_equal(committed, error);
+	assert_int_equal(mvcc_revision(w->m), before + 2);
+	assert_int_equal(put(w, "t/later", "x"), 0);
+	end_lease(w);
+	bool undone = !is_there(w, "t/later");
+	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .recursive = true);
+	return undone;
+}
+
+static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "u", "x"), 0);
+	assert_false(undo_outlasts_rollback(w, "", true, 0));
+	assert_false(undo_outlasts_rollback(w, "t", true, 0));
+	assert_true(undo_outlasts_rollback(w, "u", true, 0));
+	assert_true(undo_outlasts_rollback(w, "t/part", true, -ENOENT));
+	/* Commands of version 0.2.0 apply as they did there. */
+	assert_true(undo_outlasts_rollback(w, "", false, 0));
+	assert_true(undo_outlasts_rollback(w, "t", false, -ENOENT));
+}
+
 static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
 {
 	struct world *w = *state;
@@ -362,6 +398,7 @@ int main(void)
 		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
 		STORY(records_and_edits_need_room_but_deletions_do_not),
 		STORY(a_rollback_to_a_later_revision_leaves_the_undo),
+		STORY(a_rollback_with_nothing_to_change_cancels_the_undo),
 		STORY(a_tree_of_many_keys_is_copied_in_larger_steps),
 	};
 	for (size_t i = 0; i < LARGE; i++)
