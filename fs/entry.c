@@ -27,6 +27,8 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 {
 	if (name_seconds > 0)
 		n->named_ns = clock_mono_ns();
+	if (n->kind == INODE_FILE && st->st_nlink > 1)
+		n->named_linked = true;
 	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),
 					 .generation = fs->inodes.ids.generation,
 					 .attr = *st,

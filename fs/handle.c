@@ -10,6 +10,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+/* handle_opened_by compares at most this many threads with the caller. */
+#define OPENERS_MAX 256u
+
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 {
 	struct handle *h = calloc(1, sizeof(*h));
@@ -196,6 +199,22 @@ bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 		other = h->opener;
 	}
 	return false;
+}
+
+bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
+{
+	pid_t openers[OPENERS_MAX];
+	size_t count = 0;
+
+	pthread_mutex_lock(&fs->open_lock);
+	for (const struct handle *h = fs->handles; h && count < OPENERS_MAX; h = h->next)
+		if (h->inode == n && (count == 0 || openers[count - 1] != h->opener))
+			openers[count++] = h->opener;
+	pthread_mutex_unlock(&fs->open_lock);
+	for (size_t i = 0; i < count; i++)
+		if (same_process(thread, openers[i]))
+			return true;
+	return count == OPENERS_MAX;
 }
 
 static bool handle_is_finished(const struct handle *h)

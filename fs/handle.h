@@ -69,6 +69,9 @@ void handles_drop(struct fs *fs);
 
 /* Does the process of this thread have the inode open for writing? Its file.lock is held. */
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid);
+/* Has the process of this thread opened the inode, and is that file still open? The answer is also
+ * true if too many other processes have it open to compare them all. No lock is held. */
+bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
 /* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and whose changes are all published, is not: its RELEASE may
  * just be late. n->file.lock is held. */
 bool handle_others_write(const struct inode *n, const struct handle *but);

@@ -399,8 +399,10 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 		if (stands && (!best || n->writers > best->writers))
 			best = n;
 	}
-	if (best)
+	if (best) {
 		best->lookups++;
+		best->named_revision = version;
+	}
 	return best;
 }
 
@@ -419,6 +421,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	if (!n) {
 		n = allocate(t, INODE_FILE, r->mode);
 		n->ino = r->ino;
+		n->named_revision = r->modified.main;
 		n->cached.permissions = permissions_of(r);
 		file_init(&n->file, r, 0);
 		n->file.unpublished = &t->unpublished;

@@ -129,6 +129,10 @@ struct inode {
 	uint32_t of_root;             /* how many root has open, under file.lock */
 	struct handle *writing;       /* those that were opened for writing, under file.lock */
 
+	/* stale_name.c reads these two of a file, without a lock. */
+	_Atomic uint64_t named_revision; /* The name that the kernel got last was right at this revision. */
+	atomic_bool named_linked;        /* The file had several names when the kernel got one. */
+
 	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
 };
 

@@ -4,6 +4,7 @@
 
 #include "fs/fs.h"
 #include "fs/inode.h"
+#include "fs/rewalk.h"
 
 #include <fuse_lowlevel.h>
 
@@ -54,7 +55,7 @@ struct fs {
 	atomic_size_t pruned;                /* how many inodes the kernel was asked to forget for their memory */
 	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
 	struct timed_out timeouts[TIMEOUTS]; /* of ops_lookup.c: by thread */
-	_Atomic int64_t walks[TIMEOUTS];     /* of ops_open.c: when a thread was sent to look its path up again */
+	struct rewalks walks;                /* These threads have met a stale name of a file (stale_name.h). */
 	/* permission.c uses these three. Times are by the monotonic clock. */
 	_Atomic uint64_t followed;              /* the kernel has been told of all changes up to this revision */
 	_Atomic int64_t directories_changed_ns; /* when it was last told of new permissions of a directory */

@@ -10,6 +10,7 @@
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
+#include "fs/stale_name.h"
 #include "fs/watch_file.h"
 
 #include <errno.h>
@@ -293,6 +294,14 @@ static void resize(struct request *rq, int error)
 		resized(rq, error);
 }
 
+static void resize_by_path(struct request *rq, int error)
+{
+	if (!error && rq->uid && request_may_be_behind(rq))
+		request_barrier(rq, resize);
+	else
+		resize(rq, error);
+}
+
 /* Apply checks the pending attributes of a file for one user, and takes all of them or none. */
 static bool may_join(const struct attr_change *pending, uint32_t uid)
 {
@@ -402,13 +411,17 @@ static void setattr_file(struct request *rq, int error)
 /* A user's change that concerns set-ID bits is a command of its own: the file may have another
  * owner by the close. A change that may wait for the close is compared with what the cluster has
  * now. */
-static void setattr_begin(struct request *rq)
+static void setattr_begin(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	const struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
 	struct stat st;
 	bool own;
 
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
 	bool stored = n->file.version && !n->file.unlinked;
@@ -464,14 +477,14 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 		empty ? getattr_dir(rq) : permission_revalidate(rq, setattr_submit);
 	else if (n->kind != INODE_FILE)
 		request_error(rq, -EROFS);
-	else if (resizes && !file && rq->uid && request_may_be_behind(rq))
-		request_barrier(rq, resize);
+	else if (resizes && !file)
+		stale_name_check(rq, resize_by_path);
 	else if (resizes)
 		resize(rq, 0);
 	else if (empty)
 		drop_privileges(rq);
 	else
-		setattr_begin(rq);
+		stale_name_check_attributes(rq, setattr_begin);
 }
 
 /* --- the rest --- */

@@ -152,6 +152,8 @@ static void lookup_live(struct request *rq, int error)
 	}
 	if (error ? error != -ESTALE : there->kind != INODE_DIR)
 		permission_end_walk(rq);
+	if (error && error != -ESTALE)
+		rewalk_end(&rq->fs->walks, rq->pid);
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error)

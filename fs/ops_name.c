@@ -6,6 +6,7 @@
 #include "fs/fence.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
+#include "fs/stale_name.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -118,6 +119,14 @@ static void link_submit(struct request *rq, int error)
 	submit_named(rq, &c, linked);
 }
 
+static void link_publish(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		publish_start(rq, link_submit);
+}
+
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
@@ -135,7 +144,7 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	rq->held2 = rq->inode;
 	inode_hold(&fs->inodes, rq->held2);
 	rq->inode = rq->inode2;
-	publish_start(rq, link_submit);
+	stale_name_check(rq, link_publish);
 }
 
 /* --- removing --- */
@@ -190,10 +199,17 @@ static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 	return ino;
 }
 
+/* The command of the request has moved or removed a name of the file with this number. */
+static void name_changed(struct request *rq, uint64_t ino)
+{
+	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
+	changes_of_names(rq->fs, ino);
+}
+
 static void unlinked(struct request *rq, int error)
 {
 	if (!error && rq->number)
-		changes_of_names(rq->fs, rq->number);
+		name_changed(rq, rq->number);
 	request_error(rq, error);
 }
 
@@ -281,9 +297,9 @@ static void renamed(struct request *rq, int error)
 		return;
 	}
 	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2, rq->flags & RENAME_EXCHANGE);
-	changes_of_names(fs, ino_at(fs, rq->inode2, rq->name2));
+	name_changed(rq, ino_at(fs, rq->inode2, rq->name2));
 	if (rq->number)
-		changes_of_names(fs, rq->number);
+		name_changed(rq, rq->number);
 	request_error(rq, 0);
 }
 

@@ -13,6 +13,7 @@
 #include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/publish.h"
+#include "fs/stale_name.h"
 #include "fs/watch_file.h"
 #include "store/acl.h"
 
@@ -120,23 +121,10 @@ static void open_live(struct request *rq, int error)
 		page_inval_await(rq, rq->inode, open_now);
 }
 
-/* The kernel walks a path again after ESTALE, but only once. */
-#define AGAIN_NS INT64_C(5000000000)
-
 /* Names are kept on a serial mount. The file is to be the one that its name leads to by now, as far as this node knows. */
 static void open_newest(struct request *rq, int error)
 {
-	_Atomic int64_t *walked = &rq->fs->walks[(size_t)rq->pid % TIMEOUTS];
-	int64_t now = clock_mono_ns();
-	bool newest = error || changes_newest(rq->fs, rq->inode);
-
-	if (newest || now - *walked < AGAIN_NS) {
-		*walked = 0;
-		open_live(rq, error);
-	} else {
-		*walked = now;
-		request_error(rq, -ESTALE);
-	}
+	open_live(rq, error ? error : stale_name_check_open(rq, writing(rq->file.flags)));
 }
 
 static void open_past(struct request *rq, int error)

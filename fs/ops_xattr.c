@@ -5,6 +5,7 @@
 #include "fs/past.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
+#include "fs/stale_name.h"
 #include "store/acl.h"
 
 #include <errno.h>
@@ -288,6 +289,14 @@ static bool to_be_published(const struct request *rq)
 	return created || (mode && is_acl(rq->name)) || (overwrites && acl_may_grant(rq));
 }
 
+static void change_file(struct request *rq, int error)
+{
+	if (!error && to_be_published(rq))
+		publish_start(rq, change_submit);
+	else
+		change_submit(rq, error);
+}
+
 /* rq->to_set: set it, else remove it. */
 static void change(struct request *rq)
 {
@@ -302,10 +311,8 @@ static void change(struct request *rq)
 		request_error(rq, error);
 	else if (n->kind == INODE_DIR)
 		permission_revalidate(rq, change_submit);
-	else if (to_be_published(rq))
-		publish_start(rq, change_submit);
 	else
-		change_submit(rq, 0);
+		stale_name_check_attributes(rq, change_file);
 }
 
 /* Is who asks in the file's group? The kernel checks all else about ACLs. */

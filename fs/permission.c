@@ -302,8 +302,10 @@ void permission_revalidate(struct request *rq, request_step *next)
 	rq->after = next;
 	if (rq->inode == &rq->fs->inodes.root && !rq->inode2)
 		next(rq, 0);
-	else
+	else if (rq->fs->config.linearizable)
 		request_read(rq, permission_revalidated);
+	else
+		request_barrier(rq, permission_revalidated);
 }
 
 bool permission_reaches(const struct request *rq, struct inode *n, unsigned want)

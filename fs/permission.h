@@ -55,8 +55,8 @@ int permission_check_dir(const struct request *rq, struct inode *n, uint64_t rev
  * settled permissions passes again without a look at the store, until any directory changes. */
 int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
 /* The kernel keeps the names of directories, so a call can reach one without any LOOKUP. This
- * passes the barrier that a LOOKUP would have passed, and checks rq->inode and, unless it is NULL,
- * rq->inode2. Then it calls `next`. Uses rq->after. */
+ * passes a barrier for a call that changes something, also on a serial mount. It checks rq->inode
+ * and, unless it is NULL, rq->inode2. Then it calls `next`. Uses rq->after. */
 void permission_revalidate(struct request *rq, request_step *next);
 /* For a stale directory: may the caller use the directory that has the path of `n` now, if any? */
 bool permission_reaches(const struct request *rq, struct inode *n, unsigned want);

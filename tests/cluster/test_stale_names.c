@@ -1,0 +1,356 @@
+/* Calls by path whose kernel still has names that another machine has just replaced.
+ *
+ * Each call has a directory of its own. The daemon of the calling machine is stopped while the
+ * names are replaced and the calls begin, so no notification can correct the kernel in time. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define COUNT(array) (sizeof(array) / sizeof(*(array)))
+#define CALLS_MAX 32
+#define USER 54321
+/* A call returns this status if it succeeds with a wrong result. */
+#define WRONG 200
+
+/* All functions get the directory of one call. */
+struct call {
+	const char *name;
+	int (*make)(const char *dir);      /* It returns 0, an errno or WRONG. */
+	bool (*has_acted)(const char *in); /* It looks at one version. NULL: the call only reads. */
+};
+
+struct replacement {
+	const char *name;
+	void (*replace)(const char *dir);
+	const char *newer; /* The path leads into this directory afterwards. NULL: it leads nowhere. */
+	const char *older; /* What was replaced is in this directory afterwards. NULL: it is deleted. */
+	int error;         /* The calls must end with this status. */
+};
+
+struct scene {
+	struct cluster *c;
+	int caller; /* This node makes the calls. */
+	int other;  /* This node replaces the names. */
+	uid_t uid;
+	bool held; /* Another process of the calling machine has the file open. */
+	int rounds;
+};
+
+static int status_of(long result)
+{
+	return result < 0 ? errno : 0;
+}
+
+static struct stat stat_of(const char *name)
+{
+	struct stat st = {0};
+	lstat(name, &st);
+	return st;
+}
+
+/* --- the calls, which all concern d/sub or its file f --- */
+
+static int call_chmod(const char *dir)
+{
+	return status_of(chmod(path("%s/d/sub/f", dir), 0600));
+}
+
+static bool has_mode(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_mode == (S_IFREG | 0600);
+}
+
+static int call_chown(const char *dir)
+{
+	return status_of(chown(path("%s/d/sub/f", dir), (uid_t)-1, USER));
+}
+
+static bool has_group(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_gid == USER;
+}
+
+static int call_utimes(const char *dir)
+{
+	return status_of(utimensat(AT_FDCWD, path("%s/d/sub/f", dir), (struct timespec[]){{7, 0}, {7, 0}}, 0));
+}
+
+static bool has_time(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_mtime == 7;
+}
+
+static int call_truncate(const char *dir)
+{
+	return status_of(truncate(path("%s/d/sub/f", dir), 1));
+}
+
+static bool is_truncated(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_size == 1;
+}
+
+static int call_setxattr(const char *dir)
+{
+	return status_of(setxattr(path("%s/d/sub/f", dir), "user.set", "1", 1, 0));
+}
+
+static bool has_xattr(const char *in)
+{
+	return xattr_number(path("%s/f", in), "user.set") == 1;
+}
+
+static int call_removexattr(const char *dir)
+{
+	return status_of(removexattr(path("%s/d/sub/f", dir), "user.first"));
+}
+
+static bool lacks_xattr(const char *in)
+{
+	return xattr_number(path("%s/f", in), "user.first") == -ENODATA;
+}
+
+static int call_setfacl(const char *dir)
+{
+	/* This ACL is u::rw,g::-,o::-, and so the mode 0600. */
+	static const uint32_t acl[] = {2, 0x60001, UINT32_MAX, 0x04, UINT32_MAX, 0x20, UINT32_MAX};
+	return status_of(setxattr(path("%s/d/sub/f", dir), "system.posix_acl_access", acl, sizeof(acl), 0));
+}
+
+static int call_link(const char *dir)
+{
+	return status_of(link(path("%s/d/sub/f", dir), path("%s/second", dir)));
+}
+
+static bool is_linked(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_nlink == 2;
+}
+
+static int call_overwrite(const char *dir)
+{
+	int fd = open(path("%s/d/sub/f", dir), O_WRONLY | O_TRUNC);
+	return status_of(fd < 0 || write(fd, "x", 1) < 0 ? -1 : close(fd));
+}
+
+static int call_chmod_directory(const char *dir)
+{
+	return status_of(chmod(path("%s/d/sub", dir), 0700));
+}
+
+static bool is_private(const char *in)
+{
+	return stat_of(in).st_mode == (S_IFDIR | 0700);
+}
+
+static const struct call file_changes[] = {
+	{"chmod", call_chmod, has_mode},           {"chown", call_chown, has_group},       {"utimes", call_utimes, has_time},
+	{"truncate", call_truncate, is_truncated}, {"setxattr", call_setxattr, has_xattr}, {"removexattr", call_removexattr, lacks_xattr},
+	{"setfacl", call_setfacl, has_mode},       {"link", call_link, is_linked},         {"overwrite", call_overwrite, is_truncated},
+};
+
+static const struct call directory_changes[] = {{"chmod of the directory", call_chmod_directory, is_private}};
+
+/* --- the replacements: d is the older version, and next is the newer one --- */
+
+static void move(const char *dir, const char *from, const char *to, unsigned flags)
+{
+	assert_int_equal(renameat2(AT_FDCWD, path("%s/%s", dir, from), AT_FDCWD, path("%s/%s", dir, to), flags), 0);
+}
+
+static void rename_over_file(const char *dir)
+{
+	move(dir, "next/sub/f", "d/sub/f", 0);
+}
+
+static void exchange_files(const char *dir)
+{
+	move(dir, "next/sub/f", "d/sub/f", RENAME_EXCHANGE);
+}
+
+static void keep_backup(const char *dir)
+{
+	assert_int_equal(link(path("%s/d/sub/f", dir), path("%s/f", dir)), 0);
+	rename_over_file(dir);
+}
+
+static void delete_file(const char *dir)
+{
+	assert_int_equal(unlink(path("%s/d/sub/f", dir)), 0);
+}
+
+static void exchange_directories(const char *dir)
+{
+	move(dir, "next", "d", RENAME_EXCHANGE);
+}
+
+/* --- running them --- */
+
+static void make_version(const char *dir, const char *text)
+{
+	const char *sub = path("%s/sub", dir), *file = path("%s/f", sub);
+	assert_int_equal(mkdir(dir, 0755), 0);
+	assert_int_equal(mkdir(sub, 0755), 0);
+	assert_int_equal(file_write(file, text), 0);
+	assert_int_equal(setxattr(file, "user.first", "1", 1, 0), 0);
+	assert_int_equal(mknod(path("%s/%s", sub, text), S_IFREG | 0644, 0), 0);
+}
+
+static void make_versions(const struct scene *s, const char *dir)
+{
+	static const char *const owned[] = {".", "d/sub", "d/sub/f", "next/sub", "next/sub/f"};
+	assert_int_equal(mkdir(dir, 0755), 0);
+	make_version(path("%s/d", dir), "old");
+	make_version(path("%s/next", dir), "newer");
+	for (size_t i = 0; s->uid && i < COUNT(owned); i++)
+		assert_int_equal(chown(path("%s/%s", dir, owned[i]), s->uid, 0), 0);
+}
+
+/* The kernel gets all names of the path, and attributes that it keeps. */
+static void cache_path(const char *dir)
+{
+	static const char *const parts[] = {"..", ".", "d", "d/sub", "d/sub/f"};
+	struct statx st;
+	for (size_t i = 0; i < COUNT(parts); i++)
+		assert_int_equal(statx(AT_FDCWD, path("%s/%s", dir, parts[i]), AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st), 0);
+}
+
+static bool is_waiting(void *pid)
+{
+	char text[512];
+	return file_read(path("/proc/%d/stat", *(pid_t *)pid), text, sizeof(text)) > 0 && !strstr(text, ") R ");
+}
+
+static pid_t begin_call(const struct scene *s, const struct call *call, const char *dir)
+{
+	pid_t pid = fork();
+	if (pid == 0)
+		_exit(s->uid && (setgid(s->uid) < 0 || setuid(s->uid) < 0) ? WRONG : call->make(dir));
+	assert_true(pid > 0 && wait_until(is_waiting, &pid, CLUSTER_WAIT_MS));
+	return pid;
+}
+
+static const char *dir_of(const struct scene *s, int node, size_t call)
+{
+	return path("%s/%d-%zu", s->c->nodes[node].mount, s->rounds, call);
+}
+
+/* Returns what is wrong with the outcome of a call, or NULL. */
+static const char *judge(const struct replacement *r, const struct call *call, const char *dir, int status)
+{
+	if (status != r->error)
+		return status == WRONG ? "a wrong result" : strerror(status);
+	if (call->has_acted && r->newer && !call->has_acted(path("%s/%s", dir, r->newer)))
+		return "the newer version is unchanged";
+	if (call->has_acted && r->older && call->has_acted(path("%s/%s", dir, r->older)))
+		return "the older version is changed";
+	return NULL;
+}
+
+static void run(struct scene *s, const struct replacement *r, const struct call *calls, size_t count)
+{
+	pid_t pids[CALLS_MAX];
+	int held[CALLS_MAX], statuses[CALLS_MAX], failed = 0;
+
+	s->rounds++;
+	s->other = cluster_leader(s->c);
+	s->caller = (s->other + 1) % s->c->count;
+	for (size_t i = 0; i < count; i++)
+		make_versions(s, dir_of(s, s->other, i));
+	cluster_agree(s->c);
+	for (size_t i = 0; i < count; i++) {
+		cache_path(dir_of(s, s->caller, i));
+		held[i] = s->held ? open(path("%s/d/sub/f", dir_of(s, s->caller, i)), O_RDONLY) : -1;
+	}
+	node_stop(s->c, s->caller);
+	for (size_t i = 0; i < count; i++) {
+		r->replace(dir_of(s, s->other, i));
+		pids[i] = begin_call(s, &calls[i], dir_of(s, s->caller, i));
+	}
+	node_continue(s->c, s->caller);
+	for (size_t i = 0; i < count; i++)
+		assert_true(run_wait(pids[i], CLUSTER_WAIT_MS, &statuses[i]));
+	cluster_agree(s->c);
+	for (size_t i = 0; i < count; i++) {
+		const char *wrong = judge(r, &calls[i], dir_of(s, s->other, i), statuses[i]);
+		if (wrong)
+			note("%s by user %d after %s: %s", calls[i].name, (int)s->uid, r->name, wrong);
+		failed += wrong != NULL;
+		if (held[i] >= 0)
+			close(held[i]);
+	}
+	assert_int_equal(failed, 0);
+}
+
+static struct scene scene_up(const char *consistency)
+{
+	struct cluster *c = cluster_up(3, path("timeout=30s,allow_other,consistency=%s", consistency));
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	return (struct scene){.c = c};
+}
+
+static const struct replacement exchanged_directory = {"an exchange of directories", exchange_directories, "d/sub", "next/sub", 0};
+
+static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void **state)
+{
+	static const struct replacement replacements[] = {
+		{"a rename over the file", rename_over_file, "d/sub", NULL, 0},
+		{"an exchange of files", exchange_files, "d/sub", "next/sub", 0},
+		{"a save that keeps a backup", keep_backup, "d/sub", ".", 0},
+		{"a deletion", delete_file, NULL, NULL, ENOENT},
+	};
+	struct scene s = scene_up("serial");
+	(void)state;
+	for (size_t i = 0; i < COUNT(replacements); i++)
+		run(&s, &replacements[i], file_changes, COUNT(file_changes));
+	run(&s, &exchanged_directory, file_changes, COUNT(file_changes));
+	run(&s, &exchanged_directory, directory_changes, COUNT(directory_changes));
+	s.uid = USER;
+	s.held = true;
+	run(&s, &replacements[0], file_changes, COUNT(file_changes));
+}
+
+/* The kernel repeats no call through a descriptor, so ESTALE would reach the program. */
+static void a_change_through_a_descriptor_stays_with_its_file(void **state)
+{
+	struct scene s = scene_up("serial");
+	const char *here = s.c->nodes[0].mount, *there = s.c->nodes[1].mount;
+	int status;
+	(void)state;
+	assert_int_equal(file_write(path("%s/f", there), "old"), 0);
+	assert_int_equal(file_write(path("%s/own", there), "old"), 0);
+	cluster_agree(s.c);
+	int fd = open(path("%s/f", here), O_RDONLY), own = open(path("%s/own", here), O_RDONLY);
+	move(there, "f", "moved", 0);
+	assert_int_equal(fchmod(fd, 0600), 0);
+	assert_int_equal(stat_of(path("%s/moved", here)).st_mode, S_IFREG | 0600);
+	/* A child inherits the descriptor of a file whose name this mount has changed. */
+	move(here, "own", "renamed", 0);
+	pid_t pid = fork();
+	if (pid == 0)
+		_exit(status_of(fchmod(own, 0600) < 0 || unlink(path("%s/renamed", here)) < 0 ? -1 : fchmod(own, 0400)));
+	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	assert_int_equal(status, 0);
+	close(fd);
+	close(own);
+}
+
+#define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_change_on_a_serial_mount_reaches_the_file_that_has_the_name),
+		TEST(a_change_through_a_descriptor_stays_with_its_file),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
