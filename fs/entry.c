@@ -56,7 +56,9 @@ bool entry_is_kept(const struct inode *n)
 
 double entry_name_seconds(const struct fs *fs, const struct inode *n)
 {
-	return n->kind == INODE_DIR || (!fs->config.linearizable && n->file.version) ? ENTRY_NAME_SECONDS : 0;
+	bool cached = n->kind == INODE_DIR ? permission_may_cache_name(n) : !fs->config.linearizable && n->file.version;
+
+	return cached ? ENTRY_NAME_SECONDS : 0;
 }
 
 double entry_attr_seconds(const struct inode *n)

@@ -129,6 +129,9 @@ struct inode {
 	uint32_t of_root;             /* how many root has open, under file.lock */
 	struct handle *writing;       /* those that were opened for writing, under file.lock */
 
+	/* A second walk last found this directory then. permission.c owns it, without a lock. */
+	_Atomic int64_t rewalked_ns;
+
 	/* stale_name.c reads these two of a file, without a lock. */
 	_Atomic uint64_t named_revision; /* The name that the kernel got last was right at this revision. */
 	atomic_bool named_linked;        /* The file had several names when the kernel got one. */

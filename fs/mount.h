@@ -59,7 +59,7 @@ struct fs {
 	/* permission.c uses these three. Times are by the monotonic clock. */
 	_Atomic uint64_t followed;              /* the kernel has been told of all changes up to this revision */
 	_Atomic int64_t directories_changed_ns; /* when it was last told of new permissions of a directory */
-	_Atomic int64_t rewalks[TIMEOUTS];      /* by thread: when it last met a stale directory */
+	struct rewalks rewalks;                 /* These threads have met a stale directory. */
 	struct fuse_session *session;
 	dev_t device; /* of the mount; 0: not known */
 	bool mounted;

@@ -10,6 +10,7 @@
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
+#include "fs/stale_dir.h"
 #include "fs/stale_name.h"
 #include "fs/watch_file.h"
 
@@ -39,17 +40,17 @@ static int stat_dir(struct request *rq, struct stat *st)
 	}
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
 	int error = size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
-	if (!error && !S_ISDIR(r.mode))
-		error = -ESTALE;
-	bool stale = r.ino != n->ino || inode_is_replaced(&fs->inodes, n);
-	if (!error && stale && !(permission_has_rewalked(rq, n) && permission_reaches(rq, n, 0)))
-		error = -ESTALE;
+	if (error == -ENOENT || (!error && (r.ino != n->ino || inode_is_replaced(&fs->inodes, n)))) {
+		record_done(&r);
+		r = (struct record){0};
+		error = permission_has_rewalked(rq, n) ? stale_dir_record(rq, &r) : -ESTALE;
+	}
 	if (!error) {
 		permission_shown(fs, n, &r);
 		entry_stat_dir(n, &r, st);
 	}
 	record_done(&r);
-	return error == -ENOENT ? -ESTALE : error;
+	return error;
 }
 
 static void stat_file(struct inode *n, struct stat *st)

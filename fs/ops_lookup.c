@@ -8,6 +8,7 @@
 #include "fs/permission.h"
 #include "fs/prune.h"
 #include "fs/revision.h"
+#include "fs/stale_dir.h"
 #include "fs/watch_file.h"
 
 #include <errno.h>
@@ -112,17 +113,21 @@ static bool has_waited(struct request *rq)
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < AGAIN_NS;
 }
 
-/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? A stale
- * directory is -ESTALE, so that the kernel walks the path again. It does not do that twice in one
- * call, nor for the last name of mkdir(2). There the answer is what the caller would get by the
- * path. */
-static int lookup_check(struct request *rq, uint64_t revision, int found)
+/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? For a stale
+ * directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
+static int lookup_check(struct request *rq, uint64_t revision, int found, struct record *r)
 {
 	int error = found == 0 ? permission_check_found(rq, rq->inode, revision) : permission_check_dir(rq, rq->inode, revision, X_OK);
 
-	if (error == -ESTALE && (found == -ENOENT || permission_has_rewalked(rq, rq->inode)))
-		rq->by_path = permission_reaches(rq, rq->inode, X_OK);
-	return error && !rq->by_path ? error : found;
+	if (error != -ESTALE)
+		return error ? error : found;
+	bool rewalked = permission_has_rewalked(rq, rq->inode);
+	if (found == 0 && !rewalked)
+		return -ESTALE;
+	record_done(r);
+	*r = (struct record){0};
+	rq->by_path = true;
+	return stale_dir_lookup(rq, rewalked, r);
 }
 
 /* The thread that follows changes may have passed the directory before it had an inode. */
@@ -142,15 +147,19 @@ static void lookup_live(struct request *rq, int error)
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
 
 	if (!error && ((error = find(rq, &r, &there)) == 0 || error == -ENOENT))
-		error = lookup_check(rq, revision, error);
-	if (error && there)
+		error = lookup_check(rq, revision, error, &r);
+	if (there && (error || rq->by_path)) {
 		inode_forget(&rq->fs->inodes, there, 1);
+		there = NULL;
+	}
 	if (!error && !there) {
 		there = entry_live(rq, rq->name, &r, &rq->attr);
 		if (there->kind == INODE_DIR && mvcc_directories_revision(rq->fs->mvcc) > revision)
 			lookup_follow(rq, there, r.key);
+		if (there->kind == INODE_DIR)
+			permission_note_walk(rq, there);
 	}
-	if (error ? error != -ESTALE : there->kind != INODE_DIR)
+	if (error ? error != -ESTALE : there->kind != INODE_DIR && there->type != S_IFLNK)
 		permission_end_walk(rq);
 	if (error && error != -ESTALE)
 		rewalk_end(&rq->fs->walks, rq->pid);
@@ -163,10 +172,17 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Revision paths and @watch check today's permissions themselves, but not that a name exists. */
+/* Revision paths and @watch check today's permissions themselves, but not that a name exists.
+ * They go by the path of their directory, so root needs no second walk unless a link is on it. */
 static int lookup_check_special(struct request *rq, int error)
 {
-	return error || rq->uid == 0 ? error : lookup_check(rq, UINT64_MAX, 0);
+	if (error)
+		return error;
+	error = permission_check_found(rq, rq->inode, UINT64_MAX);
+	if (error != -ESTALE)
+		return rq->uid == 0 ? 0 : error;
+	rq->by_path = (rq->uid == 0 || permission_has_rewalked(rq, rq->inode)) && stale_dir_has_plain_path(rq);
+	return rq->by_path ? 0 : -ESTALE;
 }
 
 static void lookup_revision(struct request *rq, int error)

@@ -81,8 +81,7 @@ static bool permission_is_settled(const struct request *rq, struct inode *n)
 
 /* --- checks --- */
 
-/* Reads the caller's groups once, and only if the answer depends on them. */
-static int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want)
+int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want)
 {
 	int error = credentials_permit(c, r, want);
 
@@ -308,45 +307,32 @@ void permission_revalidate(struct request *rq, request_step *next)
 		request_barrier(rq, permission_revalidated);
 }
 
-bool permission_reaches(const struct request *rq, struct inode *n, unsigned want)
-{
-	char text[INODE_KEY_SIZE];
-	struct credentials caller;
-
-	if (rq->uid == 0)
-		return true;
-	int size = inode_key(&rq->fs->inodes, n, NULL, text, NULL);
-	if (size < 0)
-		return false;
-	caller_init(&caller, rq->fs, rq->uid, rq->gid);
-	for (struct span key = {text, (size_t)size};; key = permission_parent_key(key), want = X_OK) {
-		struct record r = {0};
-		int error = mvcc_get(rq->fs->mvcc, key, 0, &r);
-		if (!error && S_ISDIR(r.mode))
-			error = permission_decide(rq, &caller, &r, want);
-		record_done(&r);
-		if ((error && error != -ENOENT) || key.size == 0)
-			return !error;
-	}
-}
-
 bool permission_has_rewalked(const struct request *rq, const struct inode *n)
 {
-	_Atomic int64_t *slot = &rq->fs->rewalks[(size_t)rq->pid % TIMEOUTS];
-	int64_t now_ns = clock_mono_ns(), sent_ns = *slot;
+	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL);
 
-	if (permission_is_recent(sent_ns, now_ns) && n->named_ns > sent_ns)
+	if (sent_ns != 0 && n->rewalked_ns > sent_ns)
 		return true;
-	*slot = now_ns;
+	rewalk_begin(&rq->fs->rewalks, rq->pid, n->number);
 	return false;
+}
+
+void permission_note_walk(const struct request *rq, struct inode *n)
+{
+	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0)
+		n->rewalked_ns = clock_mono_ns();
+}
+
+bool permission_may_cache_name(const struct inode *n)
+{
+	int64_t rewalked_ns = n->rewalked_ns;
+
+	return rewalked_ns == 0 || !permission_is_recent(rewalked_ns, clock_mono_ns());
 }
 
 void permission_end_walk(const struct request *rq)
 {
-	_Atomic int64_t *slot = &rq->fs->rewalks[(size_t)rq->pid % TIMEOUTS];
-
-	if (*slot)
-		*slot = 0;
+	rewalk_end(&rq->fs->rewalks, rq->pid);
 }
 
 /* --- commands --- */

@@ -34,6 +34,9 @@ void permission_forget(struct fs *fs, struct inode *n);
  * it is told to ask again. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 
+/* Applies the rules of Linux to the record `r`, for a caller other than root. It reads the caller's
+ * groups into `c` once, and only if the answer needs them. It fails as permission_check does. */
+int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want);
 /* May the caller do `want` (bits as for access(2)) with `n`, whose newest record is `r`?
  * -EACCES, or -ESTALE if that depends on groups that can't be read. */
 int permission_check(const struct request *rq, struct inode *n, const struct record *r, unsigned want);
@@ -58,12 +61,15 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
  * passes a barrier for a call that changes something, also on a serial mount. It checks rq->inode
  * and, unless it is NULL, rq->inode2. Then it calls `next`. Uses rq->after. */
 void permission_revalidate(struct request *rq, request_step *next);
-/* For a stale directory: may the caller use the directory that has the path of `n` now, if any? */
-bool permission_reaches(const struct request *rq, struct inode *n, unsigned want);
 
 /* For a stale directory: has the kernel just walked the path again for this caller, and found `n`?
  * It does so only once a call, so a second ESTALE would reach the program. */
 bool permission_has_rewalked(const struct request *rq, const struct inode *n);
+/* A LOOKUP has found the directory `n`. It may be part of such a second walk. */
+void permission_note_walk(const struct request *rq, struct inode *n);
+/* May the kernel cache the name of the directory `n`? It may not for a while after a second walk
+ * has found it. The caller's next call would otherwise pass for that walk, and use a stale name. */
+bool permission_may_cache_name(const struct inode *n);
 /* The caller's walk has reached its last name. */
 void permission_end_walk(const struct request *rq);
 

@@ -44,7 +44,7 @@ struct request {
 	uint32_t uid;
 	uint32_t gid;
 	int64_t arrived_ns; /* by the monotonic clock */
-	bool by_path;       /* a LOOKUP whose directory is stale goes on in the one that has its path */
+	bool by_path;       /* The directory of this LOOKUP is stale (stale_dir.h). */
 	uint64_t number;    /* of numbers_take */
 	request_step *number_taken;
 	struct lock_ask *ask;   /* freed at the end */

@@ -142,6 +142,71 @@ static int call_overwrite(const char *dir)
 	return status_of(fd < 0 || write(fd, "x", 1) < 0 ? -1 : close(fd));
 }
 
+static int call_read(const char *dir)
+{
+	char text[8];
+	ssize_t size = file_read(path("%s/d/sub/f", dir), text, sizeof(text));
+	return size < 0 ? (int)-size : strcmp(text, "newer") == 0 ? 0 : WRONG;
+}
+
+static int call_stat(const char *dir)
+{
+	struct stat st;
+	return stat(path("%s/d/sub/f", dir), &st) < 0 ? errno : st.st_size == 5 ? 0 : WRONG;
+}
+
+static int call_list(const char *dir)
+{
+	char names[64];
+	dir_names(path("%s/d/sub", dir), names, sizeof(names));
+	return names[0] == '!' ? (int)strtol(names + 1, NULL, 10) : strcmp(names, "f newer ") == 0 ? 0 : WRONG;
+}
+
+static int call_versions(const char *dir)
+{
+	return -try_open(path("%s/d/sub/f@", dir), O_RDONLY);
+}
+
+static int call_create(const char *dir)
+{
+	return -file_put(path("%s/d/sub/made", dir), 0, "x", 1);
+}
+
+static int call_create_exclusive(const char *dir)
+{
+	return -file_put(path("%s/d/sub/made", dir), O_EXCL, "x", 1);
+}
+
+static int call_mkdir(const char *dir)
+{
+	return status_of(mkdir(path("%s/d/sub/made", dir), 0755));
+}
+
+static int call_symlink(const char *dir)
+{
+	return status_of(symlink("f", path("%s/d/sub/made", dir)));
+}
+
+static int call_rename(const char *dir)
+{
+	return status_of(rename(path("%s/d/sub/f", dir), path("%s/d/sub/made", dir)));
+}
+
+static bool is_made(const char *in)
+{
+	return stat_of(path("%s/made", in)).st_ino != 0;
+}
+
+static int call_unlink(const char *dir)
+{
+	return status_of(unlink(path("%s/d/sub/f", dir)));
+}
+
+static bool is_unlinked(const char *in)
+{
+	return stat_of(path("%s/f", in)).st_ino == 0;
+}
+
 static int call_chmod_directory(const char *dir)
 {
 	return status_of(chmod(path("%s/d/sub", dir), 0700));
@@ -153,12 +218,30 @@ static bool is_private(const char *in)
 }
 
 static const struct call file_changes[] = {
-	{"chmod", call_chmod, has_mode},           {"chown", call_chown, has_group},       {"utimes", call_utimes, has_time},
-	{"truncate", call_truncate, is_truncated}, {"setxattr", call_setxattr, has_xattr}, {"removexattr", call_removexattr, lacks_xattr},
-	{"setfacl", call_setfacl, has_mode},       {"link", call_link, is_linked},         {"overwrite", call_overwrite, is_truncated},
+	{"chmod", call_chmod, has_mode},        {"chown", call_chown, has_group},
+	{"utimes", call_utimes, has_time},      {"truncate", call_truncate, is_truncated},
+	{"setxattr", call_setxattr, has_xattr}, {"removexattr", call_removexattr, lacks_xattr},
+	{"setfacl", call_setfacl, has_mode},    {"overwrite", call_overwrite, is_truncated},
+	{"link", call_link, is_linked},
 };
 
 static const struct call directory_changes[] = {{"chmod of the directory", call_chmod_directory, is_private}};
+
+static const struct call calls_below[] = {
+	{"read", call_read, NULL},
+	{"stat", call_stat, NULL},
+	{"list", call_list, NULL},
+	{"list versions", call_versions, NULL},
+	{"create", call_create, is_made},
+	{"create with O_EXCL", call_create_exclusive, is_made},
+	{"mkdir", call_mkdir, is_made},
+	{"symlink", call_symlink, is_made},
+	{"rename", call_rename, is_made},
+	{"unlink", call_unlink, is_unlinked},
+	{"chmod", call_chmod, has_mode},
+	{"overwrite", call_overwrite, is_truncated},
+	{"chmod of the directory", call_chmod_directory, is_private},
+};
 
 /* --- the replacements: d is the older version, and next is the newer one --- */
 
@@ -191,6 +274,23 @@ static void delete_file(const char *dir)
 static void exchange_directories(const char *dir)
 {
 	move(dir, "next", "d", RENAME_EXCHANGE);
+}
+
+static void exchange_with_link(const char *dir)
+{
+	assert_int_equal(symlink("./next/", path("%s/link", dir)), 0);
+	move(dir, "link", "d", RENAME_EXCHANGE);
+}
+
+static void exchange_with_link_upwards(const char *dir)
+{
+	assert_int_equal(symlink("../next/sub", path("%s/link", dir)), 0);
+	move(dir, "link", "d/sub", RENAME_EXCHANGE);
+}
+
+static void exchange_with_file(const char *dir)
+{
+	move(dir, "next/sub/f", "d", RENAME_EXCHANGE);
 }
 
 /* --- running them --- */
@@ -316,7 +416,7 @@ static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void *
 	run(&s, &exchanged_directory, directory_changes, COUNT(directory_changes));
 	s.uid = USER;
 	s.held = true;
-	run(&s, &replacements[0], file_changes, COUNT(file_changes));
+	run(&s, &replacements[1], file_changes, COUNT(file_changes));
 }
 
 /* The kernel repeats no call through a descriptor, so ESTALE would reach the program. */
@@ -344,6 +444,66 @@ static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 	close(own);
 }
 
+static const struct replacement exchanged_link = {"an exchange with a link", exchange_with_link, "next/sub", "link/sub", 0};
+
+static void a_call_below_a_replaced_directory_follows_the_new_path(void **state)
+{
+	static const struct replacement file = {"an exchange with a file", exchange_with_file, NULL, "next/sub/f/sub", ENOTDIR};
+	static const struct replacement upwards = {"an exchange with a link to ..", exchange_with_link_upwards, "next/sub", "link", 0};
+	struct scene s = scene_up("linearizable");
+	(void)state;
+	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
+	run(&s, &exchanged_directory, calls_below, COUNT(calls_below));
+	run(&s, &file, calls_below, COUNT(calls_below));
+	/* The daemon does not follow this link, so the calls from mkdir(2) on are left out. */
+	run(&s, &upwards, calls_below, 6);
+	s.uid = USER;
+	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
+}
+
+static void so_it_does_on_a_leased_mount(void **state)
+{
+	struct scene s = scene_up("leased");
+	(void)state;
+	run(&s, &exchanged_link, calls_below, COUNT(calls_below));
+}
+
+/* Reads until the file "end" is there. Both versions are always whole. */
+static int read_during_exchanges(const char *dir)
+{
+	while (access(path("%s/end", dir), F_OK) != 0) {
+		int status = call_read(dir);
+		if (status != 0 && status != WRONG)
+			return status;
+	}
+	return 0;
+}
+
+/* One exchange is over when a call begins, and the next one can come while the kernel walks the
+ * path again. */
+static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(void **state)
+{
+	struct scene s = scene_up("linearizable");
+	const char *there = dir_of(&s, 0, 0), *here = dir_of(&s, 1, 0);
+	int status, wrong = 0;
+	(void)state;
+	make_versions(&s, there);
+	assert_int_equal(symlink("next", path("%s/link", there)), 0);
+	for (int i = 0; i < rounds(200); i++) {
+		/* stat(2) of a directory ends a walk without a request that tells the daemon so. */
+		stat_of(path("%s/d/sub", here));
+		move(there, "link", "d", RENAME_EXCHANGE);
+		wrong += (i % 4 < 2 ? call_list(here) : call_read(here)) != (i % 2 ? WRONG : 0);
+	}
+	pid_t reader = begin_call(&s, &(struct call){.make = read_during_exchanges}, here);
+	for (int i = 0; i < rounds(400); i++)
+		move(there, "link", "d", RENAME_EXCHANGE);
+	assert_int_equal(file_write(path("%s/end", there), "x"), 0);
+	assert_true(run_wait(reader, CLUSTER_WAIT_MS, &status));
+	assert_int_equal(status, 0);
+	assert_int_equal(wrong, 0);
+}
+
 #define TEST(body) cmocka_unit_test_teardown(body, cluster_teardown)
 
 int main(void)
@@ -351,6 +511,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_change_on_a_serial_mount_reaches_the_file_that_has_the_name),
 		TEST(a_change_through_a_descriptor_stays_with_its_file),
+		TEST(a_call_below_a_replaced_directory_follows_the_new_path),
+		TEST(so_it_does_on_a_leased_mount),
+		TEST(a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
