@@ -3,6 +3,7 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/trees.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -125,6 +126,8 @@ static void *audit_main(void *arg)
 		violated("machine %u cannot read its store: error %d", m->number, error);
 	checks_view(m)->audited = a.hash | 1;
 	checks.audit_ended = checks.committed_last;
+	if (!m->damaged && !m->idle && admin_is_member(m))
+		trees_audit(m);
 	return NULL;
 }
 

@@ -3,6 +3,7 @@
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/trees.h"
 #include "tests/sim/uses.h"
 
 #include <errno.h>
@@ -144,6 +145,11 @@ static int barrier(struct client *c)
 	int error = call->op.result.error;
 	free(call);
 	return error;
+}
+
+int clients_read(struct machine *m)
+{
+	return barrier(&(struct client){.machine = m});
 }
 
 /* --- reading --- */
@@ -427,6 +433,8 @@ static void finish(struct client *c)
 		fiber_sleep(50 * MS);
 	}
 	read_linearizable(c, draw_below(W->habits.keys));
+	if (W->habits.uses_more)
+		trees_finish(c->machine);
 }
 
 static void *client_main(void *arg)

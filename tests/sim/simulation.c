@@ -7,6 +7,7 @@
 #include "tests/sim/heap.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
+#include "tests/sim/trees.h"
 #include "tests/sim/uses.h"
 
 #define HEAL_AT (44 * SECOND)
@@ -80,6 +81,7 @@ static void begin_clients(void)
 	};
 	clients_begin(&habits);
 	uses_begin();
+	trees_begin();
 }
 
 /* The leader still compacts by itself. Stores can be compared only between its entries. */
@@ -116,6 +118,7 @@ static bool run(void)
 	}
 	checks_converged();
 	clients_check_history();
+	trees_check();
 	return !world_is_violated();
 }
 

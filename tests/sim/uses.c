@@ -5,6 +5,7 @@
 #include "store/watch.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/trees.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -256,7 +257,7 @@ static void append_or_cut(struct machine *m)
 
 void uses_act(struct machine *m)
 {
-	uint64_t what = draw_below(25);
+	uint64_t what = draw_below(30);
 	if (what < 3)
 		put_pair(m);
 	else if (what < 7)
@@ -275,8 +276,10 @@ void uses_act(struct machine *m)
 		put_linked(m);
 	else if (what < 23)
 		change_links(m);
-	else
+	else if (what < 25)
 		look_at_links(m);
+	else
+		trees_act(m);
 }
 
 /* --- watching --- */
