@@ -181,7 +181,7 @@ static void readdir_now(struct request *rq, int error)
 	if (!error && (rq->offset == 0 || !d->filled))
 		error = directory_fill(rq->fs, d);
 	if (!error)
-		error = directory_read(rq->fs, d, (size_t)rq->offset, add_entry, &a);
+		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);
 	/* The entries count as lookups, so they must reach the kernel. The next read fails
 	 * again. */
@@ -217,7 +217,7 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	rq->names_only = plus && prune_admit(rq, size / PLUS_ENTRY_MIN) != 0;
 	pthread_mutex_lock(&d->lock);
 	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
-	bool seeks = offset != 0 && !directory_is_near(d, (size_t)offset);
+	bool seeks = offset != 0 && !directory_is_near(d, offset);
 	pthread_mutex_unlock(&d->lock);
 	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there now. */
 	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))

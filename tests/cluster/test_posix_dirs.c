@@ -163,6 +163,72 @@ static void places_told_by_telldir_stay_while_entries_go(void)
 	works(closedir(d));
 }
 
+#define PLACES 80
+
+struct places {
+	long at[PLACES];
+	char names[PLACES][16];
+	int count;
+};
+
+static void tell_places(DIR *d, struct places *p)
+{
+	struct dirent *e;
+
+	for (p->count = 0; p->count < PLACES && (p->at[p->count] = telldir(d), e = readdir(d)); p->count++)
+		snprintf(p->names[p->count], sizeof(p->names[0]), "%.15s", e->d_name);
+}
+
+/* The first place is the start of the directory, where a seek is a rewind. */
+static void places_lead_to_their_names(DIR *d, const struct places *p)
+{
+	for (int i = 0; i < p->count; i++) {
+		posix_about("%s", p->names[i]);
+		seekdir(d, p->at[i]);
+		struct dirent *e = readdir(d);
+		holds(e && (i == 0 || strcmp(e->d_name, p->names[i]) == 0));
+	}
+}
+
+static void places_stay_when_new_files_are_published(void)
+{
+	static const char *const made[] = {"a", "n0030x", "n0063x", "z"};
+	struct places p;
+	int fds[4];
+
+	make_many(70);
+	for (int i = 0; i < 4; i++)
+		works(fds[i] = open(made[i], O_WRONLY | O_CREAT, 0644));
+	DIR *d = opendir(".");
+	tell_places(d, &p);
+	equal(p.count, 2 + 70 + 4);
+	for (int i = 0; i < 4; i++)
+		works(fsync(fds[i]) < 0 ? -1 : close(fds[i]));
+	places_lead_to_their_names(d, &p);
+	works(closedir(d));
+	/* An NFS server opens the directory anew for each read. */
+	d = opendir(".");
+	places_lead_to_their_names(d, &p);
+	works(closedir(d));
+}
+
+static void places_stay_when_names_come_before_a_rewind(void)
+{
+	struct places p;
+
+	make_many(5);
+	DIR *d = opendir(".");
+	tell_places(d, &p);
+	for (int i = 0; i < 3; i++) {
+		int seen[1000] = {0};
+		works(mknod(path("a%d", i), S_IFREG | 0644, 0));
+		places_lead_to_their_names(d, &p);
+		rewinddir(d);
+		equal(count_names(d, seen), i + 1);
+	}
+	works(closedir(d));
+}
+
 static void all_can_be_removed_while_they_are_listed(void)
 {
 	int removed = 0;
@@ -288,6 +354,8 @@ static const struct posix_rule rules[] = {
 	POSIX_RULE(every_name_comes_once),
 	POSIX_RULE(what_stays_comes_once_whatever_comes_and_goes),
 	POSIX_RULE(places_told_by_telldir_stay_while_entries_go),
+	POSIX_RULE(places_stay_when_new_files_are_published),
+	POSIX_RULE(places_stay_when_names_come_before_a_rewind),
 	POSIX_RULE(all_can_be_removed_while_they_are_listed),
 	POSIX_RULE(any_buffer_will_do),
 	POSIX_RULE(two_readers_do_not_disturb_each_other),

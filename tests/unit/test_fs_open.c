@@ -92,7 +92,12 @@ static void a_listing_keeps_its_positions_and_no_names(void **state)
 	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
 	/* A new listing passes whole parts that have only deleted names. */
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_reads(fs, d, 2, "0000>3 200>4 201>5 ");
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_reads(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
+	/* The offsets of the first listing stay. A rewind without changes keeps the offsets. */
+	assert_int_equal(directory_fill(fs, d), 0);
+	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
 	fs_end(fs);
 }
 
@@ -108,7 +113,7 @@ static void a_listing_survives_compaction_and_stays_with_its_directory(void **st
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
 	assert_reads(fs, d, 5, "003>6 004>7 005>8 ");
 	assert_int_equal(directory_fill(fs, d), 0);
-	assert_reads(fs, d, 2, "001>3 002>4 003>5 ");
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");
 	fs_end(fs);
 }
 
