@@ -14,6 +14,7 @@
 #define ROOM_NS 100000000 /* near the quota, or with a full disk, it counts how soon that is seen */
 #define FETCH_BYTES_MAX (440u << 10)
 #define SLEEP_MS_MAX 1000
+#define FAIL_WRITES_NS 20000000
 
 void loop_wake(struct store *s)
 {
@@ -180,7 +181,7 @@ static void take_frames(struct store *s)
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1; i++) {
 		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
 			upgrade_frame(s, &frame, clock_mono_ns());
-		if (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS)
+		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
 			reach_hear(&s->reach, frame.from);
 		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
 			membership_frame(s->membership, &frame);
@@ -290,6 +291,7 @@ struct turns {
 	int64_t began_boot_ns; /* read before the time that raft has */
 	int64_t house_ns;
 	int64_t room_ns;
+	int64_t fail_writes_ns; /* Without a majority, writes fail next at this time. */
 	bool failed;
 	bool handed_over;
 };
@@ -310,14 +312,47 @@ static void take_events(struct store *s, struct turns *t)
 	}
 }
 
-/* While others are heard there may be a leader soon, and it may know more than this node. */
-static void go_on_without_quorum(struct store *s, const struct raft_status *status)
+/* Returns whether this node has heard no majority for timeout=. A new node knows only cluster=. */
+static bool majority_timed_out(struct store *s)
 {
-	bool lost = status->leader == 0 && reach_lost(&s->reach, raft_members_now(s->raft), s->identity.id, s->config.election_ms);
+	static const struct raft_members unknown;
+	if (!s->replica)
+		return reach_timed_out(&s->reach, &unknown, 0, s->identity.first_count / 2, s->config.timeout_ns);
+	return reach_timed_out(&s->reach, raft_members_now(s->raft), s->identity.id, 1, s->config.timeout_ns);
+}
+
+/* The next turn ends the operations. Writes fail in batches, because unlocks are repeated as soon
+ * as they fail, and would keep the loop busy. */
+static void fail_at_once(struct store *s, struct turns *t)
+{
+	bool writes = s->reach.now_ns >= t->fail_writes_ns;
+	if (!pending_time_out(s->pending, writes))
+		return;
+	if (writes)
+		t->fail_writes_ns = s->reach.now_ns + FAIL_WRITES_NS;
+	loop_wake(s);
+}
+
+/* While others are heard there may be a leader soon, and it may know more than this node. */
+static void go_on_without_quorum(struct store *s, struct turns *t)
+{
+	bool leaderless = t->status.leader == 0;
+	s->timed_out = leaderless && majority_timed_out(s);
+	bool lost = s->timed_out || (leaderless && reach_lost(&s->reach, raft_members_now(s->raft), s->identity.id, s->config.election_ms));
 
 	atomic_store(&s->cut_off, lost);
 	if (lost)
 		pending_finish(pending_take_lenient(s->pending));
+	if (s->timed_out)
+		fail_at_once(s, t);
+}
+
+static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
+{
+	pending_finish(pending_take_overdue(s->pending, now_ns));
+	s->timed_out = majority_timed_out(s);
+	if (s->timed_out)
+		fail_at_once(s, t);
 }
 
 static void gather_operations(struct store *s, int64_t now_ns)
@@ -342,7 +377,7 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);
-	go_on_without_quorum(s, &t->status);
+	go_on_without_quorum(s, t);
 	expiry_run(s, &t->status, now_ns);
 	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
 		keep_house(s, &t->status, &t->trimmed);
@@ -375,7 +410,7 @@ static void *loop_run(void *arg)
 		if (s->replica)
 			take_part(s, &t, now_ns);
 		else
-			pending_finish(pending_take_overdue(s->pending, now_ns));
+			wait_for_identity(s, &t, now_ns);
 		wait_for_work(s);
 	}
 	return NULL;
@@ -400,6 +435,7 @@ void loop_make_replica(struct store *s)
 		.date = timekeeping_date,
 	};
 	s->replica = replica_new(s->raft, s->pending, &ports);
+	reach_restart(&s->reach);
 }
 
 int loop_start(struct store *s)

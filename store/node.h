@@ -249,6 +249,7 @@ struct store {
 	struct gather gather;
 
 	struct reach reach; /* the loop's own */
+	bool timed_out;     /* No majority was heard for timeout=. Only the loop uses this. */
 	atomic_bool cut_off;
 };
 

@@ -311,6 +311,29 @@ void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+static void time_out(struct pending *p, const struct queue *q)
+{
+	for (struct store_op *op = q->head; op; op = op->next) {
+		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX || (op->kind == KIND_READ && op->lenient))
+			continue;
+		op->deadline_ns = 1; /* A deadline of 0 would mean that the operation was cancelled. */
+		p->cancelled++;
+	}
+}
+
+bool pending_time_out(struct pending *p, bool writes)
+{
+	pthread_mutex_lock(&p->mutex);
+	time_out(p, &p->reads);
+	if (writes) {
+		time_out(p, &p->writes);
+		time_out(p, &p->waiting);
+	}
+	bool any = p->cancelled > 0;
+	pthread_mutex_unlock(&p->mutex);
+	return any;
+}
+
 void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command), void *ctx)
 {
 	struct news news = {.count = 0};

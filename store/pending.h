@@ -40,6 +40,9 @@ void pending_add_failed(struct pending *p, struct store_op *op, int error);
 void pending_cancel(struct pending *p, struct store_op *op);
 /* The same from at_ns on, unless its own deadline comes first. */
 void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns);
+/* Makes all reads overdue that need a quorum, and with `writes` all writes that have a deadline.
+ * Returns whether an operation is overdue now. */
+bool pending_time_out(struct pending *p, bool writes);
 
 /* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as sent. */
 void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command), void *ctx);

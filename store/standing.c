@@ -168,6 +168,8 @@ static void take_requests(struct store *s)
 	while (list) {
 		struct store_op *op = list;
 		list = op->next;
+		if (s->timed_out)
+			op->deadline_ns = s->reach.now_ns;
 		membership_submit(s->membership, op);
 	}
 	if (atomic_exchange(&s->requests_dropped, false))

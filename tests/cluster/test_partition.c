@@ -135,10 +135,10 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 	assert_int_equal(lines, acked);
 }
 
-/* One operation ended like that: it is to be ETIMEDOUT after one second, which is the limit. */
+/* An operation has to end with ETIMEDOUT within timeout=, which is one second. */
 static void expect_timeout(const char *what, int error, double seconds)
 {
-	if (error != -ETIMEDOUT || seconds < 0.9 || seconds > 1 + SLACK_S)
+	if (error != -ETIMEDOUT || seconds > 1 + SLACK_S)
 		cluster_fail("%s: %s after %.2f s", what, error ? strerror(-error) : "done", seconds);
 }
 

@@ -93,6 +93,49 @@ static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
 	assert_false(lost(&r, &none));
 }
 
+static bool timed_out(const struct reach *r, const struct raft_members *m)
+{
+	return reach_timed_out(r, m, 1, 2, 5000 * MS);
+}
+
+static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(void **state)
+{
+	struct reach r = {0};
+
+	(void)state;
+	reach_tick(&r, 100 * MS);
+	turns(&r, 4950, 0, 0);
+	assert_false(timed_out(&r, &three));
+	turns(&r, 50, 4, 0);
+	assert_true(timed_out(&r, &three));
+	turns(&r, 50, 2, 0);
+	/* An idle loop sleeps for a second, and that is no pause. */
+	for (int i = 0; i < 5; i++) {
+		assert_false(timed_out(&r, &three));
+		reach_tick(&r, r.now_ns + 1000 * MS);
+	}
+	assert_true(timed_out(&r, &three));
+	reach_tick(&r, r.now_ns + 60000 * MS);
+	turns(&r, 4950, 0, 0);
+	assert_false(timed_out(&r, &three));
+	turns(&r, 50, 0, 0);
+	assert_true(timed_out(&r, &three));
+}
+
+static void a_node_without_members_counts_strangers(void **state)
+{
+	const struct raft_members none = {.voters_count = 0};
+	struct reach r = {0};
+
+	(void)state;
+	turns(&r, 6000, 7, 0);
+	assert_true(timed_out(&r, &none));
+	turns(&r, 50, 8, 0);
+	assert_false(timed_out(&r, &none));
+	reach_restart(&r);
+	assert_false(timed_out(&r, &three));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -100,6 +143,8 @@ int main(void)
 		cmocka_unit_test(a_pause_of_this_node_is_no_silence_of_the_others),
 		cmocka_unit_test(both_majorities_of_a_joint_configuration_count),
 		cmocka_unit_test(a_node_alone_or_without_a_cluster_has_nobody_to_lose),
+		cmocka_unit_test(the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause),
+		cmocka_unit_test(a_node_without_members_counts_strangers),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
