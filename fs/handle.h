@@ -32,6 +32,7 @@ struct handle {
 	bool writes;           /* or has made or emptied the file; until it is released */
 	uint64_t wrote;        /* the publication that takes along what this one last changed, by the inode's generation; 0: it never did */
 	bool may_end_empty;    /* a duplicate was closed, or ftruncate(2) was called: the next close publishes an empty file too */
+	bool timed_out;        /* Its last close or fsync(2) timed out, and it has not written since. */
 	int refused;           /* a write was refused with this error: the close fails */
 	uint64_t lock_number;  /* what it is called among this mount's locks; 0: it never asked for one */
 	uint64_t lock_session; /* under which it holds locks, or may; 0: none */

@@ -100,6 +100,8 @@ struct inode {
 	atomic_bool publishing;      /* one is on its way. Anybody may read it */
 	bool failed;                 /* the last one did, and its caller was told */
 	bool owed;                   /* one failed, and nobody was told: it is tried again */
+	bool unreported;             /* A writer has gone, and can't be told if its changes fail. */
+	bool abandoned;              /* All writers of the publication in flight were told that it failed. */
 	int lost; /* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and close(2) say so while somebody writes to the file */
 	struct request *waiting;  /* for the end of the publication */
 	struct request *heir;     /* waits for its outcome when no caller does any more; NULL: none is under way */

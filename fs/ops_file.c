@@ -75,6 +75,7 @@ static int written(struct fs *fs, struct handle *h, int error)
 		return error;
 	}
 	h->wrote = n->generation + 1;
+	h->timed_out = false;
 	publish_later(fs, n);
 	return 0;
 }
@@ -308,10 +309,12 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		pthread_mutex_lock(&n->file.lock);
 		bool wrote = h->wrote > n->generation;
 		/* What another was refused is given up, but not what was written by way of this one. */
-		if (h->writes && (h->refused || (n->failed && !wrote)))
+		if (h->writes && (h->refused || (n->failed && !wrote) || (h->timed_out && !n->unreported))) {
 			publish_give_up(fs, n, h);
-		else
-			publish = h->writes && (wrote || n->writers <= 1) && file_pending(&n->file);
+		} else if (h->writes) {
+			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
+			n->unreported |= h->wrote > n->published && (n->publishing || file_pending(&n->file));
+		}
 		/* What is changed from now on goes with another's close, or by itself. */
 		n->writers -= h->writes;
 		h->writes = false;

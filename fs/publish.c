@@ -51,6 +51,7 @@ static void unmark(struct fs *fs, struct inode *n)
 		return;
 	/* Whoever writes next may need no lock. */
 	n->session = 0;
+	n->unreported &= n->publishing;
 	if (!n->marked)
 		return;
 	n->marked = false;
@@ -89,6 +90,7 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 	file_discard(f);
 	/* What is on its way cannot be called back. */
 	if (n->publishing) {
+		n->abandoned = !n->unreported;
 		page_inval(fs, n);
 		return;
 	}
@@ -150,11 +152,12 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 		page_inval_attr(fs, n);
 	} else {
 		n->failed = !n->owed;
-		if (decided && (f->version || f->sent.tail.size)) {
+		bool expired = error == -ECANCELED && n->abandoned && f->version;
+		if (expired || (decided && (f->version || f->sent.tail.size))) {
 			write_buffer_done(&f->sent);
 			f->sent_attr = (struct attr_change){0};
 			n->sent_session = 0;
-			n->lost = error;
+			n->lost = expired ? n->lost : error;
 			page_inval(fs, n);
 		}
 	}
@@ -204,6 +207,30 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 	return 0;
 }
 
+static void told_nobody(struct request *rq, int error);
+
+/* Ends a request that has waited for a publication. Changes that a caller was told had timed out
+ * must not land much later: their command expires, and the timer does not repeat it. That does not
+ * hold if they are mixed with changes whose writer can't be told. */
+static void report(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+
+	if (is_unanswered(error) && rq->req && !rq->only_waits && rq->after != told_nobody) {
+		pthread_mutex_lock(&n->file.lock);
+		if (rq->handle)
+			rq->handle->timed_out = error == -ETIMEDOUT;
+		if (!n->unreported) {
+			n->owed = false;
+			n->failed = true;
+			if (n->heir)
+				store_expire(rq->fs->store, &n->heir->op, rq->arrived_ns);
+		}
+		pthread_mutex_unlock(&n->file.lock);
+	}
+	rq->after(rq, error);
+}
+
 /* If the cluster does not answer, each would wait for timeout= again: so they fail along. */
 static void resume(struct request *waiting, int error)
 {
@@ -213,7 +240,7 @@ static void resume(struct request *waiting, int error)
 		struct request *next = waiting->queued;
 		waiting->queued = NULL;
 		if (fail || (waiting->only_waits && !error))
-			waiting->after(waiting, error);
+			report(waiting, error);
 		else if (waiting->only_waits)
 			publish_await(waiting, waiting->after); /* one before it may have tried again */
 		else
@@ -263,7 +290,7 @@ static void let_go(struct request *rq, int error)
 		n->waiting = NULL;
 	}
 	pthread_mutex_unlock(&n->file.lock);
-	rq->after(rq, error);
+	report(rq, error);
 	resume(waiting, error);
 }
 
@@ -317,7 +344,7 @@ static void settle(struct request *rq, int error)
 		waiting = rq;
 	} else {
 		/* The reply may end the inode; those who wait hold it, so there are none then. */
-		rq->after(rq, error == -ESTALE ? 0 : error);
+		report(rq, error == -ESTALE ? 0 : error);
 	}
 	resume(waiting, error);
 	if (spare)
@@ -394,7 +421,7 @@ static void send(struct request *rq)
 
 	n->publishing = true;
 	n->heir = heir;
-	n->put_off = false;
+	n->put_off = n->abandoned = false;
 	rq->generation = ++n->generation;
 	n->sent_session = n->session;
 	n->session = 0;

@@ -11,7 +11,7 @@
 /* Publishes what rq->inode, a file, has pending, and goes on with `after`: with 0 if that is done, there was nothing to publish, or the file has no name any more.
  * While one publication is under way, requests wait behind it without a thread. What was refused stays, so that fsync(2) can be tried again. After
  * -ETIMEDOUT and -EINTR the same command goes on, and takes effect at most once: requests that come later wait for its outcome. The request or the kernel holds the
- * inode. */
+ * inode. Once a caller was told so, the command expires (store_expire). */
 void publish_start(struct request *rq, request_step *after);
 /* The same, where nobody is told of an error: what fails is tried again, or written to the log. */
 void publish_quietly(struct request *rq, request_step *then);

@@ -101,6 +101,7 @@ enum raft_message_type {
 	RAFT_LEASE_REPLY = 13       /* granted. round, hint_index: echoed; log_index: the commit index */
 };
 
+/* The core ignores `round` of an append and `log_term` of a heartbeat. The driver may use them. */
 struct raft_message {
 	uint8_t type;
 	bool reject;
@@ -124,9 +125,12 @@ struct raft_config {
 	 * Empty: this member has none yet. It never campaigns and grants no vote, but takes entries and snapshots from whoever leads, and its
 	 * configuration from them. `id` need not be in it: it may be a learner, join later, or have been removed. */
 	const struct raft_members *members;
-	uint32_t election_ms;           /* T: a member campaigns after a random time in [T, 2T); in [T, 1.5T) if it had a leader */
-	uint32_t heartbeat_ms;          /* less than election_ms */
-	uint32_t pace_ms;               /* under load, a leader delays by up to so long what nobody waits for; 0: nothing */
+	uint32_t election_ms;  /* T: a member campaigns after a random time in [T, 2T); in [T, 1.5T) if it had a leader */
+	uint32_t heartbeat_ms; /* less than election_ms */
+	uint32_t pace_ms;      /* under load, a leader delays by up to so long what nobody waits for; 0: nothing */
+	/* A leader that is elected again so long after it lost office drops the commands that it had
+	 * not committed. With 0 it commits them. */
+	uint64_t abandon_ms;
 	uint64_t seed;                  /* of the random election times */
 	uint64_t now_ms;                /* the driver's monotonic clock */
 	uint64_t ticket_base;           /* read tickets count up from here: must be higher than any ticket of an earlier run of this member

@@ -1,6 +1,7 @@
 #include "base/clock.h"
 #include "store/node.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,6 +49,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 		return;
 	}
 	op->result = outcome.result;
+	if (op->withdrawn && outcome.type == PENDING_WITHDRAWAL)
+		op->result.error = -ECANCELED;
 	pending_finish(op);
 }
 

@@ -100,7 +100,7 @@ static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t 
 	op->resend_ns = 0;
 	op->reserve = 0;
 	op->staging = NULL;
-	op->interrupted = op->unconfirmed = op->inherited = op->decided = false;
+	op->withdrawn = op->interrupted = op->unconfirmed = op->inherited = op->decided = false;
 	op->result = (struct command_result){0};
 }
 
@@ -334,7 +334,43 @@ bool pending_time_out(struct pending *p, bool writes)
 	return any;
 }
 
-void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command), void *ctx)
+/* A command expires half a timeout after its deadline. The other half is left for the commit. */
+static int64_t grace_ns(const struct pending *p)
+{
+	return p->timeout_ns / 2;
+}
+
+void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	if (heir->expires_ns == 0)
+		heir->expires_ns = began_ns + p->timeout_ns + grace_ns(p);
+	pthread_mutex_unlock(&p->mutex);
+}
+
+/* Replaces the command by one with the same id that changes nothing. Only the first of the two to
+ * reach the log is applied, so the heir learns the outcome. */
+static void withdraw(struct pending *p, struct store_op *op)
+{
+	const struct command nothing = {.type = PENDING_WITHDRAWAL, .truncate_to = COMMAND_NO_TRUNCATE, .reservation = UINT64_MAX};
+	writer_free(&op->bytes);
+	command_encode(&op->bytes, &nothing);
+	stamp(p, op);
+	op->withdrawn = true;
+}
+
+/* Returns when a copy of the command expires that is sent now. Withdraws an heir's command that has
+ * expired. */
+static int64_t prepare_copy(struct pending *p, struct store_op *op, int64_t now_ns)
+{
+	int64_t last_ns = op->heir ? op->heir->expires_ns : op->deadline_ns == INT64_MAX ? op->expires_ns : 0;
+	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns : op->deadline_ns + grace_ns(p);
+	if (last_ns != 0 && now_ns >= last_ns && !op->withdrawn)
+		withdraw(p, op);
+	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
+}
+
+void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
@@ -345,7 +381,11 @@ void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, str
 		struct store_op *op = find_write(p, p->unsent_from);
 		if (!op || op->state != STATE_NEW)
 			continue;
-		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}))
+		/* The process may have been paused since this write began. */
+		if (op->deadline_ns <= now_ns)
+			continue;
+		int64_t expires_ns = prepare_copy(p, op, now_ns);
+		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}, expires_ns))
 			break;
 		op->state = STATE_SENT;
 		op->resend_ns = now_ns;
@@ -476,6 +516,7 @@ static void take_place(struct pending *p, struct store_op *from, struct store_op
 	op->state = from->state;
 	op->sequence = from->sequence;
 	op->resend_ns = from->resend_ns;
+	op->withdrawn = from->withdrawn;
 	op->bytes = from->bytes;
 	from->bytes = (struct writer){0};
 	leave_window(p, from);
@@ -507,6 +548,8 @@ static void end_write(struct pending *p, struct store_op *op, int64_t now_ns)
 	begin(p, op->heir, KIND_WRITE, now_ns);
 	op->heir->deadline_ns = INT64_MAX;
 	take_place(p, op, op->heir);
+	if (p->unsent_from > op->sequence)
+		p->unsent_from = op->sequence;
 }
 
 static void take_from(struct pending *p, struct queue *from, int64_t now_ns, struct queue *taken)

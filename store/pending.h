@@ -10,6 +10,10 @@
 
 #include "store/store.h"
 
+/* A withdrawn command is replaced by one of this type, which gives back a reservation that nobody
+ * has. All versions refuse it with -ENOENT. No command with an heir has this type. */
+#define PENDING_WITHDRAWAL COMMAND_RESERVE
+
 struct pending;
 
 /* Sequences of (origin, epoch) start from 1. `admitted`: see pending_add_held; called without the mutex. */
@@ -34,6 +38,8 @@ void pending_release(struct pending *p, uint64_t sequence, struct writer *bytes,
 bool pending_extend(struct pending *p, uint64_t sequence, int64_t now_ns);
 /* See store_join. */
 bool pending_join(struct pending *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
+/* See store_expire. */
+void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns);
 /* Refused before it could begin: returned by pending_take_overdue with this error. */
 void pending_add_failed(struct pending *p, struct store_op *op, int error);
 /* Marks the operation to be returned by pending_take_overdue with -EINTR. */
@@ -44,8 +50,9 @@ void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns);
  * Returns whether an operation is overdue now. */
 bool pending_time_out(struct pending *p, bool writes);
 
-/* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as sent. */
-void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command), void *ctx);
+/* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as sent.
+ * The command must not enter a log from `expires_ns` on. */
+void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
 /* What was sent may be lost: all of it (another leader), or what was sent before `before_ns`. */
 void pending_resend(struct pending *p, int64_t before_ns);
 

@@ -1,5 +1,7 @@
 #include "store/replica.h"
 
+#include "store/forward.h"
+
 #include <errno.h>
 #include <stdlib.h>
 
@@ -20,7 +22,7 @@ struct replica {
 	struct pending *pending;
 	struct replica_ports ports;
 	struct writer message;      /* scratch */
-	struct writer forward;      /* commands for the leader: u32 length, bytes, ... */
+	struct writer forward;      /* The next frame for the leader is built here (forward.h). */
 	struct raft_entry *entries; /* scratch for decoding */
 	struct held *held;          /* messages that promise what is not durable yet, by rising save */
 	struct held *held_last;
@@ -31,6 +33,7 @@ struct replica {
 	uint64_t ticket;     /* the last one given to reads */
 	uint64_t leader;
 	uint64_t term;
+	struct forward_clock leader_clock;
 	int64_t overdue_ns; /* when deadlines were last looked at */
 	int64_t now_ns;
 	bool failed;
@@ -49,20 +52,18 @@ struct replica *replica_new(struct raft *raft, struct pending *pending, const st
 	return r;
 }
 
-static bool replica_propose(struct replica *r, struct span command)
+static bool replica_propose(void *ctx, struct span command)
 {
+	struct replica *r = ctx;
 	return r->ports.date(r->ports.ctx, command) && raft_propose(r->raft, command.data, (uint32_t)command.size) == 0;
 }
 
 /* Commands that another node took from its clients. What raft refuses is dropped: the sender sends it again. */
 static void take_forwarded(struct replica *r, struct span payload)
 {
-	struct reader in = reader_over(payload.data, payload.size);
-	while (reader_left(&in) > 0) {
-		struct span command = reader_bytes(&in, RAFT_ENTRY_BYTES_MAX);
-		if (command.size == 0 || !replica_propose(r, command))
-			return;
-	}
+	struct raft_status status;
+	raft_status(r->raft, &status);
+	forward_each(payload, status.term, r->now_ns, replica_propose, r);
 }
 
 void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span payload)
@@ -79,6 +80,8 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 	}
 	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 || m.from != from)
 		return;
+	if (m.term >= r->term)
+		forward_clock_note(&r->leader_clock, &m, r->now_ns);
 	if (m.type == RAFT_APPEND && m.entries_count > 0 && r->ports.apply_is_full(r->ports.ctx))
 		return;
 	raft_step(r->raft, &m);
@@ -186,8 +189,9 @@ void replica_fail(struct replica *r)
 	r->failed = true;
 }
 
-static bool propose_here(void *ctx, struct span command)
+static bool propose_here(void *ctx, struct span command, int64_t expires_ns)
 {
+	(void)expires_ns;
 	return replica_propose(ctx, command);
 }
 
@@ -198,12 +202,12 @@ static void forward_now(struct replica *r)
 	writer_clear(&r->forward);
 }
 
-static bool forward_command(void *ctx, struct span command)
+static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 {
 	struct replica *r = ctx;
 	if (r->forward.size + command.size > FORWARD_BYTES_MAX)
 		forward_now(r);
-	writer_bytes(&r->forward, command.data, command.size);
+	forward_add(&r->forward, &r->leader_clock, r->term, command, expires_ns);
 	return true;
 }
 
@@ -243,8 +247,10 @@ static void send_messages(struct replica *r, const struct raft_message *messages
 	for (uint32_t i = 0; i < count; i++) {
 		if (is_unwanted(r, &messages[i]))
 			continue;
+		struct raft_message m = messages[i];
+		forward_clock_stamp(&m, r->now_ns);
 		writer_clear(&r->message);
-		raft_message_encode(&r->message, &messages[i]);
+		raft_message_encode(&r->message, &m);
 		r->ports.send(r->ports.ctx, messages[i].to, PEER_RAFT, (struct span){r->message.data, r->message.size});
 	}
 }

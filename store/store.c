@@ -101,6 +101,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 		.election_ms = s->config.election_ms,
 		.heartbeat_ms = s->config.heartbeat_ms,
 		.pace_ms = PACE_MS,
+		.abandon_ms = (uint64_t)(s->config.timeout_ns / 1000000),
 		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
 		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
 		.ticket_base = s->epoch << EPOCH_SHIFT,
@@ -556,6 +557,11 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op)
 {
 	return pending_join(s->pending, heir, op, clock_mono_ns());
+}
+
+void store_expire(struct store *s, struct store_op *heir, int64_t began_ns)
+{
+	pending_expire(s->pending, heir, began_ns);
 }
 
 void store_cancel(struct store *s, struct store_op *op)

@@ -69,6 +69,8 @@ struct store_op {
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
+	int64_t expires_ns; /* An heir's command is not sent from this time on; 0 means no limit. */
+	bool withdrawn;     /* The command has expired, and `bytes` holds its withdrawal. */
 	uint64_t ticket;
 	uint32_t reserve; /* sequences for its parts */
 	void *staging;
@@ -95,11 +97,16 @@ void store_read(struct store *s, struct store_op *op);
 bool store_cut_off(struct store *s);
 /* Proposes a command; done(op) once it is applied here. Everything is copied. The store stamps id, time_ns and clock_ns. A WRITE or PUT whose
  * content is too large for one entry is staged by the store itself. It is applied at most once, however often leaders change. -ETIMEDOUT: it may
- * still take effect. Any thread. */
+ * still take effect, but enters no log later than half a timeout after that. Any thread. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* `op` waits for the command of an heir, with a timeout of its own, and leaves it to the heir again if that passes. False, and nothing happens, if the heir does
  * not wait: somebody else does, or the outcome is on its way. `heir` must not be ended yet. Any thread. */
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
+/* A call that began at `began_ns` was told that the command of `heir` timed out. The command then
+ * enters a log within one and a half timeouts from `began_ns`, or it ends with -ECANCELED and has no
+ * effect. Without this call it is sent until it is decided. Only the first call counts. `heir` must
+ * have been zeroed before store_submit, and must not be ended yet. Any thread. */
+void store_expire(struct store *s, struct store_op *heir, int64_t began_ns);
 /* The caller was interrupted: done(op) comes soon, with -EINTR unless it was too late. `op` must not be done yet: the caller's lock sees
  * to that. Any thread. */
 void store_cancel(struct store *s, struct store_op *op);

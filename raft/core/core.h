@@ -124,6 +124,7 @@ struct raft {
 	uint32_t heartbeat_ms;
 	uint32_t pace_ms;
 	uint32_t inflight_max;
+	uint64_t abandon_ms;
 	uint64_t cache_bytes_max;
 	uint64_t uncommitted_bytes_max;
 
@@ -135,6 +136,8 @@ struct raft {
 	uint64_t heard_ms;         /* a follower: the last word of its leader */
 	uint64_t heartbeat_due_ms; /* a leader */
 	uint64_t grace_ms;         /* a leader that slept does not judge its followers before this */
+	uint64_t led_term;         /* This member last led this term since its start; 0 means never. */
+	uint64_t deposed_ms;       /* It stopped leading led_term at this time. */
 
 	enum raft_role role;
 	uint64_t term;

@@ -19,6 +19,8 @@ void core_reset_election(struct raft *r)
 
 static void enter_role(struct raft *r, enum raft_role role, uint64_t leader)
 {
+	if (r->role == RAFT_LEADER)
+		r->deposed_ms = r->now_ms;
 	r->role = role;
 	r->leader = leader;
 	core_note_leader(r);

@@ -28,6 +28,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->election_ms = config->election_ms;
 	r->heartbeat_ms = config->heartbeat_ms;
 	r->pace_ms = config->pace_ms;
+	r->abandon_ms = config->abandon_ms;
 	r->inflight_max = config->inflight_max;
 	r->cache_bytes_max = config->cache_bytes_max;
 	r->uncommitted_bytes_max = config->uncommitted_bytes_max;

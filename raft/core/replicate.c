@@ -23,8 +23,24 @@ void core_probe(struct progress *p, uint64_t next)
 	p->sample_round = 0;
 }
 
+/* The callers of these commands have timed out long ago. If this member made the last entry of its
+ * log and has won an election, no leader in between has committed anything (leader completeness).
+ * So nobody has applied an entry of that term above this member's commit index. */
+static void drop_abandoned(struct raft *r)
+{
+	uint64_t keep = r->log.last;
+	if (r->abandon_ms == 0 || r->now_ms - r->deposed_ms < r->abandon_ms)
+		return;
+	while (keep > r->commit && log_view_term(&r->log, keep) == r->led_term && log_view_at(&r->log, keep)->type == RAFT_ENTRY_COMMAND)
+		keep--;
+	if (keep < r->log.last)
+		core_truncate(r, keep + 1);
+}
+
 void core_lead(struct raft *r)
 {
+	drop_abandoned(r);
+	r->led_term = r->term;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);

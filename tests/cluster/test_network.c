@@ -66,12 +66,136 @@ static void calls_fail_at_once_on_a_new_node_whose_cluster_never_began(void **st
 	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
 }
 
+#define LATE_OPTIONS "timeout=1s,publish_idle=100ms"
+
+static bool has_come(void *seconds)
+{
+	return now_seconds() >= *(double *)seconds;
+}
+
+/* The promise under test is about time: it holds from twice timeout= on. */
+static void let_changes_expire(void)
+{
+	double at = now_seconds() + 2;
+	wait_until(has_come, &at, CLUSTER_WAIT_MS);
+}
+
+static int pending_commands(const struct cluster_node *node)
+{
+	static const char name[] = "\ntallyfs_pending_commands ";
+	size_t size;
+	char *text = file_load(path("%s/@metrics", node->mount), &size);
+	const char *at = text ? strstr(text, name) : NULL;
+	int count = at ? atoi(at + strlen(name)) : -1;
+	free(text);
+	return count;
+}
+
+static bool has_a_command(void *node)
+{
+	return pending_commands(node) > 0;
+}
+
+static bool is_settled(void *ctx)
+{
+	const struct cluster_node *node = ctx;
+	return file_write(path("%s/other", node->mount), "x") == 0 && pending_commands(node) == 0;
+}
+
+static bool can_write_newer(void *name)
+{
+	return file_write(name, "newer") == 0;
+}
+
+/* With `idle`, the timer has begun to publish a part of the save before the close. */
+static void fail_a_save_and_overwrite_it(bool idle)
+{
+	struct cluster *c = cluster_up(3, LATE_OPTIONS);
+	int late = (cluster_leader(c) + 1) % 3, a = (late + 1) % 3, b = (late + 2) % 3;
+	assert_int_equal(file_write(file_on(c, late), "one"), 0);
+	int fd = open(file_on(c, late), O_WRONLY | O_CLOEXEC);
+	node_kill(c, a);
+	node_kill(c, b);
+	assert_int_equal(write(fd, "fai", 3), 3);
+	assert_true(!idle || wait_until(has_a_command, &c->nodes[late], CLUSTER_WAIT_MS));
+	assert_int_equal(write(fd, "led", 3), 3);
+	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
+	let_changes_expire();
+
+	node_stop(c, late);
+	node_spawn(c, a);
+	node_start(c, b);
+	assert_true(wait_until(can_write_newer, (void *)file_on(c, b), CLUSTER_WAIT_MS));
+	node_continue(c, late);
+	assert_true(wait_until(is_settled, &c->nodes[late], CLUSTER_WAIT_MS));
+	assert_true(file_is(file_on(c, late), "newer"));
+	/* The end of the daemon publishes whatever it still means to publish. */
+	assert_int_equal(node_end(c, late), 0);
+	cluster_leader(c);
+	assert_true(file_is(file_on(c, b), "newer"));
+}
+
+static void a_save_that_timed_out_does_not_land_later(void **state)
+{
+	(void)state;
+	fail_a_save_and_overwrite_it(false);
+}
+
+static void a_save_that_timed_out_is_not_repeated_in_the_background(void **state)
+{
+	(void)state;
+	fail_a_save_and_overwrite_it(true);
+}
+
+/* Only the old leader can be elected, because the member that comes back lacks its last entry. */
+static void a_change_in_the_log_of_a_lonely_leader_does_not_land_later(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, LATE_OPTIONS);
+	int late = cluster_leader(c), a = (late + 1) % 3;
+	assert_int_equal(file_write(file_on(c, late), "one"), 0);
+	int fd = open(file_on(c, late), O_WRONLY | O_CLOEXEC);
+	node_kill(c, a);
+	node_kill(c, (late + 2) % 3);
+	assert_int_equal(write(fd, "failed", 6), 6);
+	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
+	let_changes_expire();
+	node_start(c, a);
+	assert_true(wait_until(is_settled, &c->nodes[late], CLUSTER_WAIT_MS));
+	assert_true(file_is(file_on(c, a), "one"));
+}
+
+/* The frame waits in the leader's socket. The long election timeout keeps the leader in office. */
+static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=1s,consistency=serial");
+	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "election=60s");
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "election=60s");
+	cluster_start(c);
+	assert_int_equal(cluster_leader(c), 0);
+	assert_true(wait_until(can_write, (void *)file_on(c, 1), CLUSTER_WAIT_MS));
+	int fd = open(file_on(c, 1), O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, "failed", 6), 6);
+	node_stop(c, 0);
+	assert_int_equal(close(fd) < 0 ? errno : 0, ETIMEDOUT);
+	let_changes_expire();
+	node_continue(c, 0);
+	assert_true(wait_until(is_settled, &c->nodes[1], CLUSTER_WAIT_MS));
+	assert_true(file_is(file_on(c, 1), "again"));
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(calls_fail_at_once_when_the_majority_was_silent_for_the_timeout),
 		STORY(calls_fail_at_once_on_a_new_node_whose_cluster_never_began),
+		STORY(a_save_that_timed_out_does_not_land_later),
+		STORY(a_save_that_timed_out_is_not_repeated_in_the_background),
+		STORY(a_change_in_the_log_of_a_lonely_leader_does_not_land_later),
+		STORY(a_forwarded_change_that_arrives_late_is_dropped),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

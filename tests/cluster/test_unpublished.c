@@ -123,6 +123,24 @@ static int continue_others(struct cluster *c, int node)
 	return (node + 1) % c->count;
 }
 
+static bool is_settled(void *ctx)
+{
+	const struct cluster_node *node = ctx;
+	size_t size;
+	if (file_write(path("%s/other", node->mount), "x") != 0)
+		return false;
+	char *text = file_load(path("%s/@metrics", node->mount), &size);
+	bool settled = text && strstr(text, "\ntallyfs_pending_commands 0\n");
+	free(text);
+	return settled;
+}
+
+/* Waits until the node has a majority again, and knows the outcome of all its commands. */
+static void settle(struct cluster *c, int node)
+{
+	assert_true(wait_until(is_settled, &c->nodes[node], CLUSTER_WAIT_MS));
+}
+
 static void a_truncation_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
@@ -135,11 +153,12 @@ static void a_truncation_that_timed_out_takes_effect_once(void **state)
 	assert_int_equal(truncate(path("/proc/self/fd/%d", fd), 1), -1);
 	assert_int_equal(errno, ETIMEDOUT);
 	const char *there = path("%s/f", c->nodes[continue_others(c, node)].mount);
-	expect_soon(there, "o");
+	settle(c, node);
+	const char *expected = file_is(there, "o") ? "o-line-last" : "old-line-last";
 	assert_int_equal(file_append(there, "-line"), 0);
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(file_append(f, "-last"), 0);
-	assert_true(file_is(there, "o-line-last"));
+	assert_true(file_is(there, expected));
 }
 
 /* The close only waits for what the fsync before it has sent. It does not send it again, over what others have written since. */
@@ -155,10 +174,11 @@ static void a_write_that_timed_out_takes_effect_once(void **state)
 	assert_int_equal(fsync(fd), -1);
 	assert_int_equal(errno, ETIMEDOUT);
 	const char *there = path("%s/f", c->nodes[continue_others(c, node)].mount);
-	expect_soon(there, "new");
+	settle(c, node);
+	bool expired = file_is(there, "old");
 	assert_int_equal(file_write(there, "theirs"), 0);
 	assert_int_equal(close(fd), 0);
-	assert_true(file_is(there, "theirs"));
+	assert_true(file_is(there, expired ? "newirs" : "theirs"));
 }
 
 static void a_refused_write_fails_the_close_also_of_who_holds_a_lock(void **state)
@@ -315,7 +335,9 @@ static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void *
 	fd = open(there, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(fcntl(fd, F_SETLKW, &lock), 0);
-	assert_true(file_is(there, "new"));
+	const char *under_lock = file_is(there, "new") ? "new" : "old";
+	settle(c, node);
+	assert_true(file_is(there, under_lock));
 	assert_int_equal(close(fd), 0);
 }
 
@@ -483,9 +505,10 @@ static void all_who_close_a_file_without_a_quorum_wait_for_one_timeout(void **st
 		assert_true(closings[i].seconds < 2);
 	}
 	/* Who still has it open was told nothing, and so loses nothing. */
-	expect_soon(path("%s/f", c->nodes[other].mount), "nnnnew!");
+	settle(c, node);
 	kill(pid, SIGKILL);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
+	expect_soon(path("%s/f", c->nodes[other].mount), "nnnnew!");
 }
 
 /* Whether ftruncate(2) waits until it is known what it cuts, or fails: what others append after it stays. */
@@ -508,6 +531,7 @@ static void a_truncation_during_a_publication_spares_what_others_append_after_it
 	assert_int_equal(file_append(there, "-theirs"), 0);
 	netns_link(node, true);
 	pthread_join(thread, NULL);
+	settle(c, node);
 	assert_int_equal(close(fd), 0);
 	char found[64] = "";
 	file_read(there, found, sizeof(found));

@@ -45,11 +45,15 @@ struct sent {
 	int count;
 	int room;
 	struct command_id ids[8];
+	int64_t expires_ns; /* This field and the next describe the last command. */
+	uint8_t type;
 };
 
-static bool note_sent(void *ctx, struct span command)
+static bool note_sent(void *ctx, struct span command, int64_t expires_ns)
 {
 	struct sent *s = ctx;
+	s->expires_ns = expires_ns;
+	s->type = command_peek_type(command);
 	if (s->room-- == 0)
 		return false;
 	assert_int_equal(command_peek_id(command, &s->ids[s->count++ % 8]), 0);
@@ -432,9 +436,43 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 	end_all(p);
 }
 
+static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **state)
+{
+	(void)state;
+	struct pending *p = pending_new(1, 1, 4 * SECOND, note_admitted);
+	struct sent sent = {.room = 100};
+	struct store_op *op = new_write(), *heir = new_op();
+	op->heir = heir;
+	pending_add_write(p, op, 0);
+	pending_send(p, SECOND, note_sent, &sent);
+	assert_int_equal(sent.expires_ns, 6 * SECOND);
+
+	pending_resend(p, INT64_MAX);
+	pending_send(p, 4 * SECOND, note_sent, &sent);
+	assert_int_equal(sent.count, 1);
+	assert_ptr_equal(pending_take_overdue(p, 4 * SECOND), op);
+	pending_expire(p, heir, 0);
+	pending_send(p, 5 * SECOND, note_sent, &sent);
+	assert_int_equal(sent.count, 2);
+	assert_int_equal(sent.type, COMMAND_UNLINK);
+	assert_int_equal(sent.expires_ns, 6 * SECOND);
+
+	/* A later call that waits for the same command does not prolong it. */
+	assert_true(pending_join(p, heir, op, 5 * SECOND));
+	pending_expire(p, heir, 5 * SECOND);
+	pending_resend(p, INT64_MAX);
+	pending_send(p, 6 * SECOND, note_sent, &sent);
+	assert_int_equal(sent.type, PENDING_WITHDRAWAL);
+	assert_int_equal(sent.ids[2].sequence, sent.ids[0].sequence);
+	free(heir);
+	op->heir = NULL;
+	end_all(p);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn),
 		cmocka_unit_test(writes_that_a_snapshot_has_passed_end_and_the_others_wait_on),
 		cmocka_unit_test(a_write_is_stamped_with_origin_epoch_sequence_and_floor),
 		cmocka_unit_test(a_write_is_sent_once_until_it_is_to_be_sent_again),
