@@ -52,6 +52,7 @@
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
+#define NEW_SILENCE_NS INT64_C(10000000000)
 
 struct queued {
 	void *message;
@@ -243,7 +244,9 @@ static void watch_silence(struct peer_net *n, struct link *l)
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
-	if (now - l->unanswered_ns > SILENCE_NS && now - l->connected_ns > SILENCE_NS)
+	/* New nodes answer under ids that no link has, so their links seem silent. */
+	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
+	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns)
 		connect_anew(n, l, now);
 }
 
@@ -428,6 +431,8 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
 	n->self = self;
 	n->epoch = epoch;
 	n->seq = 0;
+	for (uint32_t i = 0; i < n->links_count; i++)
+		n->links[i].unanswered_ns = 0;
 }
 
 /* A link that leads to this address: a member's, or a guest's, made at the cost of the guest who was not talked to for the longest. */

@@ -165,9 +165,12 @@ static void tick_member(struct membership *m)
 
 void membership_tick(struct membership *m, int64_t now_ns)
 {
-	if (m->began_ns == 0)
-		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
 	m->now_ns = now_ns;
+	if (m->began_ns == 0) {
+		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
+		/* A new node asks all initial members, and the transport keeps few links to others. */
+		membership_set_links(m);
+	}
 	if (m->identity->id == 0) {
 		membership_tick_fresh(m);
 		membership_run_requests(m, NULL);

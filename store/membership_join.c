@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 static void answer(struct membership *m, const struct join_ask *asked, struct join_answer *a);
 
@@ -90,6 +91,13 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	become(m, &wanted);
 }
 
+/* Every new node asks every other one, so the pause grows with the square of their number. */
+static int64_t ask_young_ns(const struct membership *m)
+{
+	int64_t count = m->identity->first_count;
+	return ASK_YOUNG_NS * (1 + count * count / 32);
+}
+
 void membership_tick_fresh(struct membership *m)
 {
 	if (join_look(&m->join, waited(m)) == JOIN_FIRST) {
@@ -99,7 +107,7 @@ void membership_tick_fresh(struct membership *m)
 	if (m->now_ns < m->ask_ns)
 		return;
 	membership_ask_all(m);
-	m->ask_ns = m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS ? ASK_YOUNG_NS : ASK_NS);
+	m->ask_ns = m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS ? ask_young_ns(m) : MAX(ASK_NS, ask_young_ns(m)));
 }
 
 /* More than one cluster may answer, as after a restore of which not all members know. Only a leader can let this node in, so its cluster counts. */
@@ -259,7 +267,7 @@ static void answer(struct membership *m, const struct join_ask *asked, struct jo
 /* Another new node is there: this one's own questions may have waited for it. */
 static void hurry(struct membership *m)
 {
-	if (m->ask_ns <= m->now_ns + ASK_YOUNG_NS)
+	if (m->ask_ns <= m->now_ns + ask_young_ns(m))
 		return;
 	m->lively_ns = m->ask_ns = m->now_ns;
 }

@@ -38,7 +38,8 @@ void membership_set_links(struct membership *m)
 			link_add(&l, m->departed[i].who.id, m->departed[i].who.who.address);
 	for (uint32_t i = 0; m->now.count == 0 && i < me->peers_count; i++)
 		link_add(&l, me->peers[i].id, me->peers[i].who.address);
-	for (uint32_t i = 0; me->id == 0 && i < me->first_count; i++)
+	/* These links outlast the moment between finding an identity and starting Raft. */
+	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
 		link_add(&l, members_first_id(me->first[i].name), me->first[i].address);
 	m->ports.links(m->ports.ctx, l.of, l.count);
 }

@@ -36,6 +36,8 @@ struct node {
 	struct writer said; /* the last that was sent to a member */
 	uint64_t links[PEER_MEMBERS_MAX];
 	uint32_t links_count;
+	uint32_t links_fewest; /* The node never had fewer links since it first got some. */
+	bool linked;
 };
 
 struct world {
@@ -96,6 +98,8 @@ static void port_links(void *ctx, const struct peer_member *members, uint32_t co
 {
 	struct node *n = ctx;
 	n->links_count = count;
+	n->links_fewest = n->linked && n->links_fewest < count ? n->links_fewest : count;
+	n->linked = true;
 	for (uint32_t i = 0; i < count; i++) {
 		assert_true(members[i].id != 0 && members[i].address[0]);
 		n->links[i] = members[i].id;
@@ -279,6 +283,22 @@ static void new_nodes_that_all_answer_begin_at_once(void **state)
 	assert_int_equal(count_first(w), 3);
 	for (int i = 0; i < 3; i++)
 		assert_int_equal(w->nodes[i].disk.cluster_id, 0xabc);
+	free_world(w);
+}
+
+/* The transport keeps only a few connections to addresses that are no links. */
+static void a_new_node_has_links_to_all_initial_members_until_it_runs_raft(void **state)
+{
+	(void)state;
+	struct world *w = new_world(1, 5);
+	for (int i = 0; i < 5; i++)
+		start(w, i);
+	for (int ms = 0; ms < 1000 && count_first(w) < 5; ms++) {
+		step(w);
+		for (int i = 0; i < 5; i++)
+			assert_int_equal(w->nodes[i].links_fewest, 5);
+	}
+	assert_int_equal(count_first(w), 5);
 	free_world(w);
 }
 
@@ -964,6 +984,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(new_nodes_that_all_answer_begin_at_once),
+		cmocka_unit_test(a_new_node_has_links_to_all_initial_members_until_it_runs_raft),
 		cmocka_unit_test(a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer),
 		cmocka_unit_test(the_last_of_the_first_members_needs_all_that_could_have_known_it),
 		cmocka_unit_test(a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five),
