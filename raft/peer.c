@@ -39,19 +39,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #define GUESTS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + GUESTS_MAX)
 /* Connections to this node: each member has one or two, and some more while connections are made anew. */
 #define VISITORS_MAX (4u * PEER_MEMBERS_MAX)
-#define BACKLOG_FRAMES_MAX 64u
+#define BACKLOG_FRAMES_MAX 512u
 #define BACKLOG_BYTES_MAX (4u << 20)
 #define BUFFER_BYTES (4 << 20)
 #define RECONNECT_MS 20
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
+/* A large frame gets the time that it takes at 256 kbit/s, and all such frames BUSY_NS_MAX together. */
+#define LARGE_FRAME_BYTES (16u << 10)
+#define SLOW_BYTE_NS INT64_C(31250)
+#define BUSY_NS_MAX INT64_C(10000000000)
 #define NEW_SILENCE_NS INT64_C(10000000000)
 
 struct queued {
@@ -72,6 +77,7 @@ struct link {
 	int64_t sent_ns;            /* the last time that something was sent */
 	int64_t unanswered_ns;      /* since when things were sent, without a pause, and nothing came from there; 0: something came */
 	int64_t connected_ns;       /* when the connection was begun */
+	int64_t busy_ns;            /* Large frames may be on a slow line until this time. */
 	struct queued backlog[BACKLOG_FRAMES_MAX];
 	uint32_t backlog_first;
 	uint32_t backlog_count;
@@ -236,17 +242,20 @@ static void connect_anew(struct peer_net *n, struct link *l, int64_t now)
 	finish_lookup(n, l);
 }
 
-static void watch_silence(struct peer_net *n, struct link *l)
+static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
 
+	/* Answers wait behind large frames, and a new connection would lose these frames. */
+	if (bytes >= LARGE_FRAME_BYTES && (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
+		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS, now + BUSY_NS_MAX);
 	/* What is rarely said need not be answered. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
 	/* New nodes answer under ids that no link has, so their links seem silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
-	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns)
+	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns && now >= l->busy_ns)
 		connect_anew(n, l, now);
 }
 
@@ -482,7 +491,7 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 {
 	if (payload.size > PEER_PAYLOAD_MAX)
 		return -EMSGSIZE;
-	watch_silence(n, l);
+	watch_silence(n, l, payload.size);
 	finish_lookup(n, l);
 	struct queued q = build_frame(n, to, kind, payload);
 	if (l->backlog_count > 0)

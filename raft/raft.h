@@ -32,6 +32,9 @@
 /* An entry's data, and the entries of one append together: under the transport's limit (raft/peer.h). */
 #define RAFT_ENTRY_BYTES_MAX (448u << 10)
 #define RAFT_APPEND_ENTRIES_MAX 4096u
+/* The leader sends a follower no further append while so many bytes are not acknowledged. More would
+ * overflow the transport's queue on a slow line, and all that followed the gap would be sent twice. */
+#define RAFT_INFLIGHT_BYTES_MAX (3u << 20)
 /* A learner that lacks no more entries than this may become a voter. */
 #define RAFT_CAUGHT_UP_ENTRIES 1000u
 

@@ -407,6 +407,16 @@ void pending_resend(struct pending *p, int64_t before_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
+bool pending_has_sent(struct pending *p, int64_t before_ns)
+{
+	pthread_mutex_lock(&p->mutex);
+	const struct store_op *op = p->writes.head;
+	while (op && (op->state != STATE_SENT || op->resend_ns >= before_ns))
+		op = op->next;
+	pthread_mutex_unlock(&p->mutex);
+	return op != NULL;
+}
+
 bool pending_has_new_reads(struct pending *p)
 {
 	pthread_mutex_lock(&p->mutex);

@@ -55,6 +55,8 @@ bool pending_time_out(struct pending *p, bool writes);
 void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
 /* What was sent may be lost: all of it (another leader), or what was sent before `before_ns`. */
 void pending_resend(struct pending *p, int64_t before_ns);
+/* Returns whether a write still waits that was last sent before `before_ns`. */
+bool pending_has_sent(struct pending *p, int64_t before_ns);
 
 bool pending_has_new_reads(struct pending *p);
 void pending_ticket_reads(struct pending *p, uint64_t ticket);

@@ -4,10 +4,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
-#define RESEND_NS 500000000 /* a forwarded write not applied by then may be lost */
-#define TICK_NS 50000000    /* deadlines of operations are looked at this often while there are any */
-#define HELD_MAX 4096       /* while a disk hangs, candidates ask for votes again and again */
+#define PROBE_NS 250000000 /* The search for lost writes waits so long, before and after a probe. */
+#define TICK_NS 50000000   /* deadlines of operations are looked at this often while there are any */
+#define HELD_MAX 4096      /* while a disk hangs, candidates ask for votes again and again */
 #define FORWARD_BYTES_MAX (448u << 10)
 
 struct held {
@@ -15,6 +16,17 @@ struct held {
 	uint64_t save;
 	uint64_t to;
 	struct writer bytes;
+};
+
+/* A read index request that follows forwarded writes over the same connection. Its answer shows
+ * that they have reached the leader or are lost, however slow the line is. */
+struct probe {
+	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
+	uint64_t ticket;
+	uint64_t index;  /* The leader answered with this read index. */
+	uint64_t last;   /* The log ended here then. The writes that arrived lie below one of the two. */
+	int64_t sent_ns; /* The probe follows the writes that were sent before this time. */
+	int64_t due_ns;  /* Apply has had time for those entries by then. */
 };
 
 struct replica {
@@ -31,8 +43,9 @@ struct replica {
 	uint64_t stored;     /* the last save known to be durable */
 	uint64_t installing; /* the save that begins with a snapshot; UINT64_MAX: it was not asked for yet; 0: none */
 	uint64_t ticket;     /* the last one given to reads */
-	uint64_t leader;
+	uint64_t leader;     /* Writes were last sent to this leader, of the following term. */
 	uint64_t term;
+	struct probe probe;
 	struct forward_clock leader_clock;
 	int64_t overdue_ns; /* when deadlines were last looked at */
 	int64_t now_ns;
@@ -211,17 +224,51 @@ static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
-/* Sends what is pending to the leader, here or elsewhere. With a new leader, or the same one in a new term, everything that is still pending
- * goes again: it may have been lost with the old one. */
+/* Marks the forwarded writes for sending again that a probe has shown to be lost. */
+static void find_lost_writes(struct replica *r, const struct raft_status *status)
+{
+	struct probe *p = &r->probe;
+	/* The log may have been truncated since the answer. */
+	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
+	if (p->state == PROBE_NONE && pending_has_sent(r->pending, r->now_ns - PROBE_NS)) {
+		*p = (struct probe){.state = PROBE_ASKED, .ticket = raft_read(r->raft), .sent_ns = r->now_ns};
+	} else if (p->state == PROBE_ANSWERED && status->commit >= needed && status->stored >= needed) {
+		p->state = PROBE_COMMITTED;
+		p->due_ns = r->now_ns + PROBE_NS;
+	} else if (p->state == PROBE_COMMITTED && r->now_ns >= p->due_ns) {
+		pending_resend(r->pending, p->sent_ns);
+		p->state = PROBE_NONE;
+	}
+}
+
+/* The leader sends the entries that it has made of the writes before it answers the probe. */
+static void note_probe_answer(struct replica *r, const struct raft_ready *ready)
+{
+	struct raft_status status;
+	if (r->probe.state != PROBE_ASKED || ready->read_ticket < r->probe.ticket)
+		return;
+	raft_status(r->raft, &status);
+	r->probe.state = PROBE_ANSWERED;
+	r->probe.index = ready->read_index;
+	r->probe.last = status.log_last;
+}
+
+/* Sends what is pending to the leader, here or elsewhere. In a new term everything that is still
+ * pending goes again, because it may have been lost with the old leader. A leader that was only
+ * silent for a while is no reason: its heartbeats may have waited behind a large entry. */
 static void send_writes(struct replica *r, const struct raft_status *status)
 {
-	if (status->leader != r->leader || status->term != r->term)
+	if (status->leader == 0)
+		return;
+	if (status->leader != r->leader || status->term != r->term) {
 		pending_resend(r->pending, INT64_MAX);
-	else if (status->role != RAFT_LEADER)
-		pending_resend(r->pending, r->now_ns - RESEND_NS);
+		r->probe.state = PROBE_NONE;
+	} else if (status->role != RAFT_LEADER) {
+		find_lost_writes(r, status);
+	}
 	r->leader = status->leader;
 	r->term = status->term;
-	if (r->leader == 0 || r->ports.apply_is_full(r->ports.ctx))
+	if (r->ports.apply_is_full(r->ports.ctx))
 		return;
 	if (status->role == RAFT_LEADER) {
 		pending_send(r->pending, r->now_ns, propose_here, r);
@@ -295,6 +342,8 @@ static void carry_out(struct replica *r, const struct raft_ready *ready)
 		r->ports.apply(r->ports.ctx, ready->committed, ready->committed_count);
 	if (ready->read_ready && pending_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
 		r->ports.reads_confirmed(r->ports.ctx);
+	if (ready->read_ready)
+		note_probe_answer(r, ready);
 	tell_members(r, ready);
 	send_messages(r, ready->send, ready->send_count);
 	hold_messages(r, r->saved, ready->send_stored, ready->send_stored_count);
@@ -312,7 +361,10 @@ static void end_overdue(struct replica *r)
 	if (!overdue)
 		return;
 	uint64_t oldest = pending_oldest_ticket(r->pending);
-	raft_read_forget(r->raft, oldest ? oldest - 1 : r->ticket);
+	uint64_t forget = oldest ? oldest - 1 : r->ticket;
+	if (r->probe.state == PROBE_ASKED && forget >= r->probe.ticket)
+		forget = r->probe.ticket - 1;
+	raft_read_forget(r->raft, forget);
 	pending_finish(overdue);
 }
 

@@ -21,9 +21,9 @@ static uint64_t index_now(const struct raft *r)
 
 /* --- the progress of each member, derived --- */
 
-static uint64_t *new_ring(const struct raft *r)
+static struct inflight *new_ring(const struct raft *r)
 {
-	uint64_t *ring = calloc(r->inflight_max, sizeof(*ring));
+	struct inflight *ring = calloc(r->inflight_max, sizeof(*ring));
 	if (!ring)
 		abort();
 	return ring;

@@ -40,6 +40,11 @@ struct lease_request {
 	uint64_t end_ms; /* by then the lease is over, granted or not; 0: there is no request */
 };
 
+struct inflight {
+	uint64_t last; /* The append ends with this index. */
+	uint64_t bytes;
+};
+
 /* What a leader knows of a member, and what a candidate knows of its vote. */
 struct progress {
 	uint64_t id;
@@ -61,7 +66,8 @@ struct progress {
 	bool snapshot_asked;  /* the driver was told, and has not said that it is over */
 	bool fetching;        /* entries for it have been asked of the durable log */
 	uint64_t fetch_due_ms;
-	uint64_t *inflight; /* a ring of inflight_max: the last index of each append that is not acknowledged */
+	struct inflight *inflight; /* This ring of inflight_max holds the appends that are not acknowledged. */
+	uint64_t inflight_bytes;
 	uint32_t inflight_head;
 	uint32_t inflight_count;
 	/* A heartbeat that was sent behind all appends up to sample_sent: the reply to it tells whether these arrived. Round 0: none. */

@@ -20,6 +20,7 @@ void core_probe(struct progress *p, uint64_t next)
 	p->sent = next - 1;
 	p->paused = p->nudge = p->fetching = false;
 	p->inflight_head = p->inflight_count = 0;
+	p->inflight_bytes = 0;
 	p->sample_round = 0;
 }
 
@@ -153,7 +154,11 @@ static void send_ahead(struct raft *r, struct progress *p, const struct raft_ent
 {
 	send_append(r, p, entries, count);
 	p->next += count;
-	p->inflight[(p->inflight_head + p->inflight_count++) % r->inflight_max] = p->next - 1;
+	uint64_t bytes = 0;
+	for (uint32_t i = 0; i < count; i++)
+		bytes += entries[i].size + ENTRY_HEADER_BYTES;
+	p->inflight[(p->inflight_head + p->inflight_count++) % r->inflight_max] = (struct inflight){p->next - 1, bytes};
+	p->inflight_bytes += bytes;
 }
 
 /* How many entries from `next` on fit one append; all are in the window. */
@@ -192,7 +197,7 @@ static void send_pipelined(struct raft *r, struct progress *p)
 	if (p->fetching && r->now_ms < p->fetch_due_ms)
 		return;
 	p->fetching = false;
-	while (p->inflight_count < r->inflight_max && p->next <= r->log.last) {
+	while (p->inflight_count < r->inflight_max && p->inflight_bytes < RAFT_INFLIGHT_BYTES_MAX && p->next <= r->log.last) {
 		if (p->next < log_view_window_first(&r->log)) {
 			ask_fetch(r, p);
 			return;
@@ -301,7 +306,8 @@ void core_handle_append_reply(struct raft *r, struct progress *p, const struct r
 	} else if (p->next <= p->match) {
 		p->next = p->match + 1;
 	}
-	while (p->inflight_count > 0 && p->inflight[p->inflight_head] <= p->match) {
+	while (p->inflight_count > 0 && p->inflight[p->inflight_head].last <= p->match) {
+		p->inflight_bytes -= p->inflight[p->inflight_head].bytes;
 		p->inflight_head = (p->inflight_head + 1) % r->inflight_max;
 		p->inflight_count--;
 	}

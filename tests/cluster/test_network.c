@@ -186,6 +186,52 @@ static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 	assert_true(file_is(file_on(c, 1), "again"));
 }
 
+/* Starts three nodes on hosts of their own. */
+static struct cluster *hosts_up(const char *options)
+{
+	cluster_require();
+	const char *why = netns_missing();
+	if (why) {
+		printf("# skip: %s\n", why);
+		skip();
+	}
+	struct cluster *c = cluster_new(3, options);
+	cluster_secret(c);
+	netns_up(c);
+	cluster_start(c);
+	return c;
+}
+
+static uint64_t bytes_sent(int host)
+{
+	struct run_result r;
+	run_shell(&r, "ip netns exec %s cat /sys/class/net/eth0/statistics/tx_bytes", netns_name(host));
+	assert_int_equal(r.status, 0);
+	uint64_t bytes = strtoull(r.out, NULL, 10);
+	run_done(&r);
+	return bytes;
+}
+
+static void a_save_crosses_a_slow_line_once(void **state)
+{
+	(void)state;
+	static char content[1 << 20];
+	struct run_result r;
+	struct cluster *c = hosts_up("timeout=30s,election=2s");
+	int slow = (cluster_leader(c) + 1) % 3;
+	run_shell(&r, "ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m", netns_name(slow));
+	int status = r.status;
+	run_done(&r);
+	if (status != 0) {
+		printf("# skip: tc can't limit the rate of a link\n");
+		skip();
+	}
+	assert_int_equal(file_put(file_on(c, slow), 0, content, sizeof(content)), 0);
+	/* This write waits behind all copies of the first one. */
+	assert_int_equal(file_write(file_on(c, slow), "x"), 0);
+	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
+}
+
 int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
@@ -196,6 +242,7 @@ int main(void)
 		STORY(a_save_that_timed_out_is_not_repeated_in_the_background),
 		STORY(a_change_in_the_log_of_a_lonely_leader_does_not_land_later),
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
+		STORY(a_save_crosses_a_slow_line_once),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

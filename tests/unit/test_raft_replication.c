@@ -300,6 +300,35 @@ static void a_leader_sends_ahead_of_acknowledgements_up_to_its_limit(void **unus
 	net_free(n);
 }
 
+static uint32_t count_large_frames(const struct net *n, uint64_t to)
+{
+	uint32_t count = 0;
+	for (const struct net_frame *f = n->wire.head; f; f = f->next)
+		count += f->to == to && f->bytes.size > 1000;
+	return count;
+}
+
+static void a_leader_sends_ahead_only_as_many_bytes_as_the_transport_queues(void **unused)
+{
+	(void)unused;
+	static char data[256 << 10];
+	struct net *n = net_new(3, 1);
+	uint64_t term = net_lead_alone(n);
+	net_acknowledge(n, 2, term, 1);
+	net_clear(n);
+	for (uint64_t i = 0; i < 15; i++) {
+		assert_int_equal(raft_propose(net_raft(n, 1), data, sizeof(data)), 0);
+		net_pump(n, net_at(n, 1));
+		net_acknowledge(n, 3, term, i + 2);
+		net_store(n, 1);
+	}
+	assert_int_equal(count_large_frames(n, 2), 12);
+	net_acknowledge(n, 2, term, 3);
+	net_pump(n, net_at(n, 1));
+	assert_int_equal(count_large_frames(n, 2), 14);
+	net_free(n);
+}
+
 static void an_append_holds_about_as_many_bytes_as_a_frame_may(void **unused)
 {
 	(void)unused;
@@ -583,6 +612,7 @@ int main(void)
 		cmocka_unit_test(logs_that_diverged_agree_after_backing_off_a_term_at_a_time),
 		cmocka_unit_test(a_leader_sends_ahead_of_acknowledgements_up_to_its_limit),
 		cmocka_unit_test(an_append_holds_about_as_many_bytes_as_a_frame_may),
+		cmocka_unit_test(a_leader_sends_ahead_only_as_many_bytes_as_the_transport_queues),
 		cmocka_unit_test(a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered),
 		cmocka_unit_test(a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again),
 		cmocka_unit_test(appends_that_wait_for_a_slow_disk_are_not_sent_again),
