@@ -34,7 +34,8 @@ enum peer_kind {
 	PEER_JOIN = 5,
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
-	PEER_ROOM = 8
+	PEER_ROOM = 8,
+	PEER_CONTACTS = 9 /* Version 0.2.0 does not know this kind. */
 };
 
 struct peer_member {

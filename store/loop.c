@@ -193,10 +193,14 @@ static void take_frames(struct store *s)
 			timekeeping_heard(s, frame.from, frame.payload);
 		else if (frame.kind == PEER_ROOM)
 			room_frame(s, frame.from, frame.payload, clock_mono_ns());
+		else if (frame.kind == PEER_CONTACTS)
+			contacts_take_note(&s->contacts, frame.from, frame.payload);
 		else if (s->replica)
 			take_replica_frame(s, &frame);
-		if (frame.known)
+		if (frame.known) {
 			hearing_note(&s->heard, frame.from, clock_mono_ns());
+			contacts_hear(&s->contacts, frame.from, s->reach.now_ns);
+		}
 		peer_frame_done(&frame);
 	}
 }
@@ -267,6 +271,8 @@ static void wait_for_work(struct store *s)
 		due_ns = replica_deadline_ns(s->replica);
 	if (s->replica && expiry_deadline_ns(s) < due_ns)
 		due_ns = expiry_deadline_ns(s);
+	if (s->replica && s->net && s->contacts_due_ns < due_ns)
+		due_ns = s->contacts_due_ns;
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
 	if (s->gather.due_ns != 0 && s->gather.due_ns < due_ns)
@@ -362,6 +368,18 @@ static void gather_operations(struct store *s, int64_t now_ns)
 	replica_defer(s->replica, gather_waits(&s->gather, reads + writes, now_ns));
 }
 
+static void watch_disk(struct store *s)
+{
+	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * INT64_C(1000000000);
+	if (stalls == atomic_load(&s->disk_stalls))
+		return;
+	atomic_store(&s->disk_stalls, stalls);
+	if (stalls)
+		log_warn("the disk of %s has taken no write for %d s; check the device and its free space", s->config.data, STORE_STALL_S);
+	else
+		log_info("the disk of %s takes writes again", s->config.data);
+}
+
 static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 {
 	take_events(s, t);
@@ -391,6 +409,8 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 		t->room_ns = now_ns;
 	}
 	throttle_run(s, now_ns);
+	watch_disk(s);
+	loop_watch_contacts(s, &t->status, now_ns);
 	reporting_run(s, now_ns);
 }
 

@@ -8,6 +8,7 @@
 #include "raft/wal.h"
 #include "store/apply.h"
 #include "store/clocks.h"
+#include "store/contacts.h"
 #include "store/divergence.h"
 #include "store/dumps.h"
 #include "store/gather.h"
@@ -94,6 +95,9 @@ struct reporter {
 
 /* The looks at the disks in one second. */
 #define ROOM_LOOKS 10u
+
+/* A disk counts as stalled after so many seconds without finishing a save. */
+#define STORE_STALL_S 3
 
 /* store_op.kind besides those of pending.c */
 #define OP_MEMBERS 3
@@ -248,6 +252,11 @@ struct store {
 	struct read_lease read_lease;
 	struct gather gather;
 
+	/* Only the loop uses the next two fields (loop_contacts.c). */
+	struct contacts contacts;
+	int64_t contacts_due_ns;
+	atomic_bool disk_stalls; /* The log has waited for the disk for STORE_STALL_S. */
+
 	struct reach reach; /* the loop's own */
 	bool timed_out;     /* No majority was heard for timeout=. Only the loop uses this. */
 	atomic_bool cut_off;
@@ -382,6 +391,11 @@ void catch_up_begin(struct store *s);
 void catch_up_run(struct store *s, const struct raft_status *status, int64_t now_ns);
 /* One line if this node lacks what others have. Any thread. */
 bool catch_up_describe(struct store *s, const struct raft_status *raft, char *out, size_t size);
+
+/* --- loop_contacts.c --- */
+
+/* The loop calls this in each turn, and by s->contacts_due_ns at the latest. */
+void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns);
 
 /* --- loop_snapshots.c --- */
 

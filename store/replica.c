@@ -47,6 +47,7 @@ struct replica {
 	uint64_t term;
 	struct probe probe;
 	struct forward_clock leader_clock;
+	int64_t disk_ns;    /* The disk last finished a save, or got one while it was idle, at this time. */
 	int64_t overdue_ns; /* when deadlines were last looked at */
 	int64_t now_ns;
 	bool failed;
@@ -152,6 +153,7 @@ void replica_stored(struct replica *r, uint64_t save)
 	raft_stored(r->raft, save);
 	tell_lease(r);
 	r->stored = save;
+	r->disk_ns = r->now_ns;
 	if (r->installing != 0 && r->installing <= save) {
 		r->installing = 0;
 		r->ports.installed(r->ports.ctx);
@@ -330,6 +332,8 @@ static void tell_members(struct replica *r, const struct raft_ready *ready)
 static void carry_out(struct replica *r, const struct raft_ready *ready)
 {
 	if (ready->save > 0) {
+		if (r->saved == r->stored)
+			r->disk_ns = r->now_ns;
 		r->saved = ready->save;
 		if (ready->install) {
 			r->installing = ready->save;
@@ -388,6 +392,11 @@ void replica_run(struct replica *r)
 		carry_out(r, raft_ready(r->raft));
 	if (pending_overdue(r->pending) || r->now_ns - r->overdue_ns >= TICK_NS)
 		end_overdue(r);
+}
+
+int64_t replica_disk_wait_ns(const struct replica *r)
+{
+	return r->saved > r->stored && !r->failed ? r->now_ns - r->disk_ns : 0;
 }
 
 int64_t replica_deadline_ns(const struct replica *r)

@@ -68,6 +68,8 @@ void replica_fail(struct replica *r);
 
 /* Takes up what is pending, carries out what raft asks for, ends what is overdue. */
 void replica_run(struct replica *r);
+/* Returns for how long saves have waited without the disk finishing one; 0 if none waits. */
+int64_t replica_disk_wait_ns(const struct replica *r);
 /* When replica_tick and replica_run should be called again if nothing else happens. */
 int64_t replica_deadline_ns(const struct replica *r);
 

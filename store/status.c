@@ -78,6 +78,10 @@ static void describe_health(struct store *s, const struct raft_status *raft, con
 		return;
 	else if (error < 0)
 		snprintf(out->health, sizeof(out->health), "this node's disk failed: %s; it takes no more part", strerror(-error));
+	else if (atomic_load(&s->disk_stalls) && !room_is_short(s))
+		snprintf(out->health, sizeof(out->health),
+			 "this node's disk has stalled: it has taken no write for over %d s; check the device and its free space",
+			 STORE_STALL_S);
 	else if (raft->leader == 0 && describe_keys(s, shown, out))
 		return;
 	else if (shown->unresolved[0])

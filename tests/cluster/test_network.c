@@ -202,6 +202,15 @@ static struct cluster *hosts_up(const char *options)
 	return c;
 }
 
+static bool shell_succeeds(const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "%s", script);
+	int status = r.status;
+	run_done(&r);
+	return status == 0;
+}
+
 static uint64_t bytes_sent(int host)
 {
 	struct run_result r;
@@ -216,13 +225,9 @@ static void a_save_crosses_a_slow_line_once(void **state)
 {
 	(void)state;
 	static char content[1 << 20];
-	struct run_result r;
 	struct cluster *c = hosts_up("timeout=30s,election=2s");
 	int slow = (cluster_leader(c) + 1) % 3;
-	run_shell(&r, "ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m", netns_name(slow));
-	int status = r.status;
-	run_done(&r);
-	if (status != 0) {
+	if (!shell_succeeds(path("ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m", netns_name(slow)))) {
 		printf("# skip: tc can't limit the rate of a link\n");
 		skip();
 	}
@@ -230,6 +235,53 @@ static void a_save_crosses_a_slow_line_once(void **state)
 	/* This write waits behind all copies of the first one. */
 	assert_int_equal(file_write(file_on(c, slow), "x"), 0);
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
+}
+
+static void a_member_whose_link_to_the_leader_is_broken_goes_on(void **state)
+{
+	(void)state;
+	struct cluster *c = hosts_up("timeout=1s");
+	int leader = cluster_leader(c), victim = (leader + 1) % 3;
+	netns_cut(leader, victim);
+	assert_true(wait_until(can_write, (void *)file_on(c, victim), CLUSTER_WAIT_MS));
+	assert_int_equal(cluster_leader(c), (leader + 2) % 3);
+	assert_true(wait_until(can_write, (void *)file_on(c, leader), CLUSTER_WAIT_MS));
+}
+
+static bool first_node_stalls(void *c)
+{
+	char health[400];
+	return node_field(c, 0, "health", health, sizeof(health)) && strstr(health, "disk has stalled");
+}
+
+static bool first_node_is_well(void *c)
+{
+	char health[400];
+	return node_field(c, 0, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+}
+
+/* Nothing may fail the test while the disk is frozen, because the daemon could not be ended. */
+static void a_node_whose_disk_has_stalled_says_so(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(3, "timeout=20s");
+	const char *disk = path("%s/disk", c->dir);
+	if (!shell_succeeds(path("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img && mount -o loop $d.img $d", disk))) {
+		printf("# skip: no ext4 on a loop device\n");
+		skip();
+	}
+	snprintf(c->nodes[0].data, sizeof(c->nodes[0].data), "%.120s/data", disk);
+	cluster_start(c);
+	assert_true(wait_until(first_node_is_well, c, CLUSTER_WAIT_MS));
+	assert_true(shell_succeeds(path("fsfreeze -f %s", disk)));
+	int error = file_write(file_on(c, 1), "one");
+	bool said = wait_until(first_node_stalls, c, CLUSTER_WAIT_MS);
+	assert_true(shell_succeeds(path("fsfreeze -u %s", disk)));
+	bool recovered = wait_until(first_node_is_well, c, CLUSTER_WAIT_MS);
+	assert_true(shell_succeeds(path("umount -l %s", disk)));
+	assert_int_equal(error, 0);
+	assert_true(said && recovered);
 }
 
 int main(void)
@@ -243,6 +295,8 @@ int main(void)
 		STORY(a_change_in_the_log_of_a_lonely_leader_does_not_land_later),
 		STORY(a_forwarded_change_that_arrives_late_is_dropped),
 		STORY(a_save_crosses_a_slow_line_once),
+		STORY(a_member_whose_link_to_the_leader_is_broken_goes_on),
+		STORY(a_node_whose_disk_has_stalled_says_so),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
