@@ -2,6 +2,7 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/disk.h"
+#include "tests/sim/links.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
 
@@ -16,6 +17,7 @@ enum fault_kind {
 	FAULT_STOP,
 	FAULT_PARTITION,
 	FAULT_ISOLATION,
+	FAULT_LINK,
 	FAULT_OLD_LEADER,
 	FAULT_NETWORK,
 	FAULT_SLOW_DISK,
@@ -302,7 +304,7 @@ static void (*const strikes[FAULTS_COUNT])(struct machine *m) = {
 	[FAULT_NETWORK] = bad_weather,     [FAULT_SLOW_DISK] = slow_disk,   [FAULT_STALL] = stall,
 	[FAULT_SYNC_FAILS] = fail_sync,    [FAULT_DISK_FULL] = fill_disk,   [FAULT_BIT_FLIP] = flip_bit,
 	[FAULT_PAUSE] = pause_machine,     [FAULT_CLOCK_JUMP] = jump_clock, [FAULT_CLOCK_RATE] = change_rate,
-	[FAULT_WRONG_DATE] = set_date,
+	[FAULT_WRONG_DATE] = set_date,     [FAULT_LINK] = links_cut_one,
 };
 
 static void next(void *arg, uint64_t tag)

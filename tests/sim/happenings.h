@@ -21,6 +21,7 @@ HAPPENING(replayed, "an old frame to machine %llu is replayed, from epoch %llu",
 HAPPENING(cut_off, "frame to machine %llu meets a cut link", false)
 HAPPENING(partition, "partition, side %llx, one way: %llu", true)
 HAPPENING(isolated, "is isolated, one way: %llu", true)
+HAPPENING(link_cut, "its link with machine %llu is cut: %llu (1 outwards, 2 inwards, 3 both)", true)
 HAPPENING(bad_network, "the network loses %llu%%, delays up to %llu ms", true)
 HAPPENING(network_healed, "the network is whole", false)
 HAPPENING(slow_disk, "disk slow, up to %llu ms a sync", true)

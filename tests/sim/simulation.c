@@ -5,6 +5,7 @@
 #include "tests/sim/disk.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/links.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
 #include "tests/sim/trees.h"
@@ -95,8 +96,9 @@ static bool run_to_rest(int64_t at)
 
 static bool run(void)
 {
-	faults_begin(HEAL_AT - SECOND);
-	admin_begin(admin_mode_now, HEAL_AT - SECOND);
+	bool links_alone = links_begin_alone();
+	faults_begin(links_alone ? 0 : HEAL_AT - SECOND);
+	admin_begin(links_alone ? ADMIN_NOTHING : admin_mode_now, links_alone ? 0 : HEAL_AT - SECOND);
 	for (uint32_t i = 0; i < machine_settings.first_members; i++)
 		machine_start(&machines[i]);
 	if (!world_run(HEAL_AT))
