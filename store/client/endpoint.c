@@ -504,6 +504,7 @@ static struct endpoint *endpoint_new(struct store *s)
 		abort();
 	e->store = s;
 	e->gate = gate_new(store_settings(s)->secret);
+	gate_limit_delay(e->gate, store_settings(s)->timeout_ns);
 	e->dir_fd = -1;
 	e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	e->last_completed = &e->first_completed;

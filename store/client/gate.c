@@ -1,5 +1,7 @@
 #include "store/client/gate.h"
 
+#include "base/clock.h"
+#include "store/client/channel.h"
 #include "store/client/protocol.h"
 
 #include <errno.h>
@@ -9,15 +11,17 @@
 /* A session's name begins with its place in the table. */
 struct gate_session {
 	uint8_t name[SEALED_SESSION_BYTES];
-	uint64_t seq;  /* of its last request */
-	uint64_t used; /* when, in messages that came; 0: never given out */
+	uint64_t seq;    /* of its last request */
+	uint64_t used;   /* when, in messages that came; 0: never given out */
+	int64_t used_ns; /* The session was given out or last used at this monotonic time. */
 	struct writer parts;
 };
 
 struct gate {
 	const struct secret *secret;
 	uint64_t messages;
-	size_t parts_bytes; /* in all sessions */
+	int64_t delay_ns_max; /* See gate_limit_delay; 0 means no limit. */
+	size_t parts_bytes;   /* in all sessions */
 	struct gate_session sessions[GATE_SESSIONS];
 };
 
@@ -29,6 +33,11 @@ struct gate *gate_new(const struct secret *secret)
 		abort();
 	g->secret = secret;
 	return g;
+}
+
+void gate_limit_delay(struct gate *g, int64_t delay_ns)
+{
+	g->delay_ns_max = delay_ns;
 }
 
 static void forget(struct gate *g, struct gate_session *s)
@@ -66,6 +75,7 @@ static struct gate_session *new_session(struct gate *g)
 	struct gate_session *s = &g->sessions[oldest];
 	forget(g, s);
 	s->used = g->messages;
+	s->used_ns = clock_mono_ns();
 	secret_random(s->name, sizeof(s->name));
 	memcpy(s->name, &oldest, sizeof(oldest));
 	return s;
@@ -126,6 +136,13 @@ static enum gate_verdict take_request(struct gate *g, const struct sealed_head *
 		return give_session(g, asked, reply);
 	if (asked->seq <= s->seq)
 		return GATE_REPLAYED;
+	/* A client sends its first request at once, and later ones within CHANNEL_IDLE_NS. */
+	int64_t now_ns = clock_mono_ns(), delay_ns = now_ns - s->used_ns - (s->seq == 0 ? 0 : CHANNEL_IDLE_NS);
+	if (g->delay_ns_max > 0 && delay_ns > g->delay_ns_max) {
+		forget(g, s);
+		return give_session(g, asked, reply);
+	}
+	s->used_ns = now_ns;
 	s->seq = asked->seq;
 	s->used = g->messages;
 	return asked->kind == SEALED_PART ? take_part(g, s, asked, body, reply) : GATE_PASS;

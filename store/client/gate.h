@@ -19,6 +19,9 @@ struct gate;
 /* `secret` is borrowed until gate_free. NULL: nobody asks over TCP, and gate_pass must not be called. */
 struct gate *gate_new(const struct secret *secret);
 void gate_free(struct gate *g);
+/* From now on, a request that is known to have been on its way for longer than `delay_ns` ends its
+ * session, and does not pass. Its client has probably given up. */
+void gate_limit_delay(struct gate *g, int64_t delay_ns);
 
 enum gate_verdict {
 	GATE_PASS,    /* *body is the request; its answer goes through gate_seal with *asked */

@@ -220,6 +220,18 @@ static void a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes(voi
 	assert_int_equal(pass_message(s), GATE_REPLY);
 }
 
+static void a_request_that_the_network_has_delayed_never_passes(void **state)
+{
+	struct scene *s = *state;
+	uint8_t session[SEALED_SESSION_BYTES];
+	greet(s, session);
+	make_request(s, s->ours, session, 1);
+	gate_limit_delay(s->gate, 1);
+	assert_int_equal(pass_message(s), GATE_REPLY);
+	gate_limit_delay(s->gate, 0);
+	assert_int_equal(pass_message(s), GATE_REPLY);
+}
+
 static void a_session_in_use_outlives_those_that_are_not(void **state)
 {
 	struct scene *s = *state;
@@ -570,6 +582,7 @@ int main(void)
 		GATE(a_request_passes_once),
 		GATE(a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes),
 		GATE(a_session_in_use_outlives_those_that_are_not),
+		GATE(a_request_that_the_network_has_delayed_never_passes),
 		GATE(the_pieces_of_a_request_wait_in_its_session),
 		GATE(the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request),
 		NODE(a_client_with_the_secret_reads_and_writes),
