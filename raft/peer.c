@@ -53,7 +53,8 @@
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
-/* A large frame gets the time that it takes at 256 kbit/s, and all such frames BUSY_NS_MAX together. */
+/* A large frame gets the time that it takes at 256 kbit/s, and all such frames BUSY_NS_MAX
+ * together. */
 #define LARGE_FRAME_BYTES (16u << 10)
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)

@@ -32,8 +32,9 @@
 /* An entry's data, and the entries of one append together: under the transport's limit (raft/peer.h). */
 #define RAFT_ENTRY_BYTES_MAX (448u << 10)
 #define RAFT_APPEND_ENTRIES_MAX 4096u
-/* The leader sends a follower no further append while so many bytes are not acknowledged. More would
- * overflow the transport's queue on a slow line, and all that followed the gap would be sent twice. */
+/* The leader sends a follower no further append while so many bytes are not acknowledged. More
+ * would overflow the transport's queue on a slow line, and all that followed the gap would be sent
+ * twice. */
 #define RAFT_INFLIGHT_BYTES_MAX (3u << 20)
 /* A learner that lacks no more entries than this may become a voter. */
 #define RAFT_CAUGHT_UP_ENTRIES 1000u
@@ -131,8 +132,8 @@ struct raft_config {
 	uint32_t election_ms;  /* T: a member campaigns after a random time in [T, 2T); in [T, 1.5T) if it had a leader */
 	uint32_t heartbeat_ms; /* less than election_ms */
 	uint32_t pace_ms;      /* under load, a leader delays by up to so long what nobody waits for; 0: nothing */
-	/* A leader that is elected again so long after it lost office drops the commands that it had
-	 * not committed. With 0 it commits them. */
+	/* A leader that is elected again so long after it lost office drops the commands that it
+	 * had not committed. With 0 it commits them. */
 	uint64_t abandon_ms;
 	uint64_t seed;                  /* of the random election times */
 	uint64_t now_ms;                /* the driver's monotonic clock */

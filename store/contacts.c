@@ -1,5 +1,5 @@
-/* contacts.c: the payload of a PEER_CONTACTS frame is u8 1 if the sender hears the receiver, else 0;
- * then u8 the number of the sender's contacts. */
+/* contacts.c: the payload of a PEER_CONTACTS frame is u8 1 if the sender hears the receiver, else
+ * 0; then u8 the number of the sender's contacts. */
 #include "store/contacts.h"
 
 #include <string.h>

@@ -1,8 +1,10 @@
-/* forward.h: the payload of a PEER_PROPOSE frame, in which a follower forwards commands to the leader.
+/* forward.h: the payload of a PEER_PROPOSE frame, in which a follower forwards commands to the
+ * leader.
  *
  * A frame can lie in the network for minutes. So each command names the time at which it expires,
  * by the leader's monotonic clock. The leader writes this clock into its appends and heartbeats. A
- * follower's estimate of it is never ahead, however late these messages are. The date plays no part.
+ * follower's estimate of it is never ahead, however late these messages are. The date plays no
+ * part.
  *
  * Private to store/. Pure logic; the format stands in forward.c. */
 #ifndef TALLY_STORE_FORWARD_H

@@ -168,7 +168,8 @@ void membership_tick(struct membership *m, int64_t now_ns)
 	m->now_ns = now_ns;
 	if (m->began_ns == 0) {
 		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
-		/* A new node asks all initial members, and the transport keeps few links to others. */
+		/* A new node asks all initial members, and the transport keeps few links to
+		 * others. */
 		membership_set_links(m);
 	}
 	if (m->identity->id == 0) {

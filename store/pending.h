@@ -50,8 +50,8 @@ void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns);
  * Returns whether an operation is overdue now. */
 bool pending_time_out(struct pending *p, bool writes);
 
-/* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as sent.
- * The command must not enter a log from `expires_ns` on. */
+/* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as
+ * sent. The command must not enter a log from `expires_ns` on. */
 void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
 /* What was sent may be lost: all of it (another leader), or what was sent before `before_ns`. */
 void pending_resend(struct pending *p, int64_t before_ns);

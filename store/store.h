@@ -103,9 +103,9 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
  * not wait: somebody else does, or the outcome is on its way. `heir` must not be ended yet. Any thread. */
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
 /* A call that began at `began_ns` was told that the command of `heir` timed out. The command then
- * enters a log within one and a half timeouts from `began_ns`, or it ends with -ECANCELED and has no
- * effect. Without this call it is sent until it is decided. Only the first call counts. `heir` must
- * have been zeroed before store_submit, and must not be ended yet. Any thread. */
+ * enters a log within one and a half timeouts from `began_ns`, or it ends with -ECANCELED and has
+ * no effect. Without this call it is sent until it is decided. Only the first call counts. `heir`
+ * must have been zeroed before store_submit, and must not be ended yet. Any thread. */
 void store_expire(struct store *s, struct store_op *heir, int64_t began_ns);
 /* The caller was interrupted: done(op) comes soon, with -EINTR unless it was too late. `op` must not be done yet: the caller's lock sees
  * to that. Any thread. */

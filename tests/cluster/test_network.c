@@ -46,7 +46,8 @@ static void calls_fail_at_once_when_the_majority_was_silent_for_the_timeout(void
 	node_kill(c, 2);
 	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
 
-	/* A node that starts alone counts from its start. With degraded=serial it goes on reading. */
+	/* A node that starts alone counts from its start. With degraded=serial it goes on
+	 * reading. */
 	assert_int_equal(node_end(c, 0), 0);
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "degraded=serial");
 	node_start(c, 0);
@@ -86,7 +87,7 @@ static int pending_commands(const struct cluster_node *node)
 	size_t size;
 	char *text = file_load(path("%s/@metrics", node->mount), &size);
 	const char *at = text ? strstr(text, name) : NULL;
-	int count = at ? atoi(at + strlen(name)) : -1;
+	int count = at ? (int)strtol(at + strlen(name), NULL, 10) : -1;
 	free(text);
 	return count;
 }

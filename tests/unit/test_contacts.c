@@ -1,4 +1,5 @@
-/* Members exchange notes over links that a test cuts, and the leader hands over as it is advised. */
+/* Members exchange notes over links that a test cuts, and the leader hands over as it is
+ * advised. */
 #include "store/contacts.h"
 
 #include <setjmp.h>
