@@ -134,9 +134,23 @@ check: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
 	@TEST_SCALE=4 POWER_CUTS=60 tests/run.sh $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 
-check-long: deps
+check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
 	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
+
+# The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
+PREVIOUS_COMMIT := c9b2c27
+PREVIOUS_SOURCE := $(BUILD)/previous/source
+.PHONY: previous
+previous: $(BUILD)/previous/tallyfs
+$(BUILD)/previous/tallyfs: | deps
+	@if git cat-file -e $(PREVIOUS_COMMIT) 2>/dev/null; then \
+		echo "  MAKE $(@D)" && rm -rf $(@D) && mkdir -p $(PREVIOUS_SOURCE) && \
+		git archive $(PREVIOUS_COMMIT) | tar -x -C $(PREVIOUS_SOURCE) && \
+		$(MAKE) -s -j$$(nproc) -C $(PREVIOUS_SOURCE) BUILD=out CFLAGS="-O1 -w" SAN= all && \
+		mv $(PREVIOUS_SOURCE)/out/tallyctl $(PREVIOUS_SOURCE)/out/tallyfs $(@D) && \
+		rm -r $(PREVIOUS_SOURCE); \
+	else echo "this checkout lacks commit $(PREVIOUS_COMMIT): no rolling upgrade is tested"; fi
 
 # Longer still: the power is cut some thousand times.
 power: all $(POWER)

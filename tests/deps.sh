@@ -65,6 +65,7 @@ else
 	need_command nano nano
 	need_command rsync rsync
 	need_command setfacl acl
+	need_command getfattr attr
 	need_command logrotate logrotate
 	need_command sqlite3 sqlite3
 	need_command make make

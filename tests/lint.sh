@@ -4,7 +4,7 @@
 set -u
 cd "$(dirname "$0")/.." || exit 2
 sources=$(find base raft store fs cmd tests -name '*.[ch]' | sort)
-texts=$(find base raft store fs cmd tests docs system debian .ci Makefile README.md -type f 2>/dev/null | sort)
+texts=$(find base raft store fs cmd tests docs system debian .ci Makefile README.md -type f ! -name '*.gz' 2>/dev/null | sort)
 bad=0
 
 command -v clang-format >/dev/null || { echo "lint: clang-format is missing: make deps"; exit 2; }

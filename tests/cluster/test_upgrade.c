@@ -1,0 +1,144 @@
+/* Today's programs read a data directory and a snapshot of version 0.2.0, and write on.
+ *
+ * tests/fixtures/make.sh made both. It did the same work in two directories. In the data directory,
+ * "stored" is in the store, and "logged" is only in the log. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/intern.h"
+#include "tests/lib/run.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define FIXTURES "tests/fixtures/0.2.0"
+/* The fixtures grow older every day, so history is kept by count and not by age. */
+#define OPTIONS "allow_other,retain=1000,timeout=25s"
+#define AS(uid) "setpriv --reuid " #uid " --regid " #uid " --clear-groups "
+
+struct expectation {
+	const char *script;
+	const char *output;
+};
+
+/* Each script runs in both directories. $d is the name of the directory, and $r is the revision
+ * that created it. */
+static const struct expectation old_state[] = {
+	{"echo *", "after conf home large leased link linked site symlink\n"},
+	{"cat conf after leased home/own site/*", "two and threemovedaliveminesecond"},
+	{"cksum <large", "1111436518 600000\n"},
+	{"stat -c '%h %.9Y' link", "2 1000000000.500000000\n"},
+	{"test link -ef linked && cat link", "two names"},
+	{"readlink symlink", "conf\n"},
+	{"stat -c '%a %u %g' conf home home/own", "644 0 0\n2750 1234 5678\n640 1234 5678\n"},
+	{"getfattr --only-values -n user.colour link", "green"},
+	{"getfattr --only-values -n user.long link | cksum", "921393201 20000\n"},
+	{"getfacl -cn home | grep 4321", "user:4321:r-x\ndefault:user:4321:r--\n"},
+	{AS(4321) "cat home/own", "mine"},
+	{AS(4322) "cat home/own 2>&1 | grep -o denied", "denied\n"},
+	{"cat conf@-2 conf@-1", "onetwo"},
+	{"cksum <large@-1", "3325848770 600000\n"},
+	{"cat gone@$((r + 4)) before@$((r + 6))", "it was heremoved"},
+	{"cat site/@$((r + 23))/*", "firstdropped"},
+	{"ctl history $d/conf | cut -d' ' -f2,3", "put 3\nput 3\nput 13\n"},
+	{"ctl log $d/home/own | cut -d' ' -f3-5", "n1 1234 put\n"},
+	{"ctl log $d/after | cut -d' ' -f5", "rename\n"},
+};
+
+/* These scripts change what the old version stored. They run in this order. */
+static const struct expectation changes[] = {
+	{"printf ' and four' >>conf", ""},
+	{"printf again | dd of=large bs=5 seek=100 conv=notrunc status=none", ""},
+	{"setfattr -n user.colour -v red linked && rm linked", ""},
+	{AS(1234) "sh -c 'printf new >home/new'", ""},
+	{"ctl rollback $d/site $((r + 23)) >/dev/null", ""},
+};
+
+static const struct expectation new_state[] = {
+	{"cat conf conf@-3", "two and three and fourone"},
+	{"cksum <large", "1929937946 600000\n"},
+	{"stat -c %h link && getfattr --only-values -n user.colour link", "1\nred"},
+	{"getfattr --only-values -n user.long link | cksum", "921393201 20000\n"},
+	{AS(4321) "cat home/new", "new"},
+	{"cat site/*", "firstdropped"},
+};
+
+/* Runs a script that must succeed, and returns its output. */
+static const char *shell(const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "%s", script);
+	if (r.status != 0)
+		cluster_fail("status %d: %s: %s", r.status, r.err, script);
+	const char *output = intern(r.out);
+	run_done(&r);
+	return output;
+}
+
+/* Runs a script at the top of the mount. Its command `ctl` is tallyctl for this node. */
+static const char *on_node(const struct cluster *c, const char *script)
+{
+	const struct cluster_node *n = &c->nodes[0];
+	const char *program = path("program=$(realpath '%s')", tallyctl_binary());
+	const char *ctl = path("ctl() { \"$program\" --endpoints %s \"$@\"; }", n->data);
+	return shell(path("%s; %s; cd %s && %s", program, ctl, n->mount, script));
+}
+
+static void expect(const struct cluster *c, const struct expectation *list, size_t count)
+{
+	static const char *const places[] = {"d=stored r=2", "d=logged r=27"};
+	for (size_t i = 0; i < 2 * count; i++) {
+		const struct expectation *e = &list[i % count];
+		const char *script = path("%s && cd $d && %s", places[i / count], e->script);
+		const char *output = on_node(c, script);
+		if (strcmp(output, e->output) != 0)
+			cluster_fail("%s: printed \"%s\", not \"%s\"", script, output, e->output);
+	}
+}
+
+#define EXPECT(c, list) expect(c, list, sizeof(list) / sizeof((list)[0]))
+
+static void check_and_write_on(struct cluster *c)
+{
+	cluster_start(c);
+	EXPECT(c, old_state);
+	/* Version 0.2.0 printed this hash and this revision. */
+	const char *hash = on_node(c, "ctl endpoint hash | cut -d' ' -f2,3");
+	assert_string_equal(hash, "721a11b1f15ff304 51\n");
+
+	EXPECT(c, changes);
+	on_node(c, "ctl lease revoke 22639fa54c85ee32 && ! test -e stored/leased");
+	on_node(c, "test -e logged/leased");
+	on_node(c, "ctl lease revoke 83bbe053dde7cb27 && ! test -e logged/leased");
+	node_kill(c, 0);
+	cluster_start(c);
+	EXPECT(c, new_state);
+}
+
+static void old_data_directory_is_read(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	shell(path("tar -C %s -xzf " FIXTURES "/data.tar.gz", c->nodes[0].data));
+	check_and_write_on(c);
+}
+
+static void old_snapshot_is_restored(void **state)
+{
+	(void)state;
+	cluster_require();
+	struct cluster *c = cluster_new(1, OPTIONS);
+	const char *file = path("%s/snapshot", c->dir);
+	shell(path("gzip -dc " FIXTURES "/snapshot.gz >%s", file));
+	shell(path("'%s' snapshot restore %s %s", tallyctl_binary(), file, c->nodes[0].data));
+	check_and_write_on(c);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(old_data_directory_is_read, cluster_teardown),
+		cmocka_unit_test_teardown(old_snapshot_is_restored, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
