@@ -90,6 +90,18 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/l
 	@echo "  LD   $@"
 	@$(CC) $(SAN) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LIBS) -lcmocka
 
+# $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
+# includes the header. They are no library, because several fixtures define the same names.
+fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l '[/"]$1"' tests/unit/test_*.c)): \
+	$(2:%=$(BUILD)/tests/unit/fixtures/%.o)
+$(call fixture,lincheck_object.h,lincheck_object)
+$(call fixture,test_apply_store.h,apply_store)
+$(call fixture,test_compact.h,compact mvcc)
+$(call fixture,test_mvcc.h,mvcc)
+$(call fixture,test_raft_net.h,raft_net raft_net_view)
+$(call fixture,test_raft_net_members.h,raft_net_members raft_net raft_net_view)
+$(call fixture,wal_fixture.h,wal)
+
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"

@@ -24,51 +24,9 @@ struct view {
 	uint32_t count;
 };
 
-static inline void view_cut(struct view *v, uint64_t from)
-{
-	while (v->count > 0 && v->configs[v->count - 1].index >= from)
-		writer_free(&v->configs[--v->count].bytes);
-}
-
-static inline void view_add(struct view *v, uint64_t index, const void *bytes, size_t size)
-{
-	v->configs = realloc(v->configs, (v->count + 1) * sizeof(*v->configs));
-	assert_non_null(v->configs);
-	v->configs[v->count] = (struct view_config){.index = index};
-	writer_raw(&v->configs[v->count++].bytes, bytes, size);
-}
-
-static inline void view_begin(struct view *v, uint64_t index, const struct raft_members *m)
-{
-	struct writer w = {0};
-	raft_members_encode(&w, m);
-	view_cut(v, 0);
-	view_add(v, index, w.data, w.size);
-	writer_free(&w);
-}
-
-static inline void view_entry(struct view *v, const struct raft_entry *e)
-{
-	view_cut(v, e->index);
-	if (e->type == RAFT_ENTRY_CONFIG)
-		view_add(v, e->index, e->data, e->size);
-}
-
-static inline void view_check(const struct view *v, const struct raft *r)
-{
-	const struct writer *expected = &v->configs[v->count - 1].bytes;
-	struct writer found = {0};
-	raft_members_encode(&found, raft_members_now(r));
-	assert_int_equal(found.size, expected->size);
-	assert_memory_equal(found.data, expected->data, found.size);
-	writer_free(&found);
-}
-
-static inline void view_free(struct view *v)
-{
-	view_cut(v, 0);
-	free(v->configs);
-	*v = (struct view){0};
-}
+void view_begin(struct view *v, uint64_t index, const struct raft_members *m);
+void view_entry(struct view *v, const struct raft_entry *e);
+void view_check(const struct view *v, const struct raft *r);
+void view_free(struct view *v);
 
 #endif
