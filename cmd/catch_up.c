@@ -31,7 +31,7 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	int64_t now = clock_mono_ns(), moved_ns = now, word_ns = now + FIRST_WORD_NS;
 	uint64_t moved = 0;
 
-	for (store_progress(s, &p); !p.complete && now - moved_ns < patience_ns(s, &p); store_progress(s, &p)) {
+	for (store_progress(s, &p); (!p.complete || p.unchecked) && now - moved_ns < patience_ns(s, &p); store_progress(s, &p)) {
 		if (p.heard && now >= word_ns) {
 			fprintf(stderr, "tallyfs: %s\n", p.elects ? "waiting for the members to elect a leader" : p.health);
 			word_ns = now + WORDS_APART_NS;

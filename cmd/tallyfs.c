@@ -8,6 +8,7 @@
 #include "cmd/guard.h"
 #include "cmd/holder.h"
 #include "cmd/http.h"
+#include "cmd/immutable.h"
 #include "cmd/notify.h"
 #include "cmd/options.h"
 #include "cmd/rekey.h"
@@ -18,6 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +27,8 @@
 #include <unistd.h>
 
 #define WHY_SIZE (3 * PATH_MAX)
+/* The daemon sends itself this signal to stop, and to start again in the same process. */
+#define SIGNAL_AGAIN SIGUSR2
 
 static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
 			    "       tallyfs DATA -o nomount[,OPTION...]\n"
@@ -76,6 +80,9 @@ struct daemon {
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
+	atomic_bool went_back; /* The store has asked to be opened again. */
+	bool dead_mount;       /* The mount of the run before still covers the mount point. */
+	int below_fd;          /* This is the directory below the mount, or -1. */
 	char why[WHY_SIZE];
 };
 
@@ -188,6 +195,7 @@ static void block_signals(bool has_secret, sigset_t *ends)
 	sigemptyset(ends);
 	sigaddset(ends, SIGTERM);
 	sigaddset(ends, SIGINT);
+	sigaddset(ends, SIGNAL_AGAIN);
 	if (!has_secret && (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN))
 		sigaddset(ends, SIGHUP);
 	blocked = *ends;
@@ -203,6 +211,29 @@ static void ready(void *ctx)
 
 	d->readiness.serves = true;
 	daemonize_ready(&d->background);
+}
+
+static int clear_dead_mount(struct daemon *d, char *why, size_t why_size)
+{
+	char real[PATH_MAX];
+	bool dead = d->dead_mount;
+
+	d->dead_mount = false;
+	return dead ? mountpoint_check(d->mountpoint, real, why, why_size) : 0;
+}
+
+static int replace_mount(struct daemon *d, const struct fs_config *config)
+{
+	if (!d->dead_mount)
+		d->below_fd = open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
+	int error = clear_dead_mount(d, d->why, WHY_SIZE);
+
+	if (!error)
+		error = fs_mount(d->store, config, &d->fs, d->why, WHY_SIZE);
+	if (protected)
+		immutable_set(d->below_fd, false);
+	return error;
 }
 
 static int mount_it(struct daemon *d)
@@ -229,7 +260,7 @@ static int mount_it(struct daemon *d)
 
 	options_warn_ignored(o);
 	options_mount_words(o, d->mount_words);
-	int error = fs_mount(d->store, &config, &d->fs, d->why, WHY_SIZE);
+	int error = replace_mount(d, &config);
 	if (!error) {
 		d->device = fs_device(d->fs);
 		guard_watch(&d->guard, d->device);
@@ -270,13 +301,22 @@ static int start_reporting(struct daemon *d)
 	return error;
 }
 
+static void went_back(void *ctx)
+{
+	struct daemon *d = ctx;
+
+	d->went_back = true;
+	kill(getpid(), SIGNAL_AGAIN);
+}
+
 static int start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
 	const char *client = d->options.client[0] ? d->options.client : NULL;
 
 	config.data = d->data;
-	users_start();
+	config.went_back = went_back;
+	config.went_back_ctx = d;
 	int error = d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
 	config.secret = d->secret;
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
@@ -368,6 +408,53 @@ static void know_controls(const void *ctx)
 	}
 }
 
+/* If the signal is still pending, something else has ended the daemon, and that holds. */
+static bool starts_again(const struct daemon *d)
+{
+	sigset_t pending;
+
+	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_AGAIN);
+}
+
+/* Forgets all that start() and serve() have left, after stop(). */
+static void reset(struct daemon *d)
+{
+	d->secret = NULL;
+	d->store = NULL;
+	d->endpoint = NULL;
+	d->fs = NULL;
+	d->device = 0;
+	d->went_back = false;
+	memset(&d->rekey, 0, sizeof(d->rekey));
+	memset(&d->readiness, 0, sizeof(d->readiness));
+	memset(&d->notify, 0, sizeof(d->notify));
+	memset(&d->http, 0, sizeof(d->http));
+}
+
+static int run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
+{
+	for (;;) {
+		int error = start(d, ends);
+		if (!error)
+			error = serve(d, ends);
+		bool again = starts_again(d);
+		if (again && d->fs) {
+			fs_keep_mountpoint(d->fs);
+			d->dead_mount = true;
+		}
+		stop(d);
+		guard_end(&d->guard);
+		if (!again) {
+			clear_dead_mount(d, NULL, 0);
+			return error;
+		}
+		log_info("starting again");
+		reset(d);
+		if (!d->options.nomount)
+			guard_start(&d->guard, argc, argv);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	static struct daemon d;
@@ -400,11 +487,8 @@ int main(int argc, char **argv)
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO, !d.options.foreground);
 	descriptors_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
-	error = start(&d, &ends);
-	if (!error)
-		error = serve(&d, &ends);
-	stop(&d);
-	guard_end(&d.guard);
+	users_start();
+	error = run(&d, &ends, argc, argv);
 	if (error)
 		daemonize_failed(&d.background, d.why);
 	return error && error != -EINTR ? 1 : 0;

@@ -362,6 +362,11 @@ static void detach(struct fs *fs)
 		mountpoint_clear(fs->config.mountpoint);
 }
 
+void fs_keep_mountpoint(struct fs *fs)
+{
+	fs->keeps_mountpoint = true;
+}
+
 void fs_unmount(struct fs *fs)
 {
 	struct timespec until;
@@ -380,7 +385,10 @@ void fs_unmount(struct fs *fs)
 	}
 	lock_session_end(fs->lock_session, &until);
 	connection_close(fs);
-	detach(fs);
+	if (fs->keeps_mountpoint)
+		cut(fs);
+	else
+		detach(fs);
 	fs->mounted = false;
 }
 

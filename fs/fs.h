@@ -46,6 +46,9 @@ int fs_serve(struct fs *fs, const sigset_t *ends);
 /* Waits, at most the store's timeout= and a second, until what was under way is answered and what was closed is published; then unmounts (connection_close). What was
  * written to files that are still open, and never closed, is not published: it may be half of what was to be written. */
 void fs_unmount(struct fs *fs);
+/* Makes fs_unmount leave a dead mount behind, where calls fail with ENOTCONN. So nothing is written
+ * into the bare directory until mountpoint_check clears it. */
+void fs_keep_mountpoint(struct fs *fs);
 /* After store_stop, which ends what was still under way, and before store_close. */
 void fs_free(struct fs *fs);
 

@@ -63,6 +63,7 @@ struct fs {
 	struct fuse_session *session;
 	dev_t device; /* of the mount; 0: not known */
 	bool mounted;
+	bool keeps_mountpoint; /* fs_keep_mountpoint was called. */
 	atomic_bool ready_told;
 	atomic_bool answered;       /* INIT, the kernel's first request ... */
 	int init_error;             /* ... and how */

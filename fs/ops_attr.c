@@ -73,7 +73,8 @@ static void getattr_file(struct request *rq, int error)
 static void getattr_dir(struct request *rq)
 {
 	struct stat st;
-	int error = store_readable(rq->fs->store);
+	/* The way to @status, which tells why the store can't be read, leads through the root. */
+	int error = rq->inode == &rq->fs->inodes.root ? 0 : store_readable(rq->fs->store);
 
 	if (!error)
 		error = stat_dir(rq, &st);

@@ -92,8 +92,12 @@ struct peer_net {
 	uint64_t seq; /* of the last frame sent */
 	uint8_t upgrades;
 	const struct secret *secret;
-	int socket;   /* PULL */
-	int epoll_fd; /* the PULL's receive fd, and the send fd of each link that has a backlog */
+	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+	void *ctx;
+	char listen[PEER_ADDRESS_BYTES];
+	char address[PEER_ADDRESS_BYTES]; /* peer_net_address */
+	int socket;                       /* PULL */
+	int epoll_fd;                     /* the PULL's receive fd, and the send fd of each link that has a backlog */
 	struct visitors visitors;
 	struct link *links;
 	uint32_t links_count;
@@ -230,6 +234,7 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	if (l->connection >= 0)
 		nn_shutdown(l->socket, l->connection);
 	l->connection = nn_connect(l->socket, url);
+	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
 /* TCP doubles its patience each time, so after a long silence of the network it may try again only a minute after all is well: a link that is sent to
@@ -311,6 +316,9 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	n->self = config->self;
 	n->epoch = config->epoch;
 	n->secret = config->secret;
+	n->accepts = config->accepts;
+	n->ctx = config->ctx;
+	snprintf(n->listen, sizeof(n->listen), "%s", config->listen);
 	n->socket = n->epoll_fd = -1;
 	int rc = open_all(n, config, why, why_size);
 	if (rc != 0) {
@@ -538,7 +546,9 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 {
 	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
 
-	if (n->secret)
+	if (n->accepts && !n->accepts(n->ctx, head->from, head->epoch, head->upgrades))
+		verdict = PEER_WINDOW_OLD_EPOCH;
+	else if (n->secret)
 		verdict = peer_window_take(&l->window, head->epoch, head->seq);
 	else if (head->epoch < l->window.epoch)
 		verdict = PEER_WINDOW_OLD_EPOCH;
@@ -619,6 +629,11 @@ const char *peer_net_unresolved(const struct peer_net *n)
 		if (n->links[i].id != 0 && n->links[i].unresolved)
 			return n->links[i].address;
 	return NULL;
+}
+
+const char *peer_net_address(const struct peer_net *n)
+{
+	return n->address;
 }
 
 void peer_net_stats(const struct peer_net *n, struct peer_stats *out)

@@ -51,6 +51,11 @@ struct peer_config {
 	const struct peer_member *members; /* the others, or all: `self` is skipped. Borrowed for the call */
 	uint32_t members_count;
 	const struct secret *secret; /* NULL: no seal, and loopback addresses only. Borrowed until close */
+	/* Decides whether a frame of this boot of a member is taken. It is asked before the
+	 * frame can make an earlier boot stale. Frames that are taken from anybody pass
+	 * unasked. With NULL, all frames pass. */
+	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+	void *ctx;
 };
 
 struct peer_frame {
@@ -69,7 +74,7 @@ struct peer_stats {
 	uint64_t dropped;   /* no connection, or its queue was full */
 	uint64_t foreign;   /* of another cluster or for another node, or from no member; a node that has no cluster yet counts none */
 	uint64_t malformed; /* unknown format or failed CRC */
-	uint64_t stale;     /* of an older boot of its sender */
+	uint64_t stale;     /* of an older boot of its sender, or of one that is not accepted */
 	uint64_t unsealed;  /* not sealed though this node has a secret, or sealed though it has none */
 	uint64_t forged;    /* whose seal does not open: another secret, or altered on the way */
 	uint64_t replayed;  /* sealed rightly, and seen before */
@@ -103,6 +108,9 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out);
 void peer_frame_done(struct peer_frame *f);
 /* The address of a member whose host name could not be looked up when it was last tried; NULL: there is none. Valid until the links change. */
 const char *peer_net_unresolved(const struct peer_net *n);
+/* Returns HOST:PORT at which others can reach this process. If it listens on all addresses, HOST is
+ * the one from which it connects to members. Valid until the next call on `n`. */
+const char *peer_net_address(const struct peer_net *n);
 /* Any thread. */
 void peer_net_stats(const struct peer_net *n, struct peer_stats *out);
 

@@ -8,6 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #define HOST_BYTES 256
 
@@ -69,4 +71,26 @@ int peer_address_url(const char *address, char url[PEER_URL_BYTES])
 	freeaddrinfo(found);
 	snprintf(url, PEER_URL_BYTES, "tcp://%s:%u", numeric, port);
 	return 0;
+}
+
+void peer_address_toward(const char *listen, const char *url, char *out, size_t size)
+{
+	char host[HOST_BYTES];
+	uint16_t port, other_port;
+	struct sockaddr_in in = {.sin_family = AF_INET};
+	socklen_t in_size = sizeof(in);
+
+	snprintf(out, size, "%s", listen);
+	if (!split(listen, host, &port) || (strcmp(host, "*") != 0 && strcmp(host, "0.0.0.0") != 0))
+		return;
+	if (!split(url + strlen("tcp://"), host, &other_port) || inet_pton(AF_INET, host, &in.sin_addr) != 1)
+		return;
+	in.sin_port = htons(other_port);
+	/* Connecting a datagram socket only makes the kernel choose a source address. */
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return;
+	if (connect(fd, (struct sockaddr *)&in, sizeof(in)) == 0 && getsockname(fd, (struct sockaddr *)&in, &in_size) == 0)
+		snprintf(out, size, "%s:%u", inet_ntop(AF_INET, &in.sin_addr, host, sizeof(host)), port);
+	close(fd);
 }

@@ -44,20 +44,31 @@ static int open_disk(struct wal *w, const char *dir, struct wal_why why)
 	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: %s", dir, strerror(-rc));
 }
 
-/* Counts this boot: in a new log's first segment, else in a frame of its own, which also makes all that was found durable. */
-static int count_boot(struct wal *w, struct wal_why why)
+uint64_t wal_epoch_count(uint64_t epoch)
 {
+	return epoch >> 32 ? epoch >> 32 : epoch;
+}
+
+bool wal_epoch_conflicts(uint64_t epoch, uint64_t other)
+{
+	return other != epoch && wal_epoch_count(other) >= wal_epoch_count(epoch);
+}
+
+/* Counts this boot: in a new log's first segment, else in a frame of its own, which also makes all that was found durable. */
+static int count_boot(struct wal *w, uint32_t random, struct wal_why why)
+{
+	uint64_t epoch = random ? (wal_epoch_count(w->epoch) + 1) << 32 | random : w->epoch + 1;
 	size_t done = 0;
 	int rc;
 
 	if (w->segments_count == 0) {
-		w->epoch = 1;
+		w->epoch = epoch;
 		w->seq = 1;
 		wal_index_reset(&w->index, 1);
 		rc = wal_begin_segment(w, 0);
 	} else {
 		writer_clear(&w->scratch);
-		wal_record_epoch(&w->scratch, w->epoch + 1);
+		wal_record_epoch(&w->scratch, epoch);
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
 	}
 	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
@@ -104,7 +115,7 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 	if (rc == 0)
 		rc = settle_found(w, why);
 	if (rc == 0)
-		rc = count_boot(w, why);
+		rc = count_boot(w, config->boot_random, why);
 	if (rc != 0) {
 		wal_close(w);
 		return rc;

@@ -28,6 +28,7 @@ struct wal_config {
 	uint64_t node_id;
 	uint32_t segment_bytes; /* 0: WAL_SEGMENT_BYTES. A frame may be larger: it then gets a segment of its own size */
 	bool salvage;           /* what comes from a damage on is removed, and the log opens. Only for a node that then gets another id */
+	uint32_t boot_random;   /* The epoch includes this. With 0, the epoch rises by 1. */
 };
 
 /* Opens or creates the log, checks all of it, cuts a torn tail. On failure: a negative errno (-EBADMSG for damage) and one line in
@@ -40,8 +41,14 @@ int wal_exists(const char *dir);
 void wal_close(struct wal *w);
 
 struct raft_hard_state wal_hard_state(const struct wal *w);
-/* The boot count: 1 on the first open, one more on each later one; durable before wal_open returns. */
+/* Names this boot. It rises with each open, and is durable before wal_open returns. Its high half
+ * counts the opens and its low half is boot_random, so two copies of a log get different epochs.
+ * An epoch below 2^32 is a plain count, as version 0.2.0 wrote it. */
 uint64_t wal_epoch(const struct wal *w);
+/* Returns the count of opens that an epoch contains. */
+uint64_t wal_epoch_count(uint64_t epoch);
+/* Returns true if `other` is neither `epoch` nor can be an earlier boot of the same log. */
+bool wal_epoch_conflicts(uint64_t epoch, uint64_t other);
 uint64_t wal_first(const struct wal *w);     /* first entry held; wal_last + 1 when it holds none */
 uint64_t wal_last(const struct wal *w);      /* 0 when it never had one */
 uint64_t wal_base_term(const struct wal *w); /* term of entry wal_first - 1 */

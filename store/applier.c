@@ -28,6 +28,31 @@ struct applier {
 	bool stopped; /* the disk failed */
 };
 
+/* A process that goes on from a snapshot of its memory gives out sequences a second time. The time
+ * on its clock tells the two commands apart. */
+static bool is_other_command(const struct store_op *op, const struct apply_outcome *outcome)
+{
+	struct command c;
+	if (outcome->type == 0 || outcome->stopped || command_decode((struct span){op->bytes.data, op->bytes.size}, &c) < 0)
+		return false;
+	command_done(&c);
+	return c.clock_ns != outcome->clock_ns;
+}
+
+/* Reports a command of this node that no earlier boot and no caller can have issued. `op` waits for
+ * the command's sequence, or is NULL. */
+static void check_own_command(struct applier *a, const struct store_op *op, struct apply_outcome *outcome)
+{
+	const struct command_id *id = &outcome->id;
+	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
+		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+	} else if (op ? is_other_command(op, outcome) : id->epoch == a->epoch && !pending_has_issued(a->pending, id->sequence)) {
+		writer_free(&outcome->result.reply);
+		outcome->result = (struct command_result){.error = -EIO};
+		a->events.went_back(a->events.ctx, BOOTS_REWOUND);
+	}
+}
+
 static void apply_one(struct applier *a, const struct raft_entry *e)
 {
 	struct apply_outcome outcome = {0};
@@ -44,6 +69,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	}
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
 	struct store_op *op = own ? pending_take_write(a->pending, outcome.id.sequence) : NULL;
+	if (outcome.id.origin == a->self)
+		check_own_command(a, op, &outcome);
 	if (!op) {
 		writer_free(&outcome.result.reply);
 		return;
@@ -69,7 +96,10 @@ static void replace(struct applier *a, struct mvcc *with)
 		a->stopped = true;
 		a->events.stopped(a->events.ctx, error);
 	}
-	if (!a->stopped)
+	/* Only a later epoch has seen this sequence. Its session would ignore all own commands. */
+	if (!a->stopped && was_applied(a, UINT64_MAX))
+		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
+	else if (!a->stopped)
 		pending_finish(pending_take_passed(a->pending, was_applied, a));
 	a->events.replaced(a->events.ctx);
 }

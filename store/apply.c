@@ -292,6 +292,7 @@ static void fill(const struct step *s, struct apply_outcome *out)
 	struct plan *p = &s->a->plan;
 	out->fresh = s->fresh;
 	out->id = s->c->id;
+	out->clock_ns = s->c->clock_ns;
 	out->type = s->c->type;
 	out->result.error = s->error;
 	if (!s->fresh || s->error < 0)

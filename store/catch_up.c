@@ -69,6 +69,7 @@ void store_progress(struct store *s, struct store_progress *out)
 	if (atomic_load(&s->takes_part))
 		snapshots_taken(s->snapshots, &taken, &total);
 	*out = (struct store_progress){.complete = store_complete(s), .joins = s->joins, .heard = net.received > 0};
+	out->unchecked = atomic_load(&s->boot_unchecked) && atomic_load(&s->boot_verdict) != BOOTS_CLONE;
 	memcpy(out->health, status.health, sizeof(out->health));
 	pthread_mutex_lock(&s->status_mutex);
 	out->begins = s->shown.begins;

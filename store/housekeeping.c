@@ -136,5 +136,5 @@ void housekeeping_hashes(struct store *s)
 
 int store_readable(struct store *s)
 {
-	return atomic_load(&s->diverged) != 0 ? -EIO : 0;
+	return atomic_load(&s->diverged) != 0 || atomic_load(&s->boot_verdict) != BOOTS_OK ? -EIO : 0;
 }

@@ -49,6 +49,11 @@ static void on_apply_stopped(void *ctx, int error)
 	loop_wake(s);
 }
 
+static void on_went_back(void *ctx, enum boots_verdict verdict)
+{
+	loop_boots_refuse(ctx, verdict, "the log of the cluster");
+}
+
 static void on_applied(void *ctx)
 {
 	struct store *s = ctx;
@@ -67,8 +72,12 @@ static void on_replaced(void *ctx)
 
 struct applier_events loop_applier_events(struct store *s)
 {
-	return (struct applier_events){
-		.ctx = s, .stopped = on_apply_stopped, .applied = on_applied, .replaced = on_replaced, .durations = &s->counts.applies};
+	return (struct applier_events){.ctx = s,
+				       .stopped = on_apply_stopped,
+				       .went_back = on_went_back,
+				       .applied = on_applied,
+				       .replaced = on_replaced,
+				       .durations = &s->counts.applies};
 }
 
 static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count)
@@ -175,10 +184,23 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
 }
 
+/* The handshake may end with this hello, and the next frame must count then. */
+static bool take_hello(struct store *s, const struct peer_frame *frame)
+{
+	if (frame->kind != PEER_JOIN || !s->boots || !boots_take(s->boots, frame->payload, clock_mono_ns()))
+		return false;
+	loop_boots_run(s, clock_mono_ns());
+	return true;
+}
+
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
 	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1; i++) {
+		if (take_hello(s, &frame)) {
+			peer_frame_done(&frame);
+			continue;
+		}
 		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
 			upgrade_frame(s, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
@@ -273,6 +295,8 @@ static void wait_for_work(struct store *s)
 		due_ns = expiry_deadline_ns(s);
 	if (s->replica && s->net && s->contacts_due_ns < due_ns)
 		due_ns = s->contacts_due_ns;
+	if (s->boots && atomic_load(&s->boot_verdict) == BOOTS_OK && boots_deadline_ns(s->boots) < due_ns)
+		due_ns = boots_deadline_ns(s->boots);
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
 	if (s->gather.due_ns != 0 && s->gather.due_ns < due_ns)
@@ -382,6 +406,7 @@ static void watch_disk(struct store *s)
 
 static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 {
+	loop_boots_run(s, now_ns);
 	take_events(s, t);
 	loop_take_snapshots(s);
 	timekeeping_run(s, now_ns);
@@ -453,6 +478,7 @@ void loop_make_replica(struct store *s)
 		.members_committed = port_members_committed,
 		.apply_is_full = port_apply_is_full,
 		.date = timekeeping_date,
+		.passes = loop_boots_passes,
 	};
 	s->replica = replica_new(s->raft, s->pending, &ports);
 	reach_restart(&s->reach);

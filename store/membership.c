@@ -14,6 +14,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt, const struct membership_ports *ports)
 {
@@ -202,4 +203,13 @@ bool membership_begins(const struct membership *m)
 bool membership_is_removed(const struct membership *m)
 {
 	return m->removed;
+}
+
+bool membership_is_replaced(const struct membership *m)
+{
+	if (!m->removed)
+		return false;
+	const struct member *self = members_find(&m->now, m->identity->id);
+	const struct member *heir = members_named(&m->book, m->identity->name);
+	return self && heir && heir->id != self->id && heir->added == self->added && strcmp(heir->who.address, self->who.address) == 0;
 }

@@ -64,6 +64,8 @@ bool membership_is_committed(const struct membership *m);
 bool membership_begins(const struct membership *m);
 /* It was removed: it must not ask for votes. */
 bool membership_is_removed(const struct membership *m);
+/* It was removed, and a later identity of its name has its place and its address. */
+bool membership_is_replaced(const struct membership *m);
 /* A member has a cluster of its own: this one, or one that it leads. */
 bool membership_is_torn(const struct membership *m);
 /* One line if there is anything that keeps this node from taking part, or that its cluster suffers from; else an empty one. */

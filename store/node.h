@@ -7,6 +7,7 @@
 
 #include "raft/wal.h"
 #include "store/apply.h"
+#include "store/boots.h"
 #include "store/clocks.h"
 #include "store/contacts.h"
 #include "store/divergence.h"
@@ -37,6 +38,8 @@ struct applier_events {
 	void (*replaced)(void *ctx);
 	/* On the apply thread, once: this node's disk failed, nothing is applied any more. */
 	void (*stopped)(void *ctx, int error);
+	/* On the apply thread: this boot can't explain a command of this node in the log. */
+	void (*went_back)(void *ctx, enum boots_verdict verdict);
 	/* On the apply thread, after a batch. */
 	void (*applied)(void *ctx);
 	struct histogram *durations; /* of each entry, but for what those who waited for it do */
@@ -163,6 +166,11 @@ struct store {
 	} offers[STORE_MEMBERS_MAX];
 	int64_t offer_ns;        /* when this node sends its next one */
 	_Atomic uint32_t format; /* store_format */
+
+	/* loop_boots.c; the loop's own, but for the atomics */
+	struct boots *boots;        /* NULL without a network or an identity */
+	atomic_int boot_verdict;    /* enum boots_verdict */
+	atomic_bool boot_unchecked; /* struct store_progress */
 
 	/* standing.c; the loop's own */
 	uint64_t frames_forged; /* counted so far */
@@ -396,6 +404,22 @@ bool catch_up_describe(struct store *s, const struct raft_status *raft, char *ou
 
 /* The loop calls this in each turn, and by s->contacts_due_ns at the latest. */
 void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns);
+
+/* --- loop_boots.c: nodes that went back to a snapshot, and clones --- */
+
+/* Called once raft is open. */
+void loop_boots_open(struct store *s);
+/* Called in each turn of the loop, after the frames. */
+void loop_boots_run(struct store *s, int64_t now_ns);
+/* The callback `accepts` of the network, and the port `passes` of the replica. */
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
+bool loop_boots_passes(void *ctx, const struct raft_message *m);
+/* This node takes no more part. `witness` names the source of the verdict. Any thread. */
+void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness);
+/* Writes one line and returns true if this node was refused. Any thread. */
+bool loop_boots_health(struct store *s, char *out, size_t size);
+/* Sets the data aside if the node went back. Log and store are closed, and DATA is still locked. */
+void loop_boots_close(struct store *s);
 
 /* --- loop_snapshots.c --- */
 

@@ -498,6 +498,14 @@ struct store_op *pending_take_write(struct pending *p, uint64_t sequence)
 	return op;
 }
 
+bool pending_has_issued(struct pending *p, uint64_t sequence)
+{
+	pthread_mutex_lock(&p->mutex);
+	bool issued = sequence < p->next_sequence;
+	pthread_mutex_unlock(&p->mutex);
+	return issued;
+}
+
 static bool is_part(const struct store_op *op)
 {
 	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;

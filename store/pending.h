@@ -68,6 +68,8 @@ struct store_op *pending_take_reads(struct pending *p, uint64_t applied);
 /* Reads that may go on without a quorum, now that there is none: unconfirmed. */
 struct store_op *pending_take_lenient(struct pending *p);
 struct store_op *pending_take_write(struct pending *p, uint64_t sequence);
+/* Has this boot given out the sequence? */
+bool pending_has_issued(struct pending *p, uint64_t sequence);
 /* Writes that a snapshot says were applied, if applied(ctx, sequence): what came of them is not known, so they end with -ETIMEDOUT; but parts of a write
  * in stages, which can only have been stored, with 0. */
 struct store_op *pending_take_passed(struct pending *p, bool (*applied)(void *ctx, uint64_t sequence), void *ctx);

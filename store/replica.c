@@ -80,6 +80,11 @@ static void take_forwarded(struct replica *r, struct span payload)
 	forward_each(payload, status.term, r->now_ns, replica_propose, r);
 }
 
+static bool passes(const struct replica *r, const struct raft_message *m)
+{
+	return !r->ports.passes || r->ports.passes(r->ports.ctx, m);
+}
+
 void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span payload)
 {
 	struct raft_message m;
@@ -92,7 +97,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 			take_forwarded(r, payload);
 		return;
 	}
-	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 || m.from != from)
+	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 || m.from != from || !passes(r, &m))
 		return;
 	if (m.term >= r->term)
 		forward_clock_note(&r->leader_clock, &m, r->now_ns);
@@ -103,7 +108,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 
 static bool is_unwanted(const struct replica *r, const struct raft_message *m)
 {
-	return r->quiet && (m->type == RAFT_PREVOTE || m->type == RAFT_VOTE);
+	return (r->quiet && (m->type == RAFT_PREVOTE || m->type == RAFT_VOTE)) || !passes(r, m);
 }
 
 /* A promise of durability waits for the save that it is about; saves become durable in order. What is too many is lost, as in the network. */

@@ -43,6 +43,8 @@ struct replica_ports {
 	bool (*apply_is_full)(void *ctx);
 	/* This node proposes the command as the leader: writes the time into it (command_stamp_time). False: it is no command, or the time is not known yet. */
 	bool (*date)(void *ctx, struct span command);
+	/* Sees each message that arrives or leaves. False drops the message. NULL: all pass. */
+	bool (*passes)(void *ctx, const struct raft_message *m);
 };
 
 /* `raft` and `pending` become the replica's to use; the caller frees both after the replica. */

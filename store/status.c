@@ -70,6 +70,8 @@ static void describe_health(struct store *s, const struct raft_status *raft, con
 {
 	int error = atomic_load(&s->disk_error);
 	uint64_t diverged = atomic_load(&s->diverged);
+	if (loop_boots_health(s, out->health, sizeof(out->health)))
+		return;
 	if (diverged != 0)
 		snprintf(out->health, sizeof(out->health),
 			 "diverged at index %" PRIu64 ": this node holds something else than the majority; it takes no more part",

@@ -18,7 +18,7 @@
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
 #define INFLIGHT_APPENDS_MAX 64
 #define PACE_MS 5
-#define EPOCH_SHIFT 40 /* read tickets: the boot epoch above, a count below */
+#define EPOCH_SHIFT 40 /* read tickets: the count of boots above, a count below */
 #define HAND_OVER_NS 1000000000
 
 static const char *keep_string(struct store *s, int slot, const char *text)
@@ -40,6 +40,7 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
 	struct wal_config config = {.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
+	config.boot_random = (uint32_t)identity_draw() | 1;
 	struct statvfs disk;
 	if (statvfs(s->config.data, &disk) == 0)
 		config.segment_bytes = room_segment_bytes(disk.f_blocks * disk.f_frsize);
@@ -104,7 +105,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 		.abandon_ms = (uint64_t)(s->config.timeout_ns / 1000000),
 		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
 		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
-		.ticket_base = s->epoch << EPOCH_SHIFT,
+		.ticket_base = wal_epoch_count(s->epoch) << EPOCH_SHIFT,
 		.hard = wal_hard_state(s->wal),
 		.log_first = wal_first(s->wal),
 		.log_base_term = wal_base_term(s->wal),
@@ -136,7 +137,9 @@ static int open_net(struct store *s, char *why, size_t why_size)
 				     .self = me->id ? me->id : me->incarnation,
 				     .epoch = s->epoch,
 				     .listen = s->config.listen ? s->config.listen : me->address,
-				     .secret = s->config.secret};
+				     .secret = s->config.secret,
+				     .accepts = loop_boots_accepts,
+				     .ctx = s};
 	return peer_net_open(&config, &s->net, why, why_size);
 }
 
@@ -196,6 +199,7 @@ int store_take_part(struct store *s, char *why, size_t why_size)
 	s->snapshots = snapshots_start(&(struct snapshots_config){
 		.mvcc = s->mvcc, .data = s->config.data, .cluster_id = s->identity.cluster_id, .epoch = s->epoch, .ctx = s, .wake = wake});
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch, &applier_events);
+	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->takes_part, true);
 	folders_drop_aside(s->config.data); /* another member leads, and has all of it */
@@ -244,6 +248,7 @@ static void teardown(struct store *s)
 		mvcc_close(s->mvcc);
 	wal_close(s->wal);
 	pending_free(s->pending);
+	loop_boots_close(s);
 	identity_close(&s->identity);
 	if (s->wake_fd >= 0)
 		close(s->wake_fd);

@@ -40,6 +40,11 @@ struct store_config {
 	bool serial;                 /* for the status only: the mount reads without store_read */
 	bool leased;                 /* this node holds a lease, under which store_read needs no other node */
 	bool degraded_serial;        /* store_read goes on without a quorum */
+	/* The node has found that its data is older than it was, and takes no more part. The caller
+	 * closes the store, which sets the data aside, and opens it again. Called once, on a
+	 * thread of the store; it must not wait. NULL is fine. */
+	void (*went_back)(void *ctx);
+	void *went_back_ctx;
 };
 
 struct store;
@@ -155,6 +160,7 @@ bool store_complete(struct store *s);
 struct store_progress {
 	bool complete;  /* store_complete */
 	bool begins;    /* it is new, and has heard of no cluster that runs */
+	bool unchecked; /* The other members have not yet confirmed that its data is its latest. */
 	bool joins;     /* it is a member of one, and had nothing of it when it was opened */
 	bool heard;     /* another node has answered */
 	bool elects;    /* it takes part and knows no leader; never with `joins` */

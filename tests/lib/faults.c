@@ -42,6 +42,8 @@ const char *fault_name(enum fault_kind kind)
 		[FAULT_KILL_ALL] = "all nodes are killed",
 		[FAULT_TWO_LOST] = "a follower is cut off, the leader is killed",
 		[FAULT_DISK_LOST] = "a follower loses its disk",
+		[FAULT_FOLLOWER_ROLLED_BACK] = "a follower is rolled back",
+		[FAULT_LEADER_ROLLED_BACK] = "the leader is rolled back",
 		[FAULT_DISK_FULL] = "a disk is full",
 		[FAULT_DISKS_FULL] = "all disks are full but one",
 		[FAULT_WRONG_CLOCK] = "a clock is wrong",
@@ -145,6 +147,23 @@ static void empty_disk(struct cluster *c, int node)
 	run_done(&r);
 }
 
+static bool is_rollback(enum fault_kind kind)
+{
+	return kind == FAULT_FOLLOWER_ROLLED_BACK || kind == FAULT_LEADER_ROLLED_BACK;
+}
+
+/* The shell stops the node: a program that starts while it is stopped would wait for its mount. */
+static void take_snapshot(const struct cluster_node *n)
+{
+	struct run_result r;
+	run_shell(&r,
+		  "kill -STOP %d; while grep -L '^State:.[TZ]' /proc/%d/task/*/status | grep -q .; do :; done; "
+		  "cp -a --sparse=always -T %s %s.snapshot; copied=$?; kill -CONT %d; exit $copied",
+		  n->pid, n->pid, n->data, n->data, n->pid);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+}
+
 static bool is_filled(const struct fault *f, int node)
 {
 	return f->kind == FAULT_DISK_FULL ? node == f->victim : f->kind == FAULT_DISKS_FULL && node != f->victim;
@@ -227,11 +246,13 @@ static int choose(struct cluster *c, enum fault_kind kind, uint32_t random)
 	case FAULT_LEADER_MUTE:
 	case FAULT_STOP_LEADER:
 	case FAULT_KILL_LEADER:
+	case FAULT_LEADER_ROLLED_BACK:
 	case FAULT_TWO_LOST:
 		return leader;
 	case FAULT_CUT_FOLLOWER:
 	case FAULT_STOP_FOLLOWER:
 	case FAULT_KILL_FOLLOWER:
+	case FAULT_FOLLOWER_ROLLED_BACK:
 	case FAULT_DISK_LOST:
 		return (leader + 1 + (int)(random % (uint32_t)(c->count - 1))) % c->count;
 	case FAULT_LINK_DOWN:
@@ -286,6 +307,10 @@ static void happen(struct cluster *c, const struct fault *f)
 		node_kill(c, f->victim);
 		empty_disk(c, f->victim);
 		break;
+	case FAULT_FOLLOWER_ROLLED_BACK:
+	case FAULT_LEADER_ROLLED_BACK:
+		take_snapshot(&c->nodes[f->victim]);
+		break;
 	case FAULT_DISK_FULL:
 	case FAULT_DISKS_FULL:
 		fill_until_they_say_so(c, f);
@@ -308,6 +333,9 @@ struct fault fault_begin(struct cluster *c, enum fault_kind kind, uint32_t rando
 	} else if (kind == FAULT_DISK_FULL || kind == FAULT_DISKS_FULL) {
 		f.fills_log = random >> 8 & 1;
 		snprintf(more, sizeof(more), "%s", f.fills_log ? ", logs too" : "");
+	} else if (is_rollback(kind)) {
+		f.reboots = random >> 8 & 1;
+		snprintf(more, sizeof(more), "%s", f.reboots ? " over a boot" : "");
 	}
 	int size = snprintf(f.what, sizeof(f.what), "%s%s", fault_name(kind), more);
 	if (f.victim >= 0)
@@ -323,6 +351,20 @@ static void restart(struct cluster *c, int node, struct mixed_load *load)
 	node_spawn(c, node);
 }
 
+static void roll_back(struct cluster *c, const struct fault *f, struct mixed_load *load)
+{
+	const char *data = c->nodes[f->victim].data, *snapshot = path("%s.snapshot", data);
+	if (f->reboots) {
+		node_kill(c, f->victim);
+		restart(c, f->victim, load);
+		node_wait(c, f->victim);
+	}
+	node_kill(c, f->victim);
+	empty_disk(c, f->victim);
+	dir_copy(snapshot, data);
+	dir_remove(snapshot);
+}
+
 void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *load)
 {
 	/* First of all: a program that is started from here closes what our threads have open on the mounts, and would wait for a node that is stopped. */
@@ -330,6 +372,8 @@ void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *loa
 		if (c->nodes[i].stopped)
 			node_continue(c, i);
 	netns_heal();
+	if (is_rollback(f->kind))
+		roll_back(c, f, load);
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].pid == 0)
 			restart(c, i, load);

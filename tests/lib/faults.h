@@ -17,8 +17,10 @@ enum fault_kind {
 	FAULT_KILL_FOLLOWER, /* SIGKILL, started again when healed */
 	FAULT_KILL_LEADER,
 	FAULT_KILL_ALL,
-	FAULT_TWO_LOST,    /* of five: a follower is cut off and the leader killed */
-	FAULT_DISK_LOST,   /* a follower is killed and comes back with nothing */
+	FAULT_TWO_LOST,             /* of five: a follower is cut off and the leader killed */
+	FAULT_DISK_LOST,            /* a follower is killed and comes back with nothing */
+	FAULT_FOLLOWER_ROLLED_BACK, /* When healed, it starts from a snapshot of its disk. */
+	FAULT_LEADER_ROLLED_BACK,
 	FAULT_DISK_FULL,   /* of one node: it says so, and goes on by itself when there is room */
 	FAULT_DISKS_FULL,  /* of all nodes but one */
 	FAULT_WRONG_CLOCK, /* the wall clock of one node jumps by a minute to a month, ahead or behind, and back */
@@ -41,6 +43,7 @@ struct fault {
 	int victim;     /* -1: all */
 	long ahead_s;   /* FAULT_WRONG_CLOCK */
 	bool fills_log; /* full disks: what the log has set aside is used up as well */
+	bool reboots;   /* The node starts once more between its snapshot and the rollback. */
 	char what[96];  /* in words */
 };
 

@@ -1,5 +1,6 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "store/member_request.h"
 #include "store/membership.h"
@@ -76,7 +77,7 @@ void admin_look(void)
 
 bool admin_may_lose(const struct machine *m)
 {
-	if (mode != ADMIN_WIPES || machines_count < 3 || m->rejoins)
+	if (mode != ADMIN_WIPES || machines_count < 3 || m->rejoins || copies_need_calm())
 		return false;
 	for (uint32_t i = 0; i < machines_count; i++)
 		if (machines[i].damaged || machines[i].lost || machines[i].rejoins)

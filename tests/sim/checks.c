@@ -37,7 +37,7 @@ struct view *checks_view_of_id(uint64_t id)
 
 void checks_become(const struct machine *m, uint64_t id)
 {
-	struct view *v = checks_view_of_id(id);
+	struct view *v = checks_view(m)->id == id ? checks_view(m) : checks_view_of_id(id);
 	if (!v) {
 		if (checks.views_count == VIEWS_MAX)
 			abort();
@@ -185,6 +185,19 @@ void checks_machine_died(struct machine *m)
 	struct view *v = checks_view(m);
 	v->role = RAFT_FOLLOWER;
 	v->audited = 0;
+}
+
+void checks_copy(struct machine *to, const struct machine *from)
+{
+	const struct view *was = checks_view(from);
+	size_t bytes = was->terms_capacity * sizeof(*was->terms);
+	if (checks.views_count == VIEWS_MAX)
+		abort();
+	struct view *v = checks.views[checks.views_count++] = world_alloc(sizeof(*v));
+	*v = *was;
+	v->terms = bytes > 0 ? memcpy(world_alloc(bytes), was->terms, bytes) : NULL;
+	v->role = RAFT_FOLLOWER;
+	checks.of_machine[to->number - 1] = v;
 }
 
 void checks_forget(struct machine *m)

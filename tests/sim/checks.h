@@ -10,6 +10,8 @@ void checks_begin(void);
 void checks_machine_died(struct machine *m);
 /* Its disk is new. */
 void checks_forget(struct machine *m);
+/* The disk of `to` is a copy of the disk of `from`, and has made the same promises. */
+void checks_copy(struct machine *to, const struct machine *from);
 /* Every machine that runs begins to read all of its store. */
 void checks_audit(void);
 /* Was an entry committed while they read? Then the results can't be compared. */

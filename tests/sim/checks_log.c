@@ -69,10 +69,15 @@ static void note_saved(const struct machine *m, const struct raft *r, const stru
 
 /* --- committed <= durable on a quorum; the same everywhere --- */
 
+/* A member that was rolled back has several views. What it held in any of them counts. */
 static bool holds_durably(uint64_t member, uint64_t index, uint64_t term)
 {
-	const struct view *v = checks_view_of_id(member);
-	return v && (index <= v->base || (index <= v->last && index < v->terms_capacity && v->terms[index] == term));
+	for (uint32_t i = 0; i < checks.views_count; i++) {
+		const struct view *v = checks.views[i];
+		if (v->id == member && (index <= v->base || (index <= v->last && index < v->terms_capacity && v->terms[index] == term)))
+			return true;
+	}
+	return false;
 }
 
 static bool majority_holds(const uint64_t *members, uint32_t count, uint64_t index, uint64_t term)

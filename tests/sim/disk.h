@@ -27,6 +27,11 @@ void disk_lose(struct machine *m);
 /* A new, empty disk. */
 void disk_replace(struct machine *m);
 
+/* The disk of `to`, which does not run, becomes a copy of what the daemon of `from` sees now. */
+void log_disk_copy(struct machine *to, const struct machine *from);
+void store_disk_copy(struct machine *to, const struct machine *from);
+void node_file_copy(struct machine *to, const struct machine *from);
+
 /* For the two halves: waits as long as a sync takes; the error of the sync. */
 int disk_sync_takes(struct machine *m);
 

@@ -1,6 +1,7 @@
 #include "tests/sim/faults.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/links.h"
 #include "tests/sim/machine.h"
@@ -312,7 +313,8 @@ static void next(void *arg, uint64_t tag)
 	(void)arg, (void)tag;
 	if (healed || world_now() > faults_until_ns)
 		return;
-	strikes[enabled[draw_below(enabled_count)]](any_machine());
+	if (!copies_need_calm())
+		strikes[enabled[draw_below(enabled_count)]](any_machine());
 	at(world_now() + 1 + (int64_t)draw_below((uint64_t)faults_apart_ns * 2), next, NULL, 0);
 }
 

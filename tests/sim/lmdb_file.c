@@ -217,6 +217,38 @@ void store_disk_clear(struct machine *m)
 	renames_count[m->number - 1] = 0;
 }
 
+static void copy_map(struct file *to, struct map *copy, const struct map *map, uint64_t txn)
+{
+	memcpy(copy->name, map->name, sizeof(copy->name));
+	copy->made_by = map->made_by;
+	for (size_t i = 0; i < map->count; i++) {
+		struct cell *c = map->cells[i];
+		const struct version *v = lmdb_seen(c, &(struct MDB_txn){.sees = txn});
+		if (!v)
+			continue;
+		struct version *made = memcpy(world_alloc(sizeof(*v) + v->size), v, sizeof(*v) + v->size);
+		made->older = NULL;
+		lmdb_make_cell(copy, &(MDB_val){c->key_size, c->key})->newest = made;
+		to->bytes += v->size;
+	}
+}
+
+void store_disk_copy(struct machine *to, const struct machine *from)
+{
+	store_disk_clear(to);
+	for (uint32_t i = 0; i < FOLDERS_MAX; i++) {
+		const struct file *f = files[from->number - 1][i];
+		if (!f || !f->path[0])
+			continue;
+		struct file *copy = files[to->number - 1][i] = world_zalloc(sizeof(*copy));
+		snprintf(copy->path, sizeof(copy->path), "m%u%s", to->number, strchr(f->path, '/'));
+		copy->last = copy->synced = f->last;
+		copy->begun = f->begun;
+		for (uint32_t n = 0; n < f->maps_count && f->maps[n].made_by <= f->last; n++)
+			copy_map(copy, &copy->maps[copy->maps_count++], &f->maps[n], f->last);
+	}
+}
+
 /* --- names --- */
 
 bool store_disk_has(const struct machine *m, const char *path)

@@ -253,3 +253,21 @@ void log_disk_clear(struct machine *m)
 {
 	disks[m->number - 1] = NULL;
 }
+
+void log_disk_copy(struct machine *to, const struct machine *from)
+{
+	const struct log_disk *source = log_disk_of(from);
+	log_disk_clear(to);
+	struct log_disk *d = log_disk_of(to);
+	d->made_folder = source->made_folder;
+	d->now = source->now;
+	for (uint32_t i = 0; i < d->now.count; i++) {
+		const struct file *was = d->now.names[i].file;
+		struct file *f = d->now.names[i].file = log_disk_new_file(d);
+		log_disk_grow(f, was->size);
+		if (was->size > 0)
+			memcpy(f->data, was->data, was->size);
+		f->size = f->size_synced = was->size;
+	}
+	d->synced = d->now;
+}

@@ -1,6 +1,7 @@
 #include "tests/sim/machine.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"
@@ -111,14 +112,19 @@ static void ended(struct machine *m)
 	heap_empty(m->number);
 }
 
-static void describe(const struct machine *m, struct store_config *c)
+static void describe(struct machine *m, struct store_config *c)
 {
-	static char names[MACHINES_MAX][8], data[MACHINES_MAX][8];
-	snprintf(names[m->number - 1], sizeof(names[0]), "n%u", m->number);
+	static char names[MACHINES_MAX][8], data[MACHINES_MAX][8], listen[16];
+	if (m->clone_of)
+		snprintf(listen, sizeof(listen), "m%u:7701", m->number);
+	snprintf(names[m->number - 1], sizeof(names[0]), "n%u", m->clone_of ? m->clone_of : m->number);
 	snprintf(data[m->number - 1], sizeof(data[0]), "m%u", m->number);
 	*c = (struct store_config){
 		.data = data[m->number - 1],
 		.name = names[m->number - 1],
+		.listen = m->clone_of ? listen : NULL,
+		.went_back = copies_went_back,
+		.went_back_ctx = m,
 		.timeout_ns = machine_settings.timeout_ns,
 		.heartbeat_ms = machine_settings.heartbeat_ms,
 		.election_ms = machine_settings.election_ms,
@@ -130,7 +136,7 @@ static void describe(const struct machine *m, struct store_config *c)
 	/* cluster=: those that were there at the beginning, or when the machine was added, and itself. */
 	uint32_t named = m->joins_by ? m->joins_by : (1u << machine_settings.first_members) - 1;
 	for (uint32_t i = 1; i <= MACHINES_MAX; i++) {
-		if (!(named >> (i - 1) & 1) && i != m->number)
+		if (!(named >> (i - 1) & 1) && (i != m->number || m->clone_of))
 			continue;
 		struct store_member *one = &c->members[c->members_count++];
 		snprintf(one->name, sizeof(one->name), "n%u", i);

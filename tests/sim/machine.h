@@ -29,6 +29,7 @@ struct machine {
 	bool disk_faulty;  /* since it started a sync failed, or the disk was full */
 	bool disk_failed;  /* since it started a sync failed */
 	uint32_t joins_by; /* a bit for each machine that its cluster= names, when it comes to a cluster that runs; 0: the first members */
+	uint32_t clone_of; /* It runs on a copy of this machine's disk; 0: it is no clone. */
 	struct store *store; /* once open */
 	uint64_t boots;
 	struct wait_list stop_wanted;

@@ -3,6 +3,7 @@
 #include "tests/sim/network.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -34,6 +35,8 @@ struct peer_net {
 	uint32_t places[PEER_MEMBERS_MAX];
 	uint32_t links_count;
 	struct peer_stats stats;
+	struct peer_config config; /* Only its callback is used. */
+	char address[16];
 	int fd;
 };
 
@@ -79,6 +82,15 @@ void network_mend(void)
 	for (uint32_t a = 0; a < MACHINES_MAX; a++)
 		for (uint32_t b = 0; b < MACHINES_MAX; b++)
 			links[a][b].cut = false;
+}
+
+bool network_is_clear(void)
+{
+	for (uint32_t a = 0; a < MACHINES_MAX; a++)
+		for (uint32_t b = 0; b < MACHINES_MAX; b++)
+			if (links[a][b].cut)
+				return false;
+	return weather.loss_percent == 0 && weather.delay_ns_max <= MS;
 }
 
 bool network_has_frames(const struct machine *m)
@@ -211,6 +223,8 @@ int peer_net_open(const struct peer_config *config, struct peer_net **out, char 
 	n->cluster_id = config->cluster_id;
 	n->self = config->self;
 	n->epoch = config->epoch;
+	n->config = *config;
+	snprintf(n->address, sizeof(n->address), "%s", config->listen);
 	n->fd = system_network_fd(n->machine);
 	peer_net_set_members(n, config->members, config->members_count);
 	*out = n;
@@ -293,12 +307,14 @@ int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum 
 	return place == 0 ? -EINVAL : send_to(n, place, to, kind, payload);
 }
 
-/* As in peer.c, but for the boots of senders: frames of older ones are taken, too. */
+/* As in peer.c, but without its window: a frame that is accepted is taken each time it comes. */
 static bool is_for_us(const struct peer_net *n, const struct packet *p)
 {
 	bool ours = p->cluster_id == n->cluster_id && p->to_id == n->self;
 	bool known = place_of(n, p->from_id) != 0;
-	return p->kind == PEER_JOIN || (ours && (known || p->kind == PEER_MEMBERS));
+	if (p->kind == PEER_JOIN || (ours && !known && p->kind == PEER_MEMBERS))
+		return true;
+	return ours && known && n->config.accepts(n->config.ctx, p->from_id, p->epoch, p->upgrades);
 }
 
 int peer_net_receive(struct peer_net *n, struct peer_frame *out)
@@ -339,6 +355,11 @@ const char *peer_net_unresolved(const struct peer_net *n)
 {
 	(void)n;
 	return NULL;
+}
+
+const char *peer_net_address(const struct peer_net *n)
+{
+	return n->address;
 }
 
 void peer_net_stats(const struct peer_net *n, struct peer_stats *out)

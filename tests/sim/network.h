@@ -21,6 +21,8 @@ void network_set_weather(const struct network_weather *w);
 void network_cut(uint32_t from, uint32_t to, bool cut);
 void network_mend(void);
 bool network_is_cut(uint32_t from, uint32_t to);
+/* Returns true if no link is cut and the weather is good. */
+bool network_is_clear(void);
 bool network_has_frames(const struct machine *m);
 /* What waits for it is gone with it. */
 void network_machine_died(struct machine *m);

@@ -79,6 +79,11 @@ void node_file_removed(struct machine *m)
 	file_of(m)->now = file_of(m)->synced = (struct content){NULL, 0};
 }
 
+void node_file_copy(struct machine *to, const struct machine *from)
+{
+	file_of(to)->now = file_of(to)->synced = file_of(from)->now;
+}
+
 void node_file_names_synced(struct machine *m)
 {
 	file_of(m)->synced = file_of(m)->now;

@@ -2,6 +2,7 @@
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/faults.h"
 #include "tests/sim/heap.h"
@@ -99,6 +100,7 @@ static bool run(void)
 	bool links_alone = links_begin_alone();
 	faults_begin(links_alone ? 0 : HEAL_AT - SECOND);
 	admin_begin(links_alone ? ADMIN_NOTHING : admin_mode_now, links_alone ? 0 : HEAL_AT - SECOND);
+	copies_begin(!links_alone && admin_mode_now != ADMIN_CHANGES && one_in(2), HEAL_AT);
 	for (uint32_t i = 0; i < machine_settings.first_members; i++)
 		machine_start(&machines[i]);
 	if (!world_run(HEAL_AT))

@@ -1,0 +1,199 @@
+#include "tests/sim/copies.h"
+#include "tests/sim/admin.h"
+#include "tests/sim/checks.h"
+#include "tests/sim/disk.h"
+#include "tests/sim/network.h"
+
+#define LOOK_NS (100 * MS)
+/* Faults that began before a rollback end within this time. */
+#define LAST_BEFORE_NS (10 * SECOND)
+
+/* The snapshot lies on the disk of one spare machine, and the clone runs on another. */
+#define SHELF (&machines[MACHINES_MAX - 2])
+#define CLONE (&machines[MACHINES_MAX - 1])
+
+static struct {
+	int64_t until_ns;
+	struct machine *source; /* The snapshot is of this machine. */
+	bool calm;
+	bool went_back;          /* The source was rolled back, and has not caught up yet. */
+	uint64_t committed;      /* This entry was committed when the source started again. */
+	uint64_t source_boots;   /* The source had started so often when the clone started. */
+	struct machine *lagging; /* This machine is cut off until the rollback. */
+} copies;
+
+static void next(void *arg, uint64_t tag);
+
+bool copies_need_calm(void)
+{
+	return copies.calm;
+}
+
+void copies_went_back(void *machine)
+{
+	struct machine *m = machine;
+	happened(HAPPENED_found_older, m->number, 0, 0);
+	if (!m->damaged && !(m == copies.source && copies.went_back))
+		violated("machine %u takes its data for older than it was, but was not rolled back", m->number);
+	machine_stop(m);
+}
+
+static void copy_disk(struct machine *to, const struct machine *from)
+{
+	log_disk_copy(to, from);
+	store_disk_copy(to, from);
+	node_file_copy(to, from);
+	checks_copy(to, from);
+}
+
+static bool takes_part(const struct machine *m)
+{
+	return m->store && !m->stopping && atomic_load(&m->store->takes_part) && atomic_load(&m->store->disk_error) == 0;
+}
+
+/* Disarms the faults that wait for their moment. Returns true if no fault is in effect. */
+static bool make_calm(void)
+{
+	bool calm = network_is_clear();
+	copies.calm = true;
+	for (uint32_t i = 0; i < machines_count; i++) {
+		struct machine *m = &machines[i];
+		struct disk_mood *mood = disk_mood(m);
+		m->dies_at_effect = 0;
+		m->dies_in_sync = mood->fails = false;
+		mood->sync_ns_max = 2 * MS;
+		calm &= takes_part(m) && !m->disk_failed && !machine_is_paused(m) && !mood->full && mood->stalled_until_ns <= world_now();
+	}
+	return calm;
+}
+
+static void finish(void)
+{
+	copies.calm = copies.went_back = false;
+	at(world_now() + draw_between(100, 3000) * MS, next, NULL, 0);
+}
+
+/* --- rollbacks --- */
+
+static void await_catch_up(void *arg, uint64_t tag)
+{
+	const struct machine *m = copies.source;
+	(void)arg, (void)tag;
+	if (takes_part(m) && admin_is_member(m) && mvcc_applied(m->store->mvcc) > copies.committed)
+		finish();
+	else
+		at(world_now() + LOOK_NS, await_catch_up, NULL, 0);
+}
+
+static void cut_off(const struct machine *m, bool cut)
+{
+	for (uint32_t other = 1; other <= machines_count; other++) {
+		network_cut(m->number, other, cut);
+		network_cut(other, m->number, cut);
+	}
+}
+
+/* If the others start again too, they have forgotten their records. */
+static void roll_back(void *arg, uint64_t tag)
+{
+	bool all = one_in(3);
+	(void)arg, (void)tag;
+	happened(HAPPENED_rolled_back, copies.source->number, all, 0);
+	cut_off(copies.lagging, false);
+	machine_die(copies.source, DEATH_KILL);
+	copy_disk(copies.source, SHELF);
+	copies.went_back = true;
+	copies.committed = checks_committed();
+	for (uint32_t i = 0; i < machines_count; i++) {
+		if (all)
+			machine_die(&machines[i], DEATH_KILL);
+		if (!machines[i].running)
+			machine_start(&machines[i]);
+	}
+	await_catch_up(NULL, 0);
+}
+
+/* One machine misses the last writes, so that the source's copy of them matters. */
+static void prepare_rollback(void *arg, uint64_t tag)
+{
+	(void)arg, (void)tag;
+	if (!make_calm()) {
+		at(world_now() + LOOK_NS, prepare_rollback, NULL, 0);
+		return;
+	}
+	copies.lagging = &machines[draw_below(machines_count)];
+	cut_off(copies.lagging, true);
+	at(world_now() + draw_between(0, 2000) * MS, roll_back, NULL, 0);
+}
+
+/* --- clones --- */
+
+static void end_clone(void *arg, uint64_t tag)
+{
+	const struct machine *source = copies.source;
+	const struct store *clone = CLONE->store;
+	(void)arg, (void)tag;
+	bool refused = clone && atomic_load(&clone->boot_verdict) == BOOTS_CLONE;
+	bool both_ran =
+		clone && takes_part(source) && source->boots == copies.source_boots && source->store->identity.id == clone->identity.id;
+	if (refused)
+		happened(HAPPENED_clone_refused, CLONE->number, 0, 0);
+	else if (copies.calm && both_ran)
+		violated("the clone of machine %u was not told that it is one", source->number);
+	machine_die(CLONE, DEATH_KILL);
+	finish();
+}
+
+static void start_clone(void *arg, uint64_t calmly)
+{
+	if (calmly && !make_calm()) {
+		at(world_now() + LOOK_NS, start_clone, arg, calmly);
+		return;
+	}
+	happened(HAPPENED_cloned, copies.source->number, 0, 0);
+	copy_disk(CLONE, SHELF);
+	CLONE->clone_of = copies.source->number;
+	CLONE->idle = true;
+	copies.source_boots = copies.source->boots;
+	machine_start(CLONE);
+	at(world_now() + draw_between(4000, 6000) * MS, end_clone, NULL, 0);
+}
+
+/* --- the schedule --- */
+
+static bool all_have_data(void)
+{
+	for (uint32_t i = 0; i < machines_count; i++)
+		if (machines[i].damaged || machines[i].lost || machines[i].rejoins)
+			return false;
+	return true;
+}
+
+/* A snapshot may be used several times, also after its machine has got a new identity. */
+static void next(void *arg, uint64_t tag)
+{
+	struct machine *m = &machines[draw_below(machines_count)];
+	(void)arg, (void)tag;
+	if (world_now() > copies.until_ns - LAST_BEFORE_NS)
+		return;
+	if (!copies.source || one_in(3)) {
+		if (takes_part(m) && all_have_data() && !m->log_aside && store_complete(m->store)) {
+			copy_disk(SHELF, m);
+			copies.source = m;
+		}
+		finish();
+	} else if (one_in(4)) {
+		start_clone(NULL, one_in(2));
+	} else if (all_have_data()) {
+		prepare_rollback(NULL, 0);
+	} else {
+		finish();
+	}
+}
+
+void copies_begin(bool wanted, int64_t until_ns)
+{
+	copies = (__typeof__(copies)){.until_ns = until_ns};
+	if (wanted && machines_count >= 3)
+		finish();
+}
