@@ -84,6 +84,9 @@ static void become_candidate(struct raft *r, bool transfer)
 {
 	enter_role(r, RAFT_CANDIDATE, 0);
 	r->transfer_campaign = transfer;
+	/* The voters may be bound by promises for longer than an election lasts. */
+	if (transfer)
+		r->election_due_ms += RAFT_PROMISE_MS;
 	r->counters.elections++;
 	r->term++;
 	r->vote = r->id;
@@ -177,8 +180,12 @@ void core_handle_vote(struct raft *r, const struct raft_message *m)
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
 	/* The candidate asks again. By now this member is in its term, so the old leader gets no new promise. */
-	if (granted && m->type == RAFT_VOTE && core_promised(r))
+	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
+		/* A campaign of this member would spoil the hand-over. */
+		if (m->transfer)
+			r->election_due_ms = r->now_ms + r->timeout_ms;
 		return;
+	}
 	struct raft_message reply = {
 		.type = m->type == RAFT_PREVOTE ? RAFT_PREVOTE_REPLY : RAFT_VOTE_REPLY,
 		.to = m->from,

@@ -156,6 +156,25 @@ static void a_hand_over_waits_for_the_leases(void **state)
 	net_free(n);
 }
 
+static void a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise(void **state)
+{
+	(void)state;
+	struct net *n = net_new(3, 1);
+	n->election_ms = 100;
+	for (uint64_t id = 1; id <= 3; id++) {
+		net_crash(n, id);
+		net_start(n, id);
+	}
+	net_run(n, 2000);
+	uint64_t leader = net_leader(n), heir = leader % 3 + 1, term = net_status(n, leader).term;
+	acquire(n, leader);
+	assert_int_equal(raft_transfer(net_raft(n, leader), heir), 0);
+	net_run(n, 2000);
+	assert_int_equal(net_leader(n), heir);
+	assert_int_equal(net_status(n, heir).term, term + 1);
+	net_free(n);
+}
+
 /* Members 1 and 2 promise, and 3 does not. Then 2 and 3 are on their own. */
 static void campaign_without_the_holder(uint64_t candidate, bool restart)
 {
@@ -250,6 +269,7 @@ int main(void)
 		cmocka_unit_test(a_grant_names_what_was_committed_without_the_member),
 		cmocka_unit_test(a_grant_from_before_a_restart_is_ignored),
 		cmocka_unit_test(a_hand_over_waits_for_the_leases),
+		cmocka_unit_test(a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise),
 		cmocka_unit_test(a_voter_keeps_its_promise_across_a_restart),
 		cmocka_unit_test(a_candidate_keeps_its_own_promise),
 		cmocka_unit_test(the_old_leader_keeps_its_promise),

@@ -102,6 +102,7 @@ struct net {
 	uint64_t cache_bytes_max;
 	uint32_t inflight_max;
 	uint32_t pace_ms;
+	uint32_t election_ms; /* Members start with this election timeout; 0 means 500. */
 	/* History, for the rules that always hold. */
 	uint64_t leader_of[NET_TERMS_MAX]; /* from this term on: */
 	uint64_t terms_from;
