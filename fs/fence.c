@@ -1,6 +1,7 @@
 #include "fs/fence.h"
 
 #include "base/log.h"
+#include "fs/holder.h"
 #include "fs/lock_ask.h"
 #include "fs/lock_session.h"
 #include "fs/page_inval.h"
@@ -309,6 +310,8 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 	}
 	if (n->file.attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
+	if (!n->publishing)
+		holder_end(fs, n, false);
 	file_discard(&n->file);
 	page_inval(fs, n);
 }

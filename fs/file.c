@@ -247,6 +247,8 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 		if (error)
 			return error;
 	}
+	if (append || *at < f->changed_from)
+		f->changed_from = append ? 0 : *at;
 	count_bytes(f);
 	changed_by(f, uid);
 	return 0;
@@ -260,6 +262,7 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 		return error;
 	count_bytes(f);
 	changed_by(f, uid);
+	f->changed_from = 0;
 	/* A truncation that leaves the size changes the times nevertheless. */
 	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
 		f->attr.mask |= SET_MTIME;
@@ -388,7 +391,7 @@ void file_command(const struct file *f, struct command *c)
 	attr_change_command(&attr, c);
 }
 
-void file_thaw(struct file *f)
+void file_thaw_held(struct file *f)
 {
 	struct attr_change attr = f->sent_attr;
 
@@ -396,9 +399,6 @@ void file_thaw(struct file *f)
 	f->written = f->sent;
 	write_buffer_init(&f->sent);
 	count_bytes(f);
-	/* The caller that set these has been told of the failure. They must not land later. */
-	if (f->version)
-		attr.mask &= ~(uint32_t)(attr.before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
 	if (f->writer)
 		attr.mode = mode_without_privileges(attr.mode);
 	attr_change_merge(&attr, &f->attr);
@@ -408,8 +408,19 @@ void file_thaw(struct file *f)
 	f->sent_writer = 0;
 }
 
+void file_thaw(struct file *f)
+{
+	struct attr_change *attr = &f->sent_attr;
+
+	/* The caller that set these has been told of the failure. They must not land later. */
+	if (f->version)
+		attr->mask &= ~(uint32_t)(attr->before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
+	file_thaw_held(f);
+}
+
 void file_discard(struct file *f)
 {
+	f->changed_from = 0;
 	write_buffer_done(&f->written);
 	count_bytes(f);
 	f->attr = (struct attr_change){0};

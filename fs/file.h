@@ -41,6 +41,7 @@ struct file {
 	bool outsider;   /* such a user is not in the file's group: set-group-ID goes in any case */
 	/* The content has changed under a program that still runs, so set-ID bits are not shown. */
 	bool changed_while_run;
+	uint64_t changed_from; /* no byte before this offset has changed since holder_prepare */
 	int64_t sent_written_ns;
 	int64_t written_ns; /* the last change of the content that is not published, by the wall clock */
 	int64_t changed_ns; /* the last change of any kind that was made here */
@@ -107,6 +108,8 @@ int file_admit_sent(const struct file *f, struct store *s);
 void file_command(const struct file *f, struct command *c);
 /* It was not published: back under what was written since. */
 void file_thaw(struct file *f);
+/* The same after it was held, which is no failure. */
+void file_thaw_held(struct file *f);
 /* Drops what is pending. */
 void file_discard(struct file *f);
 /* Frees what was written to a deleted file that nobody has open. An O_PATH descriptor can open the

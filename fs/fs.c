@@ -9,6 +9,7 @@
 #include "fs/fusermount.h"
 #include "fs/counted.h"
 #include "fs/handle.h"
+#include "fs/holder.h"
 #include "fs/inotify.h"
 #include "fs/lock_owners.h"
 #include "fs/lock_session.h"
@@ -101,6 +102,8 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
+	/* Beyond this limit the kernel would keep RELEASE back, and holder.c relies on its place in the queue. */
+	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
 	/* An inode stands for one version, so the kernel may keep pages and targets of links for as long as it knows the inode. */
 	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
@@ -154,6 +157,7 @@ static const struct fuse_lowlevel_ops operations = {
 	.getlk = op_getlk,
 	.setlk = op_setlk,
 	.flock = op_flock,
+	.retrieve_reply = holder_marker_arrived,
 };
 
 static void add_option(struct fuse_args *args, const char *option)
@@ -300,7 +304,9 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 		return -errno;
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGUSR1, SIG_IGN);
-	int error = workers_serve(fs->session, fs->config.max_threads, end_fd);
+	holder_start(fs);
+	int error = workers_serve(fs->session, fs->config.max_threads, end_fd, &fs->holds);
+	holder_stop(fs);
 	if (read(end_fd, &told, sizeof(told)) > 0)
 		log_info("signal %u: ending", told.ssi_signo);
 	else

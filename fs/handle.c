@@ -1,5 +1,6 @@
 #include "fs/handle.h"
 
+#include "base/clock.h"
 #include "fs/page_inval.h"
 #include "fs/publish.h"
 #include "fs/stream.h"
@@ -45,6 +46,7 @@ static int load_past(struct fs *fs, struct inode *n)
 
 static void add_writing(struct inode *n, struct handle *h)
 {
+	h->opened_ns = clock_mono_ns();
 	h->writing_next = n->writing;
 	h->writing_at = &n->writing;
 	if (h->writing_next)
@@ -78,6 +80,7 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 	h->mappable = (flags & O_ACCMODE) == O_RDWR;
 	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
 	n->direct_handles += h->direct;
+	h->appends = flags & O_APPEND;
 	if (h->writes)
 		add_writing(n, h);
 	n->writers += h->writes;
@@ -229,6 +232,13 @@ bool handle_others_write(const struct inode *n, const struct handle *but)
 	while (h && !(h != but && h->writes && !handle_is_finished(h)))
 		h = h->writing_next;
 	return h != NULL;
+}
+
+bool handle_may_publish(const struct handle *h, pid_t thread)
+{
+	const struct inode *n = h->inode;
+
+	return h->writes || !handle_others_write(n, NULL) || (thread > 0 && handle_writes(n, thread, h->uid));
 }
 
 bool handle_closed_by_opener(const struct handle *h, pid_t thread)

@@ -18,6 +18,8 @@ struct handle {
 	pid_t opener;          /* the thread that opened it */
 	uint32_t uid;          /* its user, for whom counts what is written to a file. The kernel names nobody for a page of a mapping */
 	bool executes;         /* by execve(2): a program runs as long as it is open */
+	bool appends;          /* it was opened with O_APPEND */
+	int64_t opened_ns;     /* when it was opened for writing, by the monotonic clock */
 	struct writer text;    /* of a control file: what it said when it was opened */
 	struct stream *stream; /* of an @watch; else NULL */
 
@@ -33,6 +35,7 @@ struct handle {
 	uint64_t wrote;        /* the publication that takes along what this one last changed, by the inode's generation; 0: it never did */
 	bool may_end_empty;    /* a duplicate was closed, or ftruncate(2) was called: the next close publishes an empty file too */
 	bool timed_out;        /* Its last close or fsync(2) timed out, and it has not written since. */
+	bool flushed;          /* a duplicate was closed */
 	int refused;           /* a write was refused with this error: the close fails */
 	uint64_t lock_number;  /* what it is called among this mount's locks; 0: it never asked for one */
 	uint64_t lock_session; /* under which it holds locks, or may; 0: none */
@@ -76,6 +79,9 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
 /* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and whose changes are all published, is not: its RELEASE may
  * just be late. n->file.lock is held. */
 bool handle_others_write(const struct inode *n, const struct handle *but);
+/* May a call by this thread on this handle publish what is pending? A handle that only reads must
+ * not publish what another process is still writing. The inode's file.lock is held. */
+bool handle_may_publish(const struct handle *h, pid_t thread);
 /* Does the process of this thread share its descriptors with the one that opened the file? Then a close of it is the opener's. What the kernel
  * tells no number of, and an opener that has ended, count as the same. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);

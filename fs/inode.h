@@ -50,6 +50,18 @@ struct mapping {
 	bool refusal_logged;
 };
 
+/* The held save of a file (holder.h). */
+struct held {
+	uint64_t number;         /* 0: the file has no hold */
+	const struct handle *by; /* the open file whose closes hold it; NULL after its RELEASE */
+	uint32_t parts;          /* how many parts the cluster has stored */
+	bool changed;            /* what is pending differs from what is held */
+	uint32_t flags;          /* the command_hold_flag of the command in flight */
+	/* The hold of the next save, sent while the last one is being published; or NULL. */
+	struct request *next;
+	uint64_t from; /* that command leaves out the bytes before this offset */
+};
+
 struct inode {
 	enum inode_kind kind;
 	mode_t type;          /* S_IFMT bits */
@@ -110,11 +122,13 @@ struct inode {
 	atomic_bool opened;       /* changes_opened has seen it. Anybody may use it */
 	atomic_bool superseded;   /* the store has another version by now. Anybody may read it */
 	int64_t superseded_ns;    /* since when, by the monotonic clock */
-	bool marked;              /* among the files with changes to publish */
-	bool put_off;             /* a close returned without a publication, and nothing was written since */
-	int64_t written_ns;       /* the last write, by the monotonic clock */
-	bool dropping;            /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
-	struct request *answers;  /* those with attributes wait for that */
+	struct held held;
+	int64_t emptied_ns;      /* when it was opened with O_TRUNC, by the monotonic clock; 0 after a publication */
+	bool marked;             /* among the files with changes to publish */
+	bool put_off;            /* a close returned without a publication, and nothing was written since */
+	int64_t written_ns;      /* the last write, by the monotonic clock */
+	bool dropping;           /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
+	struct request *answers; /* those with attributes wait for that */
 
 	struct mapping mapping;          /* file.lock guards it. */
 	_Atomic uint32_t direct_handles; /* This many handles were opened with O_DIRECT. */

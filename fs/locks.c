@@ -450,6 +450,26 @@ static bool handle_lost(const struct fs *fs, struct handle *h)
 	return lost;
 }
 
+/* Is something pending that was written under the request's lock, and is this lock one that speaks
+ * for all writers? */
+static bool covers_writes(struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool under_lock = rq->ask->found_dirty || n->session || (n->publishing && n->sent_session);
+	pthread_mutex_unlock(&n->file.lock);
+	return under_lock && rq->ask->publishes;
+}
+
+static void publish_for_lock(struct request *rq, request_step *next)
+{
+	if (covers_writes(rq))
+		publish_start(rq, next);
+	else
+		publish_by_handle(rq, next);
+}
+
 static void ask_published(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
@@ -471,9 +491,14 @@ static void ask_written_back(struct request *rq, int error)
 	bool publishes = !f->version || file_cuts(f);
 	/* A pending ftruncate(2), as before mmap(2), would keep the inode from moving on. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE && f->written.extend_to;
+	/* Any caller may publish a new lock file, which has no content to wait for. */
+	bool bare = !f->version && !file_has_data(f) && !rq->inode->publishing &&
+		    (!rq->inode->emptied_ns || (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
 	pthread_mutex_unlock(&f->lock);
-	if (!error && (publishes || resized || rq->ask->publishes))
+	if (!error && bare)
 		publish_start(rq, ask_published);
+	else if (!error && (publishes || resized || rq->ask->publishes))
+		publish_for_lock(rq, ask_published);
 	else
 		ask_published(rq, error);
 }
@@ -584,7 +609,7 @@ static void unlock_written_back(struct request *rq, int error)
 	if (error)
 		unlock_published(rq, error);
 	else
-		publish_start(rq, unlock_published);
+		publish_for_lock(rq, unlock_published);
 }
 
 void locks_give_back(struct request *rq, int error)
@@ -603,13 +628,24 @@ bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
 	return of.session && h->inode->kind == INODE_FILE && locks_owner_has(table(fs), &of);
 }
 
+static void drop_published(struct request *rq, int error);
+
+/* rq->flags tells whether the handle that is gone may publish the file. */
+static void drop_publish(struct request *rq)
+{
+	if (rq->flags || covers_writes(rq))
+		publish_quietly(rq, drop_published);
+	else
+		publish_await(rq, drop_published);
+}
+
 /* While the cluster does not answer, the lock stays, as long as the session does. */
 static void drop_published(struct request *rq, int error)
 {
 	struct lock_session *s = rq->fs->lock_session;
 
 	if (again(rq, error)) {
-		publish_quietly(rq, drop_published);
+		drop_publish(rq);
 		return;
 	}
 	if (lock_session_is(s, rq->ask->lock.session))
@@ -623,7 +659,7 @@ static void drop_written_back(struct request *rq, int error)
 	if (again(rq, error))
 		lock_sync_write_back(rq, drop_written_back);
 	else
-		publish_quietly(rq, drop_published);
+		drop_publish(rq);
 }
 
 static void drop_claim(struct fs *fs, const struct handle *h)
@@ -657,5 +693,8 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	struct request *rq = background(fs, &ask);
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
+	pthread_mutex_lock(&h->inode->file.lock);
+	rq->flags = h->opened_ns || handle_may_publish(h, 0);
+	pthread_mutex_unlock(&h->inode->file.lock);
 	lock_sync_write_back(rq, drop_written_back);
 }

@@ -41,7 +41,10 @@ struct fs {
 	struct fences *fences;
 	const struct endpoint *clients; /* for metrics_text; NULL: none */
 	struct inodes inodes;
-	pthread_mutex_t numbers_lock; /* of numbers.h */
+	_Atomic uint64_t hold_numbers; /* the last number that a held save got */
+	_Atomic int64_t released_ns;   /* the last RELEASE of a held save, by the monotonic clock */
+	atomic_uint holds;             /* how many files have one */
+	pthread_mutex_t numbers_lock;  /* of numbers.h */
 	uint64_t numbers_next;
 	uint64_t numbers_end;
 	pthread_mutex_t open_lock; /* over the lists of what is open */

@@ -3,6 +3,7 @@
 #include "fs/control.h"
 #include "fs/direct_read.h"
 #include "fs/fence.h"
+#include "fs/holder.h"
 #include "fs/locks.h"
 #include "fs/mapping.h"
 #include "fs/page_inval.h"
@@ -114,6 +115,11 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
+	/* make(1) sets O_APPEND on its output. After `> f` that is part of one save, which can be held. */
+	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
+		append = false;
+		at = end;
+	}
 	if (!error)
 		error = file->writepage && locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, h->uid, end + size, size);
 	if (!error && file->writepage) {
@@ -240,7 +246,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	if (error)
 		request_refuse(req, error);
 	else
-		publish_start(file_request(req, ino, file), tell_stored);
+		publish_by_handle(file_request(req, ino, file), tell_stored);
 }
 
 /* close(2), dup2(2) and the end of a process each close one duplicate of a descriptor, and the kernel does not tell which is the last. Whatever the process that
@@ -274,15 +280,17 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
 	bool pending = file_pending(&n->file) || n->publishing;
-	bool publish = !error && pending && (unlocks || closes(h, fuse_req_ctx(req)->pid));
+	/* Once a file is held, the close of any duplicate may be the last one. */
+	bool publish = !error && pending && h->writes && (n->held.by == h || closes(h, fuse_req_ctx(req)->pid));
+	bool holds = h->flushed;
 	if (error) {
 		/* What was refused in part is not to be seen elsewhere. */
 		publish_give_up(fs, n, h);
-	} else if (pending && !publish) {
+	} else if (pending && h->writes && !publish && !unlocks) {
 		n->put_off = true;
 		n->failed = false;
 	}
-	h->may_end_empty = true;
+	h->may_end_empty = h->flushed = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
 		struct request *rq = file_request(req, ino, file);
@@ -290,7 +298,9 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		rq->patient = true;
 		locks_give_back(rq, error);
 	} else if (publish) {
-		publish_start(file_request(req, ino, file), tell_stored);
+		struct request *rq = file_request(req, ino, file);
+		rq->holds = holds;
+		publish_start(rq, tell_stored);
 	} else {
 		request_refuse(req, error ? error : lost);
 	}
@@ -302,25 +312,30 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(file);
 	struct inode *n = h->inode;
-	bool publish = false;
+	bool publish = false, held = false;
 
 	(void)ino;
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
 		bool wrote = h->wrote > n->generation;
+		held = holder_release(n, h) && holder_is_current(n) && !n->publishing;
+		wrote = wrote || held;
 		/* What another was refused is given up, but not what was written by way of this one. */
-		if (h->writes && (h->refused || (n->failed && !wrote) || (h->timed_out && !n->unreported))) {
+		if (h->writes && (h->refused || (n->failed && !wrote) || (h->timed_out && !n->unreported && !held))) {
 			publish_give_up(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
-			n->unreported |= h->wrote > n->published && (n->publishing || file_pending(&n->file));
+			/* What the cluster holds does not depend on this mount any more. */
+			n->unreported |= !(held && n->held.parts) && h->wrote > n->published && (n->publishing || file_pending(&n->file));
 		}
 		/* What is changed from now on goes with another's close, or by itself. */
 		n->writers -= h->writes;
 		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);
 	}
-	if (publish)
+	if (publish && held && holder_in_loop(fs, h))
+		publish_deferred(fs, n);
+	else if (publish)
 		publish_behind(fs, n);
 	locks_drop_handle(fs, h);
 	handle_close(fs, h);

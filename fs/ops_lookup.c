@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "fs/control.h"
 #include "fs/entry.h"
+#include "fs/holder.h"
 #include "fs/offload.h"
 #include "fs/past.h"
 #include "fs/permission.h"
@@ -232,6 +233,12 @@ static void lookup_in_live(struct request *rq)
 	}
 }
 
+static void lookup_special(struct request *rq, int error)
+{
+	(void)error;
+	lookup_in_live(rq);
+}
+
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -245,7 +252,10 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	request_name(rq, inode_of(fs, parent), name);
 	switch (rq->inode->kind) {
 	case INODE_DIR:
-		lookup_in_live(rq);
+		if (fs->holds && entry_parse(fs, rq->inode, name).shape != PATH_PLAIN)
+			holder_await_closed(rq, lookup_special);
+		else
+			lookup_in_live(rq);
 		break;
 	case INODE_PAST:
 		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)

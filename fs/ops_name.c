@@ -4,6 +4,7 @@
 #include "fs/changes.h"
 #include "fs/entry.h"
 #include "fs/fence.h"
+#include "fs/holder.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
 #include "fs/stale_name.h"
@@ -119,12 +120,24 @@ static void link_submit(struct request *rq, int error)
 	submit_named(rq, &c, linked);
 }
 
+/* With fs.protected_hardlinks=0 the kernel lets a reader get this far. Apply refuses the link, but
+ * only after the publication. */
+static bool may_link(struct request *rq, struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool trusted = rq->uid == 0 || rq->uid == n->file.st.st_uid || !n->writers;
+	pthread_mutex_unlock(&n->file.lock);
+	return trusted || permission_check_file(rq, n, W_OK) == 0;
+}
+
 static void link_publish(struct request *rq, int error)
 {
 	if (error)
 		request_error(rq, error);
-	else
+	else if (may_link(rq, rq->inode))
 		publish_start(rq, link_submit);
+	else
+		link_submit(rq, rq->inode->file.version ? 0 : -EPERM);
 }
 
 void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
@@ -245,6 +258,8 @@ static void unlink_created(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	bool published = n->file.version, publishing = !published && n->publishing;
 	if (!published && !publishing) {
+		if (n->held.number)
+			c = holder_take(rq->fs, n, false);
 		c.reservation = publish_unlink(rq->fs, n);
 		rq->inode->names_ns = clock_wall_ns();
 	}
@@ -254,7 +269,9 @@ static void unlink_created(struct request *rq, int error)
 		publish_await(rq, unlink_created);
 	} else if (published) {
 		unlink_submit(rq);
-	} else if (c.reservation) {
+	} else if (c.reservation || c.hold.number) {
+		if (c.reservation && c.hold.number)
+			publish_give_back(rq->fs, c.reservation);
 		request_submit(rq, &c, unlink_rest);
 	} else {
 		unlink_rest(rq, 0);

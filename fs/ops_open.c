@@ -7,6 +7,7 @@
 #include "fs/entry.h"
 #include "fs/fence.h"
 #include "fs/mapping_claim.h"
+#include "fs/holder.h"
 #include "fs/numbers.h"
 #include "fs/page_inval.h"
 #include "fs/past.h"
@@ -73,13 +74,14 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors ? -ETXTBSY : n->publishing ? -EAGAIN : fence_write(rq->fs, n, *out, rq->uid);
+	error = n->executors ? -ETXTBSY : n->publishing && !holder_is_publishing(n) ? -EAGAIN : fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
 		(*out)->wrote = n->generation + 1;
+		publish_note_emptied(n, rq->file.flags);
 		publish_later(rq->fs, n);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -141,6 +143,13 @@ static void open_past(struct request *rq, int error)
 	open_now(rq, error);
 }
 
+/* @status shows the revision, and @watch begins at it. */
+static void open_control(struct request *rq, int error)
+{
+	(void)error;
+	rq->inode->shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
+}
+
 void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -151,7 +160,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	rq->file = *file;
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
-		rq->inode->shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
+		holder_await_closed(rq, open_control);
 		break;
 	case INODE_PAST:
 		past_enter(rq, open_past);
@@ -243,8 +252,10 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->creator = creator;
 	n->creator_thread = rq->pid;
 	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
-	if (rq->file.flags & O_TRUNC)
+	if (rq->file.flags & O_TRUNC) {
 		file_truncate(&n->file, 0, 0);
+		publish_note_emptied(n, rq->file.flags);
+	}
 	rq->file.flags &= ~O_TRUNC;
 	publish_later(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);

@@ -2,6 +2,7 @@
 
 #include "fs/caller.h"
 #include "fs/changes.h"
+#include "fs/holder.h"
 #include "fs/past.h"
 #include "fs/permission.h"
 #include "fs/publish.h"
@@ -174,6 +175,8 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	rq->size = size;
 	if (rq->inode->kind == INODE_PAST && !is_acl(name))
 		past_enter(rq, get_value);
+	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
+		holder_await_closed(rq, get_value);
 	else
 		get_value(rq, 0);
 }

@@ -4,12 +4,14 @@
 #include "base/log.h"
 #include "fs/caller.h"
 #include "fs/follow.h"
+#include "fs/holder.h"
 #include "fs/lock_session.h"
 #include "fs/mapping.h"
 #include "fs/page_inval.h"
 #include "fs/permission.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +19,8 @@
 #define LOOKS_PER_IDLE 4
 /* With publish_idle=0 only that is published again which failed behind a close. */
 #define AGAIN_NS INT64_C(1000000000)
+/* The idle timer spares a file for so long after it was opened with O_TRUNC. */
+#define EMPTIED_NS INT64_C(60000000000)
 
 /* The thread sleeps as long as nothing is pending. */
 static void publish_set_timer(struct fs *fs)
@@ -29,11 +33,18 @@ void publish_later(struct fs *fs, struct inode *n)
 {
 	n->written_ns = clock_mono_ns();
 	n->put_off = n->failed = false;
+	n->held.changed = true;
 	if (n->marked || !file_pending(&n->file))
 		return;
 	n->marked = true;
 	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
 		publish_set_timer(fs);
+}
+
+void publish_note_emptied(struct inode *n, int flags)
+{
+	if (!(flags & O_APPEND) && !n->emptied_ns)
+		n->emptied_ns = clock_mono_ns();
 }
 
 bool publish_note_user(struct inode *n, uint32_t uid)
@@ -49,6 +60,9 @@ static void unmark(struct fs *fs, struct inode *n)
 {
 	if (file_pending(&n->file))
 		return;
+	n->emptied_ns = 0;
+	if (!n->publishing)
+		holder_end(fs, n, false);
 	/* Whoever writes next may need no lock. */
 	n->session = 0;
 	n->unreported &= n->publishing;
@@ -87,6 +101,10 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
+	/* A close has returned for what is held. It is dropped only if a later call has failed. */
+	if (!n->publishing)
+		holder_end(fs, n, !told && holder_is_current(n));
+	n->held.changed = true;
 	file_discard(f);
 	/* What is on its way cannot be called back. */
 	if (n->publishing) {
@@ -119,9 +137,9 @@ static bool is_unanswered(int error)
 	return error == -ETIMEDOUT || error == -EINTR || error == -ESHUTDOWN;
 }
 
-static void take_back(struct inode *n)
+static void take_back(struct inode *n, void (*thaw)(struct file *f))
 {
-	file_thaw(&n->file);
+	thaw(&n->file);
 	/* It is still what was written under that lock. */
 	if (n->sent_session)
 		n->session = n->sent_session;
@@ -161,7 +179,7 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 			page_inval(fs, n);
 		}
 	}
-	take_back(n);
+	take_back(n, file_thaw);
 	/* It was closed meanwhile. */
 	publish_discard_deleted(fs, n);
 }
@@ -307,6 +325,37 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 	return n->creator->complete;
 }
 
+/* Should the same changes be sent again at once, in another form? */
+static bool is_retried(struct request *rq, int error, bool held)
+{
+	struct inode *n = rq->inode;
+
+	/* The cluster has no room for holds. */
+	if (held && error == -EBUSY)
+		rq->holds = false;
+	if (error == -ERANGE || (held && error == -EBUSY))
+		return true;
+	/* The directory was renamed here, or another machine has removed it. */
+	if (error == -ESTALE)
+		return !n->file.version && has_directory(rq->fs, n);
+	return error == -EAGAIN && learn_groups(rq, n);
+}
+
+/* The cluster has stored a hold. Returns whether the file is to be published now: its close has
+ * timed out, and RELEASE has come since. */
+static bool settle_held(struct fs *fs, struct inode *n)
+{
+	bool released = n->held.number && !n->held.by;
+
+	n->put_off = n->put_off || holder_is_current(n);
+	if (!released || !n->abandoned)
+		return released;
+	/* Sending it again could overwrite a later save. */
+	holder_end(fs, n, true);
+	publish_give_up(fs, n, NULL);
+	return false;
+}
+
 static void settle(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -317,9 +366,11 @@ static void settle(struct request *rq, int error)
 	struct request *spare = n->heir == rq ? NULL : n->heir;
 	n->publishing = false;
 	n->heir = NULL;
-	/* The directory was renamed here, or another machine has removed it. */
-	if ((unplaced && has_directory(fs, n)) || (error == -EAGAIN && learn_groups(rq, n))) {
-		take_back(n);
+	bool held = n->held.flags & WRITE_HOLD;
+	struct request *next = n->held.next;
+	holder_settle(fs, n, error);
+	if (is_retried(rq, error, held)) {
+		take_back(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
 		send(rq);
 		if (spare)
 			request_end(spare);
@@ -327,7 +378,11 @@ static void settle(struct request *rq, int error)
 	}
 	if (unplaced || error == -EAGAIN)
 		error = unplaced ? -ENOENT : -EACCES;
-	if (!error)
+	if (held && error)
+		n->generation++;
+	else if (held)
+		take_back(n, file_thaw_held);
+	else if (!error)
 		error = settle_published(fs, n, &rq->op.result);
 	if (error)
 		settle_failed(fs, n, error, rq->op.decided);
@@ -338,7 +393,12 @@ static void settle(struct request *rq, int error)
 	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
 		publish_give_up(fs, n, NULL);
 	unmark(fs, n);
+	if (next && !error && !n->apart && file_pending(&n->file))
+		holder_adopt_next(fs, n, next);
+	bool released = held && !error && settle_held(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
+	if (released)
+		publish_behind(fs, n);
 	if (rq->joined) {
 		rq->queued = waiting;
 		waiting = rq;
@@ -408,6 +468,7 @@ static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 		c->lease = n->sent_session;
 	}
 	file_command(&n->file, c);
+	holder_fill(n, c);
 	return 0;
 }
 
@@ -418,15 +479,18 @@ static void send(struct request *rq)
 	struct request *heir = heir_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
+	bool holds = rq->holds && holder_is_possible(rq->fs, n, rq->handle);
 
+	holder_prepare(rq->fs, n, holds ? rq->handle : NULL);
+	n->emptied_ns = holds ? n->emptied_ns : 0;
 	n->publishing = true;
 	n->heir = heir;
 	n->put_off = n->abandoned = false;
-	rq->generation = ++n->generation;
+	rq->generation = n->generation += !holds;
 	n->sent_session = n->session;
 	n->session = 0;
 	file_freeze(&n->file);
-	int error = file_admit_sent(&n->file, rq->fs->store);
+	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
 		error = fill(rq, &c, key);
 	pthread_mutex_unlock(&n->file.lock);
@@ -442,6 +506,7 @@ static void wait_behind(struct request *rq, bool only_waits)
 {
 	struct inode *n = rq->inode;
 
+	store_hurry(rq->fs->store);
 	rq->only_waits = only_waits;
 	rq->generation = n->generation;
 	rq->joined = true;
@@ -473,6 +538,8 @@ void publish_start(struct request *rq, request_step *after)
 	rq->after = after;
 	pthread_mutex_lock(&n->file.lock);
 	if (n->publishing) {
+		if (rq->holds)
+			holder_send_next(rq, published);
 		wait_behind(rq, false);
 		pthread_mutex_unlock(&n->file.lock);
 		return;
@@ -480,7 +547,7 @@ void publish_start(struct request *rq, request_step *after)
 	bool pending = file_pending(&n->file);
 	bool fenced = pending && n->session && !lock_session_is(rq->fs->lock_session, n->session);
 	int error = fenced ? -EIO : 0;
-	if (pending && !fenced) {
+	if (pending && !fenced && !(rq->holds && holder_is_current(n) && n->held.by == rq->handle)) {
 		rq->joined = rq->only_waits = false;
 		send(rq);
 		return;
@@ -489,6 +556,17 @@ void publish_start(struct request *rq, request_step *after)
 	unmark(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	after(rq, error);
+}
+
+void publish_by_handle(struct request *rq, request_step *after)
+{
+	pthread_mutex_lock(&rq->inode->file.lock);
+	bool may = handle_may_publish(rq->handle, rq->pid);
+	pthread_mutex_unlock(&rq->inode->file.lock);
+	if (may)
+		publish_start(rq, after);
+	else
+		publish_await(rq, after);
 }
 
 /* Nobody was told. While the cluster does not answer it is tried again. Any other error would come again: whoever has the file open hears it at the close. */
@@ -525,13 +603,30 @@ void publish_quietly(struct request *rq, request_step *then)
 	publish_start(rq, told_nobody);
 }
 
-void publish_behind(struct fs *fs, struct inode *n)
+static void publish_in_background(struct fs *fs, struct inode *n, bool deferred)
 {
 	struct request *rq = request_new(fs, NULL);
 
+	rq->deferred = deferred;
 	rq->inode = rq->held = n;
 	inode_hold(&fs->inodes, n);
 	publish_quietly(rq, request_error);
+}
+
+void publish_behind(struct fs *fs, struct inode *n)
+{
+	publish_in_background(fs, n, false);
+}
+
+void publish_deferred(struct fs *fs, struct inode *n)
+{
+	publish_in_background(fs, n, true);
+}
+
+/* A name that was reserved with O_EXCL must be taken before the reservation ends. */
+static bool is_being_filled(const struct inode *n, int64_t now_ns)
+{
+	return n->emptied_ns && !n->owed && now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
 }
 
 /* Returns whether a file may be due later. */
@@ -546,7 +641,7 @@ static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
 		bool meant = (set_ns || n->owed) && !n->failed;
-		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns;
+		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns && !is_being_filled(n, now_ns);
 		/* What failed and was told of may be written to again, which wakes nobody. */
 		waits = waits || meant || set_ns;
 		pthread_mutex_unlock(&n->file.lock);

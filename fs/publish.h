@@ -13,13 +13,21 @@
  * -ETIMEDOUT and -EINTR the same command goes on, and takes effect at most once: requests that come later wait for its outcome. The request or the kernel holds the
  * inode. Once a caller was told so, the command expires (store_expire). */
 void publish_start(struct request *rq, request_step *after);
+/* The same for a call on rq->handle. If that handle may not publish (handle_may_publish), the
+ * request only waits for a publication that is under way. */
+void publish_by_handle(struct request *rq, request_step *after);
 /* The same, where nobody is told of an error: what fails is tried again, or written to the log. */
 void publish_quietly(struct request *rq, request_step *then);
 /* The same, and nothing comes after it. */
 void publish_behind(struct fs *fs, struct inode *n);
+/* The same with a command that is deferred (struct store_op). */
+void publish_deferred(struct fs *fs, struct inode *n);
 
 /* The file was changed: n->file.lock is held. It will be published, at the latest when it has been left alone for publish_idle=. */
 void publish_later(struct fs *fs, struct inode *n);
+/* The file was opened with these flags, and emptied. The idle timer then gives its writer a minute
+ * to fill it. n->file.lock is held. */
+void publish_note_emptied(struct inode *n, int flags);
 /* This user opens a file that is not in the store yet, or sets its attributes. Takes n->file.lock.
  * Returns false if that comes too late for the publication which is under way. */
 bool publish_note_user(struct inode *n, uint32_t uid);

@@ -93,6 +93,23 @@ static void done(struct store_op *op)
 	rq->next(rq, op->result.error);
 }
 
+/* Listings, revision paths and their like wait for every held save. */
+static bool request_scope(struct store_op *op, struct store_scope *out)
+{
+	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
+	struct inode *n = rq->inode;
+
+	if (rq->resumes)
+		return false;
+	out->ino = n && n->kind == INODE_FILE ? n->ino : 0;
+	out->key_size = 0;
+	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) || rq->name2)
+		return out->ino != 0;
+	int size = inode_key(&rq->fs->inodes, n, rq->name, out->key, NULL);
+	out->key_size = size < 0 ? 0 : (size_t)size;
+	return size >= 0;
+}
+
 /* Hands rq->op to the store, with a command, or without one to `wait`. It may be done, and the request gone on or ended, before that returns: hence the reference
  * and the stage. */
 static bool launch(struct request *rq, struct request *heir, const struct command *c, void (*wait)(struct store *s, struct store_op *op),
@@ -104,6 +121,8 @@ static bool launch(struct request *rq, struct request *heir, const struct comman
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
 	rq->op.done = done;
+	rq->op.scope = request_scope;
+	rq->op.deferred = rq->deferred;
 	rq->next = next;
 	atomic_fetch_add(&rq->refs, 1);
 	uint32_t stage = rq->stage;

@@ -50,8 +50,11 @@ struct request {
 	struct lock_ask *ask;   /* freed at the end */
 	request_step *after;    /* where to go on after a publication, or once the kernel has dropped pages */
 	request_step *then;     /* of publish_quietly */
+	request_step *resumes;  /* the step after holder_await_closed */
 	struct request *queued; /* the next one that waits for the same */
 	bool only_waits;        /* for the end of a publication, and begins none */
+	bool holds;             /* it is a close that may hold the file in place of publishing it */
+	bool deferred;          /* its command is, as in struct store_op */
 	bool joined;            /* a publication that another request began */
 	uint64_t generation;    /* the publication that it waits for */
 	struct metrics_call call;

@@ -5,6 +5,7 @@
 #include "base/thread.h"
 
 #include <errno.h>
+#include <linux/fuse.h>
 #include <poll.h>
 #include <sched.h>
 #include <semaphore.h>
@@ -23,8 +24,18 @@
 #define SPIN_NS 50000
 /* After spins in vain, the listener leaves out 1, 3, 7, ... spins, up to so many. */
 #define BACKOFF_MAX 255
+/* A worker that waits for another one sleeps after so many yields. */
+#define YIELDS_MAX 256
+
+/* The count is odd while its worker reads a request, or serves a RELEASE. */
+struct progress {
+	_Alignas(64) atomic_uint count;
+};
 
 struct workers {
+	const atomic_uint *ordered;
+	struct progress *progress; /* one for each worker */
+	atomic_uint started;
 	struct fuse_session *session;
 	uint32_t count;
 	uint32_t processors;
@@ -42,6 +53,7 @@ struct workers {
 };
 
 static _Thread_local bool expects;
+static _Thread_local struct progress *own_progress;
 
 void workers_expect(void)
 {
@@ -87,11 +99,34 @@ static void workers_check(struct workers *w)
 		workers_plan_check(w);
 }
 
+static bool is_release(const struct fuse_buf *request)
+{
+	return ((const struct fuse_in_header *)request->mem)->opcode == FUSE_RELEASE;
+}
+
+static void worker_advance(void)
+{
+	own_progress->count++;
+}
+
+/* Another worker may have read a RELEASE before this one read its request. Neither reading nor
+ * RELEASE waits for the cluster. */
+static void worker_await_releases(struct workers *w)
+{
+	for (uint32_t i = 0; i < w->started; i++) {
+		unsigned count = w->progress[i].count;
+		for (uint32_t tries = 0; count % 2 == 1 && w->progress[i].count == count; tries++)
+			tries < YIELDS_MAX ? sched_yield() : poll(NULL, 0, 1);
+	}
+}
+
 /* The size of a request; -EAGAIN: there is none; 0 or another negative errno: the end. */
 static int worker_receive(struct workers *w, struct fuse_buf *request)
 {
+	worker_advance();
 	int size = w->stopped ? 0 : fuse_session_receive_buf(w->session, request);
-
+	if (size <= 0 || !is_release(request))
+		worker_advance();
 	return size == -EINTR ? -EAGAIN : size;
 }
 
@@ -148,7 +183,12 @@ static void worker_serve(struct workers *w, struct fuse_buf *request)
 		if (in_a_row % BACKLOG_REQUESTS == 0)
 			workers_call(w, w->processors);
 		expects = false;
+		bool releases = is_release(request);
+		if (!releases && *w->ordered)
+			worker_await_releases(w);
 		fuse_session_process_buf(w->session, request);
+		if (releases)
+			worker_advance();
 	}
 }
 
@@ -157,6 +197,7 @@ static void *worker_run(void *ctx)
 	struct workers *w = ctx;
 	struct fuse_buf request = {0};
 
+	own_progress = &w->progress[w->started++];
 	while (!w->stopped) {
 		if (sem_wait(&w->calls) != 0)
 			continue;
@@ -184,8 +225,11 @@ static int workers_run(struct workers *w, int end_fd)
 	uint32_t started = 0;
 	int error = 0;
 
-	if (!threads)
+	w->progress = aligned_alloc(_Alignof(struct progress), w->count * sizeof(*w->progress));
+	if (!threads || !w->progress)
 		abort();
+	for (uint32_t i = 0; i < w->count; i++)
+		atomic_init(&w->progress[i].count, 0);
 	sem_init(&w->calls, 0, 0);
 	while (started < w->count && (error = thread_start(&threads[started], "worker", worker_run, w)) == 0)
 		started++;
@@ -198,15 +242,17 @@ static int workers_run(struct workers *w, int end_fd)
 	while (started > 0)
 		pthread_join(threads[--started], NULL);
 	sem_destroy(&w->calls);
+	free(w->progress);
 	free(threads);
 	return w->error;
 }
 
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd)
+int workers_serve(struct fuse_session *session, uint32_t count, int end_fd, const atomic_uint *ordered)
 {
 	cpu_set_t allowed;
 	uint32_t processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? (uint32_t)CPU_COUNT(&allowed) : CPU_SETSIZE;
-	struct workers w = {.session = session,
+	struct workers w = {.ordered = ordered,
+			    .session = session,
 			    .count = count,
 			    .processors = processors,
 			    .stop_fd = eventfd(0, EFD_CLOEXEC),

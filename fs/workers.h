@@ -7,12 +7,14 @@
 #define TALLY_FS_WORKERS_H
 
 #include <fuse_lowlevel.h>
+#include <stdatomic.h>
 #include <stdint.h>
 
 /* Serves `session` with `count` threads, until its connection ends or `end_fd` is readable. The calling thread supervises them.
  * The session's descriptor must be non-blocking. `end_fd` is not read. On return, no worker is left in an operation.
+ * While *ordered is not 0, no operation but RELEASE begins before all earlier RELEASEs are done.
  * Returns 0, or a negative errno if no worker can start or the connection fails. */
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd);
+int workers_serve(struct fuse_session *session, uint32_t count, int end_fd, const atomic_uint *ordered);
 /* This thread has answered a request, so the caller's next request may come at once. Any thread; only workers act on it. */
 void workers_expect(void);
 

@@ -35,7 +35,8 @@ enum peer_kind {
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
 	PEER_ROOM = 8,
-	PEER_CONTACTS = 9 /* Version 0.2.0 does not know this kind. */
+	PEER_CONTACTS = 9, /* Version 0.2.0 does not know this kind, nor the next. */
+	PEER_HOLD = 10
 };
 
 struct peer_member {

@@ -67,6 +67,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 		a->stopped = true;
 		a->events.stopped(a->events.ctx, outcome.result.error);
 	}
+	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
+		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
 	struct store_op *op = own ? pending_take_write(a->pending, outcome.id.sequence) : NULL;
 	if (outcome.id.origin == a->self)
@@ -143,7 +145,7 @@ static void *applier_run(void *arg)
 		pthread_mutex_unlock(&a->mutex);
 		apply_all(a, &full);
 		a->events.applied(a->events.ctx);
-		pending_finish(pending_take_reads(a->pending, mvcc_applied(a->mvcc)));
+		a->events.reads(a->events.ctx, pending_take_reads(a->pending, mvcc_applied(a->mvcc)));
 		batch = full;
 		writer_clear(&batch);
 		if (batch.capacity > MVCC_COMMIT_BYTES)

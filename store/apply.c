@@ -15,6 +15,7 @@ struct apply {
 	struct leases *own_leases; /* unless others look at them too */
 	struct locks *own_locks;   /* likewise */
 	struct draft_cache drafts;
+	struct hold_table holds;
 	struct ledger ledger;
 	_Atomic uint64_t written; /* ledger.written, once readers see what it counts */
 	struct plan plan;
@@ -49,6 +50,7 @@ static int (*const commands[])(struct plan *p, const struct command *c) = {
 	[COMMAND_NUMBERS] = apply_numbers,
 	[COMMAND_LINK] = apply_link,
 	[COMMAND_DRAFT] = apply_draft,
+	[COMMAND_HOLD_END] = apply_hold_end,
 };
 
 static int load_members(struct apply *a)
@@ -81,6 +83,8 @@ static int load(struct apply *a)
 		err = load_members(a);
 	if (err == 0)
 		err = load_drafts(a);
+	if (err == 0)
+		err = hold_table_load(&a->holds, a->m);
 	if (err == 0)
 		err = leases_load(a->plan.leases, a->m);
 	if (err == 0)
@@ -117,6 +121,8 @@ int apply_open(struct mvcc *m, struct apply **out)
 	a->plan.sessions = &a->sessions;
 	a->plan.drafts = &a->drafts;
 	a->plan.ledger = &a->ledger;
+	a->plan.holds = &a->holds;
+	pthread_mutex_init(&a->holds.mutex, NULL);
 	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
 	a->plan.locks = a->own_locks = locks_new();
@@ -134,6 +140,8 @@ void apply_close(struct apply *a)
 	if (!a)
 		return;
 	plan_free(&a->plan);
+	hold_table_clear(&a->holds);
+	pthread_mutex_destroy(&a->holds.mutex);
 	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
 	sessions_done(&a->sessions);
@@ -147,6 +155,11 @@ void apply_close(struct apply *a)
 struct draft_cache *apply_drafts(struct apply *a)
 {
 	return &a->drafts;
+}
+
+struct hold_table *apply_holds(struct apply *a)
+{
+	return &a->holds;
 }
 
 uint64_t apply_written(struct apply *a)
@@ -180,6 +193,7 @@ int apply_share_locks(struct apply *a, struct locks *l)
 struct step {
 	struct apply *a;
 	const struct command *c;
+	const struct command *planned; /* `c`, or the held WRITE that `c` publishes */
 	struct session *session;
 	bool fresh;
 	bool moved; /* the session's floor or epoch did */
@@ -211,14 +225,17 @@ static void step_plan(struct step *s)
 	if (!s->fresh)
 		return;
 	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
-	p->clock_ns = s->c->clock_ns > 0 ? s->c->clock_ns : p->time_ns;
-	p->changed_ns = s->c->changed_ns > 0 && s->c->changed_ns < p->clock_ns ? s->c->changed_ns : p->clock_ns;
-	p->budget = s->c->checked ? &s->c->budget : NULL;
-	s->error = s->c->type == COMMAND_STAGE ? check_stage(s->session, s->c) : plan_command(p, s->c);
+	const struct command *c = s->planned = plan_hold_begin(p, s->c);
+	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
+	p->changed_ns = c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
+	p->budget = c->checked ? &c->budget : NULL;
+	s->error = c->type == COMMAND_STAGE ? check_stage(s->session, c) : plan_command(p, c);
 	if (s->error == 0)
 		s->error = plan_links(p);
 	if (s->error == 0)
-		s->error = plan_room(p, s->c);
+		s->error = plan_room(p, c);
+	if (s->error == 0 && command_holds(c))
+		s->error = plan_hold_admit(p, c);
 }
 
 static void keep_stage(struct step *s)
@@ -259,13 +276,13 @@ static void step_commit(struct step *s)
 	struct session *session = s->session;
 	if (s->c->checked)
 		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
-	if (s->c->author.known) {
+	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
-		author_encode(&a->author_bytes, &s->c->author);
+		author_encode(&a->author_bytes, &s->planned->author);
 		mvcc_sign(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
 	}
-	if (s->fresh && s->error == 0) {
-		plan_commit_room(&a->plan, s->c);
+	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
+		plan_commit_room(&a->plan, s->planned);
 		plan_commit(&a->plan);
 		commit_numbers(s);
 		if (s->c->type == COMMAND_STAGE)
@@ -320,8 +337,10 @@ static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply
 	if (p->broken)
 		return false;
 	mvcc_begin(s->a->m, index, term);
-	bool changes = s->fresh && s->error == 0 && !plan_is_empty(p);
+	bool changes = s->fresh && s->error == 0 && !plan_is_empty(p) && !command_holds(s->c);
 	step_commit(s);
+	if (s->fresh)
+		plan_commit_hold(p, s->c, s->error, index);
 	uint64_t revision = mvcc_end(s->a->m, changes ? p->time_ns : mvcc_last_time(s->a->m));
 	atomic_store(&s->a->written, s->a->ledger.written);
 	fill(s, out);
@@ -363,16 +382,28 @@ static bool is_strangers(const struct apply *a, const struct command *c)
 	return a->members.voters_count > 0 && c->type != 0 && !raft_members_has(&a->members, c->id.origin);
 }
 
+static bool is_blocked(struct apply *a, const struct command *c)
+{
+	if (a->holds.count == 0 || c->type == 0 || apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
+		return false;
+	return hold_table_blocks(&a->holds, a->m, c);
+}
+
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command, struct apply_outcome *out)
 {
 	struct command c = {0};
-	struct step s = {.a = a, .c = &c};
+	struct step s = {.a = a, .c = &c, .planned = &c};
 	int err = command.size > 0 ? command_decode(command, &c) : 0;
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
 	if (!a->plan.broken && is_strangers(a, &c)) {
 		pass(a, index, term, out);
 		out->fresh = false;
+	} else if (!a->plan.broken && is_blocked(a, &c)) {
+		pass(a, index, term, out);
+		out->fresh = false;
+		out->blocked = true;
+		out->own_hold = c.hold.number;
 	} else if (!a->plan.broken && c.type == 0)
 		pass(a, index, term, out);
 	else if (a->plan.broken || !step_run(&s, index, term, out))

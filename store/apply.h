@@ -13,6 +13,10 @@ struct apply;
 
 struct apply_outcome {
 	bool fresh; /* false: applied before, or of an older boot of its origin; the result means nothing */
+	/* The command conflicts with a held save, and was skipped. Its origin is to settle the holds,
+	 * and to send it again. `own_hold` is the number of the hold that it names, or 0. */
+	bool blocked;
+	uint64_t own_hold;
 	struct command_id id;
 	int64_t clock_ns; /* The command's issuer read this time on its clock. */
 	uint8_t type; /* enum command_type; 0 if the bytes are no command (result.error is -EBADMSG then, and id what could be read of it) */
@@ -32,6 +36,8 @@ int apply_reload(struct apply *a);
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
 /* The drafts as applied. The cache lives as long as `a`. Any thread. */
 struct draft_cache *apply_drafts(struct apply *a);
+/* The held saves as applied. The table lives as long as `a`. Any thread. */
+struct hold_table *apply_holds(struct apply *a);
 /* The bytes that all commands have stored so far (ledger.h). Any thread. */
 uint64_t apply_written(struct apply *a);
 /* From now on the leases are kept in `l`, which is the caller's, outlives `a` and is for other threads to look at: what it holds is forgotten, and read from the store.

@@ -117,6 +117,7 @@ void plan_reset(struct plan *p)
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
+	plan_reset_hold(p);
 }
 
 void plan_free(struct plan *p)

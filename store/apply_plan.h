@@ -9,6 +9,7 @@
 #ifndef TALLY_STORE_APPLY_PLAN_H
 #define TALLY_STORE_APPLY_PLAN_H
 
+#include "store/hold.h"
 #include "store/lease.h"
 #include "store/ledger.h"
 #include "store/reservation.h"
@@ -84,7 +85,18 @@ struct plan_cost {
 	bool moves;           /* the plan renames keys below a directory */
 };
 
+/* The part of a held save in a plan (apply_hold.c). */
+struct plan_hold {
+	struct hold_entry *entry;     /* the hold that the command names, or NULL */
+	struct hold_part part;        /* what a WRITE_HOLD adds */
+	struct command forced;        /* the WRITE that a HOLD_END stands for */
+	struct writer content;        /* the parts of the hold */
+	struct command_range *joined; /* the ranges of the hold and of the command */
+};
+
 struct plan {
+	struct hold_table *holds;
+	struct plan_hold hold;
 	struct mvcc *m;
 	struct reservations *reservations; /* as before the command */
 	struct sessions *sessions;
@@ -195,6 +207,31 @@ void plan_commit_leases(struct plan *p);
 int plan_check_fence(struct plan *p, const struct command *c);
 /* Part of plan_commit: after the leases. */
 void plan_commit_locks(struct plan *p);
+
+/* Finds the hold that the command names. Returns the command to plan, which for a HOLD_END can be
+ * the held WRITE. */
+const struct command *plan_hold_begin(struct plan *p, const struct command *c);
+/* These tell about a WRITE_AS_HELD: whether another node has ended its hold, and whether it
+ * publishes what has passed the checks of room as a hold. */
+bool plan_hold_was_ended(const struct plan *p, const struct command *c);
+bool plan_hold_was_checked(const struct plan *p, const struct command *c);
+/* Takes the edit with the command's own ranges, and adds those of the hold that it publishes. */
+struct edit;
+int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e);
+/* What the holds take, all of them and those of one user. The command's own hold is left out. */
+struct hold_usage {
+	struct hold_sums {
+		uint64_t count;
+		uint64_t bytes;
+		uint64_t growth;
+	} all, own;
+};
+struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);
+/* The last step of planning a WRITE_HOLD. Returns -EBUSY or -ERANGE if holds have no room. */
+int plan_hold_admit(struct plan *p, const struct command *c);
+/* Stores or ends the hold of a command with this result. It is called after plan_commit. */
+void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index);
+void plan_reset_hold(struct plan *p);
 
 /* A lease is revoked. 1: it is that of a draft, and all is planned; 0: it is not; or an error. */
 int plan_end_draft(struct plan *p, const struct command *c);

@@ -55,9 +55,11 @@ static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
 	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0);
 	if (growth == 0)
 		return true;
+	const struct hold_usage held = plan_hold_usage(p, uid);
+	live += held.all.growth;
 	if (!room_is_within(live + growth, b->live_max))
 		return false;
-	return b->shared == 0 || share_allows(uid, mvcc_owned_bytes(p->m, uid), live, b->shared, growth);
+	return b->shared == 0 || share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live, b->shared, growth);
 }
 
 static uint64_t room_for_accounts(const struct command_budget *b, uint64_t live)
@@ -86,6 +88,8 @@ int plan_room(struct plan *p, const struct command *c)
 	if (!p->budget || plan_is_empty(p))
 		return 0;
 	plan_each_change(p, plan_cost_change);
+	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
+		return 0;
 	if (room_only_deletes(p)) {
 		/* Nobody could end a lease in smaller steps. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;

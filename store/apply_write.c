@@ -174,16 +174,30 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
+/* Another node has published the hold. Publishing it again would undo later changes. */
+static int write_find_published(struct plan *p, const struct command *c)
+{
+	struct command existing = *c;
+	existing.write_flags &= ~(uint32_t)WRITE_CREATE;
+	p->merged = true;
+	int err = write_target(p, &existing, &p->target);
+	return err < 0 ? err : regular_only(&p->target->record);
+}
+
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->truncate_to, .extend_to = c->extend_to, .append = c->write_flags & WRITE_APPEND};
 	struct change *at;
 	bool wrote;
+	if (plan_hold_was_ended(p, c))
+		return write_find_published(p, c);
 	int err = plan_check_fence(p, c);
 	if (err < 0)
 		return err;
 	err = write_target(p, c, &at);
 	if (err < 0 || (err = regular_only(&at->record)) < 0 || (err = ranges_of(p, c, &e)) < 0)
+		return err;
+	if (c->hold.number != 0 && (err = plan_hold_ranges(p, c, &e)) < 0)
 		return err;
 	uint32_t set = attributes_left(c, at);
 	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
@@ -191,6 +205,9 @@ int apply_write(struct plan *p, const struct command *c)
 		e.kept = appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;
+	/* The holder may send the same bytes again, and must not take these for appended ones. */
+	if (wrote && c == &p->hold.forced)
+		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;
 	plan_unreserve_own(p, c);
 	p->merged |= set != (c->set_mask & ~(uint32_t)SET_SIZE);

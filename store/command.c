@@ -13,7 +13,7 @@
  *       48     4  gid
  *       52     .  the fields of the type (table below), in the order of enum field; then the optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base, changed_ns, umask,
  *                   base_size, clock_ns; then, by the next bit, the author (author.h); then, by the
- *                   next bit, the checks
+ *                   next bit, the checks. Bit 15 is `settled`
  *
  *   ino     u64
  *   key     bytes
@@ -25,6 +25,8 @@
  *   xattr   u32 xattr_flags
  *   prefix  u8: 1 prefix, 2 recursive, else 0
  *   write   u32 write_flags, u64 truncate_to, u64 extend_to; staged: u64 stage, u32 stage_chunk; else ranges; fenced: u64 lease, not 0
+ *           with WRITE_NAMES_HOLD: u64 hold.number, not 0, u32 hold_parts
+ *   hold    u64 origin, u64 epoch, u64 number, not 0, u64 hold_index, u8 hold_publishes
  *   stage   u64 stage, u32 stage_chunk
  *   staged  u32 write_flags (of WRITE_STAGED and WRITE_LEASED); staged: u64 stage, u32 stage_chunk; leased: u64 lease
  *   value   bytes
@@ -90,6 +92,7 @@ enum field {
 	FIELD_RENEWALS = 131072,
 	FIELD_NUMBERS = 262144,
 	FIELD_LOCK = 524288,
+	FIELD_HOLD = 1 << 28,
 	FIELD_ROOM = 1048576
 };
 
@@ -97,6 +100,8 @@ enum field {
 #define OPTIONAL_FIELDS 7u
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
+#define HAS_SETTLED 0x8000u
+#define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
 
 /* 0: no command has that number yet. */
 static const uint32_t fields_of[] = {
@@ -126,6 +131,7 @@ static const uint32_t fields_of[] = {
 	[COMMAND_LOCK_CANCEL] = FIELD_LOCK,
 	[COMMAND_LINK] = FIELD_INO | FIELD_KEY,
 	[COMMAND_DRAFT] = FIELD_VALUE | FIELD_LEASE | FIELD_ROOM,
+	[COMMAND_HOLD_END] = FIELD_HOLD,
 };
 #define TYPES_END (sizeof(fields_of) / sizeof(fields_of[0]))
 
@@ -173,6 +179,15 @@ static void encode_set(struct writer *w, const struct command *c)
 	writer_u64(w, (uint64_t)c->mtime_ns);
 }
 
+static void encode_hold(struct writer *w, const struct command *c)
+{
+	writer_u64(w, c->hold.origin);
+	writer_u64(w, c->hold.epoch);
+	writer_u64(w, c->hold.number);
+	writer_u64(w, c->hold_index);
+	writer_u8(w, c->hold_publishes);
+}
+
 static void encode_write(struct writer *w, const struct command *c)
 {
 	writer_u32(w, c->write_flags);
@@ -184,6 +199,10 @@ static void encode_write(struct writer *w, const struct command *c)
 		command_ranges_encode(w, c->ranges, c->ranges_count);
 	if (c->write_flags & WRITE_FENCED)
 		writer_u64(w, c->lease);
+	if (c->write_flags & WRITE_NAMES_HOLD) {
+		writer_u64(w, c->hold.number);
+		writer_u32(w, c->hold_parts);
+	}
 }
 
 static void encode_staged(struct writer *w, const struct command *c)
@@ -262,6 +281,8 @@ static void encode_fields(struct writer *w, const struct command *c, unsigned fi
 	encode_lease(w, c, fields);
 	if (fields & FIELD_LOCK)
 		encode_lock(w, c);
+	if (fields & FIELD_HOLD)
+		encode_hold(w, c);
 	if (fields & FIELD_ROOM) {
 		writer_u64(w, c->quota);
 		writer_u64(w, c->room);
@@ -302,7 +323,7 @@ void command_encode(struct writer *w, const struct command *c)
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
 	const uint64_t optional[OPTIONAL_FIELDS] = {c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
 						    c->base_size, (uint64_t)c->clock_ns};
-	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0);
+	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0) | (c->settled ? HAS_SETTLED : 0);
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	writer_u8(w, COMMAND_FORMAT);
@@ -371,12 +392,38 @@ static void decode_set(struct reader *r, struct command *c)
 	c->mtime_ns = (int64_t)reader_u64(r);
 }
 
+static void decode_hold(struct reader *r, struct command *c)
+{
+	c->hold.origin = reader_u64(r);
+	c->hold.epoch = reader_u64(r);
+	c->hold.number = reader_u64(r);
+	c->hold_index = reader_u64(r);
+	uint8_t publishes = reader_u8(r);
+	c->hold_publishes = publishes;
+	if (c->hold.number == 0 || publishes > 1)
+		reader_fail(r);
+}
+
+static void decode_write_hold(struct reader *r, struct command *c)
+{
+	uint32_t kind = c->write_flags & (WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD);
+	c->hold.number = reader_u64(r);
+	c->hold_parts = reader_u32(r);
+	if (!(c->write_flags & WRITE_NAMES_HOLD) || c->hold.number == 0)
+		reader_fail(r);
+	if (kind != 0 && kind != WRITE_HOLD && kind != WRITE_AS_HELD && (kind != (WRITE_HOLD | WRITE_MARK) || c->hold_parts > 0))
+		reader_fail(r);
+	if (c->write_flags & WRITE_APPEND && (kind != 0 || c->hold_parts > 0))
+		reader_fail(r);
+}
+
 static void decode_write(struct reader *r, struct command *c)
 {
 	c->write_flags = reader_u32(r);
 	c->truncate_to = reader_u64(r);
 	c->extend_to = reader_u64(r);
-	if (c->write_flags & ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED | WRITE_FENCED))
+	if (c->write_flags & ~(uint32_t)HOLD_FLAGS &
+	    ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED | WRITE_FENCED))
 		reader_fail(r);
 	else if (c->write_flags & WRITE_STAGED)
 		decode_stage(r, c);
@@ -384,6 +431,8 @@ static void decode_write(struct reader *r, struct command *c)
 		reader_fail(r);
 	if ((c->write_flags & WRITE_FENCED) && (c->lease = reader_u64(r)) == 0)
 		reader_fail(r);
+	if (c->write_flags & HOLD_FLAGS)
+		decode_write_hold(r, c);
 }
 
 static void decode_staged(struct reader *r, struct command *c)
@@ -482,6 +531,8 @@ static void decode_fields(struct reader *r, struct command *c, unsigned fields)
 		decode_lock(r, c);
 		c->lock.uid = c->uid;
 	}
+	if (fields & FIELD_HOLD)
+		decode_hold(r, c);
 	if (fields & FIELD_ROOM) {
 		c->quota = reader_u64(r);
 		c->room = reader_u64(r);
@@ -528,6 +579,7 @@ static void decode_optional(struct reader *r, struct command *c, unsigned presen
 		author_decode(r, &c->author);
 	if (present & HAS_CHECKS)
 		decode_checks(r, c);
+	c->settled = present & HAS_SETTLED;
 	if (c->clock_ns < 0 || c->clock_ns > TIME_MAX)
 		reader_fail(r);
 }
@@ -574,6 +626,7 @@ static bool names_valid(const struct command *c)
 	case COMMAND_UNLOCK:
 	case COMMAND_LOCK_CANCEL:
 	case COMMAND_DRAFT:
+	case COMMAND_HOLD_END:
 	case COMMAND_TXN: /* apply looks into it, and says what is wrong */
 		return true;
 	case COMMAND_PUT:
@@ -605,7 +658,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 		reader_fail(r);
 	c->type = reader_u8(r);
 	unsigned present = reader_u16(r);
-	if (present >= 2 * HAS_CHECKS)
+	if ((present & ~HAS_SETTLED) >= 2 * HAS_CHECKS)
 		reader_fail(r);
 	c->id.origin = reader_u64(r);
 	c->id.epoch = reader_u64(r);
@@ -675,6 +728,11 @@ void command_stamp_id(void *bytes, const struct command_id *id)
 	stamp_u64(at + 8, id->epoch);
 	stamp_u64(at + 16, id->sequence);
 	stamp_u64(at + 24, id->floor);
+}
+
+void command_stamp_settled(void *bytes)
+{
+	((uint8_t *)bytes)[ID_OFFSET - 1] |= HAS_SETTLED >> 8;
 }
 
 void command_stamp_time(void *bytes, int64_t time_ns)

@@ -41,6 +41,7 @@ enum command_type {
 	COMMAND_LINK = 24,        /* key: a new name of the file `ino`; -ESTALE, -EPERM, -EMLINK */
 	COMMAND_NUMBERS = 30,     /* numbers: so many inode numbers for the issuer to use; count tells the first */
 	COMMAND_DRAFT = 31,       /* lease: the draft; value: a step, draft.h; quota, room */
+	COMMAND_HOLD_END = 40,    /* hold, hold_index, hold_publishes: the held save ends, if it is still there */
 };
 
 enum command_set {
@@ -68,6 +69,26 @@ enum command_write_flag {
 				merge or the result is -EEXIST (apply_merge.c) */
 	WRITE_FENCED = 64, /* WRITE: -EIO if there is no such lease: what it held locked may be another's by now */
 	WRITE_STAGED = 8   /* the ranges are in the stage, encoded as below, cut into chunks; of a PUT: the value is */
+};
+
+/* These write_flags of a WRITE concern held saves (hold.h). Each needs WRITE_NAMES_HOLD. */
+enum command_hold_flag {
+	/* The command has hold.number and hold_parts. If it is applied, it ends that hold. */
+	WRITE_NAMES_HOLD = 1 << 12,
+	/* The command is checked and stored as that hold, and not applied. -EBUSY: holds have no room. */
+	WRITE_HOLD = 1 << 13,
+	/* With WRITE_HOLD: nothing was written yet. Only the holder can publish such a hold. */
+	WRITE_MARK = 1 << 14,
+	/* The command publishes exactly what is held. If another node has published that already, the
+	 * result is the file as it is now, and `merged`. */
+	WRITE_AS_HELD = 1 << 15
+};
+
+/* The holder chooses the number, which is not 0 and unique in its boot. */
+struct hold_id {
+	uint64_t origin;
+	uint64_t epoch;
+	uint64_t number;
 };
 
 enum command_lock_flag {
@@ -206,7 +227,22 @@ struct command {
 	/* The command fails with -EIO if this session of locks has ended. 0: it depends on none.
 	 * A WRITE uses WRITE_FENCED instead, which older formats have too. */
 	uint64_t fence;
+	/* An origin of 0 stands for the issuer and its boot. A WRITE has only the number. */
+	struct hold_id hold;
+	/* WRITE: if this is not 0, the ranges of the hold come before the command's own. -ERANGE: the
+	 * hold does not have so many parts, or takes no more. The issuer must then send all ranges. */
+	uint32_t hold_parts;
+	uint64_t hold_index; /* HOLD_END: the hold stays unless this log entry stored its last part; 0: any */
+	bool hold_publishes; /* HOLD_END: what is held is published, and not dropped */
+	/* Apply skips a command that conflicts with a hold. Its issuer then settles the holds
+	 * (settle.h), and sends it again with this stamp. */
+	bool settled;
 };
+
+static inline bool command_holds(const struct command *c)
+{
+	return c->type == COMMAND_WRITE && c->write_flags & WRITE_HOLD;
+}
 
 /* The user whom the command is charged to. The daemon publishes as root what a user has only set
  * attributes of. */
@@ -240,6 +276,8 @@ int command_peek_id(struct span bytes, struct command_id *out);
 uint8_t command_peek_type(struct span bytes);
 /* Stamps an encoded command's identity in place. */
 void command_stamp_id(void *bytes, const struct command_id *id);
+/* Sets `settled` of an encoded command in place. */
+void command_stamp_settled(void *bytes);
 /* Stamps an encoded command's time in place. */
 void command_stamp_time(void *bytes, int64_t time_ns);
 

@@ -61,6 +61,16 @@ static void on_applied(void *ctx)
 	locks_applied(s->locks);
 }
 
+static void on_reads(void *ctx, struct store_op *reads)
+{
+	settle_reads(ctx, reads);
+}
+
+static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
+{
+	settle_write(ctx, sequence, own_hold);
+}
+
 static void on_replaced(void *ctx)
 {
 	struct store *s = ctx;
@@ -77,6 +87,8 @@ struct applier_events loop_applier_events(struct store *s)
 				       .went_back = on_went_back,
 				       .applied = on_applied,
 				       .replaced = on_replaced,
+				       .reads = on_reads,
+				       .blocked = on_blocked,
 				       .durations = &s->counts.applies};
 }
 
@@ -213,6 +225,8 @@ static void take_frames(struct store *s)
 			housekeeping_heard(s, frame.from, frame.payload);
 		else if (frame.kind == PEER_CLOCK)
 			timekeeping_heard(s, frame.from, frame.payload);
+		else if (frame.kind == PEER_HOLD)
+			settle_frame(s, frame.from, frame.payload);
 		else if (frame.kind == PEER_ROOM)
 			room_frame(s, frame.from, frame.payload, clock_mono_ns());
 		else if (frame.kind == PEER_CONTACTS)
@@ -297,6 +311,11 @@ static void wait_for_work(struct store *s)
 		due_ns = s->contacts_due_ns;
 	if (s->boots && atomic_load(&s->boot_verdict) == BOOTS_OK && boots_deadline_ns(s->boots) < due_ns)
 		due_ns = boots_deadline_ns(s->boots);
+	if (s->replica && settle_deadline_ns(s) < due_ns)
+		due_ns = settle_deadline_ns(s);
+	int64_t deferred_ns = pending_deferred_ns(s->pending);
+	if (deferred_ns != 0 && deferred_ns < due_ns)
+		due_ns = deferred_ns;
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
 	if (s->gather.due_ns != 0 && s->gather.due_ns < due_ns)
@@ -414,6 +433,8 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	if (wants_lease(s))
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	gather_operations(s, now_ns);
+	if (now_ns >= pending_deferred_ns(s->pending))
+		pending_hurry(s->pending);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
 	upgrade_run(s, &t->status, now_ns);
@@ -422,6 +443,7 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 	publish_counts(s);
 	go_on_without_quorum(s, t);
 	expiry_run(s, &t->status, now_ns);
+	settle_run(s, &t->status, now_ns);
 	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
 		keep_house(s, &t->status, &t->trimmed);
 		t->house_ns = now_ns;

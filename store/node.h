@@ -21,6 +21,7 @@
 #include "store/replica.h"
 #include "store/retention.h"
 #include "store/room.h"
+#include "store/settle.h"
 #include "store/snapshots.h"
 #include "store/survey.h"
 #include "store/watch.h"
@@ -42,6 +43,10 @@ struct applier_events {
 	void (*went_back)(void *ctx, enum boots_verdict verdict);
 	/* On the apply thread, after a batch. */
 	void (*applied)(void *ctx);
+	/* On the apply thread, after `applied`: the callee finishes this list of reads. */
+	void (*reads)(void *ctx, struct store_op *reads);
+	/* On the apply thread: a command of this node was skipped (apply_outcome.blocked). */
+	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
 	struct histogram *durations; /* of each entry, but for what those who waited for it do */
 };
 
@@ -127,6 +132,7 @@ struct store {
 	int64_t undo_again_ns;  /* when such an undo is tried again */
 	atomic_uint endings;    /* of leases, on their way */
 	struct pending *pending;
+	struct settle *settle;
 	struct raft *raft;
 	struct peer_net *net;    /* NULL in a cluster of one */
 	struct replica *replica; /* NULL until the node has its identity, like log, writer, raft and applier */

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 enum { KIND_READ = 1, KIND_WRITE = 2 };
@@ -24,10 +25,12 @@ struct pending {
 	struct queue reads;                      /* in order of their tickets; those without one last */
 	struct queue writes;                     /* in order of their sequences */
 	struct queue waiting;                    /* writes without a sequence: the window is full */
+	struct queue parked;                     /* operations that wait for held saves */
 	struct queue failed;                     /* writes refused at once; ticket: the error */
 	struct store_op *window[COMMAND_WINDOW]; /* by sequence modulo COMMAND_WINDOW */
 	uint64_t next_sequence;
 	uint64_t unsent_from; /* every write below is sent or held */
+	_Atomic int64_t deferred_ns;
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
@@ -100,7 +103,7 @@ static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t 
 	op->resend_ns = 0;
 	op->reserve = 0;
 	op->staging = NULL;
-	op->withdrawn = op->interrupted = op->unconfirmed = op->inherited = op->decided = false;
+	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited = op->decided = false;
 	op->result = (struct command_result){0};
 }
 
@@ -195,7 +198,28 @@ static void wait_for_place(struct pending *p, struct store_op *op)
 void pending_add_write(struct pending *p, struct store_op *op, int64_t now_ns)
 {
 	begin(p, op, KIND_WRITE, now_ns);
+	if (op->deferred)
+		p->deferred_ns = now_ns + STORE_DEFER_NS;
 	wait_for_place(p, op);
+}
+
+int64_t pending_deferred_ns(struct pending *p)
+{
+	return p->deferred_ns;
+}
+
+bool pending_hurry(struct pending *p)
+{
+	return atomic_exchange(&p->deferred_ns, 0) != 0;
+}
+
+static bool is_deferred(struct pending *p, const struct store_op *op, int64_t now_ns)
+{
+	if (op->deferred && op->sequence + 1 == p->next_sequence && now_ns < p->deferred_ns)
+		return true;
+	if (op->deferred)
+		p->deferred_ns = 0;
+	return false;
 }
 
 void pending_add_held(struct pending *p, struct store_op *op, uint32_t parts, void *staging, int64_t now_ns)
@@ -325,6 +349,7 @@ bool pending_time_out(struct pending *p, bool writes)
 {
 	pthread_mutex_lock(&p->mutex);
 	time_out(p, &p->reads);
+	time_out(p, &p->parked);
 	if (writes) {
 		time_out(p, &p->writes);
 		time_out(p, &p->waiting);
@@ -384,6 +409,8 @@ void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, str
 		/* The process may have been paused since this write began. */
 		if (op->deadline_ns <= now_ns)
 			continue;
+		if (is_deferred(p, op, now_ns))
+			break;
 		int64_t expires_ns = prepare_copy(p, op, now_ns);
 		if (!send(ctx, (struct span){op->bytes.data, op->bytes.size}, expires_ns))
 			break;
@@ -464,20 +491,71 @@ struct store_op *pending_take_reads(struct pending *p, uint64_t applied)
 	return taken.head;
 }
 
-struct store_op *pending_take_lenient(struct pending *p)
+bool pending_park(struct pending *p, struct store_op *op)
 {
-	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
-	for (struct store_op *op = p->reads.head, *next; op; op = next) {
+	bool cancelled = op->deadline_ns == 0;
+	p->cancelled += cancelled;
+	queue_push(&p->parked, op);
+	pthread_mutex_unlock(&p->mutex);
+	return cancelled;
+}
+
+struct store_op *pending_take_parked(struct pending *p)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *list = p->parked.head;
+	p->parked = (struct queue){0};
+	pthread_mutex_unlock(&p->mutex);
+	return list;
+}
+
+bool pending_block(struct pending *p, uint64_t sequence)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	bool first = op && !op->blocked;
+	if (first)
+		op->blocked = true;
+	pthread_mutex_unlock(&p->mutex);
+	return first;
+}
+
+void pending_unblock(struct pending *p, uint64_t sequence, bool settled)
+{
+	pthread_mutex_lock(&p->mutex);
+	struct store_op *op = find_write(p, sequence);
+	if (op && !settled)
+		op->blocked = false;
+	if (op && settled) {
+		command_stamp_settled(op->bytes.data);
+		op->state = STATE_NEW;
+		if (p->unsent_from > sequence)
+			p->unsent_from = sequence;
+	}
+	pthread_mutex_unlock(&p->mutex);
+}
+
+static void take_lenient_from(struct pending *p, struct queue *from, struct queue *taken)
+{
+	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
 		if (!op->lenient || op->deadline_ns == 0)
 			continue;
 		if (op->state == STATE_NEW)
 			p->new_reads--;
-		queue_remove(&p->reads, op);
+		queue_remove(from, op);
 		op->unconfirmed = true;
-		queue_push(&taken, op);
+		queue_push(taken, op);
 	}
+}
+
+struct store_op *pending_take_lenient(struct pending *p)
+{
+	struct queue taken = {0};
+	pthread_mutex_lock(&p->mutex);
+	take_lenient_from(p, &p->reads, &taken);
+	take_lenient_from(p, &p->parked, &taken);
 	pthread_mutex_unlock(&p->mutex);
 	return taken.head;
 }
@@ -535,6 +613,7 @@ static void take_place(struct pending *p, struct store_op *from, struct store_op
 	op->sequence = from->sequence;
 	op->resend_ns = from->resend_ns;
 	op->withdrawn = from->withdrawn;
+	op->blocked = from->blocked;
 	op->bytes = from->bytes;
 	from->bytes = (struct writer){0};
 	leave_window(p, from);
@@ -592,6 +671,7 @@ struct store_op *pending_take_overdue(struct pending *p, int64_t now_ns)
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
 	take_from(p, &p->reads, now_ns, &taken);
+	take_from(p, &p->parked, now_ns, &taken);
 	take_from(p, &p->writes, now_ns, &taken);
 	take_from(p, &p->waiting, now_ns, &taken);
 	take_from(p, &p->failed, now_ns, &taken);
@@ -630,7 +710,7 @@ void pending_counts(struct pending *p, size_t *reads, size_t *writes)
 bool pending_empty(struct pending *p)
 {
 	pthread_mutex_lock(&p->mutex);
-	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head;
+	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head && !p->parked.head;
 	pthread_mutex_unlock(&p->mutex);
 	return empty;
 }

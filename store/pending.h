@@ -53,6 +53,10 @@ bool pending_time_out(struct pending *p, bool writes);
 /* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as
  * sent. The command must not enter a log from `expires_ns` on. */
 void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
+/* A deferred write is not offered before this time, unless another one waits too. 0: there is none. */
+int64_t pending_deferred_ns(struct pending *p);
+/* Ends that wait. Returns false if there was none. */
+bool pending_hurry(struct pending *p);
 /* What was sent may be lost: all of it (another leader), or what was sent before `before_ns`. */
 void pending_resend(struct pending *p, int64_t before_ns);
 /* Returns whether a write still waits that was last sent before `before_ns`. */
@@ -63,8 +67,17 @@ void pending_ticket_reads(struct pending *p, uint64_t ticket);
 /* Reads up to `ticket` may be served at `index`. True if there was one. */
 bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index);
 
+/* Keeps an operation that waits for held saves (settle.h), until its deadline or until
+ * pending_take_parked. Returns true if it was cancelled meanwhile. */
+bool pending_park(struct pending *p, struct store_op *op);
+/* Apply has skipped this write. Returns false if it is gone, or known to be blocked already. */
+bool pending_block(struct pending *p, uint64_t sequence);
+/* If the holds are `settled`, the write is stamped so, and sent again. */
+void pending_unblock(struct pending *p, uint64_t sequence, bool settled);
+
 /* Each returns a list linked by op->next, with result.error set; NULL when there is none. */
 struct store_op *pending_take_reads(struct pending *p, uint64_t applied);
+struct store_op *pending_take_parked(struct pending *p);
 /* Reads that may go on without a quorum, now that there is none: unconfirmed. */
 struct store_op *pending_take_lenient(struct pending *p);
 struct store_op *pending_take_write(struct pending *p, uint64_t sequence);

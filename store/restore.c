@@ -40,7 +40,8 @@ static bool begins(struct span name, const char *prefix)
 /* A node of the new cluster may have the name of an old one, and its operations count from 1 again. Programs that held locks are not on it. */
 static bool keep_meta(struct span name)
 {
-	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") && !begins(name, "members");
+	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") && !begins(name, "members") &&
+	       !begins(name, "hold/");
 }
 
 /* The same for an interrupted restore: nothing of it is used. */

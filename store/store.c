@@ -249,6 +249,7 @@ static void teardown(struct store *s)
 	wal_close(s->wal);
 	pending_free(s->pending);
 	loop_boots_close(s);
+	settle_free(s->settle);
 	identity_close(&s->identity);
 	if (s->wake_fd >= 0)
 		close(s->wake_fd);
@@ -273,6 +274,7 @@ static struct store *store_new(const struct store_config *config)
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();
 	s->locks = locks_new();
+	s->settle = settle_new();
 	s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->fetched_mutex, NULL);
 	pthread_mutex_init(&s->status_mutex, NULL);
@@ -434,6 +436,10 @@ static bool read_under_lease(struct store *s, struct store_op *op)
 
 	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->disk_error) != 0 || !applier_hold(s->applier, index))
 		return false;
+	if (settle_needed(s, op)) {
+		applier_release(s->applier);
+		return false;
+	}
 	atomic_fetch_add_explicit(&s->counts.leased_reads, 1, memory_order_relaxed);
 	op->result = (struct command_result){.error = store_readable(s)};
 	op->unconfirmed = false;
@@ -461,6 +467,7 @@ static bool dates_files(const struct command *c)
 	case COMMAND_RESERVE:
 	case COMMAND_COMPACT:
 	case COMMAND_NUMBERS:
+	case COMMAND_HOLD_END:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
 	case COMMAND_LEASE_KEEPALIVE:
@@ -557,6 +564,12 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 			return;
 	}
 	loop_wake(s);
+}
+
+void store_hurry(struct store *s)
+{
+	if (pending_hurry(s->pending))
+		loop_wake(s);
 }
 
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op)

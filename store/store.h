@@ -14,6 +14,8 @@
 #include "store/mvcc/mvcc.h"
 
 #define STORE_MEMBERS_MAX 16
+#define STORE_HOLDS_MAX 1024u /* held saves in the cluster */
+#define STORE_DEFER_NS INT64_C(10000000)
 #define STORE_NAME_MAX 64
 #define STORE_HEALTH_BYTES 320
 
@@ -63,6 +65,13 @@ void store_stop(struct store *s);
 /* store_stop, if it was not called; then syncs and closes. Nothing that was read may be left. */
 void store_close(struct store *s);
 
+/* What a mount reads after a barrier: the file `ino`, or if that is 0, the key and the names in it. */
+struct store_scope {
+	uint64_t ino;
+	size_t key_size;
+	char key[MVCC_KEY_MAX + 1];
+};
+
 /* An operation on its way: memory of the caller's, kept until done is called. */
 struct store_op {
 	void (*done)(struct store_op *op); /* set by the caller */
@@ -84,11 +93,21 @@ struct store_op {
 	bool interrupted;
 	struct writer bytes;
 	bool lenient;
+	bool blocked;
+	uint64_t settle_index;
+	uint64_t settle_ticket;
+	/* Set by a mount before a barrier, or NULL. The barrier then waits only for the held saves in
+	 * the scope, and not for those that the mount shows itself. It returns false for all saves. A
+	 * thread of the store may call it several times, and only while saves are held. */
+	bool (*scope)(struct store_op *op, struct store_scope *out);
 	/* set by the store */
 	bool unconfirmed; /* of a store_read that went on without a quorum: others may know more */
 	/* Set by the caller of store_submit, or NULL: waits on for a command whose caller is let go with -ETIMEDOUT or -EINTR though it may still take effect. The
 	 * command keeps its id, and heir->done is called once its outcome is known, or with -ESHUTDOWN. It may be called before `done` of the caller's. */
 	struct store_op *heir;
+	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it shares a
+	 * round and a sync with the next one. */
+	bool deferred;
 	bool inherited; /* told to done: the heir waits on */
 	bool decided;   /* told to done with -ETIMEDOUT: the command was applied or refused, and this node cannot know which */
 };
@@ -104,6 +123,8 @@ bool store_cut_off(struct store *s);
  * content is too large for one entry is staged by the store itself. It is applied at most once, however often leaders change. -ETIMEDOUT: it may
  * still take effect, but enters no log later than half a timeout after that. Any thread. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
+/* A command that is `deferred` waits no longer. Any thread. */
+void store_hurry(struct store *s);
 /* `op` waits for the command of an heir, with a timeout of its own, and leaves it to the heir again if that passes. False, and nothing happens, if the heir does
  * not wait: somebody else does, or the outcome is on its way. `heir` must not be ended yet. Any thread. */
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
@@ -117,6 +138,13 @@ void store_expire(struct store *s, struct store_op *heir, int64_t began_ns);
 void store_cancel(struct store *s, struct store_op *op);
 /* The same as soon as it is at_ns (clock_mono_ns), if the operation is not done by then. It may be done already, if its memory is still there. */
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
+
+/* Another operation needs to know which of this node's held saves are of files that are still open.
+ * The store calls `ask`, which must not wait. Then it expects one call of store_answer_holds, from
+ * any thread. A file counts as open only if no last close(2) of it had returned when `ask` was
+ * called. The cluster publishes the other holds after a second. NULL ends the calls. */
+void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
+void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
 /* The reads of mvcc.h on this node's store: mvcc_get(store_mvcc(s), ...). */
 struct mvcc *store_mvcc(struct store *s);

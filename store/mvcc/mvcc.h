@@ -170,6 +170,8 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *ctx, struct span data), void *ctx);
 /* Drops every stage of `origin` with an epoch below, or of this epoch with a number below. Cheap when there is none. */
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below);
+/* Drops this stage, if it is there. */
+void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id);
 /* Ends the command. time_ns is when it happened, for revisions made (times never run backwards: see mvcc_last_time). Returns the store's
  * revision: one more than before if anything was put or deleted. */
 uint64_t mvcc_end(struct mvcc *m, int64_t time_ns);

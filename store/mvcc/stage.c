@@ -87,3 +87,14 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;
 }
+
+void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id)
+{
+	assert(mvcc_is_writer(m));
+	struct stage *s = find_stage(m, id);
+	if (!s)
+		return;
+	buffer_drop_stage(m->active, id, s->chunks);
+	m->state.hash = hash_stage_drop(m->state.hash, id);
+	*s = m->stages[--m->stages_count];
+}

@@ -494,12 +494,12 @@ static void a_database_is_read_and_written_through_mappings(void **state)
 
 /* A service writes its number and some lines, and runs on: nothing is closed. It waits each time until it is told to go on. */
 #define SERVICE                                                                                                                            \
-	"import sys\n"                                                                                                                     \
+	"import os, sys\n"                                                                                                                 \
 	"def pause():\n"                                                                                                                   \
 	"    open(sys.argv[1] + '/said', 'w').close()\n"                                                                                   \
 	"    open(sys.argv[1] + '/go').close()\n"                                                                                          \
 	"pid = open('pid', 'w')\n"                                                                                                         \
-	"print(17, file=pid, flush=True)\n"                                                                                                \
+	"print(17, file=pid, flush=True); os.fsync(pid)\n"                                                                                 \
 	"print('started', flush=True)\n"                                                                                                   \
 	"pause()\n"                                                                                                                        \
 	"print('goes on', flush=True)\n"                                                                                                   \
@@ -511,8 +511,8 @@ static void the_output_of_a_running_service_can_be_read(void **state)
 	(void)state;
 	shape_enter("service");
 	assert_int_equal(file_write(path("%s/service/service.py", shape_cluster()->dir), SERVICE), 0);
-	shell(0, "", "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE > log 2>&1 &) && cat $BESIDE/said");
-	/* At once on its machine, and on others once it pauses. */
+	shell(0, "", "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE >> log 2>&1 &) && cat $BESIDE/said");
+	/* At once on its machine, and on others once it pauses. After O_TRUNC that takes a minute, or fsync(2). */
 	shell(0, "17\nstarted\n", "cat pid log");
 	expect_soon(there("log"), "started\n");
 	expect_soon(there("pid"), "17\n");

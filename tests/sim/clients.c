@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define CLIENTS_MAX 4u /* of a machine */
 #define CONTENT_MAX (1u << 20)
@@ -24,6 +25,7 @@ struct client {
 	bool at_work;
 	uint32_t op;              /* in the history; NO_OP: none is under way */
 	uint64_t serial_revision; /* seen by serial reads of this boot */
+	uint64_t open_hold;       /* the held save whose file it has open; or 0 */
 };
 
 /* One call of the store by a client, which waits for it. */
@@ -382,12 +384,74 @@ static void swap(struct client *c, uint64_t key)
 	writer_free(&w);
 }
 
-/* Keys 0 and 1, 2 and 3 are renamed to each other; the others never are. */
+static void answer_holds(void *ctx)
+{
+	struct machine *m = ctx;
+	uint64_t open[CLIENTS_MAX];
+	for (uint32_t i = 0; i < CLIENTS_MAX; i++)
+		open[i] = W->clients[m->number - 1][i].open_hold;
+	store_answer_holds(m->store, open, CLIENTS_MAX);
+}
+
+/* Submits a step of a held save. With an id, the step writes that at the start of the file. */
+static int submit_held(struct client *c, struct command command, uint32_t flags, uint64_t id)
+{
+	struct command_result result;
+	size_t size = 0;
+	uint64_t *words = id ? content_of(id, &size) : NULL;
+	const struct command_range range = {0, {words, size}};
+	command.write_flags = WRITE_CREATE | WRITE_NUMBERED | WRITE_NAMES_HOLD | flags;
+	command.ranges = &range;
+	command.ranges_count = id != 0;
+	int error = clients_submit(c->machine, &command, &result, NULL);
+	free(words);
+	happened(HAPPENED_held, c->machine->number, flags, (uint64_t)(int64_t)error);
+	return error;
+}
+
+/* A script saves a file in two parts, as a mount does. The save counts as done when the second part
+ * is held, and its publication comes later or never. No reader may see the first part, unless the
+ * cluster has published it because the holder did not answer. */
+static void save_held(struct client *c, uint64_t key)
+{
+	char text[16];
+	uint64_t half = ++W->values, whole = ++W->values;
+	struct command command = {.type = COMMAND_WRITE,
+				  .key = key_text(key, text),
+				  .dir_ino = MVCC_ROOT_INO,
+				  .ino = UINT64_MAX - half,
+				  .mode = S_IFREG | 0644,
+				  .hold.number = half};
+	uint32_t first = invoke(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = half});
+	c->open_hold = half;
+	int error = submit_held(c, command, WRITE_HOLD, half);
+	answered(c, LIN_UNKNOWN, error);
+	if (error == 0) {
+		fiber_sleep(draw_between(0, 200) * MS);
+		invoke(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = whole});
+		command.hold_parts = 1;
+		error = submit_held(c, command, WRITE_HOLD, whole);
+		answered(c, error == 0 ? LIN_OK : error == -ERANGE ? LIN_FAILED : LIN_UNKNOWN, error);
+	}
+	c->open_hold = 0;
+	if (error != 0)
+		return;
+	W->ops[first].outcome = LIN_FAILED;
+	fiber_sleep(draw_between(0, one_in(10) ? 3000 : 100) * MS);
+	command.hold_parts = 2;
+	if (!c->machine->stopping)
+		submit_held(c, command, WRITE_AS_HELD, 0);
+}
+
+/* Keys 0 and 1 are renamed to each other, and the others get held saves. A command on two keys is
+ * not linearizable with a close that overlaps it ("Held saves" in docs/internals/store.md). */
 static void change(struct client *c, uint64_t key)
 {
 	uint64_t what = draw_below(100);
 	if (what < 10 && W->habits.uses_more)
 		swap(c, key);
+	else if (what >= 42 && what < 50 && key > 1 && store_format(c->machine->store) >= MVCC_FORMAT_CHECKS)
+		save_held(c, key);
 	else if (what < 50)
 		write_ranges(c, LIN_APPEND, key, WRITE_APPEND | WRITE_CREATE, false);
 	else if (what < 65)
@@ -399,7 +463,7 @@ static void change(struct client *c, uint64_t key)
 	else if (what < 94 || key > 3)
 		delete (c, key);
 	else
-		move(c, key);
+		move(c, key & 1);
 }
 
 /* --- life --- */
@@ -463,6 +527,7 @@ void clients_start(struct machine *m)
 		*c = (struct client){.machine = m, .number = m->number * 10 + i, .at_work = true, .op = NO_OP};
 		fiber_start(m, client_main, c);
 	}
+	store_on_hold_question(m->store, answer_holds, m);
 	if (W->habits.uses_more)
 		W->watcher[m->number - 1] = fiber_start(m, uses_watch, m);
 }

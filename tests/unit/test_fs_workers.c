@@ -83,7 +83,7 @@ static void expect_answer(struct rig *r, uint64_t ino)
 static void *serve(void *ctx)
 {
 	struct rig *r = ctx;
-	r->result = workers_serve(r->session, WORKERS, r->end_fd);
+	r->result = workers_serve(r->session, WORKERS, r->end_fd, &(atomic_uint){1});
 	return NULL;
 }
 

@@ -1,0 +1,311 @@
+/* Held saves: what other machines, readers and crashes can do to a file between its closes. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define AS_USER "setpriv --reuid=54321 --regid=54321 --clear-groups "
+
+static struct cluster *c;
+
+static const char *at(int node, const char *name)
+{
+	return path("%s/%s", c->nodes[node].mount, name);
+}
+
+/* Writes, and closes a duplicate, as `echo` does in a shell. */
+static void echo(int fd, const char *text)
+{
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+	assert_int_equal(close(dup(fd)), 0);
+}
+
+static int begin_save(int node, const char *name, const char *text)
+{
+	int fd = open(at(node, name), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	assert_true(fd >= 0);
+	echo(fd, "");
+	echo(fd, text);
+	return fd;
+}
+
+static void shell(const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "set -e; a=%s b=%s ctl='%s --endpoints %s --timeout 20s'; %s", c->nodes[0].mount, c->nodes[1].mount,
+		  tallyctl_binary(), c->nodes[1].data, script);
+	if (r.status != 0)
+		cluster_fail("`%s` ends with %d: %s%s", script, r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static bool has_large(const char *name, const char *text)
+{
+	size_t size;
+	char *content = file_load(name, &size);
+	bool same = content && size == strlen(text) && memcmp(content, text, size) == 0;
+	free(content);
+	return same;
+}
+
+static int versions(const char *name)
+{
+	char names[4096];
+	int count = 0;
+	dir_names(at(1, path("%s@", name)), names, sizeof(names));
+	for (const char *blank = names; (blank = strchr(blank, ' ')); blank++)
+		count++;
+	return count;
+}
+
+static void no_call_of_a_reader_publishes(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	assert_int_equal(file_write(at(0, "old"), "old\n"), 0);
+	int old = open(at(0, "old"), O_WRONLY | O_TRUNC | O_CLOEXEC), made = open(at(0, "new"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	assert_int_equal(write(old, "half", 4) + write(made, "half", 4), 8);
+	shell("for f in $a/old $a/new; do for as in '" AS_USER "' ''; do $as sh -ec '"
+	      "exec 4<$0; sync $0; sync -d $0; flock -s 4; flock -u 4; flock -s 4; exec 4<&-; exec 4<$0; flock -x 4; exec 4<&-; "
+	      "exec 4<$0; flock -x 4; flock -u 4' $f; done; done");
+	assert_true(file_is(at(1, "old"), "old\n"));
+	assert_int_equal(try_open(at(1, "new"), O_RDONLY), -ENOENT);
+	assert_int_equal(close(old) + close(made), 0);
+	assert_true(file_is(at(1, "old"), "half") && file_is(at(1, "new"), "half"));
+}
+
+static void a_slow_program_shows_nothing_before_its_end(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,publish_idle=50ms");
+	assert_int_equal(file_write(at(0, "f"), "old\n"), 0);
+	int fd = begin_save(0, "f", "a\n"), made = open(at(0, "new"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	/* The idle timer has looked at both files when it has published a later one. */
+	int log = open(at(0, "log"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+	shell("until test -e $b/log; do sleep 0.02; done; test ! -e $b/new; test $($ctl get f) = old");
+	assert_true(file_is(at(1, "f"), "old\n") && file_is(at(0, "f"), "a\n"));
+	echo(fd, "b\n");
+	assert_int_equal(close(fd) + close(made) + close(log), 0);
+	assert_true(file_is(at(1, "f"), "a\nb\n"));
+	assert_int_equal(versions("f"), 2);
+}
+
+static void a_closed_save_comes_before_whatever_follows_it(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s");
+	shell("for i in 1 2 3 4 5 6 7 8 9 10; do echo $i > $a/f; done; test $(cat $b/f) = 10; test $(cat $b/f@-3) = 7");
+	assert_int_equal(versions("f"), 10);
+	shell("for i in 1 2 3; do echo x > $a/x; echo $i > $a/g$i; ls $b | grep -qx g$i; echo x > $a/x; echo y > $a/g$i;"
+	      "$ctl put g$i z; test $(cat $a/g$i) = z; echo x > $a/x; echo $i > $a/h; test $($ctl get h) = $i; done");
+	shell("echo 1 > $a/k; echo 2 > $a/k; echo 3 >> $a/k; test \"$(cat $b/k)\" = '2\n3'; : > $a/k; test ! -s $b/k");
+}
+
+static void a_serial_mount_shows_the_revision_of_its_own_save(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,consistency=serial");
+	for (int i = 1; i <= 5; i++) {
+		assert_int_equal(close(begin_save(0, "f", "x")) + close(begin_save(0, "f", "y")), 0);
+		assert_int_equal(xattr_number(at(0, "f"), "user.tallyfs.version"), 2 * i);
+	}
+	shell("for i in 1 2 3; do echo a$i > $a/g; echo b > $a/g; read was < $a/g@-1; test $was = a$i; done");
+	shell("for i in 1 2 3; do echo $i > $a/g; echo c > $a/g; while read k v; do test $k != revision: || r=$v; done < $a/@status;"
+	      "test $(cat $a/g@$r) = c; done");
+}
+
+/* The daemon is killed before it can learn of the last close. */
+static void a_held_save_survives_its_daemon(void **state)
+{
+	static char large[700001];
+
+	(void)state;
+	c = cluster_up(3, "timeout=20s,publish_idle=0");
+	memset(large, 'x', sizeof(large) - 1);
+	shell("mkdir $a/d; echo old > $a/f; echo old > $a/unwritten; echo old > $a/put; : > $a/empty");
+	int fds[] = {begin_save(0, "f", "a\n"),      begin_save(0, "d/new", large), begin_save(0, "unwritten", ""),
+		     begin_save(0, "put", "lost\n"), begin_save(0, "removed", "x"), begin_save(0, "empty", "e\n")};
+	echo(fds[0], "b\n");
+	assert_int_equal(unlink(at(0, "removed")), 0);
+	assert_int_equal(rename(at(1, "d"), at(1, "e")), 0);
+	assert_int_equal(node_end(c, 2), 0);
+	node_start(c, 2);
+	node_kill(c, 0);
+	for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
+		close(fds[i]);
+	shell("$ctl put put later");
+	for (int node = 1; node < 3; node++) {
+		assert_true(file_is(at(node, "f"), "a\nb\n") && has_large(at(node, "e/new"), large));
+		assert_true(file_is(at(node, "unwritten"), "old\n") && file_is(at(node, "put"), "later"));
+		assert_int_equal(try_open(at(node, "removed"), O_RDONLY), -ENOENT);
+	}
+}
+
+static bool has_saved(void *name)
+{
+	return file_is(name, "saved\n");
+}
+
+static void a_serial_mount_gets_the_save_of_a_dead_daemon(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=20s,consistency=serial");
+	int fd = begin_save(0, "f", "saved\n");
+	node_kill(c, 0);
+	close(fd);
+	assert_true(wait_until(has_saved, (void *)at(1, "f"), CLUSTER_WAIT_MS));
+}
+
+static void a_single_node_finds_its_save_after_a_crash(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "timeout=20s,consistency=serial");
+	int fd = begin_save(0, "f", "saved\n");
+	node_kill(c, 0);
+	close(fd);
+	node_start(c, 0);
+	assert_true(has_saved((void *)at(0, "f")));
+}
+
+static void a_holder_that_stood_still_neither_repeats_nor_undoes(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=20s,publish_idle=0");
+	assert_int_equal(file_write(at(0, "goes_on"), ""), 0);
+	int done = begin_save(0, "done", "a\n"), goes_on = begin_save(0, "goes_on", "a\n"), made = begin_save(0, "made", "a\n");
+	node_stop(c, 0);
+	assert_true(file_is(at(1, "done"), "a\n") && file_is(at(1, "goes_on"), "a\n") && file_is(at(1, "made"), "a\n"));
+	assert_int_equal(file_write(at(1, "done"), "later\n"), 0);
+	node_continue(c, 0);
+	echo(goes_on, "b\n");
+	echo(made, "b\n");
+	assert_int_equal(fsync(done), 0);
+	assert_int_equal(close(done) + close(goes_on) + close(made), 0);
+	assert_true(file_is(at(1, "goes_on"), "a\nb\n") && file_is(at(1, "made"), "a\nb\n"));
+	assert_true(file_is(at(0, "done"), "later\n") && file_is(at(1, "done"), "later\n"));
+}
+
+static void other_machines_change_a_file_that_is_held(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,publish_idle=0");
+	shell("echo old > $a/f; echo old > $a/gone");
+	int first = begin_save(0, "f", "a\n"), second = begin_save(1, "f", "1\n"), gone = begin_save(0, "gone", "a\n");
+	shell("chmod 600 $b/f; rm $b/gone");
+	echo(second, "2\n");
+	assert_int_equal(close(second), 0);
+	assert_int_equal(rename(at(1, "f"), at(1, "g")), 0);
+	assert_true(file_is(at(1, "g"), "1\n2\n"));
+	echo(first, "b\n");
+	assert_int_equal(close(first) + close(gone), 0);
+	assert_true(file_is(at(1, "g"), "a\nb\n"));
+	shell("test $(stat -c %a $b/g) = 600; test ! -e $b/gone; ! grep -Lx -e old -e 2 -e b $b/f@/* $b/g@/* 2>/dev/null | grep .");
+}
+
+static void a_held_save_does_not_outlive_its_lock(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=20s,publish_idle=0,lock_ttl=3s");
+	assert_int_equal(file_write(at(0, "f"), "0"), 0);
+	int lock = open(at(0, "f"), O_RDONLY | O_CLOEXEC);
+	assert_int_equal(flock(lock, LOCK_EX), 0);
+	int fd = begin_save(0, "f", "1");
+	node_stop(c, 0);
+	int other = open(at(1, "f"), O_RDWR | O_CLOEXEC);
+	assert_int_equal(flock(other, LOCK_EX), 0);
+	assert_int_equal(pwrite(other, "5", 1, 0), 1);
+	assert_int_equal(close(other), 0);
+	node_continue(c, 0);
+	close(fd);
+	close(lock);
+	assert_true(file_is(at(1, "f"), "5") && file_is(at(0, "f"), "5"));
+}
+
+static bool saves_newer(void *ctx)
+{
+	(void)ctx;
+	return file_write(at(1, "f"), "newer") == 0;
+}
+
+static bool appends_line(void *ctx)
+{
+	(void)ctx;
+	return file_append(at(0, "f"), "\n") == 0;
+}
+
+static void a_held_save_that_timed_out_does_not_land_late(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=3s,publish_idle=0");
+	assert_int_equal(file_write(at(0, "f"), "old"), 0);
+	int fd = begin_save(0, "f", "");
+	assert_int_equal(write(fd, "late", 4), 4);
+	node_stop(c, 1);
+	node_stop(c, 2);
+	assert_int_equal(close(fd) == 0 ? 0 : errno, ETIMEDOUT);
+	node_stop(c, 0);
+	node_continue(c, 1);
+	node_continue(c, 2);
+	assert_true(wait_until(saves_newer, NULL, CLUSTER_WAIT_MS));
+	node_continue(c, 0);
+	assert_true(wait_until(appends_line, NULL, CLUSTER_WAIT_MS));
+	cluster_agree(c);
+	shell("grep -q ^newer $b/f");
+}
+
+static void a_held_save_keeps_its_room(void **state)
+{
+	static char part[900001];
+
+	(void)state;
+	c = cluster_up(2, "timeout=20s,publish_idle=0,quota=4M");
+	memset(part, 'x', sizeof(part) - 1);
+	int fd = begin_save(0, "f", part), filled = 0;
+	while (file_write(at(1, path("fill%d", filled)), part + 600000) == 0)
+		filled++;
+	assert_in_range(filled, 5, 11);
+	assert_int_equal(close(fd), 0);
+	assert_true(has_large(at(1, "f"), part));
+}
+
+static void a_plain_save_is_one_log_entry(void **state)
+{
+	(void)state;
+	c = cluster_up(1, "timeout=20s");
+	assert_int_equal(file_write(at(0, "f"), "old"), 0);
+	cluster_agree(c);
+	uint64_t before = node_number(c, 0, "applied_index");
+	assert_int_equal(file_write(at(0, "f"), "new"), 0);
+	cluster_agree(c);
+	assert_int_equal(node_number(c, 0, "applied_index"), before + 1);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(no_call_of_a_reader_publishes, cluster_teardown),
+		cmocka_unit_test_teardown(a_slow_program_shows_nothing_before_its_end, cluster_teardown),
+		cmocka_unit_test_teardown(a_closed_save_comes_before_whatever_follows_it, cluster_teardown),
+		cmocka_unit_test_teardown(a_serial_mount_shows_the_revision_of_its_own_save, cluster_teardown),
+		cmocka_unit_test_teardown(a_held_save_survives_its_daemon, cluster_teardown),
+		cmocka_unit_test_teardown(a_serial_mount_gets_the_save_of_a_dead_daemon, cluster_teardown),
+		cmocka_unit_test_teardown(a_single_node_finds_its_save_after_a_crash, cluster_teardown),
+		cmocka_unit_test_teardown(a_holder_that_stood_still_neither_repeats_nor_undoes, cluster_teardown),
+		cmocka_unit_test_teardown(other_machines_change_a_file_that_is_held, cluster_teardown),
+		cmocka_unit_test_teardown(a_held_save_does_not_outlive_its_lock, cluster_teardown),
+		cmocka_unit_test_teardown(a_held_save_that_timed_out_does_not_land_late, cluster_teardown),
+		cmocka_unit_test_teardown(a_held_save_keeps_its_room, cluster_teardown),
+		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
