@@ -36,7 +36,8 @@ static uint32_t by_table(uint32_t crc, const uint8_t *p, size_t size)
 #if defined(__x86_64__)
 #include <nmmintrin.h>
 
-__attribute__((target("sse4.2"))) static uint32_t by_instruction(uint32_t crc, const uint8_t *p, size_t size)
+__attribute__((target("sse4.2"))) static uint32_t by_instruction(uint32_t crc, const uint8_t *p,
+								 size_t size)
 {
 	uint64_t wide = crc;
 	for (; size >= 8; p += 8, size -= 8) {

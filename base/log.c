@@ -27,7 +27,8 @@ static bool log_stderr_is_journal(void)
 
 	if (!stream || fstat(STDERR_FILENO, &st) != 0)
 		return false;
-	snprintf(own, sizeof(own), "%llu:%llu", (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
+	snprintf(own, sizeof(own), "%llu:%llu", (unsigned long long)st.st_dev,
+		 (unsigned long long)st.st_ino);
 	return strcmp(own, stream) == 0;
 }
 
@@ -67,6 +68,6 @@ void log_event(enum log_level level, const char *format, ...)
 	clock_gettime(CLOCK_REALTIME, &ts);
 	gmtime_r(&ts.tv_sec, &tm);
 	/* Not through stderr's stream: libfuse cancels threads, and one that ends inside perror(3) keeps the stream locked for ever. */
-	dprintf(STDERR_FILENO, "%02d:%02d:%02d.%03ld %s %s: %s\n", tm.tm_hour, tm.tm_min, tm.tm_sec, ts.tv_nsec / 1000000,
-		settings.node_name, names[level], text);
+	dprintf(STDERR_FILENO, "%02d:%02d:%02d.%03ld %s %s: %s\n", tm.tm_hour, tm.tm_min, tm.tm_sec,
+		ts.tv_nsec / 1000000, settings.node_name, names[level], text);
 }

@@ -13,8 +13,10 @@
 
 #define KEY_BYTES crypto_aead_xchacha20poly1305_ietf_KEYBYTES
 
-_Static_assert(SECRET_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES, "the nonce of XChaCha20");
-_Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the tag of Poly1305");
+_Static_assert(SECRET_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES,
+	       "the nonce of XChaCha20");
+_Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
+	       "the tag of Poly1305");
 
 /* Of each key that the file holds. */
 struct derived {
@@ -67,8 +69,8 @@ static int derive(struct span content, struct derived **out)
 	d->count = split(content, keys);
 	for (unsigned i = 0; i < d->count; i++)
 		for (int use = 0; use < SECRET_USES; use++)
-			crypto_generichash(d->keys[i][use], KEY_BYTES, keys[i].data, keys[i].size, (const uint8_t *)labels[use],
-					   strlen(labels[use]));
+			crypto_generichash(d->keys[i][use], KEY_BYTES, keys[i].data, keys[i].size,
+					   (const uint8_t *)labels[use], strlen(labels[use]));
 	sodium_mprotect_readonly(d);
 	*out = d;
 	return 0;
@@ -122,7 +124,8 @@ static int check_file(int fd, const char *file, char *why, size_t why_size)
 	if (!S_ISREG(st.st_mode))
 		return refuse(why, why_size, -EINVAL, file, "not a file");
 	if ((st.st_mode & 07177) != 0)
-		return refuse(why, why_size, -EACCES, file, "its mode must be 0600: nobody else may read it (chmod 600)");
+		return refuse(why, why_size, -EACCES, file,
+			      "its mode must be 0600: nobody else may read it (chmod 600)");
 	if (st.st_uid != geteuid() && st.st_uid != 0)
 		return refuse(why, why_size, -EACCES, file, "it belongs to another user");
 	return 0;
@@ -160,9 +163,11 @@ static int load_from(int fd, const char *file, struct derived **out, char *why, 
 	if (size < 0)
 		error = refuse(why, why_size, (int)size, file, strerror((int)-size));
 	else if ((size_t)size > SECRET_FILE_MAX)
-		error = refuse(why, why_size, -EFBIG, file, "too long for a secret: at most 64 KiB");
+		error = refuse(why, why_size, -EFBIG, file,
+			       "too long for a secret: at most 64 KiB");
 	else if (derive((struct span){content, (size_t)size}, out) != 0)
-		error = refuse(why, why_size, -EINVAL, file, "too short for a secret: at least 16 bytes");
+		error = refuse(why, why_size, -EINVAL, file,
+			       "too short for a secret: at least 16 bytes");
 	sodium_free(content);
 	return error;
 }
@@ -212,7 +217,9 @@ int secret_reload(struct secret *s, const char *file, char *why, size_t why_size
 	/* Only the caller's thread changes `now`. */
 	if (!share_a_key(d, s->now)) {
 		sodium_free(d);
-		return refuse(why, why_size, -EINVAL, file, "it holds none of the keys in use; the other nodes would refuse this one");
+		return refuse(
+			why, why_size, -EINVAL, file,
+			"it holds none of the keys in use; the other nodes would refuse this one");
 	}
 	int count = (int)d->count;
 	pthread_rwlock_wrlock(s->lock);
@@ -223,24 +230,29 @@ int secret_reload(struct secret *s, const char *file, char *why, size_t why_size
 	return count;
 }
 
-void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad, uint8_t *text, size_t size)
+void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
+		 uint8_t *text, size_t size)
 {
 	pthread_rwlock_rdlock(s->lock);
-	int rc = crypto_aead_xchacha20poly1305_ietf_encrypt(text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->now->keys[0][use]);
+	int rc = crypto_aead_xchacha20poly1305_ietf_encrypt(
+		text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->now->keys[0][use]);
 	pthread_rwlock_unlock(s->lock);
 	assert(rc == 0);
 	(void)rc;
 }
 
-bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad, uint8_t *text, size_t size)
+bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
+		 uint8_t *text, size_t size)
 {
 	pthread_rwlock_rdlock(s->lock);
 	const struct derived *d = s->now;
 	/* What does not open is wiped, so with two keys the tag is compared first. */
-	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(NULL, NULL, NULL, text, size + SECRET_TAG_BYTES, ad.data,
-										 ad.size, nonce, d->keys[0][use]) == 0;
-	int rc = crypto_aead_xchacha20poly1305_ietf_decrypt(text, NULL, NULL, text, size + SECRET_TAG_BYTES, ad.data, ad.size, nonce,
-							    d->keys[first ? 0 : 1][use]);
+	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(
+					      NULL, NULL, NULL, text, size + SECRET_TAG_BYTES,
+					      ad.data, ad.size, nonce, d->keys[0][use]) == 0;
+	int rc = crypto_aead_xchacha20poly1305_ietf_decrypt(
+		text, NULL, NULL, text, size + SECRET_TAG_BYTES, ad.data, ad.size, nonce,
+		d->keys[first ? 0 : 1][use]);
 	pthread_rwlock_unlock(s->lock);
 	return rc == 0;
 }

@@ -37,9 +37,11 @@ int secret_new(struct span content, struct secret **out);
 void secret_free(struct secret *s);
 
 /* Encrypts `size` bytes at `text` where they lie, and writes the tag of SECRET_TAG_BYTES behind them; it covers `ad` too. */
-void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad, uint8_t *text, size_t size);
+void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
+		 uint8_t *text, size_t size);
 /* The reverse. False, with what lies there of no meaning: anything was altered, or another secret or use. */
-bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad, uint8_t *text, size_t size);
+bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
+		 uint8_t *text, size_t size);
 
 /* Bytes that nobody can foretell. */
 void secret_random(void *out, size_t size);

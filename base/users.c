@@ -22,7 +22,8 @@ struct user {
 };
 
 static atomic_bool started;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards what follows, and is never held during a look-up */
+static pthread_mutex_t lock =
+	PTHREAD_MUTEX_INITIALIZER; /* guards what follows, and is never held during a look-up */
 static struct user users[SETS * WAYS];
 static bool running; /* the thread, which ends when no name is wanted */
 

@@ -25,7 +25,8 @@ void visitors_open(struct visitors *v, const char *address, unsigned max)
 {
 	const char *colon = strrchr(address, ':');
 
-	*v = (struct visitors){.max = max, .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
+	*v = (struct visitors){.max = max,
+			       .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
 	v->descriptors = opendir("/proc/self/fd");
 }
 
@@ -43,14 +44,18 @@ static bool visitors_has(const struct visitors *v, int fd, struct visitor *out)
 	struct tcp_info info = {0};
 	socklen_t here_size = sizeof(here), there_size = sizeof(there), info_size = sizeof(info);
 
-	if (getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 || here.sin_family != AF_INET || ntohs(here.sin_port) != v->port)
+	if (getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 ||
+	    here.sin_family != AF_INET || ntohs(here.sin_port) != v->port)
 		return false;
-	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0 || info.tcpi_state != ESTABLISHED ||
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0 ||
+	    info.tcpi_state != ESTABLISHED ||
 	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
 		return false;
 	*out = (struct visitor){.fd = fd,
 				.host = there.sin_addr.s_addr,
-				.silent_ms = info.tcpi_bytes_received <= GREETING_BYTES ? UINT32_MAX : info.tcpi_last_data_recv};
+				.silent_ms = info.tcpi_bytes_received <= GREETING_BYTES
+						     ? UINT32_MAX
+						     : info.tcpi_last_data_recv};
 	return true;
 }
 

@@ -60,7 +60,9 @@ static int count_boot(struct wal *w, struct wal_why why)
 		wal_record_epoch(&w->scratch, w->epoch + 1);
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
 	}
-	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
+	return rc == 0 ? 0
+		       : wal_refuse(why, rc, "%s: writing the log: %s", w->disk.path,
+				    strerror(-rc));
 }
 
 /* What was found may have been in the page cache alone, left by a process that died before its sync: both the last frames and the name of the
@@ -74,7 +76,9 @@ static int settle_found(struct wal *w, struct wal_why why)
 		rc = wal_file_sync(w->disk.dir_fd);
 	if (rc == 0)
 		rc = wal_drop_void(w);
-	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
+	return rc == 0 ? 0
+		       : wal_refuse(why, rc, "%s: syncing the log: %s", w->disk.path,
+				    strerror(-rc));
 }
 
 int wal_open(const struct wal_config *config, struct wal **out, char *why_text, size_t why_size)
@@ -87,7 +91,8 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 	w->cluster_id = config->cluster_id;
 	w->node_id = config->node_id;
 	w->segment_bytes = config->segment_bytes ? config->segment_bytes : WAL_SEGMENT_BYTES;
-	w->segment_bytes = (w->segment_bytes + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
+	w->segment_bytes =
+		(w->segment_bytes + WAL_HEAD_BYTES - 1) / WAL_HEAD_BYTES * WAL_HEAD_BYTES;
 	if (w->segment_bytes < SEGMENT_BYTES_MIN)
 		w->segment_bytes = SEGMENT_BYTES_MIN;
 
@@ -99,7 +104,8 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 		rest.salvage = false;
 		rc = wal_cut_damage(w);
 		wal_close(w);
-		return rc == 0 ? wal_open(&rest, out, why_text, why_size) : wal_refuse(why, rc, "%s: %s", config->dir, strerror(-rc));
+		return rc == 0 ? wal_open(&rest, out, why_text, why_size)
+			       : wal_refuse(why, rc, "%s: %s", config->dir, strerror(-rc));
 	}
 	if (rc == 0)
 		rc = settle_found(w, why);
@@ -189,12 +195,14 @@ uint64_t wal_within(const struct wal *w, uint64_t bytes)
 	uint32_t i = w->segments_count - 1;
 	uint64_t sum = w->segments[i].bytes;
 
-	while (i > 0 && w->segments[i - 1].bytes <= bytes && sum <= bytes - w->segments[i - 1].bytes)
+	while (i > 0 && w->segments[i - 1].bytes <= bytes &&
+	       sum <= bytes - w->segments[i - 1].bytes)
 		sum += w->segments[--i].bytes;
 	return w->segments[i].first;
 }
 
-int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
+	     uint32_t count)
 {
 	if (w->error != 0)
 		return w->error;
@@ -235,7 +243,8 @@ int wal_drop_segments(struct wal *w, uint32_t count)
 			break;
 	}
 	if (gone > 0)
-		memmove(w->segments, w->segments + gone, (w->segments_count - gone) * sizeof(*w->segments));
+		memmove(w->segments, w->segments + gone,
+			(w->segments_count - gone) * sizeof(*w->segments));
 	w->segments_count -= gone;
 	return rc;
 }

@@ -26,8 +26,9 @@ struct wal_config {
 	const char *dir;     /* made if missing; borrowed for the call */
 	uint64_t cluster_id; /* a log of another cluster or node is refused */
 	uint64_t node_id;
-	uint32_t segment_bytes; /* 0: WAL_SEGMENT_BYTES. A frame may be larger: it then gets a segment of its own size */
-	bool salvage;           /* what comes from a damage on is removed, and the log opens. Only for a node that then gets another id */
+	uint32_t
+		segment_bytes; /* 0: WAL_SEGMENT_BYTES. A frame may be larger: it then gets a segment of its own size */
+	bool salvage; /* what comes from a damage on is removed, and the log opens. Only for a node that then gets another id */
 };
 
 /* Opens or creates the log, checks all of it, cuts a torn tail. On failure: a negative errno (-EBADMSG for damage) and one line in
@@ -52,12 +53,14 @@ uint64_t wal_within(const struct wal *w, uint64_t bytes);
 
 /* Saves a hard state (or NULL) and entries; durable when it returns 0. An entry at or below wal_last replaces the tail from there.
  * On an error (-EIO, -ENOSPC, ...) nothing more may be saved: the caller must stop promising. */
-int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count);
+int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
+	     uint32_t count);
 
 typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
 /* Calls `fn` for entries lo..hi-1 in order, up to about bytes_max of data but at least one; each lives for its call. Stops at the first
  * nonzero return and gives it back. -ERANGE if lo is not held. Checks each frame it reads again. */
-int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn, void *ctx);
+int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn,
+	     void *ctx);
 /* Drops whole segments that hold only entries below `index`. */
 int wal_trim(struct wal *w, uint64_t index);
 /* The log begins anew: it holds nothing, its next entry is index + 1, the term of `index` is `term`. The epoch stays, and so does the hard state, unless
@@ -85,17 +88,19 @@ struct wal_writer_events {
 };
 
 /* Takes over `w` until wal_writer_stop. */
-int wal_writer_start(struct wal *w, const struct wal_writer_events *events, struct wal_writer **out);
+int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
+		     struct wal_writer **out);
 /* Queues a save; copies what it needs; never waits for the disk. Any one thread. `ticket` rises by the caller's count.
  * The queue is bounded by the caller: raft's uncommitted and inflight limits hold on it. */
-void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard, const struct raft_entry *entries,
-		     uint32_t count);
+void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count);
 /* Before the save that is queued next, the log begins anew (wal_reset), after events.resetting. At most one at a time: the save that follows it
  * has been reported as stored before there is another. */
 void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term);
 /* Reads entries lo..hi-1, as many as fit, after all that was queued before. A member has one question open: a newer one replaces it. One for more
  * than RAFT_MEMBERS_MAX members at once is dropped. Saves go first. */
-void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi, size_t bytes_max);
+void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi,
+		      size_t bytes_max);
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
 /* Figures for @status and @metrics, read without waiting: bytes on disk, saves and syncs done so far, first index held, wal_within(WAL_KEEP_SEGMENTS), and how
  * long writing and syncing took, for each batch of saves; and whether saves wait for room on the disk. Any thread. */

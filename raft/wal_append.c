@@ -19,7 +19,8 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 	w->segments[w->segments_count++] = *s;
 }
 
-static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset, const struct wal_record *record)
+static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+		      const struct wal_record *record)
 {
 	const struct raft_entry *e = &record->entry;
 	if (e->index == 0 || e->index > w->last + 1)
@@ -27,7 +28,9 @@ static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offse
 	w->severed |= e->index < w->index.first;
 	if (!w->severed)
 		wal_index_put(&w->index, e->index,
-			      (struct wal_place){s->number, (uint32_t)(frame_offset / WAL_BLOCK_BYTES), record->offset});
+			      (struct wal_place){s->number,
+						 (uint32_t)(frame_offset / WAL_BLOCK_BYTES),
+						 record->offset});
 	w->last = e->index;
 	w->last_term = e->term;
 	if (e->index < s->low)
@@ -88,7 +91,8 @@ static int fill_spare(struct wal *w, uint64_t bytes)
 int wal_prepare(struct wal *w)
 {
 	uint64_t from = w->spare.filled;
-	uint64_t target = from + PREPARE_SLICE_BYTES < w->segment_bytes ? from + PREPARE_SLICE_BYTES : w->segment_bytes;
+	uint64_t target = from + PREPARE_SLICE_BYTES < w->segment_bytes ? from + PREPARE_SLICE_BYTES
+									: w->segment_bytes;
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
@@ -113,7 +117,8 @@ static void state_records(const struct wal *w, struct writer *out)
 	wal_record_epoch(out, w->epoch);
 }
 
-static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *sealed, struct writer *state)
+static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *sealed,
+		      struct writer *state)
 {
 	uint8_t head[WAL_HEAD_BYTES];
 	struct wal_head h = {
@@ -130,8 +135,10 @@ static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *s
 	wal_head_encode(&h, head);
 	s->seed = h.crc;
 	wal_frame_seal(s->seed, w->seq, w->prev, state->data, (uint32_t)state->size, sealed);
-	struct iovec iov[] = {
-		{head, sizeof(head)}, {sealed->head, sizeof(sealed->head)}, {state->data, state->size}, {sealed->tail, sealed->tail_size}};
+	struct iovec iov[] = {{head, sizeof(head)},
+			      {sealed->head, sizeof(sealed->head)},
+			      {state->data, state->size},
+			      {sealed->tail, sealed->tail_size}};
 	int rc = wal_file_write(w->spare.fd, 0, iov, 4);
 	if (rc == 0)
 		rc = wal_file_sync(w->spare.fd);
@@ -175,12 +182,14 @@ out:
 
 int wal_begin_segment(struct wal *w, uint64_t extent)
 {
-	return begin_segment(w, (struct wal_segment){.first = w->last + 1, .base_term = w->last_term}, extent);
+	return begin_segment(
+		w, (struct wal_segment){.first = w->last + 1, .base_term = w->last_term}, extent);
 }
 
 int wal_begin_anew(struct wal *w, uint64_t index, uint64_t term)
 {
-	return begin_segment(w, (struct wal_segment){.anew = true, .first = index + 1, .base_term = term}, 0);
+	return begin_segment(
+		w, (struct wal_segment){.anew = true, .first = index + 1, .base_term = term}, 0);
 }
 
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
@@ -195,7 +204,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 		return rc;
 	struct wal_segment *s = wal_current(w);
 	wal_frame_seal(s->seed, w->seq, w->prev, payload, size, &sealed);
-	struct iovec iov[] = {{sealed.head, sizeof(sealed.head)}, {payload, size}, {sealed.tail, sealed.tail_size}};
+	struct iovec iov[] = {{sealed.head, sizeof(sealed.head)},
+			      {payload, size},
+			      {sealed.tail, sealed.tail_size}};
 	rc = wal_file_write(w->fd, w->offset, iov, 3);
 	if (rc == 0)
 		rc = wal_file_sync(w->fd);

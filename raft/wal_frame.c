@@ -27,7 +27,8 @@ struct head_image {
 	uint32_t prev;
 	uint32_t crc;
 };
-_Static_assert(sizeof(struct head_image) == 72, "the head of a segment is written as it lies in memory");
+_Static_assert(sizeof(struct head_image) == 72,
+	       "the head of a segment is written as it lies in memory");
 
 struct frame_image {
 	uint32_t magic;
@@ -39,7 +40,8 @@ struct frame_image {
 	uint32_t reserved;
 	uint32_t crc;
 };
-_Static_assert(sizeof(struct frame_image) == WAL_FRAME_HEAD_BYTES, "the head of a frame is written as it lies in memory");
+_Static_assert(sizeof(struct frame_image) == WAL_FRAME_HEAD_BYTES,
+	       "the head of a frame is written as it lies in memory");
 
 void wal_head_encode(struct wal_head *head, uint8_t *out)
 {
@@ -79,7 +81,8 @@ int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 	memcpy(&image, bytes, sizeof(image));
 	if (image.magic != HEAD_MAGIC)
 		return -EBADMSG;
-	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_ANEW)) && !wal_head_was_ours(image)) {
+	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_ANEW)) &&
+	    !wal_head_was_ours(image)) {
 		out->number = image.format | (uint32_t)image.flags << 16;
 		return -EPROTONOSUPPORT;
 	}
@@ -149,7 +152,8 @@ static uint64_t choose_mask(uint8_t *payload, size_t size)
 	return mask;
 }
 
-void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size, struct wal_sealed *out)
+void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size,
+		    struct wal_sealed *out)
 {
 	struct frame_image image = {.magic = FRAME_MAGIC, .size = size, .seq = seq, .prev = prev};
 	const uint64_t end = FRAME_END;
@@ -172,10 +176,15 @@ bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out
 	struct frame_image image;
 
 	memcpy(&image, bytes, sizeof(image));
-	if (image.magic != FRAME_MAGIC || image.crc != crc32c(seed, &image, offsetof(struct frame_image, crc)))
+	if (image.magic != FRAME_MAGIC ||
+	    image.crc != crc32c(seed, &image, offsetof(struct frame_image, crc)))
 		return false;
-	*out = (struct wal_frame){
-		.size = image.size, .seq = image.seq, .mask = image.mask, .prev = image.prev, .check = image.check, .crc = image.crc};
+	*out = (struct wal_frame){.size = image.size,
+				  .seq = image.seq,
+				  .mask = image.mask,
+				  .prev = image.prev,
+				  .check = image.check,
+				  .crc = image.crc};
 	return true;
 }
 
@@ -187,7 +196,8 @@ static bool tail_is_whole(const uint8_t *tail, const uint8_t *end)
 	return memcmp(at, &mark, sizeof(mark)) == 0 && wal_all_zero(tail, (uint64_t)(at - tail));
 }
 
-bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset, struct wal_frame *out)
+bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+		     struct wal_frame *out)
 {
 	if (bytes - offset < WAL_BLOCK_BYTES || !wal_frame_decode(seed, segment + offset, out))
 		return false;
@@ -199,7 +209,8 @@ bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint
 }
 
 /* A whole frame after `seq` proves that `seq` had been made durable: frames are written one at a time. */
-static bool later_frame_exists(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset, uint64_t seq)
+static bool later_frame_exists(uint32_t seed, const uint8_t *segment, uint64_t bytes,
+			       uint64_t offset, uint64_t seq)
 {
 	struct wal_frame frame;
 
@@ -226,25 +237,30 @@ static bool partly_unwritten(const uint8_t *segment, uint64_t offset, uint64_t e
 	return false;
 }
 
-enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset, uint64_t seq)
+enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+			     uint64_t seq)
 {
 	struct wal_frame frame;
 
 	if (wal_all_zero(segment + offset, bytes - offset))
 		return WAL_TAIL_CLEAN;
-	if (bytes - offset < WAL_BLOCK_BYTES || later_frame_exists(seed, segment, bytes, offset, seq))
+	if (bytes - offset < WAL_BLOCK_BYTES ||
+	    later_frame_exists(seed, segment, bytes, offset, seq))
 		return WAL_TAIL_DAMAGED;
 	if (wal_frame_decode(seed, segment + offset, &frame)) {
 		uint64_t extent = wal_frame_extent(frame.size);
-		if (frame.seq != seq || extent > bytes - offset || !wal_all_zero(segment + offset + extent, bytes - offset - extent))
+		if (frame.seq != seq || extent > bytes - offset ||
+		    !wal_all_zero(segment + offset + extent, bytes - offset - extent))
 			return WAL_TAIL_DAMAGED;
-		return partly_unwritten(segment, offset, offset + extent) ? WAL_TAIL_TORN : WAL_TAIL_DAMAGED;
+		return partly_unwritten(segment, offset, offset + extent) ? WAL_TAIL_TORN
+									  : WAL_TAIL_DAMAGED;
 	}
 	/* The head lies in one sector. It is missing with that sector, or the write ended within it; else it was written and is damaged. */
 	uint64_t sector_end = (offset / WAL_SECTOR_BYTES + 1) * WAL_SECTOR_BYTES;
 	if (wal_all_zero(segment + offset, (sector_end < bytes ? sector_end : bytes) - offset))
 		return WAL_TAIL_TORN;
-	if (wal_all_zero(segment + offset + WAL_FRAME_HEAD_BYTES, bytes - offset - WAL_FRAME_HEAD_BYTES))
+	if (wal_all_zero(segment + offset + WAL_FRAME_HEAD_BYTES,
+			 bytes - offset - WAL_FRAME_HEAD_BYTES))
 		return WAL_TAIL_TORN;
 	return WAL_TAIL_DAMAGED;
 }

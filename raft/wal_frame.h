@@ -10,7 +10,8 @@
 #define WAL_FORMAT 1u
 #define WAL_HEAD_BYTES 4096u
 #define WAL_SECTOR_BYTES 512u
-#define WAL_BLOCK_BYTES 64u /* frames begin at multiples of it, so that the head of a frame never crosses a sector */
+#define WAL_BLOCK_BYTES                                                                            \
+	64u /* frames begin at multiples of it, so that the head of a frame never crosses a sector */
 #define WAL_FRAME_HEAD_BYTES 40u
 #define WAL_FRAME_TAIL_BYTES 8u
 
@@ -38,7 +39,8 @@ struct wal_frame {
 	uint64_t mask;
 	uint32_t prev;
 	uint32_t check; /* CRC of the payload as it lies on disk */
-	uint32_t crc;   /* of the head, from the segment's: covers all of the frame through `check` and all frames before through `prev` */
+	uint32_t
+		crc; /* of the head, from the segment's: covers all of the frame through `check` and all frames before through `prev` */
 };
 
 /* Bytes on disk of a frame with that payload. */
@@ -53,18 +55,21 @@ struct wal_sealed {
 };
 
 /* Seals `payload` behind the head. It may be masked in place: wal_frame_mask with frame.mask restores it. */
-void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size, struct wal_sealed *out);
+void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size,
+		    struct wal_sealed *out);
 /* XORs the mask over the payload; 0 changes nothing. */
 void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask);
 /* True when the head at `bytes` passes its check. */
 bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out);
 /* True when the frame that begins at `offset` of the segment in memory is whole, its end mark and padding included. */
-bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset, struct wal_frame *out);
+bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+		     struct wal_frame *out);
 
 enum wal_tail { WAL_TAIL_CLEAN, WAL_TAIL_TORN, WAL_TAIL_DAMAGED };
 
 /* What the bytes from `offset` to the end of the last segment are, given that no whole frame `seq` begins there. */
-enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset, uint64_t seq);
+enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+			     uint64_t seq);
 bool wal_all_zero(const uint8_t *p, uint64_t size);
 
 #endif

@@ -50,5 +50,6 @@ void wal_index_trim(struct wal_index *x, uint64_t first)
 
 const struct wal_place *wal_index_find(const struct wal_index *x, uint64_t index)
 {
-	return index >= x->first && index - x->first < x->count ? &x->places[index - x->first] : NULL;
+	return index >= x->first && index - x->first < x->count ? &x->places[index - x->first]
+								: NULL;
 }

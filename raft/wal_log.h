@@ -75,7 +75,8 @@ int wal_replay(struct wal *w, struct wal_why why);
 /* After wal_replay has found damage: removes all from there on. Then the log must be read anew. */
 int wal_cut_damage(struct wal *w);
 /* Formats the line (errors of the disk and damage alike) and gives back `error`. */
-int wal_refuse(struct wal_why why, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
+int wal_refuse(struct wal_why why, int error, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
 /* wal_append.c. Makes records durable, in frames of at most about 4 MiB; `records` is restored but may be changed meanwhile. *done counts the
  * bytes that are durable; it begins with 0. -ENOSPC: the disk has no room. Then the next call must go on with the same records and *done. Any

@@ -112,7 +112,8 @@ static int read_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 		return rc;
 	struct reader r = reader_over(w->window.payload.data, w->window.payload.size);
 	reader_raw(&r, place->record);
-	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY || record.entry.index != index)
+	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY ||
+	    record.entry.index != index)
 		return -EBADMSG;
 	*out = record.entry;
 	return 0;

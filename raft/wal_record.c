@@ -35,7 +35,8 @@ void wal_record_epoch(struct writer *w, uint64_t epoch)
 	writer_u64(w, epoch);
 }
 
-void wal_record_save(struct writer *w, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+void wal_record_save(struct writer *w, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count)
 {
 	if (hard)
 		wal_record_hard(w, hard);

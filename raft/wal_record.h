@@ -20,7 +20,8 @@ void wal_record_hard(struct writer *w, const struct raft_hard_state *hard);
 void wal_record_entry(struct writer *w, const struct raft_entry *entry);
 void wal_record_epoch(struct writer *w, uint64_t epoch);
 /* A save: the hard state (or NULL) first, so that no entry is ever kept without the term that it came in. */
-void wal_record_save(struct writer *w, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count);
+void wal_record_save(struct writer *w, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count);
 
 /* False at the end, or when the bytes are malformed: reader_done tells which. */
 bool wal_record_next(struct reader *r, struct wal_record *out);

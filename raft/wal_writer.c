@@ -46,8 +46,9 @@ struct wal_writer {
 	uint64_t trim_below;
 	bool stop;
 
-	struct batch taken; /* the thread's own, like what follows; with saves in it: the disk has no room for them */
-	int64_t retry_ns;   /* when to try again then */
+	struct batch
+		taken; /* the thread's own, like what follows; with saves in it: the disk has no room for them */
+	int64_t retry_ns; /* when to try again then */
 	struct raft_entry *entries;
 	uint32_t entries_count;
 	struct writer entries_data;
@@ -67,7 +68,9 @@ static void publish_figures(struct wal_writer *t)
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
 	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
 	atomic_store_explicit(&t->first, wal_first(t->wal), memory_order_relaxed);
-	atomic_store_explicit(&t->recent, wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes), memory_order_relaxed);
+	atomic_store_explicit(&t->recent,
+			      wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes),
+			      memory_order_relaxed);
 }
 
 static void fail_once(struct wal_writer *t, int error)
@@ -178,7 +181,8 @@ static bool has_saves(const struct wal_writer *t)
 /* With the lock held: until something comes in, or it is time to try again. */
 static void wait_for_news(struct wal_writer *t)
 {
-	struct timespec until = {.tv_sec = t->retry_ns / 1000000000, .tv_nsec = t->retry_ns % 1000000000};
+	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
+				 .tv_nsec = t->retry_ns % 1000000000};
 	if (t->taken.saves > 0)
 		pthread_cond_timedwait(&t->work, &t->lock, &until);
 	else
@@ -278,8 +282,8 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	return 0;
 }
 
-void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard, const struct raft_entry *entries,
-		     uint32_t count)
+void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count)
 {
 	pthread_mutex_lock(&t->lock);
 	assert(!t->stop);

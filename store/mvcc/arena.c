@@ -15,7 +15,8 @@ struct arena_chunk {
 /* Mapped rather than malloc'ed, so that what is freed goes back to the system at once, and what was never filled costs nothing. */
 static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 {
-	struct arena_chunk *c = mmap(NULL, sizeof *c + size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	struct arena_chunk *c = mmap(NULL, sizeof *c + size, PROT_READ | PROT_WRITE,
+				     MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (c == MAP_FAILED)
 		abort();
 	c->size = size;

@@ -47,8 +47,8 @@ struct backend_config {
 };
 
 /* Opens what is there, which is checked before anything is written, or makes a store with `fresh` as its state and `first` in it. */
-int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh, const struct buffer *first,
-		 struct state *out, char *why, size_t why_size);
+int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
+		 const struct buffer *first, struct state *out, char *why, size_t why_size);
 /* A backend whose open failed, too. No transaction may be in use. */
 void backend_close(struct backend *b);
 /* Closes one that nobody begins with any more and frees its memory, which is malloc'ed: now, or when the last reader at work ends. */
@@ -82,14 +82,17 @@ void backend_end(struct backend *b, MDB_txn *txn);
 /* -ENOENT, or -EIO if it fails its checksum. */
 int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct span *out);
 /* The newest with a revision of at most id->main. */
-int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, struct span *out);
+int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
+		       struct span *out);
 /* The revision of that. */
-int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id, uint64_t *out);
+int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			    uint64_t *out);
 int backend_find_meta(struct backend *b, MDB_txn *txn, struct span name, struct span *out);
-int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *id, uint32_t chunk, struct span *out);
+int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *id, uint32_t chunk,
+		       struct span *out);
 /* Calls fn for the records from `from` on in order, until it returns other than 0, which is returned then. */
-int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from, int (*fn)(void *ctx, struct rev rev, struct span bytes),
-			 void *ctx);
+int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,
+			 int (*fn)(void *ctx, struct rev rev, struct span bytes), void *ctx);
 /* A block as it lies in LMDB. */
 struct stored_block {
 	struct block_id id;
@@ -99,31 +102,42 @@ struct stored_block {
 /* The same for blocks; other files' follow. */
 int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *from,
 			int (*fn)(void *ctx, const struct stored_block *block), void *ctx);
-int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, struct span bytes), void *ctx);
-int backend_each_meta(struct backend *b, MDB_txn *txn, int (*fn)(void *ctx, struct span name, struct span value), void *ctx);
-int backend_each_stage(struct backend *b, void (*fn)(void *ctx, const struct stage_id *id, uint32_t chunk), void *ctx);
+int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, struct span bytes),
+			void *ctx);
+int backend_each_meta(struct backend *b, MDB_txn *txn,
+		      int (*fn)(void *ctx, struct span name, struct span value), void *ctx);
+int backend_each_stage(struct backend *b,
+		       void (*fn)(void *ctx, const struct stage_id *id, uint32_t chunk), void *ctx);
 
 int backend_errno(int rc);
 
 /* --- snapshots: whole databases, entry by entry, in the order of their keys --- */
 
-enum backend_database { BACKEND_RECORDS = 1, BACKEND_BLOCKS = 2, BACKEND_METAS = 3, BACKEND_STAGES = 4 };
+enum backend_database {
+	BACKEND_RECORDS = 1,
+	BACKEND_BLOCKS = 2,
+	BACKEND_METAS = 3,
+	BACKEND_STAGES = 4
+};
 #define BACKEND_DATABASES 4
 
 /* Calls fn for the entries behind `after` (empty: from the first) until fn returns nonzero, which is given back. */
 int backend_walk(struct backend *b, MDB_txn *txn, enum backend_database which, struct span after,
 		 int (*fn)(void *ctx, struct span key, struct span value), void *ctx);
 /* How many entries a database has, and the bytes of its pages. */
-int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries, uint64_t *bytes);
+int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries,
+		 uint64_t *bytes);
 /* A value of the metas by its whole key, 's' or 'l' included. */
 int backend_find_own(struct backend *b, MDB_txn *txn, const char *key, struct span *out);
 
 /* Opens or makes a store that is being filled: it has no state, so that backend_open refuses it, until the filling puts one. */
-int backend_open_filling(struct backend *b, const struct backend_config *config, char *why, size_t why_size);
+int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
+			 size_t why_size);
 /* A write transaction: the same thread ends it. */
 int backend_fill_begin(struct backend *b, MDB_txn **out);
 /* An entry behind all others of its database; -EBADMSG if it is not. */
-int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which, struct span key, struct span value);
+int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which,
+			struct span key, struct span value);
 /* A value of the metas by its whole key. */
 int backend_fill_own(struct backend *b, MDB_txn *txn, const char *key, struct span value);
 int backend_fill_commit(MDB_txn *txn);
@@ -134,9 +148,11 @@ void backend_fill_abort(MDB_txn *txn);
 /* Ends a write transaction: commits it if `rc`, LMDB's code, is 0. Returns what backend_commit does. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc);
 /* Puts all of it into a write transaction. Returns LMDB's code. */
-int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes, const struct state *state);
+int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
+		  const struct state *state);
 /* Puts a value with the CRC of key and value behind it. Returns LMDB's code. */
-int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value);
+int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
+			struct span value);
 /* A record without its checksum, or -EIO. */
 int backend_check_record(struct span stored, struct span *out);
 /* What was put so: the value without its checksum, or -EIO. */

@@ -17,7 +17,8 @@ static int put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, stru
 	return mdb_put(txn, dbi, &k, &v, 0);
 }
 
-int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
+int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
+			struct span value)
 {
 	uint32_t crc = htobe32(crc32c(crc32c(0, key, key_size), value.data, value.size));
 	MDB_val k = {key_size, (void *)key};
@@ -83,7 +84,8 @@ static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t e
 
 static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
-	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size); reader_left(&r) > 0;) {
+	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size);
+	     reader_left(&r) > 0;) {
 		uint64_t from = reader_u64(&r), end = reader_u64(&r);
 		int rc = 0;
 		while (rc == 0)
@@ -148,7 +150,8 @@ static int commit_state(struct backend *b, MDB_txn *txn, const struct state *sta
 	return rc;
 }
 
-int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes, const struct state *state)
+int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
+		  const struct state *state)
 {
 	int rc = commit_records(b, txn, changes);
 	if (rc == 0)

@@ -23,7 +23,8 @@ static int remove_all(struct backend *b, MDB_txn *txn, const struct removal *wha
 		rc = remove_key(txn, b->records, key, sizeof key);
 	}
 	if (rc == 0 && what->place.size > 0)
-		rc = backend_put_checked(txn, b->metas, META_PLACE, strlen(META_PLACE), what->place);
+		rc = backend_put_checked(txn, b->metas, META_PLACE, strlen(META_PLACE),
+					 what->place);
 	return rc;
 }
 

@@ -9,7 +9,8 @@ int backend_fill_begin(struct backend *b, MDB_txn **out)
 	return backend_errno(mdb_txn_begin(b->env, NULL, 0, out));
 }
 
-int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which, struct span key, struct span value)
+int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which,
+			struct span key, struct span value)
 {
 	const MDB_dbi all[] = {b->records, b->blocks, b->metas, b->stages};
 	MDB_val k = {key.size, (void *)key.data};

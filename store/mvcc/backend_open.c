@@ -57,10 +57,12 @@ static int env_open(struct backend *b, const struct opening *o)
 	}
 	if (rc == MDB_VERSION_MISMATCH)
 		return refuse(o, -EPROTONOSUPPORT,
-			      "made by another version of LMDB; start the tallyfs that wrote it, or move it away to begin anew");
+			      "made by another version of LMDB; start the tallyfs that wrote it, "
+			      "or move it away to begin anew");
 	if (rc == MDB_INVALID)
 		return refuse(o, -EBADMSG,
-			      "not an LMDB file, or its header is damaged; restore this disk's content; while a majority of the other "
+			      "not an LMDB file, or its header is damaged; restore this disk's "
+			      "content; while a majority of the other "
 			      "members runs, nothing is lost");
 	if (rc) {
 		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
@@ -79,11 +81,13 @@ static int check_length(struct backend *b, const struct opening *o)
 	MDB_stat stat;
 	mdb_env_stat(b->env, &stat);
 	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
-	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >= pages * stat.ms_psize)
+	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >=
+	    pages * stat.ms_psize)
 		return 0;
 	snprintf(o->why, o->why_size,
 		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64
-		 " are in use; restore this disk's content; while a majority of the other members runs, nothing is lost",
+		 " are in use; restore this disk's content; while a majority of the other members "
+		 "runs, nothing is lost",
 		 o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 	return -EBADMSG;
 }
@@ -91,20 +95,23 @@ static int check_length(struct backend *b, const struct opening *o)
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
-		return refuse(
-			o, -EBADMSG,
-			"its state is damaged; restore this disk's content; while a majority of the other members runs, nothing is lost");
+		return refuse(o, -EBADMSG,
+			      "its state is damaged; restore this disk's content; while a majority "
+			      "of the other members runs, nothing is lost");
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
-			 "%s: in format %" PRIu32 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it", o->file,
-			 out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
+			 "%s: in format %" PRIu32
+			 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it",
+			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
 	/* Made while its node waited to be told its cluster, or after it had lost its data: used by none so far. */
 	if (out->applied == 0)
 		out->cluster_id = o->config->cluster_id;
 	if (out->cluster_id != o->config->cluster_id) {
-		snprintf(o->why, o->why_size, "%s: of cluster %016" PRIx64 ", not %016" PRIx64 "; use the data directory of this cluster",
+		snprintf(o->why, o->why_size,
+			 "%s: of cluster %016" PRIx64 ", not %016" PRIx64
+			 "; use the data directory of this cluster",
 			 o->file, out->cluster_id, o->config->cluster_id);
 		return -EPERM;
 	}
@@ -148,7 +155,8 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))
 		error = refuse(o, -EBADMSG,
-			       "parts of it are missing; restore this disk's content; while a majority of the other members runs, nothing "
+			       "parts of it are missing; restore this disk's content; while a "
+			       "majority of the other members runs, nothing "
 			       "is lost");
 	/* Committing, not aborting, keeps the handles of the databases. */
 	if (error)
@@ -158,7 +166,8 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	return error;
 }
 
-static int make_new(struct backend *b, const struct opening *o, const struct state *fresh, const struct buffer *first)
+static int make_new(struct backend *b, const struct opening *o, const struct state *fresh,
+		    const struct buffer *first)
 {
 	MDB_txn *txn;
 	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
@@ -221,7 +230,8 @@ static int begin_opening(struct backend *b, struct opening *o)
 	return check_length(b, o);
 }
 
-int backend_open_filling(struct backend *b, const struct backend_config *config, char *why, size_t why_size)
+int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
+			 size_t why_size)
 {
 	struct opening o = {.config = config, .why = why, .why_size = why_size};
 	MDB_txn *txn;
@@ -240,8 +250,8 @@ int backend_open_filling(struct backend *b, const struct backend_config *config,
 }
 
 /* A store that is not whole could not be told from a damaged one, so it is made aside, and gets its name when it is on the disk. */
-static int make_aside(const struct backend_config *config, const struct state *fresh, const struct buffer *first, char *why,
-		      size_t why_size)
+static int make_aside(const struct backend_config *config, const struct state *fresh,
+		      const struct buffer *first, char *why, size_t why_size)
 {
 	char dir[PATH_MAX];
 	struct backend b;
@@ -263,8 +273,8 @@ static int make_aside(const struct backend_config *config, const struct state *f
 	return error;
 }
 
-int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh, const struct buffer *first,
-		 struct state *out, char *why, size_t why_size)
+int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
+		 const struct buffer *first, struct state *out, char *why, size_t why_size)
 {
 	struct opening o = {.config = config, .why = why, .why_size = why_size};
 	*b = (struct backend){.env = NULL};

@@ -21,7 +21,8 @@ int backend_check_record(struct span stored, struct span *out)
 	if (stored.size < sizeof crc)
 		return -EIO;
 	struct span bytes = {stored.data, stored.size - sizeof crc};
-	if (backend_key_u32((const uint8_t *)stored.data + bytes.size) != crc32c(0, bytes.data, bytes.size))
+	if (backend_key_u32((const uint8_t *)stored.data + bytes.size) !=
+	    crc32c(0, bytes.data, bytes.size))
 		return -EIO;
 	*out = bytes;
 	return 0;
@@ -40,7 +41,9 @@ int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct 
 static int floor_block(MDB_cursor *cursor, const struct block_id *id, MDB_val *key, MDB_val *value)
 {
 	uint8_t after[BLOCK_KEY_BYTES];
-	backend_block_key(after, &(struct block_id){.ino = id->ino, .block = id->block, .main = id->main + 1}, 0);
+	backend_block_key(
+		after, &(struct block_id){.ino = id->ino, .block = id->block, .main = id->main + 1},
+		0);
 	*key = (MDB_val){sizeof after, after};
 	int rc = mdb_cursor_get(cursor, key, value, MDB_SET_RANGE);
 	if (rc != 0 && rc != MDB_NOTFOUND)
@@ -48,7 +51,8 @@ static int floor_block(MDB_cursor *cursor, const struct block_id *id, MDB_val *k
 	return mdb_cursor_get(cursor, key, value, rc == MDB_NOTFOUND ? MDB_LAST : MDB_PREV);
 }
 
-static int find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, MDB_val *key, MDB_val *value)
+static int find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, MDB_val *key,
+		      MDB_val *value)
 {
 	MDB_cursor *cursor;
 	int rc = mdb_cursor_open(txn, b->blocks, &cursor);
@@ -61,10 +65,13 @@ static int find_block(struct backend *b, MDB_txn *txn, const struct block_id *id
 	const uint8_t *found = key->mv_data;
 	if (key->mv_size != BLOCK_KEY_BYTES || value->mv_size > MVCC_BLOCK_BYTES)
 		return -EIO;
-	return backend_key_u64(found) != id->ino || backend_key_u32(found + 8) != id->block ? -ENOENT : 0;
+	return backend_key_u64(found) != id->ino || backend_key_u32(found + 8) != id->block
+		       ? -ENOENT
+		       : 0;
 }
 
-int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id, uint64_t *out)
+int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
+			    uint64_t *out)
 {
 	MDB_val key, value;
 	int error = find_block(b, txn, id, &key, &value);
@@ -92,13 +99,15 @@ int backend_check_keyed(const void *key, size_t key_size, struct span stored, st
 	struct span bytes = {stored.data, stored.size - sizeof(uint32_t)};
 	if (stored.size < sizeof(uint32_t))
 		return -EIO;
-	if (backend_key_u32((const uint8_t *)stored.data + bytes.size) != crc32c(crc32c(0, key, key_size), bytes.data, bytes.size))
+	if (backend_key_u32((const uint8_t *)stored.data + bytes.size) !=
+	    crc32c(crc32c(0, key, key_size), bytes.data, bytes.size))
 		return -EIO;
 	*out = bytes;
 	return 0;
 }
 
-static int find_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span *out)
+static int find_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
+			struct span *out)
 {
 	struct span stored = {0};
 	int error = find(txn, dbi, key, key_size, &stored);
@@ -114,7 +123,8 @@ int backend_find_meta(struct backend *b, MDB_txn *txn, struct span name, struct 
 	return find_checked(txn, b->metas, key, 1 + name.size, out);
 }
 
-int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *id, uint32_t chunk, struct span *out)
+int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *id, uint32_t chunk,
+		       struct span *out)
 {
 	uint8_t key[STAGE_KEY_BYTES];
 	backend_stage_key(key, id, chunk);
@@ -133,7 +143,8 @@ static int seek_behind(MDB_cursor *cursor, struct span after, MDB_val *k, MDB_va
 	return rc;
 }
 
-static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after, int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
+static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after,
+		       int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {
 	MDB_cursor *cursor;
 	MDB_val k, v;
@@ -143,7 +154,8 @@ static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after, int (*fn)(v
 	int error = 0;
 	rc = seek_behind(cursor, after, &k, &v);
 	while (rc == 0) {
-		error = fn(ctx, (struct span){k.mv_data, k.mv_size}, (struct span){v.mv_data, v.mv_size});
+		error = fn(ctx, (struct span){k.mv_data, k.mv_size},
+			   (struct span){v.mv_data, v.mv_size});
 		if (error)
 			break;
 		rc = mdb_cursor_get(cursor, &k, &v, MDB_NEXT);
@@ -155,7 +167,8 @@ static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after, int (*fn)(v
 }
 
 /* Calls fn for all entries of a database in order. */
-static int each(MDB_txn *txn, MDB_dbi dbi, int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
+static int each(MDB_txn *txn, MDB_dbi dbi, int (*fn)(void *ctx, struct span key, struct span value),
+		void *ctx)
 {
 	return each_behind(txn, dbi, (struct span){NULL, 0}, fn, ctx);
 }
@@ -172,14 +185,16 @@ int backend_walk(struct backend *b, MDB_txn *txn, enum backend_database which, s
 	return each_behind(txn, database(b, which), after, fn, ctx);
 }
 
-int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries, uint64_t *bytes)
+int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries,
+		 uint64_t *bytes)
 {
 	MDB_stat stat;
 	int rc = mdb_stat(txn, database(b, which), &stat);
 	if (rc)
 		return backend_errno(rc);
 	*entries = stat.ms_entries;
-	*bytes = (uint64_t)(stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize;
+	*bytes = (uint64_t)(stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages) *
+		 stat.ms_psize;
 	return 0;
 }
 
@@ -209,7 +224,8 @@ static int walk_record(void *ctx, struct span key, struct span value)
 	return walk->fn(walk->ctx, (struct rev){backend_key_u64(k), backend_key_u32(k + 8)}, bytes);
 }
 
-int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, struct span bytes), void *ctx)
+int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, struct span bytes),
+			void *ctx)
 {
 	struct record_walk walk = {fn, ctx};
 	MDB_txn *txn;
@@ -221,13 +237,14 @@ int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, 
 	return error;
 }
 
-int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from, int (*fn)(void *ctx, struct rev rev, struct span bytes),
-			 void *ctx)
+int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,
+			 int (*fn)(void *ctx, struct rev rev, struct span bytes), void *ctx)
 {
 	struct record_walk walk = {fn, ctx};
 	uint8_t before[RECORD_KEY_BYTES];
 	size_t size = from.main > 0 || from.sub > 0 ? sizeof before : 0;
-	backend_record_key(before, from.sub > 0 ? (struct rev){from.main, from.sub - 1} : (struct rev){from.main - 1, UINT32_MAX});
+	backend_record_key(before, from.sub > 0 ? (struct rev){from.main, from.sub - 1}
+						: (struct rev){from.main - 1, UINT32_MAX});
 	return each_behind(txn, b->records, (struct span){before, size}, walk_record, &walk);
 }
 
@@ -242,8 +259,11 @@ static int walk_block(void *ctx, struct span key, struct span value)
 	const uint8_t *k = key.data;
 	if (key.size != BLOCK_KEY_BYTES)
 		return -EIO;
-	struct block_id id = {.ino = backend_key_u64(k), .block = backend_key_u32(k + 8), .main = backend_key_u64(k + 12)};
-	return walk->fn(walk->ctx, &(struct stored_block){id, backend_key_u32(k + 20), value.size == 0});
+	struct block_id id = {.ino = backend_key_u64(k),
+			      .block = backend_key_u32(k + 8),
+			      .main = backend_key_u64(k + 12)};
+	return walk->fn(walk->ctx,
+			&(struct stored_block){id, backend_key_u32(k + 20), value.size == 0});
 }
 
 int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *from,
@@ -273,7 +293,8 @@ static int walk_meta(void *ctx, struct span key, struct span value)
 	return error ? error : walk->fn(walk->ctx, (struct span){k + 1, key.size - 1}, bytes);
 }
 
-int backend_each_meta(struct backend *b, MDB_txn *txn, int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
+int backend_each_meta(struct backend *b, MDB_txn *txn,
+		      int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
 {
 	struct meta_walk walk = {fn, ctx};
 	return each(txn, b->metas, walk_meta, &walk);
@@ -296,7 +317,8 @@ static int walk_stage(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
-int backend_each_stage(struct backend *b, void (*fn)(void *ctx, const struct stage_id *id, uint32_t chunk), void *ctx)
+int backend_each_stage(struct backend *b,
+		       void (*fn)(void *ctx, const struct stage_id *id, uint32_t chunk), void *ctx)
 {
 	struct stage_walk walk = {fn, ctx};
 	MDB_txn *txn;

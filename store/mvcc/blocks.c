@@ -26,7 +26,9 @@ struct piece {
 
 static struct piece piece_at(uint64_t offset, uint8_t *to, size_t size)
 {
-	struct piece p = {.block = (uint32_t)(offset / MVCC_BLOCK_BYTES), .from = offset % MVCC_BLOCK_BYTES, .to = to};
+	struct piece p = {.block = (uint32_t)(offset / MVCC_BLOCK_BYTES),
+			  .from = offset % MVCC_BLOCK_BYTES,
+			  .to = to};
 	p.size = MVCC_BLOCK_BYTES - p.from < size ? MVCC_BLOCK_BYTES - p.from : size;
 	return p;
 }
@@ -43,13 +45,16 @@ static void piece_fill(const struct piece *p, struct span content)
 }
 
 /* Fills from the buffer what is there, and keeps the rest. Returns how many are left. */
-static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct piece *pieces, size_t count)
+static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct piece *pieces,
+			    size_t count)
 {
 	size_t left = 0;
 	for (size_t i = 0; i < count; i++) {
-		struct block_id id = {.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
+		struct block_id id = {
+			.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
 		struct span content;
-		if (buffer_find_block(m->active, &id, &content) || (m->committing && buffer_find_block(m->committing, &id, &content)))
+		if (buffer_find_block(m->active, &id, &content) ||
+		    (m->committing && buffer_find_block(m->committing, &id, &content)))
 			piece_fill(&pieces[i], content);
 		else
 			pieces[left++] = pieces[i];
@@ -57,10 +62,12 @@ static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct
 	return left;
 }
 
-static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r, const struct piece *pieces, size_t count)
+static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
+		       const struct piece *pieces, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
-		struct block_id id = {.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
+		struct block_id id = {
+			.ino = r->ino, .block = pieces[i].block, .main = r->stored.main};
 		struct span content = {0};
 		int error = backend_find_block(b, txn, &id, &content);
 		if (error && error != -ENOENT)
@@ -71,7 +78,8 @@ static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r, 
 }
 
 /* Reads up to BATCH_BLOCKS blocks; returns the bytes read. */
-static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offset, uint8_t *to, size_t size)
+static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offset, uint8_t *to,
+			  size_t size)
 {
 	struct piece pieces[BATCH_BLOCKS];
 	size_t count = 0, done = 0;
@@ -95,7 +103,8 @@ static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offse
 	return error ? error : (ssize_t)done;
 }
 
-ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer, size_t size)
+ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer,
+		  size_t size)
 {
 	if (offset >= r->size)
 		return 0;

@@ -27,7 +27,9 @@ void buffer_free(struct buffer *b)
 
 bool buffer_has_changes(const struct buffer *b)
 {
-	return b->records_count + b->blocks_count + b->metas_count + b->stages_count + b->dropped.size > 0;
+	return b->records_count + b->blocks_count + b->metas_count + b->stages_count +
+		       b->dropped.size >
+	       0;
 }
 
 static void *grown(void *items, size_t *capacity, size_t item_size)
@@ -132,7 +134,8 @@ uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct sp
 	}
 	if (b->blocks_count == b->blocks_capacity)
 		grow_blocks(b);
-	b->blocks[b->blocks_count] = (struct buffer_block){.id = *id, .crc = crc, .data = copy_in(b, data)};
+	b->blocks[b->blocks_count] =
+		(struct buffer_block){.id = *id, .crc = crc, .data = copy_in(b, data)};
 	chain(b, b->blocks_count++);
 	b->cost += cost_of_entry(data.size);
 	return crc;
@@ -164,7 +167,8 @@ static struct buffer_meta *find_meta(const struct buffer *b, struct span name)
 	if (b->metas_count == 0)
 		return NULL;
 	for (uint32_t i = *meta_head_of(b, name); i != 0; i = b->metas[i - 1].next)
-		if (b->metas[i - 1].name.size == name.size && memcmp(b->metas[i - 1].name.data, name.data, name.size) == 0)
+		if (b->metas[i - 1].name.size == name.size &&
+		    memcmp(b->metas[i - 1].name.data, name.data, name.size) == 0)
 			return &b->metas[i - 1];
 	return NULL;
 }
@@ -245,7 +249,8 @@ void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chu
 	add_stage(b, &(struct buffer_stage){.id = *id, .chunk = chunks, .drop = true});
 }
 
-bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk, struct span *out)
+bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
+		       struct span *out)
 {
 	for (size_t i = b->stages_count; i-- > 0;) {
 		const struct buffer_stage *s = &b->stages[i];

@@ -66,7 +66,8 @@ struct buffer {
 	struct buffer_stage *stages; /* in the order they happened */
 	size_t stages_count;
 	size_t stages_capacity;
-	struct writer dropped; /* inode numbers whose blocks go, after those above are put: u64 from, u64 end */
+	struct writer
+		dropped; /* inode numbers whose blocks go, after those above are put: u64 from, u64 end */
 };
 
 void buffer_free(struct buffer *b);
@@ -89,9 +90,11 @@ void buffer_put_meta(struct buffer *b, struct span name, struct span value);
 /* An empty value says that it was deleted. */
 bool buffer_find_meta(const struct buffer *b, struct span name, struct span *out);
 
-void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk, struct span data);
+void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk,
+		      struct span data);
 void buffer_drop_stage(struct buffer *b, const struct stage_id *id, uint32_t chunks);
-bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk, struct span *out);
+bool buffer_find_stage(const struct buffer *b, const struct stage_id *id, uint32_t chunk,
+		       struct span *out);
 
 bool stage_id_equal(const struct stage_id *a, const struct stage_id *b);
 

@@ -40,7 +40,8 @@ void dump_position_decode(struct reader *r, struct dump_position *out)
 {
 	struct dump_position p = {.database = reader_u8(r), .key_size = reader_u16(r)};
 	bool start = p.database == 0 && p.key_size == 0;
-	if (!start && (p.database == 0 || p.database > DUMP_DATABASES || p.key_size == 0 || p.key_size > DUMP_KEY_MAX))
+	if (!start && (p.database == 0 || p.database > DUMP_DATABASES || p.key_size == 0 ||
+		       p.key_size > DUMP_KEY_MAX))
 		reader_fail(r);
 	struct span key = reader_raw(r, p.key_size);
 	if (r->failed)
@@ -91,7 +92,9 @@ void chunk_add(struct writer *w, uint8_t database, struct span key, struct span 
 	writer_raw(w, value.data, value.size);
 }
 
-int chunk_each(struct span chunk, int (*fn)(void *ctx, uint8_t database, struct span key, struct span value), void *ctx)
+int chunk_each(struct span chunk,
+	       int (*fn)(void *ctx, uint8_t database, struct span key, struct span value),
+	       void *ctx)
 {
 	struct reader r = reader_over(chunk.data, chunk.size);
 	while (reader_left(&r) > 0) {
@@ -100,8 +103,8 @@ int chunk_each(struct span chunk, int (*fn)(void *ctx, uint8_t database, struct 
 		uint32_t value_size = reader_u32(&r);
 		struct span key = reader_raw(&r, key_size);
 		struct span value = reader_raw(&r, value_size);
-		if (r.failed || database == 0 || database > DUMP_DATABASES || key_size == 0 || key_size > DUMP_KEY_MAX ||
-		    value_size > CHUNK_VALUE_MAX)
+		if (r.failed || database == 0 || database > DUMP_DATABASES || key_size == 0 ||
+		    key_size > DUMP_KEY_MAX || value_size > CHUNK_VALUE_MAX)
 			return -EBADMSG;
 		int error = fn(ctx, database, key, value);
 		if (error)
@@ -123,7 +126,8 @@ static bool path_is_valid(struct span key)
 		const char *slash = memchr(s + from, '/', key.size - from);
 		size_t size = slash ? (size_t)(slash - s) - from : key.size - from;
 		bool dots = size <= 2 && memcmp(s + from, "..", size) == 0;
-		if (size == 0 || size > 255 || dots || memchr(s + from, 0, size) || (slash && from + size + 1 == key.size))
+		if (size == 0 || size > 255 || dots || memchr(s + from, 0, size) ||
+		    (slash && from + size + 1 == key.size))
 			return false;
 		from += size + 1;
 	}
@@ -138,10 +142,11 @@ static bool record_is_valid(const struct state *s, struct span key, struct span 
 	struct span bytes = {value.data, value.size - 4};
 	uint64_t main = backend_key_u64(key.data);
 	if (main == 0 || main > s->revision ||
-	    backend_key_u32((const uint8_t *)value.data + bytes.size) != crc32c(0, bytes.data, bytes.size))
+	    backend_key_u32((const uint8_t *)value.data + bytes.size) !=
+		    crc32c(0, bytes.data, bytes.size))
 		return false;
-	return record_decode(bytes, &r) == 0 && path_is_valid(r.key) && r.ino > 0 && r.ino < s->next_ino && r.modified.main <= main &&
-	       r.created.main <= main;
+	return record_decode(bytes, &r) == 0 && path_is_valid(r.key) && r.ino > 0 &&
+	       r.ino < s->next_ino && r.modified.main <= main && r.created.main <= main;
 }
 
 static bool block_is_valid(const struct state *s, struct span key, struct span value)
@@ -149,10 +154,12 @@ static bool block_is_valid(const struct state *s, struct span key, struct span v
 	const uint8_t *k = key.data;
 	if (key.size != BLOCK_KEY_BYTES || value.size > MVCC_BLOCK_BYTES)
 		return false;
-	return backend_key_u64(k + 12) <= s->revision && backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
+	return backend_key_u64(k + 12) <= s->revision &&
+	       backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
 }
 
-bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span key, struct span value)
+bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span key,
+			  struct span value)
 {
 	struct span bytes;
 	switch (database) {
@@ -161,10 +168,12 @@ bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span k
 	case BACKEND_BLOCKS:
 		return block_is_valid(s, key, value);
 	case BACKEND_METAS:
-		return key.size > 1 && key.size <= 1 + BACKEND_META_NAME_MAX && *(const char *)key.data == 'u' &&
+		return key.size > 1 && key.size <= 1 + BACKEND_META_NAME_MAX &&
+		       *(const char *)key.data == 'u' &&
 		       backend_check_keyed(key.data, key.size, value, &bytes) == 0;
 	default:
-		return key.size == STAGE_KEY_BYTES && backend_check_keyed(key.data, key.size, value, &bytes) == 0;
+		return key.size == STAGE_KEY_BYTES &&
+		       backend_check_keyed(key.data, key.size, value, &bytes) == 0;
 	}
 }
 
@@ -179,7 +188,8 @@ static int check_entry(void *ctx, uint8_t database, struct span key, struct span
 {
 	struct checking *c = ctx;
 	struct dump_position *at = &c->to.at;
-	if (!chunk_entry_follows(at, database, key) || !chunk_entry_is_valid(&c->state, database, key, value))
+	if (!chunk_entry_follows(at, database, key) ||
+	    !chunk_entry_is_valid(&c->state, database, key, value))
 		return -EBADMSG;
 	at->database = database;
 	at->key_size = (uint16_t)key.size;
@@ -208,5 +218,6 @@ int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct lo
 
 int dump_end_check(const struct dump_manifest *m, const struct load_progress *p, uint32_t sum)
 {
-	return p->sum == sum && memcmp(p->entries, m->entries, sizeof p->entries) == 0 ? 0 : -EBADMSG;
+	return p->sum == sum && memcmp(p->entries, m->entries, sizeof p->entries) == 0 ? 0
+										       : -EBADMSG;
 }

@@ -28,7 +28,8 @@ static bool due(struct mvcc *m, int urgency)
 		return true;
 	if (urgency == COMMIT_IDLE || atomic_load(&m->error))
 		return false;
-	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) || clock_mono_ns() >= c->deadline_ns;
+	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) ||
+	       clock_mono_ns() >= c->deadline_ns;
 }
 
 /* When compaction may go on; INT64_MAX: it has nothing to do. */
@@ -40,7 +41,8 @@ static int64_t compaction_ns(const struct mvcc *m)
 		return INT64_MAX;
 	if (!compaction_runs(work) && c->hurried)
 		return 0;
-	if (!compaction_runs(work) && (work->committed - work->done) * PASS_SHARE >= work->visited_last)
+	if (!compaction_runs(work) &&
+	    (work->committed - work->done) * PASS_SHARE >= work->visited_last)
 		return 0;
 	return c->compact_ns;
 }
@@ -66,7 +68,9 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 		else if (idle && compact_ns == INT64_MAX)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else
-			timed_wait(&c->wake, &c->lock, idle || compact_ns < c->deadline_ns ? compact_ns : c->deadline_ns);
+			timed_wait(&c->wake, &c->lock,
+				   idle || compact_ns < c->deadline_ns ? compact_ns
+								       : c->deadline_ns);
 	}
 	if (work == WORK_COMMIT)
 		atomic_store(&c->urgency, COMMIT_IDLE);
@@ -85,7 +89,8 @@ static bool take(struct mvcc *m)
 	bool some = m->committing || m->active->commands > 0;
 	if (some && !m->committing) {
 		m->committing = m->active;
-		m->active = m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
+		m->active =
+			m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
 		m->committer.taken = m->state;
 	}
 	pthread_rwlock_unlock(&m->lock);
@@ -268,7 +273,9 @@ void committer_notice(struct mvcc *m, enum commit_urgency urgency)
 	struct committer *c = &m->committer;
 	if (atomic_load(&c->urgency) >= (int)urgency)
 		return;
-	int64_t deadline_ns = clock_mono_ns() + (urgency == COMMIT_LAZY ? COMMIT_LAZY_MS : MVCC_COMMIT_MS) * (int64_t)1000000;
+	int64_t deadline_ns =
+		clock_mono_ns() +
+		(urgency == COMMIT_LAZY ? COMMIT_LAZY_MS : MVCC_COMMIT_MS) * (int64_t)1000000;
 	pthread_mutex_lock(&c->lock);
 	if (atomic_load(&c->urgency) < (int)urgency) {
 		if (atomic_load(&c->urgency) == COMMIT_IDLE || deadline_ns < c->deadline_ns)

@@ -175,7 +175,8 @@ static void judge(const struct mvcc *m, uint64_t floor, struct judged *j)
 	size_t next = mark_place(marks, count, j->rev.main) + 1;
 	if (next < count && marks[next].main <= floor)
 		j->next = mark_rev(marks[next]);
-	j->goes = j->next.main > 0 || ((j->outline.flags & RECORD_TOMBSTONE) && j->rev.main < floor);
+	j->goes =
+		j->next.main > 0 || ((j->outline.flags & RECORD_TOMBSTONE) && j->rev.main < floor);
 	j->alive = inodes_find(&m->index.inodes, j->outline.ino) != NULL;
 }
 
@@ -219,7 +220,8 @@ static int lives_on(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, b
 	if (c->moved_main != main) {
 		c->moved_main = main;
 		c->moved_count = 0;
-		int error = backend_scan_records(m->backend, txn, (struct rev){main, 0}, note_moved, c);
+		int error =
+			backend_scan_records(m->backend, txn, (struct rev){main, 0}, note_moved, c);
 		if (error < 0) {
 			c->moved_main = 0;
 			return error;
@@ -291,7 +293,8 @@ static int scan(struct mvcc *m)
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	while (!error && !c->over && c->visited < visits_end && c->victims_count + CHUNK <= COMPACT_VICTIMS_MAX) {
+	while (!error && !c->over && c->visited < visits_end &&
+	       c->victims_count + CHUNK <= COMPACT_VICTIMS_MAX) {
 		struct chunk k = {.c = c};
 		error = backend_scan_records(m->backend, txn, c->at, add_record, &k);
 		if (error >= 0)
@@ -320,7 +323,8 @@ static void judge_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;
 	const struct stored_block *b = &p->last;
-	bool needed = b->id.main > p->task.bound || (p->task.bound != ENDED && (newest || end > p->task.bound));
+	bool needed = b->id.main > p->task.bound ||
+		      (p->task.bound != ENDED && (newest || end > p->task.bound));
 	/* With nothing before it a hole says what no block at all says. */
 	bool idle = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
 	/* A record that was read has a copy of its attributes, so a hold keeps only content. */
@@ -438,7 +442,9 @@ static int settle(struct mvcc *m)
 		records[i] = c->victims[i].rev;
 	if (c->victims_count > 0 || c->prunes.count > 0 || (c->changed && c->over)) {
 		place_encode(c, &place);
-		const struct removal what = {.records = records, .records_count = c->victims_count, .place = {place.data, place.size}};
+		const struct removal what = {.records = records,
+					     .records_count = c->victims_count,
+					     .place = {place.data, place.size}};
 		error = backend_remove(m->backend, &what);
 		writer_free(&place);
 	}

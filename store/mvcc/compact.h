@@ -23,7 +23,8 @@ struct index_node;
 /* Blocks of one file to be deleted. */
 struct prune {
 	uint64_t ino;
-	uint64_t bound; /* of each block the newest one up to here stays; UINT64_MAX: the file has ended, nothing stays */
+	uint64_t
+		bound; /* of each block the newest one up to here stays; UINT64_MAX: the file has ended, nothing stays */
 };
 
 struct prunes {

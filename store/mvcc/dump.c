@@ -34,12 +34,14 @@ static int describe(struct mvcc_dump *d, struct dump_manifest *m)
 		error = -EIO;
 	for (unsigned i = 0; i < DUMP_DATABASES && !error; i++) {
 		uint64_t bytes = 0;
-		error = backend_size(d->backend, d->txn, BACKEND_RECORDS + i, &m->entries[i], &bytes);
+		error = backend_size(d->backend, d->txn, BACKEND_RECORDS + i, &m->entries[i],
+				     &bytes);
 		m->bytes += bytes;
 	}
 	m->entries[BACKEND_METAS - 1] = 0;
 	if (!error)
-		error = backend_walk(d->backend, d->txn, BACKEND_METAS, (struct span){NULL, 0}, count_meta, &m->entries[BACKEND_METAS - 1]);
+		error = backend_walk(d->backend, d->txn, BACKEND_METAS, (struct span){NULL, 0},
+				     count_meta, &m->entries[BACKEND_METAS - 1]);
 	return error;
 }
 
@@ -93,7 +95,8 @@ struct filling {
 static bool is_sound(const struct filling *f, struct span key, struct span value)
 {
 	uint8_t database = (uint8_t)f->which;
-	return chunk_entry_follows(f->at, database, key) && chunk_entry_is_valid(f->state, database, key, value);
+	return chunk_entry_follows(f->at, database, key) &&
+	       chunk_entry_is_valid(f->state, database, key, value);
 }
 
 static int add(void *ctx, struct span key, struct span value)

@@ -92,8 +92,8 @@ struct mvcc_load_config {
 
 /* Begins to load a stream, or goes on with it if `dir` holds a part of it: the same manifest under the same name. What else `dir` holds is
  * removed. On failure one line in `why`. */
-int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest, struct mvcc_load **out, char *why,
-		   size_t why_size);
+int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
+		   struct mvcc_load **out, char *why, size_t why_size);
 /* Where it stands: the next chunk is the one behind at. */
 const struct load_progress *mvcc_load_progress(const struct mvcc_load *l);
 /* It has been finished: nothing more is needed but mvcc_load_finish with its own sum. */

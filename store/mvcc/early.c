@@ -25,7 +25,8 @@ static int early_find(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_t block
 {
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	uint64_t main;
-	if (buffer_find_block_main(m->active, &id, &main) || (m->committing && buffer_find_block_main(m->committing, &id, &main)))
+	if (buffer_find_block_main(m->active, &id, &main) ||
+	    (m->committing && buffer_find_block_main(m->committing, &id, &main)))
 		return 0;
 	return backend_find_block_main(m->backend, txn, &id, &main);
 }

@@ -35,7 +35,13 @@ static int add(void *ctx, struct rev rev, struct span bytes)
 	b->error = record_peek(bytes, &o);
 	if (b->error)
 		return b->error;
-	b->items[b->count++] = (struct item){rev, o.flags, o.ino, o.mode, o.created_main == rev.main, b->text.size, (uint16_t)o.key.size};
+	b->items[b->count++] = (struct item){rev,
+					     o.flags,
+					     o.ino,
+					     o.mode,
+					     o.created_main == rev.main,
+					     b->text.size,
+					     (uint16_t)o.key.size};
 	writer_raw(&b->text, o.key.data, o.key.size);
 	return b->count == b->room;
 }
@@ -82,7 +88,9 @@ static int gather_and_unlock(struct mvcc *m, struct batch *b)
 	}
 	/* What is in neither generation is in LMDB by now; a batch that LMDB has nothing for begins with the buffer. */
 	if (!error && txn) {
-		const struct buffer *first = m->committing && m->committing->records_count > 0 ? m->committing : m->active;
+		const struct buffer *first = m->committing && m->committing->records_count > 0
+						     ? m->committing
+						     : m->active;
 		struct rev next = first->records_count > 0 ? first->records[0].rev : b->from;
 		mvcc_unlock_shared(m);
 		error = backend_scan_records(backend, txn, b->from, add, b);
@@ -131,13 +139,15 @@ static size_t whole(const struct batch *b)
 
 static bool is_rename(const struct item *gone, const struct item *put)
 {
-	return (gone->flags & RECORD_TOMBSTONE) && !(put->flags & (RECORD_TOMBSTONE | RECORD_TOUCH)) && put->created &&
+	return (gone->flags & RECORD_TOMBSTONE) &&
+	       !(put->flags & (RECORD_TOMBSTONE | RECORD_TOUCH)) && put->created &&
 	       gone->ino == put->ino && gone->rev.main == put->rev.main && gone->ino != 0;
 }
 
 static struct mvcc_event event_of(const struct batch *b, const struct item *at)
 {
-	struct mvcc_event e = {.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
+	struct mvcc_event e = {
+		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
 
 	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
 	if (e.type == MVCC_EVENT_DELETE)
@@ -149,7 +159,8 @@ static struct mvcc_event event_of(const struct batch *b, const struct item *at)
 }
 
 /* Tells items up to `count`, or one more if it belongs to the last. Returns how many. */
-static size_t tell(const struct batch *b, size_t count, void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+static size_t tell(const struct batch *b, size_t count,
+		   void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
 	size_t i = 0;
 	while (i < count) {
@@ -168,9 +179,11 @@ static size_t tell(const struct batch *b, size_t count, void (*fn)(void *ctx, co
 	return i;
 }
 
-int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max, void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
+		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
-	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0}, .room = (size_t)records_max + 1};
+	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0},
+			  .room = (size_t)records_max + 1};
 	b.items = malloc(b.room * sizeof *b.items);
 	if (!b.items)
 		abort();
@@ -179,8 +192,9 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max, void (*f
 		size_t told = tell(&b, whole(&b), fn, ctx);
 		struct rev last = b.items[told - 1].rev;
 		bool cut = told < b.count && b.items[told].rev.main == last.main;
-		*from = cut || (b.count == b.room && told == b.count) ? (struct rev){last.main, last.sub + 1}
-								      : (struct rev){last.main + 1, 0};
+		*from = cut || (b.count == b.room && told == b.count)
+				? (struct rev){last.main, last.sub + 1}
+				: (struct rev){last.main + 1, 0};
 	}
 	/* A revision that ended with the last batch. */
 	if (!error && b.count == 0 && from->sub > 0)

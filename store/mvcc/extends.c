@@ -9,7 +9,8 @@
 #define BATCH_BLOCKS 64u
 
 /* Is one of the blocks at `blocks` newer than `older`? Those that are in the buffer are dealt with; the others are kept, and counted. */
-static bool changed_buffered(const struct mvcc *m, const struct record *older, struct block_id *blocks, size_t *count)
+static bool changed_buffered(const struct mvcc *m, const struct record *older,
+			     struct block_id *blocks, size_t *count)
 {
 	size_t left = 0;
 	for (size_t i = 0; i < *count; i++) {
@@ -25,7 +26,8 @@ static bool changed_buffered(const struct mvcc *m, const struct record *older, s
 }
 
 /* 1: yes. A block that is not there never was: a hole. */
-static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *older, const struct block_id *blocks, size_t count)
+static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *older,
+			  const struct block_id *blocks, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		uint64_t main = 0;
@@ -39,11 +41,14 @@ static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *
 }
 
 /* Was one of up to BATCH_BLOCKS blocks changed from `older` to `newer`? */
-static int changed(struct mvcc *m, const struct record *older, const struct record *newer, uint32_t first, size_t count)
+static int changed(struct mvcc *m, const struct record *older, const struct record *newer,
+		   uint32_t first, size_t count)
 {
 	struct block_id blocks[BATCH_BLOCKS];
 	for (size_t i = 0; i < count; i++)
-		blocks[i] = (struct block_id){.ino = newer->ino, .block = first + (uint32_t)i, .main = newer->stored.main};
+		blocks[i] = (struct block_id){.ino = newer->ino,
+					      .block = first + (uint32_t)i,
+					      .main = newer->stored.main};
 
 	MDB_txn *txn = NULL;
 	int error = 0;
@@ -61,7 +66,8 @@ static int changed(struct mvcc *m, const struct record *older, const struct reco
 }
 
 /* Are the bytes the same from `offset` to the end of `older`, which is in the same block? */
-static int same_bytes(struct mvcc *m, const struct record *older, const struct record *newer, uint64_t offset)
+static int same_bytes(struct mvcc *m, const struct record *older, const struct record *newer,
+		      uint64_t offset)
 {
 	size_t size = (size_t)(older->size - offset);
 	char *bytes = malloc(2 * size + 1);
@@ -77,12 +83,14 @@ static int same_bytes(struct mvcc *m, const struct record *older, const struct r
 
 int mvcc_extends(struct mvcc *m, const struct record *older, const struct record *newer)
 {
-	if (newer->ino != older->ino || newer->size < older->size || newer->stored.main < older->stored.main)
+	if (newer->ino != older->ino || newer->size < older->size ||
+	    newer->stored.main < older->stored.main)
 		return 0;
 	/* What lies in its record has no blocks, and may have had other ones before. */
 	uint32_t whole = record_inline(older) ? 0 : (uint32_t)(older->size / MVCC_BLOCK_BYTES);
 	for (uint32_t first = 0; first < whole; first += BATCH_BLOCKS) {
-		int result = changed(m, older, newer, first, whole - first < BATCH_BLOCKS ? whole - first : BATCH_BLOCKS);
+		int result = changed(m, older, newer, first,
+				     whole - first < BATCH_BLOCKS ? whole - first : BATCH_BLOCKS);
 		if (result)
 			return result < 0 ? result : 0;
 	}

@@ -22,7 +22,8 @@ int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 
 static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out)
 {
-	return buffer_find_record(m->active, rev, out) || (m->committing && buffer_find_record(m->committing, rev, out));
+	return buffer_find_record(m->active, rev, out) ||
+	       (m->committing && buffer_find_record(m->committing, rev, out));
 }
 
 /* The copy has room behind it for extended attributes that lie in blocks. */
@@ -101,7 +102,8 @@ void mvcc_note_damage(struct mvcc *m, struct span key)
 {
 	pthread_mutex_lock(&m->committer.lock);
 	if (!atomic_load(&m->damaged)) {
-		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size, (const char *)key.data);
+		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size,
+			 (const char *)key.data);
 		escape_message(m->damaged_key);
 	}
 	atomic_store(&m->damaged, true);

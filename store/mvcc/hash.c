@@ -33,7 +33,8 @@ uint64_t hash_block(uint64_t hash, const struct block_id *id, uint32_t crc)
 
 uint64_t hash_meta(uint64_t hash, struct span name, struct span value)
 {
-	hash = mix_head(hash, HASH_META, crc32c(crc32c(0, name.data, name.size), value.data, value.size));
+	hash = mix_head(hash, HASH_META,
+			crc32c(crc32c(0, name.data, name.size), value.data, value.size));
 	return mix(hash, (uint64_t)name.size << 32 | (uint32_t)value.size);
 }
 
@@ -82,9 +83,11 @@ int hash_points_find(const struct hash_points *p, uint64_t index, uint64_t *out)
 		return -ENOENT;
 	if (is_at(&p->recent[index % HASH_RECENT], index, out))
 		return 0;
-	if (index % MVCC_HASH_STEP == 0 && is_at(&p->coarse[index / MVCC_HASH_STEP % HASH_COARSE], index, out))
+	if (index % MVCC_HASH_STEP == 0 &&
+	    is_at(&p->coarse[index / MVCC_HASH_STEP % HASH_COARSE], index, out))
 		return 0;
-	if (index % MVCC_HASH_STRIDE == 0 && is_at(&p->coarser[index / MVCC_HASH_STRIDE % HASH_COARSE], index, out))
+	if (index % MVCC_HASH_STRIDE == 0 &&
+	    is_at(&p->coarser[index / MVCC_HASH_STRIDE % HASH_COARSE], index, out))
 		return 0;
 	return -ENOENT;
 }

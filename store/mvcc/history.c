@@ -5,7 +5,8 @@
 
 /* What stood at the floor is given as of then, a touch too: it is the only way to read it. How far compaction has come in deleting what was before
  * that does not show. */
-static size_t keep_versions(const struct mark *marks, size_t count, uint64_t floor, struct mvcc_version *out)
+static size_t keep_versions(const struct mark *marks, size_t count, uint64_t floor,
+			    struct mvcc_version *out)
 {
 	size_t kept = 0, first = 0;
 	while (first + 1 < count && marks[first + 1].main <= floor)
@@ -35,7 +36,8 @@ int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, siz
 		struct mvcc_version *versions = malloc(marks_count * sizeof *versions);
 		if (!versions)
 			abort();
-		size_t kept = keep_versions(marks, marks_count, m->state.compact_revision, versions);
+		size_t kept =
+			keep_versions(marks, marks_count, m->state.compact_revision, versions);
 		if (kept > 0) {
 			*count = kept;
 			*out = versions;

@@ -48,7 +48,8 @@ struct hold *holds_take(struct holds *t, uint64_t ino, uint64_t main, uint64_t s
 		h = malloc(sizeof *h);
 		if (!h)
 			abort();
-		*h = (struct hold){.next = *bucket, .table = t, .ino = ino, .main = main, .size = size};
+		*h = (struct hold){
+			.next = *bucket, .table = t, .ino = ino, .main = main, .size = size};
 		t->count++;
 		*bucket = h;
 	}

@@ -5,7 +5,8 @@
 #include <string.h>
 
 #define FANOUT 64u
-#define FEW (FANOUT / 4) /* with fewer, what is left is joined with its neighbour, or takes from it */
+#define FEW                                                                                        \
+	(FANOUT / 4) /* with fewer, what is left is joined with its neighbour, or takes from it */
 #define HEIGHT_MAX 12u
 
 struct index_leaf {
@@ -29,7 +30,8 @@ struct path {
 };
 
 /* The first slot in [low, high) whose key is > key, or >= key if `equal`. */
-static unsigned search(struct index_node *const *nodes, unsigned low, unsigned high, struct span key, bool equal)
+static unsigned search(struct index_node *const *nodes, unsigned low, unsigned high,
+		       struct span key, bool equal)
 {
 	while (low < high) {
 		unsigned middle = (low + high) / 2;
@@ -80,7 +82,8 @@ static void new_root(struct index *x, struct index_node *least_right, void *righ
 static void branch_insert(struct branch *b, unsigned slot, struct index_node *least, void *child)
 {
 	memmove(&b->least[slot + 1], &b->least[slot], (b->count - slot) * sizeof b->least[0]);
-	memmove(&b->children[slot + 1], &b->children[slot], (b->count - slot) * sizeof b->children[0]);
+	memmove(&b->children[slot + 1], &b->children[slot],
+		(b->count - slot) * sizeof b->children[0]);
 	b->least[slot] = least;
 	b->children[slot] = child;
 	b->count++;
@@ -98,7 +101,8 @@ static struct branch *branch_split(struct branch *b, unsigned keep)
 }
 
 /* A child on the path was split: enters its new right half in the branches above, splitting those that are full. */
-static void path_insert(struct index *x, const struct path *path, struct index_node *least, void *right)
+static void path_insert(struct index *x, const struct path *path, struct index_node *least,
+			void *right)
 {
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path->branches[level];
@@ -120,15 +124,18 @@ static void path_insert(struct index *x, const struct path *path, struct index_n
 	new_root(x, least, right);
 }
 
-static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot, struct index_node *n)
+static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
+			struct index_node *n)
 {
-	memmove(&leaf->nodes[slot + 1], &leaf->nodes[slot], (leaf->count - slot) * sizeof leaf->nodes[0]);
+	memmove(&leaf->nodes[slot + 1], &leaf->nodes[slot],
+		(leaf->count - slot) * sizeof leaf->nodes[0]);
 	leaf->nodes[slot] = n;
 	leaf->count++;
 	x->hint = leaf;
 }
 
-static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot, struct index_node *n, const struct path *path)
+static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
+			      struct index_node *n, const struct path *path)
 {
 	unsigned keep = slot == FANOUT ? FANOUT : FANOUT / 2;
 	struct index_leaf *right = zeroed(sizeof *right);
@@ -201,7 +208,8 @@ static void leaf_share(struct index_leaf *left, struct index_leaf *right)
 }
 
 /* `least` is the least node of the right one before, and returned is that after. */
-static struct index_node *branch_share(struct branch *left, struct branch *right, struct index_node *least)
+static struct index_node *branch_share(struct branch *left, struct branch *right,
+				       struct index_node *least)
 {
 	unsigned a = left->count, b = right->count, share = share_of_left(a, b);
 	struct branch *both[2] = {left, right};
@@ -226,7 +234,8 @@ static void branch_remove(struct branch *b, unsigned slot)
 {
 	b->count--;
 	memmove(&b->least[slot], &b->least[slot + 1], (b->count - slot) * sizeof b->least[0]);
-	memmove(&b->children[slot], &b->children[slot + 1], (b->count - slot) * sizeof b->children[0]);
+	memmove(&b->children[slot], &b->children[slot + 1],
+		(b->count - slot) * sizeof b->children[0]);
 }
 
 /* Child `slot` of `b` has few entries: it is joined or evened out with a neighbour. `leaves`: the children are leaves. */
@@ -272,7 +281,8 @@ static void lower_root(struct index *x)
 
 /* `n`, just taken out of `leaf`, may be what a branch names as the least of a child: the only one is the deepest whose child is not its first,
  * since to be the least there it has to be the first of all below. */
-static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf, const struct index_node *n)
+static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf,
+			  const struct index_node *n)
 {
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path->branches[level];
@@ -281,14 +291,17 @@ static void replace_least(struct index *x, const struct path *path, const struct
 			continue;
 		/* An empty leaf is about to be joined with its neighbour: the left one if it is not the first child, and then its least goes. */
 		if (b->least[slot] == n)
-			b->least[slot] = leaf->count > 0 ? leaf->nodes[0] : leaf->next ? leaf->next->nodes[0] : NULL;
+			b->least[slot] = leaf->count > 0 ? leaf->nodes[0]
+					 : leaf->next    ? leaf->next->nodes[0]
+							 : NULL;
 		return;
 	}
 }
 
 static unsigned entries(const void *at, bool is_leaf)
 {
-	return is_leaf ? ((const struct index_leaf *)at)->count : ((const struct branch *)at)->count;
+	return is_leaf ? ((const struct index_leaf *)at)->count
+		       : ((const struct branch *)at)->count;
 }
 
 static void remove_node(struct index *x, struct index_node *n)
@@ -298,7 +311,8 @@ static void remove_node(struct index *x, struct index_node *n)
 	unsigned slot = search(leaf->nodes, 0, leaf->count, index_node_key(n), true);
 	assert(slot < leaf->count && leaf->nodes[slot] == n);
 	leaf->count--;
-	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1], (leaf->count - slot) * sizeof leaf->nodes[0]);
+	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1],
+		(leaf->count - slot) * sizeof leaf->nodes[0]);
 	replace_least(x, &path, leaf, n);
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path.branches[level];
@@ -361,7 +375,8 @@ void index_next(struct index_cursor *c)
 }
 
 void index_children_after(const struct index *x, struct span dir, struct span after,
-			  bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
+			  void *ctx)
 {
 	char key[MVCC_KEY_MAX + 3];
 	if (dir.size + after.size > MVCC_KEY_MAX)
@@ -395,7 +410,8 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 	}
 }
 
-void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+void index_children(const struct index *x, struct span dir,
+		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
 {
 	index_children_after(x, dir, (struct span){0}, fn, ctx);
 }

@@ -58,8 +58,9 @@ struct index {
 	void *root;
 	unsigned height; /* branches above the leaves */
 	struct index_leaf *first;
-	struct index_leaf *hint; /* where the last key was put: the next one is often its neighbour */
-	uint64_t live;           /* keys whose last mark is no tombstone */
+	struct index_leaf
+		*hint; /* where the last key was put: the next one is often its neighbour */
+	uint64_t live; /* keys whose last mark is no tombstone */
 };
 
 void index_free(struct index *x);
@@ -78,7 +79,8 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 /* The same for a record that is stored at `rev`. */
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r);
 /* The same for a key whose node is known; NULL makes a new node, which is not in the tree yet. For index.c. */
-struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key, struct mark mark, const struct index_put *put);
+struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key,
+				  struct mark mark, const struct index_put *put);
 /* Forgets the oldest mark of a node. With the last one, which must be a tombstone, the node goes. */
 void index_forget(struct index *x, struct index_node *n);
 /* The same short of the last; true if that is to go now. For index.c, like the next. */
@@ -137,10 +139,12 @@ struct index_node *index_at(struct index_cursor *c);
 void index_next(struct index_cursor *c);
 
 /* Calls fn for each direct child of a directory, dead ones too, jumping over whatever lies below them. fn returns true to stop. */
-void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
+void index_children(const struct index *x, struct span dir,
+		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
 /* The same for those whose names come after `after`. */
 void index_children_after(const struct index *x, struct span dir, struct span after,
-			  bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
+			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
+			  void *ctx);
 
 int key_compare(struct span a, struct span b);
 

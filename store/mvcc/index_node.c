@@ -75,7 +75,8 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 
 static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 {
-	struct marks *resized = realloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
+	struct marks *resized =
+		realloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
 	if (!resized)
 		abort();
 	resized->capacity = capacity;
@@ -177,7 +178,8 @@ static void node_lives(struct index *x, struct index_node *n, const struct index
 	x->live++;
 }
 
-struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key, struct mark mark, const struct index_put *put)
+struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key,
+				  struct mark mark, const struct index_put *put)
 {
 	if (n) {
 		if (index_node_live(n))
@@ -195,7 +197,8 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
 {
-	const struct index_put put = {r->ino, r->size, r->mode, r->uid, r->inline_bytes, r->apart_bytes};
+	const struct index_put put = {r->ino, r->size,         r->mode,
+				      r->uid, r->inline_bytes, r->apart_bytes};
 	struct mark mark = {rev.main, rev.sub};
 	if (r->flags & RECORD_TOMBSTONE)
 		mark.sub |= MARK_TOMBSTONE;

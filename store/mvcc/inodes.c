@@ -7,7 +7,8 @@
 #include <string.h>
 
 #define INODES_BITS_MIN 6
-#define SLOT_NAMES ((uintptr_t)1) /* the slot points to a struct names, not to a node; both are aligned */
+#define SLOT_NAMES                                                                                 \
+	((uintptr_t)1) /* the slot points to a struct names, not to a node; both are aligned */
 #define NAMES_MIN 4u
 
 /* The nodes of a file with several names, in byte order of their keys. */
@@ -18,7 +19,8 @@ struct names {
 	struct index_node *nodes[];
 };
 
-_Static_assert(sizeof(uintptr_t) == sizeof(struct index_node *), "a slot can be read as the pointer that it holds");
+_Static_assert(sizeof(uintptr_t) == sizeof(struct index_node *),
+	       "a slot can be read as the pointer that it holds");
 
 static struct names *names_of(uintptr_t slot)
 {
@@ -71,8 +73,10 @@ struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, siz
 
 static void grow(struct inodes *t)
 {
-	struct inodes bigger = {
-		.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .totals = t->totals, .usage = t->usage};
+	struct inodes bigger = {.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN,
+				.count = t->count,
+				.totals = t->totals,
+				.usage = t->usage};
 	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	if (!bigger.slots)
 		abort();
@@ -124,7 +128,8 @@ static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
 	if (names->count == names->capacity)
 		names = names_resize(names, 2 * names->capacity);
 	size_t at = names_place(names, node);
-	memmove(&names->nodes[at + 1], &names->nodes[at], (names->count - at) * sizeof names->nodes[0]);
+	memmove(&names->nodes[at + 1], &names->nodes[at],
+		(names->count - at) * sizeof names->nodes[0]);
 	names->nodes[at] = node;
 	names->count++;
 	return (uintptr_t)names | SLOT_NAMES;
@@ -185,7 +190,8 @@ static uintptr_t names_remove(struct names *names, const struct index_node *node
 	size_t at = names_place(names, node);
 	assert(at < names->count && names->nodes[at] == node);
 	names->count--;
-	memmove(&names->nodes[at], &names->nodes[at + 1], (names->count - at) * sizeof names->nodes[0]);
+	memmove(&names->nodes[at], &names->nodes[at + 1],
+		(names->count - at) * sizeof names->nodes[0]);
 	if (names->count > 1)
 		return (uintptr_t)names | SLOT_NAMES;
 	struct index_node *last = names->nodes[0];

@@ -38,7 +38,8 @@ struct committer {
 	bool paused;
 	bool hurried; /* the next pass of compaction begins without a pause */
 	bool busy;
-	struct state taken; /* with the generation that is being committed; the thread's own, like what follows */
+	struct state
+		taken; /* with the generation that is being committed; the thread's own, like what follows */
 	uint64_t committed; /* applied index in the last commit */
 	struct compaction compaction;
 	int64_t compact_ns;   /* when the next step of compaction is due */
@@ -68,8 +69,8 @@ struct writing {
 #define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
 
 struct mvcc {
-	struct backend
-		*backend; /* another one once a snapshot has replaced the store: taken under the lock, then kept by its transactions */
+	struct backend *
+		backend; /* another one once a snapshot has replaced the store: taken under the lock, then kept by its transactions */
 	pthread_rwlock_t lock;
 	struct index index;
 	struct buffer generations[2];

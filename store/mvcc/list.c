@@ -81,13 +81,14 @@ static void finish(struct listing *l, struct mvcc_list *out)
 	if (!names)
 		abort();
 	for (size_t i = 0; i < l->count; i++)
-		names[i] = (struct mvcc_name){l->found[i].view.ino, l->found[i].view.type, (const char *)l->text.data + l->found[i].name};
+		names[i] = (struct mvcc_name){l->found[i].view.ino, l->found[i].view.type,
+					      (const char *)l->text.data + l->found[i].name};
 	*out = (struct mvcc_list){names, l->count, l->text.data};
 	l->text = (struct writer){0};
 }
 
-int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after, size_t limit, struct mvcc_list *out,
-		   struct writer *last)
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
+		   size_t limit, struct mvcc_list *out, struct writer *last)
 {
 	struct listing l = {.left = limit};
 	uint64_t bound;
@@ -141,7 +142,8 @@ static void copy_names(struct index_node *const *nodes, size_t count, struct mvc
 	}
 	const char *at = (const char *)text.data;
 	for (size_t i = 0; i < count; at += nodes[i++]->key_size + 1u)
-		names[i] = (struct mvcc_name){nodes[i]->ino, (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12, at};
+		names[i] = (struct mvcc_name){nodes[i]->ino,
+					      (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12, at};
 	*out = (struct mvcc_list){names, count, text.data};
 }
 

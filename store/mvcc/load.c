@@ -139,7 +139,8 @@ static int resume(struct mvcc_load *l)
 	return error;
 }
 
-static int begin(struct mvcc_load *l, const struct backend_config *config, char *why, size_t why_size)
+static int begin(struct mvcc_load *l, const struct backend_config *config, char *why,
+		 size_t why_size)
 {
 	int error = backend_open_filling(&l->backend, config, why, why_size);
 	if (!error)
@@ -168,13 +169,16 @@ static void load_free(struct mvcc_load *l)
 	free(l);
 }
 
-int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest, struct mvcc_load **out, char *why,
-		   size_t why_size)
+int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
+		   struct mvcc_load **out, char *why, size_t why_size)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id, config->no_sync};
+	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					 config->no_sync};
 	struct dump_manifest m;
-	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) || (!config->keep && m.cluster_id != config->cluster_id)) {
-		snprintf(why, why_size, "not a snapshot of this cluster in a format that this tallyfs knows");
+	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) ||
+	    (!config->keep && m.cluster_id != config->cluster_id)) {
+		snprintf(why, why_size,
+			 "not a snapshot of this cluster in a format that this tallyfs knows");
 		return -EBADMSG;
 	}
 	struct mvcc_load *l = calloc(1, sizeof *l);
@@ -187,7 +191,8 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	l->keep = config->keep;
 	writer_raw(&l->name, name.data, name.size);
 	writer_raw(&l->manifest_bytes, manifest.data, manifest.size);
-	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size}, &l->manifest);
+	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
+			     &l->manifest);
 	snprintf(why, why_size, "%s: cannot be written", config->dir);
 	int error = begin(l, &backend, why, why_size);
 	if (error) {
@@ -250,12 +255,14 @@ static int put_state(struct mvcc_load *l)
 	state.cluster_id = l->cluster_id;
 	state_encode(&state, &w);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, META_STATE, (struct span){w.data, w.size});
+		error = backend_fill_own(&l->backend, l->txn, META_STATE,
+					 (struct span){w.data, w.size});
 	writer_clear(&w);
 	writer_u64(&w, l->manifest.index);
 	writer_u64(&w, l->manifest.term);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, ORIGIN_META, (struct span){w.data, w.size});
+		error = backend_fill_own(&l->backend, l->txn, ORIGIN_META,
+					 (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
 }

@@ -31,7 +31,8 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	int error;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
-	if (buffer_find_meta(m->active, name, &value) || (m->committing && buffer_find_meta(m->committing, name, &value)))
+	if (buffer_find_meta(m->active, name, &value) ||
+	    (m->committing && buffer_find_meta(m->committing, name, &value)))
 		error = copy_out(value, out, size);
 	else
 		error = backend_begin(b, &txn);
@@ -61,7 +62,8 @@ static void add_buffered(struct buffer *all, const struct buffer *b)
 		add_older(all, b->metas[i].name, b->metas[i].value);
 }
 
-int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
+int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
+		   void *ctx)
 {
 	struct buffer all = {0};
 	MDB_txn *txn = NULL;

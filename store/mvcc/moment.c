@@ -12,7 +12,8 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 	int error = 0;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
-	if (buffer_find_record(m->active, first, &found) || (m->committing && buffer_find_record(m->committing, first, &found)))
+	if (buffer_find_record(m->active, first, &found) ||
+	    (m->committing && buffer_find_record(m->committing, first, &found)))
 		error = record_commit(found, out);
 	else
 		error = backend_begin(b, &txn);

@@ -55,7 +55,8 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 		committer_wait_locked(m);
 	}
 	writer_in = m;
-	m->writing = (struct writing){.index = index, .term = term, .records_first = m->active->records_count};
+	m->writing = (struct writing){
+		.index = index, .term = term, .records_first = m->active->records_count};
 }
 
 uint64_t mvcc_next_revision(const struct mvcc *m)
@@ -139,7 +140,10 @@ void mvcc_tombstone(struct mvcc *m, struct span key)
 	assert(mvcc_is_writer(m));
 	const struct index_node *n = index_find(&m->index, key);
 	assert(n && index_node_live(n));
-	struct record r = {.flags = RECORD_TOMBSTONE, .key = key, .ino = n->ino, .modified = {mvcc_next_revision(m), 0}};
+	struct record r = {.flags = RECORD_TOMBSTONE,
+			   .key = key,
+			   .ino = n->ino,
+			   .modified = {mvcc_next_revision(m), 0}};
 	store_record(m, &r);
 }
 
@@ -164,7 +168,8 @@ static void seal_records(struct mvcc *m, int64_t time_ns)
 
 void mvcc_compact(struct mvcc *m, uint64_t revision)
 {
-	assert(mvcc_is_writer(m) && revision > m->state.compact_revision && revision <= m->state.revision);
+	assert(mvcc_is_writer(m) && revision > m->state.compact_revision &&
+	       revision <= m->state.revision);
 	m->state.compact_revision = revision;
 	m->state.hash = hash_floor(m->state.hash, revision);
 	times_drop(&m->times, revision);

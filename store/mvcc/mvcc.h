@@ -56,7 +56,8 @@ struct rev {
 
 enum record_flag {
 	RECORD_TOMBSTONE = 1, /* the key was deleted at this revision */
-	RECORD_TOUCH = 2,     /* only a directory's times or link count, because a child came or went: not a version of its own */
+	RECORD_TOUCH =
+		2, /* only a directory's times or link count, because a child came or went: not a version of its own */
 	RECORD_ATTRIBUTES = 4 /* its content and its name are those of the version before */
 };
 
@@ -65,9 +66,10 @@ enum record_flag {
 struct record {
 	struct rev modified; /* the revision of the key's last own change; a touch keeps it */
 	struct rev created;  /* the revision that created the key */
-	uint32_t version;    /* changes since creation, the creation being 1; a touch does not count */
+	uint32_t version; /* changes since creation, the creation being 1; a touch does not count */
 	uint8_t flags;
-	uint64_t ino;  /* the same on all nodes, never reused, kept by a rename, shared by hard links */
+	uint64_t
+		ino; /* the same on all nodes, never reused, kept by a rename, shared by hard links */
 	uint32_t mode; /* with S_IFMT */
 	uint32_t uid;
 	uint32_t gid;
@@ -81,10 +83,12 @@ struct record {
 	int64_t ctime_ns;
 	struct span key;
 	struct span xattrs; /* opaque here; encoded by command.h */
-	struct span data;   /* a file's content if size <= MVCC_INLINE_MAX, a link's target; else empty */
-	struct rev stored;  /* where this record itself is stored: its own revision, a touch included */
-	void *memory;       /* owns the spans; ended by record_done */
-	struct hold *hold;  /* keeps its blocks; ended by record_done */
+	struct span
+		data; /* a file's content if size <= MVCC_INLINE_MAX, a link's target; else empty */
+	struct rev
+		stored; /* where this record itself is stored: its own revision, a touch included */
+	void *memory;   /* owns the spans; ended by record_done */
+	struct hold *hold; /* keeps its blocks; ended by record_done */
 };
 
 /* Ends a record got from a call here. A zeroed record is fine. */
@@ -93,10 +97,12 @@ void record_done(struct record *r);
 struct mvcc;
 
 struct mvcc_config {
-	const char *dir;     /* made if missing; borrowed for the call */
-	uint64_t cluster_id; /* a store of another cluster is refused; 0: not known yet (mvcc_adopt) */
-	uint64_t map_bytes;  /* LMDB's map: the most that the store can ever hold; 0: 1 TiB. Address space, not memory */
-	bool no_sync;        /* tests only */
+	const char *dir; /* made if missing; borrowed for the call */
+	uint64_t
+		cluster_id; /* a store of another cluster is refused; 0: not known yet (mvcc_adopt) */
+	uint64_t
+		map_bytes; /* LMDB's map: the most that the store can ever hold; 0: 1 TiB. Address space, not memory */
+	bool no_sync; /* tests only */
 };
 
 /* Opens or creates, rebuilds the tree index by one scan, starts the backend thread. On failure a negative errno (-EBADMSG: damage;
@@ -108,7 +114,8 @@ struct mvcc_salvage_events {
 	void *ctx;
 	void (*lost)(void *ctx, const char *line);
 };
-int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events, char *why, size_t why_size);
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
+		 char *why, size_t why_size);
 /* From its next commit on, the store belongs to this cluster: one that was opened before its cluster was known, or that begins a new one (survivor.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);
 /* Any thread. */
@@ -167,7 +174,8 @@ struct stage_id {
 void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data);
 /* Calls fn(ctx, data) for the chunks in order; -ENOENT if there is none, or at the first one that is missing. Between the two calls or outside
  * them, on the writer's thread: stages are its own. */
-int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *ctx, struct span data), void *ctx);
+int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
+		    int (*fn)(void *ctx, struct span data), void *ctx);
 /* Drops every stage of `origin` with an epoch below, or of this epoch with a number below. Cheap when there is none. */
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below);
 /* Ends the command. time_ns is when it happened, for revisions made (times never run backwards: see mvcc_last_time). Returns the store's
@@ -180,11 +188,13 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with);
 
 /* --- reads: any thread --- */
 
-uint64_t mvcc_revision(const struct mvcc *m);         /* of the last command that changed anything */
-uint64_t mvcc_compact_revision(const struct mvcc *m); /* oldest revision that can be read; 0: all of them */
-uint64_t mvcc_applied(const struct mvcc *m);          /* log index of the last mvcc_end */
-uint64_t mvcc_durable(const struct mvcc *m);          /* applied index that would survive a power cut now */
-int64_t mvcc_last_time(const struct mvcc *m);         /* time of the last revision; the next must be later */
+uint64_t mvcc_revision(const struct mvcc *m); /* of the last command that changed anything */
+uint64_t
+mvcc_compact_revision(const struct mvcc *m); /* oldest revision that can be read; 0: all of them */
+uint64_t mvcc_applied(const struct mvcc *m); /* log index of the last mvcc_end */
+uint64_t mvcc_durable(const struct mvcc *m); /* applied index that would survive a power cut now */
+int64_t
+mvcc_last_time(const struct mvcc *m); /* time of the last revision; the next must be later */
 /* No directory was made, moved or given attributes after this revision, since the store was opened.
  * The revision may be that of the command which is being applied. */
 uint64_t mvcc_directories_revision(const struct mvcc *m);
@@ -224,7 +234,8 @@ int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out);
 /* The bytes of that version of a file, wherever they are stored; returns how many (0 at the end). -ESTALE: mvcc_replace has put a store in place
  * in which that version was compacted away. */
-ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer, size_t size);
+ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer,
+		  size_t size);
 /* Is `newer` the same file with nothing done to it since `older` but additions at its end (attributes and names aside)? 1: yes; 0: no, or not seen to be:
  * who writes a large file anew is not asked whether with the same bytes. Or an error, as of mvcc_read. */
 int mvcc_extends(struct mvcc *m, const struct record *older, const struct record *newer);
@@ -233,7 +244,8 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key);
 /* A small named value from mvcc_put_meta, malloc'ed into *out (size in *size). */
 int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size);
 /* All of them, in no order. */
-int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value), void *ctx);
+int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
+		   void *ctx);
 
 /* A name in a directory. */
 struct mvcc_name {
@@ -252,18 +264,19 @@ int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_li
 /* The same for a part: the children after the name `after` (empty: from the first one on). It looks
  * at `limit` names at most, those of other revisions included. If more may follow, it appends the
  * name to go on after to `last` (NULL is fine). `limit` is not 0. */
-int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after, size_t limit, struct mvcc_list *out,
-		   struct writer *last);
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
+		   size_t limit, struct mvcc_list *out, struct writer *last);
 void mvcc_list_done(struct mvcc_list *l);
 /* All live keys that have this inode number now, whole, in byte order: a file with hard links has several. -ENOENT if there is none. */
 int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out);
 
 /* Live keys k with start <= k, and k < end unless end is empty, at a revision, in byte order, at most `limit` (0: no limit). The root
  * is not among them. fn returns nonzero to stop; the record lives for the call. No lock is held during fn. Returns 0 or an error. */
-int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t limit,
-	       int (*fn)(void *ctx, const struct record *r), void *ctx);
+int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
+	       uint64_t limit, int (*fn)(void *ctx, const struct record *r), void *ctx);
 /* How many there are, without reading them. */
-int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t *out);
+int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
+	       uint64_t *out);
 
 /* The retained revisions of a key, oldest first, touches left out, tombstones flagged: those from the floor on, and before them what stood
  * there then, as of the floor; so each can be read at the revision given. malloc'ed; -ENOENT if there is none. */
@@ -292,7 +305,8 @@ struct mvcc_event {
  * go on. A batch is the changes of whole revisions, of at most `records_max` records; only a revision with more than that comes in several, and from->sub
  * is not 0 in between. *from as it was: there is nothing yet. -ENODATA: compaction has removed what comes at *from (whenever from->main is not above the
  * compact revision), and no batch was begun. Cheap for what is still in the buffer; else one scan of LMDB. */
-int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max, void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
+int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
+		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
 
 /* Does any key live below this directory? */
 bool mvcc_has_children(struct mvcc *m, struct span dir);
@@ -304,9 +318,10 @@ bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES]);
 /* The least that a live key counts. */
 #define MVCC_KEY_COST 256u
 struct mvcc_stats {
-	uint64_t keys;           /* live, the root not counted */
-	uint64_t db_bytes;       /* of the LMDB file */
-	uint64_t used_bytes;     /* of it, without the pages that were freed and will be used again; as of the last commit */
+	uint64_t keys;     /* live, the root not counted */
+	uint64_t db_bytes; /* of the LMDB file */
+	uint64_t
+		used_bytes; /* of it, without the pages that were freed and will be used again; as of the last commit */
 	uint64_t staged_bytes;   /* the part of used_bytes that holds chunks of large writes */
 	uint64_t live_bytes;     /* what the live keys and their files take of it (cost.h) */
 	uint64_t nominal_bytes;  /* the same in format 3: sizes of files, and MVCC_KEY_COST a key */
@@ -316,7 +331,7 @@ struct mvcc_stats {
 	uint64_t buffered_bytes; /* applied, and not in LMDB yet */
 	uint64_t compacted;      /* the floor up to which all is deleted that can be */
 	int error;               /* 0, or why the store stopped (-EIO, -ENOSPC: its map is full) */
-	bool full;               /* the disk has no room: the store goes on in memory, and tries again ten times a second */
+	bool full; /* the disk has no room: the store goes on in memory, and tries again ten times a second */
 };
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
 /* The part of live_bytes that this user owns. */

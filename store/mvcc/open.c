@@ -23,10 +23,15 @@ static void make_root(struct buffer *b)
 	b->records[0].crc = crc32c(0, bytes, record_bytes(&root));
 }
 
-static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *why, size_t why_size)
+static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *why,
+			size_t why_size)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id, config->no_sync};
-	struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id, .revision = 1, .next_ino = MVCC_ROOT_INO + 1};
+	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					 config->no_sync};
+	struct state fresh = {.format = MVCC_FORMAT,
+			      .cluster_id = config->cluster_id,
+			      .revision = 1,
+			      .next_ino = MVCC_ROOT_INO + 1};
 	struct buffer first = {0};
 	make_root(&first);
 	int error = backend_open(m->backend, &backend, &fresh, &first, &m->state, why, why_size);
@@ -121,7 +126,8 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	error = rebuild(m);
 	if (error) {
 		snprintf(why, why_size,
-			 "%s/data.mdb: cannot be read: %s; restore this disk's content; while a majority of the other members runs, "
+			 "%s/data.mdb: cannot be read: %s; restore this disk's content; while a "
+			 "majority of the other members runs, "
 			 "nothing is lost",
 			 config->dir, error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
@@ -130,7 +136,8 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);
 	if (error) {
-		snprintf(why, why_size, "%s: cannot start the thread that commits: %s", config->dir, strerror(-error));
+		snprintf(why, why_size, "%s: cannot start the thread that commits: %s", config->dir,
+			 strerror(-error));
 		goto out;
 	}
 	*out = m;

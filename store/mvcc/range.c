@@ -55,7 +55,8 @@ static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t v
 	return 0;
 }
 
-static int range_begin(struct range *g, struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t limit)
+static int range_begin(struct range *g, struct mvcc *m, struct span start, struct span end,
+		       uint64_t rev_main, uint64_t limit)
 {
 	g->m = m;
 	g->end = end;
@@ -70,8 +71,8 @@ static int range_begin(struct range *g, struct mvcc *m, struct span start, struc
 	return error;
 }
 
-int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t limit,
-	       int (*fn)(void *ctx, const struct record *r), void *ctx)
+int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
+	       uint64_t limit, int (*fn)(void *ctx, const struct record *r), void *ctx)
 {
 	struct range g;
 	struct mark marks[RANGE_CHUNK];

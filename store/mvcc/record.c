@@ -105,7 +105,8 @@ size_t record_bytes(const struct record *r)
 
 static bool sizes_fit(const struct record *r)
 {
-	if (r->key.size > MVCC_KEY_MAX || r->xattrs.size > MVCC_XATTRS_MAX || r->data.size > MVCC_INLINE_MAX)
+	if (r->key.size > MVCC_KEY_MAX || r->xattrs.size > MVCC_XATTRS_MAX ||
+	    r->data.size > MVCC_INLINE_MAX)
 		return false;
 	if (!S_ISREG(r->mode) || r->flags & RECORD_TOMBSTONE)
 		return true;
@@ -168,7 +169,8 @@ void record_stamp(void *bytes, int64_t time_ns)
 int record_peek(struct span bytes, struct record_outline *out)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + 2) || get16(p + 2) > MVCC_KEY_MAX)
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + 2) ||
+	    get16(p + 2) > MVCC_KEY_MAX)
 		return -EIO;
 	out->flags = p[0];
 	out->key = (struct span){p + HEADER_BYTES, get16(p + 2)};
@@ -208,7 +210,8 @@ int record_decode(struct span bytes, struct record *out)
 	r.xattrs = (struct span){p + HEADER_BYTES + r.key.size, get32(p + 104)};
 	if (!sizes_fit(&(struct record){.key = r.key, .xattrs = r.xattrs}))
 		return -EIO;
-	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size, get32(p + 108)};
+	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size,
+			       get32(p + 108)};
 	if (!sizes_fit(&r) || record_bytes(&r) + p[1] != bytes.size)
 		return -EIO;
 	*out = r;

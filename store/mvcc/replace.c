@@ -4,11 +4,11 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#define EXCHANGE(a, b)                                                                                                                     \
-	do {                                                                                                                               \
-		__typeof__(a) exchanged_ = (a);                                                                                            \
-		(a) = (b);                                                                                                                 \
-		(b) = exchanged_;                                                                                                          \
+#define EXCHANGE(a, b)                                                                             \
+	do {                                                                                       \
+		__typeof__(a) exchanged_ = (a);                                                    \
+		(a) = (b);                                                                         \
+		(b) = exchanged_;                                                                  \
 	} while (0)
 
 struct judging {
@@ -21,7 +21,8 @@ static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
 {
 	struct span bytes;
 	struct record_outline r;
-	return j->txn && !backend_find_record(j->m->backend, j->txn, rev, &bytes) && !record_peek(bytes, &r) && r.ino == ino;
+	return j->txn && !backend_find_record(j->m->backend, j->txn, rev, &bytes) &&
+	       !record_peek(bytes, &r) && r.ino == ino;
 }
 
 /* From the floor on the new store has all that the old one had. Of what is older it has only what stood at the floor. */
@@ -35,7 +36,8 @@ static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 	size_t count;
 	struct index_node *const *names = inodes_names(&j->m->index.inodes, ino, &count);
 	for (size_t i = 0; i < count; i++)
-		if (index_view_at(names[i], floor, &view) && view.mark.main == main && is_of(j, mark_rev(view.mark), ino))
+		if (index_view_at(names[i], floor, &view) && view.mark.main == main &&
+		    is_of(j, mark_rev(view.mark), ino))
 			return false;
 	return true;
 }
@@ -85,7 +87,8 @@ static void discard(struct mvcc *old)
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)
 {
-	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) && with->state.revision >= m->state.revision);
+	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
+	       with->state.revision >= m->state.revision);
 	committer_stop(with);
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);

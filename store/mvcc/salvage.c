@@ -58,7 +58,8 @@ static int salvage_database(struct salvage *s, MDB_txn *txn, MDB_dbi dbi)
 	int rc = mdb_cursor_open(txn, dbi, &cursor);
 	if (rc)
 		return rc;
-	for (rc = mdb_cursor_get(cursor, &key, &value, MDB_FIRST); rc == 0; rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT))
+	for (rc = mdb_cursor_get(cursor, &key, &value, MDB_FIRST); rc == 0;
+	     rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT))
 		if (salvage_judge(s, dbi, &key, &value) && (rc = mdb_cursor_del(cursor, 0)))
 			break;
 	mdb_cursor_close(cursor);
@@ -77,9 +78,11 @@ static int salvage_all(struct salvage *s)
 	return backend_write_end(&s->backend, txn, rc);
 }
 
-int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events, char *why, size_t why_size)
+int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
+		 char *why, size_t why_size)
 {
-	const struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id, config->no_sync};
+	const struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					       config->no_sync};
 	const struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id};
 	const struct buffer nothing = {0};
 	struct salvage s = {.events = events};

@@ -38,15 +38,18 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
 	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
 }
 
-static int read_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id, uint32_t chunk, struct span *out)
+static int read_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id, uint32_t chunk,
+		      struct span *out)
 {
-	if (buffer_find_stage(m->active, id, chunk, out) || (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
+	if (buffer_find_stage(m->active, id, chunk, out) ||
+	    (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
 		return 0;
 	return backend_find_stage(m->backend, txn, id, chunk, out);
 }
 
 /* Under the lock, so that neither generation goes while fn looks at a chunk. */
-int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *ctx, struct span data), void *ctx)
+int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
+		    int (*fn)(void *ctx, struct span data), void *ctx)
 {
 	const struct stage *s = find_stage(m, id);
 	MDB_txn *txn = NULL;
@@ -68,7 +71,9 @@ int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *c
 
 static bool is_below(const struct stage_id *id, const struct stage_id *below)
 {
-	return id->origin == below->origin && (id->epoch < below->epoch || (id->epoch == below->epoch && id->number < below->number));
+	return id->origin == below->origin &&
+	       (id->epoch < below->epoch ||
+		(id->epoch == below->epoch && id->number < below->number));
 }
 
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)

@@ -55,7 +55,8 @@ int state_decode(struct span bytes, struct state *out)
 		s.next_ino = reader_u64(&r);
 		s.last_time_ns = (int64_t)reader_u64(&r);
 		s.hash = reader_u64(&r);
-		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) || !reader_done(&r))
+		if (reader_u32(&r) != crc32c(0, bytes.data, bytes.size < 4 ? 0 : bytes.size - 4) ||
+		    !reader_done(&r))
 			return -EBADMSG;
 	} else if (state_was_known(bytes)) {
 		return -EBADMSG;

@@ -38,7 +38,9 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 		return false;
 	struct reader in = reader_over(r->xattrs.data, apart ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
-		const struct block_id id = {.ino = r->ino, .block = XATTR_BLOCK_FIRST + i, .main = mvcc_next_revision(m)};
+		const struct block_id id = {.ino = r->ino,
+					    .block = XATTR_BLOCK_FIRST + i,
+					    .main = mvcc_next_revision(m)};
 		const struct span data = reader_raw(&in, MIN(reader_left(&in), MVCC_BLOCK_BYTES));
 		if (!xattr_block_is(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
