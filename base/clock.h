@@ -1,12 +1,13 @@
-/* clock.h: the clocks, in nanoseconds.
- * Only threads and wiring may read a clock. The raft core and apply are handed time as a value. */
+/* clock.h: reads the system clocks, in nanoseconds. Any thread may call these functions.
+ *
+ * The Raft core and the state machine must not read a clock. Their callers pass the time in. */
 #ifndef TALLY_BASE_CLOCK_H
 #define TALLY_BASE_CLOCK_H
 
 #include <stdint.h>
 #include <time.h>
 
-/* Time that never jumps, for deadlines and timers. Any thread. */
+/* Returns the monotonic time, which never jumps. Use this clock for deadlines and timers. */
 static inline int64_t clock_mono_ns(void)
 {
 	struct timespec ts;
@@ -14,7 +15,8 @@ static inline int64_t clock_mono_ns(void)
 	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 
-/* The same, but it goes on while the machine is suspended: for leases that others count too. Any thread. */
+/* Returns a monotonic time that also advances while the machine is suspended. Use this clock for
+ * leases, whose expiry other nodes measure too. */
 static inline int64_t clock_boot_ns(void)
 {
 	struct timespec ts;
@@ -22,7 +24,7 @@ static inline int64_t clock_boot_ns(void)
 	return (int64_t)ts.tv_sec * 1000000000 + ts.tv_nsec;
 }
 
-/* Time of day since 1970, for the times of files. Any thread. */
+/* Returns the wall-clock time since 1970. Use this clock for the timestamps of files. */
 static inline int64_t clock_wall_ns(void)
 {
 	struct timespec ts;

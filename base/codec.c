@@ -1,3 +1,4 @@
+/* Implements the writer and the reader of codec.h, which encode and decode all binary formats. */
 #include "base/codec.h"
 
 #include <assert.h>

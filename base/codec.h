@@ -1,7 +1,9 @@
-/* codec.h: how every format of the project is written and read: little-endian integers and length-prefixed bytes.
+/* codec.h: encodes and decodes little-endian integers and length-prefixed bytes, for all formats.
  *
- * A writer grows its own memory. A reader is a cursor over borrowed memory with a sticky error: after the first read
- * past the end (or a call of reader_fail) every read gives 0 or an empty span, and reader_done tells it once, at the end. */
+ * A writer appends to a buffer that grows as needed. A reader is a cursor over borrowed memory.
+ *
+ * A reader's error is sticky. After a read past the end or reader_fail, every read returns 0 or an
+ * empty span. So a decoder checks for errors only once, with reader_done. */
 #ifndef TALLY_BASE_CODEC_H
 #define TALLY_BASE_CODEC_H
 
@@ -9,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Bytes that somebody else owns. */
+/* A range of borrowed bytes. A span does not own its memory. */
 struct span {
 	const void *data;
 	size_t size;
@@ -17,32 +19,34 @@ struct span {
 bool span_equal(struct span a, struct span b);
 
 struct writer {
-	uint8_t *data; /* owned; NULL when empty */
+	uint8_t *data; /* The writer owns this buffer. It is NULL before the first write. */
 	size_t size;
 	size_t capacity;
 };
 
-/* A zeroed struct writer is empty and ready. Memory that runs out ends the process: a half-written format is never sent. */
+/* These functions append a value to the writer's buffer. A zeroed struct writer is ready for use.
+ * They abort if memory runs out, so a half-encoded message is never sent. */
 void writer_u8(struct writer *w, uint8_t v);
 void writer_u16(struct writer *w, uint16_t v);
 void writer_u32(struct writer *w, uint32_t v);
 void writer_u64(struct writer *w, uint64_t v);
 void writer_raw(struct writer *w, const void *data, size_t size);
-/* A line of text, cut at 511 bytes, and its end. */
+/* Appends formatted text, truncated to 511 bytes, and a newline. */
 void writer_line(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A u32 length, then the bytes. size < 4 GiB. */
+/* Appends `size` as a u32, and then the bytes. `size` must be below 4 GiB. */
 void writer_bytes(struct writer *w, const void *data, size_t size);
 void writer_string(struct writer *w, const char *s);
-/* Room for `size` bytes, to be filled by the caller before the next call on `w`. */
+/* Appends `size` uninitialized bytes and returns their address. The caller must fill them before
+ * the next call on this writer. */
 void *writer_reserve(struct writer *w, size_t size);
-/* Overwrites four bytes at `offset`, which must have been written already. */
+/* Overwrites the four bytes at `offset` in the buffer, which must have been written already. */
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
-/* Forgets the content, keeps the memory. */
+/* Empties the writer, but retains its buffer for reuse. */
 void writer_clear(struct writer *w);
 void writer_free(struct writer *w);
 
 struct reader {
-	const uint8_t *data; /* borrowed */
+	const uint8_t *data; /* The input bytes, which the reader borrows from its caller. */
 	size_t size;
 	size_t offset;
 	bool failed;
@@ -53,15 +57,17 @@ uint8_t reader_u8(struct reader *r);
 uint16_t reader_u16(struct reader *r);
 uint32_t reader_u32(struct reader *r);
 uint64_t reader_u64(struct reader *r);
-/* The next `size` bytes, borrowed from what the reader was made over. */
+/* Returns the next `size` bytes. The span points into the reader's input. */
 struct span reader_raw(struct reader *r, size_t size);
-/* A u32 length and that many bytes; a length over `size_max` fails. */
+/* Reads a u32 length and that many bytes. A length over `size_max` fails the reader. */
 struct span reader_bytes(struct reader *r, size_t size_max);
-/* A u32 length and that many bytes, none of them NUL, as a string. What does not fit into `size` bytes with its NUL fails; false then, or if it had failed before. */
+/* Reads a u32 length and that many bytes into `out`, as a C string. The reader fails if the bytes
+ * contain a NUL, or if the string does not fit into `size` bytes. Returns false if the reader has
+ * failed, now or earlier. */
 bool reader_text(struct reader *r, char *out, size_t size);
 size_t reader_left(const struct reader *r);
 void reader_fail(struct reader *r);
-/* True when nothing failed and every byte was read. */
+/* Returns true if no read failed and all input was consumed. */
 bool reader_done(const struct reader *r);
 
 #endif

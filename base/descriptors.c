@@ -1,3 +1,4 @@
+/* Raises the limit on file descriptors, and waits out a temporary shortage of them. */
 #include "base/descriptors.h"
 
 #include <errno.h>

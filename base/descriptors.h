@@ -1,22 +1,26 @@
-/* descriptors.h: what to do about running out of descriptors or memory.
+/* descriptors.h: copes with a shortage of file descriptors or memory.
  *
- * EMFILE, ENFILE and ENOMEM say nothing about the disk: they pass as soon as others give back what they use. So a daemon raises its limit when it starts,
- * and whoever must open a file for the log or the store waits a while before it takes such an error for a failure. */
+ * EMFILE, ENFILE and ENOMEM are temporary, and do not mean that the disk has failed. So the daemon
+ * raises its descriptor limit at startup. The log and the store also retry after these errors
+ * before they report a failure. */
 #ifndef TALLY_BASE_DESCRIPTORS_H
 #define TALLY_BASE_DESCRIPTORS_H
 
 #include <stdbool.h>
 
-/* More than any node uses, and little enough to loop over. */
+/* The highest descriptor limit that the daemon asks for. No node needs more, and a loop over so
+ * many descriptors is still quick. */
 #define DESCRIPTORS_MAX 65536u
 
-/* Raises the soft limit of this process to the hard one, at most to DESCRIPTORS_MAX. Never lowers it. */
+/* Raises the soft RLIMIT_NOFILE to the hard limit, but at most to DESCRIPTORS_MAX. The limit is
+ * never lowered. */
 void descriptors_raise(void);
-/* The soft limit as it is now. */
+/* Returns the current soft limit on file descriptors, but at most DESCRIPTORS_MAX. */
 unsigned descriptors_limit(void);
 
-/* Should the call that gave `error`, an errno, be made again? True after a pause of 20 ms if the error passes by itself. *waits begins with 0 and counts the
- * pauses; after a minute of them the answer is false. Any thread that may wait. */
+/* Decides whether to retry a call that failed with the positive errno `error`. For EMFILE, ENFILE
+ * and ENOMEM, it sleeps for 20 ms and returns true. *waits must start at 0 and counts the sleeps.
+ * After a minute of sleeping, the result is false. */
 bool descriptors_wait(int error, unsigned *waits);
 
 #endif

@@ -1,3 +1,4 @@
+/* Syncs directories, so that the file names in them survive a power cut. */
 #include "base/durable.h"
 
 #include "base/descriptors.h"
@@ -25,7 +26,7 @@ int durable_names(const char *folder)
 
 int durable_name(const char *path)
 {
-	char *copy = strdup(path); /* dirname writes to it */
+	char *copy = strdup(path); /* dirname(3) modifies its argument. */
 	if (!copy)
 		abort();
 	int rc = durable_names(dirname(copy));

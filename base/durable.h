@@ -1,11 +1,14 @@
-/* durable.h: names that outlive a power cut. What is written into a file is made durable by a sync of the file, its name only by one of the
- * folder that it is in: after each file made, renamed or removed (fsync(2)). Any thread; waits for the disk. */
+/* durable.h: makes directory entries survive a power cut.
+ *
+ * A sync of a file makes only its content durable. After a file is created, renamed or removed, its
+ * directory needs a sync too (fsync(2)). Any thread may call these functions. They wait for the
+ * disk. */
 #ifndef TALLY_BASE_DURABLE_H
 #define TALLY_BASE_DURABLE_H
 
-/* The names in this folder are durable when it returns 0; else a negative errno. */
+/* Syncs a directory, so that all its entries are durable. Returns 0 or a negative errno. */
 int durable_names(const char *folder);
-/* The same for the name that `path` itself has in the folder around it. */
+/* Syncs the parent directory of `path`. Returns 0 or a negative errno. */
 int durable_name(const char *path);
 
 #endif

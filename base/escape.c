@@ -1,3 +1,4 @@
+/* Validates UTF-8, and escapes unprintable bytes for terminals and logs. */
 #include "base/escape.h"
 
 #include <stdio.h>

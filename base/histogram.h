@@ -1,4 +1,5 @@
-/* histogram.h: how long things took, counted by powers of two of a microsecond. One thread or many add, any reads; nobody waits. */
+/* histogram.h: a lock-free histogram of durations, whose buckets are powers of two of a
+ * microsecond. Any thread may add or read at any time. */
 #ifndef TALLY_BASE_HISTOGRAM_H
 #define TALLY_BASE_HISTOGRAM_H
 
@@ -7,13 +8,15 @@
 
 #define HISTOGRAM_BUCKETS 24
 
-/* buckets[i] counts what took less than 2^i us and at least half of that; the last: or more. Zeroed it is empty and ready. */
+/* buckets[i] counts the durations of at least 2^(i-1) and less than 2^i microseconds. The last
+ * bucket also counts all longer durations. A zeroed histogram is ready for use. */
 struct histogram {
 	_Atomic uint64_t buckets[HISTOGRAM_BUCKETS];
 	_Atomic uint64_t sum_ns;
 };
 
-/* A picture of one: each figure is right, though a moment may lie between two of them. */
+/* A copy of a histogram's counters. Each counter is read atomically, but the copy as a whole is not
+ * atomic. */
 struct histogram_figures {
 	uint64_t buckets[HISTOGRAM_BUCKETS];
 	uint64_t sum_ns;

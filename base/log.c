@@ -1,3 +1,4 @@
+/* Writes the daemon's log lines to stderr, to the systemd journal or to syslog. */
 #include "base/log.h"
 
 #include "base/escape.h"
@@ -18,7 +19,8 @@ static struct {
 	bool to_journal;
 } settings = {"tallyfs", LOG_LEVEL_WARN, false, false};
 
-/* systemd.exec(5): JOURNAL_STREAM has the device and inode number of the stream that leads to the journal. */
+/* Returns true if stderr is connected to the systemd journal. In that case JOURNAL_STREAM holds the
+ * device and inode number of stderr (systemd.exec(5)). */
 static bool log_stderr_is_journal(void)
 {
 	const char *stream = getenv("JOURNAL_STREAM");
@@ -67,7 +69,8 @@ void log_event(enum log_level level, const char *format, ...)
 	struct tm tm;
 	clock_gettime(CLOCK_REALTIME, &ts);
 	gmtime_r(&ts.tv_sec, &tm);
-	/* Not through stderr's stream: libfuse cancels threads, and one that ends inside perror(3) keeps the stream locked for ever. */
+	/* Bypass the stdio stream of stderr. libfuse cancels threads, and a thread that is
+	 * cancelled inside perror(3) leaves the stream locked forever. */
 	dprintf(STDERR_FILENO, "%02d:%02d:%02d.%03ld %s %s: %s\n", tm.tm_hour, tm.tm_min, tm.tm_sec,
 		ts.tv_nsec / 1000000, settings.node_name, names[level], text);
 }

@@ -1,6 +1,8 @@
-/* log.h: the daemon's log: one line an event, to stderr (or the system log once the daemon is in the background).
- * If stderr leads to the journal, lines carry their priority instead of the time.
- * Only threads and wiring log; the raft core, codecs and stores return errors. */
+/* log.h: the daemon's diagnostic log, with one line for each event.
+ *
+ * Lines go to stderr, or to syslog once the daemon runs in the background. If stderr is the systemd
+ * journal, lines carry their priority instead of the time. The Raft core, the codecs and the
+ * storage code never log. They return errors to their callers. */
 #ifndef TALLY_BASE_LOG_H
 #define TALLY_BASE_LOG_H
 
@@ -8,10 +10,10 @@
 
 enum log_level { LOG_LEVEL_ERROR, LOG_LEVEL_WARN, LOG_LEVEL_INFO, LOG_LEVEL_DEBUG };
 
-/* What every line begins with (the node's name), and the least important level that is still printed.
- * `to_syslog` sends lines to syslog(3) instead of stderr. Call before threads start. */
+/* Configures the log. Call it before any thread starts. Every line carries `node_name`. Messages
+ * less important than `level` are dropped. With `to_syslog`, lines go to syslog(3). */
 void log_setup(const char *node_name, enum log_level level, bool to_syslog);
-/* One event; no newline at the end. Any thread. */
+/* Logs one line. The format must not end in a newline. Any thread may call this function. */
 void log_event(enum log_level level, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 #define log_error(...) log_event(LOG_LEVEL_ERROR, __VA_ARGS__)

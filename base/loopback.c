@@ -1,3 +1,4 @@
+/* Recognizes loopback addresses by their text, without a DNS lookup. */
 #include "base/loopback.h"
 
 #include <arpa/inet.h>

@@ -1,3 +1,4 @@
+/* Loads the cluster's secret file, derives keys from it, and encrypts messages with libsodium. */
 #include "base/secret.h"
 
 #include <assert.h>
@@ -18,25 +19,27 @@ _Static_assert(SECRET_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTE
 _Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
 	       "the tag of Poly1305");
 
-/* Of each key that the file holds. */
+/* The derived encryption keys: one for each key in the secret file and each enum secret_use. */
 struct derived {
 	unsigned count;
 	uint8_t keys[SECRET_KEYS_MAX][SECRET_USES][KEY_BYTES];
 };
 
 struct secret {
-	pthread_rwlock_t *lock; /* guards `now` */
+	pthread_rwlock_t *lock; /* This lock guards the pointer `now`. */
 	struct derived *now;
 };
 
-/* Part of the protocol: another label is another key. */
+/* These labels are inputs of the key derivation. Changing a label changes the key, and so breaks
+ * the wire protocol. */
 static const char *const labels[SECRET_USES] = {
 	[SECRET_PEER] = "tallyfs 1 frames between members",
 	[SECRET_REQUEST] = "tallyfs 1 requests of clients",
 	[SECRET_ANSWER] = "tallyfs 1 answers to clients",
 };
 
-/* Two lines of text, each long enough, are two keys. Everything else is one, newlines and all. */
+/* Splits the content of the secret file into keys, and returns their number. Exactly two printable
+ * lines of sufficient length are two keys. Any other content is one key, including its newlines. */
 static unsigned split(struct span content, struct span keys[SECRET_KEYS_MAX])
 {
 	const uint8_t *at = content.data, *newline = memchr(at, '\n', content.size);
@@ -114,7 +117,7 @@ static int refuse(char *why, size_t why_size, int error, const char *file, const
 	return error;
 }
 
-/* Whoever else may read it, or change it, knows the key. */
+/* Rejects a secret file that other users could read or change, because they would know the key. */
 static int check_file(int fd, const char *file, char *why, size_t why_size)
 {
 	struct stat st;
@@ -131,7 +134,7 @@ static int check_file(int fd, const char *file, char *why, size_t why_size)
 	return 0;
 }
 
-/* The count of bytes, or a negative errno. */
+/* Reads until the buffer is full or the file ends. Returns the byte count or a negative errno. */
 static ssize_t read_all(int fd, uint8_t *buffer, size_t size)
 {
 	size_t at = 0;
@@ -174,7 +177,7 @@ static int load_from(int fd, const char *file, struct derived **out, char *why, 
 
 static int load(const char *file, struct derived **out, char *why, size_t why_size)
 {
-	/* A fifo must not hold us up. */
+	/* O_NONBLOCK prevents open(2) from hanging if the path is a FIFO. */
 	int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
 	if (fd < 0)
@@ -214,7 +217,7 @@ int secret_reload(struct secret *s, const char *file, char *why, size_t why_size
 
 	if (error)
 		return error;
-	/* Only the caller's thread changes `now`. */
+	/* Reading s->now needs no lock here, because only the reloading thread changes it. */
 	if (!share_a_key(d, s->now)) {
 		sodium_free(d);
 		return refuse(
@@ -246,7 +249,8 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
 {
 	pthread_rwlock_rdlock(s->lock);
 	const struct derived *d = s->now;
-	/* What does not open is wiped, so with two keys the tag is compared first. */
+	/* libsodium wipes the text if decryption fails. So with two keys, first verify the tag
+	 * without decrypting, to find the right key. */
 	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(
 					      NULL, NULL, NULL, text, size + SECRET_TAG_BYTES,
 					      ad.data, ad.size, nonce, d->keys[0][use]) == 0;

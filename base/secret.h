@@ -1,10 +1,15 @@
-/* secret.h: the cluster's shared key, and sealing with it: XChaCha20-Poly1305 of libsodium.
+/* secret.h: the cluster's shared secret, and authenticated encryption with libsodium's
+ * XChaCha20-Poly1305.
  *
- * While a key is replaced there are two: the first one seals, and what either has sealed opens.
+ * During key rotation the secret file holds two keys. The first key encrypts, and both keys are
+ * tried for decryption.
  *
- * From the content of the secret's file one key is derived for each use (BLAKE2b, keyed with the use's label), so that what was sealed for one use never
- * opens in another. Nonces are 24 random bytes: even 2^80 of them are not expected to meet. Keys lie in memory that is locked, guarded and wiped.
- * Nothing here compares secret bytes in a time that depends on them. A struct secret may be used by any number of threads. */
+ * A separate key is derived for each enum secret_use, by BLAKE2b keyed with a label. So a message
+ * that was encrypted for one use never decrypts in another. Nonces are 24 random bytes, so even
+ * 2^80 nonces are unlikely to collide.
+ *
+ * Keys are stored in locked memory with guard pages, and are wiped when freed. Secret bytes are
+ * compared in constant time. Any number of threads may share a struct secret. */
 #ifndef TALLY_BASE_SECRET_H
 #define TALLY_BASE_SECRET_H
 
@@ -17,35 +22,45 @@
 #define SECRET_TAG_BYTES 16u
 
 enum secret_use {
-	SECRET_PEER,    /* frames between members */
-	SECRET_REQUEST, /* from clients to an endpoint */
-	SECRET_ANSWER,  /* and back */
+	SECRET_PEER,    /* The key for frames between cluster members. */
+	SECRET_REQUEST, /* The key for requests from a client to a node. */
+	SECRET_ANSWER,  /* The key for a node's replies to a client. */
 	SECRET_USES
 };
 
 struct secret;
 
-/* Reads the file: a regular one, of ours or root's, with no access for group and others (mode 0600), and at least SECRET_BYTES_MIN bytes of content; one
- * newline at its end does not count. Two lines of printable ASCII, each of that length, are two keys; any other content is one. On failure a negative errno and one line in `why`, which names the file. */
+/* Loads the secret from a file. On failure, returns a negative errno and writes a message that
+ * names the file to `why`.
+ *
+ * The file must be a regular file of mode 0600 or stricter, owned by this user or by root. It must
+ * hold at least SECRET_BYTES_MIN bytes, not counting a final newline. Two lines of printable ASCII,
+ * each of that length, are two keys. Any other content is one key. */
 int secret_load(const char *file, struct secret **out, char *why, size_t why_size);
-/* Reads the file again, and puts its keys in place of those of `s`, which may be in use. Returns how many there are. On failure as secret_load, and
- * the old keys stay. -EINVAL also if none of them is in the file: then nobody who has the old ones could be talked to. One thread at a time. */
+/* Reads the secret file again and replaces the keys of `s`, which other threads may be using.
+ * Returns the number of keys. Only one thread may reload at a time.
+ *
+ * Fails like secret_load, and then the old keys stay. Also returns -EINVAL if the file holds none
+ * of the current keys, since the other nodes would then reject this node. */
 int secret_reload(struct secret *s, const char *file, char *why, size_t why_size);
-/* The same as secret_load from bytes. -EINVAL: too few. */
+/* Creates a secret from bytes in memory instead of a file. Returns -EINVAL if there are fewer than
+ * SECRET_BYTES_MIN bytes. */
 int secret_new(struct span content, struct secret **out);
-/* Wipes the keys. NULL is fine. */
+/* Wipes the keys and frees the secret. `s` may be NULL. */
 void secret_free(struct secret *s);
 
-/* Encrypts `size` bytes at `text` where they lie, and writes the tag of SECRET_TAG_BYTES behind them; it covers `ad` too. */
+/* Encrypts the `size` bytes at `text` in place, and appends a tag of SECRET_TAG_BYTES. The tag also
+ * authenticates the associated data `ad`. */
 void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
 		 uint8_t *text, size_t size);
-/* The reverse. False, with what lies there of no meaning: anything was altered, or another secret or use. */
+/* Verifies and decrypts the output of secret_seal in place. Returns false if the message was
+ * altered, or was encrypted for another secret or use. `text` is then undefined. */
 bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *nonce, struct span ad,
 		 uint8_t *text, size_t size);
 
-/* Bytes that nobody can foretell. */
+/* Fills `out` with cryptographically secure random bytes. */
 void secret_random(void *out, size_t size);
-/* In a time that does not depend on the bytes. */
+/* Compares two byte strings in constant time. */
 bool secret_equal(const void *a, const void *b, size_t size);
 
 #endif

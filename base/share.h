@@ -1,14 +1,17 @@
-/* share.h: how much of something limited one user may hold, so that no user can take all of it from the others. */
+/* share.h: limits each user's share of a resource, so that no user can exhaust it for the
+ * others. */
 #ifndef TALLY_BASE_SHARE_H
 #define TALLY_BASE_SHARE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Of `total`, all users together hold `used`, and the user `uid` holds `own` of that. May this user have `more`?
+/* Returns true if the user `uid` may take `more` units of a resource of size `total`. All users
+ * together have taken `used` units, and this user has `own` of them.
  *
- * Root may have all that is free. Any other user may hold at most as much as is free afterwards: the first one half, the next one half of what that leaves. So
- * something remains for a user who has nothing yet, and for root. Nothing more is always allowed. */
+ * Root may take all that is free. Any other user may have at most as much as remains free
+ * afterwards. So the first user can get half, the next user a quarter, and something remains for
+ * newcomers and root. A request for 0 units always succeeds. */
 static inline bool share_allows(uint32_t uid, uint64_t own, uint64_t used, uint64_t total,
 				uint64_t more)
 {

@@ -1,3 +1,4 @@
+/* Starts named threads that have all signals blocked. */
 #include "base/thread.h"
 
 #include <signal.h>

@@ -1,3 +1,4 @@
+/* A cache from uid to user name, which a background thread fills. */
 #include "base/users.h"
 
 #include "base/clock.h"
@@ -17,17 +18,21 @@
 struct user {
 	uint32_t uid;
 	bool wanted;
-	int64_t asked_ns; /* 0: never */
+	/* The time of the last lookup of this name. 0 marks an unused slot. */
+	int64_t asked_ns;
 	char name[USERS_NAME_BYTES];
 };
 
 static atomic_bool started;
-static pthread_mutex_t lock =
-	PTHREAD_MUTEX_INITIALIZER; /* guards what follows, and is never held during a look-up */
+/* This mutex guards the name cache and `running`. It is never held during a lookup in the user
+ * database. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct user users[SETS * WAYS];
-static bool running; /* the thread, which ends when no name is wanted */
+/* True while the lookup thread runs. The thread exits when no lookup is pending. */
+static bool running;
 
-/* A new user takes the oldest place of its set. */
+/* Returns the cache slot of a uid. The cache is set-associative, and a new uid evicts the oldest
+ * slot of its set. */
 static struct user *users_place(uint32_t uid)
 {
 	struct user *set = &users[uid % SETS * WAYS], *oldest = set;
@@ -96,7 +101,8 @@ static void *users_run_first(void *ctx)
 	return users_run(ctx);
 }
 
-/* Nothing waits for the thread, as a look-up may never return. */
+/* Starts the lookup thread unless it runs already. The thread is detached, because a lookup in the
+ * user database may never return. */
 static void users_spawn(void *(*run)(void *ctx))
 {
 	pthread_t thread;

@@ -1,7 +1,7 @@
-/* users.h: the names of this machine's users, for threads that must not wait. Any thread.
+/* users.h: translates uids to user names without blocking. Any thread may call these functions.
  *
- * A look-up can take long: the user database may be on a network, or on the daemon's own mount. So
- * a thread of its own looks names up, and callers get what is known by now. */
+ * A lookup can take long, because the user database may be on the network or on the daemon's own
+ * mount. So a background thread does the lookups, and callers get the cached result. */
 #ifndef TALLY_BASE_USERS_H
 #define TALLY_BASE_USERS_H
 
@@ -9,13 +9,16 @@
 
 #define USERS_NAME_BYTES 64
 
-/* Begins with the users of /etc/passwd. Until this call no name is known. Call it after the last fork. */
+/* Starts to fill the name cache from /etc/passwd. Before this call, all names are unknown. Call it
+ * after the last fork. */
 void users_start(void);
-/* The user's name, cut to fit; empty if it is not known yet. A name that is missing, or a minute old, is looked up for later calls. */
+/* Copies the user's cached name, truncated to fit, or an empty string if the name is unknown. A
+ * name that is missing or over a minute old is looked up in the background. */
 void users_name(uint32_t uid, char name[USERS_NAME_BYTES]);
-/* The name may be needed soon. Takes no lock if this thread asked for the same user last time. */
+/* Prefetches a user's name into the cache. Takes no lock if this thread's previous call had the
+ * same uid. */
 void users_expect(uint32_t uid);
-/* Asks the user database, and waits for it. */
+/* Looks the name up in the user database, and blocks until the database answers. */
 void users_look_up(uint32_t uid, char name[USERS_NAME_BYTES]);
 
 #endif

@@ -1,3 +1,4 @@
+/* Finds the inbound TCP connections of a port through /proc/self/fd, and closes the excess. */
 #include "base/visitors.h"
 
 #include "base/descriptors.h"
@@ -9,16 +10,18 @@
 #include <string.h>
 #include <sys/socket.h>
 
-/* What nanomsg says when a connection begins. */
+/* The size of the protocol header that nanomsg sends at the start of each connection. */
 #define GREETING_BYTES 8u
-/* The kernel's TCP_ESTABLISHED, whose header cannot be included together with <linux/tcp.h>. */
+/* This is the value of TCP_ESTABLISHED, whose header conflicts with <linux/tcp.h>. */
 #define ESTABLISHED 1
 
 struct visitor {
 	int fd;
 	uint32_t host;
 	uint32_t silent_ms;
-	unsigned place; /* among those of its host, the most silent last */
+	/* The rank of this connection among those from the same host. The connection that has been
+	 * idle longest has the highest rank. */
+	unsigned place;
 };
 
 void visitors_open(struct visitors *v, const char *address, unsigned max)
@@ -37,7 +40,7 @@ void visitors_close(struct visitors *v)
 	v->descriptors = NULL;
 }
 
-/* Is it a connection that somebody made to the port? */
+/* Returns true and fills `out` if `fd` is an established inbound TCP connection to the port. */
 static bool visitors_has(const struct visitors *v, int fd, struct visitor *out)
 {
 	struct sockaddr_in here = {0}, there = {0};
@@ -96,7 +99,7 @@ static int last_place_first(const void *a, const void *b)
 	return (x->silent_ms < y->silent_ms) - (x->silent_ms > y->silent_ms);
 }
 
-/* Those that are to go come first. */
+/* Sorts the connections so that those to be closed come first. */
 static void visitors_order(struct visitor *list, unsigned count)
 {
 	qsort(list, count, sizeof(*list), by_host);
@@ -117,7 +120,7 @@ unsigned visitors_look(struct visitors *v, int64_t now_ns)
 	unsigned closed = count > max ? count - max : 0;
 	if (closed > 0)
 		visitors_order(list, count);
-	/* nanomsg sees the end of the connection, and closes the descriptor itself. */
+	/* Only shut the socket down. nanomsg notices the EOF and closes its descriptor itself. */
 	for (unsigned i = 0; i < closed; i++)
 		shutdown(list[i].fd, SHUT_RDWR);
 	free(list);

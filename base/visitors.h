@@ -1,11 +1,14 @@
-/* visitors.h: how many connections others may have to a port of this process.
+/* visitors.h: limits the number of inbound connections to a listening port of this process.
  *
- * nanomsg accepts any number of connections, from anybody, before a key is checked. Each takes a descriptor and memory. So the owner of a listening socket
- * lets the visitors be counted now and then. If there are too many, the hosts with the most connections lose some, first those on which nothing came for the
- * longest time, or never more than nanomsg's greeting. So a host that floods the port takes nothing from the others. Members and clients that are sent away by
- * mistake connect again at once.
+ * nanomsg accepts any number of connections before authentication, and each costs a descriptor and
+ * memory. So the owner of the listening socket calls visitors_look periodically.
  *
- * Only TCP over IPv4 is looked at. One thread owns a struct visitors. */
+ * If there are too many connections, the hosts that have the most lose some. Connections that sent
+ * only nanomsg's greeting are closed first, and then those that have been idle longest. So a host
+ * that floods the port does not displace other hosts. A member or client that is disconnected by
+ * mistake reconnects at once.
+ *
+ * Only TCP over IPv4 is covered. The struct belongs to one thread. */
 #ifndef TALLY_BASE_VISITORS_H
 #define TALLY_BASE_VISITORS_H
 
@@ -13,19 +16,23 @@
 #include <stdint.h>
 
 struct visitors {
-	DIR *descriptors; /* /proc/self/fd, kept open: when it is needed, there may be no descriptor left for it */
+	/* The directory /proc/self/fd. It stays open, because a flood of connections may leave no
+	 * descriptor to open it with. */
+	DIR *descriptors;
 	uint16_t port;
 	unsigned max;
 	int64_t due_ns;
 };
 
-/* `address` ends in :PORT. Call it in the process that listens, not before a fork. Without /proc nobody is ever sent away. */
+/* Sets up a limit of `max` connections for `address`, which ends in :PORT. Call it in the listening
+ * process, after the last fork. Without /proc, the limit is not enforced. */
 void visitors_open(struct visitors *v, const char *address, unsigned max);
-/* A zeroed one is fine. */
+/* Releases the limiter's descriptor. The struct may be zeroed and never opened. */
 void visitors_close(struct visitors *v);
-/* Looks at the connections if it has not done so for VISITORS_PAUSE_NS, and closes as many as there are above `max`, or above a quarter of this process's
- * descriptors. Returns how many it closed. */
+/* The minimum time between two scans of the connections. */
 #define VISITORS_PAUSE_NS INT64_C(200000000)
+/* Closes the connections in excess of `max`, or of a quarter of the descriptor limit if that is
+ * lower. Does nothing within VISITORS_PAUSE_NS of the last scan. Returns the number closed. */
 unsigned visitors_look(struct visitors *v, int64_t now_ns);
 
 #endif

@@ -1,32 +1,63 @@
-/* The format. Integers are little-endian. A folder holds segments NNNNNNNN-FFFFFFFFFFFFFFFF.wal (number and first index, in hexadecimal);
- * numbers rise by 1 without gaps. next.tmp is the segment being prepared: it holds nothing yet and is removed at open.
+/* Opens, closes and trims the write-ahead log. This comment describes the log's format on disk.
  *
- *   segment:  head (4096 bytes) | frame | frame | ... | zeros up to its size
- *   head:      0 u64 magic "tallywal"     8 u16 format (1)       10 u16 flags (1: anew)   12 u32 segment number   16 u64 cluster id  24 u64 node id
- *             32 u64 bytes of the segment 40 u64 first index     48 u64 term of the entry before it               56 u64 seq of its first frame
- *             64 u32 crc of the last frame before it             68 u32 crc of bytes 0..67                        then zeros
- *   frame:    begins at a multiple of 64 bytes, so that its head never crosses a 512-byte sector
- *              0 u32 magic "wFRM"  4 u32 payload bytes           8 u64 seq, rises by 1 a frame over the log's life  16 u64 mask
- *             24 u32 crc of the frame before (the chain)        28 u32 crc of the payload as it lies there          32 u32 zero
- *             36 u32 crc of bytes 0..35, continued from the crc of the segment's head: a frame of another segment never passes
- *             40 payload | zeros | end mark (8 bytes, the last one not zero) up to a multiple of 64
- *   payload:  records, XORed with the mask (repeated every 8 bytes); the mask is 0 unless some sector would be all zeros without it
- *   record:    0 u8 kind  1 u8 entry type  2 u16 zero  4 u32 bytes that follow
- *             kind 1, hard state:  8 u64 term  16 u64 vote  24 u64 commit
- *             kind 2, entry:       8 u64 index 16 u64 term  24 data. It replaces an entry of that index and all after it
+ * Integers are little-endian. The directory holds segments named NNNNNNNN-FFFFFFFFFFFFFFFF.wal,
+ * with the segment number and the first index in hexadecimal. Segment numbers rise without gaps.
+ * next.tmp is the segment being prepared. It holds no data, and wal_open removes it.
+ *
+ *   segment:  header (4096 bytes) | frame | frame | ... | zeros up to the segment's size
+ *
+ *   header:    0 u64 magic "tallywal"
+ *              8 u16 format (1)
+ *             10 u16 flags (1: the segment resets the log)
+ *             12 u32 segment number
+ *             16 u64 cluster id
+ *             24 u64 node id
+ *             32 u64 size of the segment in bytes
+ *             40 u64 first index
+ *             48 u64 term of the entry before the first index
+ *             56 u64 sequence number of the segment's first frame
+ *             64 u32 CRC of the last frame of the previous segment
+ *             68 u32 CRC of bytes 0..67, followed by zeros
+ *
+ *   frame:     0 u32 magic "wFRM"
+ *              4 u32 size of the payload in bytes
+ *              8 u64 sequence number, which rises by 1 with each frame of the log
+ *             16 u64 mask
+ *             24 u32 CRC of the previous frame
+ *             28 u32 CRC of the masked payload
+ *             32 u32 zero
+ *             36 u32 CRC of bytes 0..35, continued from the CRC of the segment header
+ *             40 payload | zeros | end mark (8 bytes, of which the last is not zero)
+ *
+ *   record:    0 u8 kind, 1 u8 entry type, 2 u16 zero, 4 u32 number of bytes that follow
+ *             kind 1, hard state:  8 u64 term, 16 u64 vote, 24 u64 commit
+ *             kind 2, entry:       8 u64 index, 16 u64 term, 24 data
  *             kind 3, boot epoch:  8 u64 epoch
  *
- * A segment marked `anew` begins the log (wal_reset.c): what the segments before it held is void, and they go. So do those that a removal, which
- * takes one segment after the other, left when it was cut short: they replace an entry that lay before them, in one that is gone.
+ * A frame starts and ends at a multiple of 64 bytes, so its header never crosses a 512-byte sector.
+ * Its CRC depends on the segment header, so a frame from another segment never verifies. The
+ * payload is a series of records, XORed with the 8-byte mask. The mask is 0 unless a sector of the
+ * payload might otherwise be all zeros. An entry record replaces the entry with the same index and
+ * all later entries.
  *
- * The first frame of a segment repeats the hard state and the epoch, so that older segments can go. A segment gets its name only when its head
- * and first frame are durable. A save larger than 4 MiB is cut into several frames, each made durable before the next is written.
+ * A segment with the reset flag starts the log (wal_reset.c). All earlier segments are obsolete and
+ * get removed. An interrupted removal can also leave obsolete segments. Replay recognizes them
+ * because they replace an entry from a segment that is already gone.
  *
- * After a crash each sector of the frame that was being written is either still zeros or as written. So where no whole frame begins:
- *   - nothing but zeros up to the end of the last segment: the log ends here;
- *   - in the last segment, no later frame is whole, and the head is missing with the rest of its sector, or ends in zeros with nothing behind it,
- *     or is whole while some sector of the frame (or its last byte) is still zero: the torn tail. Zeroed, and synced, before anything is added;
- *   - else something that had been promised is damaged: refused. */
+ * The first frame of each segment repeats the hard state and the epoch, so older segments can be
+ * removed. A segment gets its final name only when its header and first frame are durable. A save
+ * of over 4 MiB is split into frames, and each is synced before the next is written.
+ *
+ * After a crash, each sector of the frame in flight is either still zero or completely written. So
+ * at the first offset without a valid frame, one of three cases applies:
+ *
+ * 1. Only zeros follow, up to the end of the last segment. The log ends here.
+ * 2. The frame is torn. This requires the last segment, no later valid frame, and one of these:
+ *    - The frame header and the rest of its sector are zero.
+ *    - The frame header is incomplete, and only zeros follow it.
+ *    - The frame header is valid, but a sector or the last byte of the frame is zero.
+ *    wal_open overwrites a torn frame with zeros and syncs, before anything is appended.
+ * 3. Otherwise acknowledged data is corrupt, and wal_open fails. */
 #include "raft/wal_log.h"
 
 #include <assert.h>
@@ -44,7 +75,8 @@ static int open_disk(struct wal *w, const char *dir, struct wal_why why)
 	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: %s", dir, strerror(-rc));
 }
 
-/* Counts this boot: in a new log's first segment, else in a frame of its own, which also makes all that was found durable. */
+/* Increments the boot epoch durably. A new log stores the epoch in its first segment. An existing
+ * log gets an extra frame for it. */
 static int count_boot(struct wal *w, struct wal_why why)
 {
 	size_t done = 0;
@@ -65,8 +97,9 @@ static int count_boot(struct wal *w, struct wal_why why)
 				    strerror(-rc));
 }
 
-/* What was found may have been in the page cache alone, left by a process that died before its sync: both the last frames and the name of the
- * last segment. It is about to be promised on. */
+/* Syncs the last segment and the directory, and removes obsolete segments. A process that died
+ * before its sync may have left frames or a file name only in the page cache. They must be durable
+ * before this node acknowledges them. */
 static int settle_found(struct wal *w, struct wal_why why)
 {
 	if (w->segments_count == 0)
@@ -115,7 +148,8 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 		wal_close(w);
 		return rc;
 	}
-	/* The hint may have outlived entries that were torn off; what was trimmed had been committed. */
+	/* Clamp the saved commit index to the log. It may point into a torn tail, and all trimmed
+	 * entries are known to be committed. */
 	if (w->hard.commit > w->last)
 		w->hard.commit = w->last;
 	if (w->hard.commit < w->index.first - 1)
@@ -213,8 +247,9 @@ int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raf
 	return w->error;
 }
 
-/* The segment that the log can begin with so that every entry below `index` that may go is gone: no segment from there on may replace
- * an entry below its first one, whose term the log would then not know. */
+/* Returns the position of the oldest segment that a trim to `index` must retain. No retained
+ * segment may replace an entry below the new start of the log. Otherwise the term before that start
+ * would be unknown. */
 static uint32_t first_to_keep(const struct wal *w, uint64_t index)
 {
 	uint32_t keep = 0;

@@ -1,14 +1,17 @@
-/* wal.h: the write-ahead log: raft entries and hard state, durable before anything is promised on their strength.
+/* wal.h: the write-ahead log, which makes Raft entries and hard state durable before the node
+ * acknowledges them.
  *
- * A folder of segments of one size, zero-filled before use (so that a sync need not move metadata), each named for its
- * first index. One save is one frame: one write, one fdatasync, one CRC32C over everything in it, chained to the frame before. The format
- * stands as a table in wal.c.
+ * The log is a directory of segment files. Segments are filled with zeros before use, so that a
+ * sync need not write file metadata. Each save is one frame, which costs one write and one
+ * fdatasync. A CRC32C covers each frame and chains it to the previous frame. wal.c describes the
+ * format.
  *
- * What damage means: the last frame of the last segment may be torn by a crash, because nothing had been promised on its strength; it is
- * cut off. A segment of the wrong size, a missing one, a frame that fails its check although a later one is whole, or whose sectors were
- * all written: that is damage to what was promised. It is said in one line, with the file and the offset, and the log does not open.
+ * A crash may tear the last frame of the last segment. That frame was never acknowledged, so
+ * wal_open discards it. Anything else is corruption: a missing segment, a wrong segment size, or a
+ * bad frame that was completely written. wal_open then fails, and reports the file and the offset.
  *
- * struct wal is synchronous and belongs to one thread at a time. struct wal_writer is the thread around it. */
+ * struct wal is synchronous and belongs to one thread at a time. struct wal_writer runs it on a
+ * background thread. */
 #ifndef TALLY_RAFT_WAL_H
 #define TALLY_RAFT_WAL_H
 
@@ -23,99 +26,135 @@
 struct wal;
 
 struct wal_config {
-	const char *dir;     /* made if missing; borrowed for the call */
-	uint64_t cluster_id; /* a log of another cluster or node is refused */
+	/* The log directory, which is created if it is missing. wal_open copies the path. */
+	const char *dir;
+	/* wal_open refuses a log that was written with another cluster id or node id. */
+	uint64_t cluster_id;
 	uint64_t node_id;
-	uint32_t
-		segment_bytes; /* 0: WAL_SEGMENT_BYTES. A frame may be larger: it then gets a segment of its own size */
-	bool salvage; /* what comes from a damage on is removed, and the log opens. Only for a node that then gets another id */
+	/* The size of a segment file, or 0 for WAL_SEGMENT_BYTES. A frame that is too large for
+	 * this size gets a larger segment. */
+	uint32_t segment_bytes;
+	/* If true, wal_open truncates a corrupt log at the first damage instead of failing. The
+	 * node may lose acknowledged entries, so it must get a new id afterwards. */
+	bool salvage;
 };
 
-/* Opens or creates the log, checks all of it, cuts a torn tail. On failure: a negative errno (-EBADMSG for damage) and one line in
- * `why` that says what, where and what to do. */
+/* Opens or creates the log, verifies all of it, and discards a torn last frame. On failure, returns
+ * a negative errno, which is -EBADMSG for corruption. `why` then says what is wrong, where, and
+ * what to do. */
 int wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);
-/* 1 if a log is in the folder, 0 if none is, or a negative errno. A folder that is missing is made. For a start that must not take the loss of its log
- * for a new one. */
+/* Returns 1 if the directory holds a log, 0 if not, or a negative errno. A missing directory is
+ * created. Startup uses this function to tell a lost log from a new one. */
 int wal_exists(const char *dir);
-/* Closes without a sync: what was not saved is not promised. NULL is fine. */
+/* Closes the log without a sync, since every completed save is durable already. `w` may be NULL. */
 void wal_close(struct wal *w);
 
 struct raft_hard_state wal_hard_state(const struct wal *w);
-/* The boot count: 1 on the first open, one more on each later one; durable before wal_open returns. */
+/* Returns the boot epoch, which counts how often the log was opened, starting at 1. The epoch is
+ * durable before wal_open returns. */
 uint64_t wal_epoch(const struct wal *w);
-uint64_t wal_first(const struct wal *w);     /* first entry held; wal_last + 1 when it holds none */
-uint64_t wal_last(const struct wal *w);      /* 0 when it never had one */
-uint64_t wal_base_term(const struct wal *w); /* term of entry wal_first - 1 */
+/* Returns the index of the first entry in the log, or wal_last + 1 if the log is empty. */
+uint64_t wal_first(const struct wal *w);
+/* Returns the index of the last entry, or 0 if the log never had an entry. */
+uint64_t wal_last(const struct wal *w);
+/* Returns the term of the entry just before the first entry in the log. */
+uint64_t wal_base_term(const struct wal *w);
 uint64_t wal_last_term(const struct wal *w);
-uint64_t wal_bytes(const struct wal *w); /* on disk */
-/* The first entry of the newest segments that take up at most `bytes` together (of the last one, if that is larger). */
+/* Returns the disk space that the log's files take. */
+uint64_t wal_bytes(const struct wal *w);
+/* Finds the newest segments that together take at most `bytes`, and returns the index of their
+ * first entry. The last segment always counts, even if it is larger. */
 uint64_t wal_within(const struct wal *w, uint64_t bytes);
 
-/* Saves a hard state (or NULL) and entries; durable when it returns 0. An entry at or below wal_last replaces the tail from there.
- * On an error (-EIO, -ENOSPC, ...) nothing more may be saved: the caller must stop promising. */
+/* Appends a hard state, which may be NULL, and entries. They are durable when the call returns 0.
+ * An entry at or below wal_last replaces the log from its index on. After an error such as -EIO or
+ * -ENOSPC, all later saves fail, and the node must acknowledge nothing more. */
 int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
 	     uint32_t count);
 
 typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
-/* Calls `fn` for entries lo..hi-1 in order, up to about bytes_max of data but at least one; each lives for its call. Stops at the first
- * nonzero return and gives it back. -ERANGE if lo is not held. Checks each frame it reads again. */
+/* Calls `fn` for the entries lo..hi-1 in order, until their data would exceed `bytes_max`. At least
+ * one entry is delivered. An entry is valid only during its callback. The checksum of each frame is
+ * verified again.
+ *
+ * Stops at the first nonzero result of `fn`, and returns that result. Returns -ERANGE if entry `lo`
+ * is not in the log. */
 int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn,
 	     void *ctx);
-/* Drops whole segments that hold only entries below `index`. */
+/* Removes the oldest segments, as far as they contain only entries below `index`. */
 int wal_trim(struct wal *w, uint64_t index);
-/* The log begins anew: it holds nothing, its next entry is index + 1, the term of `index` is `term`. The epoch stays, and so does the hard state, unless
- * its term is lower. Crash-safe: afterwards either the old log opens or the new one. -ENOSPC: the disk has no room, and the old log is as it was; it can be
- * called again. Like wal_save when it fails otherwise. */
+/* Discards all entries after a snapshot was installed. The next entry is index + 1, and entry
+ * `index` has the term `term`. The boot epoch is retained. The hard state is retained unless its
+ * term is lower than `term`.
+ *
+ * The reset is atomic: after a crash, either the old log or the new log opens. -ENOSPC leaves the
+ * old log intact, and the call may be repeated. Other errors are final, as in wal_save. */
 int wal_reset(struct wal *w, uint64_t index, uint64_t term);
-/* Prepares the next segment ahead of need, a slice of 256 KiB at a time: 1 while there is more to do, 0 when it is ready. The writer
- * thread calls it when it is idle. An error means only that the segment will be made when it is needed. */
+/* Fills another 256 KiB of the next segment file with zeros, ahead of its use. Returns 1 while work
+ * remains, and 0 when the segment is ready. An error is harmless, because the segment is then
+ * created on demand. The writer thread calls this function between saves. */
 int wal_prepare(struct wal *w);
 
-/* The thread. Saves are made durable in the order of their submission, as many at a time as are waiting. If the disk has no room, they wait, and the
- * thread tries again ten times a second; fetches and trims go on meanwhile. */
+/* The WAL writer thread. It makes saves durable in the order of submission, and batches all queued
+ * saves into one sync. While the disk is full, it retries the saves ten times a second, and still
+ * serves fetches and trims. */
 struct wal_writer;
 
 struct wal_writer_events {
 	void *ctx;
-	/* Called on the writer thread. Everything submitted up to `ticket` is durable. */
+	/* Reports that all saves up to the id `ticket` are durable. All callbacks run on the writer
+	 * thread. */
 	void (*stored)(void *ctx, uint64_t ticket);
-	/* The answer to wal_writer_fetch; entries live for the call. count 0: not held, or not readable. */
+	/* Delivers the entries that wal_writer_fetch requested. They are valid only during the
+	 * call. `count` is 0 if the entries were trimmed or cannot be read. */
 	void (*fetched)(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count);
-	/* The disk failed (-ENOSPC is no failure); nothing later will be stored. Called once. */
+	/* Reports, once, that the disk has failed and that no more saves will complete. A full disk
+	 * does not count as a failure. */
 	void (*failed)(void *ctx, int error);
-	/* A reset comes up: make durable what replaces the log through `index`. An error counts as one of the disk. */
+	/* Runs before the log is reset. The callback must make the snapshot durable that replaces
+	 * the log up to `index`. An error from it is handled like a disk error. */
 	int (*resetting)(void *ctx, uint64_t index, uint64_t term);
 };
 
-/* Takes over `w` until wal_writer_stop. */
+/* Starts the writer thread, which owns the log `w` until wal_writer_stop. */
 int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
 		     struct wal_writer **out);
-/* Queues a save; copies what it needs; never waits for the disk. Any one thread. `ticket` rises by the caller's count.
- * The queue is bounded by the caller: raft's uncommitted and inflight limits hold on it. */
+/* Copies a save into the writer's queue, and never waits for the disk. `ticket` is the id of the
+ * save, and must increase with each call. Only one thread may submit saves. The queue has no limit
+ * of its own, since Raft limits uncommitted and in-flight entries. */
 void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
-/* Before the save that is queued next, the log begins anew (wal_reset), after events.resetting. At most one at a time: the save that follows it
- * has been reported as stored before there is another. */
+/* Queues a wal_reset, which runs after events.resetting and before the next queued save. The caller
+ * must not queue another reset until that save has been reported as stored. */
 void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term);
-/* Reads entries lo..hi-1, as many as fit, after all that was queued before. A member has one question open: a newer one replaces it. One for more
- * than RAFT_MEMBERS_MAX members at once is dropped. Saves go first. */
+/* Requests the entries lo..hi-1, up to `bytes_max`, for the member `to`. events.fetched delivers
+ * them. Queued saves are written first. A new request replaces a pending one for the same member.
+ * It is dropped if requests for RAFT_MEMBERS_MAX other members are pending. */
 void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi,
 		      size_t bytes_max);
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
-/* Figures for @status and @metrics, read without waiting: bytes on disk, saves and syncs done so far, first index held, wal_within(WAL_KEEP_SEGMENTS), and how
- * long writing and syncing took, for each batch of saves; and whether saves wait for room on the disk. Any thread. */
+/* The metrics of the log, for the virtual files @status and @metrics. */
 struct wal_writer_stats {
+	/* The disk space that the log takes. */
 	uint64_t bytes;
 	uint64_t saves;
 	uint64_t syncs;
+	/* The index of the first entry in the log. */
 	uint64_t first;
+	/* The index of the first entry in the newest WAL_KEEP_SEGMENTS segments. */
 	uint64_t recent;
+	/* The time that each batch of saves took to write and sync. */
 	struct histogram_figures durations;
+	/* True while saves wait for free disk space. */
 	bool full;
 };
-#define WAL_KEEP_SEGMENTS 4u /* of the size given when the log was opened */
+/* The number of newest segments whose entries are retained for absent members. It counts segments
+ * of the configured size. */
+#define WAL_KEEP_SEGMENTS 4u
+/* Reads the log's metrics without blocking. Any thread may call this function. */
 void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out);
-/* Stores what is queued, unless the disk has no room; ends the thread; the wal is the caller's again. */
+/* Writes the queued saves unless the disk is full, and ends the thread. The caller then owns the
+ * log again. */
 void wal_writer_stop(struct wal_writer *t);
 
 #endif

@@ -1,4 +1,4 @@
-/* Writing: frames, and the segments that they go to. */
+/* Appends frames to the write-ahead log, and prepares and starts its segments. */
 #include "raft/wal_log.h"
 
 #include <assert.h>
@@ -71,7 +71,7 @@ void wal_drop_spare(struct wal *w)
 	w->spare = (struct wal_spare){.fd = -1, .gave_up = true};
 }
 
-/* Fills the spare up to `bytes`. */
+/* Fills the spare segment file with zeros up to the offset `bytes`, and creates it if needed. */
 static int fill_spare(struct wal *w, uint64_t bytes)
 {
 	if (w->spare.fd < 0) {
@@ -102,7 +102,8 @@ int wal_prepare(struct wal *w)
 	if (rc == 0 && target == w->segment_bytes)
 		rc = wal_file_sync(w->spare.fd);
 	if (rc != 0) {
-		/* After a sync that failed its zeros may be gone, and on a full disk others need the room. */
+		/* Delete the spare segment. A failed sync may have lost its zeros, and on a full
+		 * disk other files need the space. */
 		wal_drop_spare(w);
 		w->spare.gave_up = true;
 		return rc;
@@ -110,7 +111,8 @@ int wal_prepare(struct wal *w)
 	return w->spare.filled < w->segment_bytes;
 }
 
-/* Every segment begins with the hard state and the epoch, so that the ones before it can go. */
+/* Encodes the hard state and the boot epoch. Every segment starts with them, so that older segments
+ * can be removed. */
 static void state_records(const struct wal *w, struct writer *out)
 {
 	wal_record_hard(out, &w->hard);
@@ -222,8 +224,8 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	return rc;
 }
 
-/* The bytes of the records that go to the next frame: at least one record. Entries must follow each other: what would not
- * open again is never written. */
+/* Returns how many bytes of `records` go into the next frame, which takes at least one record.
+ * Asserts that the entries leave no gap in the log, because such a log would not open again. */
 static size_t cut_frame(const struct wal *w, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);

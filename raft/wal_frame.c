@@ -1,3 +1,4 @@
+/* Encodes and verifies segment headers and frames, and tells a torn write from corruption. */
 #include "raft/wal_frame.h"
 
 #include "base/crc32c.h"
@@ -6,13 +7,17 @@
 #include <errno.h>
 #include <string.h>
 
-#define HEAD_MAGIC 0x6c6177796c6c6174u /* "tallywal" */
-#define FRAME_MAGIC 0x4d524677u        /* "wFRM" */
-#define FRAME_END 0xa5444e4557594c54u  /* its last byte on disk is never zero */
-#define HEAD_ANEW 1u                   /* flags */
+/* The magic number of a segment header spells "tallywal". */
+#define HEAD_MAGIC 0x6c6177796c6c6174u
+/* The magic number of a frame header spells "wFRM". */
+#define FRAME_MAGIC 0x4d524677u
+/* This mark ends each frame, so that the last byte of a frame is never zero. */
+#define FRAME_END 0xa5444e4557594c54u
+/* This flag in a segment header says that the segment resets the log. */
+#define HEAD_ANEW 1u
 #define MASK_STEP 0x9e3779b97f4a7c15u
 
-/* The fields of a segment's head as they lie on disk. */
+/* The layout of a segment header on disk. */
 struct head_image {
 	uint64_t magic;
 	uint16_t format;
@@ -64,7 +69,8 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	memcpy(out, &image, sizeof(image));
 }
 
-/* Another version would have made the checksum over its own format number and flags. */
+/* Returns true if the header's CRC matches once a known format number and known flags are
+ * substituted. Those fields are then corrupt, and the header is not from a newer version. */
 static bool wal_head_was_ours(struct head_image image)
 {
 	image.format = WAL_FORMAT;
@@ -116,7 +122,8 @@ bool wal_all_zero(const uint8_t *p, uint64_t size)
 	return size == 0 || (p[0] == 0 && memcmp(p, p + 1, size - 1) == 0);
 }
 
-/* Whether zeros might fill a whole sector. Where they do, they also fill 128 bytes at a multiple of 128, wherever sectors begin. */
+/* Returns true if the payload might fill a whole disk sector with zeros. At any sector alignment,
+ * such a run includes 128 zero bytes at a multiple of 128. */
 static bool has_long_zeros(const uint8_t *payload, size_t size)
 {
 	for (size_t i = 0; i + 128 <= size; i += 128)
@@ -140,7 +147,8 @@ void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask)
 		payload[i] ^= (uint8_t)(mask >> i % 8 * 8);
 }
 
-/* Each mask turns into zeros only what repeats that very mask, and a payload has room for fewer repetitions than there are masks. */
+/* Masks the payload so that it has no long run of zeros, and returns the mask. The loop ends,
+ * because each part of the payload turns into zeros under only one mask. */
 static uint64_t choose_mask(uint8_t *payload, size_t size)
 {
 	uint64_t mask = 0;
@@ -188,7 +196,7 @@ bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out
 	return true;
 }
 
-/* No CRC covers what fills a frame up; so that no byte of the log can change unseen, it must be just what was written. */
+/* Checks a frame's padding and end mark byte by byte, because no CRC covers them. */
 static bool tail_is_whole(const uint8_t *tail, const uint8_t *end)
 {
 	const uint64_t mark = FRAME_END;
@@ -208,7 +216,8 @@ bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint
 	       tail_is_whole(payload + out->size, segment + offset + wal_frame_extent(out->size));
 }
 
-/* A whole frame after `seq` proves that `seq` had been made durable: frames are written one at a time. */
+/* Returns true if a valid frame with a sequence number above `seq` follows. Frames are synced one
+ * at a time, so this proves that frame `seq` was once durable. */
 static bool later_frame_exists(uint32_t seed, const uint8_t *segment, uint64_t bytes,
 			       uint64_t offset, uint64_t seq)
 {
@@ -220,8 +229,8 @@ static bool later_frame_exists(uint32_t seed, const uint8_t *segment, uint64_t b
 	return false;
 }
 
-/* True when part of [offset, end) never reached the disk. A written frame has no all-zero sector (it is masked if need be) and its last
- * byte is not zero; an unwritten sector is still all zeros. */
+/* Returns true if a part of the frame in [offset, end) never reached the disk. Unwritten sectors
+ * are still zero. A written frame has no sector of only zeros, and its last byte is not zero. */
 static bool partly_unwritten(const uint8_t *segment, uint64_t offset, uint64_t end)
 {
 	if (segment[end - 1] == 0)
@@ -255,7 +264,9 @@ enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t byt
 		return partly_unwritten(segment, offset, offset + extent) ? WAL_TAIL_TORN
 									  : WAL_TAIL_DAMAGED;
 	}
-	/* The head lies in one sector. It is missing with that sector, or the write ended within it; else it was written and is damaged. */
+	/* The frame header is invalid, and lies within one sector. The frame is torn if that sector
+	 * is unwritten, or if the write ended inside the header. Otherwise the header is
+	 * corrupt. */
 	uint64_t sector_end = (offset / WAL_SECTOR_BYTES + 1) * WAL_SECTOR_BYTES;
 	if (wal_all_zero(segment + offset, (sector_end < bytes ? sector_end : bytes) - offset))
 		return WAL_TAIL_TORN;

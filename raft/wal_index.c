@@ -1,3 +1,4 @@
+/* A growing array that maps each log index to the position of its entry on disk. */
 #include "raft/wal_index.h"
 
 #include <assert.h>

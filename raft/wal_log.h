@@ -1,4 +1,5 @@
-/* wal_log.h: the inside of struct wal, shared by the files that open, write and read it. Private to raft/wal*.c. */
+/* wal_log.h: the fields of struct wal, and the functions that the files of the write-ahead log
+ * share. Other modules must not include this header. */
 #ifndef TALLY_RAFT_WAL_LOG_H
 #define TALLY_RAFT_WAL_LOG_H
 
@@ -10,31 +11,38 @@
 
 #include <stdbool.h>
 
-/* The one line that an opening which failed gives. */
+/* The caller's buffer for the error message of a failed wal_open. */
 struct wal_why {
 	char *text;
 	size_t size;
 };
 
-/* The next segment, zero-filled from 0 to `filled`. */
+/* The spare segment: a temporary file that becomes the next segment. Its first `filled` bytes have
+ * been filled with zeros. */
 struct wal_spare {
-	int fd; /* -1: none */
+	int fd; /* The descriptor of the spare segment file, or -1 if there is no such file. */
 	uint64_t filled;
-	bool gave_up; /* the disk is full or failing: try again only when it is needed */
+	/* True after the spare segment could not be prepared. The next segment is then created on
+	 * demand. */
+	bool gave_up;
 };
 
-/* What was read last: a stretch of one segment, and the frame in it that was checked last. */
+/* The log's read cache. It holds a byte range of one segment, and the most recently verified
+ * frame. */
 struct wal_window {
-	int fd; /* -1: none */
+	/* The descriptor of the cached segment, or -1 if no segment is open for reading. */
+	int fd;
 	uint32_t segment;
 	uint64_t start;
 	size_t size;
 	uint8_t *data;
 	size_t capacity;
 	bool checked;
-	uint32_t block; /* the checked frame, in `segment` */
+	/* The offset of the most recently verified frame, in units of WAL_BLOCK_BYTES. */
+	uint32_t block;
 	struct span payload;
-	struct writer plain; /* its payload, when it had to be unmasked */
+	/* An unmasked copy of the cached frame's payload. Only masked frames need it. */
+	struct writer plain;
 };
 
 struct wal {
@@ -43,26 +51,33 @@ struct wal {
 	uint64_t node_id;
 	uint64_t segment_bytes;
 
-	struct wal_segment *segments; /* by number, without gaps; the last one is written to */
+	/* The log's segments, ordered by number and without gaps. New frames go to the last
+	 * segment. */
+	struct wal_segment *segments;
 	uint32_t segments_count;
 	uint32_t segments_capacity;
-	int fd;          /* of the last segment */
-	uint64_t offset; /* of the next frame in it */
-	uint64_t seq;    /* of the next frame */
-	uint32_t prev;   /* the CRC of the last frame */
+	int fd; /* The descriptor of the last segment. */
+	/* The offset in the last segment at which the next frame is written. */
+	uint64_t offset;
+	uint64_t seq;  /* The sequence number of the next frame. */
+	uint32_t prev; /* The CRC of the last frame that was written. */
 	struct wal_spare spare;
 
 	struct raft_hard_state hard;
 	uint64_t epoch;
 	uint64_t last;
 	uint64_t last_term;
-	struct wal_index index; /* index.first is the first entry held */
-	bool severed; /* while replaying: an entry was replaced that lay before the first segment, which thus belongs to what was being removed */
+	/* The disk positions of all entries. index.first is the first index in the log. */
+	struct wal_index index;
+	/* Replay sets this flag when a record replaces an entry from before the oldest segment. The
+	 * segments read so far are then leftovers of an interrupted removal. */
+	bool severed;
 
 	struct wal_window window;
 	struct writer scratch;
-	uint64_t syncs; /* frames made durable */
-	int error;      /* the disk failed: nothing more is saved */
+	uint64_t syncs; /* The number of frames that were synced since the log was opened. */
+	/* The negative errno of a disk failure, or 0. After a failure, all saves fail. */
+	int error;
 };
 
 static inline struct wal_segment *wal_current(const struct wal *w)
@@ -70,41 +85,49 @@ static inline struct wal_segment *wal_current(const struct wal *w)
 	return &w->segments[w->segments_count - 1];
 }
 
-/* wal_replay.c: reads the segments that there are. Leaves segments_count 0 when the log is new. */
+/* Reads and verifies all segments, and rebuilds the log's state in memory (wal_replay.c). For a new
+ * log, segments_count stays 0. */
 int wal_replay(struct wal *w, struct wal_why why);
-/* After wal_replay has found damage: removes all from there on. Then the log must be read anew. */
+/* Truncates the log on disk at the corruption that wal_replay has found. The caller must then close
+ * the log and open it again. */
 int wal_cut_damage(struct wal *w);
-/* Formats the line (errors of the disk and damage alike) and gives back `error`. */
+/* Formats an error message into `why`, and returns `error`. */
 int wal_refuse(struct wal_why why, int error, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-/* wal_append.c. Makes records durable, in frames of at most about 4 MiB; `records` is restored but may be changed meanwhile. *done counts the
- * bytes that are durable; it begins with 0. -ENOSPC: the disk has no room. Then the next call must go on with the same records and *done. Any
- * other error is kept, and nothing more is saved. */
+/* Writes and syncs encoded records, in frames of at most about 4 MiB (wal_append.c). `records` may
+ * be modified during the call, but is restored. *done must start at 0, and counts the bytes that
+ * are durable.
+ *
+ * After -ENOSPC, the next call must pass the same records and *done. Any other error is final, and
+ * all later saves fail. */
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
-/* Gives up the segment that is being prepared, and its room on the disk. */
+/* Deletes the spare segment file, to free its disk space. */
 void wal_drop_spare(struct wal *w);
-/* Takes in the records of a frame: the index, the hard state, the epoch. -EBADMSG when they make no sense. */
+/* Applies the records of a frame to the log's in-memory index, hard state and boot epoch. Returns
+ * -EBADMSG if a record is malformed or an entry leaves a gap. */
 int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct span payload);
 void wal_push_segment(struct wal *w, const struct wal_segment *s);
-/* Begins the first or next segment, with room for a frame of `extent` bytes. */
+/* Starts a new segment that is large enough for a frame of `extent` bytes. */
 int wal_begin_segment(struct wal *w, uint64_t extent);
-/* Begins one that makes void what was before it: the next entry is index + 1, the term of `index` is `term`. */
+/* Starts a segment that resets the log. The next entry is index + 1, and entry `index` has the term
+ * `term`. */
 int wal_begin_anew(struct wal *w, uint64_t index, uint64_t term);
-/* True when it is time to prepare: sooner if there is nothing else to do. */
+/* Returns true if the next segment should be prepared now. An idle writer starts when the current
+ * segment is half full, and a busy writer at three quarters. */
 bool wal_prepare_due(const struct wal *w, bool idle);
 
-/* wal.c: removes the oldest segments, one after the other. */
+/* Removes the `count` oldest segments, starting with the oldest (wal.c). */
 int wal_drop_segments(struct wal *w, uint32_t count);
 
-/* wal_reset.c: the log in memory holds nothing, and the last entry before it is (index, term). */
+/* Empties the log in memory, so that it continues after the entry (index, term) (wal_reset.c). */
 void wal_enter_base(struct wal *w, uint64_t index, uint64_t term);
-/* Removes what lies before the segment that the log begins with. */
+/* Removes the obsolete segments that precede the most recent reset of the log. */
 int wal_drop_void(struct wal *w);
 
-/* wal_read.c */
+/* Closes the segment in the log's read cache, and frees the cache's memory (wal_read.c). */
 void wal_window_free(struct wal_window *v);
-/* A segment is about to be removed. */
+/* Drops a segment from the read cache. Call it before the segment file is removed. */
 void wal_window_forget(struct wal_window *v, uint32_t segment);
 
 #endif

@@ -1,4 +1,4 @@
-/* Reading entries back, from the page cache mostly: a window of the segment, and the frame in it that was checked last. */
+/* Reads entries back from the write-ahead log, through a small read cache (struct wal_window). */
 #include "raft/wal_log.h"
 
 #include "base/crc32c.h"
@@ -40,7 +40,8 @@ static int enter_segment(struct wal *w, const struct wal_segment *s)
 	return 0;
 }
 
-/* Makes the window hold [offset, offset + size), and what lies behind it up to `end` as far as there is room. */
+/* Loads the bytes [offset, offset + size) of the segment into the read cache. It reads ahead, but
+ * not past the offset `end`. */
 static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
 {
 	if (size > end - offset)
@@ -51,7 +52,7 @@ static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t 
 	if (want > end - offset)
 		want = end - offset;
 	v->size = 0;
-	/* A window that a huge frame has stretched shrinks again. */
+	/* Grow the read buffer if it is too small, or shrink it after a very large frame. */
 	if (want > v->capacity || v->capacity > 16 * WINDOW_BYTES) {
 		free(v->data);
 		v->capacity = want > WINDOW_BYTES ? want : WINDOW_BYTES;
@@ -67,7 +68,8 @@ static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t 
 	return 0;
 }
 
-/* Makes v->payload the payload of the frame at `block` of segment `s`, checked and unmasked. */
+/* Reads, verifies and unmasks the frame at `block` of segment `s`. The result is in
+ * w->window.payload. */
 static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block)
 {
 	struct wal_window *v = &w->window;

@@ -1,3 +1,4 @@
+/* Encodes and decodes the records in a frame's payload. wal.c describes the format. */
 #include "raft/wal_record.h"
 
 #include <string.h>

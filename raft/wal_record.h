@@ -1,5 +1,5 @@
-/* wal_record.h: what a frame of the log carries: hard states, entries and boot epochs, one after the other. Private to raft/wal*.c.
- * The table stands in wal.c. */
+/* wal_record.h: the records in a frame's payload, which are hard states, entries and boot epochs.
+ * This header is private to the write-ahead log. wal.c describes the format. */
 #ifndef TALLY_RAFT_WAL_RECORD_H
 #define TALLY_RAFT_WAL_RECORD_H
 
@@ -10,20 +10,23 @@ enum wal_record_kind { WAL_RECORD_HARD = 1, WAL_RECORD_ENTRY = 2, WAL_RECORD_EPO
 
 struct wal_record {
 	enum wal_record_kind kind;
-	uint32_t offset; /* of the record in the bytes that the reader was made over */
+	uint32_t offset; /* The byte offset of this record in the reader's input. */
 	struct raft_hard_state hard;
-	struct raft_entry entry; /* data is borrowed from those bytes */
+	/* The decoded log entry. Its data points into the reader's input. */
+	struct raft_entry entry;
 	uint64_t epoch;
 };
 
 void wal_record_hard(struct writer *w, const struct raft_hard_state *hard);
 void wal_record_entry(struct writer *w, const struct raft_entry *entry);
 void wal_record_epoch(struct writer *w, uint64_t epoch);
-/* A save: the hard state (or NULL) first, so that no entry is ever kept without the term that it came in. */
+/* Encodes a hard state, which may be NULL, and entries. The hard state comes first, so that an
+ * entry is never durable before the term in which it arrived. */
 void wal_record_save(struct writer *w, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
 
-/* False at the end, or when the bytes are malformed: reader_done tells which. */
+/* Decodes the next record. Returns false at the end of the input or for a malformed record.
+ * reader_done tells these two cases apart. */
 bool wal_record_next(struct reader *r, struct wal_record *out);
 
 #endif

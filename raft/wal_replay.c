@@ -1,4 +1,5 @@
-/* Opening: every segment is read once from start to end, and every frame checked against the chain. */
+/* Replays the write-ahead log at startup. It reads each segment once, and verifies each frame and
+ * the chain of CRCs. */
 #include "raft/wal_log.h"
 
 #include <errno.h>
@@ -9,13 +10,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Nothing is advised that could lose data: a member that started over under its name would have forgotten its votes and promises. */
+/* The advice in error messages about a corrupt log. It never suggests deleting the log, because the
+ * member would forget its votes and acknowledgements. */
 #define REMEDY                                                                                     \
 	"restore this disk's content; while a majority of the other members runs, nothing is lost"
 
-/* One segment in memory. */
+/* The content of one segment file, read into memory. */
 struct image {
-	char path[4400]; /* for the line of an error */
+	char path[4400]; /* The path of the segment file, for error messages. */
 	uint8_t *data;
 	uint64_t size;
 	bool last;
@@ -103,7 +105,8 @@ static int check_follows(const struct wal *w, const struct image *m, const struc
 	return 0;
 }
 
-/* The last segment's end: clean, or torn (then cut off durably), or damaged. */
+/* Checks the bytes after a segment's last valid frame. A torn frame in the last segment is
+ * overwritten with zeros and synced. Any other nonzero bytes are reported as corruption. */
 static int settle_tail(struct wal *w, const struct image *m, uint64_t offset, struct wal_why why)
 {
 	if (m->last && offset > WAL_HEAD_BYTES) {
@@ -168,8 +171,9 @@ static int replay_segment(struct wal *w, struct image *m, const struct wal_segme
 	rc = check_follows(w, m, &h, why);
 	if (rc != 0)
 		return rc;
-	/* A crash in the middle of a removal, which goes from the oldest segment on, leaves some that cannot be understood without those that are
-	 * gone. The one that is kept can, and so can all behind it: the log begins there. */
+	/* Segments are removed oldest first. A crash during a removal can leave segments that refer
+	 * to removed ones. The first segment that the removal meant to retain is self-contained, so
+	 * the log starts there. */
 	s.anew = h.anew || w->severed;
 	w->severed = false;
 	if (s.anew)
@@ -181,7 +185,7 @@ static int replay_segment(struct wal *w, struct image *m, const struct wal_segme
 	return scan_frames(w, m, why);
 }
 
-/* Reads the file into m->data, which grows as needed. */
+/* Opens a segment file and reads it into m->data, which grows as needed. */
 static int load(struct wal *w, struct image *m, const struct wal_segment *s, int *fd,
 		struct wal_why why)
 {
@@ -249,7 +253,8 @@ int wal_replay(struct wal *w, struct wal_why why)
 	return rc;
 }
 
-/* The last segment that was read is cut at the place it was read up to. Without a whole frame it goes, too. */
+/* Fills the last replayed segment with zeros after its last valid frame. A segment without a valid
+ * frame is removed. */
 static int cut_last(struct wal *w)
 {
 	const struct wal_segment *s = wal_current(w);

@@ -1,6 +1,8 @@
-/* Beginning anew: a snapshot has taken the place of the log. One segment says so in its head, and it exists once it has its name: a crash before
- * that leaves the old log, one after it the new one, whose opening removes what the crash left of the old. The chain of frames goes on, so
- * that a void segment is still known for what it is. */
+/* Resets the write-ahead log after a snapshot has replaced its entries.
+ *
+ * The reset creates a segment with a flag in its header, and takes effect when that file gets its
+ * final name. After a crash, wal_open removes any older segments that remain. The chain of CRCs
+ * continues across the reset, so those segments can still be verified. */
 #include "raft/wal_log.h"
 
 #include <errno.h>
@@ -21,7 +23,8 @@ int wal_drop_void(struct wal *w)
 	return wal_drop_segments(w, first);
 }
 
-/* A log does not begin in a term that the hard state has not seen. The save that brings the term comes behind it, and a crash may come first. */
+/* Raises the hard state to the snapshot's term. The save with that term follows the reset, and a
+ * crash between them must not leave the log ahead of the hard state. */
 static void see_term(struct wal *w, uint64_t term)
 {
 	if (w->hard.term < term)

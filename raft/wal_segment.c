@@ -1,3 +1,4 @@
+/* Wraps the system calls that create, list, read, write, sync and remove segment files. */
 #include "raft/wal_segment.h"
 
 #include "base/descriptors.h"
@@ -19,7 +20,7 @@
 #define NAME_LENGTH 29
 #define ZERO_BYTES (1u << 20)
 
-/* openat(2) that waits while there is no descriptor left: the disk has not failed. */
+/* Calls openat(2), and retries while descriptors are short, because that is not a disk failure. */
 static int open_patiently(int dir_fd, const char *name, int flags)
 {
 	unsigned waits = 0;
@@ -152,7 +153,8 @@ int wal_disk_open_temporary(struct wal_disk *d)
 	return open_patiently(d->dir_fd, TEMPORARY, O_RDWR | O_CREAT | O_TRUNC);
 }
 
-/* -ENOSPC means that nothing was written. After a sync that failed, what was written may be gone, whatever the reason. */
+/* Converts the errno of a failed sync. A full disk becomes -EIO, because a failed sync may have
+ * lost data, and callers treat -ENOSPC as harmless. */
 static int sync_error(void)
 {
 	return errno == ENOSPC || errno == EDQUOT ? -EIO : -errno;
@@ -213,7 +215,7 @@ int wal_file_read(int fd, uint64_t offset, void *out, size_t size)
 	return 0;
 }
 
-/* A write may be short: what is left of the pieces goes on from there. */
+/* Advances an iovec array by the `n` bytes that a short write has consumed. */
 static void skip_written(struct iovec **iov, int *count, size_t n)
 {
 	while (*count > 0 && n >= (*iov)->iov_len) {

@@ -1,5 +1,7 @@
-/* The thread that makes saves durable. Saves are encoded straight into the pending buffer; the thread swaps it for an empty one and writes
- * all of it as one frame, so the more saves wait for a sync, the fewer syncs they cost each. */
+/* The WAL writer thread, which makes saves durable with group commit.
+ *
+ * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
+ * and writes all its saves as one frame with one sync. */
 #include "base/clock.h"
 #include "base/thread.h"
 #include "raft/wal_log.h"
@@ -10,8 +12,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#define BUFFER_KEEP_BYTES (4u << 20) /* a buffer that a burst has stretched further is given back */
-#define FULL_PAUSE_NS 100000000      /* between two tries to save what the disk had no room for */
+/* A batch buffer that has grown beyond this size is freed after use. */
+#define BUFFER_KEEP_BYTES (4u << 20)
+/* The pause before a save is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
 
 struct fetch {
 	uint64_t to;
@@ -20,25 +24,28 @@ struct fetch {
 	size_t bytes_max;
 };
 
-/* What waits for the thread. */
+/* A batch of saves, with at most one log reset, that the writer thread writes together. */
 struct batch {
 	struct writer records;
 	uint64_t saves;
-	uint64_t ticket; /* of the last of them */
-	bool reset;      /* behind `reset_at` bytes of records the log begins anew */
+	uint64_t ticket; /* The id of the last save in the batch. */
+	/* True if the log must be reset after the first `reset_at` bytes of records. */
+	bool reset;
 	size_t reset_at;
 	uint64_t reset_index;
 	uint64_t reset_term;
-	size_t done;   /* bytes of records that are durable */
-	bool switched; /* events.resetting has succeeded */
+	size_t done; /* The number of bytes of the batch's records that are durable already. */
+	/* True once the callback events.resetting has succeeded for this batch. */
+	bool switched;
 };
 
 struct wal_writer {
-	struct wal *wal; /* the thread's own until it ends */
+	struct wal *wal; /* Only the writer thread uses the log while that thread runs. */
 	struct wal_writer_events events;
 	pthread_t thread;
 
-	pthread_mutex_t lock; /* guards the four that follow */
+	/* This mutex guards `pending`, the fetch queue, `trim_below` and `stop`. */
+	pthread_mutex_t lock;
 	pthread_cond_t work;
 	struct batch pending;
 	struct fetch fetches[RAFT_MEMBERS_MAX];
@@ -46,9 +53,11 @@ struct wal_writer {
 	uint64_t trim_below;
 	bool stop;
 
-	struct batch
-		taken; /* the thread's own, like what follows; with saves in it: the disk has no room for them */
-	int64_t retry_ns; /* when to try again then */
+	/* The batch that is being written. It still has saves between attempts if the disk is full.
+	 * Only the writer thread uses the fields from here to `failed`. */
+	struct batch taken;
+	/* The monotonic time at which a batch is retried after the disk was full. */
+	int64_t retry_ns;
 	struct raft_entry *entries;
 	uint32_t entries_count;
 	struct writer entries_data;
@@ -94,7 +103,7 @@ static int begin_anew(struct wal_writer *t, struct batch *b)
 	return rc;
 }
 
-/* -ENOSPC: the next call goes on from there. */
+/* Writes a batch to the log. After -ENOSPC, the next call resumes where this call stopped. */
 static int append_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = t->failed ? -EIO : 0;
@@ -132,12 +141,13 @@ static void store_batch(struct wal_writer *t)
 		fail_once(t, rc);
 	}
 	clear_batch(b);
-	/* Under steady load the thread is never idle: the next segment must get ready all the same. */
+	/* Prepare the next segment here too, because under steady load the thread is never idle. */
 	if (wal_prepare_due(t->wal, false))
 		wal_prepare(t->wal);
 }
 
-/* Its data is copied one after the other; the pointer is set once that memory has stopped moving. */
+/* Copies one entry into the result of a fetch. The caller sets the data pointers afterwards,
+ * because the buffer may still move as it grows. */
 static int collect(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
@@ -169,16 +179,18 @@ static void trim(struct wal_writer *t, uint64_t below)
 	if (rc != 0)
 		fail_once(t, rc);
 	publish_figures(t);
-	t->retry_ns = 0; /* there may be room now */
+	/* The trim may have freed disk space, so retry a blocked batch at once. */
+	t->retry_ns = 0;
 }
 
-/* With the lock held. */
+/* Returns true if saves should be written now. The caller holds the writer's mutex. */
 static bool has_saves(const struct wal_writer *t)
 {
 	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;
 }
 
-/* With the lock held: until something comes in, or it is time to try again. */
+/* Sleeps until a request arrives or a blocked batch is due for a retry. The caller holds the
+ * writer's mutex. */
 static void wait_for_news(struct wal_writer *t)
 {
 	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
@@ -189,7 +201,8 @@ static void wait_for_news(struct wal_writer *t)
 		pthread_cond_wait(&t->work, &t->lock);
 }
 
-/* With the lock held: waits until there is work; false when there will be none any more. */
+/* Waits for a save, fetch or trim, and prepares the next segment meanwhile. Returns false when the
+ * thread should exit. The caller holds the writer's mutex. */
 static bool wait_for_work(struct wal_writer *t)
 {
 	while (!has_saves(t) && t->fetches_count == 0 && t->trim_below == 0) {
@@ -207,7 +220,8 @@ static bool wait_for_work(struct wal_writer *t)
 	return true;
 }
 
-/* With the lock held, which is let go while the work is done: saves first, then one fetch or trim. */
+/* Does one job: a batch of saves if there is one, or else a fetch, or else a trim. The caller holds
+ * the writer's mutex, which is released during the I/O. */
 static void work_once(struct wal_writer *t)
 {
 	if (has_saves(t)) {

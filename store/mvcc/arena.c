@@ -1,3 +1,4 @@
+/* Implements the arena allocator on anonymous memory mappings. */
 #include "store/mvcc/arena.h"
 
 #include <stdint.h>
@@ -12,7 +13,8 @@ struct arena_chunk {
 
 #define ARENA_CHUNK_BYTES ((1u << 20) - sizeof(struct arena_chunk))
 
-/* Mapped rather than malloc'ed, so that what is freed goes back to the system at once, and what was never filled costs nothing. */
+/* Allocates a chunk with mmap(2) rather than malloc(3). So freed memory returns to the system at
+ * once, and untouched pages cost nothing. */
 static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 {
 	struct arena_chunk *c = mmap(NULL, sizeof *c + size, PROT_READ | PROT_WRITE,
@@ -24,7 +26,8 @@ static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 	return c;
 }
 
-/* A piece too large to share a chunk gets its own, kept behind the newest so that the newest goes on being filled. */
+/* Gives a large allocation a chunk of its own. That chunk goes second in the list, so that small
+ * allocations continue in the first. */
 static void *alloc_alone(struct arena *a, size_t size)
 {
 	struct arena_chunk *c = chunk_new(a, size);

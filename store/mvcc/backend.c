@@ -1,3 +1,4 @@
+/* Encodes LMDB keys, maps LMDB's error codes, and manages the pool of read transactions. */
 #include "store/mvcc/backend.h"
 
 #include <endian.h>

@@ -1,3 +1,4 @@
+/* Commits a write buffer to LMDB in one transaction. */
 #include "base/crc32c.h"
 #include "store/mvcc/backend.h"
 
@@ -7,7 +8,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* With less than this the disk counts as full: a transaction can need so much. */
+/* The disk counts as full below this much free space, because one transaction can need that
+ * much. */
 #define FULL_BYTES (UINT64_C(64) << 20)
 
 static int put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
@@ -32,7 +34,8 @@ int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_s
 	return 0;
 }
 
-/* Revisions only grow, so each record goes to the end: that is quick, and leaves the pages full. */
+/* Writes the buffered records. Revisions only increase, so MDB_APPEND applies, which is fast and
+ * fills pages completely. */
 static int commit_records(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;
@@ -64,7 +67,8 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 	return rc;
 }
 
-/* Deletes the first block of the inode numbers from <= ino < end. MDB_NOTFOUND: there is none. */
+/* Deletes the first block of any inode number in [from, end). Returns MDB_NOTFOUND if there is
+ * none. */
 static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
 {
 	uint8_t key[BLOCK_KEY_BYTES];
@@ -167,7 +171,8 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 	return rc;
 }
 
-/* LMDB calls a write that a full disk has cut short an I/O error. */
+/* Returns true if an LMDB error means that the disk is full. LMDB reports a short write on a full
+ * disk as EIO. */
 static bool lacks_room(struct backend *b, int rc)
 {
 	struct statvfs st;
@@ -176,8 +181,9 @@ static bool lacks_room(struct backend *b, int rc)
 	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
 }
 
-/* A transaction that could not be written has changed nothing, and can be made again. But if a sync has failed, what LMDB wrote before may be gone from the
- * page cache and the disk alike. Linux tells each descriptor of that once, so this one has yet to hear of what LMDB has heard. */
+/* A commit whose writes failed has changed nothing, and can be retried. But after a failed sync,
+ * earlier writes may be lost from both the page cache and the disk. Linux reports such a loss once
+ * to each descriptor, so an fsync on b->fd tells the two cases apart. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 {
 	if (rc) {

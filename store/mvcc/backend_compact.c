@@ -1,3 +1,4 @@
+/* Deletes compacted records and blocks from LMDB, and counts the pages in use. */
 #include "store/mvcc/backend.h"
 
 #include <string.h>
@@ -37,7 +38,8 @@ int backend_remove(struct backend *b, const struct removal *what)
 	return backend_write_end(b, txn, remove_all(b, txn, what));
 }
 
-/* LMDB keeps its free pages in a database of its own, number 0: lists of page numbers, each with its length in front (as mdb_stat -f reads it). */
+/* Counts LMDB's free pages, as mdb_stat -f does. LMDB's database 0 holds lists of free page
+ * numbers, and each list starts with its length. */
 static int count_free(MDB_txn *txn, uint64_t *out)
 {
 	MDB_cursor *cursor;
@@ -64,7 +66,8 @@ int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged)
 	int error = backend_begin(b, &txn);
 	if (error)
 		return error;
-	/* Before the lists: what is freed meanwhile is then counted as used. */
+	/* Read the file size before the free lists, so that pages freed in between count as
+	 * used. */
 	uint64_t bytes = backend_file_bytes(b);
 	int rc = count_free(txn, &free_pages);
 	if (rc == 0)

@@ -1,4 +1,4 @@
-/* Filling a new store from a snapshot, in write transactions of its own. */
+/* Provides the write transactions that fill a new LMDB store from a snapshot. */
 #include "store/mvcc/backend.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* Tests, renames and removes the directory that holds LMDB's files. */
 #include "store/mvcc/backend_folder.h"
 
 #include "base/durable.h"

@@ -1,3 +1,4 @@
+/* Opens and validates the LMDB file, or creates it atomically. */
 #include "store/mvcc/backend.h"
 #include "store/mvcc/backend_folder.h"
 
@@ -12,9 +13,11 @@
 
 #define MAP_BYTES_DEFAULT ((uint64_t)1 << 40)
 #define MAP_BYTES_MIN ((uint64_t)1 << 28)
-/* LMDB may leave the last few pages unwritten when nothing is in them; a file shorter than that was cut off. */
+/* LMDB may leave a few unused pages at the end of its file unwritten. A file that lacks more pages
+ * than this was truncated. */
 #define PAGES_UNWRITTEN_MAX 256u
-#define LOCK_BYTES 65536 /* more than the readers' table has */
+/* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
+#define LOCK_BYTES 65536
 
 struct opening {
 	const struct backend_config *config;
@@ -46,7 +49,8 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	return rc;
 }
 
-/* Address space may be scarce (ulimit -v, sanitizers): then a smaller map has to do. */
+/* Opens the LMDB environment. If address space is short, as under ulimit -v or a sanitizer, it
+ * halves the map size and retries. */
 static int env_open(struct backend *b, const struct opening *o)
 {
 	uint64_t map_bytes = o->config->map_bytes ? o->config->map_bytes : MAP_BYTES_DEFAULT;
@@ -71,7 +75,8 @@ static int env_open(struct backend *b, const struct opening *o)
 	return 0;
 }
 
-/* Touching the map beyond the end of the file would kill the process. */
+/* Rejects a truncated LMDB file, because an access to the map beyond the file's end would raise
+ * SIGBUS. */
 static int check_length(struct backend *b, const struct opening *o)
 {
 	struct stat st;
@@ -105,7 +110,8 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
-	/* Made while its node waited to be told its cluster, or after it had lost its data: used by none so far. */
+	/* A store that has applied no entry takes the configured cluster id. It may have been
+	 * created before the node learned its cluster. */
 	if (out->applied == 0)
 		out->cluster_id = o->config->cluster_id;
 	if (out->cluster_id != o->config->cluster_id) {
@@ -118,7 +124,7 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 	return 0;
 }
 
-/* Opens the databases. With `create` they are made. */
+/* Opens the four LMDB databases. `create` is MDB_CREATE or 0. */
 static int open_databases(struct backend *b, MDB_txn *txn, unsigned create)
 {
 	int rc = mdb_dbi_open(txn, "metas", create, &b->metas);
@@ -131,7 +137,8 @@ static int open_databases(struct backend *b, MDB_txn *txn, unsigned create)
 	return rc;
 }
 
-/* Looks at what is there in a read transaction, so that a refused file stays as it is. -ENOENT: nothing is there. */
+/* Validates an existing store in a read transaction, so that a refused file stays unmodified.
+ * Returns -ENOENT if the LMDB file is empty. */
 static int open_existing(struct backend *b, const struct opening *o, struct state *out)
 {
 	MDB_txn *txn;
@@ -158,7 +165,7 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 			       "parts of it are missing; restore this disk's content; while a "
 			       "majority of the other members runs, nothing "
 			       "is lost");
-	/* Committing, not aborting, keeps the handles of the databases. */
+	/* LMDB retains the database handles only if the transaction is committed. */
 	if (error)
 		mdb_txn_abort(txn);
 	else
@@ -198,20 +205,22 @@ static int make_folder(const struct opening *o)
 	return error;
 }
 
-/* LMDB maps its table of readers from a file with holes. To write to one on a full disk would kill the process. */
+/* Preallocates lock.mdb. LMDB maps this sparse file, and a write to a hole on a full disk would
+ * raise SIGBUS. */
 static int allocate_lock(const struct opening *o)
 {
 	char path[PATH_MAX];
 	snprintf(path, sizeof path, "%s/lock.mdb", o->config->dir);
 	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
-		return 0; /* LMDB will say why */
+		return 0; /* mdb_env_open will report the error. */
 	bool full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) && errno == ENOSPC;
 	close(fd);
 	return full ? refuse(o, -ENOSPC, strerror(ENOSPC)) : 0;
 }
 
-/* The folder and the environment in it, whatever that holds. */
+/* Creates the directory if needed, and opens the LMDB environment without looking at its
+ * databases. */
 static int begin_opening(struct backend *b, struct opening *o)
 {
 	snprintf(o->file, sizeof o->file, "%s/data.mdb", o->config->dir);
@@ -249,7 +258,8 @@ int backend_open_filling(struct backend *b, const struct backend_config *config,
 	return rc ? refuse(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
 }
 
-/* A store that is not whole could not be told from a damaged one, so it is made aside, and gets its name when it is on the disk. */
+/* Creates a new store in a temporary directory, and renames the directory once the store is
+ * durable. Otherwise a half-created store would look like a corrupt one. */
 static int make_aside(const struct backend_config *config, const struct state *fresh,
 		      const struct buffer *first, char *why, size_t why_size)
 {

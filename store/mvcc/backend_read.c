@@ -1,3 +1,4 @@
+/* Looks up and scans the entries in LMDB, and verifies their checksums. */
 #include "base/crc32c.h"
 #include "store/mvcc/backend.h"
 
@@ -14,7 +15,6 @@ static int find(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, str
 	return backend_errno(rc);
 }
 
-/* Takes the checksum off the end of a stored record. */
 int backend_check_record(struct span stored, struct span *out)
 {
 	uint32_t crc;
@@ -37,7 +37,8 @@ int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct 
 	return error ? error : backend_check_record(stored, out);
 }
 
-/* The entry before the first one at a later revision. */
+/* Positions the cursor at the last entry whose key is at most (ino, block, main). The entry may
+ * belong to another block or file. */
 static int floor_block(MDB_cursor *cursor, const struct block_id *id, MDB_val *key, MDB_val *value)
 {
 	uint8_t after[BLOCK_KEY_BYTES];
@@ -93,7 +94,6 @@ int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *i
 	return 0;
 }
 
-/* Takes the checksum of key and value off the end of a stored value. */
 int backend_check_keyed(const void *key, size_t key_size, struct span stored, struct span *out)
 {
 	struct span bytes = {stored.data, stored.size - sizeof(uint32_t)};
@@ -131,7 +131,7 @@ int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *i
 	return find_checked(txn, b->stages, key, sizeof key, out);
 }
 
-/* The first entry behind `after`. */
+/* Positions the cursor at the first entry after the key `after`. */
 static int seek_behind(MDB_cursor *cursor, struct span after, MDB_val *k, MDB_val *v)
 {
 	if (after.size == 0)
@@ -166,7 +166,7 @@ static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after,
 	return rc == MDB_NOTFOUND ? 0 : backend_errno(rc);
 }
 
-/* Calls fn for all entries of a database in order. */
+/* Calls `fn` for all entries of an LMDB database, in key order. */
 static int each(MDB_txn *txn, MDB_dbi dbi, int (*fn)(void *ctx, struct span key, struct span value),
 		void *ctx)
 {
@@ -200,7 +200,7 @@ int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, u
 
 int backend_find_own(struct backend *b, MDB_txn *txn, const char *key, struct span *out)
 {
-	/* The state has a checksum of its own. */
+	/* The encoded state contains its own checksum, which state_decode verifies. */
 	if (strcmp(key, META_STATE) == 0)
 		return find(txn, b->metas, key, strlen(key), out);
 	return find_checked(txn, b->metas, key, strlen(key), out);
@@ -272,7 +272,8 @@ int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *
 	struct block_walk walk = {fn, ctx};
 	struct block_id id = *from;
 	uint8_t before[BLOCK_KEY_BYTES];
-	id.main -= id.main > 0; /* there is no revision 0 */
+	/* Start the scan after the previous revision. No block has revision 0. */
+	id.main -= id.main > 0;
 	backend_block_key(before, &id, from->main > 0 ? UINT32_MAX : 0);
 	return each_behind(txn, b->blocks, (struct span){before, sizeof before}, walk_block, &walk);
 }

@@ -1,4 +1,5 @@
-/* The content of files: in their record if they are small, else in blocks, each as of the last revision that changed it. */
+/* Stores and reads the content of files. A small file is stored in its record. A large file is
+ * stored in blocks, each under the revision that changed it. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -6,7 +7,7 @@
 #include <limits.h>
 #include <string.h>
 
-/* Blocks that are read under one lock and from one snapshot. */
+/* The number of blocks that one lock acquisition and one LMDB transaction read. */
 #define BATCH_BLOCKS 32u
 
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
@@ -16,10 +17,10 @@ void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span da
 	m->state.hash = hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data));
 }
 
-/* A part of the range that lies in one block. */
+/* The part of a read request that falls into one block. */
 struct piece {
 	uint32_t block;
-	size_t from; /* in the block */
+	size_t from; /* The offset of the requested bytes within the block. */
 	size_t size;
 	uint8_t *to;
 };
@@ -33,7 +34,7 @@ static struct piece piece_at(uint64_t offset, uint8_t *to, size_t size)
 	return p;
 }
 
-/* What a block does not have is zeros. */
+/* Copies the requested part of a block. Bytes beyond the block's stored content read as zeros. */
 static void piece_fill(const struct piece *p, struct span content)
 {
 	size_t there = content.size > p->from ? content.size - p->from : 0;
@@ -44,7 +45,8 @@ static void piece_fill(const struct piece *p, struct span content)
 	memset(p->to + there, 0, p->size - there);
 }
 
-/* Fills from the buffer what is there, and keeps the rest. Returns how many are left. */
+/* Reads the pieces whose blocks are in the write buffers. Moves the other pieces to the front of
+ * the array, and returns their number. */
 static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct piece *pieces,
 			    size_t count)
 {
@@ -77,7 +79,7 @@ static int fill_stored(struct backend *b, MDB_txn *txn, const struct record *r,
 	return 0;
 }
 
-/* Reads up to BATCH_BLOCKS blocks; returns the bytes read. */
+/* Reads up to BATCH_BLOCKS blocks of a file. Returns the byte count or a negative errno. */
 static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offset, uint8_t *to,
 			  size_t size)
 {

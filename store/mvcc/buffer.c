@@ -1,3 +1,4 @@
+/* Implements the write buffer as arrays in an arena, with hash tables for blocks and metadata. */
 #include "store/mvcc/buffer.h"
 
 #include "base/crc32c.h"
@@ -7,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* What an entry costs besides its bytes, roughly, so that many small ones count too. */
+/* The approximate memory overhead of a buffer entry. Counting it lets many small entries fill the
+ * buffer too. */
 #define ENTRY_COST 64u
 
 void buffer_free(struct buffer *b)
@@ -193,7 +195,7 @@ static void grow_metas(struct buffer *b)
 		chain_meta(b, i);
 }
 
-/* A value is often put with every command, so the newest takes the place of the last. */
+/* Many commands update the same metadata value, so a new value overwrites the buffered one. */
 void buffer_put_meta(struct buffer *b, struct span name, struct span value)
 {
 	struct buffer_meta *m = find_meta(b, name);

@@ -1,7 +1,8 @@
-/* buffer.h: what has been applied and is not in LMDB yet: one generation of it.
+/* buffer.h: a write buffer, which holds changes that are applied but not yet committed to LMDB.
  *
- * The writer fills one generation while the backend thread commits the one before, which does not change any more. Entries never move.
- * Memory that runs out ends the process. */
+ * The store has two buffers. The apply thread fills one, while the backend thread commits the
+ * other, which no longer changes. The bytes of records, blocks and chunks never move. The process
+ * aborts if memory runs out. */
 #ifndef TALLY_STORE_MVCC_BUFFER_H
 #define TALLY_STORE_MVCC_BUFFER_H
 
@@ -10,11 +11,11 @@
 
 struct buffer_record {
 	struct rev rev;
-	uint32_t crc;      /* CRC32C of the bytes, once the command has ended */
-	struct span bytes; /* encoded */
+	uint32_t crc;      /* The CRC32C of the encoded record. mvcc_end sets it. */
+	struct span bytes; /* The record in the encoding of record.c. */
 };
 
-/* Block `block` of file `ino` as of revision `main`. */
+/* Identifies one version of a file block by inode number, revision and block number. */
 struct block_id {
 	uint64_t ino;
 	uint64_t main;
@@ -23,71 +24,86 @@ struct block_id {
 
 struct buffer_block {
 	struct block_id id;
-	uint32_t next; /* in its chain, plus 1 */
+	/* The array index of the next block in the hash chain, plus 1. 0 ends the chain. */
+	uint32_t next;
 	uint32_t crc;
 	struct span data;
 };
 
 struct buffer_meta {
 	struct span name;
-	struct span value; /* empty: deleted */
-	size_t capacity;   /* of the value's memory */
-	uint32_t next;     /* in its chain, plus 1 */
+	/* The metadata value. An empty value means that the name was deleted. */
+	struct span value;
+	size_t capacity; /* The number of bytes allocated for the value. */
+	/* The array index of the next value in the hash chain, plus 1. 0 ends the chain. */
+	uint32_t next;
 };
 
-/* A chunk that was staged; or, with `drop`, that all chunks below `chunk` were dropped. */
+/* One chunk of a staged write. If `drop` is set, the entry instead deletes all chunks of that write
+ * below the number `chunk`. */
 struct buffer_stage {
 	struct stage_id id;
 	uint32_t chunk;
 	bool drop;
-	bool dead; /* put and dropped in this generation: never written */
+	/* True if the chunk was dropped while still in this buffer, so it is never written to
+	 * LMDB. */
+	bool dead;
 	struct span data;
 };
 
-/* A zeroed buffer is empty and ready. */
+/* A zeroed buffer is empty and ready for use. */
 struct buffer {
 	struct arena memory;
 	size_t bytes;
-	uint64_t cost; /* what its records and blocks will take in LMDB (cost.h) */
+	/* The space that the buffered records and blocks will take in LMDB (cost.h). */
+	uint64_t cost;
 	uint64_t commands;
-	struct buffer_record *records; /* in order of revision */
+	struct buffer_record *records; /* The buffered records, in order of revision. */
 	size_t records_count;
 	size_t records_capacity;
-	struct buffer_block *blocks; /* in order of revision */
+	struct buffer_block *blocks; /* The buffered file blocks, in order of revision. */
 	uint32_t blocks_count;
 	uint32_t blocks_capacity;
-	uint32_t *heads; /* of the chains by hash of (ino, block): the newest, plus 1 */
+	/* The hash table of the blocks, keyed by (ino, block). A bucket holds the array index of
+	 * its newest block, plus 1. */
+	uint32_t *heads;
 	uint32_t heads_count;
 	struct buffer_meta *metas;
 	size_t metas_count;
 	size_t metas_capacity;
-	uint32_t *meta_heads; /* of the chains by hash of the name: the newest, plus 1 */
+	/* The hash table of the metadata values, keyed by name. A bucket holds the array index of
+	 * its newest value, plus 1. */
+	uint32_t *meta_heads;
 	uint32_t meta_heads_count;
-	struct buffer_stage *stages; /* in the order they happened */
+	/* The puts and drops of staged chunks, in the order in which they were applied. */
+	struct buffer_stage *stages;
 	size_t stages_count;
 	size_t stages_capacity;
-	struct writer
-		dropped; /* inode numbers whose blocks go, after those above are put: u64 from, u64 end */
+	/* Ranges of inode numbers whose blocks the commit deletes, after it has written the
+	 * buffered blocks. Each range is two u64 values, [from, end). */
+	struct writer dropped;
 };
 
 void buffer_free(struct buffer *b);
-/* Does it hold anything but the news that commands were applied? */
+/* Returns true if the buffer holds any change to data. A new applied index alone does not count. */
 bool buffer_has_changes(const struct buffer *b);
 
-/* Room for an encoded record at a revision later than all before. */
+/* Adds a record, and returns `size` bytes for the caller to encode it into. `rev` must be later
+ * than all buffered revisions. */
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size);
-/* False if it is not here. */
+/* Looks up the encoded record at a revision. Returns false if it is not in this buffer. */
 bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out);
 
-/* Blocks of one (ino, block) come in order of their revision. Returns the CRC32C of the data. */
+/* Adds a copy of a file block, and returns its CRC32C. The versions of each block must be added in
+ * order of revision. */
 uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data);
-/* The newest with a revision of at most id->main. */
+/* Looks up the newest buffered version of a file block whose revision is at most id->main. */
 bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct span *out);
-/* The revision of that. */
+/* Gets the revision of the block version that buffer_find_block would return. */
 bool buffer_find_block_main(const struct buffer *b, const struct block_id *id, uint64_t *out);
 
 void buffer_put_meta(struct buffer *b, struct span name, struct span value);
-/* An empty value says that it was deleted. */
+/* Looks up a buffered metadata value. An empty result means that the name was deleted. */
 bool buffer_find_meta(const struct buffer *b, struct span name, struct span *out);
 
 void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk,

@@ -1,21 +1,29 @@
-/* Manifest (little-endian; bytes: a u32 length, then so many bytes)
+/* Encodes and validates a snapshot stream, which consists of a manifest and chunks. Integers are
+ * little-endian. The type "bytes" is a u32 length followed by that many bytes.
  *
- *	u16    format     1
- *	bytes  state      as in state.c, with its checksum
- *	u64    entries    of records, blocks, metas, stages
- *	u64    bytes      about, of the stream
+ * The manifest:
  *
- * Chunk: entries, one after the other; over the whole stream they are in order of database and key, as LMDB has them, each once:
+ *   u16      format    1
+ *   bytes    state     as in state.c, with its checksum
+ *   u64 x 4  entries   the numbers of records, blocks, metas and stages
+ *   u64      bytes     the approximate size of the stream
  *
- *	u8     database   1 records, 2 blocks, 3 metas, 4 stages
- *	u16    bytes of key
- *	u32    bytes of value
- *	       key, value: as they are stored (backend.h), with their checksums. Of the metas only those of users ('u') are there.
+ * A chunk is a series of entries. Across the stream, entries are unique and sorted by database and
+ * key. Each entry has this format:
  *
- * Position: u8 database, u16 bytes of key, key; 0 and nothing for the start.
+ *   u8   database      1 records, 2 blocks, 3 metas, 4 stages
+ *   u16  size of the key
+ *   u32  size of the value
+ *        key, value    as stored in LMDB (backend.h), with their checksums
  *
- * Valid: order and lengths as said; keys of the right size; records and blocks that pass their checksums, no later than the manifest's revision;
- * records that decode, with a key that is a path and a number that was given out. */
+ * Of the `metas` database, the stream has only the keys with the prefix 'u'.
+ *
+ * A stream position is a u8 database, a u16 key size and the key. Both numbers are 0 at the start
+ * of the stream.
+ *
+ * In a valid stream, all keys have the right size and all checksums match. No record or block is
+ * newer than the manifest's revision. Each record decodes, and has a valid path and an allocated
+ * inode number. */
 #include "store/mvcc/chunk.h"
 
 #include "base/crc32c.h"
@@ -113,7 +121,7 @@ int chunk_each(struct span chunk,
 	return r.failed ? -EBADMSG : 0;
 }
 
-/* One chunk being checked. */
+/* The state of the validation of one snapshot chunk. */
 struct checking {
 	struct state state;
 	struct load_progress to;

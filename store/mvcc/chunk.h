@@ -1,4 +1,5 @@
-/* chunk.h: the entries of a chunk, for the files of this folder. The tables stand in chunk.c. */
+/* chunk.h: encodes and validates the chunks of a snapshot stream. This header is private to
+ * store/mvcc. chunk.c describes the format. */
 #ifndef TALLY_STORE_MVCC_CHUNK_H
 #define TALLY_STORE_MVCC_CHUNK_H
 
@@ -9,14 +10,16 @@
 #define CHUNK_VALUE_MAX (DUMP_CHUNK_BYTES_MAX - CHUNK_ENTRY_HEAD - DUMP_KEY_MAX)
 
 void chunk_add(struct writer *w, uint8_t database, struct span key, struct span value);
-/* Calls fn for each entry until it returns nonzero, which is given back; -EBADMSG if the chunk is malformed. */
+/* Calls `fn` for each entry of a snapshot chunk. Stops at the first nonzero result of `fn`, and
+ * returns that result. Returns -EBADMSG if the chunk is malformed. */
 int chunk_each(struct span chunk,
 	       int (*fn)(void *ctx, uint8_t database, struct span key, struct span value),
 	       void *ctx);
 
-/* Is the entry behind that position? */
+/* Returns true if the entry (database, key) sorts after the stream position `at`. */
 bool chunk_entry_follows(const struct dump_position *at, uint8_t database, struct span key);
-/* Is the entry what a store of this state may hold, whole and unharmed? */
+/* Returns true if a snapshot entry is well formed, passes its checksum, and is consistent with the
+ * store's state `s`. */
 bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span key,
 			  struct span value);
 

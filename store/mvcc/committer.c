@@ -1,5 +1,7 @@
-/* The backend thread: takes the active generation of the buffer, commits it, drops it; and in between does a step of compaction, if there is
- * anything to compact, and then lets twice as much time pass as the step took, so that others have the disk too. Else it sleeps. */
+/* The backend thread, which commits the write buffer to LMDB and runs compaction between commits.
+ *
+ * After each compaction step, the thread pauses compaction for twice the step's duration. This
+ * leaves disk bandwidth for other work. */
 #include "base/clock.h"
 #include "base/descriptors.h"
 #include "store/mvcc/inside.h"
@@ -7,9 +9,12 @@
 #include <errno.h>
 
 #define COMMIT_LAZY_MS 1000
-#define FULL_PAUSE_NS 100000000 /* between two tries while the disk has no room */
+/* The pause before an LMDB write is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
 #define USED_PAUSES 20
-/* A pass over a large store that has little to delete may wait until a share of what it goes over is worth it, or time has passed. */
+/* A compaction pass starts at once if the newly compacted revisions number at least 1/PASS_SHARE of
+ * the records that the last pass visited. Otherwise it waits for PASS_PAUSES times the duration of
+ * the last pass. */
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20
@@ -20,7 +25,7 @@ static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t unti
 	pthread_cond_timedwait(cond, lock, &ts);
 }
 
-/* Is there something to do now? With the mutex. */
+/* Returns true if a commit to LMDB is due now. The caller holds the backend thread's mutex. */
 static bool due(struct mvcc *m, int urgency)
 {
 	struct committer *c = &m->committer;
@@ -32,7 +37,8 @@ static bool due(struct mvcc *m, int urgency)
 	       clock_mono_ns() >= c->deadline_ns;
 }
 
-/* When compaction may go on; INT64_MAX: it has nothing to do. */
+/* Returns the time at which the next compaction step may run, or INT64_MAX if there is nothing to
+ * compact. */
 static int64_t compaction_ns(const struct mvcc *m)
 {
 	const struct committer *c = &m->committer;
@@ -49,7 +55,7 @@ static int64_t compaction_ns(const struct mvcc *m)
 
 enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT };
 
-/* Waits for work. */
+/* Sleeps until a commit or a compaction step is due, or until the thread must stop. */
 static enum work await(struct mvcc *m, uint64_t *flush)
 {
 	struct committer *c = &m->committer;
@@ -82,7 +88,8 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 	return work;
 }
 
-/* Makes the active generation the one to be committed, unless one is left that the disk had no room for. False: there is nothing to commit. */
+/* Swaps the write buffers, so that the active buffer can be committed. If a buffer is left over
+ * from a full disk, that buffer is retried instead. Returns false if there is nothing to commit. */
 static bool take(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
@@ -101,7 +108,7 @@ static void drop(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	struct buffer old = *m->committing;
-	/* This estimate stands until count_used has counted. */
+	/* Add the buffer's estimated size to used_bytes, until the LMDB pages are counted again. */
 	atomic_fetch_add(&m->used_bytes, old.cost);
 	*m->committing = (struct buffer){0};
 	m->committing = NULL;
@@ -109,7 +116,8 @@ static void drop(struct mvcc *m)
 	buffer_free(&old);
 }
 
-/* LMDB runs without syncing its meta page, so a power cut may undo the last commit, but not the one before it. */
+/* Commits one write buffer. LMDB does not sync its meta page, so a power cut may undo this commit.
+ * Only the previous commit becomes durable here. */
 static int commit(struct mvcc *m)
 {
 	if (!take(m))
@@ -118,7 +126,8 @@ static int commit(struct mvcc *m)
 	int64_t began_ns = clock_mono_ns();
 	unsigned waits = 0;
 	int error;
-	/* Without memory LMDB gives a transaction up before it writes. */
+	/* Retrying after ENOMEM is safe, because LMDB then aborts the transaction before it
+	 * writes. */
 	do
 		error = backend_commit(m->backend, m->committing, &state);
 	while (error && descriptors_wait(-error, &waits));
@@ -133,8 +142,8 @@ static int commit(struct mvcc *m)
 	return 0;
 }
 
-/* What is in use is counted after a commit, but not so often that it takes more than a small share of the time: the list of what is free may be
- * long. */
+/* Updates used_bytes from LMDB's list of free pages. That list may be long, so each count is
+ * followed by a pause of USED_PAUSES times its duration. */
 static int count_used(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
@@ -160,7 +169,8 @@ static int sync_all(struct mvcc *m)
 	return error;
 }
 
-/* With the mutex: the disk has no room, so the same is tried again soon. */
+/* Schedules a retry of the commit after the disk was full. The caller holds the backend thread's
+ * mutex. */
 static void try_again(struct committer *c)
 {
 	c->deadline_ns = clock_mono_ns() + FULL_PAUSE_NS;
@@ -168,7 +178,8 @@ static void try_again(struct committer *c)
 		atomic_store(&c->urgency, COMMIT_SOON);
 }
 
-/* Once the disk failed, nothing is tried again: what LMDB then holds on it is not known. */
+/* Commits, syncs if a flush was requested, and wakes the waiting threads. After a disk failure
+ * nothing is retried, because the content of the LMDB file is then unknown. */
 static void cycle(struct mvcc *m, uint64_t flush)
 {
 	struct committer *c = &m->committer;
@@ -333,7 +344,7 @@ void mvcc_give_up(struct mvcc *m)
 {
 	atomic_store(&m->closing, true);
 	if (atomic_load(&m->full))
-		mvcc_flush(m); /* whoever waits for a commit looks again */
+		mvcc_flush(m); /* This flush wakes the threads that wait for a commit. */
 }
 
 int committer_start(struct mvcc *m)

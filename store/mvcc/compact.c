@@ -1,5 +1,11 @@
-/* The place where compaction stands, little-endian: u64 floor of the pass, u64 main and u32 sub of the record it goes on with (main UINT64_MAX: it
- * has ended), u32 count of files with blocks that were held, then for each: u64 ino, u64 bound. */
+/* Implements compaction, as described in compact.h. The progress is stored in LMDB in this
+ * little-endian format:
+ *
+ *   u64  the compact revision of the pass
+ *   u64  the main revision of the next record, or UINT64_MAX if the pass has finished
+ *   u32  the sub-revision of the next record
+ *   u32  the number of files whose obsolete blocks were pinned
+ *        for each such file: u64 ino, u64 bound (struct prune) */
 #include "store/mvcc/compact.h"
 
 #include "store/mvcc/inside.h"
@@ -10,14 +16,14 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define CHUNK 128u /* records judged under one lock */
+/* The number of records that compaction examines under one acquisition of the store's lock. */
+#define CHUNK 128u
 #define VISITS_MAX 4096u
-#define BLOCKS_MAX 512u /* deleted at once: 16 MiB */
+/* The most blocks that one transaction deletes, which is 16 MiB. */
+#define BLOCKS_MAX 512u
 #define BLOCK_VISITS_MAX 16384u
 #define FORGET_AT_ONCE 128u
 #define ENDED UINT64_MAX
-
-/* --- lists --- */
 
 static void prunes_add(struct prunes *p, struct prune item)
 {
@@ -44,7 +50,7 @@ void compaction_free(struct compaction *c)
 	free(c->moved);
 }
 
-/* --- the place --- */
+/* --- Storing and loading the compaction progress --- */
 
 static void place_encode(const struct compaction *c, struct writer *w)
 {
@@ -116,15 +122,17 @@ bool compaction_pending(const struct compaction *c)
 	return compaction_runs(c) || c->committed > c->done || atomic_load(&c->released);
 }
 
-/* --- judging records --- */
+/* --- Choosing the records to delete --- */
 
 struct judged {
 	struct rev rev;
 	struct record_outline outline;
 	struct index_node *node;
-	struct rev next; /* of the same key, at or below the floor; main 0: none */
+	/* The key's next revision, if that is at or below the compact revision. Otherwise next.main
+	 * is 0. */
+	struct rev next;
 	bool goes;
-	bool alive; /* its file lives now */
+	bool alive; /* True if the record's inode still exists at the current revision. */
 };
 
 struct chunk {
@@ -149,7 +157,7 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 	return ++k->count == CHUNK;
 }
 
-/* The place of a revision in a list of marks that has it. */
+/* Returns the position of the revision `main` in a key's revision list, which must contain it. */
 static size_t mark_place(const struct mark *marks, size_t count, uint64_t main)
 {
 	size_t low = 0, high = count;
@@ -164,7 +172,7 @@ static size_t mark_place(const struct mark *marks, size_t count, uint64_t main)
 	return low;
 }
 
-/* With the lock. */
+/* Decides from the index whether compaction deletes a record. The caller holds the store's lock. */
 static void judge(const struct mvcc *m, uint64_t floor, struct judged *j)
 {
 	struct mark one;
@@ -186,7 +194,7 @@ static bool has_blocks(const struct record_outline *r)
 	return (content || r->apart_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
 }
 
-/* --- files that end --- */
+/* --- Telling a deleted file from a renamed one --- */
 
 static int note_moved(void *ctx, struct rev rev, struct span bytes)
 {
@@ -213,7 +221,8 @@ static int by_number(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Did the command of revision `main` put a record of this file? All its records are there: those of later revisions go later. */
+/* Sets *out to true if the revision `main` stored a record of the inode, other than a tombstone.
+ * That revision is still complete, because compaction deletes in order of revision. */
 static int lives_on(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, bool *out)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -233,7 +242,7 @@ static int lives_on(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, b
 	return 0;
 }
 
-/* What goes with a record that had blocks. */
+/* Queues the deletion of the blocks that become obsolete when a record is deleted. */
 static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct judged *j)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -284,7 +293,8 @@ static int take_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 	return error;
 }
 
-/* Goes on until there is enough to do, or it has looked at many, or all. */
+/* Scans records for compaction until the list of records to delete is full, VISITS_MAX were
+ * examined, or the pass is complete. */
 static int scan(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -305,29 +315,34 @@ static int scan(struct mvcc *m)
 	return error;
 }
 
-/* --- blocks --- */
+/* --- Deleting obsolete blocks --- */
 
 struct pruning {
 	struct mvcc *m;
 	struct compaction *c;
 	struct prune task;
-	struct stored_block last; /* to be judged once the next is known; main 0: none */
+	/* The previous block of the scan, whose fate depends on the block after it. id.main is 0 if
+	 * there is none. */
+	struct stored_block last;
 	struct stored_block doomed[BLOCKS_MAX];
 	size_t doomed_count;
 	uint64_t visits;
 	bool full;
 };
 
-/* A block that was replaced at `end`, or is the newest of its number (`newest`). */
+/* Decides whether to delete the block version p->last. The revision `end` superseded that version,
+ * unless `newest` is true. */
 static void judge_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;
 	const struct stored_block *b = &p->last;
 	bool needed = b->id.main > p->task.bound ||
 		      (p->task.bound != ENDED && (newest || end > p->task.bound));
-	/* With nothing before it a hole says what no block at all says. */
+	/* A hole that hides no older version of the block is redundant, because a missing block
+	 * also reads as zeros. */
 	bool idle = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
-	/* A record that was read has a copy of its attributes, so a hold keeps only content. */
+	/* A pin protects only content blocks, because a reader already has a copy of the extended
+	 * attributes. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;
 	if (idle)
 		needed = false;
@@ -356,7 +371,8 @@ static int next_block(void *ctx, const struct stored_block *b)
 	return p->doomed_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX ? 2 : 0;
 }
 
-/* The file is done: what readers still hold is looked at again later. */
+/* Advances to the next file. If pins protected some blocks of this file, the file is revisited when
+ * a pin is released. */
 static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
 	if (c->to.spared) {
@@ -369,7 +385,8 @@ static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 	c->to.prune++;
 }
 
-/* Goes on with one file, to its end or until the transaction has enough. */
+/* Collects the obsolete blocks of one file, until the file ends or the transaction is large
+ * enough. */
 static int prune_file(struct pruning *p, MDB_txn *txn)
 {
 	struct compaction *c = p->c;
@@ -410,7 +427,7 @@ static int prune(struct mvcc *m)
 	return error;
 }
 
-/* --- records --- */
+/* --- Deleting records --- */
 
 static void forget(struct mvcc *m, const struct compaction *c)
 {
@@ -430,7 +447,8 @@ static void end_pass(struct mvcc *m, struct compaction *c)
 	atomic_store(&m->compacted, c->done);
 }
 
-/* The records whose blocks are gone go, and the place moves on. */
+/* Deletes the chosen records from LMDB and from the index, and stores the progress. Their obsolete
+ * blocks have been deleted already. */
 static int settle(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -466,7 +484,8 @@ static void begin_pass(struct compaction *c)
 	memset(c->pruned, 0, sizeof c->pruned);
 }
 
-/* Files whose readers have gone are looked at again; those that others still read come back. */
+/* Queues the files with pinned blocks again, after a pin was released. Files that are still pinned
+ * get deferred once more. */
 static void take_deferred(struct compaction *c)
 {
 	for (size_t i = 0; i < c->deferred.count; i++)

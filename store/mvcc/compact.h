@@ -1,16 +1,24 @@
-/* compact.h: deleting what no revision from the floor on shows. The backend thread alone.
+/* compact.h: deletes the data that no readable revision needs. Compaction runs on the backend
+ * thread.
  *
- * A pass goes over the records of LMDB in order of revision, up to the floor that is in LMDB. A record goes if its key has a later one at or below the
- * floor, or if it is a tombstone below it (one at the floor stays: the revision can be read, and what it shows has to have a cause). With it goes its
- * mark in the index, and with a key's last mark its node. Going in order has three merits: neighbours in LMDB go together, so few pages are
- * written; a node's marks go oldest first; and the records of a later revision are still there when an earlier one is judged.
+ * A pass scans the records in LMDB in order of revision, up to the committed compact revision. It
+ * deletes a record if its key has a newer record at or below the compact revision. It also deletes
+ * tombstones below the compact revision. A tombstone at exactly that revision stays, because the
+ * revision is still readable. The index entry of a deleted record is removed too.
  *
- * With a record of a large file go blocks. If its file lives on, of each block all but the newest at or below the floor; if its file came to an end,
- * all of them. A file ends where a key gets a tombstone, or the record of another file, and no record of the same command says that it lives on under
- * another key. Versions that are held (holds.h) keep their blocks; what was spared for them is looked at again when they are released.
+ * The order has three benefits. Neighbours in LMDB are deleted together, so few pages are written.
+ * Each key loses its oldest index entry first. Later records are still present when an earlier
+ * record is examined.
  *
- * A step does a bounded amount of work. Blocks go first, in transactions of their own; the records that they belong to go last, together with the
- * place where the pass stands. So whenever it ends, in a crash too, it goes on from the last such place, and finds again what there is to do. */
+ * Deleting a record of a large file also deletes blocks. If the file still exists, each block
+ * retains its newest version at or below the compact revision. If the file was deleted, all its
+ * blocks are deleted. A file counts as deleted if its key gets a tombstone or another inode, and
+ * the same command stores no other record of the file. Pinned versions (holds.h) retain their
+ * blocks, and are revisited when they are unpinned.
+ *
+ * Each step does a bounded amount of work. Blocks are deleted first, in separate transactions.
+ * Their records are deleted last, in the transaction that stores the progress. So after a crash,
+ * the pass resumes from the stored progress and finds the remaining work again. */
 #ifndef TALLY_STORE_MVCC_COMPACT_H
 #define TALLY_STORE_MVCC_COMPACT_H
 
@@ -20,11 +28,12 @@
 
 struct index_node;
 
-/* Blocks of one file to be deleted. */
+/* A pending task to delete the obsolete blocks of one file. */
 struct prune {
 	uint64_t ino;
-	uint64_t
-		bound; /* of each block the newest one up to here stays; UINT64_MAX: the file has ended, nothing stays */
+	/* Each block retains its newest version at or below this revision. UINT64_MAX means that
+	 * the file was deleted, and no block is retained. */
+	uint64_t bound;
 };
 
 struct prunes {
@@ -33,7 +42,7 @@ struct prunes {
 	size_t capacity;
 };
 
-/* A record to be deleted. */
+/* A record that compaction will delete, and the index node of its key. */
 struct victim {
 	struct rev rev;
 	struct index_node *node;
@@ -42,31 +51,45 @@ struct victim {
 #define COMPACT_VICTIMS_MAX 1024u
 #define COMPACT_PRUNED 256u
 
-/* How far the files to be pruned are done. */
+/* The progress through the list of files whose obsolete blocks are being deleted. */
 struct pruned_to {
-	size_t prune; /* the one under way, and where in its file */
+	/* The position of the current file in the list. `block` is the next block to examine in
+	 * that file. */
+	size_t prune;
 	struct block_id block;
-	bool older_kept; /* of the block that comes next, for a reader */
-	bool spared;     /* a block of this file, for a reader */
+	bool older_kept; /* True if an older version of the next block was retained. */
+	/* True if a block of the current file was retained only because a reader pins it. */
+	bool spared;
 };
 
 struct compaction {
-	uint64_t committed; /* the floor in the last commit */
-	uint64_t done;      /* the floor of the last pass that ended */
-	uint64_t floor;     /* of the pass under way; 0: none is */
-	struct rev at;      /* where it goes on */
-	bool over;          /* it has seen all there is */
-	bool changed;       /* something was deleted since its place was stored */
-	uint64_t visited;   /* records that it looked at */
+	uint64_t committed; /* The compact revision in the last LMDB commit. */
+	uint64_t done;      /* The compact revision of the last finished pass. */
+	/* The compact revision of the running pass, or 0 if no pass is running. */
+	uint64_t floor;
+	struct rev at; /* The revision at which the running pass continues its scan. */
+	/* True once the running pass has scanned all records up to its compact revision. */
+	bool over;
+	/* True if the running pass has deleted anything, so that its end must be stored too. */
+	bool changed;
+	uint64_t visited; /* The number of records that the running pass has examined. */
 	uint64_t visited_last;
 	struct victim victims[COMPACT_VICTIMS_MAX];
 	size_t victims_count;
-	struct prunes prunes; /* to be done before the victims go */
+	/* The files whose obsolete blocks must be deleted before the records in `victims`. */
+	struct prunes prunes;
 	struct pruned_to to;
-	struct prunes deferred;          /* files with blocks that are held */
-	atomic_bool released;            /* ... and some are no more */
-	uint64_t pruned[COMPACT_PRUNED]; /* files pruned up to the floor in this pass */
-	uint64_t moved_main;             /* files that have a record in this revision: */
+	/* The files with obsolete blocks that were retained because readers pin them. */
+	struct prunes deferred;
+	/* True if a pin on a deferred file was released, so that the deferred files need another
+	 * look. */
+	atomic_bool released;
+	/* A direct-mapped cache of the inode numbers whose blocks this pass has already queued for
+	 * deletion. */
+	uint64_t pruned[COMPACT_PRUNED];
+	/* `moved` caches the sorted inode numbers that have a record, other than a tombstone, at
+	 * this revision. */
+	uint64_t moved_main;
 	uint64_t *moved;
 	size_t moved_count;
 	size_t moved_capacity;
@@ -74,16 +97,17 @@ struct compaction {
 
 struct mvcc;
 
-/* Where the last run stood. For opening, once the index is there. */
+/* Loads the stored compaction progress from LMDB. mvcc_open calls it after rebuilding the index. */
 int compaction_load(struct mvcc *m);
 void compaction_free(struct compaction *c);
-/* A commit has put this floor into LMDB. */
+/* Tells compaction that this compact revision has been committed to LMDB. */
 void compaction_raise(struct compaction *c, uint64_t floor);
-/* Is there anything to do? */
+/* Returns true if compaction has any work to do. */
 bool compaction_pending(const struct compaction *c);
-/* Is a pass under way? */
+/* Returns true if a compaction pass or a deletion of blocks is in progress. */
 bool compaction_runs(const struct compaction *c);
-/* Does one step. */
+/* Does a bounded amount of compaction. Returns 0, -EAGAIN if the disk is full, or another negative
+ * errno. */
 int compaction_step(struct mvcc *m);
 
 #endif

@@ -1,3 +1,4 @@
+/* Computes the space that records and blocks take in LMDB, from a fixed model of its pages. */
 #include "store/mvcc/cost.h"
 
 #include "store/mvcc/inside.h"
@@ -8,11 +9,12 @@
 
 #define PAGE_BYTES 4096u
 #define PAGE_HEADER_BYTES 16u
-/* A larger entry gets whole pages for its value. */
+/* LMDB moves the value of an entry above this size to overflow pages. */
 #define LEAF_ENTRY_MAX 2038u
-/* An entry's header, its place in the page's table, and its key with the checksum. */
+/* The overhead of an LMDB entry: its node header, its slot in the page, its key and the
+ * checksum. */
 #define ENTRY_BYTES 40u
-/* The fixed fields of a record, and an author of the usual length. */
+/* The size of a record's fixed fields, plus an author of typical length. */
 #define RECORD_BYTES 128u
 
 uint64_t cost_of_entry(uint64_t value_bytes)
@@ -51,7 +53,8 @@ uint64_t cost_of_content(const struct record *r)
 	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? cost_of_blocks(r->size) : 0;
 }
 
-/* The caller holds the lock. */
+/* Returns the quota usage of an index node, which may be NULL. The caller holds the store's
+ * lock. */
 static struct cost_live cost_at_node(const struct mvcc *m, const struct index_node *n)
 {
 	size_t names;

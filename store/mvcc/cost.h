@@ -1,42 +1,51 @@
-/* cost.h: how many bytes of LMDB's file a record or a block takes.
+/* cost.h: estimates how many bytes a record or block takes in the LMDB file. This is its "cost",
+ * which quotas count.
  *
- * The figures follow LMDB's layout with pages of 4 KiB, but are constants. Apply decides by them,
- * so they must be the same on all nodes, and can change only with the format. */
+ * The estimates follow LMDB's layout with pages of 4 KiB, whatever the real page size is. Apply
+ * depends on them, so they must be equal on all nodes, and can change only with the format
+ * version. */
 #ifndef TALLY_STORE_MVCC_COST_H
 #define TALLY_STORE_MVCC_COST_H
 
 #include "store/mvcc/mvcc.h"
 
-/* Each cost is a multiple of this. */
+/* Every size that this header's functions return is a multiple of this many bytes. */
 #define COST_UNIT 8u
 
-/* A record with so many bytes of key, extended attributes and data in it. */
+/* Returns the LMDB space for a record whose key, extended attributes and inline data total
+ * `bytes`. */
 uint64_t cost_of_record(uint64_t bytes);
-/* One value of LMDB: an encoded record, or a block. A hole has 0 bytes. */
+/* Returns the LMDB space for one value, which is an encoded record or a block. Pass 0 for a
+ * hole. */
 uint64_t cost_of_entry(uint64_t value_bytes);
-/* All blocks that so many bytes fill. */
+/* Returns the LMDB space for all blocks that `bytes` of data need. */
 uint64_t cost_of_blocks(uint64_t bytes);
 
-/* What format 4 stores for `r` under a key of this size, without blocks. */
+/* Returns the LMDB space for the record `r` in format 4, under a key of `key_size` bytes. Blocks
+ * are not included. */
 uint64_t cost_of_name(const struct record *r, size_t key_size);
-/* The blocks of its extended attributes in format 4, and those of its content. Holes count. */
+/* These functions return the LMDB space for the blocks of a record's extended attributes (in format
+ * 4) and of its content. Holes count like data. */
 uint64_t cost_of_xattrs(const struct record *r);
 uint64_t cost_of_content(const struct record *r);
 
-/* What a live key or file counts towards the quota. All fields are 0 if there is none. */
+/* The bytes that a live key and its file count towards the quota. All fields are 0 if the key does
+ * not exist. */
 struct cost_live {
 	uint64_t ino;
-	uint32_t names; /* of the file */
+	uint32_t names; /* The number of hard links to the file. */
 	bool directory;
-	uint64_t name;    /* the record under this key: at least MVCC_KEY_COST */
-	uint64_t xattrs;  /* the blocks of the extended attributes, which all names share */
-	uint64_t content; /* the blocks of the content, which all names share */
+	uint64_t name; /* The space for this key's record, which is at least MVCC_KEY_COST. */
+	/* The space for the blocks of the extended attributes, which all hard links share. */
+	uint64_t xattrs;
+	/* The space for the blocks of the content, which all hard links share. */
+	uint64_t content;
 };
-/* Any thread. */
+/* These functions return the quota usage of a live key or inode. Any thread may call them. */
 struct cost_live cost_at_key(struct mvcc *m, struct span key);
 struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino);
-/* The sum of `name` over the live keys below a directory. The count stops once it exceeds
- * `most`. */
+/* Returns the space for the records of all live keys below a directory, without their blocks.
+ * Counting stops once the sum exceeds `most`. */
 uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most);
 
 #endif

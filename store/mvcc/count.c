@@ -1,4 +1,4 @@
-/* How many keys live in a stream, without making a store of it. */
+/* Counts the live keys in a snapshot stream, without loading the stream into a store. */
 #include "store/mvcc/chunk.h"
 #include "store/mvcc/backend.h"
 #include "store/mvcc/index.h"

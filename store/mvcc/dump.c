@@ -1,4 +1,4 @@
-/* The sending side of a snapshot: a read transaction, walked chunk by chunk. */
+/* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. */
 #include "store/mvcc/chunk.h"
 #include "store/mvcc/inside.h"
 
@@ -91,7 +91,7 @@ struct filling {
 	size_t begin;
 };
 
-/* Would it be taken where it is sent to? */
+/* Returns true if the receiver of the snapshot would accept this entry. */
 static bool is_sound(const struct filling *f, struct span key, struct span value)
 {
 	uint8_t database = (uint8_t)f->which;
@@ -121,7 +121,7 @@ int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer 
 	struct filling f = {.state = &d->state, .at = at, .out = out, .begin = out->size};
 	unsigned from = at->database ? at->database : BACKEND_RECORDS;
 	for (unsigned which = from; which <= DUMP_DATABASES; which++) {
-		/* A copy, as the position moves while the walk looks at it. */
+		/* Copy the start position, because the walk's callback updates *at. */
 		struct dump_position behind = *at;
 		f.which = which;
 		struct span after = {behind.key, behind.database == which ? behind.key_size : 0};

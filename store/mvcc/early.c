@@ -1,10 +1,12 @@
-/* Blocks of files that have no record yet. Compaction finds blocks through records, so it never sees these. */
+/* Stores orphan blocks, which belong to files that have no record yet. Compaction finds blocks only
+ * through records, so it never deletes orphan blocks. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
 #include <errno.h>
 
-/* They are stored under the last revision, since a snapshot may hold no later one. */
+/* An orphan block is stored under the current revision, not the next one. A snapshot must not
+ * contain a block that is newer than its revision. */
 void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);

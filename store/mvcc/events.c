@@ -1,8 +1,9 @@
-/* The changes of revisions, in order: records are kept by revision, in LMDB and in the buffer, so this is a scan. What is in the buffer's two generations
- * is newer than all that is in LMDB.
+/* Turns stored records into watch events. Records are keyed by revision, so a scan of LMDB and then
+ * of the write buffers yields the changes in order.
  *
- * A rename puts the tombstone of the old key and the record of the new one, which has the same inode number, right after one another (apply_plan.c).
- * So does who deletes one of a file's names, for another one that is left; but that one was there before. */
+ * A rename stores the old key's tombstone directly before the new key's record, with the same inode
+ * number (apply_plan.c). Unlinking a hard link gives a similar pair, but there the second key is
+ * not newly created. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -14,11 +15,12 @@ struct item {
 	uint64_t ino;
 	uint32_t mode;
 	bool created;
-	size_t key; /* offset in the text */
+	size_t key; /* The offset of the record's key in the batch's `text` buffer. */
 	uint16_t key_size;
 };
 
-/* One record more than the batch may have tells whether its last revision is whole. */
+/* The records for one call of mvcc_events. One extra record is read, to learn whether the last
+ * revision in the batch is complete. */
 struct batch {
 	struct rev from;
 	struct item *items;
@@ -51,7 +53,8 @@ static bool rev_less(struct rev a, struct rev b)
 	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
 }
 
-/* Is everything from `from` on in this generation or a later one? */
+/* Returns true if the write buffer `g` starts at or before the revision `from`, so that LMDB need
+ * not be read. */
 static bool begins_before(const struct buffer *g, struct rev from)
 {
 	return g && g->records_count > 0 && !rev_less(from, g->records[0].rev);
@@ -73,7 +76,9 @@ static void add_buffered(struct batch *b, const struct buffer *g)
 			return;
 }
 
-/* With the lock, which it gives up. LMDB holds whole revisions, so if it has something, that is enough of a batch. */
+/* Fills the batch from either the write buffers or LMDB. LMDB holds only whole revisions, so a
+ * batch may end where LMDB ends. The caller holds the store's lock, and this function releases
+ * it. */
 static int gather_and_unlock(struct mvcc *m, struct batch *b)
 {
 	MDB_txn *txn = NULL;
@@ -86,7 +91,8 @@ static int gather_and_unlock(struct mvcc *m, struct batch *b)
 	} else {
 		error = backend_begin(backend, &txn);
 	}
-	/* What is in neither generation is in LMDB by now; a batch that LMDB has nothing for begins with the buffer. */
+	/* Scan LMDB. If it has no matching record, the caller retries from the first buffered
+	 * revision. */
 	if (!error && txn) {
 		const struct buffer *first = m->committing && m->committing->records_count > 0
 						     ? m->committing
@@ -125,7 +131,8 @@ static int gather(struct mvcc *m, struct batch *b)
 	return error;
 }
 
-/* How many of the records make whole revisions; all but the last one if they are of one and the same. */
+/* Returns how many records at the start of the batch form complete revisions. If one revision fills
+ * the whole batch, all records but the extra one count. */
 static size_t whole(const struct batch *b)
 {
 	size_t count = b->count;
@@ -158,7 +165,8 @@ static struct mvcc_event event_of(const struct batch *b, const struct item *at)
 	return e;
 }
 
-/* Tells items up to `count`, or one more if it belongs to the last. Returns how many. */
+/* Delivers the first `count` records as events, plus one more if it completes a rename. Returns the
+ * number of records consumed. */
 static size_t tell(const struct batch *b, size_t count,
 		   void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
@@ -196,7 +204,8 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 				? (struct rev){last.main, last.sub + 1}
 				: (struct rev){last.main + 1, 0};
 	}
-	/* A revision that ended with the last batch. */
+	/* The previous batch ended exactly at the end of a revision, so advance to the next
+	 * revision. */
 	if (!error && b.count == 0 && from->sub > 0)
 		*from = (struct rev){from->main + 1, 0};
 	free(b.items);

@@ -1,14 +1,16 @@
-/* Has a file only grown since a version of it? Its blocks tell, without being read: each is as of the last revision that changed it. */
+/* Checks whether a file was only appended to between two versions. It compares the revisions of the
+ * full blocks, and reads only the last, partial block. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* Blocks that are looked up under one lock and in one snapshot. */
+/* The number of blocks that one lock acquisition and one LMDB transaction look up. */
 #define BATCH_BLOCKS 64u
 
-/* Is one of the blocks at `blocks` newer than `older`? Those that are in the buffer are dealt with; the others are kept, and counted. */
+/* Returns true if the write buffers have a version of one of the blocks that is newer than `older`.
+ * Otherwise reduces `blocks` and *count to the blocks that are not buffered. */
 static bool changed_buffered(const struct mvcc *m, const struct record *older,
 			     struct block_id *blocks, size_t *count)
 {
@@ -25,7 +27,8 @@ static bool changed_buffered(const struct mvcc *m, const struct record *older,
 	return false;
 }
 
-/* 1: yes. A block that is not there never was: a hole. */
+/* Returns 1 if LMDB has a version of one of the blocks that is newer than `older`, 0 if not, or a
+ * negative errno. A missing block is an unchanged hole. */
 static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *older,
 			  const struct block_id *blocks, size_t count)
 {
@@ -40,7 +43,8 @@ static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *
 	return 0;
 }
 
-/* Was one of up to BATCH_BLOCKS blocks changed from `older` to `newer`? */
+/* Returns 1 if any of the `count` blocks from `first` on changed between the two file versions.
+ * `count` is at most BATCH_BLOCKS. */
 static int changed(struct mvcc *m, const struct record *older, const struct record *newer,
 		   uint32_t first, size_t count)
 {
@@ -65,7 +69,8 @@ static int changed(struct mvcc *m, const struct record *older, const struct reco
 	return found ? 1 : error;
 }
 
-/* Are the bytes the same from `offset` to the end of `older`, which is in the same block? */
+/* Returns 1 if both file versions have the same bytes from `offset` to the end of `older`. That
+ * range lies within one block. */
 static int same_bytes(struct mvcc *m, const struct record *older, const struct record *newer,
 		      uint64_t offset)
 {
@@ -86,7 +91,8 @@ int mvcc_extends(struct mvcc *m, const struct record *older, const struct record
 	if (newer->ino != older->ino || newer->size < older->size ||
 	    newer->stored.main < older->stored.main)
 		return 0;
-	/* What lies in its record has no blocks, and may have had other ones before. */
+	/* If the older version is stored inline, compare only bytes. Any blocks of its inode belong
+	 * to other versions. */
 	uint32_t whole = record_inline(older) ? 0 : (uint32_t)(older->size / MVCC_BLOCK_BYTES);
 	for (uint32_t first = 0; first < whole; first += BATCH_BLOCKS) {
 		int result = changed(m, older, newer, first,

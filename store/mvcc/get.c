@@ -1,3 +1,4 @@
+/* Reads single records by key, by inode number or by revision. */
 #include "base/escape.h"
 #include "store/mvcc/inside.h"
 
@@ -26,7 +27,8 @@ static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out
 	       (m->committing && buffer_find_record(m->committing, rev, out));
 }
 
-/* The copy has room behind it for extended attributes that lie in blocks. */
+/* Copies an encoded record, with extra space at the end for extended attributes that are stored in
+ * blocks. */
 static void *copy_of(struct span bytes)
 {
 	struct record_outline r;
@@ -37,8 +39,8 @@ static void *copy_of(struct span bytes)
 	return memcpy(copy, bytes.data, bytes.size);
 }
 
-/* From here on compaction leaves the blocks of `r` alone. It looks at holds only after it has raised the floor: whoever still finds the floor at
- * or below what it reads, after it took its hold, was in time. */
+/* Pins the blocks of `r` against compaction. Compaction checks pins only after the compact revision
+ * has risen. So the pin came in time if the revision `bound` is still readable afterwards. */
 static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
@@ -47,8 +49,9 @@ static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
 }
 
-/* Compaction deletes blocks only after the floor has risen. So what was read is right if the floor
- * is still at or below `bound` afterwards. */
+/* Reads the extended attributes that are stored in blocks. Compaction deletes blocks only after the
+ * compact revision has risen. So the result is valid if the revision `bound` is still readable
+ * afterwards. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
 	r->flags &= (uint8_t)~RECORD_XATTRS_APART;
@@ -62,7 +65,8 @@ static int no_record(struct mvcc *m, uint64_t bound, int error)
 	return error != -ENOENT ? error : bound < mvcc_compact_revision(m) ? -ENODATA : -EIO;
 }
 
-/* With the lock, which it gives up. */
+/* Reads and decodes the record at `rev`. The caller holds the store's lock, and this function
+ * releases it. */
 static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out)
 {
 	struct span found;
@@ -150,7 +154,8 @@ static int get_at(struct mvcc *m, struct span key, uint64_t rev_main, struct rec
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
 {
 	int error;
-	/* What was the present may have been compacted before its record was held; then there is a newer present. */
+	/* Compaction may overtake a read of the newest revision before the blocks are pinned. In
+	 * that case, retry at the new newest revision. */
 	do {
 		error = get_at(m, key, rev_main, out);
 	} while (error == -ENODATA && rev_main == 0);
@@ -186,7 +191,8 @@ int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored
 	return live ? 0 : -ENOENT;
 }
 
-/* Does a revision from the floor on show what is stored at `rev` under the key? With the lock. */
+/* Returns true if the key's record at `rev` is visible at any readable revision. The caller holds
+ * the store's lock. */
 static bool is_shown(const struct mvcc *m, struct span key, struct rev rev)
 {
 	struct mark one;
@@ -204,7 +210,8 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	int error = mvcc_load(m, rev, UINT64_MAX, &r);
 	if (error)
 		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
-	/* Its blocks are held by now: if the floor does not hide it, they are all there. */
+	/* The record's blocks are pinned now. If the record is still visible, compaction has
+	 * deleted none of them. */
 	mvcc_lock_shared(m);
 	bool shown = is_shown(m, r.key, rev);
 	mvcc_unlock_shared(m);

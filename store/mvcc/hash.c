@@ -1,13 +1,15 @@
+/* Computes the running hash of the store's changes, and remembers its recent values. */
 #include "store/mvcc/hash.h"
 
 #include "base/crc32c.h"
 
 #include <errno.h>
 
-/* What goes in, so that one kind is never taken for another. */
+/* Each kind of change is hashed with its own tag, so that different kinds never hash alike. */
 enum hash_kind { HASH_RECORD = 1, HASH_BLOCK, HASH_META, HASH_STAGE, HASH_STAGE_DROP, HASH_FLOOR };
 
-/* For a given hash each value gives another result, and the other way round. */
+/* Mixes a value into the hash. If either argument is fixed, the function is a bijection of the
+ * other. */
 static uint64_t mix(uint64_t hash, uint64_t value)
 {
 	hash = (hash ^ value) * UINT64_C(0x9e3779b97f4a7c15);
@@ -68,7 +70,8 @@ void hash_points_add(struct hash_points *p, struct hash_point point)
 		p->coarser[point.index / MVCC_HASH_STRIDE % HASH_COARSE] = point;
 }
 
-/* The place of index 0 may be one that was never filled: there is no such entry. */
+/* Gets the hash from a slot if the slot holds this log index. `index` must not be 0, which marks an
+ * unused slot. */
 static bool is_at(const struct hash_point *point, uint64_t index, uint64_t *out)
 {
 	if (point->index != index)

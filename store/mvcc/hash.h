@@ -1,6 +1,9 @@
-/* hash.h: one number for all that was ever put: chained over each record, block, small value, stage and floor, in order. Nodes that applied the
- * same entries have the same one, whatever each has compacted; nodes that have not, differ from then on (with a chance of 2^-32 that a
- * difference is missed: the bytes go in by their CRC32C, which the backend needs anyway). */
+/* hash.h: a running hash of all changes to the store, which detects replicas that have diverged.
+ *
+ * The hash chains each record, block, metadata value, staged chunk and compact revision in apply
+ * order. Nodes that applied the same entries have the same hash, whatever each has physically
+ * deleted. Data enters the hash through its CRC32C, which LMDB's entries need anyway. So a
+ * difference is missed with a probability of 2^-32. */
 #ifndef TALLY_STORE_MVCC_HASH_H
 #define TALLY_STORE_MVCC_HASH_H
 
@@ -11,17 +14,20 @@ struct hash_point {
 	uint64_t hash;
 };
 
-/* The hash as of recent log entries: all of the last HASH_RECENT, and thinner ones from further back. Zeroed: none. */
+/* The store remembers its hash for each of the last HASH_RECENT log entries, and for samples of
+ * older entries. A zeroed struct hash_points is empty. */
 #define HASH_RECENT 1024u
 #define HASH_COARSE 64u
 struct hash_points {
 	struct hash_point recent[HASH_RECENT];
-	struct hash_point coarse[HASH_COARSE];  /* multiples of MVCC_HASH_STEP */
-	struct hash_point coarser[HASH_COARSE]; /* multiples of MVCC_HASH_STRIDE */
+	/* The hashes at log indexes that are multiples of MVCC_HASH_STEP. */
+	struct hash_point coarse[HASH_COARSE];
+	/* The hashes at log indexes that are multiples of MVCC_HASH_STRIDE. */
+	struct hash_point coarser[HASH_COARSE];
 };
 
 void hash_points_add(struct hash_points *p, struct hash_point point);
-/* -ENOENT if it is not known. */
+/* Looks up the store's hash at a log index. Returns -ENOENT if that hash is not remembered. */
 int hash_points_find(const struct hash_points *p, uint64_t index, uint64_t *out);
 
 uint64_t hash_record(uint64_t hash, const struct buffer_record *r);

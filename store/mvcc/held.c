@@ -1,4 +1,4 @@
-/* held.c: charges the blocks that only open files keep to the users who have them open
+/* Charges users for the blocks of old file versions that only their open files keep alive
  * (holds.h). */
 #include "store/mvcc/inside.h"
 
@@ -28,7 +28,7 @@ void held_end(struct mvcc *m)
 	writer_free(unnamed);
 }
 
-/* How much of a version the file has given up by now. */
+/* Returns how much of the file version `r` the current version has superseded. */
 static enum hold_part held_part(struct mvcc *m, const struct record *r)
 {
 	char key[MVCC_KEY_MAX];
@@ -53,7 +53,8 @@ uint64_t mvcc_held_bytes(struct mvcc *m, uint32_t uid)
 	return holds_bytes_of(&m->holds, uid);
 }
 
-/* Under the lock no reader is between its look at the hold and its snapshot of LMDB. */
+/* The exclusive lock ensures that no reader is between checking its pin and starting its LMDB
+ * transaction. */
 uint32_t mvcc_revoke_holds(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);

@@ -1,10 +1,12 @@
+/* Lists the retained versions of a key from the in-memory index. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
-/* What stood at the floor is given as of then, a touch too: it is the only way to read it. How far compaction has come in deleting what was before
- * that does not show. */
+/* Converts a key's revision list to its visible versions. The record that is current at the compact
+ * revision is listed under that revision, even if it is a RECORD_TOUCH record. So the result does
+ * not depend on how far the deletion has progressed. */
 static size_t keep_versions(const struct mark *marks, size_t count, uint64_t floor,
 			    struct mvcc_version *out)
 {

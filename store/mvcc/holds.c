@@ -1,3 +1,4 @@
+/* Implements the reference-counted pins on file versions, as a hash table with one mutex. */
 #include "store/mvcc/holds.h"
 
 #include "store/mvcc/cost.h"
@@ -11,7 +12,7 @@ struct hold {
 	uint64_t ino;
 	uint64_t main;
 	uint64_t size;
-	uint64_t charged; /* to the user `uid`, in bytes */
+	uint64_t charged; /* The number of bytes that this pin charges to the user `uid`. */
 	uint32_t uid;
 	uint32_t count;
 	bool awaited;
@@ -68,7 +69,8 @@ bool holds_any(const struct holds *t)
 	return t->count > 0;
 }
 
-/* The caller holds the lock, here and in the next two. */
+/* Replaces the charge of a pin with `bytes` for the user `uid`. The caller holds the table's lock,
+ * as for the next two functions. */
 static void hold_charge(struct hold *h, uint32_t uid, uint64_t bytes)
 {
 	struct holds *t = h->table;

@@ -1,8 +1,9 @@
-/* holds.h: which versions of large files somebody is reading, so that compaction leaves their blocks alone. Any thread.
+/* holds.h: pins the versions of large files that are being read, so that compaction does not delete
+ * their blocks. Any thread may call these functions.
  *
- * A version is (ino, main): the file as of that revision. A record that was read holds its version
- * until record_done. Once the file has given blocks of a held version up, they count for the user
- * of the hold. */
+ * A version is identified by inode number and main revision. A record that was read pins its
+ * version until record_done. Once a newer version supersedes pinned blocks, they are charged to the
+ * pin's user. */
 #ifndef TALLY_STORE_MVCC_HOLDS_H
 #define TALLY_STORE_MVCC_HOLDS_H
 
@@ -17,51 +18,58 @@
 
 struct hold;
 
-/* How much of a version its file has given up. */
+/* Says how much of a pinned file version has been superseded. */
 enum hold_part {
 	HOLD_NOTHING,
-	HOLD_TAIL, /* its last block: the file was appended to */
-	HOLD_WHOLE /* the file was rewritten or deleted */
+	HOLD_TAIL, /* Only the last block is superseded, because the file was appended to. */
+	HOLD_WHOLE /* All blocks are superseded, because the file was rewritten or deleted. */
 };
 
 struct holds {
 	pthread_mutex_t lock;
-	struct hold *buckets[HOLDS_BUCKETS]; /* by ino */
+	/* The hash table of the pins, keyed by inode number. */
+	struct hold *buckets[HOLDS_BUCKETS];
 	atomic_size_t count;
-	_Atomic uint64_t bytes; /* that the holds keep for themselves */
-	struct usage usage;     /* the same by user */
+	/* The total size of the superseded blocks that only pins keep alive. */
+	_Atomic uint64_t bytes;
+	struct usage usage; /* The size of the superseded, pinned blocks for each user. */
 	void (*released)(void *ctx);
 	void *ctx;
 };
 
-/* `released` is called, with no lock held, when a hold has gone that holds_await was told to tell of. */
+/* Initializes the table of pins. `released` is called, without the table's lock, when a pin that
+ * holds_await marked is released. */
 void holds_init(struct holds *t, void (*released)(void *ctx), void *ctx);
-/* None may be left. */
+/* Destroys the table of pins. All pins must have been released. */
 void holds_done(struct holds *t);
 
-/* Another store has taken the place of this one: `gone` says which versions it has not, and must not use the table. */
+/* Revokes each pin for which `gone` returns true, after a snapshot has replaced the store. The
+ * callback must not use the table of pins. */
 void holds_judge(struct holds *t, bool (*gone)(void *ctx, uint64_t ino, uint64_t main), void *ctx);
 bool hold_is_gone(const struct hold *h);
 
-/* Counts: each is to be released. */
+/* Pins a file version. Pins are reference-counted, so each call needs one hold_release. */
 struct hold *holds_take(struct holds *t, uint64_t ino, uint64_t main, uint64_t size);
 void hold_release(struct hold *h);
-/* The `ctx` of its table. */
+/* Returns the `ctx` with which the pin's table was initialized. */
 void *hold_context(const struct hold *h);
 bool holds_any(const struct holds *t);
 
-/* The file has given up at least this part of each version that is held now. */
+/* Records that at least `part` of each pinned version of the file is superseded, and charges the
+ * pins' users. */
 void holds_outdate(struct holds *t, uint64_t ino, enum hold_part part);
-/* The same for one hold, which counts for this user from now on. A new hold counts for root. */
+/* Charges a pin to the user `uid`, and records that at least `part` of its version is superseded. A
+ * new pin is charged to root. */
 void hold_assign(struct hold *h, uint32_t uid, enum hold_part part);
 uint64_t holds_bytes(const struct holds *t);
 uint64_t holds_bytes_of(struct holds *t, uint32_t uid);
-/* As mvcc_revoke_holds. A hold that is gone keeps no blocks. */
+/* Implements mvcc_revoke_holds. A revoked pin no longer protects any block. */
 uint32_t holds_revoke(struct holds *t);
 
-/* Is a version held with from <= main < end? */
+/* Returns true if a version of the file with a revision in [from, end) is pinned. */
 bool holds_between(struct holds *t, uint64_t ino, uint64_t from, uint64_t end);
-/* Tell when a version of this file is released. False: none is held any more. */
+/* Requests the `released` callback for all current pins of a file. Returns false if the file has no
+ * pins. */
 bool holds_await(struct holds *t, uint64_t ino);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements the B+ tree of the in-memory index: search, insertion, removal and directory scans. */
 #include "store/mvcc/index.h"
 
 #include <assert.h>
@@ -5,8 +6,8 @@
 #include <string.h>
 
 #define FANOUT 64u
-#define FEW                                                                                        \
-	(FANOUT / 4) /* with fewer, what is left is joined with its neighbour, or takes from it */
+/* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */
+#define FEW (FANOUT / 4)
 #define HEIGHT_MAX 12u
 
 struct index_leaf {
@@ -15,21 +16,23 @@ struct index_leaf {
 	struct index_node *nodes[FANOUT];
 };
 
-/* Child i holds the keys from least[i] on, up to least[i + 1]. least[0] is NULL: the first child takes all that is smaller. All other nodes
- * that are named here are in the tree. */
+/* An inner node of the B+ tree. Child i holds the keys in [least[i], least[i + 1]). least[0] is
+ * NULL, because the first child has no lower bound. Every other least[i] points to a key that is
+ * still in the tree. */
 struct branch {
 	unsigned count;
 	struct index_node *least[FANOUT];
 	void *children[FANOUT];
 };
 
-/* The way from the root down to a leaf. */
+/* The branches and child slots on the path from the root of the B+ tree to a leaf. */
 struct path {
 	struct branch *branches[HEIGHT_MAX];
 	unsigned slots[HEIGHT_MAX];
 };
 
-/* The first slot in [low, high) whose key is > key, or >= key if `equal`. */
+/* Returns the first slot in [low, high) whose key is greater than `key`. With `equal`, an equal key
+ * matches too. */
 static unsigned search(struct index_node *const *nodes, unsigned low, unsigned high,
 		       struct span key, bool equal)
 {
@@ -89,7 +92,8 @@ static void branch_insert(struct branch *b, unsigned slot, struct index_node *le
 	b->count++;
 }
 
-/* Moves the upper part of a full branch to a new one. Keys that come in order leave the lower part full. */
+/* Splits a full branch. It retains the first `keep` children, and the returned new branch gets the
+ * rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
 	struct branch *right = zeroed(sizeof *right);
@@ -100,7 +104,8 @@ static struct branch *branch_split(struct branch *b, unsigned keep)
 	return right;
 }
 
-/* A child on the path was split: enters its new right half in the branches above, splitting those that are full. */
+/* Inserts the new right half of a split node into its parent, and splits full ancestors as needed.
+ * Ascending keys split a branch at its end, so that the left half stays full. */
 static void path_insert(struct index *x, const struct path *path, struct index_node *least,
 			void *right)
 {
@@ -151,14 +156,15 @@ static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned
 	path_insert(x, path, right->nodes[0], right);
 }
 
-/* May the key be nowhere but in this leaf? */
+/* Returns true if the key falls into the key range of this leaf. */
 static bool leaf_bounds(const struct index_leaf *leaf, struct span key)
 {
 	return key_compare(index_node_key(leaf->nodes[0]), key) <= 0 &&
 	       (!leaf->next || key_compare(index_node_key(leaf->next->nodes[0]), key) > 0);
 }
 
-/* Where keys come in order, this is all of the search. */
+/* Returns the slot for a key in a leaf. The last slot is tried first, since keys often arrive in
+ * ascending order. */
 static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 {
 	if (leaf->count > 0 && key_compare(index_node_key(leaf->nodes[leaf->count - 1]), key) < 0)
@@ -189,7 +195,8 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 	leaf_split_insert(x, leaf, slot, after, &path);
 }
 
-/* Of two neighbours with `a` and `b` entries that are to be joined or evened out: how many the left one gets. */
+/* Returns how many entries the left one of two siblings gets when they are rebalanced. It gets all
+ * if they fit, and half otherwise. */
 static unsigned share_of_left(unsigned a, unsigned b)
 {
 	return a + b <= FANOUT ? a + b : (a + b) / 2;
@@ -207,7 +214,8 @@ static void leaf_share(struct index_leaf *left, struct index_leaf *right)
 	right->count = a + b - share;
 }
 
-/* `least` is the least node of the right one before, and returned is that after. */
+/* Merges or rebalances two sibling branches. `least` is the smallest key of the right branch.
+ * Returns the new smallest key of the right branch, or NULL if that branch is now empty. */
 static struct index_node *branch_share(struct branch *left, struct branch *right,
 				       struct index_node *least)
 {
@@ -238,7 +246,8 @@ static void branch_remove(struct branch *b, unsigned slot)
 		(b->count - slot) * sizeof b->children[0]);
 }
 
-/* Child `slot` of `b` has few entries: it is joined or evened out with a neighbour. `leaves`: the children are leaves. */
+/* Merges or rebalances the underfull child `slot` of branch `b` with a sibling. `leaves` is true if
+ * the children are leaves. */
 static void rebalance(struct index *x, struct branch *b, unsigned slot, bool leaves)
 {
 	unsigned right = slot > 0 ? slot : 1;
@@ -264,7 +273,7 @@ static void rebalance(struct index *x, struct branch *b, unsigned slot, bool lea
 	}
 }
 
-/* The root has a single entry, or none: one level less. */
+/* Removes the root of the B+ tree if it is a branch with one child, or an empty leaf. */
 static void lower_root(struct index *x)
 {
 	struct index_leaf *leaf = x->root;
@@ -279,8 +288,8 @@ static void lower_root(struct index *x)
 	}
 }
 
-/* `n`, just taken out of `leaf`, may be what a branch names as the least of a child: the only one is the deepest whose child is not its first,
- * since to be the least there it has to be the first of all below. */
+/* Updates the separator that may still point to the node `n`, which was just removed from `leaf`.
+ * Only the deepest branch where the path does not take the first child can have that separator. */
 static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf,
 			  const struct index_node *n)
 {
@@ -289,7 +298,8 @@ static void replace_least(struct index *x, const struct path *path, const struct
 		unsigned slot = path->slots[level];
 		if (slot == 0)
 			continue;
-		/* An empty leaf is about to be joined with its neighbour: the left one if it is not the first child, and then its least goes. */
+		/* If the leaf is now empty, borrow the first key of the next leaf. The rebalancing
+		 * that follows corrects or removes this separator. */
 		if (b->least[slot] == n)
 			b->least[slot] = leaf->count > 0 ? leaf->nodes[0]
 					 : leaf->next    ? leaf->next->nodes[0]
@@ -387,7 +397,7 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 		key[dir.size] = '/';
 		prefix = dir.size + 1;
 	}
-	/* No key has a NUL, so this comes right behind `after`. */
+	/* Keys contain no NUL, so `after` plus a NUL byte sorts directly after `after`. */
 	if (after.size > 0)
 		memcpy(key + prefix, after.data, after.size);
 	key[prefix + after.size] = '\0';
@@ -397,7 +407,8 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 		struct span name = {n->key + prefix, n->key_size - prefix};
 		const char *slash = memchr(name.data, '/', name.size);
 		if (slash) {
-			/* Below a child: on to the first key that is not, '0' being the byte after '/'. */
+			/* This key is inside a subdirectory. Skip that subtree by seeking to its
+			 * name plus '0', the byte after '/'. */
 			size_t skip = (size_t)(slash - n->key);
 			memcpy(key + prefix, n->key + prefix, skip - prefix);
 			key[skip] = '/' + 1;

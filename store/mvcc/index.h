@@ -1,8 +1,11 @@
-/* index.h: the tree index: every key that has a retained revision, in byte order, with the revisions that touched it.
+/* index.h: the in-memory index, which maps each retained key to the revisions that changed it.
  *
- * A B+ tree in memory whose leaves point to nodes, one a key. A node never moves, so a pointer to it is good until the key's last mark is
- * forgotten. A million keys of 32 bytes cost about 64 MB of nodes, 8 to 12 MB of tree and 8 to 16 MB of inode numbers.
- * One writer, any number of readers; the caller keeps them apart. Memory that runs out ends the process. */
+ * The index is a B+ tree in byte order, whose leaves point to one struct index_node for each key. A
+ * node never moves, so a pointer to it is valid until the key's last revision is removed. A million
+ * keys of 32 bytes take about 64 MB of nodes, 8 to 12 MB of tree, and 8 to 16 MB of inode table.
+ *
+ * The caller's lock must separate the single writer from the readers. The process aborts if memory
+ * runs out. */
 #ifndef TALLY_STORE_MVCC_INDEX_H
 #define TALLY_STORE_MVCC_INDEX_H
 
@@ -16,13 +19,14 @@
 #define MARK_TOUCH 0x40000000u
 #define MARK_SUB 0x3fffffffu
 
-/* A revision in a key's list. */
+/* A mark is one entry in a key's list of revisions. */
 struct mark {
 	uint64_t main;
-	uint32_t sub; /* and MARK_TOMBSTONE, MARK_TOUCH */
+	uint32_t sub; /* The sub-revision, ORed with the flags MARK_TOMBSTONE and MARK_TOUCH. */
 };
 
-/* Those from items[first] on; what was before them is forgotten. */
+/* The revision list of a key. The `count` valid entries start at items[first], and compaction has
+ * removed the earlier ones. */
 struct marks {
 	uint32_t count;
 	uint32_t capacity;
@@ -30,20 +34,26 @@ struct marks {
 	struct mark items[];
 };
 
-#define NODE_TYPE 0x0fu /* S_IFMT >> 12 */
-#define NODE_MANY 0x10u /* more than one mark: `many` instead of `main` and `sub` */
+/* These bits of index_node.bits hold the file type, as S_IFMT >> 12. */
+#define NODE_TYPE 0x0fu
+/* This flag says that the key has several revisions, in the list `many`. Otherwise `main` and `sub`
+ * hold its only revision. */
+#define NODE_MANY 0x10u
 
 struct index_node {
-	uint64_t ino;  /* as the last put that was no tombstone left it, like the two below */
-	uint64_t size; /* of a regular file, else 0 */
+	/* The inode number in the key's last record that is not a tombstone. Size, owner and costs
+	 * come from that record too. */
+	uint64_t ino;
+	uint64_t size; /* The size of a regular file, or 0 for other file types. */
 	union {
 		uint64_t main;
 		struct marks *many;
 	};
 	uint32_t sub;
-	uint32_t uid;         /* the owner */
-	uint16_t name_cost;   /* of its record, in COST_UNIT */
-	uint16_t xattrs_cost; /* of the blocks of its extended attributes, in COST_UNIT */
+	uint32_t uid;       /* The owner of the file. */
+	uint16_t name_cost; /* The LMDB space for the key's record, in units of COST_UNIT. */
+	/* The LMDB space for the blocks of the extended attributes, in units of COST_UNIT. */
+	uint16_t xattrs_cost;
 	uint16_t key_size;
 	uint8_t bits;
 	char key[];
@@ -51,42 +61,49 @@ struct index_node {
 
 struct index_leaf;
 
-/* A zeroed index is empty and ready. */
+/* A zeroed index is empty and ready for use. */
 struct index {
 	struct pool nodes;
 	struct inodes inodes;
 	void *root;
-	unsigned height; /* branches above the leaves */
+	unsigned height; /* The number of branch levels above the leaves of the B+ tree. */
 	struct index_leaf *first;
-	struct index_leaf
-		*hint; /* where the last key was put: the next one is often its neighbour */
-	uint64_t live; /* keys whose last mark is no tombstone */
+	/* The leaf that received the last new key. The next key often belongs into the same
+	 * leaf. */
+	struct index_leaf *hint;
+	uint64_t live; /* The number of keys whose newest revision is not a tombstone. */
 };
 
 void index_free(struct index *x);
 
-/* What a put leaves in the node; does not matter for a tombstone. */
+/* The attributes of a record that the index caches in the key's node. They are ignored for a
+ * tombstone. */
 struct index_put {
 	uint64_t ino;
 	uint64_t size;
 	uint32_t mode;
 	uint32_t uid;
-	uint32_t inline_bytes; /* as in struct record_outline */
+	/* This size and the next are copied from struct record_outline. */
+	uint32_t inline_bytes;
 	uint32_t apart_bytes;
 };
-/* Adds a mark, later than all others of the key. */
+/* Adds a revision to a key, and inserts the key if it is new. The revision must be later than all
+ * others of the key. */
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put);
-/* The same for a record that is stored at `rev`. */
+/* Adds the record that is stored at the revision `rev` to the index. */
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r);
-/* The same for a key whose node is known; NULL makes a new node, which is not in the tree yet. For index.c. */
+/* Adds a revision to the node `n`. If `n` is NULL, creates a node that is not in the tree yet. Only
+ * index.c calls this function. */
 struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key,
 				  struct mark mark, const struct index_put *put);
-/* Forgets the oldest mark of a node. With the last one, which must be a tombstone, the node goes. */
+/* Removes the oldest revision of a key. The last revision must be a tombstone, and removing it
+ * frees the node. */
 void index_forget(struct index *x, struct index_node *n);
-/* The same short of the last; true if that is to go now. For index.c, like the next. */
+/* Removes the oldest revision of a key, unless it is the only one. In that case it returns true,
+ * and the caller frees the node. Only index.c calls this function and the next. */
 bool index_node_forget(struct index_node *n);
 void index_node_free(struct index *x, struct index_node *n);
-/* NULL if there is no such key. */
+/* Returns the node of a key, even of a deleted one, or NULL if the key has no retained revision. */
 struct index_node *index_find(const struct index *x, struct span key);
 
 static inline struct span index_node_key(const struct index_node *n)
@@ -94,7 +111,7 @@ static inline struct span index_node_key(const struct index_node *n)
 	return (struct span){n->key, n->key_size};
 }
 
-/* What a live node counts, as in struct cost_live. */
+/* These functions return the bytes that a live key counts towards the quota (struct cost_live). */
 static inline uint64_t index_name_cost(const struct index_node *n)
 {
 	uint64_t cost = (uint64_t)n->name_cost * COST_UNIT;
@@ -111,37 +128,43 @@ static inline uint64_t index_content_cost(const struct index_node *n)
 	return n->size > MVCC_INLINE_MAX ? cost_of_blocks(n->size) : 0;
 }
 
-/* Its marks, oldest first. `one` is room for the list of a node that has a single one. */
+/* Returns the revision list of a key, oldest first. The caller provides `one` as storage for a list
+ * with a single entry. */
 const struct mark *index_marks(const struct index_node *n, struct mark *one, size_t *count);
 bool index_node_live(const struct index_node *n);
 
-/* A key as a revision saw it. */
+/* What the index knows about a key at one revision. */
 struct index_view {
 	struct mark mark;
-	bool known;    /* ino and type are known without reading the record */
-	uint32_t type; /* S_IFMT bits */
+	/* True if `ino` and `type` are valid. Otherwise the caller must read them from the
+	 * record. */
+	bool known;
+	uint32_t type; /* The file type, as S_IFMT bits. */
 	uint64_t ino;
 };
-/* The last mark whose main revision is at most `bound`; false if there is none or it is a tombstone. */
+/* Finds the key's newest revision at or below `bound`. Returns false if there is none, or if it is
+ * a tombstone. */
 bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view *out);
 
-/* A place among the keys, good until the next index_put or index_forget. */
+/* An iterator over the keys of the index. It is valid until the index changes. */
 struct index_cursor {
 	struct index_leaf *leaf;
 	unsigned slot;
 };
-/* At the first key >= `key`. */
+/* Returns a cursor at the first key that is not less than `key`. */
 struct index_cursor index_seek(const struct index *x, struct span key);
-/* The same from a place before it; cheap if it is not far. */
+/* Advances a cursor to the first key that is not less than `key`. This is cheap if the key is in
+ * the same leaf. */
 void index_seek_forward(const struct index *x, struct index_cursor *c, struct span key);
-/* NULL at the end. */
+/* Returns the node at the cursor, or NULL after the last key. */
 struct index_node *index_at(struct index_cursor *c);
 void index_next(struct index_cursor *c);
 
-/* Calls fn for each direct child of a directory, dead ones too, jumping over whatever lies below them. fn returns true to stop. */
+/* Calls `fn` for each direct child of a directory, including deleted children, and skips deeper
+ * descendants. `fn` returns true to stop. */
 void index_children(const struct index *x, struct span dir,
 		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
-/* The same for those whose names come after `after`. */
+/* Works like index_children, but only for the children whose names sort after `after`. */
 void index_children_after(const struct index *x, struct span dir, struct span after,
 			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
 			  void *ctx);

@@ -1,3 +1,4 @@
+/* Maintains the index node of one key: its list of revisions and its cached attributes. */
 #include "store/mvcc/index.h"
 
 #include <stdlib.h>
@@ -38,7 +39,7 @@ bool index_node_live(const struct index_node *n)
 	return !(last_mark(n).sub & MARK_TOMBSTONE);
 }
 
-/* The number of marks whose main revision is at most `bound`. */
+/* Returns the number of entries in a key's revision list whose main revision is at most `bound`. */
 static size_t marks_until(const struct mark *marks, size_t count, uint64_t bound)
 {
 	if (marks[count - 1].main <= bound)
@@ -63,8 +64,9 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 	if (until == 0 || marks[until - 1].sub & MARK_TOMBSTONE)
 		return false;
 	out->mark = marks[until - 1];
-	/* The node keeps what the last put said: that is this mark, or else only tombstones and touches may have followed. A directory
-	 * has very many of those; reading its record is cheaper then. */
+	/* The node caches the inode number and type of the key's newest record. They apply to this
+	 * revision if only tombstones and RECORD_TOUCH records follow it. A directory can have very
+	 * many such records, so give up after TRAIL_MAX. */
 	out->known = count - until <= TRAIL_MAX;
 	for (size_t i = until; i < count && out->known; i++)
 		out->known = marks[i].sub & (MARK_TOMBSTONE | MARK_TOUCH);
@@ -83,7 +85,7 @@ static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 	return resized;
 }
 
-/* A list of the one mark that the node has. */
+/* Allocates a revision list, and copies the node's only revision into it. */
 static struct marks *marks_begin(const struct index_node *n)
 {
 	struct marks *list = marks_resize(NULL, 2);
@@ -93,7 +95,7 @@ static struct marks *marks_begin(const struct index_node *n)
 	return list;
 }
 
-/* Closes the gap that forgotten marks have left. */
+/* Moves the entries of a revision list to the front, over the slots that compaction has freed. */
 static void marks_close(struct marks *list)
 {
 	memmove(list->items, list->items + list->first, list->count * sizeof list->items[0]);
@@ -112,7 +114,8 @@ static void marks_append(struct index_node *n, struct mark mark)
 	n->many = list;
 }
 
-/* Half of the room may be gaps before it is worth a copy, so that forgetting many marks one by one costs little for each. */
+/* Removes the oldest entry of a revision list. The list is copied only when half of it is unused,
+ * so a removal takes amortized constant time. */
 static void marks_forget(struct index_node *n)
 {
 	struct marks *list = n->many;

@@ -1,3 +1,4 @@
+/* Implements the hash table from inode number to index nodes, with linear probing. */
 #include "store/mvcc/inodes.h"
 
 #include "store/mvcc/index.h"
@@ -7,11 +8,12 @@
 #include <string.h>
 
 #define INODES_BITS_MIN 6
-#define SLOT_NAMES                                                                                 \
-	((uintptr_t)1) /* the slot points to a struct names, not to a node; both are aligned */
+/* This tag bit says that a slot points to a struct names rather than to a single node. Both are
+ * aligned, so the bit is free. */
+#define SLOT_NAMES ((uintptr_t)1)
 #define NAMES_MIN 4u
 
-/* The nodes of a file with several names, in byte order of their keys. */
+/* The index nodes of a file with several hard links, in byte order of their keys. */
 struct names {
 	uint64_t ino;
 	size_t count;
@@ -44,7 +46,7 @@ static size_t home(const struct inodes *t, uint64_t ino)
 	return (size_t)((ino * 0x9e3779b97f4a7c15u) >> (64 - t->bits));
 }
 
-/* The slot of `ino`, or the free one where it would go. */
+/* Returns the slot that holds `ino`, or the free slot where `ino` would be inserted. */
 static size_t slot_of(const struct inodes *t, uint64_t ino)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
@@ -96,7 +98,7 @@ static struct names *names_resize(struct names *names, size_t capacity)
 	return names;
 }
 
-/* A list of the one node that the slot has. */
+/* Allocates the array of a file's hard links, with `node` as its only element. */
 static struct names *names_begin(struct index_node *node)
 {
 	struct names *names = names_resize(NULL, NAMES_MIN);
@@ -106,7 +108,8 @@ static struct names *names_begin(struct index_node *node)
 	return names;
 }
 
-/* The first place whose key is not before that of `node`. */
+/* Returns the first position in the array of hard links whose key is not less than the key of
+ * `node`. */
 static size_t names_place(const struct names *names, const struct index_node *node)
 {
 	size_t low = 0, high = names->count;
@@ -135,7 +138,7 @@ static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
-/* The blocks of a file count under its first name. */
+/* Adds a file's blocks to the space totals. They count once, under the file's first name. */
 static void inodes_charge(struct inodes *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
@@ -170,7 +173,8 @@ void inodes_add(struct inodes *t, struct index_node *node)
 	inodes_charge(t, first_of(*slot));
 }
 
-/* Closes the gap at `i` by moving back whatever was pushed past it (Knuth 6.4, algorithm R). */
+/* Empties slot `i`, and moves back the entries that linear probing had pushed past it (Knuth 6.4,
+ * algorithm R). */
 static void close_gap(struct inodes *t, size_t i)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
@@ -184,7 +188,8 @@ static void close_gap(struct inodes *t, size_t i)
 	t->slots[i] = 0;
 }
 
-/* At least one node is left. */
+/* Removes a node from an array of at least two hard links. Returns the new value of the hash
+ * slot. */
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
 	size_t at = names_place(names, node);

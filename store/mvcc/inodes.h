@@ -1,5 +1,9 @@
-/* inodes.h: which index nodes live under an inode number, and how many bytes their files have: an open-addressing table, eight to sixteen bytes a live
- * key. Most numbers have one name, and their slot is the pointer to its node. The slot of a file with hard links points to a list of them. */
+/* inodes.h: maps the inode number of each live file to the index nodes of its names, and sums
+ * the space that the files take.
+ *
+ * The map is an open-addressing hash table, with 8 to 16 bytes for each live key. A slot points
+ * directly to the node of a file with one name. For a file with hard links, it points to an array
+ * of nodes. */
 #ifndef TALLY_STORE_MVCC_INODES_H
 #define TALLY_STORE_MVCC_INODES_H
 
@@ -10,30 +14,32 @@
 
 struct index_node;
 
-/* Sums over all nodes of the table, in bytes. */
+/* The space that all live keys take, in bytes. */
 struct inodes_totals {
-	uint64_t sizes;      /* of their files, each counted once */
-	uint64_t cost;       /* of their records, and once for each file of its blocks (cost.h) */
-	uint64_t tombstones; /* the cost of a tombstone for each */
+	uint64_t sizes; /* The sum of the file sizes. A file with hard links counts once. */
+	/* The LMDB space for the records of all keys and the blocks of all files (cost.h). */
+	uint64_t cost;
+	uint64_t tombstones; /* The LMDB space that one tombstone for each key would take. */
 };
 
-/* A zeroed table is empty and ready. A node's ino, size, costs and uid must not change while it is
- * in the table. */
+/* A zeroed table is empty and ready for use. The inode number, size, costs and uid of a node must
+ * not change while the node is in the table. */
 struct inodes {
 	uintptr_t *slots;
-	unsigned bits; /* the table has 1 << bits slots, or none */
-	size_t count;  /* of numbers */
+	unsigned bits; /* The hash table has 1 << bits slots, unless `slots` is NULL. */
+	size_t count;  /* The number of distinct inode numbers in the table. */
 	struct inodes_totals totals;
-	struct usage usage; /* totals.cost by owner */
+	struct usage usage; /* The share of totals.cost that each file owner has. */
 };
 
-/* The node with the first key, in byte order; NULL if there is none. */
+/* Returns the node of the inode's first name in byte order, or NULL if the inode does not exist. */
 struct index_node *inodes_find(const struct inodes *t, uint64_t ino);
-/* All of them in byte order of their keys, good until the table changes. */
+/* Returns the nodes of all names of an inode, in byte order. The array is valid until the table
+ * changes. */
 struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, size_t *count);
-/* Enters a node that is not in the table under node->ino, beside others that are there. */
+/* Adds a node as a name of the inode node->ino. The node must not be in the table yet. */
 void inodes_add(struct inodes *t, struct index_node *node);
-/* Takes a node out that is in the table. */
+/* Removes a node, which must be in the table. */
 void inodes_remove(struct inodes *t, const struct index_node *node);
 void inodes_free(struct inodes *t);
 

@@ -1,3 +1,4 @@
+/* Lists the children of a directory and the hard links of an inode. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -5,10 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* A child on its way into the list. */
+/* A directory entry that was found in the index and will be part of the listing. */
 struct found {
 	struct index_view view;
-	size_t name; /* offset in the text */
+	size_t name; /* The offset of the entry's name in the listing's `text` buffer. */
 };
 
 struct listing {
@@ -17,9 +18,10 @@ struct listing {
 	size_t count;
 	size_t capacity;
 	struct writer text;
-	size_t unknown;     /* whose record must be read */
-	size_t left;        /* children that may still be looked at */
-	struct writer last; /* the name of the child at which they were used up */
+	/* The number of entries whose inode number and type must be read from their records. */
+	size_t unknown;
+	size_t left;        /* The number of children that the listing may still visit. */
+	struct writer last; /* The name of the child at which the listing reached its limit. */
 };
 
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
@@ -43,7 +45,8 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	return l->left == 0;
 }
 
-/* The index knows keys as they are now; of a former incarnation the record must tell. */
+/* Fills in the inode number and type of a directory entry from its record, if the index lacks them.
+ * The index caches them only for a key's newest version. */
 static int complete(struct mvcc *m, uint64_t bound, struct index_view *view)
 {
 	struct record r;
@@ -115,7 +118,8 @@ int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct sp
 int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out)
 {
 	int error;
-	/* As in mvcc_get. */
+	/* If compaction overtakes a listing of the newest revision, retry at the new newest
+	 * revision. */
 	do {
 		error = mvcc_list_part(m, dir, rev_main, (struct span){0}, SIZE_MAX, out, NULL);
 	} while (error == -ENODATA && rev_main == 0);
@@ -129,7 +133,7 @@ void mvcc_list_done(struct mvcc_list *l)
 	*l = (struct mvcc_list){0};
 }
 
-/* With the lock. */
+/* Builds a list from the paths of the given index nodes. The caller holds the store's lock. */
 static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
 {
 	struct writer text = {0};
@@ -165,7 +169,7 @@ static bool stop_at_live(void *ctx, const struct index_node *n, struct span name
 	return *(bool *)ctx;
 }
 
-/* Whatever lives below a directory does so below a child that lives. */
+/* Checking the direct children is enough, because every live descendant has a live parent. */
 bool mvcc_has_children(struct mvcc *m, struct span dir)
 {
 	bool live = false;

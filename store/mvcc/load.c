@@ -1,16 +1,18 @@
-/* The receiving side of a snapshot: a new store, filled chunk by chunk.
+/* Loads a snapshot stream into a new store, chunk by chunk.
  *
- * Where it stands is the meta "lload", put in each transaction with what was taken:
+ * Each transaction also stores the progress of the load, under the key "lload" in `metas`:
  *
- *	u16    format     1
- *	bytes  name       of the stream, and its manifest: what a later load must give to go on
- *	bytes  manifest
- *	u8     complete   1: it is a store
- *	u64    chunks, bytes, then entries of records, blocks, metas, stages
- *	u32    sum
- *	       position   as in chunk.c
+ *   u16      format    1
+ *   bytes    name      the name of the stream, which must match for a load to resume
+ *   bytes    manifest  must also match for a load to resume
+ *   u8       complete  1 once the load has finished
+ *   u64 x 2            the numbers of chunks and bytes received
+ *   u64 x 4            the numbers of records, blocks, metas and stages received
+ *   u32      sum       the CRC32C of the chunks received
+ *            position  as in chunk.c
  *
- * A complete one has the meta "lorigin" besides the state: u64 index, u64 term of the log entry that it stands at. */
+ * A finished load also stores the state, and the key "lorigin". That key holds the snapshot's log
+ * index and term, each as a u64. */
 #include "base/durable.h"
 #include "store/mvcc/backend_folder.h"
 #include "store/mvcc/chunk.h"
@@ -27,7 +29,7 @@
 #define LOAD_META "lload"
 #define ORIGIN_META "lorigin"
 #define NAME_BYTES_MAX 64u
-/* What a transaction takes before it is committed: a sync for each, and a crash loses no more. */
+/* A load commits and syncs after this many bytes of chunks, so a crash loses no more than that. */
 #define COMMIT_BYTES (2u << 20)
 
 struct mvcc_load {
@@ -37,12 +39,15 @@ struct mvcc_load {
 	bool (*keep)(struct span meta);
 	struct writer name;
 	struct writer manifest_bytes;
-	struct dump_manifest manifest; /* borrows from manifest_bytes */
-	MDB_txn *txn;                  /* NULL: none is open */
+	/* The decoded manifest, which points into manifest_bytes. */
+	struct dump_manifest manifest;
+	MDB_txn *txn; /* The open LMDB write transaction, or NULL. */
 	size_t uncommitted;
 	struct load_progress progress;
 	bool complete;
-	int error; /* the disk failed */
+	/* The negative errno of a failed write, or 0. After a failure, the load accepts nothing
+	 * more. */
+	int error;
 };
 
 static void progress_encode(const struct mvcc_load *l, struct writer *w)
@@ -65,7 +70,8 @@ static bool same(struct span a, const struct writer *b)
 	return a.size == b->size && (a.size == 0 || memcmp(a.data, b->data, a.size) == 0);
 }
 
-/* False if it is of another stream, or malformed. */
+/* Restores the stored progress of a load. Returns false if the progress is malformed or belongs to
+ * another stream. */
 static bool progress_decode(struct mvcc_load *l, struct span bytes)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
@@ -97,7 +103,7 @@ static int put_progress(struct mvcc_load *l)
 	return error;
 }
 
-/* What was taken, and that it was. */
+/* Commits the loaded chunks together with the progress of the load. */
 static int commit(struct mvcc_load *l)
 {
 	if (!l->txn)
@@ -124,7 +130,8 @@ int mvcc_load_remove(const char *dir)
 	return rmdir(dir) && errno != ENOENT ? -errno : 0;
 }
 
-/* Goes on with what is there. -ENOENT: it is nothing to go on with. */
+/* Resumes a partial load that the directory holds. Returns -ENOENT if there is none for this
+ * stream. */
 static int resume(struct mvcc_load *l)
 {
 	MDB_txn *txn;
@@ -147,7 +154,8 @@ static int begin(struct mvcc_load *l, const struct backend_config *config, char 
 		error = resume(l);
 	if (!error)
 		return 0;
-	/* Whatever it is, it is a part of a snapshot that can be had again. */
+	/* The load cannot resume, so start over. Deleting the directory is safe, because the
+	 * snapshot can be fetched again. */
 	backend_close(&l->backend);
 	error = mvcc_load_remove(config->dir);
 	if (error) {
@@ -225,7 +233,7 @@ static int append(void *ctx, uint8_t database, struct span key, struct span valu
 	return backend_fill_append(&l->backend, l->txn, database, key, value);
 }
 
-/* What has been checked goes in whole, or the disk failed. */
+/* Writes a validated chunk to LMDB. An error here means that the disk has failed. */
 static int take(struct mvcc_load *l, struct span chunk)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
@@ -277,7 +285,7 @@ static int complete(struct mvcc_load *l)
 		error = commit(l);
 	if (!error)
 		error = backend_sync(&l->backend);
-	/* The names in it, too: the folder is about to be the store. */
+	/* Sync the directory too, because it is about to become the node's store. */
 	return error || l->backend.no_sync ? error : durable_names(l->dir);
 }
 

@@ -1,3 +1,4 @@
+/* Stores and reads the small named metadata values, which have no history. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -46,7 +47,7 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	return error;
 }
 
-/* Adds what a newer source has not already said. */
+/* Adds a metadata value to the merged set, unless a newer buffer has supplied that name already. */
 static int add_older(void *ctx, struct span name, struct span value)
 {
 	struct buffer *all = ctx;

@@ -1,5 +1,8 @@
-/* Which revision stood at a time. Each record carries the time of its command, and times rise with revisions: a binary search, which the table of
- * times begins and LMDB ends. From the floor on every revision has its first record: what compaction deletes is of before. */
+/* Finds the revision that was current at a given time.
+ *
+ * Each record carries its command's time, and times rise with revisions. The sampled table of
+ * times.h narrows the range, and a binary search over the records finishes the job. The search
+ * reads each revision's first record, which exists from the compact revision on. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -29,14 +32,15 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 	return error;
 }
 
-/* What is known without looking: the answer is one of low .. high, and that of low is not later than the time asked for. */
+/* The range [low, high] of revisions that contains the result of a search by time. */
 struct between {
-	uint64_t low; /* 0: nothing is known to be that old */
+	/* A revision made at or before the requested time, or 0 if no such revision is known. */
+	uint64_t low;
 	uint64_t high;
 	uint64_t floor;
 };
 
-/* Revision 1, the empty tree, has no time. */
+/* Narrows a search by time to a range of revisions, without reading any record. */
 static struct between begin_search(struct mvcc *m, int64_t time_ns)
 {
 	mvcc_lock_shared(m);
@@ -85,7 +89,8 @@ int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	int error;
 	uint64_t floor;
-	/* A floor that rose above what was being looked at: there is another oldest revision now. */
+	/* Retry if compaction advanced during the search, because the oldest readable revision has
+	 * changed. */
 	do {
 		floor = mvcc_compact_revision(m);
 		error = search(m, time_ns, out);

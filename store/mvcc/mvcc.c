@@ -1,4 +1,5 @@
-/* The writer's side, and the numbers that anybody may ask for. */
+/* Implements the store's write path, from mvcc_begin to mvcc_end, and its counters and
+ * statistics. */
 #include "base/crc32c.h"
 #include "store/mvcc/inside.h"
 
@@ -6,11 +7,12 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-/* Of the active generation while the other one is being committed. Twice that is the most memory that both take, a larger command aside, and
- * LMDB keeps as much again for the pages of its largest transaction. */
+/* Apply blocks if the active write buffer exceeds this size while the other buffer is being
+ * committed. So both buffers take about twice this much memory, unless one command is larger. LMDB
+ * retains as much again for the pages of its largest transaction. */
 #define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
 
-/* The store in which this thread is within a command. */
+/* The store in which this thread is applying a command, or NULL. */
 static _Thread_local const struct mvcc *writer_in;
 
 bool mvcc_is_writer(const struct mvcc *m)
@@ -40,7 +42,8 @@ void mvcc_publish(struct mvcc *m)
 
 static bool buffer_is_full(struct mvcc *m)
 {
-	/* Without a commit under way, the committer is about to take this generation. But it may get no processor. */
+	/* If no commit is running, the backend thread is about to swap the buffers, so allow half
+	 * as much again. A limit is still needed, because that thread may get no CPU time. */
 	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
 	return m->active->bytes > most && !atomic_load(&m->error);
 }
@@ -103,7 +106,7 @@ static void store_record(struct mvcc *m, struct record *r)
 {
 	assert(m->writing.sub <= MARK_SUB);
 	r->stored = (struct rev){mvcc_next_revision(m), m->writing.sub++};
-	/* A caller cannot know its sub-revision beforehand. */
+	/* Fill in the sub-revisions, which the caller cannot know in advance. */
 	if (!(r->flags & RECORD_TOUCH) && r->modified.main == r->stored.main)
 		r->modified = r->stored;
 	if (r->created.main == r->stored.main)
@@ -154,7 +157,8 @@ static enum commit_urgency urgency_of(const struct buffer *b)
 	return buffer_has_changes(b) ? COMMIT_SOON : COMMIT_LAZY;
 }
 
-/* The command's records are as they will stay. */
+/* Finalizes the command's records: writes the time into each, computes its CRC, and adds it to the
+ * store's hash. */
 static void seal_records(struct mvcc *m, int64_t time_ns)
 {
 	struct buffer *b = m->active;
@@ -264,7 +268,8 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 	return bytes;
 }
 
-/* `cost` leaves stages and metas out, and `bytes` the rounding to pages. */
+/* Returns the larger of two estimates of a write buffer's size. `cost` omits staged chunks and
+ * metadata, and `bytes` omits the rounding to LMDB pages. */
 static uint64_t buffered_bytes_of(const struct buffer *b)
 {
 	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;
@@ -284,7 +289,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.db_bytes = db_bytes,
 		.used_bytes = used_bytes,
 		.staged_bytes = atomic_load(&m->staged_bytes),
-		/* A store without keys counts as empty, although it has a root. */
+		/* Subtract the root directory, so that a store without keys reports 0 bytes. */
 		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
 		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
 		.delete_bytes = totals.tombstones,

@@ -1,20 +1,29 @@
-/* mvcc.h: every key at every retained revision, on this node.
+/* mvcc.h: this node's multi-version store, which has every key at every retained revision.
  *
- * Three parts, as in etcd: the tree index (an in-memory B-tree: key -> the revisions that touched it), the buffer (what has been applied
- * but not yet committed to disk; reads look there first), and LMDB (revision -> record). A backend thread commits the buffer to LMDB
- * every MVCC_COMMIT_MS or MVCC_COMMIT_COMMANDS, with the applied index in the same transaction, so apply never waits for the disk.
+ * As in etcd, the store has three parts. The index is a B+ tree in memory that maps each key to the
+ * revisions that changed it. The write buffer holds changes that are applied but not yet on disk.
+ * LMDB maps each revision to its record. A backend thread commits the buffer to LMDB every
+ * MVCC_COMMIT_MS or MVCC_COMMIT_COMMANDS, together with the applied index. So apply waits for the
+ * disk only if the buffer is full.
  *
- * A key is a path without a leading slash; "" is the root directory, which exists from revision 1. Paths have no NUL and no empty, "."
- * or ".." segment (callers see to that). Files of at most MVCC_INLINE_MAX bytes live in their record; longer ones in blocks of
- * MVCC_BLOCK_BYTES keyed by (ino, block, revision): a new version stores only the blocks that it changed, and a rename none.
+ * A key is a path without a leading slash. The key "" is the root directory, which exists from
+ * revision 1. Callers must ensure that paths have no NUL, and no empty, "." or ".." component.
  *
- * Threads: one writer (apply) between mvcc_begin and mvcc_end; any number of readers at any time. Readers see whole commands only.
- * Errors are negative errnos: -ENOENT no such key then, or a revision still to come; -ENODATA the revision was compacted;
- * -EIO the disk failed or the data is corrupt. Outputs are untouched on failure.
+ * A file of at most MVCC_INLINE_MAX bytes is stored in its record. A larger file is stored in
+ * blocks of MVCC_BLOCK_BYTES, keyed by inode number, block number and revision. A new version
+ * stores only the changed blocks, and a rename stores none.
  *
- * Compaction: a command raises the floor, the oldest revision that can be read (the same on every node, at that command). What no revision from
- * there on shows is deleted later, in small steps, by the backend thread of each node for itself. A record that was read keeps the blocks of
- * its content until record_done, whatever happens meanwhile. */
+ * Compaction: a command raises the compact revision, which is the oldest readable revision. Each
+ * node's backend thread later deletes the unreachable data in small steps. A record that was read
+ * pins the blocks of its content until record_done.
+ *
+ * Threads: only the apply thread writes, between mvcc_begin and mvcc_end. Any thread may read at
+ * any time, and never sees a partly applied command.
+ *
+ * Errors are negative errnos, and outputs are untouched on failure:
+ *   -ENOENT   The key does not exist at that revision, or the revision is in the future.
+ *   -ENODATA  The revision was compacted.
+ *   -EIO      The disk failed, or the data is corrupt. */
 #ifndef TALLY_STORE_MVCC_H
 #define TALLY_STORE_MVCC_H
 
@@ -27,324 +36,410 @@
 #include <sys/types.h>
 
 #define MVCC_INLINE_MAX 4096u
-/* Eight LMDB pages less their header: a block fills its overflow pages exactly. */
+/* A file block is eight LMDB pages minus the page header, so it fills its overflow pages
+ * exactly. */
 #define MVCC_BLOCK_BYTES (8u * 4096u - 16u)
 #define MVCC_COMMIT_MS 100
 #define MVCC_COMMIT_COMMANDS 10000
 #define MVCC_COMMIT_BYTES (16u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
-/* From format 4 on, larger extended attributes lie in blocks, and all names of a file share
- * them. */
+/* From format 4 on, extended attributes above this size are stored in blocks, which all hard links
+ * of the file share. */
 #define MVCC_XATTRS_INLINE_MAX 512u
 #define MVCC_ROOT_INO 1u
-/* The formats of the LMDB file. A store begins with the first, and mvcc_raise_format moves it on.
- * A store of any other format is refused. */
+/* The supported format versions of the LMDB file. A new store has the lowest version, and
+ * mvcc_raise_format upgrades it. mvcc_open refuses any other version. */
 #define MVCC_FORMAT 2u
 #define MVCC_FORMAT_AUTHORS 3u
 #define MVCC_FORMAT_CHECKS 4u
 #define MVCC_AUTHOR_MAX 255u
-/* Hashes of entries with these numbers are remembered for longer. */
+/* The store's hash is remembered for longer at log indexes that are multiples of these numbers. */
 #define MVCC_HASH_STEP 256u
 #define MVCC_HASH_STRIDE 16384u
 
-/* Revisions of one command share `main`; `sub` counts its changes. */
+/* A revision, as in etcd. All changes of one command share `main`, and `sub` numbers them from
+ * 0. */
 struct rev {
 	uint64_t main;
 	uint32_t sub;
 };
 
 enum record_flag {
-	RECORD_TOMBSTONE = 1, /* the key was deleted at this revision */
-	RECORD_TOUCH =
-		2, /* only a directory's times or link count, because a child came or went: not a version of its own */
-	RECORD_ATTRIBUTES = 4 /* its content and its name are those of the version before */
+	RECORD_TOMBSTONE = 1, /* The key was deleted at this revision. */
+	/* Only a directory's times or link count changed, because a child was added or removed.
+	 * Such a touch record does not count as a new version of the directory. */
+	RECORD_TOUCH = 2,
+	/* Only attributes changed. The content and the name are those of the previous version. */
+	RECORD_ATTRIBUTES = 4
 };
 
-/* A key as one revision left it. All keys that have the same inode number at a revision are names of one file, and have the same record there but for
- * key, created, version, flags and subs. */
+/* The state of one key at one revision. Keys with the same inode number are hard links to one file.
+ * Their records differ only in key, created, version, flags and sub-revisions. */
 struct record {
-	struct rev modified; /* the revision of the key's last own change; a touch keeps it */
-	struct rev created;  /* the revision that created the key */
-	uint32_t version; /* changes since creation, the creation being 1; a touch does not count */
+	/* The revision of the key's last change. Adding or removing a child of a directory
+	 * (RECORD_TOUCH) does not count. */
+	struct rev modified;
+	struct rev created; /* The revision that created the key. */
+	/* The number of changes to the key, starting at 1 for its creation. RECORD_TOUCH records do
+	 * not count. */
+	uint32_t version;
 	uint8_t flags;
-	uint64_t
-		ino; /* the same on all nodes, never reused, kept by a rename, shared by hard links */
-	uint32_t mode; /* with S_IFMT */
+	/* The inode number. It is the same on all nodes, survives a rename, and is never reused. */
+	uint64_t ino;
+	uint32_t mode; /* The file type (S_IFMT) and the permission bits. */
 	uint32_t uid;
 	uint32_t gid;
 	uint32_t nlink;
-	uint64_t rdev; /* 0 of a regular file */
-	uint64_t
-		rewritten; /* the last main revision that did more to a regular file's content than append to it; 0: none since this is recorded */
+	uint64_t rdev; /* The device number. It is 0 for a regular file. */
+	/* The last main revision that changed a regular file's content other than by appending. It
+	 * is 0 if no such change was recorded. */
+	uint64_t rewritten;
 	uint64_t size;
 	int64_t atime_ns;
 	int64_t mtime_ns;
 	int64_t ctime_ns;
 	struct span key;
-	struct span xattrs; /* opaque here; encoded by command.h */
-	struct span
-		data; /* a file's content if size <= MVCC_INLINE_MAX, a link's target; else empty */
-	struct rev
-		stored; /* where this record itself is stored: its own revision, a touch included */
-	void *memory;   /* owns the spans; ended by record_done */
-	struct hold *hold; /* keeps its blocks; ended by record_done */
+	/* The extended attributes, in the encoding of command.h. The store does not parse them. */
+	struct span xattrs;
+	/* The target of a symlink, or the content of a file of at most MVCC_INLINE_MAX bytes.
+	 * Otherwise this span is empty. */
+	struct span data;
+	/* The revision under which this record is stored. Unlike `modified`, it also advances with
+	 * RECORD_TOUCH records. */
+	struct rev stored;
+	/* The allocation that the record's spans point into. record_done frees it. */
+	void *memory;
+	/* This pin protects the file's blocks from compaction. record_done releases it. */
+	struct hold *hold;
 };
 
-/* Ends a record got from a call here. A zeroed record is fine. */
+/* Frees a record that the store returned, and unpins its blocks. The record may be zeroed. */
 void record_done(struct record *r);
 
 struct mvcc;
 
 struct mvcc_config {
-	const char *dir; /* made if missing; borrowed for the call */
-	uint64_t
-		cluster_id; /* a store of another cluster is refused; 0: not known yet (mvcc_adopt) */
-	uint64_t
-		map_bytes; /* LMDB's map: the most that the store can ever hold; 0: 1 TiB. Address space, not memory */
-	bool no_sync; /* tests only */
+	/* The store's directory, which is created if it is missing. The path is needed only during
+	 * the call. */
+	const char *dir;
+	/* mvcc_open refuses a store of another cluster. Pass 0 if the id is not known yet, and call
+	 * mvcc_adopt later. */
+	uint64_t cluster_id;
+	/* The size of LMDB's memory map, which limits the size of the store. 0 means 1 TiB. The map
+	 * takes address space, not memory. */
+	uint64_t map_bytes;
+	bool no_sync; /* If true, nothing is synced to disk. Only tests set this flag. */
 };
 
-/* Opens or creates, rebuilds the tree index by one scan, starts the backend thread. On failure a negative errno (-EBADMSG: damage;
- * -EPROTONOSUPPORT: another format; -EPERM: another cluster) and one line in `why`. */
+/* Opens or creates the store, rebuilds the index by one scan, and starts the backend thread. On
+ * failure, writes a message to `why` and returns a negative errno. -EBADMSG means corruption,
+ * -EPROTONOSUPPORT an unknown format, and -EPERM a store of another cluster. */
 int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, size_t why_size);
-/* A store that mvcc_open refuses because a record is damaged: deletes what fails its checksum, so that it opens. lost(ctx, line) is called for each. Content
- * that is damaged stays, and reading it gives -EIO. -EBADMSG and one line in `why` if nothing can be read. */
+/* The callback through which mvcc_salvage describes each deleted entry, in one line of text. */
 struct mvcc_salvage_events {
 	void *ctx;
 	void (*lost)(void *ctx, const char *line);
 };
+/* Deletes the records and metadata values that fail their checksums, so that mvcc_open accepts the
+ * store again. Corrupt file blocks stay, and reading them returns -EIO. If the store cannot be read
+ * at all, returns -EBADMSG and writes a message to `why`. */
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
 		 char *why, size_t why_size);
-/* From its next commit on, the store belongs to this cluster: one that was opened before its cluster was known, or that begins a new one (survivor.h). */
+/* Sets the store's cluster id, which the next commit persists. Use it for a store that was opened
+ * before its cluster was known, or that founds a new cluster (survivor.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);
-/* Any thread. */
+/* Returns the id of the store's cluster. Any thread may call this function. */
 uint64_t mvcc_cluster_id(struct mvcc *m);
-/* Commits what is buffered and closes. */
+/* Commits the buffered changes to LMDB, and closes the store. */
 void mvcc_close(struct mvcc *m);
-/* Commits now and waits until it is durable. -ENOSPC: the disk has no room now. */
+/* Commits the buffered changes, and waits until they are durable. Returns -ENOSPC if the disk is
+ * full. */
 int mvcc_flush(struct mvcc *m);
-/* Asks for the same, and does not wait. */
+/* Asks the backend thread to commit and sync the buffered changes, without waiting for it. */
 void mvcc_flush_soon(struct mvcc *m);
-/* Room is short, so a pass of compaction that is due does not wait until it pays. */
+/* Makes a pending compaction pass start at once, even if it frees little. Call it when space is
+ * short. */
 void mvcc_compact_soon(struct mvcc *m);
-/* The store is about to be closed: from now on it does not wait for room on the disk. If there is none, it commits nothing more. */
+/* Stops the store from waiting for free disk space, in preparation for mvcc_close. If the disk is
+ * full, nothing more is committed. */
 void mvcc_give_up(struct mvcc *m);
 
-/* --- the writer's side: the apply thread alone --- */
+/* --- Writes. Only the apply thread may call these functions. --- */
 
-/* Begins the command of log entry (index, term). Readers are held off until mvcc_end, so be quick. Changes will have revision
- * mvcc_revision() + 1. Between the two calls the reads below may be used on the writer's thread, and see its changes.
- * Waits (bounded by the disk) when the buffer is full. */
+/* Begins to apply the command in the log entry (index, term). Its changes get the revision
+ * mvcc_revision() + 1. If the write buffer is full, this call waits for a commit to LMDB.
+ *
+ * Other threads cannot read until mvcc_end, so be quick. The calling thread may read, and sees its
+ * own changes. */
 void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term);
-/* The main revision that changes of this command get. */
+/* Returns the main revision that the changes of the current command get. */
 uint64_t mvcc_next_revision(const struct mvcc *m);
-/* A fresh inode number, the next in order. */
+/* Allocates the next unused inode number. */
 uint64_t mvcc_next_ino(struct mvcc *m);
-/* The first of `count` fresh ones. */
+/* Allocates `count` consecutive inode numbers, and returns the first. */
 uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
-/* Before the first change: the revision, if one comes of this command, keeps these bytes. They are borrowed until mvcc_end. */
+/* Sets the author that is stored with the current command's revision. Call it before the command's
+ * first change. The bytes must stay valid until mvcc_end. */
 void mvcc_sign(struct mvcc *m, struct span author);
-/* The store has at least this format from now on, so versions that do not know it refuse the data.
- * mvcc_sign raises the format to MVCC_FORMAT_AUTHORS. */
+/* Raises the store's format version to at least `format`, so that older programs refuse the data.
+ * mvcc_sign raises the version to MVCC_FORMAT_AUTHORS. */
 void mvcc_raise_format(struct mvcc *m, uint32_t format);
-/* Stores a record under its key at the next sub-revision, which is written to r->stored; copies everything. The caller fills modified,
- * created, version and all the rest; where their main is this command's, their sub is filled in. A key is put at most once a command. */
+/* Stores a copy of a record at the next sub-revision, and sets r->stored to that revision. The
+ * caller fills in all other fields. If `modified` or `created` has this command's main revision,
+ * this function sets its sub-revision. A command may put each key at most once. */
 void mvcc_put(struct mvcc *m, struct record *r);
-/* Deletes the key (a tombstone). */
+/* Deletes a live key by storing a tombstone. */
 void mvcc_tombstone(struct mvcc *m, struct span key);
-/* Stores a block of a file as of this command. size 0: a hole. */
+/* Stores one block of a file at the current command's revision. Empty data makes the block a
+ * hole. */
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
-/* The same for a file that gets its first record in a later command. Its blocks come once each, in order and without gaps. */
+/* Stores an orphan block: a block of a file that gets its first record only in a later command.
+ * Each block of the file must be stored once, in order and without gaps. */
 void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
-/* How many of them there are, counted up to `most`. Outside of a command, too. */
+/* Counts the orphan blocks of an inode that has no record yet, up to `most`. This call is also
+ * allowed outside of a command. */
 int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out);
-/* Deletes them for the inode numbers from <= ino < end, which never had a record and are never used again. */
+/* Deletes all blocks of the inode numbers in [from, end). These inodes must never have had a
+ * record, and must never be used again. */
 void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end);
-/* A small named value, committed together with the applied index: sessions and the like. An empty value deletes it. */
+/* Stores a small named metadata value, such as a lease. It is committed together with the applied
+ * index. An empty value deletes the name. */
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value);
-/* Raises the floor to `revision`, which is above it and not above mvcc_revision. */
+/* Raises the compact revision. `revision` must be above the current compact revision, and at most
+ * mvcc_revision. */
 void mvcc_compact(struct mvcc *m, uint64_t revision);
-/* Chunks of a large write on their way (command.h): kept until dropped. */
+/* Identifies a staged write: a large write whose chunks arrive in several log entries (command.h).
+ * The store retains the chunks until mvcc_stage_drop. */
 struct stage_id {
 	uint64_t origin;
 	uint64_t epoch;
 	uint64_t number;
 };
 void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data);
-/* Calls fn(ctx, data) for the chunks in order; -ENOENT if there is none, or at the first one that is missing. Between the two calls or outside
- * them, on the writer's thread: stages are its own. */
+/* Calls `fn` for each chunk of a staged write, in order. Returns -ENOENT if the write is unknown,
+ * or at the first missing chunk. The apply thread may also call it outside of a command. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx);
-/* Drops every stage of `origin` with an epoch below, or of this epoch with a number below. Cheap when there is none. */
+/* Drops all staged writes from below->origin whose (epoch, number) is less than that of `below`.
+ * The call is cheap if there are none. */
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below);
-/* Ends the command. time_ns is when it happened, for revisions made (times never run backwards: see mvcc_last_time). Returns the store's
- * revision: one more than before if anything was put or deleted. */
+/* Ends the command and releases the store's lock. If the command changed a key, it creates a
+ * revision with the time `time_ns` (see mvcc_last_time). Returns the store's revision. */
 uint64_t mvcc_end(struct mvcc *m, int64_t time_ns);
 
-/* The store becomes `with` (of the same cluster, further on, opened, and used by nobody), which is used up; its folder has its place by now. Readers
- * see the one or the other, and revisions jump. On the writer's thread, outside of a command. */
+/* Replaces the content of `m` with the store `with`, which was loaded from a snapshot. Each read
+ * sees either the old or the new content, and the revision jumps ahead. Call it on the apply
+ * thread, outside of a command.
+ *
+ * `with` must be an open, unused and newer store of the same cluster. Its directory must already
+ * have the final name. This call frees `with`. */
 void mvcc_replace(struct mvcc *m, struct mvcc *with);
 
-/* --- reads: any thread --- */
+/* --- Reads. Any thread may call these functions. --- */
 
-uint64_t mvcc_revision(const struct mvcc *m); /* of the last command that changed anything */
-uint64_t
-mvcc_compact_revision(const struct mvcc *m); /* oldest revision that can be read; 0: all of them */
-uint64_t mvcc_applied(const struct mvcc *m); /* log index of the last mvcc_end */
-uint64_t mvcc_durable(const struct mvcc *m); /* applied index that would survive a power cut now */
-int64_t
-mvcc_last_time(const struct mvcc *m); /* time of the last revision; the next must be later */
-/* No directory was made, moved or given attributes after this revision, since the store was opened.
- * The revision may be that of the command which is being applied. */
+/* Returns the current revision, which is that of the last command that changed a key. */
+uint64_t mvcc_revision(const struct mvcc *m);
+/* Returns the oldest readable revision, or 0 if the store was never compacted. */
+uint64_t mvcc_compact_revision(const struct mvcc *m);
+/* Returns the log index of the last applied command. */
+uint64_t mvcc_applied(const struct mvcc *m);
+/* Returns the highest applied log index whose effects in LMDB would survive a power cut now. */
+uint64_t mvcc_durable(const struct mvcc *m);
+/* Returns the time of the newest revision. The next revision must get a later time. */
+int64_t mvcc_last_time(const struct mvcc *m);
+/* Returns the last revision that created or moved a directory, or changed its attributes. Changes
+ * from before mvcc_open do not count. The revision may be that of the command being applied. */
 uint64_t mvcc_directories_revision(const struct mvcc *m);
-/* A revision made at `time_ns` or before, the newest such one or a little older; 0 if none is known. */
+/* Returns the newest revision made at or before `time_ns`, or a slightly older one. Returns 0 if no
+ * such revision is known. This estimate needs no disk access. */
 uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns);
 
-/* The newest revision that was made at `time_ns` or before: exactly, by a few looks into LMDB. -ENODATA: it was compacted; -ENOENT: there is none
- * (revision 1, the empty tree, has no time). If that is the newest of all, later ones may yet get a time that is not later than `time_ns`. */
+/* Finds exactly the newest revision made at or before `time_ns`, with a few LMDB lookups. If the
+ * result is the current revision, a future revision may still get a time at or before `time_ns`.
+ *
+ * Returns -ENODATA if the revision was compacted, and -ENOENT if there is none. Revision 1, the
+ * empty tree, has no time. */
 int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out);
 
 struct mvcc_commit {
 	int64_t time_ns;
-	uint8_t author_size; /* 0: the revision was not signed */
+	/* The length of the author in bytes, or 0 if the revision has no recorded author. */
+	uint8_t author_size;
 	uint8_t author[MVCC_AUTHOR_MAX];
 };
-/* When a revision was made, and what mvcc_sign was told. It must not be above mvcc_revision. */
+/* Reads the time and the author of a revision. `revision` must not be above mvcc_revision. */
 int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out);
 uint32_t mvcc_format(struct mvcc *m);
 
-/* One number for all that was ever put (hash.h): the same on nodes that applied the same entries. */
+/* A running hash of all changes to the store (hash.h). Nodes that applied the same log entries have
+ * the same hash. */
 struct mvcc_hash {
-	uint64_t index; /* as of this log entry */
+	uint64_t index; /* The index of the last log entry that the hash covers. */
 	uint64_t revision;
 	uint64_t hash;
 };
 void mvcc_hash_now(struct mvcc *m, struct mvcc_hash *out);
-/* As of a recent log entry; -ENOENT if it is not remembered. */
+/* Gets the store's hash as of a recent log index. Returns -ENOENT if that hash is not
+ * remembered. */
 int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 
-/* rev_main 0 is the present. */
+/* Reads a key at the revision `rev_main`, where 0 means the newest. The caller frees the record
+ * with record_done. */
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
-/* Which record mvcc_get would give for the present, without reading it: the inode number, and where it is stored. */
+/* Gets the inode number of a live key and the revision of its current record. Only the in-memory
+ * index is consulted. */
 int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
-/* The same for the live key that has this inode number. */
+/* Gets the revision of the current record of a live inode. Only the in-memory index is
+ * consulted. */
 int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
-/* The record that is stored at `rev`, from its `stored`. -ENODATA: no revision that can still be read shows it. */
+/* Reads the record whose field `stored` is `rev`. Returns -ENODATA if no readable revision contains
+ * that record any more. */
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out);
-/* The bytes of that version of a file, wherever they are stored; returns how many (0 at the end). -ESTALE: mvcc_replace has put a store in place
- * in which that version was compacted away. */
+/* Reads content from the file version `r`. Returns the byte count, which is 0 at the end of the
+ * file. Returns -ESTALE if the version's blocks were lost through mvcc_replace or
+ * mvcc_revoke_holds. */
 ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer,
 		  size_t size);
-/* Is `newer` the same file with nothing done to it since `older` but additions at its end (attributes and names aside)? 1: yes; 0: no, or not seen to be:
- * who writes a large file anew is not asked whether with the same bytes. Or an error, as of mvcc_read. */
+/* Returns 1 if `newer` is the same file as `older`, and its content has only been appended to.
+ * Attributes and names are ignored. Otherwise returns 0, or an error as mvcc_read does. A large
+ * file that was rewritten with identical bytes may also give 0. */
 int mvcc_extends(struct mvcc *m, const struct record *older, const struct record *newer);
-/* The live key that has this inode number now, into `key` (MVCC_KEY_MAX bytes); returns its length. Of several, the first in byte order. */
+/* Copies the path of a live inode to `key`, which has MVCC_KEY_MAX bytes, and returns its length.
+ * Among hard links, the first path in byte order is chosen. */
 int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key);
-/* A small named value from mvcc_put_meta, malloc'ed into *out (size in *size). */
+/* Reads a metadata value that mvcc_put_meta stored. The caller frees *out. */
 int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size);
-/* All of them, in no order. */
+/* Calls `fn` for each metadata value that mvcc_put_meta stored, in no particular order. */
 int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
 		   void *ctx);
 
-/* A name in a directory. */
+/* One entry of a directory listing. */
 struct mvcc_name {
 	uint64_t ino;
-	uint32_t mode;    /* S_IFMT bits at least */
-	const char *name; /* NUL-terminated, in the list's memory */
+	uint32_t mode; /* The entry's file type (S_IFMT). The permission bits may be missing. */
+	/* The entry's name, which ends in a NUL and is valid until mvcc_list_done. */
+	const char *name;
 };
 struct mvcc_list {
 	struct mvcc_name *names;
 	size_t count;
 	void *memory;
 };
-/* The children of a directory at a revision, in byte order; costs their number, not that of their descendants.
- * -ENOTDIR if it is something else. */
+/* Lists the children of a directory at a revision, in byte order. The cost depends on the number of
+ * children, not of all descendants. Returns -ENOTDIR if the key is not a directory. */
 int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out);
-/* The same for a part: the children after the name `after` (empty: from the first one on). It looks
- * at `limit` names at most, those of other revisions included. If more may follow, it appends the
- * name to go on after to `last` (NULL is fine). `limit` is not 0. */
+/* Lists a part of a directory: the children after the name `after`, or from the start if `after` is
+ * empty. It visits at most `limit` names, including names that exist only at other revisions.
+ * `limit` must not be 0. If more names may follow, the `after` for the next call is appended to
+ * `last`, which may be NULL. */
 int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
 		   size_t limit, struct mvcc_list *out, struct writer *last);
 void mvcc_list_done(struct mvcc_list *l);
-/* All live keys that have this inode number now, whole, in byte order: a file with hard links has several. -ENOENT if there is none. */
+/* Lists the full paths of all hard links to a live inode, in byte order. Returns -ENOENT if there
+ * is none. */
 int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out);
 
-/* Live keys k with start <= k, and k < end unless end is empty, at a revision, in byte order, at most `limit` (0: no limit). The root
- * is not among them. fn returns nonzero to stop; the record lives for the call. No lock is held during fn. Returns 0 or an error. */
+/* Calls `fn` for the keys in [start, end) that exist at a revision, in byte order. The root is
+ * skipped. An empty `end` or a `limit` of 0 means no limit.
+ *
+ * `fn` runs without the store's lock, and returns nonzero to stop. The record is valid only during
+ * the callback. Returns 0 or a negative errno. */
 int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
 	       uint64_t limit, int (*fn)(void *ctx, const struct record *r), void *ctx);
-/* How many there are, without reading them. */
+/* Counts the keys in [start, end) that exist at a revision, without reading their records. */
 int mvcc_count(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
 	       uint64_t *out);
 
-/* The retained revisions of a key, oldest first, touches left out, tombstones flagged: those from the floor on, and before them what stood
- * there then, as of the floor; so each can be read at the revision given. malloc'ed; -ENOENT if there is none. */
+/* One revision in the history of a key. `tombstone` is true if the revision deleted the key. */
 struct mvcc_version {
 	struct rev rev;
 	bool tombstone;
 };
+/* Lists the retained versions of a key, oldest first, without RECORD_TOUCH records. A version from
+ * before the compact revision is listed under the compact revision, so that each can be read. The
+ * caller frees *out. Returns -ENOENT if the key has no retained version. */
 int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count);
-/* What a revision did to a key. */
+/* The kinds of change that a revision can make to a key. */
 enum mvcc_event_type {
-	MVCC_EVENT_PUT = 1, /* made or changed, in any way; an exchange is two of them */
+	/* The key was created or changed in any way. An exchange of two keys gives two puts. */
+	MVCC_EVENT_PUT = 1,
 	MVCC_EVENT_DELETE = 2,
-	MVCC_EVENT_RENAME = 3 /* from key to `to`; of a directory: each key below it, too */
+	/* `key` was renamed to `to`. Renaming a directory also gives an event for each key below
+	 * it. */
+	MVCC_EVENT_RENAME = 3
 };
 struct mvcc_event {
-	uint8_t type;    /* enum mvcc_event_type */
-	bool created;    /* of a put: there was no such key before */
-	bool attributes; /* of a put: neither content nor name changed */
-	uint32_t mode;   /* of a put or a rename, with S_IFMT; 0 of a delete */
-	uint64_t ino;    /* of what was put, deleted or renamed */
+	uint8_t type; /* The kind of change, as an enum mvcc_event_type. */
+	bool created; /* True if a put created the key. */
+	/* True if a put changed only attributes, and neither content nor name. */
+	bool attributes;
+	uint32_t mode; /* The file type and permissions. The mode is 0 in a delete event. */
+	uint64_t ino;  /* The inode number of the file that was put, deleted or renamed. */
 	struct rev rev;
 	struct span key;
 	struct span to;
 };
-/* The changes from *from on, in order, touches and the root left out: calls fn for each, its spans alive for the call, without a lock. *from is then where to
- * go on. A batch is the changes of whole revisions, of at most `records_max` records; only a revision with more than that comes in several, and from->sub
- * is not 0 in between. *from as it was: there is nothing yet. -ENODATA: compaction has removed what comes at *from (whenever from->main is not above the
- * compact revision), and no batch was begun. Cheap for what is still in the buffer; else one scan of LMDB. */
+/* Calls `fn` for one batch of changes from the revision *from on, in order, and advances *from. If
+ * there is no new change, *from stays the same. RECORD_TOUCH records and the root are skipped. `fn`
+ * runs without the store's lock, and the event is valid only during the callback.
+ *
+ * A batch has whole revisions, with at most `records_max` records. Only a larger revision is split
+ * across batches, and from->sub is nonzero between them. Changes that have left the write buffer
+ * cost one scan of LMDB.
+ *
+ * Returns -ENODATA, without any callback, if from->main is at or below the compact revision. */
 int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx);
 
-/* Does any key live below this directory? */
+/* Returns true if the directory currently has any entry. */
 bool mvcc_has_children(struct mvcc *m, struct span dir);
 
 #define MVCC_DAMAGED_BYTES 96u
-/* Was there a key whose record or content failed its checksum (-EIO)? The first one since the store was opened goes to `key`, cut to fit. */
+/* Returns true if a record or block has failed its checksum since the store was opened. The first
+ * affected key is then copied to `key`, truncated to fit. */
 bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES]);
 
-/* The least that a live key counts. */
+/* The minimum number of bytes that a live key counts towards the quota. */
 #define MVCC_KEY_COST 256u
 struct mvcc_stats {
-	uint64_t keys;     /* live, the root not counted */
-	uint64_t db_bytes; /* of the LMDB file */
-	uint64_t
-		used_bytes; /* of it, without the pages that were freed and will be used again; as of the last commit */
-	uint64_t staged_bytes;   /* the part of used_bytes that holds chunks of large writes */
-	uint64_t live_bytes;     /* what the live keys and their files take of it (cost.h) */
-	uint64_t nominal_bytes;  /* the same in format 3: sizes of files, and MVCC_KEY_COST a key */
-	uint64_t delete_bytes;   /* what the tombstones of all live keys would take */
-	uint64_t held_bytes;     /* old versions of files that are still open on this node */
-	uint64_t commits;        /* LMDB commits so far */
-	uint64_t buffered_bytes; /* applied, and not in LMDB yet */
-	uint64_t compacted;      /* the floor up to which all is deleted that can be */
-	int error;               /* 0, or why the store stopped (-EIO, -ENOSPC: its map is full) */
-	bool full; /* the disk has no room: the store goes on in memory, and tries again ten times a second */
+	uint64_t keys;     /* The number of live keys, not counting the root. */
+	uint64_t db_bytes; /* The size of the LMDB file. */
+	/* The size of the LMDB file minus its free pages, as of the last commit. */
+	uint64_t used_bytes;
+	/* The part of used_bytes that holds chunks of staged large writes. */
+	uint64_t staged_bytes;
+	/* The space that the current versions of all keys take in LMDB (cost.h). */
+	uint64_t live_bytes;
+	/* The live data as format 3 counts it: the file sizes, plus MVCC_KEY_COST for each key. */
+	uint64_t nominal_bytes;
+	/* The space that tombstones would take if all live keys were deleted. */
+	uint64_t delete_bytes;
+	/* The space taken by old versions of files that are still open on this node. */
+	uint64_t held_bytes;
+	uint64_t commits; /* The number of LMDB commits since the store was opened. */
+	/* The size of the changes that are applied but not yet committed to LMDB. */
+	uint64_t buffered_bytes;
+	/* The compact revision of the last compaction pass that has finished. */
+	uint64_t compacted;
+	/* The error that stopped the store, or 0. -ENOSPC means that LMDB's memory map is full. */
+	int error;
+	/* True while the disk is full. The store then buffers changes in memory, and retries the
+	 * commit ten times a second. */
+	bool full;
 };
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
-/* The part of live_bytes that this user owns. */
+/* Returns the part of mvcc_stats.live_bytes that the user's files take. */
 uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid);
-/* The user has this record open. Once the file is deleted or rewritten, the blocks that the record
- * keeps count for this user. A record counts for root until this call. */
+/* Declares that the user `uid` has this record open. Once the file is deleted or rewritten, the
+ * record's pinned blocks are charged to this user. Without this call they are charged to root. */
 void record_hold_for(const struct record *r, uint32_t uid);
-/* The part of held_bytes that counts for this user. */
+/* Returns the space taken by old file versions that this user still has open. */
 uint64_t mvcc_held_bytes(struct mvcc *m, uint32_t uid);
-/* Takes all old versions from the user, other than root, who holds the most. mvcc_read of them
- * gives -ESTALE from now on. Returns the user, or 0 if there is none. */
+/* Revokes the pins on old file versions of the non-root user who pins the most space. mvcc_read of
+ * those versions then returns -ESTALE. Returns the uid, or 0 if there is no such user. */
 uint32_t mvcc_revoke_holds(struct mvcc *m);
-/* How long the commits to LMDB took. */
+/* Copies the histogram of the durations of LMDB commits. */
 void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Opens and closes the store. Opening rebuilds the in-memory index from LMDB. */
 #include "base/crc32c.h"
 #include "store/mvcc/inside.h"
 
@@ -7,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The root directory of a new store, the same on every node. */
+/* Creates the record of a new store's root directory, which is identical on every node. */
 static void make_root(struct buffer *b)
 {
 	struct record root = {
@@ -61,7 +62,8 @@ static int pass_meta(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-/* Checks them all, so that a damaged one is told here, and not by whoever needs it. */
+/* Verifies the checksums of all metadata values, so that corruption is reported at startup rather
+ * than on first use. */
 static int check_metas(struct mvcc *m)
 {
 	MDB_txn *txn;

@@ -1,3 +1,4 @@
+/* Implements the pool allocator. Each free object holds the link of its free list. */
 #include "store/mvcc/pool.h"
 
 #include <assert.h>

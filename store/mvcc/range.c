@@ -1,4 +1,5 @@
-/* Ranges go over the index in chunks, so that no lock is held for long; all of them at one revision, so that the whole is one picture. */
+/* Reads and counts ranges of keys. A scan works in chunks, so that it never holds the store's lock
+ * for long. All chunks read the same revision, so the result is consistent. */
 #include "store/mvcc/inside.h"
 
 #include <string.h>
@@ -8,15 +9,18 @@
 
 struct range {
 	struct mvcc *m;
-	struct span end; /* empty: none */
+	/* The exclusive end of the key range. An empty span means no upper bound. */
+	struct span end;
 	uint64_t bound;
-	uint64_t left; /* of the limit */
+	uint64_t left; /* The number of keys that the caller's limit still allows. */
 	bool over;
 	size_t next_size;
-	char next[MVCC_KEY_MAX + 1]; /* where the next chunk begins */
+	char next[MVCC_KEY_MAX + 1]; /* The key at which the next chunk of the scan starts. */
 };
 
-/* Live keys in the next `visit` keys, with the marks of up to `room` of them if `marks` is given. -ENODATA if the revision has been compacted. */
+/* Scans up to `visit` keys of the index, and stops after `room` keys that exist at the revision.
+ * *out gets their number, and `marks` their revisions unless it is NULL. Returns -ENODATA if the
+ * revision has been compacted. */
 static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t visit, uint64_t *out)
 {
 	uint64_t count = 0, bound;
@@ -44,7 +48,8 @@ static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t v
 	}
 	if (g->left == 0)
 		g->over = true;
-	/* The key and a zero byte: the least key that is greater. */
+	/* The next chunk starts at the last key plus a zero byte, which is the smallest greater
+	 * key. */
 	if (!g->over && n) {
 		memcpy(g->next, n->key, n->key_size);
 		g->next[n->key_size] = 0;

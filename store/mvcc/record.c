@@ -1,31 +1,32 @@
-/* A record, little-endian:
+/* Encodes and decodes records. Integers are little-endian, and times are in nanoseconds.
  *
- *	offset  size
- *	0       1     flags (enum record_flag, and in format 4 RECORD_XATTRS_APART)
- *	1       1     bytes of author: only the first record of a revision has one, and only in format 3
- *	2       2     bytes of key
- *	4       4     mode
- *	8       8     ino
- *	16      8     size
- *	24      8     time of the command, ns
- *	32      8     modified.main
- *	40      8     created.main
- *	48      4     modified.sub
- *	52      4     created.sub
- *	56      4     version
- *	60      4     uid
- *	64      4     gid
- *	68      4     nlink
- *	72      8     rdev; of a regular file: rewritten
- *	80      8     atime, ns
- *	88      8     mtime, ns
- *	96      8     ctime, ns
- *	104     4     bytes of xattrs
- *	108     4     bytes of data
- *	112           key, xattrs unless they are apart, data, author
+ *   offset  size  field
+ *   0       1     flags (enum record_flag, and RECORD_XATTRS_APART from format 4 on)
+ *   1       1     size of the author (from format 3 on, and only in a revision's first record)
+ *   2       2     size of the key
+ *   4       4     mode
+ *   8       8     ino
+ *   16      8     size
+ *   24      8     time of the command
+ *   32      8     modified.main
+ *   40      8     created.main
+ *   48      4     modified.sub
+ *   52      4     created.sub
+ *   56      4     version
+ *   60      4     uid
+ *   64      4     gid
+ *   68      4     nlink
+ *   72      8     `rewritten` for a regular file, and rdev for other types
+ *   80      8     atime
+ *   88      8     mtime
+ *   96      8     ctime
+ *   104     4     size of the xattrs
+ *   108     4     size of the data
+ *   112           key, xattrs (unless they are stored in blocks), data, author
  *
- * Valid if the lengths add up and stay within their limits, and the data of a regular file is either all of it or nothing. Of a tombstone only flags,
- * key, time and revisions mean anything. */
+ * A record is valid if its sizes add up and stay within their limits. The data of a regular file is
+ * either its whole content or empty. In a tombstone, only flags, key, ino, time and revisions have
+ * a meaning. */
 #include "store/mvcc/record.h"
 
 #include "store/mvcc/holds.h"

@@ -1,32 +1,35 @@
-/* record.h: how a record is stored in LMDB and in the buffer. The format stands in record.c. */
+/* record.h: encodes and decodes records for LMDB and the write buffer. record.c describes the
+ * format. */
 #ifndef TALLY_STORE_MVCC_RECORD_H
 #define TALLY_STORE_MVCC_RECORD_H
 
 #include "store/mvcc/mvcc.h"
 
-/* A flag of stored records only. The extended attributes lie in blocks (xattr_blocks.c). A decoded
- * record with this flag has their size, and no data. */
+/* This flag says that a record's extended attributes are stored in blocks (xattr_blocks.c). Only
+ * encoded records carry it. Decoding such a record yields the size of the attributes, but not their
+ * data. */
 #define RECORD_XATTRS_APART 0x80u
 
-/* Does the content of this file live in its record, rather than in blocks? */
+/* Returns true if the file's content is stored in its record rather than in blocks. */
 static inline bool record_inline(const struct record *r)
 {
 	return r->data.size > 0 || r->size <= MVCC_INLINE_MAX;
 }
 
 size_t record_bytes(const struct record *r);
-/* Into record_bytes(r) bytes. The time is left 0: see record_stamp. */
+/* Encodes a record into record_bytes(r) bytes. The time stays 0 until record_stamp sets it. */
 void record_encode(const struct record *r, void *bytes);
-/* Adds an author to the encoded `r`, which has room for it. */
+/* Appends the author to the encoding of `r`. `bytes` must have space for the author. */
 void record_sign(const struct record *r, void *bytes, struct span author);
-/* The time and the author of an encoded record. -EIO if malformed. */
+/* Reads the time and the author from an encoded record. Returns -EIO if the record is malformed. */
 int record_commit(struct span bytes, struct mvcc_commit *out);
-/* Writes the time of its command into an encoded record. */
+/* Writes the command's time into an encoded record. */
 void record_stamp(void *bytes, int64_t time_ns);
-/* Everything but `stored`; the spans point into `bytes`, memory is left NULL. -EIO if malformed. */
+/* Decodes a record, whose spans then point into `bytes`. The fields `stored` and `memory` stay
+ * zero. Returns -EIO if the record is malformed. */
 int record_decode(struct span bytes, struct record *out);
 
-/* What a scan needs of a record, got without decoding the rest. */
+/* The fields of a record that scans need. record_peek reads them without decoding the rest. */
 struct record_outline {
 	struct span key;
 	uint64_t ino;
@@ -35,8 +38,10 @@ struct record_outline {
 	uint64_t created_main;
 	uint32_t mode;
 	uint32_t uid;
-	uint32_t inline_bytes; /* of key, extended attributes and data in the record */
-	uint32_t apart_bytes;  /* of extended attributes in blocks */
+	/* The total size of the key, extended attributes and data inside the record. */
+	uint32_t inline_bytes;
+	/* The size of the extended attributes if they are stored in blocks, or else 0. */
+	uint32_t apart_bytes;
 	uint8_t flags;
 };
 int record_peek(struct span bytes, struct record_outline *out);

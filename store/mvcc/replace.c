@@ -1,4 +1,5 @@
-/* A snapshot takes the place of a running store: what `struct mvcc` points to is exchanged, the struct and its lock stay. */
+/* Replaces the content of a running store with a loaded snapshot. The struct mvcc and its lock stay
+ * in place, so the pointers that other threads hold remain valid. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -13,10 +14,12 @@
 
 struct judging {
 	const struct mvcc *m;
-	MDB_txn *txn; /* NULL: nothing can be looked up */
+	/* A read transaction on the new store, or NULL if none could be started. */
+	MDB_txn *txn;
 };
 
-/* One command may have put several files: the revision alone does not say which. */
+/* Returns true if the record at `rev` belongs to the inode. A matching main revision is not enough,
+ * because one command can change several files. */
 static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
 {
 	struct span bytes;
@@ -25,7 +28,9 @@ static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
 	       !record_peek(bytes, &r) && r.ino == ino;
 }
 
-/* From the floor on the new store has all that the old one had. Of what is older it has only what stood at the floor. */
+/* Returns true if the new store lacks a pinned file version. The new store has every version from
+ * its compact revision on. Of older versions, it has only those that were current at the compact
+ * revision. */
 static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 {
 	const struct judging *j = ctx;
@@ -71,7 +76,8 @@ static void exchange(struct mvcc *m, struct mvcc *with)
 	EXCHANGE(m->committer.compaction, with->committer.compaction);
 }
 
-/* What is left of the old store. Readers at work keep its backend until they end. */
+/* Frees the replaced store. Its LMDB environment stays open until the last read transaction
+ * ends. */
 static void discard(struct mvcc *old)
 {
 	backend_retire(old->backend);
@@ -93,7 +99,8 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange(m, with);
-	/* First the floor, then the holds: whoever takes one in this moment finds the floor raised (get.c). */
+	/* Publish the new compact revision before checking the pins. A reader that pins a version
+	 * after the check then sees that revision (get.c). */
 	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);

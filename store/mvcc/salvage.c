@@ -1,4 +1,5 @@
-/* Taking out of a damaged store what fails its checksum, so that the rest opens. */
+/* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
+ * opens again. */
 #include "base/escape.h"
 #include "store/mvcc/inside.h"
 
@@ -22,7 +23,8 @@ static void salvage_tell(struct salvage *s, const char *what, struct span name)
 	s->dropped++;
 }
 
-/* What a damaged record says of its key may be damaged, too. */
+/* Reports a corrupt record by revision and key. The key comes from the corrupt record, so it may be
+ * wrong. */
 static void salvage_tell_record(struct salvage *s, const uint8_t *key, struct span stored)
 {
 	char what[64];
@@ -32,7 +34,7 @@ static void salvage_tell_record(struct salvage *s, const uint8_t *key, struct sp
 	salvage_tell(s, what, r.key);
 }
 
-/* True if it is damaged, which is told then. */
+/* Returns true if an LMDB entry fails its checksum, and reports the entry as lost. */
 static bool salvage_judge(struct salvage *s, MDB_dbi dbi, const MDB_val *key, const MDB_val *value)
 {
 	struct span stored = {value->mv_data, value->mv_size}, rest;
@@ -44,7 +46,7 @@ static bool salvage_judge(struct salvage *s, MDB_dbi dbi, const MDB_val *key, co
 		return true;
 	}
 	if (key->mv_size == strlen(META_STATE) && memcmp(name, META_STATE, key->mv_size) == 0)
-		return false; /* it has a checksum of its own, and was read */
+		return false; /* backend_open has verified the state's own checksum already. */
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
 	salvage_tell(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});

@@ -1,4 +1,5 @@
-/* Chunks of large writes on their way. Which stages there are is known in memory, so that dropping costs nothing when there is none. */
+/* Stores the chunks of staged writes, which are large writes that span several log entries. A list
+ * in memory tracks these writes, so a drop costs nothing if there are none. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -47,7 +48,8 @@ static int read_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id, u
 	return backend_find_stage(m->backend, txn, id, chunk, out);
 }
 
-/* Under the lock, so that neither generation goes while fn looks at a chunk. */
+/* The store's lock is held throughout, so that no write buffer is freed while `fn` reads a
+ * chunk. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx)
 {
@@ -87,7 +89,8 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		else
 			m->stages[kept++] = s;
 	}
-	/* Which stages there were to drop is told by what is in the hash already. */
+	/* Hashing `below` is enough, because the hash already covers the staged writes that were
+	 * dropped. */
 	if (kept < m->stages_count)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;

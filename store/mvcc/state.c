@@ -1,6 +1,9 @@
-/* The state: u32 format, then (in formats 2 to 4) u64 cluster id, applied, term, revision, compact
- * revision, next ino, last time, hash, and a u32 CRC32C of all that. Whatever the format, it begins
- * with its number. */
+/* Encodes and decodes the store's state. In every format version, the state starts with that
+ * version as a u32.
+ *
+ * In versions 2 to 4, eight u64 values follow: cluster id, applied index, term, revision, compact
+ * revision, next inode number, last time and hash. A u32 CRC32C of all preceding bytes ends the
+ * state. */
 #include "store/mvcc/state.h"
 
 #include "base/crc32c.h"
@@ -28,7 +31,8 @@ bool state_is_known(const struct state *s)
 	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_CHECKS;
 }
 
-/* Does the checksum fit with a known format number in place of the stored one? */
+/* Returns true if the state's checksum matches once a known format version is substituted. The
+ * version field is then corrupt, and the state is not from a newer program. */
 static bool state_was_known(struct span bytes)
 {
 	const uint8_t *data = bytes.data;

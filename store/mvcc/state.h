@@ -1,25 +1,30 @@
-/* state.h: the few numbers that say where the store stands, written with every commit. The format stands in state.c. */
+/* state.h: the store's global counters, which every LMDB commit writes. state.c describes the
+ * format. */
 #ifndef TALLY_STORE_MVCC_STATE_H
 #define TALLY_STORE_MVCC_STATE_H
 
 #include "base/codec.h"
 
 struct state {
-	uint32_t format;     /* MVCC_FORMAT */
-	uint64_t cluster_id; /* 0: not known yet, and nothing applied */
-	uint64_t applied;    /* the log entry whose effects are in, and its term */
+	/* The store's format version, from MVCC_FORMAT to MVCC_FORMAT_CHECKS. */
+	uint32_t format;
+	/* The id of the cluster. It is 0 until the node has learned its cluster. */
+	uint64_t cluster_id;
+	/* The index of the last applied log entry. `term` is that entry's term. */
+	uint64_t applied;
 	uint64_t term;
 	uint64_t revision;
 	uint64_t compact_revision;
 	uint64_t next_ino;
 	int64_t last_time_ns;
-	uint64_t hash; /* over all that was ever put: hash.h */
+	uint64_t hash; /* The running hash of all changes to the store (hash.h). */
 };
 
 void state_encode(const struct state *s, struct writer *w);
-/* -EBADMSG if malformed. Of another format only `format` is read, and that is no error. */
+/* Decodes the state. Returns -EBADMSG if it is malformed. For an unknown format version, the call
+ * succeeds and sets only `format`. */
 int state_decode(struct span bytes, struct state *out);
-/* Can this version read its format? */
+/* Returns true if this program supports the state's format version. */
 bool state_is_known(const struct state *s);
 
 #endif

@@ -1,8 +1,9 @@
+/* Maintains and searches the table of sampled revision times. */
 #include "store/mvcc/times.h"
 
 #include <string.h>
 
-/* Keeps every other entry. */
+/* Drops every second sample, and doubles the spacing of future samples. */
 static void thin(struct times *t)
 {
 	size_t kept = 0;
@@ -26,7 +27,7 @@ void times_add(struct times *t, uint64_t revision, int64_t time_ns)
 	t->times_ns[t->count++] = time_ns;
 }
 
-/* How many of the table were made at `time_ns` or before. */
+/* Returns the number of sampled revisions that were made at or before `time_ns`. */
 static size_t count_until(const struct times *t, int64_t time_ns)
 {
 	size_t low = 0, high = t->count;
@@ -63,7 +64,7 @@ void times_drop(struct times *t, uint64_t below)
 	t->count -= gone;
 	memmove(t->revisions, t->revisions + gone, t->count * sizeof t->revisions[0]);
 	memmove(t->times_ns, t->times_ns + gone, t->count * sizeof t->times_ns[0]);
-	/* What is left spans less: new entries may stand closer again. */
+	/* The table is mostly empty now, so sample future revisions more densely. */
 	if (t->count < TIMES_MAX / 4 && t->spacing > 1)
 		t->spacing /= 2;
 }

@@ -1,3 +1,4 @@
+/* Implements the byte counts of users as a sorted array. */
 #include "store/mvcc/usage.h"
 
 #include <stdlib.h>
@@ -8,7 +9,7 @@ struct usage_owner {
 	uint64_t bytes;
 };
 
-/* The first place whose uid is not less. */
+/* Returns the first position in the sorted table whose uid is not less than `uid`. */
 static size_t usage_place(const struct usage *u, uint32_t uid)
 {
 	size_t low = 0, high = u->count;

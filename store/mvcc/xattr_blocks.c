@@ -1,15 +1,16 @@
-/* xattr_blocks.c: large extended attributes lie in blocks of their inode, from format 4 on.
+/* Stores large extended attributes in blocks of their inode, from format 4 on.
  *
- * A record is stored anew under each name of a file, for each rename, and for each change in a
- * directory. A block is stored only when it changes. The blocks of attributes have the last
- * numbers, which no content reaches. Compaction and snapshots treat them like those of content. */
+ * A record is stored again for each hard link, each rename, and each change in a directory. A block
+ * is stored only when it changes, which saves space. Attributes use the highest block numbers,
+ * which file content never reaches. Compaction and snapshots treat these blocks like content. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A hole and a missing block are the same here, because compaction deletes holes at any time. */
+/* Returns true if the stored block already has the content `wanted`. A missing block counts as a
+ * hole, because compaction may delete holes at any time. */
 static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
 {
 	struct span stored = {0};
@@ -18,8 +19,8 @@ static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct spa
 		return span_equal(stored, wanted);
 	if (m->committing && buffer_find_block(m->committing, id, &stored))
 		return span_equal(stored, wanted);
-	/* A guess would make this node store other blocks than the others. After a restart, the
-	 * log has the command again. */
+	/* Abort if LMDB cannot be read, since a guess could make this replica diverge. After a
+	 * restart, the command is applied again from the log. */
 	if (backend_begin(m->backend, &txn))
 		abort();
 	int error = backend_find_block(m->backend, txn, id, &stored);
