@@ -28,9 +28,9 @@ void *writer_reserve(struct writer *w, size_t size)
 			abort();
 		w->capacity = capacity;
 	}
-	void *room = w->data + w->size;
+	void *reserved = w->data + w->size;
 	w->size += size;
-	return room;
+	return reserved;
 }
 
 void writer_u8(struct writer *w, uint8_t v)

@@ -20,14 +20,14 @@ _Static_assert(SECRET_TAG_BYTES == crypto_aead_xchacha20poly1305_ietf_ABYTES,
 	       "the tag of Poly1305");
 
 /* The derived encryption keys: one for each key in the secret file and each enum secret_use. */
-struct derived {
+struct derived_keys {
 	unsigned count;
 	uint8_t keys[SECRET_KEYS_MAX][SECRET_USES][KEY_BYTES];
 };
 
 struct secret {
-	pthread_rwlock_t *lock; /* This lock guards the pointer `now`. */
-	struct derived *now;
+	pthread_rwlock_t *lock; /* This lock guards the pointer `current`. */
+	struct derived_keys *current;
 };
 
 /* These labels are inputs of the key derivation. Changing a label changes the key, and so breaks
@@ -40,7 +40,7 @@ static const char *const labels[SECRET_USES] = {
 
 /* Splits the content of the secret file into keys, and returns their number. Exactly two printable
  * lines of sufficient length are two keys. Any other content is one key, including its newlines. */
-static unsigned split(struct span content, struct span keys[SECRET_KEYS_MAX])
+static unsigned split_keys(struct span content, struct span keys[SECRET_KEYS_MAX])
 {
 	const uint8_t *at = content.data, *newline = memchr(at, '\n', content.size);
 
@@ -58,7 +58,7 @@ static unsigned split(struct span content, struct span keys[SECRET_KEYS_MAX])
 	return 2;
 }
 
-static int derive(struct span content, struct derived **out)
+static int derive_keys(struct span content, struct derived_keys **out)
 {
 	struct span keys[SECRET_KEYS_MAX];
 
@@ -66,10 +66,10 @@ static int derive(struct span content, struct derived **out)
 		return -EINVAL;
 	if (sodium_init() < 0)
 		return -EIO;
-	struct derived *d = sodium_malloc(sizeof(*d));
+	struct derived_keys *d = sodium_malloc(sizeof(*d));
 	if (!d)
 		abort();
-	d->count = split(content, keys);
+	d->count = split_keys(content, keys);
 	for (unsigned i = 0; i < d->count; i++)
 		for (int use = 0; use < SECRET_USES; use++)
 			crypto_generichash(d->keys[i][use], KEY_BYTES, keys[i].data, keys[i].size,
@@ -79,7 +79,7 @@ static int derive(struct span content, struct derived **out)
 	return 0;
 }
 
-static struct secret *secret_of(struct derived *d)
+static struct secret *secret_of(struct derived_keys *d)
 {
 	struct secret *s = malloc(sizeof(*s));
 	pthread_rwlock_t *lock = malloc(sizeof(*lock));
@@ -87,14 +87,14 @@ static struct secret *secret_of(struct derived *d)
 	if (!s || !lock)
 		abort();
 	pthread_rwlock_init(lock, NULL);
-	*s = (struct secret){.lock = lock, .now = d};
+	*s = (struct secret){.lock = lock, .current = d};
 	return s;
 }
 
 int secret_new(struct span content, struct secret **out)
 {
-	struct derived *d;
-	int error = derive(content, &d);
+	struct derived_keys *d;
+	int error = derive_keys(content, &d);
 
 	if (!error)
 		*out = secret_of(d);
@@ -105,37 +105,37 @@ void secret_free(struct secret *s)
 {
 	if (!s)
 		return;
-	sodium_free(s->now);
+	sodium_free(s->current);
 	pthread_rwlock_destroy(s->lock);
 	free(s->lock);
 	free(s);
 }
 
-static int refuse(char *why, size_t why_size, int error, const char *file, const char *what)
+static int secret_fail(char *why, size_t why_size, int error, const char *file, const char *what)
 {
 	snprintf(why, why_size, "secret=%s: %s", file, what);
 	return error;
 }
 
 /* Rejects a secret file that other users could read or change, because they would know the key. */
-static int check_file(int fd, const char *file, char *why, size_t why_size)
+static int check_secret_file(int fd, const char *file, char *why, size_t why_size)
 {
 	struct stat st;
 
 	if (fstat(fd, &st) != 0)
-		return refuse(why, why_size, -errno, file, strerror(errno));
+		return secret_fail(why, why_size, -errno, file, strerror(errno));
 	if (!S_ISREG(st.st_mode))
-		return refuse(why, why_size, -EINVAL, file, "not a file");
+		return secret_fail(why, why_size, -EINVAL, file, "not a file");
 	if ((st.st_mode & 07177) != 0)
-		return refuse(why, why_size, -EACCES, file,
-			      "its mode must be 0600: nobody else may read it (chmod 600)");
+		return secret_fail(why, why_size, -EACCES, file,
+				   "its mode must be 0600: nobody else may read it (chmod 600)");
 	if (st.st_uid != geteuid() && st.st_uid != 0)
-		return refuse(why, why_size, -EACCES, file, "it belongs to another user");
+		return secret_fail(why, why_size, -EACCES, file, "it belongs to another user");
 	return 0;
 }
 
 /* Reads until the buffer is full or the file ends. Returns the byte count or a negative errno. */
-static ssize_t read_all(int fd, uint8_t *buffer, size_t size)
+static ssize_t read_secret_bytes(int fd, uint8_t *buffer, size_t size)
 {
 	size_t at = 0;
 
@@ -152,56 +152,57 @@ static ssize_t read_all(int fd, uint8_t *buffer, size_t size)
 	return (ssize_t)at;
 }
 
-static int load_from(int fd, const char *file, struct derived **out, char *why, size_t why_size)
+static int load_keys_from(int fd, const char *file, struct derived_keys **out, char *why,
+			  size_t why_size)
 {
-	int error = check_file(fd, file, why, why_size);
+	int error = check_secret_file(fd, file, why, why_size);
 	if (error)
 		return error;
 	uint8_t *content = sodium_malloc(SECRET_FILE_MAX + 1);
 	if (!content)
 		abort();
-	ssize_t size = read_all(fd, content, SECRET_FILE_MAX + 1);
+	ssize_t size = read_secret_bytes(fd, content, SECRET_FILE_MAX + 1);
 	if (size > 0 && content[size - 1] == '\n')
 		size--;
 	if (size < 0)
-		error = refuse(why, why_size, (int)size, file, strerror((int)-size));
+		error = secret_fail(why, why_size, (int)size, file, strerror((int)-size));
 	else if ((size_t)size > SECRET_FILE_MAX)
-		error = refuse(why, why_size, -EFBIG, file,
-			       "too long for a secret: at most 64 KiB");
-	else if (derive((struct span){content, (size_t)size}, out) != 0)
-		error = refuse(why, why_size, -EINVAL, file,
-			       "too short for a secret: at least 16 bytes");
+		error = secret_fail(why, why_size, -EFBIG, file,
+				    "too long for a secret: at most 64 KiB");
+	else if (derive_keys((struct span){content, (size_t)size}, out) != 0)
+		error = secret_fail(why, why_size, -EINVAL, file,
+				    "too short for a secret: at least 16 bytes");
 	sodium_free(content);
 	return error;
 }
 
-static int load(const char *file, struct derived **out, char *why, size_t why_size)
+static int load_keys(const char *file, struct derived_keys **out, char *why, size_t why_size)
 {
 	/* O_NONBLOCK prevents open(2) from hanging if the path is a FIFO. */
 	int fd = open(file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 
 	if (fd < 0)
-		return refuse(why, why_size, -errno, file, strerror(errno));
+		return secret_fail(why, why_size, -errno, file, strerror(errno));
 	if (sodium_init() < 0) {
 		close(fd);
-		return refuse(why, why_size, -EIO, file, "libsodium finds no randomness");
+		return secret_fail(why, why_size, -EIO, file, "libsodium finds no randomness");
 	}
-	int error = load_from(fd, file, out, why, why_size);
+	int error = load_keys_from(fd, file, out, why, why_size);
 	close(fd);
 	return error;
 }
 
 int secret_load(const char *file, struct secret **out, char *why, size_t why_size)
 {
-	struct derived *d;
-	int error = load(file, &d, why, why_size);
+	struct derived_keys *d;
+	int error = load_keys(file, &d, why, why_size);
 
 	if (!error)
 		*out = secret_of(d);
 	return error;
 }
 
-static bool share_a_key(const struct derived *a, const struct derived *b)
+static bool share_a_key(const struct derived_keys *a, const struct derived_keys *b)
 {
 	for (unsigned i = 0; i < a->count; i++)
 		for (unsigned k = 0; k < b->count; k++)
@@ -212,22 +213,22 @@ static bool share_a_key(const struct derived *a, const struct derived *b)
 
 int secret_reload(struct secret *s, const char *file, char *why, size_t why_size)
 {
-	struct derived *d;
-	int error = load(file, &d, why, why_size);
+	struct derived_keys *d;
+	int error = load_keys(file, &d, why, why_size);
 
 	if (error)
 		return error;
-	/* Reading s->now needs no lock here, because only the reloading thread changes it. */
-	if (!share_a_key(d, s->now)) {
+	/* Reading s->current needs no lock here, because only the reloading thread changes it. */
+	if (!share_a_key(d, s->current)) {
 		sodium_free(d);
-		return refuse(
+		return secret_fail(
 			why, why_size, -EINVAL, file,
 			"it holds none of the keys in use; the other nodes would refuse this one");
 	}
 	int count = (int)d->count;
 	pthread_rwlock_wrlock(s->lock);
-	struct derived *old = s->now;
-	s->now = d;
+	struct derived_keys *old = s->current;
+	s->current = d;
 	pthread_rwlock_unlock(s->lock);
 	sodium_free(old);
 	return count;
@@ -238,7 +239,7 @@ void secret_seal(const struct secret *s, enum secret_use use, const uint8_t *non
 {
 	pthread_rwlock_rdlock(s->lock);
 	int rc = crypto_aead_xchacha20poly1305_ietf_encrypt(
-		text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->now->keys[0][use]);
+		text, NULL, text, size, ad.data, ad.size, NULL, nonce, s->current->keys[0][use]);
 	pthread_rwlock_unlock(s->lock);
 	assert(rc == 0);
 	(void)rc;
@@ -248,7 +249,7 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
 		 uint8_t *text, size_t size)
 {
 	pthread_rwlock_rdlock(s->lock);
-	const struct derived *d = s->now;
+	const struct derived_keys *d = s->current;
 	/* libsodium wipes the text if decryption fails. So with two keys, first verify the tag
 	 * without decrypting, to find the right key. */
 	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(

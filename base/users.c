@@ -19,7 +19,7 @@ struct user {
 	uint32_t uid;
 	bool wanted;
 	/* The time of the last lookup of this name. 0 marks an unused slot. */
-	int64_t asked_ns;
+	int64_t looked_up_ns;
 	char name[USERS_NAME_BYTES];
 };
 
@@ -33,24 +33,24 @@ static bool running;
 
 /* Returns the cache slot of a uid. The cache is set-associative, and a new uid evicts the oldest
  * slot of its set. */
-static struct user *users_place(uint32_t uid)
+static struct user *users_slot(uint32_t uid)
 {
 	struct user *set = &users[uid % SETS * WAYS], *oldest = set;
 	for (struct user *u = set; u < set + WAYS; u++) {
-		if (u->asked_ns != 0 && u->uid == uid)
+		if (u->looked_up_ns != 0 && u->uid == uid)
 			return u;
-		if (u->asked_ns < oldest->asked_ns)
+		if (u->looked_up_ns < oldest->looked_up_ns)
 			oldest = u;
 	}
 	*oldest = (struct user){.uid = uid};
 	return oldest;
 }
 
-static void users_note(uint32_t uid, const char *name, bool replace)
+static void users_store(uint32_t uid, const char *name, bool replace)
 {
 	pthread_mutex_lock(&lock);
-	struct user *u = users_place(uid);
-	u->asked_ns = clock_mono_ns();
+	struct user *u = users_slot(uid);
+	u->looked_up_ns = clock_mono_ns();
 	if (replace || !u->name[0])
 		snprintf(u->name, sizeof(u->name), "%s", name);
 	pthread_mutex_unlock(&lock);
@@ -84,7 +84,7 @@ static void *users_run(void *ctx)
 	uint32_t uid;
 	while (users_take_wanted(&uid)) {
 		users_look_up(uid, name);
-		users_note(uid, name, true);
+		users_store(uid, name, true);
 	}
 	return ctx;
 }
@@ -95,7 +95,7 @@ static void *users_run_first(void *ctx)
 	struct passwd entry, *found;
 	FILE *file = fopen("/etc/passwd", "re");
 	while (file && fgetpwent_r(file, &entry, memory, sizeof(memory), &found) == 0)
-		users_note(entry.pw_uid, entry.pw_name, false);
+		users_store(entry.pw_uid, entry.pw_name, false);
 	if (file)
 		fclose(file);
 	return users_run(ctx);
@@ -127,9 +127,9 @@ void users_name(uint32_t uid, char name[USERS_NAME_BYTES])
 		return;
 	int64_t now_ns = clock_mono_ns();
 	pthread_mutex_lock(&lock);
-	struct user *u = users_place(uid);
-	if (u->asked_ns == 0 || now_ns - u->asked_ns > FRESH_NS) {
-		u->asked_ns = now_ns;
+	struct user *u = users_slot(uid);
+	if (u->looked_up_ns == 0 || now_ns - u->looked_up_ns > FRESH_NS) {
+		u->looked_up_ns = now_ns;
 		u->wanted = true;
 		users_spawn(users_run);
 	}

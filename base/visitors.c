@@ -15,13 +15,13 @@
 /* This is the value of TCP_ESTABLISHED, whose header conflicts with <linux/tcp.h>. */
 #define ESTABLISHED 1
 
-struct visitor {
+struct inbound {
 	int fd;
 	uint32_t host;
-	uint32_t silent_ms;
+	uint32_t idle_ms;
 	/* The rank of this connection among those from the same host. The connection that has been
 	 * idle longest has the highest rank. */
-	unsigned place;
+	unsigned rank;
 };
 
 void visitors_open(struct visitors *v, const char *address, unsigned max)
@@ -41,7 +41,7 @@ void visitors_close(struct visitors *v)
 }
 
 /* Returns true and fills `out` if `fd` is an established inbound TCP connection to the port. */
-static bool visitors_has(const struct visitors *v, int fd, struct visitor *out)
+static bool inbound_from_fd(const struct visitors *v, int fd, struct inbound *out)
 {
 	struct sockaddr_in here = {0}, there = {0};
 	struct tcp_info info = {0};
@@ -54,27 +54,28 @@ static bool visitors_has(const struct visitors *v, int fd, struct visitor *out)
 	    info.tcpi_state != ESTABLISHED ||
 	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
 		return false;
-	*out = (struct visitor){.fd = fd,
+	*out = (struct inbound){.fd = fd,
 				.host = there.sin_addr.s_addr,
-				.silent_ms = info.tcpi_bytes_received <= GREETING_BYTES
-						     ? UINT32_MAX
-						     : info.tcpi_last_data_recv};
+				.idle_ms = info.tcpi_bytes_received <= GREETING_BYTES
+						   ? UINT32_MAX
+						   : info.tcpi_last_data_recv};
 	return true;
 }
 
-static struct visitor *visitors_list(struct visitors *v, unsigned *count)
+static struct inbound *inbound_list(struct visitors *v, unsigned *count)
 {
-	unsigned room = 0;
-	struct visitor *list = NULL, one;
+	unsigned capacity = 0;
+	struct inbound *list = NULL, one;
 
 	*count = 0;
 	rewinddir(v->descriptors);
 	for (struct dirent *e; (e = readdir(v->descriptors));) {
-		if (e->d_name[0] == '.' || !visitors_has(v, (int)strtol(e->d_name, NULL, 10), &one))
+		if (e->d_name[0] == '.' ||
+		    !inbound_from_fd(v, (int)strtol(e->d_name, NULL, 10), &one))
 			continue;
-		if (*count == room) {
-			room = room ? 2 * room : 64;
-			list = reallocarray(list, room, sizeof(*list));
+		if (*count == capacity) {
+			capacity = capacity ? 2 * capacity : 64;
+			list = reallocarray(list, capacity, sizeof(*list));
 			if (!list)
 				abort();
 		}
@@ -85,27 +86,27 @@ static struct visitor *visitors_list(struct visitors *v, unsigned *count)
 
 static int by_host(const void *a, const void *b)
 {
-	const struct visitor *x = a, *y = b;
+	const struct inbound *x = a, *y = b;
 	if (x->host != y->host)
 		return x->host < y->host ? -1 : 1;
-	return (x->silent_ms > y->silent_ms) - (x->silent_ms < y->silent_ms);
+	return (x->idle_ms > y->idle_ms) - (x->idle_ms < y->idle_ms);
 }
 
-static int last_place_first(const void *a, const void *b)
+static int highest_rank_first(const void *a, const void *b)
 {
-	const struct visitor *x = a, *y = b;
-	if (x->place != y->place)
-		return x->place > y->place ? -1 : 1;
-	return (x->silent_ms < y->silent_ms) - (x->silent_ms > y->silent_ms);
+	const struct inbound *x = a, *y = b;
+	if (x->rank != y->rank)
+		return x->rank > y->rank ? -1 : 1;
+	return (x->idle_ms < y->idle_ms) - (x->idle_ms > y->idle_ms);
 }
 
 /* Sorts the connections so that those to be closed come first. */
-static void visitors_order(struct visitor *list, unsigned count)
+static void inbound_sort(struct inbound *list, unsigned count)
 {
 	qsort(list, count, sizeof(*list), by_host);
 	for (unsigned i = 1; i < count; i++)
-		list[i].place = list[i].host == list[i - 1].host ? list[i - 1].place + 1 : 0;
-	qsort(list, count, sizeof(*list), last_place_first);
+		list[i].rank = list[i].host == list[i - 1].host ? list[i - 1].rank + 1 : 0;
+	qsort(list, count, sizeof(*list), highest_rank_first);
 }
 
 unsigned visitors_look(struct visitors *v, int64_t now_ns)
@@ -116,10 +117,10 @@ unsigned visitors_look(struct visitors *v, int64_t now_ns)
 		return 0;
 	v->due_ns = now_ns + VISITORS_PAUSE_NS;
 	unsigned quarter = descriptors_limit() / 4, max = v->max < quarter ? v->max : quarter;
-	struct visitor *list = visitors_list(v, &count);
+	struct inbound *list = inbound_list(v, &count);
 	unsigned closed = count > max ? count - max : 0;
 	if (closed > 0)
-		visitors_order(list, count);
+		inbound_sort(list, count);
 	/* Only shut the socket down. nanomsg notices the EOF and closes its descriptor itself. */
 	for (unsigned i = 0; i < closed; i++)
 		shutdown(list[i].fd, SHUT_RDWR);

@@ -71,13 +71,13 @@ static int open_disk(struct wal *w, const char *dir, struct wal_why why)
 {
 	int rc = wal_disk_open(&w->disk, dir);
 	if (rc == -EBUSY)
-		return wal_refuse(why, rc, "%s is in use by another process", dir);
-	return rc == 0 ? 0 : wal_refuse(why, rc, "%s: %s", dir, strerror(-rc));
+		return wal_fail(why, rc, "%s is in use by another process", dir);
+	return rc == 0 ? 0 : wal_fail(why, rc, "%s: %s", dir, strerror(-rc));
 }
 
 /* Increments the boot epoch durably. A new log stores the epoch in its first segment. An existing
  * log gets an extra frame for it. */
-static int count_boot(struct wal *w, struct wal_why why)
+static int advance_epoch(struct wal *w, struct wal_why why)
 {
 	size_t done = 0;
 	int rc;
@@ -93,14 +93,13 @@ static int count_boot(struct wal *w, struct wal_why why)
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
 	}
 	return rc == 0 ? 0
-		       : wal_refuse(why, rc, "%s: writing the log: %s", w->disk.path,
-				    strerror(-rc));
+		       : wal_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
 }
 
 /* Syncs the last segment and the directory, and removes obsolete segments. A process that died
  * before its sync may have left frames or a file name only in the page cache. They must be durable
  * before this node acknowledges them. */
-static int settle_found(struct wal *w, struct wal_why why)
+static int sync_existing_log(struct wal *w, struct wal_why why)
 {
 	if (w->segments_count == 0)
 		return 0;
@@ -108,10 +107,9 @@ static int settle_found(struct wal *w, struct wal_why why)
 	if (rc == 0)
 		rc = wal_file_sync(w->disk.dir_fd);
 	if (rc == 0)
-		rc = wal_drop_void(w);
+		rc = wal_drop_obsolete(w);
 	return rc == 0 ? 0
-		       : wal_refuse(why, rc, "%s: syncing the log: %s", w->disk.path,
-				    strerror(-rc));
+		       : wal_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
 }
 
 int wal_open(const struct wal_config *config, struct wal **out, char *why_text, size_t why_size)
@@ -138,12 +136,12 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 		rc = wal_cut_damage(w);
 		wal_close(w);
 		return rc == 0 ? wal_open(&rest, out, why_text, why_size)
-			       : wal_refuse(why, rc, "%s: %s", config->dir, strerror(-rc));
+			       : wal_fail(why, rc, "%s: %s", config->dir, strerror(-rc));
 	}
 	if (rc == 0)
-		rc = settle_found(w, why);
+		rc = sync_existing_log(w, why);
 	if (rc == 0)
-		rc = count_boot(w, why);
+		rc = advance_epoch(w, why);
 	if (rc != 0) {
 		wal_close(w);
 		return rc;
@@ -250,7 +248,7 @@ int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raf
 /* Returns the position of the oldest segment that a trim to `index` must retain. No retained
  * segment may replace an entry below the new start of the log. Otherwise the term before that start
  * would be unknown. */
-static uint32_t first_to_keep(const struct wal *w, uint64_t index)
+static uint32_t first_segment_to_retain(const struct wal *w, uint64_t index)
 {
 	uint32_t keep = 0;
 	uint64_t low = UINT64_MAX;
@@ -289,7 +287,7 @@ int wal_trim(struct wal *w, uint64_t index)
 	int rc = w->error;
 
 	if (rc == 0)
-		rc = wal_drop_segments(w, first_to_keep(w, index));
+		rc = wal_drop_segments(w, first_segment_to_retain(w, index));
 	if (w->segments[0].first > w->index.first)
 		wal_index_trim(&w->index, w->segments[0].first);
 	return rc;

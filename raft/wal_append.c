@@ -19,18 +19,18 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 	w->segments[w->segments_count++] = *s;
 }
 
-static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
-		      const struct wal_record *record)
+static int index_log_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+			   const struct wal_record *record)
 {
 	const struct raft_entry *e = &record->entry;
 	if (e->index == 0 || e->index > w->last + 1)
 		return -EBADMSG;
-	w->severed |= e->index < w->index.first;
-	if (!w->severed)
+	w->needs_removed_segment |= e->index < w->index.first;
+	if (!w->needs_removed_segment)
 		wal_index_put(&w->index, e->index,
-			      (struct wal_place){s->number,
-						 (uint32_t)(frame_offset / WAL_BLOCK_BYTES),
-						 record->offset});
+			      (struct wal_position){s->number,
+						    (uint32_t)(frame_offset / WAL_BLOCK_BYTES),
+						    record->offset});
 	w->last = e->index;
 	w->last_term = e->term;
 	if (e->index < s->low)
@@ -38,7 +38,8 @@ static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offse
 	return 0;
 }
 
-int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct span payload)
+int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+		    struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct wal_record record;
@@ -48,7 +49,7 @@ int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct
 			w->hard = record.hard;
 		else if (record.kind == WAL_RECORD_EPOCH)
 			w->epoch = record.epoch;
-		else if (take_entry(w, s, frame_offset, &record) != 0)
+		else if (index_log_entry(w, s, frame_offset, &record) != 0)
 			return -EBADMSG;
 	}
 	return reader_done(&r) ? 0 : -EBADMSG;
@@ -124,7 +125,7 @@ static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *s
 {
 	uint8_t head[WAL_HEAD_BYTES];
 	struct wal_head h = {
-		.anew = s->anew,
+		.resets_log = s->resets_log,
 		.number = s->number,
 		.prev = w->prev,
 		.cluster_id = w->cluster_id,
@@ -164,7 +165,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
 	if (rc == 0)
-		rc = wal_disk_publish(&w->disk, &s);
+		rc = wal_disk_install(&w->disk, &s);
 	if (rc != 0) {
 		wal_drop_spare(w);
 		goto out;
@@ -188,10 +189,11 @@ int wal_begin_segment(struct wal *w, uint64_t extent)
 		w, (struct wal_segment){.first = w->last + 1, .base_term = w->last_term}, extent);
 }
 
-int wal_begin_anew(struct wal *w, uint64_t index, uint64_t term)
+int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term)
 {
 	return begin_segment(
-		w, (struct wal_segment){.anew = true, .first = index + 1, .base_term = term}, 0);
+		w, (struct wal_segment){.resets_log = true, .first = index + 1, .base_term = term},
+		0);
 }
 
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
@@ -218,7 +220,7 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	w->syncs++;
 	w->seq++;
 	w->prev = sealed.frame.crc;
-	rc = wal_take(w, s, w->offset, (struct span){payload, size});
+	rc = wal_apply_frame(w, s, w->offset, (struct span){payload, size});
 	assert(rc == 0);
 	w->offset += extent;
 	return rc;
@@ -226,7 +228,7 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 
 /* Returns how many bytes of `records` go into the next frame, which takes at least one record.
  * Asserts that the entries leave no gap in the log, because such a log would not open again. */
-static size_t cut_frame(const struct wal *w, const uint8_t *records, size_t size)
+static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);
 	struct wal_record record;
@@ -249,7 +251,7 @@ static size_t cut_frame(const struct wal *w, const uint8_t *records, size_t size
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)
 {
 	while (*done < size && w->error == 0) {
-		size_t n = cut_frame(w, records + *done, size - *done);
+		size_t n = next_frame_bytes(w, records + *done, size - *done);
 		int rc = append_frame(w, records + *done, (uint32_t)n);
 		if (rc == -ENOSPC)
 			return rc;

@@ -14,7 +14,7 @@
 /* This mark ends each frame, so that the last byte of a frame is never zero. */
 #define FRAME_END 0xa5444e4557594c54u
 /* This flag in a segment header says that the segment resets the log. */
-#define HEAD_ANEW 1u
+#define HEAD_RESET 1u
 #define MASK_STEP 0x9e3779b97f4a7c15u
 
 /* The layout of a segment header on disk. */
@@ -53,7 +53,7 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	struct head_image image = {
 		.magic = HEAD_MAGIC,
 		.format = WAL_FORMAT,
-		.flags = head->anew ? HEAD_ANEW : 0,
+		.flags = head->resets_log ? HEAD_RESET : 0,
 		.number = head->number,
 		.cluster_id = head->cluster_id,
 		.node_id = head->node_id,
@@ -71,10 +71,10 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 
 /* Returns true if the header's CRC matches once a known format number and known flags are
  * substituted. Those fields are then corrupt, and the header is not from a newer version. */
-static bool wal_head_was_ours(struct head_image image)
+static bool head_has_corrupt_format(struct head_image image)
 {
 	image.format = WAL_FORMAT;
-	for (image.flags = 0; image.flags <= HEAD_ANEW; image.flags++)
+	for (image.flags = 0; image.flags <= HEAD_RESET; image.flags++)
 		if (image.crc == crc32c(0, &image, offsetof(struct head_image, crc)))
 			return true;
 	return false;
@@ -87,8 +87,8 @@ int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 	memcpy(&image, bytes, sizeof(image));
 	if (image.magic != HEAD_MAGIC)
 		return -EBADMSG;
-	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_ANEW)) &&
-	    !wal_head_was_ours(image)) {
+	if ((image.format != WAL_FORMAT || (image.flags & ~HEAD_RESET)) &&
+	    !head_has_corrupt_format(image)) {
 		out->number = image.format | (uint32_t)image.flags << 16;
 		return -EPROTONOSUPPORT;
 	}
@@ -97,7 +97,7 @@ int wal_head_decode(const uint8_t *bytes, struct wal_head *out)
 	if (!wal_all_zero(bytes + sizeof(image), WAL_HEAD_BYTES - sizeof(image)))
 		return -EBADMSG;
 	*out = (struct wal_head){
-		.anew = image.flags & HEAD_ANEW,
+		.resets_log = image.flags & HEAD_RESET,
 		.number = image.number,
 		.prev = image.prev,
 		.cluster_id = image.cluster_id,
@@ -197,15 +197,15 @@ bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out
 }
 
 /* Checks a frame's padding and end mark byte by byte, because no CRC covers them. */
-static bool tail_is_whole(const uint8_t *tail, const uint8_t *end)
+static bool tail_is_valid(const uint8_t *tail, const uint8_t *end)
 {
 	const uint64_t mark = FRAME_END;
 	const uint8_t *at = end - sizeof(mark);
 	return memcmp(at, &mark, sizeof(mark)) == 0 && wal_all_zero(tail, (uint64_t)(at - tail));
 }
 
-bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
-		     struct wal_frame *out)
+bool wal_frame_is_valid(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+			struct wal_frame *out)
 {
 	if (bytes - offset < WAL_BLOCK_BYTES || !wal_frame_decode(seed, segment + offset, out))
 		return false;
@@ -213,7 +213,7 @@ bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint
 		return false;
 	const uint8_t *payload = segment + offset + WAL_FRAME_HEAD_BYTES;
 	return crc32c(0, payload, out->size) == out->check &&
-	       tail_is_whole(payload + out->size, segment + offset + wal_frame_extent(out->size));
+	       tail_is_valid(payload + out->size, segment + offset + wal_frame_extent(out->size));
 }
 
 /* Returns true if a valid frame with a sequence number above `seq` follows. Frames are synced one
@@ -224,7 +224,7 @@ static bool later_frame_exists(uint32_t seed, const uint8_t *segment, uint64_t b
 	struct wal_frame frame;
 
 	for (offset += WAL_BLOCK_BYTES; offset < bytes; offset += WAL_BLOCK_BYTES)
-		if (wal_frame_whole(seed, segment, bytes, offset, &frame) && frame.seq > seq)
+		if (wal_frame_is_valid(seed, segment, bytes, offset, &frame) && frame.seq > seq)
 			return true;
 	return false;
 }
@@ -246,8 +246,8 @@ static bool partly_unwritten(const uint8_t *segment, uint64_t offset, uint64_t e
 	return false;
 }
 
-enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
-			     uint64_t seq)
+enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t bytes,
+				uint64_t offset, uint64_t seq)
 {
 	struct wal_frame frame;
 

@@ -20,7 +20,7 @@
 
 struct wal_head {
 	/* True if this segment resets the log, which makes all earlier segments obsolete. */
-	bool anew;
+	bool resets_log;
 	uint32_t number;
 	uint32_t prev; /* The CRC of the last frame of the previous segment. */
 	uint64_t cluster_id;
@@ -72,15 +72,15 @@ void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask);
 bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out);
 /* Returns true if a complete, valid frame starts at `offset` in a segment that was read into
  * memory. The padding and the end mark are checked too. */
-bool wal_frame_whole(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
-		     struct wal_frame *out);
+bool wal_frame_is_valid(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+			struct wal_frame *out);
 
 enum wal_tail { WAL_TAIL_CLEAN, WAL_TAIL_TORN, WAL_TAIL_DAMAGED };
 
 /* Classifies the end of the last segment as clean, torn or corrupt. The caller expected the frame
  * with sequence number `seq` at `offset`, and found no valid frame there. */
-enum wal_tail wal_tail_judge(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
-			     uint64_t seq);
+enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t bytes,
+				uint64_t offset, uint64_t seq);
 bool wal_all_zero(const uint8_t *p, uint64_t size);
 
 #endif

@@ -7,17 +7,17 @@
 
 #define CAPACITY_MIN 256
 
-static void resize(struct wal_index *x, size_t capacity)
+static void wal_index_resize(struct wal_index *x, size_t capacity)
 {
-	x->places = reallocarray(x->places, capacity, sizeof(*x->places));
-	if (!x->places)
+	x->positions = reallocarray(x->positions, capacity, sizeof(*x->positions));
+	if (!x->positions)
 		abort();
 	x->capacity = capacity;
 }
 
 void wal_index_free(struct wal_index *x)
 {
-	free(x->places);
+	free(x->positions);
 	*x = (struct wal_index){0};
 }
 
@@ -27,13 +27,13 @@ void wal_index_reset(struct wal_index *x, uint64_t first)
 	x->count = 0;
 }
 
-void wal_index_put(struct wal_index *x, uint64_t index, struct wal_place place)
+void wal_index_put(struct wal_index *x, uint64_t index, struct wal_position position)
 {
 	assert(index >= x->first && index - x->first <= x->count);
 	x->count = index - x->first;
 	if (x->count == x->capacity)
-		resize(x, x->capacity ? x->capacity * 2 : CAPACITY_MIN);
-	x->places[x->count++] = place;
+		wal_index_resize(x, x->capacity ? x->capacity * 2 : CAPACITY_MIN);
+	x->positions[x->count++] = position;
 }
 
 void wal_index_trim(struct wal_index *x, uint64_t first)
@@ -42,15 +42,15 @@ void wal_index_trim(struct wal_index *x, uint64_t first)
 	size_t gone = first - x->first;
 	if (gone == 0)
 		return;
-	memmove(x->places, x->places + gone, (x->count - gone) * sizeof(*x->places));
+	memmove(x->positions, x->positions + gone, (x->count - gone) * sizeof(*x->positions));
 	x->first = first;
 	x->count -= gone;
 	if (x->capacity > CAPACITY_MIN && x->count < x->capacity / 4)
-		resize(x, x->capacity / 2);
+		wal_index_resize(x, x->capacity / 2);
 }
 
-const struct wal_place *wal_index_find(const struct wal_index *x, uint64_t index)
+const struct wal_position *wal_index_find(const struct wal_index *x, uint64_t index)
 {
-	return index >= x->first && index - x->first < x->count ? &x->places[index - x->first]
+	return index >= x->first && index - x->first < x->count ? &x->positions[index - x->first]
 								: NULL;
 }

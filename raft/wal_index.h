@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct wal_place {
+struct wal_position {
 	uint32_t segment; /* The number of the segment that contains the entry. */
 	/* The offset of the entry's frame in the segment, in units of WAL_BLOCK_BYTES. */
 	uint32_t block;
@@ -15,7 +15,7 @@ struct wal_place {
 
 struct wal_index {
 	/* Element i is the disk position of the log entry with index first + i. */
-	struct wal_place *places;
+	struct wal_position *positions;
 	uint64_t first;
 	size_t count;
 	size_t capacity;
@@ -26,10 +26,10 @@ void wal_index_free(struct wal_index *x);
 void wal_index_reset(struct wal_index *x, uint64_t first);
 /* Records the position of entry `index`, and drops all later entries from the map. `index` must be
  * in [first, first + count]. */
-void wal_index_put(struct wal_index *x, uint64_t index, struct wal_place place);
+void wal_index_put(struct wal_index *x, uint64_t index, struct wal_position position);
 /* Drops the entries below the index `first` from the map. */
 void wal_index_trim(struct wal_index *x, uint64_t first);
 /* Returns the disk position of a log entry, or NULL if the entry is not in the log. */
-const struct wal_place *wal_index_find(const struct wal_index *x, uint64_t index);
+const struct wal_position *wal_index_find(const struct wal_index *x, uint64_t index);
 
 #endif

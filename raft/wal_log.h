@@ -1,7 +1,7 @@
 /* wal_log.h: the fields of struct wal, and the functions that the files of the write-ahead log
  * share. Other modules must not include this header. */
-#ifndef TALLY_RAFT_WAL_LOG_H
-#define TALLY_RAFT_WAL_LOG_H
+#ifndef TALLY_RAFT_WAL_INTERNAL_H
+#define TALLY_RAFT_WAL_INTERNAL_H
 
 #include "raft/wal.h"
 #include "raft/wal_frame.h"
@@ -71,7 +71,7 @@ struct wal {
 	struct wal_index index;
 	/* Replay sets this flag when a record replaces an entry from before the oldest segment. The
 	 * segments read so far are then leftovers of an interrupted removal. */
-	bool severed;
+	bool needs_removed_segment;
 
 	struct wal_window window;
 	struct writer scratch;
@@ -92,7 +92,7 @@ int wal_replay(struct wal *w, struct wal_why why);
  * the log and open it again. */
 int wal_cut_damage(struct wal *w);
 /* Formats an error message into `why`, and returns `error`. */
-int wal_refuse(struct wal_why why, int error, const char *format, ...)
+int wal_fail(struct wal_why why, int error, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /* Writes and syncs encoded records, in frames of at most about 4 MiB (wal_append.c). `records` may
@@ -106,13 +106,14 @@ int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
 void wal_drop_spare(struct wal *w);
 /* Applies the records of a frame to the log's in-memory index, hard state and boot epoch. Returns
  * -EBADMSG if a record is malformed or an entry leaves a gap. */
-int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct span payload);
+int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+		    struct span payload);
 void wal_push_segment(struct wal *w, const struct wal_segment *s);
 /* Starts a new segment that is large enough for a frame of `extent` bytes. */
 int wal_begin_segment(struct wal *w, uint64_t extent);
 /* Starts a segment that resets the log. The next entry is index + 1, and entry `index` has the term
  * `term`. */
-int wal_begin_anew(struct wal *w, uint64_t index, uint64_t term);
+int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term);
 /* Returns true if the next segment should be prepared now. An idle writer starts when the current
  * segment is half full, and a busy writer at three quarters. */
 bool wal_prepare_due(const struct wal *w, bool idle);
@@ -121,9 +122,9 @@ bool wal_prepare_due(const struct wal *w, bool idle);
 int wal_drop_segments(struct wal *w, uint32_t count);
 
 /* Empties the log in memory, so that it continues after the entry (index, term) (wal_reset.c). */
-void wal_enter_base(struct wal *w, uint64_t index, uint64_t term);
+void wal_set_base(struct wal *w, uint64_t index, uint64_t term);
 /* Removes the obsolete segments that precede the most recent reset of the log. */
-int wal_drop_void(struct wal *w);
+int wal_drop_obsolete(struct wal *w);
 
 /* Closes the segment in the log's read cache, and frees the cache's memory (wal_read.c). */
 void wal_window_free(struct wal_window *v);

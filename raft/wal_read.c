@@ -23,7 +23,7 @@ void wal_window_forget(struct wal_window *v, uint32_t segment)
 		wal_window_free(v);
 }
 
-static int enter_segment(struct wal *w, const struct wal_segment *s)
+static int window_open_segment(struct wal *w, const struct wal_segment *s)
 {
 	struct wal_window *v = &w->window;
 
@@ -42,7 +42,7 @@ static int enter_segment(struct wal *w, const struct wal_segment *s)
 
 /* Loads the bytes [offset, offset + size) of the segment into the read cache. It reads ahead, but
  * not past the offset `end`. */
-static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
+static int window_load(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
 {
 	if (size > end - offset)
 		return -EBADMSG;
@@ -77,16 +77,16 @@ static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block
 	uint64_t offset = (uint64_t)block * WAL_BLOCK_BYTES;
 	uint64_t end = s == wal_current(w) ? w->offset : s->bytes;
 
-	int rc = enter_segment(w, s);
+	int rc = window_open_segment(w, s);
 	if (rc != 0 || (v->checked && v->block == block))
 		return rc;
 	v->checked = false;
-	rc = slide(v, offset, WAL_BLOCK_BYTES, end);
+	rc = window_load(v, offset, WAL_BLOCK_BYTES, end);
 	if (rc != 0)
 		return rc;
 	if (!wal_frame_decode(s->seed, v->data + (offset - v->start), &f))
 		return -EBADMSG;
-	rc = slide(v, offset, wal_frame_extent(f.size), end);
+	rc = window_load(v, offset, wal_frame_extent(f.size), end);
 	if (rc != 0)
 		return rc;
 	const uint8_t *payload = v->data + (offset - v->start) + WAL_FRAME_HEAD_BYTES;
@@ -104,16 +104,17 @@ static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block
 	return 0;
 }
 
-static int read_entry(struct wal *w, uint64_t index, struct raft_entry *out)
+static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 {
-	const struct wal_place *place = wal_index_find(&w->index, index);
+	const struct wal_position *position = wal_index_find(&w->index, index);
 	struct wal_record record;
 
-	int rc = read_frame(w, &w->segments[place->segment - w->segments[0].number], place->block);
+	int rc = read_frame(w, &w->segments[position->segment - w->segments[0].number],
+			    position->block);
 	if (rc != 0)
 		return rc;
 	struct reader r = reader_over(w->window.payload.data, w->window.payload.size);
-	reader_raw(&r, place->record);
+	reader_raw(&r, position->record);
 	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY ||
 	    record.entry.index != index)
 		return -EBADMSG;
@@ -131,7 +132,7 @@ int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entr
 	if (hi > w->last + 1)
 		hi = w->last + 1;
 	for (uint64_t i = lo; i < hi; i++) {
-		int rc = read_entry(w, i, &entry);
+		int rc = read_log_entry(w, i, &entry);
 		if (rc != 0)
 			return rc;
 		bytes += entry.size;

@@ -45,14 +45,15 @@ void wal_record_save(struct writer *w, const struct raft_hard_state *hard,
 		wal_record_entry(w, &entries[i]);
 }
 
-static void read_hard(struct reader *r, struct raft_hard_state *out)
+static void decode_hard_state_record(struct reader *r, struct raft_hard_state *out)
 {
 	out->term = reader_u64(r);
 	out->vote = reader_u64(r);
 	out->commit = reader_u64(r);
 }
 
-static void read_entry(struct reader *r, uint8_t type, uint32_t size, struct raft_entry *out)
+static void decode_entry_record(struct reader *r, uint8_t type, uint32_t size,
+				struct raft_entry *out)
 {
 	if (size < ENTRY_BODY_BYTES) {
 		reader_fail(r);
@@ -75,11 +76,11 @@ bool wal_record_next(struct reader *r, struct wal_record *out)
 	reader_u16(r);
 	uint32_t size = reader_u32(r);
 	if (out->kind == WAL_RECORD_HARD && size == 24)
-		read_hard(r, &out->hard);
+		decode_hard_state_record(r, &out->hard);
 	else if (out->kind == WAL_RECORD_EPOCH && size == 8)
 		out->epoch = reader_u64(r);
 	else if (out->kind == WAL_RECORD_ENTRY)
-		read_entry(r, type, size, &out->entry);
+		decode_entry_record(r, type, size, &out->entry);
 	else
 		reader_fail(r);
 	return !r->failed;

@@ -7,25 +7,25 @@
 
 #include <errno.h>
 
-void wal_enter_base(struct wal *w, uint64_t index, uint64_t term)
+void wal_set_base(struct wal *w, uint64_t index, uint64_t term)
 {
 	w->last = index;
 	w->last_term = term;
 	wal_index_reset(&w->index, index + 1);
 }
 
-int wal_drop_void(struct wal *w)
+int wal_drop_obsolete(struct wal *w)
 {
 	uint32_t first = w->segments_count - 1;
 
-	while (first > 0 && !w->segments[first].anew)
+	while (first > 0 && !w->segments[first].resets_log)
 		first--;
 	return wal_drop_segments(w, first);
 }
 
 /* Raises the hard state to the snapshot's term. The save with that term follows the reset, and a
  * crash between them must not leave the log ahead of the hard state. */
-static void see_term(struct wal *w, uint64_t term)
+static void raise_hard_term(struct wal *w, uint64_t term)
 {
 	if (w->hard.term < term)
 		w->hard = (struct raft_hard_state){.term = term, .commit = w->hard.commit};
@@ -35,14 +35,14 @@ int wal_reset(struct wal *w, uint64_t index, uint64_t term)
 {
 	if (w->error != 0)
 		return w->error;
-	see_term(w, term);
-	int rc = wal_begin_anew(w, index, term);
+	raise_hard_term(w, term);
+	int rc = wal_begin_reset_segment(w, index, term);
 	if (rc == -ENOSPC)
 		return rc;
 	w->error = rc;
 	if (rc != 0)
 		return rc;
-	wal_enter_base(w, index, term);
-	w->error = wal_drop_void(w);
+	wal_set_base(w, index, term);
+	w->error = wal_drop_obsolete(w);
 	return w->error;
 }

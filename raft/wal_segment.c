@@ -21,7 +21,7 @@
 #define ZERO_BYTES (1u << 20)
 
 /* Calls openat(2), and retries while descriptors are short, because that is not a disk failure. */
-static int open_patiently(int dir_fd, const char *name, int flags)
+static int open_retrying(int dir_fd, const char *name, int flags)
 {
 	unsigned waits = 0;
 	int fd;
@@ -48,7 +48,7 @@ int wal_disk_open(struct wal_disk *d, const char *dir)
 		rc = -errno;
 	if (rc != 0)
 		return rc;
-	fd = open_patiently(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
+	fd = open_retrying(AT_FDCWD, dir, O_RDONLY | O_DIRECTORY);
 	if (fd < 0)
 		return fd;
 	if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
@@ -87,7 +87,7 @@ static bool parse_name(const char *name, struct wal_segment *out)
 	return strcmp(name, expected) == 0;
 }
 
-static int by_number(const void *a, const void *b)
+static int by_segment_number(const void *a, const void *b)
 {
 	const struct wal_segment *x = a, *y = b;
 	return (x->number > y->number) - (x->number < y->number);
@@ -117,7 +117,7 @@ static int read_names(DIR *dir, struct wal_segment **out, uint32_t *count)
 		return rc;
 	}
 	if (n > 0)
-		qsort(list, n, sizeof(*list), by_number);
+		qsort(list, n, sizeof(*list), by_segment_number);
 	*out = list;
 	*count = n;
 	return 0;
@@ -125,7 +125,7 @@ static int read_names(DIR *dir, struct wal_segment **out, uint32_t *count)
 
 int wal_disk_list(struct wal_disk *d, struct wal_segment **out, uint32_t *count)
 {
-	int fd = open_patiently(d->dir_fd, ".", O_RDONLY | O_DIRECTORY);
+	int fd = open_retrying(d->dir_fd, ".", O_RDONLY | O_DIRECTORY);
 	if (fd < 0)
 		return fd;
 	DIR *dir = fdopendir(fd);
@@ -145,12 +145,12 @@ int wal_disk_open_segment(struct wal_disk *d, const struct wal_segment *s, int f
 	char name[WAL_NAME_BYTES];
 
 	wal_segment_name(s, name);
-	return open_patiently(d->dir_fd, name, flags);
+	return open_retrying(d->dir_fd, name, flags);
 }
 
 int wal_disk_open_temporary(struct wal_disk *d)
 {
-	return open_patiently(d->dir_fd, TEMPORARY, O_RDWR | O_CREAT | O_TRUNC);
+	return open_retrying(d->dir_fd, TEMPORARY, O_RDWR | O_CREAT | O_TRUNC);
 }
 
 /* Converts the errno of a failed sync. A full disk becomes -EIO, because a failed sync may have
@@ -165,7 +165,7 @@ static int write_error(void)
 	return errno == EDQUOT ? -ENOSPC : -errno;
 }
 
-int wal_disk_publish(struct wal_disk *d, const struct wal_segment *s)
+int wal_disk_install(struct wal_disk *d, const struct wal_segment *s)
 {
 	char name[WAL_NAME_BYTES];
 

@@ -26,7 +26,7 @@ struct wal_segment {
 	/* The CRC of the segment header, which seeds the CRCs of the segment's frames. */
 	uint32_t seed;
 	/* True if the log starts with this segment, which makes all earlier segments obsolete. */
-	bool anew;
+	bool resets_log;
 	uint64_t first;
 	uint64_t base_term; /* The term of the entry just before the segment's first index. */
 	/* The lowest entry index that was written to this segment, or UINT64_MAX if it has no
@@ -46,10 +46,10 @@ void wal_disk_close(struct wal_disk *d);
 int wal_disk_list(struct wal_disk *d, struct wal_segment **out, uint32_t *count);
 /* Opens a segment file. Returns the descriptor or a negative errno. */
 int wal_disk_open_segment(struct wal_disk *d, const struct wal_segment *s, int flags);
-/* Creates the temporary file for the next segment, and returns its descriptor. wal_disk_publish
+/* Creates the temporary file for the next segment, and returns its descriptor. wal_disk_install
  * later renames the file to a segment and syncs the directory. */
 int wal_disk_open_temporary(struct wal_disk *d);
-int wal_disk_publish(struct wal_disk *d, const struct wal_segment *s);
+int wal_disk_install(struct wal_disk *d, const struct wal_segment *s);
 void wal_disk_remove_temporary(struct wal_disk *d);
 /* Removes a segment file and syncs the directory, so that segments always disappear in order. */
 int wal_disk_remove(struct wal_disk *d, const struct wal_segment *s);

@@ -72,7 +72,7 @@ struct wal_writer {
 	struct histogram durations;
 };
 
-static void publish_figures(struct wal_writer *t)
+static void update_wal_metrics(struct wal_writer *t)
 {
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
 	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
@@ -90,7 +90,7 @@ static void fail_once(struct wal_writer *t, int error)
 	t->events.failed(t->events.ctx, error);
 }
 
-static int begin_anew(struct wal_writer *t, struct batch *b)
+static int reset_in_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
 	if (rc == 0 && !b->switched) {
@@ -108,7 +108,7 @@ static int append_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = t->failed ? -EIO : 0;
 	if (rc == 0 && b->reset)
-		rc = begin_anew(t, b);
+		rc = reset_in_batch(t, b);
 	return rc == 0 ? wal_append(t->wal, b->records.data, b->records.size, &b->done) : rc;
 }
 
@@ -135,7 +135,7 @@ static void store_batch(struct wal_writer *t)
 	if (rc == 0) {
 		histogram_add(&t->durations, clock_mono_ns() - began_ns);
 		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
-		publish_figures(t);
+		update_wal_metrics(t);
 		t->events.stored(t->events.ctx, b->ticket);
 	} else {
 		fail_once(t, rc);
@@ -148,7 +148,7 @@ static void store_batch(struct wal_writer *t)
 
 /* Copies one entry into the result of a fetch. The caller sets the data pointers afterwards,
  * because the buffer may still move as it grows. */
-static int collect(void *ctx, const struct raft_entry *entry)
+static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
 
@@ -163,7 +163,7 @@ static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 
 	t->entries_count = 0;
 	writer_clear(&t->entries_data);
-	int rc = wal_read(t->wal, f->lo, f->hi, f->bytes_max, collect, t);
+	int rc = wal_read(t->wal, f->lo, f->hi, f->bytes_max, collect_fetched_entry, t);
 	if (rc < 0 && rc != -ERANGE)
 		fail_once(t, rc);
 	for (uint32_t i = 0; i < t->entries_count; i++) {
@@ -173,12 +173,12 @@ static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 	t->events.fetched(t->events.ctx, f->to, t->entries, t->entries_count);
 }
 
-static void trim(struct wal_writer *t, uint64_t below)
+static void run_wal_trim(struct wal_writer *t, uint64_t below)
 {
 	int rc = wal_trim(t->wal, below);
 	if (rc != 0)
 		fail_once(t, rc);
-	publish_figures(t);
+	update_wal_metrics(t);
 	/* The trim may have freed disk space, so retry a blocked batch at once. */
 	t->retry_ns = 0;
 }
@@ -191,7 +191,7 @@ static bool has_saves(const struct wal_writer *t)
 
 /* Sleeps until a request arrives or a blocked batch is due for a retry. The caller holds the
  * writer's mutex. */
-static void wait_for_news(struct wal_writer *t)
+static void wal_writer_sleep(struct wal_writer *t)
 {
 	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
 				 .tv_nsec = t->retry_ns % 1000000000};
@@ -203,7 +203,7 @@ static void wait_for_news(struct wal_writer *t)
 
 /* Waits for a save, fetch or trim, and prepares the next segment meanwhile. Returns false when the
  * thread should exit. The caller holds the writer's mutex. */
-static bool wait_for_work(struct wal_writer *t)
+static bool wal_writer_wait(struct wal_writer *t)
 {
 	while (!has_saves(t) && t->fetches_count == 0 && t->trim_below == 0) {
 		if (t->stop)
@@ -211,18 +211,18 @@ static bool wait_for_work(struct wal_writer *t)
 		if (wal_prepare_due(t->wal, true)) {
 			pthread_mutex_unlock(&t->lock);
 			wal_prepare(t->wal);
-			publish_figures(t);
+			update_wal_metrics(t);
 			pthread_mutex_lock(&t->lock);
 			continue;
 		}
-		wait_for_news(t);
+		wal_writer_sleep(t);
 	}
 	return true;
 }
 
 /* Does one job: a batch of saves if there is one, or else a fetch, or else a trim. The caller holds
  * the writer's mutex, which is released during the I/O. */
-static void work_once(struct wal_writer *t)
+static void wal_writer_step(struct wal_writer *t)
 {
 	if (has_saves(t)) {
 		if (t->taken.saves == 0) {
@@ -243,7 +243,7 @@ static void work_once(struct wal_writer *t)
 		uint64_t below = t->trim_below;
 		t->trim_below = 0;
 		pthread_mutex_unlock(&t->lock);
-		trim(t, below);
+		run_wal_trim(t, below);
 	}
 	pthread_mutex_lock(&t->lock);
 }
@@ -253,8 +253,8 @@ static void *writer_main(void *arg)
 	struct wal_writer *t = arg;
 
 	pthread_mutex_lock(&t->lock);
-	while (wait_for_work(t))
-		work_once(t);
+	while (wal_writer_wait(t))
+		wal_writer_step(t);
 	pthread_mutex_unlock(&t->lock);
 	return NULL;
 }
@@ -286,7 +286,7 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	pthread_mutex_init(&t->lock, NULL);
 	pthread_cond_init(&t->work, &monotonic);
 	pthread_condattr_destroy(&monotonic);
-	publish_figures(t);
+	update_wal_metrics(t);
 	int rc = thread_start(&t->thread, "wal", writer_main, t);
 	if (rc != 0) {
 		writer_release(t);

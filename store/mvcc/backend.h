@@ -84,7 +84,7 @@ struct removal {
 	size_t blocks_count;
 	/* The encoded compaction progress to store with the deletions. If it is empty, the stored
 	 * progress stays. */
-	struct span place;
+	struct span progress;
 };
 /* Deletes records and blocks atomically. Returns -EAGAIN if the disk is full, like
  * backend_commit. */
@@ -147,7 +147,7 @@ int backend_walk(struct backend *b, MDB_txn *txn, enum backend_database which, s
 int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries,
 		 uint64_t *bytes);
 /* Looks up an internal value in the `metas` database. `key` includes the prefix 's' or 'l'. */
-int backend_find_own(struct backend *b, MDB_txn *txn, const char *key, struct span *out);
+int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, struct span *out);
 
 /* Opens or creates an LMDB store that a snapshot is loaded into. backend_open refuses this store
  * until the loader has written its state. */
@@ -160,7 +160,7 @@ int backend_fill_begin(struct backend *b, MDB_txn **out);
 int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which,
 			struct span key, struct span value);
 /* Stores an internal value in the `metas` database. `key` includes the prefix 's' or 'l'. */
-int backend_fill_own(struct backend *b, MDB_txn *txn, const char *key, struct span value);
+int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, struct span value);
 int backend_fill_commit(MDB_txn *txn);
 void backend_fill_abort(MDB_txn *txn);
 
@@ -187,7 +187,7 @@ int backend_check_keyed(const void *key, size_t key_size, struct span stored, st
 #define STAGE_KEY_BYTES 28u
 #define META_STATE "sstate"
 /* The key under which compaction stores its progress (compact.c). */
-#define META_PLACE "lcompaction"
+#define META_PROGRESS "lcompaction"
 
 void backend_record_key(uint8_t *key, struct rev rev);
 void backend_block_key(uint8_t *key, const struct block_id *id, uint32_t crc);

@@ -12,7 +12,7 @@
  * much. */
 #define FULL_BYTES (UINT64_C(64) << 20)
 
-static int put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
+static int lmdb_put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
 {
 	MDB_val k = {key_size, (void *)key};
 	MDB_val v = {value.size, (void *)value.data};
@@ -62,7 +62,7 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 		const struct buffer_block *block = &changes->blocks[i];
 		uint8_t key[BLOCK_KEY_BYTES];
 		backend_block_key(key, &block->id, block->crc);
-		rc = put(txn, b->blocks, key, sizeof key, block->data);
+		rc = lmdb_put(txn, b->blocks, key, sizeof key, block->data);
 	}
 	return rc;
 }
@@ -149,7 +149,8 @@ static int commit_state(struct backend *b, MDB_txn *txn, const struct state *sta
 {
 	struct writer w = {0};
 	state_encode(state, &w);
-	int rc = put(txn, b->metas, META_STATE, strlen(META_STATE), (struct span){w.data, w.size});
+	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE),
+			  (struct span){w.data, w.size});
 	writer_free(&w);
 	return rc;
 }
@@ -173,7 +174,7 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 
 /* Returns true if an LMDB error means that the disk is full. LMDB reports a short write on a full
  * disk as EIO. */
-static bool lacks_room(struct backend *b, int rc)
+static bool is_disk_full_error(struct backend *b, int rc)
 {
 	struct statvfs st;
 	if (rc == ENOSPC || rc == EDQUOT)
@@ -191,7 +192,7 @@ int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 		return backend_errno(rc);
 	}
 	rc = mdb_txn_commit(txn);
-	if (rc && lacks_room(b, rc) && fsync(b->fd) == 0)
+	if (rc && is_disk_full_error(b, rc) && fsync(b->fd) == 0)
 		return -EAGAIN;
 	return backend_errno(rc);
 }

@@ -23,9 +23,9 @@ static int remove_all(struct backend *b, MDB_txn *txn, const struct removal *wha
 		backend_record_key(key, what->records[i]);
 		rc = remove_key(txn, b->records, key, sizeof key);
 	}
-	if (rc == 0 && what->place.size > 0)
-		rc = backend_put_checked(txn, b->metas, META_PLACE, strlen(META_PLACE),
-					 what->place);
+	if (rc == 0 && what->progress.size > 0)
+		rc = backend_put_checked(txn, b->metas, META_PROGRESS, strlen(META_PROGRESS),
+					 what->progress);
 	return rc;
 }
 

@@ -19,7 +19,7 @@ int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database w
 	return rc == MDB_KEYEXIST ? -EBADMSG : backend_errno(rc);
 }
 
-int backend_fill_own(struct backend *b, MDB_txn *txn, const char *key, struct span value)
+int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, struct span value)
 {
 	MDB_val k = {strlen(key), (void *)key};
 	MDB_val v = {value.size, (void *)value.data};

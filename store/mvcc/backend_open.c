@@ -26,7 +26,7 @@ struct opening {
 	size_t why_size;
 };
 
-static int refuse(const struct opening *o, int error, const char *what)
+static int open_fail(const struct opening *o, int error, const char *what)
 {
 	snprintf(o->why, o->why_size, "%s: %s", o->file, what);
 	return error;
@@ -60,14 +60,15 @@ static int env_open(struct backend *b, const struct opening *o)
 		rc = env_try(b, o, map_bytes);
 	}
 	if (rc == MDB_VERSION_MISMATCH)
-		return refuse(o, -EPROTONOSUPPORT,
-			      "made by another version of LMDB; start the tallyfs that wrote it, "
-			      "or move it away to begin anew");
+		return open_fail(
+			o, -EPROTONOSUPPORT,
+			"made by another version of LMDB; start the tallyfs that wrote it, "
+			"or move it away to begin anew");
 	if (rc == MDB_INVALID)
-		return refuse(o, -EBADMSG,
-			      "not an LMDB file, or its header is damaged; restore this disk's "
-			      "content; while a majority of the other "
-			      "members runs, nothing is lost");
+		return open_fail(o, -EBADMSG,
+				 "not an LMDB file, or its header is damaged; restore this disk's "
+				 "content; while a majority of the other "
+				 "members runs, nothing is lost");
 	if (rc) {
 		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
 		return backend_errno(rc);
@@ -82,7 +83,7 @@ static int check_length(struct backend *b, const struct opening *o)
 	struct stat st;
 	mdb_filehandle_t fd;
 	if (mdb_env_get_fd(b->env, &fd) || fstat(fd, &st))
-		return refuse(o, -EIO, "cannot tell its length");
+		return open_fail(o, -EIO, "cannot tell its length");
 	MDB_stat stat;
 	mdb_env_stat(b->env, &stat);
 	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
@@ -100,9 +101,10 @@ static int check_length(struct backend *b, const struct opening *o)
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
-		return refuse(o, -EBADMSG,
-			      "its state is damaged; restore this disk's content; while a majority "
-			      "of the other members runs, nothing is lost");
+		return open_fail(
+			o, -EBADMSG,
+			"its state is damaged; restore this disk's content; while a majority "
+			"of the other members runs, nothing is lost");
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
 			 "%s: in format %" PRIu32
@@ -151,20 +153,21 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	if (rc == 0)
 		rc = mdb_txn_begin(b->env, NULL, MDB_RDONLY, &txn);
 	if (rc)
-		return refuse(o, backend_errno(rc), mdb_strerror(rc));
+		return open_fail(o, backend_errno(rc), mdb_strerror(rc));
 	int error;
 	rc = mdb_dbi_open(txn, "metas", 0, &b->metas);
 	if (rc == 0)
 		rc = mdb_get(txn, b->metas, &key, &value);
 	if (rc)
-		error = refuse(o, -EBADMSG, "not a store of tallyfs; move it away to begin anew");
+		error = open_fail(o, -EBADMSG,
+				  "not a store of tallyfs; move it away to begin anew");
 	else
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))
-		error = refuse(o, -EBADMSG,
-			       "parts of it are missing; restore this disk's content; while a "
-			       "majority of the other members runs, nothing "
-			       "is lost");
+		error = open_fail(o, -EBADMSG,
+				  "parts of it are missing; restore this disk's content; while a "
+				  "majority of the other members runs, nothing "
+				  "is lost");
 	/* LMDB retains the database handles only if the transaction is committed. */
 	if (error)
 		mdb_txn_abort(txn);
@@ -173,8 +176,8 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	return error;
 }
 
-static int make_new(struct backend *b, const struct opening *o, const struct state *fresh,
-		    const struct buffer *first)
+static int create_databases(struct backend *b, const struct opening *o, const struct state *fresh,
+			    const struct buffer *first)
 {
 	MDB_txn *txn;
 	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
@@ -187,7 +190,7 @@ static int make_new(struct backend *b, const struct opening *o, const struct sta
 		else
 			rc = mdb_txn_commit(txn);
 	}
-	return rc ? refuse(o, backend_errno(rc), mdb_strerror(rc)) : 0;
+	return rc ? open_fail(o, backend_errno(rc), mdb_strerror(rc)) : 0;
 }
 
 static void pool_init(struct backend *b)
@@ -216,7 +219,7 @@ static int allocate_lock(const struct opening *o)
 		return 0; /* mdb_env_open will report the error. */
 	bool full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) && errno == ENOSPC;
 	close(fd);
-	return full ? refuse(o, -ENOSPC, strerror(ENOSPC)) : 0;
+	return full ? open_fail(o, -ENOSPC, strerror(ENOSPC)) : 0;
 }
 
 /* Creates the directory if needed, and opens the LMDB environment without looking at its
@@ -235,7 +238,7 @@ static int begin_opening(struct backend *b, struct opening *o)
 	pool_init(b);
 	b->fd = open(o->file, O_RDONLY | O_CLOEXEC);
 	if (b->fd < 0)
-		return refuse(o, -errno, strerror(errno));
+		return open_fail(o, -errno, strerror(errno));
 	return check_length(b, o);
 }
 
@@ -255,13 +258,13 @@ int backend_open_filling(struct backend *b, const struct backend_config *config,
 		else
 			rc = mdb_txn_commit(txn);
 	}
-	return rc ? refuse(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
+	return rc ? open_fail(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
 }
 
 /* Creates a new store in a temporary directory, and renames the directory once the store is
  * durable. Otherwise a half-created store would look like a corrupt one. */
-static int make_aside(const struct backend_config *config, const struct state *fresh,
-		      const struct buffer *first, char *why, size_t why_size)
+static int create_atomically(const struct backend_config *config, const struct state *fresh,
+			     const struct buffer *first, char *why, size_t why_size)
 {
 	char dir[PATH_MAX];
 	struct backend b;
@@ -272,12 +275,12 @@ static int make_aside(const struct backend_config *config, const struct state *f
 	aside.dir = dir;
 	int error = begin_opening(&b, &o);
 	if (!error)
-		error = make_new(&b, &o, fresh, first);
+		error = create_databases(&b, &o, fresh, first);
 	if (!error && (error = backend_sync(&b)))
-		refuse(&o, error, strerror(-error));
+		open_fail(&o, error, strerror(-error));
 	backend_close(&b);
 	if (!error && (error = backend_folder_rename(dir, config->dir, !config->no_sync)))
-		refuse(&o, error, strerror(-error));
+		open_fail(&o, error, strerror(-error));
 	if (error)
 		backend_folder_clear(dir);
 	return error;
@@ -290,20 +293,20 @@ int backend_open(struct backend *b, const struct backend_config *config, const s
 	*b = (struct backend){.env = NULL};
 	int error = make_folder(&o);
 	if (!error && backend_folder_is_new(config->dir))
-		error = make_aside(config, fresh, first, why, why_size);
+		error = create_atomically(config, fresh, first, why, why_size);
 	if (!error)
 		error = begin_opening(b, &o);
 	if (error)
 		return error;
 	error = open_existing(b, &o, out);
 	if (error == -ENOENT) {
-		error = make_new(b, &o, fresh, first);
+		error = create_databases(b, &o, fresh, first);
 		*out = *fresh;
 	}
 	if (!error) {
 		error = backend_sync(b);
 		if (error)
-			refuse(&o, error, strerror(-error));
+			open_fail(&o, error, strerror(-error));
 	}
 	return error;
 }

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-static int find(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span *out)
+static int lmdb_get(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span *out)
 {
 	MDB_val k = {key_size, (void *)key};
 	MDB_val v;
@@ -33,13 +33,14 @@ int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct 
 	uint8_t key[RECORD_KEY_BYTES];
 	struct span stored = {0};
 	backend_record_key(key, rev);
-	int error = find(txn, b->records, key, sizeof key, &stored);
+	int error = lmdb_get(txn, b->records, key, sizeof key, &stored);
 	return error ? error : backend_check_record(stored, out);
 }
 
 /* Positions the cursor at the last entry whose key is at most (ino, block, main). The entry may
  * belong to another block or file. */
-static int floor_block(MDB_cursor *cursor, const struct block_id *id, MDB_val *key, MDB_val *value)
+static int seek_block_at_most(MDB_cursor *cursor, const struct block_id *id, MDB_val *key,
+			      MDB_val *value)
 {
 	uint8_t after[BLOCK_KEY_BYTES];
 	backend_block_key(
@@ -52,14 +53,14 @@ static int floor_block(MDB_cursor *cursor, const struct block_id *id, MDB_val *k
 	return mdb_cursor_get(cursor, key, value, rc == MDB_NOTFOUND ? MDB_LAST : MDB_PREV);
 }
 
-static int find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, MDB_val *key,
-		      MDB_val *value)
+static int lmdb_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, MDB_val *key,
+			   MDB_val *value)
 {
 	MDB_cursor *cursor;
 	int rc = mdb_cursor_open(txn, b->blocks, &cursor);
 	if (rc)
 		return backend_errno(rc);
-	rc = floor_block(cursor, id, key, value);
+	rc = seek_block_at_most(cursor, id, key, value);
 	mdb_cursor_close(cursor);
 	if (rc)
 		return backend_errno(rc);
@@ -75,7 +76,7 @@ int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_
 			    uint64_t *out)
 {
 	MDB_val key, value;
-	int error = find_block(b, txn, id, &key, &value);
+	int error = lmdb_find_block(b, txn, id, &key, &value);
 	if (!error)
 		*out = backend_key_u64((const uint8_t *)key.mv_data + 12);
 	return error;
@@ -84,7 +85,7 @@ int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_
 int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id, struct span *out)
 {
 	MDB_val key, value;
-	int error = find_block(b, txn, id, &key, &value);
+	int error = lmdb_find_block(b, txn, id, &key, &value);
 	if (error)
 		return error;
 	const uint8_t *found = key.mv_data;
@@ -110,7 +111,7 @@ static int find_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_s
 			struct span *out)
 {
 	struct span stored = {0};
-	int error = find(txn, dbi, key, key_size, &stored);
+	int error = lmdb_get(txn, dbi, key, key_size, &stored);
 	return error ? error : backend_check_keyed(key, key_size, stored, out);
 }
 
@@ -132,7 +133,7 @@ int backend_find_stage(struct backend *b, MDB_txn *txn, const struct stage_id *i
 }
 
 /* Positions the cursor at the first entry after the key `after`. */
-static int seek_behind(MDB_cursor *cursor, struct span after, MDB_val *k, MDB_val *v)
+static int lmdb_seek_after(MDB_cursor *cursor, struct span after, MDB_val *k, MDB_val *v)
 {
 	if (after.size == 0)
 		return mdb_cursor_get(cursor, k, v, MDB_FIRST);
@@ -143,8 +144,8 @@ static int seek_behind(MDB_cursor *cursor, struct span after, MDB_val *k, MDB_va
 	return rc;
 }
 
-static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after,
-		       int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
+static int lmdb_each_after(MDB_txn *txn, MDB_dbi dbi, struct span after,
+			   int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {
 	MDB_cursor *cursor;
 	MDB_val k, v;
@@ -152,7 +153,7 @@ static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after,
 	if (rc)
 		return backend_errno(rc);
 	int error = 0;
-	rc = seek_behind(cursor, after, &k, &v);
+	rc = lmdb_seek_after(cursor, after, &k, &v);
 	while (rc == 0) {
 		error = fn(ctx, (struct span){k.mv_data, k.mv_size},
 			   (struct span){v.mv_data, v.mv_size});
@@ -167,10 +168,10 @@ static int each_behind(MDB_txn *txn, MDB_dbi dbi, struct span after,
 }
 
 /* Calls `fn` for all entries of an LMDB database, in key order. */
-static int each(MDB_txn *txn, MDB_dbi dbi, int (*fn)(void *ctx, struct span key, struct span value),
-		void *ctx)
+static int lmdb_each(MDB_txn *txn, MDB_dbi dbi,
+		     int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {
-	return each_behind(txn, dbi, (struct span){NULL, 0}, fn, ctx);
+	return lmdb_each_after(txn, dbi, (struct span){NULL, 0}, fn, ctx);
 }
 
 static MDB_dbi database(const struct backend *b, enum backend_database which)
@@ -182,7 +183,7 @@ static MDB_dbi database(const struct backend *b, enum backend_database which)
 int backend_walk(struct backend *b, MDB_txn *txn, enum backend_database which, struct span after,
 		 int (*fn)(void *ctx, struct span key, struct span value), void *ctx)
 {
-	return each_behind(txn, database(b, which), after, fn, ctx);
+	return lmdb_each_after(txn, database(b, which), after, fn, ctx);
 }
 
 int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries,
@@ -198,11 +199,11 @@ int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, u
 	return 0;
 }
 
-int backend_find_own(struct backend *b, MDB_txn *txn, const char *key, struct span *out)
+int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, struct span *out)
 {
 	/* The encoded state contains its own checksum, which state_decode verifies. */
 	if (strcmp(key, META_STATE) == 0)
-		return find(txn, b->metas, key, strlen(key), out);
+		return lmdb_get(txn, b->metas, key, strlen(key), out);
 	return find_checked(txn, b->metas, key, strlen(key), out);
 }
 
@@ -232,7 +233,7 @@ int backend_each_record(struct backend *b, int (*fn)(void *ctx, struct rev rev, 
 	int error = backend_begin(b, &txn);
 	if (error)
 		return error;
-	error = each(txn, b->records, walk_record, &walk);
+	error = lmdb_each(txn, b->records, walk_record, &walk);
 	backend_end(b, txn);
 	return error;
 }
@@ -245,7 +246,7 @@ int backend_scan_records(struct backend *b, MDB_txn *txn, struct rev from,
 	size_t size = from.main > 0 || from.sub > 0 ? sizeof before : 0;
 	backend_record_key(before, from.sub > 0 ? (struct rev){from.main, from.sub - 1}
 						: (struct rev){from.main - 1, UINT32_MAX});
-	return each_behind(txn, b->records, (struct span){before, size}, walk_record, &walk);
+	return lmdb_each_after(txn, b->records, (struct span){before, size}, walk_record, &walk);
 }
 
 struct block_walk {
@@ -275,7 +276,8 @@ int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *
 	/* Start the scan after the previous revision. No block has revision 0. */
 	id.main -= id.main > 0;
 	backend_block_key(before, &id, from->main > 0 ? UINT32_MAX : 0);
-	return each_behind(txn, b->blocks, (struct span){before, sizeof before}, walk_block, &walk);
+	return lmdb_each_after(txn, b->blocks, (struct span){before, sizeof before}, walk_block,
+			       &walk);
 }
 
 struct meta_walk {
@@ -298,7 +300,7 @@ int backend_each_meta(struct backend *b, MDB_txn *txn,
 		      int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
 {
 	struct meta_walk walk = {fn, ctx};
-	return each(txn, b->metas, walk_meta, &walk);
+	return lmdb_each(txn, b->metas, walk_meta, &walk);
 }
 
 struct stage_walk {
@@ -326,7 +328,7 @@ int backend_each_stage(struct backend *b,
 	int error = backend_begin(b, &txn);
 	if (error)
 		return error;
-	error = each(txn, b->stages, walk_stage, &walk);
+	error = lmdb_each(txn, b->stages, walk_stage, &walk);
 	backend_end(b, txn);
 	return error;
 }

@@ -90,7 +90,7 @@ static ssize_t read_batch(struct mvcc *m, const struct record *r, uint64_t offse
 
 	MDB_txn *txn = NULL;
 	mvcc_lock_shared(m);
-	if (r->hold && hold_is_gone(r->hold)) {
+	if (r->hold && pin_is_revoked(r->hold)) {
 		mvcc_unlock_shared(m);
 		return -ESTALE;
 	}

@@ -34,7 +34,7 @@ bool buffer_has_changes(const struct buffer *b)
 	       0;
 }
 
-static void *grown(void *items, size_t *capacity, size_t item_size)
+static void *grow_buffer_array(void *items, size_t *capacity, size_t item_size)
 {
 	*capacity = *capacity ? *capacity * 2 : 64;
 	void *p = realloc(items, *capacity * item_size);
@@ -54,7 +54,8 @@ static struct span copy_in(struct buffer *b, struct span s)
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size)
 {
 	if (b->records_count == b->records_capacity)
-		b->records = grown(b->records, &b->records_capacity, sizeof *b->records);
+		b->records =
+			grow_buffer_array(b->records, &b->records_capacity, sizeof *b->records);
 	void *bytes = arena_alloc(&b->memory, size);
 	b->records[b->records_count++] = (struct buffer_record){.rev = rev, .bytes = {bytes, size}};
 	b->bytes += size + ENTRY_COST;
@@ -91,7 +92,7 @@ static uint32_t *head_of(const struct buffer *b, const struct block_id *id)
 	return &b->heads[(hash >> 32) & (b->heads_count - 1)];
 }
 
-static void chain(struct buffer *b, uint32_t i)
+static void chain_block(struct buffer *b, uint32_t i)
 {
 	uint32_t *head = head_of(b, &b->blocks[i].id);
 	b->blocks[i].next = *head;
@@ -101,7 +102,7 @@ static void chain(struct buffer *b, uint32_t i)
 static void grow_blocks(struct buffer *b)
 {
 	size_t capacity = b->blocks_capacity;
-	b->blocks = grown(b->blocks, &capacity, sizeof *b->blocks);
+	b->blocks = grow_buffer_array(b->blocks, &capacity, sizeof *b->blocks);
 	assert(capacity < UINT32_MAX / 2);
 	b->blocks_capacity = (uint32_t)capacity;
 	free(b->heads);
@@ -110,10 +111,10 @@ static void grow_blocks(struct buffer *b)
 	if (!b->heads)
 		abort();
 	for (uint32_t i = 0; i < b->blocks_count; i++)
-		chain(b, i);
+		chain_block(b, i);
 }
 
-static struct buffer_block *find_block(const struct buffer *b, const struct block_id *id)
+static struct buffer_block *find_buffered_block(const struct buffer *b, const struct block_id *id)
 {
 	if (b->blocks_count == 0)
 		return NULL;
@@ -127,7 +128,7 @@ static struct buffer_block *find_block(const struct buffer *b, const struct bloc
 
 uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data)
 {
-	struct buffer_block *same = find_block(b, id);
+	struct buffer_block *same = find_buffered_block(b, id);
 	uint32_t crc = crc32c(0, data.data, data.size);
 	if (same && same->id.main == id->main) {
 		same->data = copy_in(b, data);
@@ -138,14 +139,14 @@ uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct sp
 		grow_blocks(b);
 	b->blocks[b->blocks_count] =
 		(struct buffer_block){.id = *id, .crc = crc, .data = copy_in(b, data)};
-	chain(b, b->blocks_count++);
+	chain_block(b, b->blocks_count++);
 	b->cost += cost_of_entry(data.size);
 	return crc;
 }
 
 bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct span *out)
 {
-	const struct buffer_block *found = find_block(b, id);
+	const struct buffer_block *found = find_buffered_block(b, id);
 	if (found)
 		*out = found->data;
 	return found != NULL;
@@ -153,7 +154,7 @@ bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct
 
 bool buffer_find_block_main(const struct buffer *b, const struct block_id *id, uint64_t *out)
 {
-	const struct buffer_block *found = find_block(b, id);
+	const struct buffer_block *found = find_buffered_block(b, id);
 	if (found)
 		*out = found->id.main;
 	return found != NULL;
@@ -184,7 +185,7 @@ static void chain_meta(struct buffer *b, uint32_t i)
 
 static void grow_metas(struct buffer *b)
 {
-	b->metas = grown(b->metas, &b->metas_capacity, sizeof *b->metas);
+	b->metas = grow_buffer_array(b->metas, &b->metas_capacity, sizeof *b->metas);
 	assert(b->metas_capacity < UINT32_MAX / 2);
 	free(b->meta_heads);
 	b->meta_heads_count = (uint32_t)b->metas_capacity;
@@ -234,7 +235,7 @@ bool stage_id_equal(const struct stage_id *a, const struct stage_id *b)
 static void add_stage(struct buffer *b, const struct buffer_stage *entry)
 {
 	if (b->stages_count == b->stages_capacity)
-		b->stages = grown(b->stages, &b->stages_capacity, sizeof *b->stages);
+		b->stages = grow_buffer_array(b->stages, &b->stages_capacity, sizeof *b->stages);
 	b->stages[b->stages_count++] = *entry;
 }
 

@@ -59,7 +59,7 @@ void dump_position_decode(struct reader *r, struct dump_position *out)
 	*out = p;
 }
 
-void manifest_encode(const struct dump_manifest *m, struct writer *w)
+void dump_manifest_encode(const struct dump_manifest *m, struct writer *w)
 {
 	writer_u16(w, MANIFEST_FORMAT);
 	writer_bytes(w, m->state.data, m->state.size);
@@ -91,7 +91,7 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 	return 0;
 }
 
-void chunk_add(struct writer *w, uint8_t database, struct span key, struct span value)
+void dump_chunk_add(struct writer *w, uint8_t database, struct span key, struct span value)
 {
 	writer_u8(w, database);
 	writer_u16(w, (uint16_t)key.size);
@@ -100,9 +100,9 @@ void chunk_add(struct writer *w, uint8_t database, struct span key, struct span 
 	writer_raw(w, value.data, value.size);
 }
 
-int chunk_each(struct span chunk,
-	       int (*fn)(void *ctx, uint8_t database, struct span key, struct span value),
-	       void *ctx)
+int dump_chunk_each(struct span chunk,
+		    int (*fn)(void *ctx, uint8_t database, struct span key, struct span value),
+		    void *ctx)
 {
 	struct reader r = reader_over(chunk.data, chunk.size);
 	while (reader_left(&r) > 0) {
@@ -166,8 +166,8 @@ static bool block_is_valid(const struct state *s, struct span key, struct span v
 	       backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
 }
 
-bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span key,
-			  struct span value)
+bool dump_entry_is_valid(const struct state *s, uint8_t database, struct span key,
+			 struct span value)
 {
 	struct span bytes;
 	switch (database) {
@@ -185,7 +185,7 @@ bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span k
 	}
 }
 
-bool chunk_entry_follows(const struct dump_position *at, uint8_t database, struct span key)
+bool dump_entry_follows(const struct dump_position *at, uint8_t database, struct span key)
 {
 	if (database != at->database)
 		return database > at->database;
@@ -196,8 +196,8 @@ static int check_entry(void *ctx, uint8_t database, struct span key, struct span
 {
 	struct checking *c = ctx;
 	struct dump_position *at = &c->to.at;
-	if (!chunk_entry_follows(at, database, key) ||
-	    !chunk_entry_is_valid(&c->state, database, key, value))
+	if (!dump_entry_follows(at, database, key) ||
+	    !dump_entry_is_valid(&c->state, database, key, value))
 		return -EBADMSG;
 	at->database = database;
 	at->key_size = (uint16_t)key.size;
@@ -211,7 +211,7 @@ int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct lo
 	struct checking c = {.to = *p};
 	if (chunk.size > DUMP_CHUNK_BYTES_MAX || state_decode(m->state, &c.state))
 		return -EBADMSG;
-	int error = chunk_each(chunk, check_entry, &c);
+	int error = dump_chunk_each(chunk, check_entry, &c);
 	for (unsigned i = 0; i < DUMP_DATABASES; i++)
 		if (c.to.entries[i] > m->entries[i])
 			error = -EBADMSG;

@@ -26,7 +26,7 @@ static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t unti
 }
 
 /* Returns true if a commit to LMDB is due now. The caller holds the backend thread's mutex. */
-static bool due(struct mvcc *m, int urgency)
+static bool commit_is_due(struct mvcc *m, int urgency)
 {
 	struct committer *c = &m->committer;
 	if (c->flush_wanted != c->flush_done)
@@ -56,7 +56,7 @@ static int64_t compaction_ns(const struct mvcc *m)
 enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT };
 
 /* Sleeps until a commit or a compaction step is due, or until the thread must stop. */
-static enum work await(struct mvcc *m, uint64_t *flush)
+static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 {
 	struct committer *c = &m->committer;
 	enum work work = WORK_STOP;
@@ -67,7 +67,7 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
 		if (c->paused)
 			pthread_cond_wait(&c->wake, &c->lock);
-		else if (due(m, urgency))
+		else if (commit_is_due(m, urgency))
 			work = WORK_COMMIT;
 		else if (compact_ns <= clock_mono_ns())
 			work = WORK_COMPACT;
@@ -90,7 +90,7 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 
 /* Swaps the write buffers, so that the active buffer can be committed. If a buffer is left over
  * from a full disk, that buffer is retried instead. Returns false if there is nothing to commit. */
-static bool take(struct mvcc *m)
+static bool swap_buffers(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	bool some = m->committing || m->active->commands > 0;
@@ -104,7 +104,7 @@ static bool take(struct mvcc *m)
 	return some;
 }
 
-static void drop(struct mvcc *m)
+static void free_committed_buffer(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	struct buffer old = *m->committing;
@@ -118,9 +118,9 @@ static void drop(struct mvcc *m)
 
 /* Commits one write buffer. LMDB does not sync its meta page, so a power cut may undo this commit.
  * Only the previous commit becomes durable here. */
-static int commit(struct mvcc *m)
+static int commit_buffer(struct mvcc *m)
 {
-	if (!take(m))
+	if (!swap_buffers(m))
 		return 0;
 	const struct state state = m->committer.taken;
 	int64_t began_ns = clock_mono_ns();
@@ -134,7 +134,7 @@ static int commit(struct mvcc *m)
 	if (error)
 		return error;
 	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
-	drop(m);
+	free_committed_buffer(m);
 	atomic_store(&m->durable, m->committer.committed);
 	m->committer.committed = state.applied;
 	compaction_raise(&m->committer.compaction, state.compact_revision);
@@ -171,7 +171,7 @@ static int sync_all(struct mvcc *m)
 
 /* Schedules a retry of the commit after the disk was full. The caller holds the backend thread's
  * mutex. */
-static void try_again(struct committer *c)
+static void schedule_commit_retry(struct committer *c)
 {
 	c->deadline_ns = clock_mono_ns() + FULL_PAUSE_NS;
 	if (atomic_load(&c->urgency) < COMMIT_SOON)
@@ -180,12 +180,12 @@ static void try_again(struct committer *c)
 
 /* Commits, syncs if a flush was requested, and wakes the waiting threads. After a disk failure
  * nothing is retried, because the content of the LMDB file is then unknown. */
-static void cycle(struct mvcc *m, uint64_t flush)
+static void commit_cycle(struct mvcc *m, uint64_t flush)
 {
 	struct committer *c = &m->committer;
 	int error = atomic_load(&m->error);
 	if (!error)
-		error = commit(m);
+		error = commit_buffer(m);
 	if (!error && flush != c->flush_done)
 		error = sync_all(m);
 	if (!error)
@@ -198,14 +198,14 @@ static void cycle(struct mvcc *m, uint64_t flush)
 		atomic_store(&m->error, error);
 	pthread_mutex_lock(&c->lock);
 	if (full)
-		try_again(c);
+		schedule_commit_retry(c);
 	c->cycles++;
 	c->flush_done = flush;
 	pthread_cond_broadcast(&c->done);
 	pthread_mutex_unlock(&c->lock);
 }
 
-static void compact(struct mvcc *m)
+static void run_compaction_step(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
 	int64_t began_ns = clock_mono_ns();
@@ -225,7 +225,7 @@ static void compact(struct mvcc *m)
 	}
 }
 
-static void rest(struct committer *c)
+static void committer_set_idle(struct committer *c)
 {
 	pthread_mutex_lock(&c->lock);
 	c->busy = false;
@@ -233,16 +233,16 @@ static void rest(struct committer *c)
 	pthread_mutex_unlock(&c->lock);
 }
 
-static void *run(void *arg)
+static void *committer_main(void *arg)
 {
 	struct mvcc *m = arg;
 	uint64_t flush;
-	for (enum work work; (work = await(m, &flush)) != WORK_STOP;) {
+	for (enum work work; (work = committer_wait(m, &flush)) != WORK_STOP;) {
 		if (work == WORK_COMMIT)
-			cycle(m, flush);
+			commit_cycle(m, flush);
 		else
-			compact(m);
-		rest(&m->committer);
+			run_compaction_step(m);
+		committer_set_idle(&m->committer);
 	}
 	return NULL;
 }
@@ -270,7 +270,7 @@ void committer_resume(struct mvcc *m)
 	pthread_mutex_unlock(&c->lock);
 }
 
-void committer_released(void *ctx)
+void committer_unpinned(void *ctx)
 {
 	struct mvcc *m = ctx;
 	atomic_store(&m->committer.compaction.released, true);
@@ -279,7 +279,7 @@ void committer_released(void *ctx)
 	pthread_mutex_unlock(&m->committer.lock);
 }
 
-void committer_notice(struct mvcc *m, enum commit_urgency urgency)
+void committer_request(struct mvcc *m, enum commit_urgency urgency)
 {
 	struct committer *c = &m->committer;
 	if (atomic_load(&c->urgency) >= (int)urgency)
@@ -359,7 +359,7 @@ int committer_start(struct mvcc *m)
 	pthread_condattr_destroy(&monotonic);
 	c->committed = m->state.applied;
 	count_used(m);
-	int rc = pthread_create(&c->thread, NULL, run, m);
+	int rc = pthread_create(&c->thread, NULL, committer_main, m);
 	if (rc) {
 		pthread_cond_destroy(&c->done);
 		pthread_cond_destroy(&c->wake);

@@ -22,7 +22,7 @@
 /* The most blocks that one transaction deletes, which is 16 MiB. */
 #define BLOCKS_MAX 512u
 #define BLOCK_VISITS_MAX 16384u
-#define FORGET_AT_ONCE 128u
+#define INDEX_REMOVALS_MAX 128u
 #define ENDED UINT64_MAX
 
 static void prunes_add(struct prunes *p, struct prune item)
@@ -52,10 +52,10 @@ void compaction_free(struct compaction *c)
 
 /* --- Storing and loading the compaction progress --- */
 
-static void place_encode(const struct compaction *c, struct writer *w)
+static void compaction_encode(const struct compaction *c, struct writer *w)
 {
-	bool ended = c->floor == 0 || c->over;
-	writer_u64(w, c->floor > 0 ? c->floor : c->done);
+	bool ended = c->compact_rev == 0 || c->over;
+	writer_u64(w, c->compact_rev > 0 ? c->compact_rev : c->done);
 	writer_u64(w, ended ? ENDED : c->at.main);
 	writer_u32(w, ended ? 0 : c->at.sub);
 	writer_u32(w, (uint32_t)c->deferred.count);
@@ -65,10 +65,10 @@ static void place_encode(const struct compaction *c, struct writer *w)
 	}
 }
 
-static int place_decode(struct span bytes, struct compaction *c)
+static int compaction_decode(struct span bytes, struct compaction *c)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
-	uint64_t floor = reader_u64(&r);
+	uint64_t compact_rev = reader_u64(&r);
 	struct rev at = {.main = reader_u64(&r)};
 	at.sub = reader_u32(&r);
 	uint32_t count = reader_u32(&r);
@@ -81,8 +81,8 @@ static int place_decode(struct span bytes, struct compaction *c)
 	}
 	if (!reader_done(&r))
 		return -EBADMSG;
-	c->done = at.main == ENDED ? floor : 0;
-	c->floor = at.main == ENDED ? 0 : floor;
+	c->done = at.main == ENDED ? compact_rev : 0;
+	c->compact_rev = at.main == ENDED ? 0 : compact_rev;
 	c->at = at;
 	return 0;
 }
@@ -90,14 +90,14 @@ static int place_decode(struct span bytes, struct compaction *c)
 int compaction_load(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
-	struct span place;
+	struct span progress;
 	MDB_txn *txn;
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	error = backend_find_own(m->backend, txn, META_PLACE, &place);
+	error = backend_find_internal(m->backend, txn, META_PROGRESS, &progress);
 	if (!error)
-		error = place_decode(place, c);
+		error = compaction_decode(progress, c);
 	else if (error == -ENOENT)
 		error = 0;
 	backend_end(m->backend, txn);
@@ -107,14 +107,14 @@ int compaction_load(struct mvcc *m)
 	return error;
 }
 
-void compaction_raise(struct compaction *c, uint64_t floor)
+void compaction_raise(struct compaction *c, uint64_t compact_rev)
 {
-	c->committed = floor;
+	c->committed = compact_rev;
 }
 
 bool compaction_runs(const struct compaction *c)
 {
-	return c->floor > 0 || c->prunes.count > 0;
+	return c->compact_rev > 0 || c->prunes.count > 0;
 }
 
 bool compaction_pending(const struct compaction *c)
@@ -124,20 +124,20 @@ bool compaction_pending(const struct compaction *c)
 
 /* --- Choosing the records to delete --- */
 
-struct judged {
+struct candidate {
 	struct rev rev;
 	struct record_outline outline;
 	struct index_node *node;
 	/* The key's next revision, if that is at or below the compact revision. Otherwise next.main
 	 * is 0. */
 	struct rev next;
-	bool goes;
+	bool obsolete;
 	bool alive; /* True if the record's inode still exists at the current revision. */
 };
 
 struct chunk {
 	const struct compaction *c;
-	struct judged items[CHUNK];
+	struct candidate items[CHUNK];
 	size_t count;
 	bool over;
 };
@@ -145,12 +145,12 @@ struct chunk {
 static int add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct chunk *k = ctx;
-	struct judged *j = &k->items[k->count];
-	if (rev.main > k->c->floor) {
+	struct candidate *j = &k->items[k->count];
+	if (rev.main > k->c->compact_rev) {
 		k->over = true;
 		return 1;
 	}
-	*j = (struct judged){.rev = rev};
+	*j = (struct candidate){.rev = rev};
 	int error = record_peek(bytes, &j->outline);
 	if (error)
 		return error;
@@ -158,7 +158,7 @@ static int add_record(void *ctx, struct rev rev, struct span bytes)
 }
 
 /* Returns the position of the revision `main` in a key's revision list, which must contain it. */
-static size_t mark_place(const struct mark *marks, size_t count, uint64_t main)
+static size_t mark_position(const struct mark *marks, size_t count, uint64_t main)
 {
 	size_t low = 0, high = count;
 	while (low < high) {
@@ -173,25 +173,25 @@ static size_t mark_place(const struct mark *marks, size_t count, uint64_t main)
 }
 
 /* Decides from the index whether compaction deletes a record. The caller holds the store's lock. */
-static void judge(const struct mvcc *m, uint64_t floor, struct judged *j)
+static void examine_record(const struct mvcc *m, uint64_t compact_rev, struct candidate *j)
 {
 	struct mark one;
 	size_t count;
 	j->node = index_find(&m->index, j->outline.key);
 	assert(j->node);
 	const struct mark *marks = index_marks(j->node, &one, &count);
-	size_t next = mark_place(marks, count, j->rev.main) + 1;
-	if (next < count && marks[next].main <= floor)
+	size_t next = mark_position(marks, count, j->rev.main) + 1;
+	if (next < count && marks[next].main <= compact_rev)
 		j->next = mark_rev(marks[next]);
-	j->goes =
-		j->next.main > 0 || ((j->outline.flags & RECORD_TOMBSTONE) && j->rev.main < floor);
-	j->alive = inodes_find(&m->index.inodes, j->outline.ino) != NULL;
+	j->obsolete = j->next.main > 0 ||
+		      ((j->outline.flags & RECORD_TOMBSTONE) && j->rev.main < compact_rev);
+	j->alive = ino_index_find(&m->index.inodes, j->outline.ino) != NULL;
 }
 
 static bool has_blocks(const struct record_outline *r)
 {
 	bool content = S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX;
-	return (content || r->apart_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
+	return (content || r->xattr_block_bytes > 0) && !(r->flags & RECORD_TOMBSTONE);
 }
 
 /* --- Telling a deleted file from a renamed one --- */
@@ -215,7 +215,7 @@ static int note_moved(void *ctx, struct rev rev, struct span bytes)
 	return 0;
 }
 
-static int by_number(const void *a, const void *b)
+static int by_inode_number(const void *a, const void *b)
 {
 	uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
 	return (x > y) - (x < y);
@@ -223,7 +223,7 @@ static int by_number(const void *a, const void *b)
 
 /* Sets *out to true if the revision `main` stored a record of the inode, other than a tombstone.
  * That revision is still complete, because compaction deletes in order of revision. */
-static int lives_on(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, bool *out)
+static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, bool *out)
 {
 	struct compaction *c = &m->committer.compaction;
 	if (c->moved_main != main) {
@@ -236,14 +236,15 @@ static int lives_on(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, b
 			return error;
 		}
 		if (c->moved_count > 1)
-			qsort(c->moved, c->moved_count, sizeof *c->moved, by_number);
+			qsort(c->moved, c->moved_count, sizeof *c->moved, by_inode_number);
 	}
-	*out = c->moved_count > 0 && bsearch(&ino, c->moved, c->moved_count, sizeof ino, by_number);
+	*out = c->moved_count > 0 &&
+	       bsearch(&ino, c->moved, c->moved_count, sizeof ino, by_inode_number);
 	return 0;
 }
 
 /* Queues the deletion of the blocks that become obsolete when a record is deleted. */
-static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct judged *j)
+static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct candidate *j)
 {
 	struct compaction *c = &m->committer.compaction;
 	uint64_t ino = j->outline.ino;
@@ -253,7 +254,7 @@ static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct judged *j)
 	if (j->alive) {
 		uint64_t *pruned = &c->pruned[ino % COMPACT_PRUNED];
 		if (*pruned != ino)
-			prunes_add(&c->prunes, (struct prune){ino, c->floor});
+			prunes_add(&c->prunes, (struct prune){ino, c->compact_rev});
 		*pruned = ino;
 		return 0;
 	}
@@ -266,25 +267,25 @@ static int plan_prune(struct mvcc *m, MDB_txn *txn, const struct judged *j)
 		prunes_add(&c->prunes, (struct prune){ino, j->next.main});
 		return 0;
 	}
-	error = lives_on(m, txn, j->next.main, ino, &moved);
+	error = inode_has_record_at(m, txn, j->next.main, ino, &moved);
 	if (!error && !moved)
 		prunes_add(&c->prunes, (struct prune){ino, ENDED});
 	return error;
 }
 
-static int take_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
+static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 {
 	struct compaction *c = &m->committer.compaction;
 	int error = 0;
 	mvcc_lock_shared(m);
 	for (size_t i = 0; i < k->count; i++)
-		judge(m, c->floor, &k->items[i]);
+		examine_record(m, c->compact_rev, &k->items[i]);
 	mvcc_unlock_shared(m);
 	for (size_t i = 0; i < k->count && !error; i++) {
-		const struct judged *j = &k->items[i];
+		const struct candidate *j = &k->items[i];
 		c->at = (struct rev){j->rev.main, j->rev.sub + 1};
 		c->visited++;
-		if (!j->goes)
+		if (!j->obsolete)
 			continue;
 		c->victims[c->victims_count++] = (struct victim){j->rev, j->node};
 		if (has_blocks(&j->outline))
@@ -295,7 +296,7 @@ static int take_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 
 /* Scans records for compaction until the list of records to delete is full, VISITS_MAX were
  * examined, or the pass is complete. */
-static int scan(struct mvcc *m)
+static int scan_for_obsolete(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
 	uint64_t visits_end = c->visited + VISITS_MAX;
@@ -308,7 +309,7 @@ static int scan(struct mvcc *m)
 		struct chunk k = {.c = c};
 		error = backend_scan_records(m->backend, txn, c->at, add_record, &k);
 		if (error >= 0)
-			error = take_chunk(m, txn, &k);
+			error = examine_chunk(m, txn, &k);
 		c->over = k.over || k.count < CHUNK;
 	}
 	backend_end(m->backend, txn);
@@ -324,15 +325,15 @@ struct pruning {
 	/* The previous block of the scan, whose fate depends on the block after it. id.main is 0 if
 	 * there is none. */
 	struct stored_block last;
-	struct stored_block doomed[BLOCKS_MAX];
-	size_t doomed_count;
+	struct stored_block to_delete[BLOCKS_MAX];
+	size_t to_delete_count;
 	uint64_t visits;
 	bool full;
 };
 
 /* Decides whether to delete the block version p->last. The revision `end` superseded that version,
  * unless `newest` is true. */
-static void judge_block(struct pruning *p, uint64_t end, bool newest)
+static void examine_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;
 	const struct stored_block *b = &p->last;
@@ -340,20 +341,20 @@ static void judge_block(struct pruning *p, uint64_t end, bool newest)
 		      (p->task.bound != ENDED && (newest || end > p->task.bound));
 	/* A hole that hides no older version of the block is redundant, because a missing block
 	 * also reads as zeros. */
-	bool idle = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
+	bool redundant = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
 	/* A pin protects only content blocks, because a reader already has a copy of the extended
 	 * attributes. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;
-	if (idle)
+	if (redundant)
 		needed = false;
-	else if (!needed && content && holds_between(&p->m->holds, b->id.ino, b->id.main, end)) {
+	else if (!needed && content && pins_between(&p->m->pins, b->id.ino, b->id.main, end)) {
 		c->to.spared = true;
 		needed = true;
 	}
 	if (needed)
 		c->to.older_kept = true;
 	else
-		p->doomed[p->doomed_count++] = *b;
+		p->to_delete[p->to_delete_count++] = *b;
 }
 
 static int next_block(void *ctx, const struct stored_block *b)
@@ -362,13 +363,13 @@ static int next_block(void *ctx, const struct stored_block *b)
 	bool same_file = b->id.ino == p->task.ino;
 	bool same_block = same_file && b->id.block == p->last.id.block;
 	if (p->last.id.main > 0)
-		judge_block(p, same_block ? b->id.main : UINT64_MAX, !same_block);
+		examine_block(p, same_block ? b->id.main : UINT64_MAX, !same_block);
 	if (!same_block)
 		p->c->to.older_kept = false;
 	p->last = same_file ? *b : (struct stored_block){0};
 	if (!same_file)
 		return 1;
-	return p->doomed_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX ? 2 : 0;
+	return p->to_delete_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX ? 2 : 0;
 }
 
 /* Advances to the next file. If pins protected some blocks of this file, the file is revisited when
@@ -377,7 +378,7 @@ static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
 	if (c->to.spared) {
 		prunes_add(&c->deferred, task);
-		if (!holds_await(&m->holds, task.ino))
+		if (!pins_await(&m->pins, task.ino))
 			atomic_store(&c->released, true);
 	}
 	c->to.spared = c->to.older_kept = false;
@@ -398,8 +399,8 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	if (stopped < 0)
 		return stopped;
 	if (stopped == 0 && p->last.id.main > 0)
-		judge_block(p, UINT64_MAX, true);
-	p->full = stopped == 2 || p->doomed_count == BLOCKS_MAX;
+		examine_block(p, UINT64_MAX, true);
+	p->full = stopped == 2 || p->to_delete_count == BLOCKS_MAX;
 	if (stopped == 2)
 		c->to.block = p->last.id;
 	else
@@ -407,7 +408,7 @@ static int prune_file(struct pruning *p, MDB_txn *txn)
 	return 0;
 }
 
-static int prune(struct mvcc *m)
+static int delete_obsolete_blocks(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
 	const struct pruned_to before = c->to;
@@ -419,8 +420,8 @@ static int prune(struct mvcc *m)
 	while (!error && !p.full && c->to.prune < c->prunes.count)
 		error = prune_file(&p, txn);
 	backend_end(m->backend, txn);
-	const struct removal blocks = {.blocks = p.doomed, .blocks_count = p.doomed_count};
-	if (!error && p.doomed_count > 0)
+	const struct removal blocks = {.blocks = p.to_delete, .blocks_count = p.to_delete_count};
+	if (!error && p.to_delete_count > 0)
 		error = backend_remove(m->backend, &blocks);
 	if (error == -EAGAIN)
 		c->to = before;
@@ -429,55 +430,55 @@ static int prune(struct mvcc *m)
 
 /* --- Deleting records --- */
 
-static void forget(struct mvcc *m, const struct compaction *c)
+static void remove_victims_from_index(struct mvcc *m, const struct compaction *c)
 {
 	for (size_t i = 0; i < c->victims_count;) {
 		pthread_rwlock_wrlock(&m->lock);
-		for (size_t n = 0; n < FORGET_AT_ONCE && i < c->victims_count; n++, i++)
-			index_forget(&m->index, c->victims[i].node);
+		for (size_t n = 0; n < INDEX_REMOVALS_MAX && i < c->victims_count; n++, i++)
+			index_remove_oldest(&m->index, c->victims[i].node);
 		pthread_rwlock_unlock(&m->lock);
 	}
 }
 
 static void end_pass(struct mvcc *m, struct compaction *c)
 {
-	c->done = c->floor;
-	c->floor = 0;
+	c->done = c->compact_rev;
+	c->compact_rev = 0;
 	c->visited_last = c->visited;
 	atomic_store(&m->compacted, c->done);
 }
 
 /* Deletes the chosen records from LMDB and from the index, and stores the progress. Their obsolete
  * blocks have been deleted already. */
-static int settle(struct mvcc *m)
+static int delete_victims(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
 	struct rev records[COMPACT_VICTIMS_MAX];
-	struct writer place = {0};
+	struct writer progress = {0};
 	int error = 0;
 	c->changed = c->changed || c->victims_count > 0 || c->prunes.count > 0;
 	for (size_t i = 0; i < c->victims_count; i++)
 		records[i] = c->victims[i].rev;
 	if (c->victims_count > 0 || c->prunes.count > 0 || (c->changed && c->over)) {
-		place_encode(c, &place);
+		compaction_encode(c, &progress);
 		const struct removal what = {.records = records,
 					     .records_count = c->victims_count,
-					     .place = {place.data, place.size}};
+					     .progress = {progress.data, progress.size}};
 		error = backend_remove(m->backend, &what);
-		writer_free(&place);
+		writer_free(&progress);
 	}
 	if (error)
 		return error;
-	forget(m, c);
+	remove_victims_from_index(m, c);
 	c->victims_count = c->prunes.count = c->to.prune = 0;
-	if (c->floor > 0 && c->over)
+	if (c->compact_rev > 0 && c->over)
 		end_pass(m, c);
 	return 0;
 }
 
 static void begin_pass(struct compaction *c)
 {
-	c->floor = c->committed;
+	c->compact_rev = c->committed;
 	c->at = (struct rev){0, 0};
 	c->over = c->changed = false;
 	c->visited = 0;
@@ -486,7 +487,7 @@ static void begin_pass(struct compaction *c)
 
 /* Queues the files with pinned blocks again, after a pin was released. Files that are still pinned
  * get deferred once more. */
-static void take_deferred(struct compaction *c)
+static void requeue_deferred(struct compaction *c)
 {
 	for (size_t i = 0; i < c->deferred.count; i++)
 		prunes_add(&c->prunes, c->deferred.items[i]);
@@ -497,14 +498,14 @@ int compaction_step(struct mvcc *m)
 {
 	struct compaction *c = &m->committer.compaction;
 	if (c->to.prune < c->prunes.count)
-		return prune(m);
-	if (c->victims_count > 0 || c->prunes.count > 0 || (c->floor > 0 && c->over))
-		return settle(m);
+		return delete_obsolete_blocks(m);
+	if (c->victims_count > 0 || c->prunes.count > 0 || (c->compact_rev > 0 && c->over))
+		return delete_victims(m);
 	if (atomic_exchange(&c->released, false)) {
-		take_deferred(c);
+		requeue_deferred(c);
 		return 0;
 	}
-	if (c->floor == 0 && c->committed > c->done)
+	if (c->compact_rev == 0 && c->committed > c->done)
 		begin_pass(c);
-	return c->floor > 0 ? scan(m) : 0;
+	return c->compact_rev > 0 ? scan_for_obsolete(m) : 0;
 }

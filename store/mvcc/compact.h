@@ -66,7 +66,7 @@ struct compaction {
 	uint64_t committed; /* The compact revision in the last LMDB commit. */
 	uint64_t done;      /* The compact revision of the last finished pass. */
 	/* The compact revision of the running pass, or 0 if no pass is running. */
-	uint64_t floor;
+	uint64_t compact_rev;
 	struct rev at; /* The revision at which the running pass continues its scan. */
 	/* True once the running pass has scanned all records up to its compact revision. */
 	bool over;
@@ -101,7 +101,7 @@ struct mvcc;
 int compaction_load(struct mvcc *m);
 void compaction_free(struct compaction *c);
 /* Tells compaction that this compact revision has been committed to LMDB. */
-void compaction_raise(struct compaction *c, uint64_t floor);
+void compaction_raise(struct compaction *c, uint64_t compact_rev);
 /* Returns true if compaction has any work to do. */
 bool compaction_pending(const struct compaction *c);
 /* Returns true if a compaction pass or a deletion of blocks is in progress. */

@@ -60,7 +60,7 @@ static struct cost_live cost_at_node(const struct mvcc *m, const struct index_no
 	size_t names;
 	if (!n || !index_node_live(n))
 		return (struct cost_live){0};
-	inodes_names(&m->index.inodes, n->ino, &names);
+	ino_index_names(&m->index.inodes, n->ino, &names);
 	return (struct cost_live){
 		.ino = n->ino,
 		.names = (uint32_t)names,
@@ -82,7 +82,7 @@ struct cost_live cost_at_key(struct mvcc *m, struct span key)
 struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino)
 {
 	mvcc_lock_shared(m);
-	struct cost_live cost = cost_at_node(m, inodes_find(&m->index.inodes, ino));
+	struct cost_live cost = cost_at_node(m, ino_index_find(&m->index.inodes, ino));
 	mvcc_unlock_shared(m);
 	return cost;
 }

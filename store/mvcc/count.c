@@ -31,7 +31,7 @@ static int count_entry(void *ctx, uint8_t database, struct span key, struct span
 
 void dump_count_add(struct dump_count *c, struct span chunk)
 {
-	chunk_each(chunk, count_entry, c);
+	dump_chunk_each(chunk, count_entry, c);
 }
 
 uint64_t dump_count_keys(const struct dump_count *c)

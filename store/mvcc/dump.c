@@ -27,9 +27,9 @@ static int count_meta(void *ctx, struct span key, struct span value)
 	return 0;
 }
 
-static int describe(struct mvcc_dump *d, struct dump_manifest *m)
+static int fill_manifest(struct mvcc_dump *d, struct dump_manifest *m)
 {
-	int error = backend_find_own(d->backend, d->txn, META_STATE, &m->state);
+	int error = backend_find_internal(d->backend, d->txn, META_STATE, &m->state);
 	if (!error && state_decode(m->state, &d->state))
 		error = -EIO;
 	for (unsigned i = 0; i < DUMP_DATABASES && !error; i++) {
@@ -59,12 +59,12 @@ int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out)
 		free(d);
 		return error;
 	}
-	error = describe(d, &manifest);
+	error = fill_manifest(d, &manifest);
 	if (error) {
 		mvcc_dump_close(d);
 		return error;
 	}
-	manifest_encode(&manifest, &d->manifest);
+	dump_manifest_encode(&manifest, &d->manifest);
 	*out = d;
 	return 0;
 }
@@ -92,24 +92,25 @@ struct filling {
 };
 
 /* Returns true if the receiver of the snapshot would accept this entry. */
-static bool is_sound(const struct filling *f, struct span key, struct span value)
+static bool receiver_accepts(const struct filling *f, struct span key, struct span value)
 {
 	uint8_t database = (uint8_t)f->which;
-	return chunk_entry_follows(f->at, database, key) &&
-	       chunk_entry_is_valid(f->state, database, key, value);
+	return dump_entry_follows(f->at, database, key) &&
+	       dump_entry_is_valid(f->state, database, key, value);
 }
 
-static int add(void *ctx, struct span key, struct span value)
+static int dump_entry(void *ctx, struct span key, struct span value)
 {
 	struct filling *f = ctx;
 	size_t size = f->out->size - f->begin;
 	if (is_left_out(f->which, key))
 		return 0;
-	if (key.size > DUMP_KEY_MAX || value.size > CHUNK_VALUE_MAX || !is_sound(f, key, value))
+	if (key.size > DUMP_KEY_MAX || value.size > CHUNK_VALUE_MAX ||
+	    !receiver_accepts(f, key, value))
 		return -EIO;
 	if (size > 0 && size + CHUNK_ENTRY_HEAD + key.size + value.size > DUMP_CHUNK_BYTES)
 		return 1;
-	chunk_add(f->out, (uint8_t)f->which, key, value);
+	dump_chunk_add(f->out, (uint8_t)f->which, key, value);
 	f->at->database = (uint8_t)f->which;
 	f->at->key_size = (uint16_t)key.size;
 	memcpy(f->at->key, key.data, key.size);
@@ -122,10 +123,10 @@ int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer 
 	unsigned from = at->database ? at->database : BACKEND_RECORDS;
 	for (unsigned which = from; which <= DUMP_DATABASES; which++) {
 		/* Copy the start position, because the walk's callback updates *at. */
-		struct dump_position behind = *at;
+		struct dump_position start = *at;
 		f.which = which;
-		struct span after = {behind.key, behind.database == which ? behind.key_size : 0};
-		int rc = backend_walk(d->backend, d->txn, f.which, after, add, &f);
+		struct span after = {start.key, start.database == which ? start.key_size : 0};
+		int rc = backend_walk(d->backend, d->txn, f.which, after, dump_entry, &f);
 		if (rc)
 			return rc;
 	}

@@ -23,7 +23,7 @@ void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end)
 	writer_u64(&m->active->dropped, end);
 }
 
-static int early_find(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_t block)
+static int find_orphan_block(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_t block)
 {
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	uint64_t main;
@@ -41,7 +41,7 @@ int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out
 	int error = backend_begin(m->backend, &txn);
 	while (!error && least < most) {
 		uint32_t middle = least + (most - least) / 2;
-		int found = early_find(m, txn, ino, middle);
+		int found = find_orphan_block(m, txn, ino, middle);
 		if (found == 0)
 			least = middle + 1;
 		else if (found == -ENOENT)

@@ -25,12 +25,12 @@ struct batch {
 	struct rev from;
 	struct item *items;
 	size_t count;
-	size_t room;
+	size_t capacity;
 	struct writer text;
 	int error;
 };
 
-static int add(void *ctx, struct rev rev, struct span bytes)
+static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct batch *b = ctx;
 	struct record_outline o;
@@ -45,7 +45,7 @@ static int add(void *ctx, struct rev rev, struct span bytes)
 					     b->text.size,
 					     (uint16_t)o.key.size};
 	writer_raw(&b->text, o.key.data, o.key.size);
-	return b->count == b->room;
+	return b->count == b->capacity;
 }
 
 static bool rev_less(struct rev a, struct rev b)
@@ -60,7 +60,7 @@ static bool begins_before(const struct buffer *g, struct rev from)
 	return g && g->records_count > 0 && !rev_less(from, g->records[0].rev);
 }
 
-static void add_buffered(struct batch *b, const struct buffer *g)
+static void batch_add_buffered(struct batch *b, const struct buffer *g)
 {
 	size_t low = 0;
 	size_t high = g ? g->records_count : 0;
@@ -71,23 +71,23 @@ static void add_buffered(struct batch *b, const struct buffer *g)
 		else
 			high = middle;
 	}
-	for (; g && low < g->records_count && b->count < b->room; low++)
-		if (add(b, g->records[low].rev, g->records[low].bytes))
+	for (; g && low < g->records_count && b->count < b->capacity; low++)
+		if (batch_add_record(b, g->records[low].rev, g->records[low].bytes))
 			return;
 }
 
 /* Fills the batch from either the write buffers or LMDB. LMDB holds only whole revisions, so a
  * batch may end where LMDB ends. The caller holds the store's lock, and this function releases
  * it. */
-static int gather_and_unlock(struct mvcc *m, struct batch *b)
+static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 {
 	MDB_txn *txn = NULL;
 	struct backend *backend = m->backend;
 	int error = 0;
 	if (begins_before(m->committing, b->from) || begins_before(m->active, b->from)) {
-		add_buffered(b, m->committing);
-		if (b->count < b->room && !b->error)
-			add_buffered(b, m->active);
+		batch_add_buffered(b, m->committing);
+		if (b->count < b->capacity && !b->error)
+			batch_add_buffered(b, m->active);
 	} else {
 		error = backend_begin(backend, &txn);
 	}
@@ -99,7 +99,7 @@ static int gather_and_unlock(struct mvcc *m, struct batch *b)
 						     : m->active;
 		struct rev next = first->records_count > 0 ? first->records[0].rev : b->from;
 		mvcc_unlock_shared(m);
-		error = backend_scan_records(backend, txn, b->from, add, b);
+		error = backend_scan_records(backend, txn, b->from, batch_add_record, b);
 		backend_end(backend, txn);
 		if (error == 0 && b->count == 0)
 			b->from = next;
@@ -109,7 +109,7 @@ static int gather_and_unlock(struct mvcc *m, struct batch *b)
 	return error ? error : b->error;
 }
 
-static int gather(struct mvcc *m, struct batch *b)
+static int batch_fill(struct mvcc *m, struct batch *b)
 {
 	struct rev asked;
 	int error;
@@ -126,17 +126,17 @@ static int gather(struct mvcc *m, struct batch *b)
 			mvcc_unlock_shared(m);
 			return error;
 		}
-		error = gather_and_unlock(m, b);
+		error = batch_fill_and_unlock(m, b);
 	} while (!error && b->count == 0 && rev_less(asked, b->from));
 	return error;
 }
 
 /* Returns how many records at the start of the batch form complete revisions. If one revision fills
  * the whole batch, all records but the extra one count. */
-static size_t whole(const struct batch *b)
+static size_t batch_complete_count(const struct batch *b)
 {
 	size_t count = b->count;
-	if (count < b->room)
+	if (count < b->capacity)
 		return count;
 	uint64_t last = b->items[count - 1].rev.main;
 	while (count > 0 && b->items[count - 1].rev.main == last)
@@ -151,7 +151,7 @@ static bool is_rename(const struct item *gone, const struct item *put)
 	       gone->ino == put->ino && gone->rev.main == put->rev.main && gone->ino != 0;
 }
 
-static struct mvcc_event event_of(const struct batch *b, const struct item *at)
+static struct mvcc_event event_from_item(const struct batch *b, const struct item *at)
 {
 	struct mvcc_event e = {
 		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
@@ -167,13 +167,13 @@ static struct mvcc_event event_of(const struct batch *b, const struct item *at)
 
 /* Delivers the first `count` records as events, plus one more if it completes a rename. Returns the
  * number of records consumed. */
-static size_t tell(const struct batch *b, size_t count,
-		   void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+static size_t deliver_events(const struct batch *b, size_t count,
+			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
 	size_t i = 0;
 	while (i < count) {
 		const struct item *at = &b->items[i++];
-		struct mvcc_event e = event_of(b, at);
+		struct mvcc_event e = event_from_item(b, at);
 		if ((at->flags & RECORD_TOUCH) || at->key_size == 0)
 			continue;
 		if (i < b->count && is_rename(at, &b->items[i])) {
@@ -191,16 +191,16 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
 	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0},
-			  .room = (size_t)records_max + 1};
-	b.items = malloc(b.room * sizeof *b.items);
+			  .capacity = (size_t)records_max + 1};
+	b.items = malloc(b.capacity * sizeof *b.items);
 	if (!b.items)
 		abort();
-	int error = gather(m, &b);
+	int error = batch_fill(m, &b);
 	if (!error && b.count > 0) {
-		size_t told = tell(&b, whole(&b), fn, ctx);
-		struct rev last = b.items[told - 1].rev;
-		bool cut = told < b.count && b.items[told].rev.main == last.main;
-		*from = cut || (b.count == b.room && told == b.count)
+		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);
+		struct rev last = b.items[delivered - 1].rev;
+		bool cut = delivered < b.count && b.items[delivered].rev.main == last.main;
+		*from = cut || (b.count == b.capacity && delivered == b.count)
 				? (struct rev){last.main, last.sub + 1}
 				: (struct rev){last.main + 1, 0};
 	}

@@ -45,8 +45,8 @@ static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *
 
 /* Returns 1 if any of the `count` blocks from `first` on changed between the two file versions.
  * `count` is at most BATCH_BLOCKS. */
-static int changed(struct mvcc *m, const struct record *older, const struct record *newer,
-		   uint32_t first, size_t count)
+static int blocks_changed(struct mvcc *m, const struct record *older, const struct record *newer,
+			  uint32_t first, size_t count)
 {
 	struct block_id blocks[BATCH_BLOCKS];
 	for (size_t i = 0; i < count; i++)
@@ -95,8 +95,9 @@ int mvcc_extends(struct mvcc *m, const struct record *older, const struct record
 	 * to other versions. */
 	uint32_t whole = record_inline(older) ? 0 : (uint32_t)(older->size / MVCC_BLOCK_BYTES);
 	for (uint32_t first = 0; first < whole; first += BATCH_BLOCKS) {
-		int result = changed(m, older, newer, first,
-				     whole - first < BATCH_BLOCKS ? whole - first : BATCH_BLOCKS);
+		int result =
+			blocks_changed(m, older, newer, first,
+				       whole - first < BATCH_BLOCKS ? whole - first : BATCH_BLOCKS);
 		if (result)
 			return result < 0 ? result : 0;
 	}

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
+int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 {
 	uint64_t newest = m->state.revision + (mvcc_is_writer(m) ? 1 : 0);
 	if (rev_main == 0)
@@ -32,8 +32,8 @@ static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out
 static void *copy_of(struct span bytes)
 {
 	struct record_outline r;
-	bool sound = record_peek(bytes, &r) == 0 && r.apart_bytes <= MVCC_XATTRS_MAX;
-	void *copy = malloc(bytes.size + (sound ? r.apart_bytes : 0));
+	bool sound = record_peek(bytes, &r) == 0 && r.xattr_block_bytes <= MVCC_XATTRS_MAX;
+	void *copy = malloc(bytes.size + (sound ? r.xattr_block_bytes : 0));
 	if (!copy)
 		abort();
 	return memcpy(copy, bytes.data, bytes.size);
@@ -41,11 +41,11 @@ static void *copy_of(struct span bytes)
 
 /* Pins the blocks of `r` against compaction. Compaction checks pins only after the compact revision
  * has risen. So the pin came in time if the revision `bound` is still readable afterwards. */
-static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
+static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
 		return 0;
-	r->hold = holds_take(&m->holds, r->ino, r->stored.main, r->size);
+	r->hold = pins_acquire(&m->pins, r->ino, r->stored.main, r->size);
 	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
 }
 
@@ -54,13 +54,13 @@ static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
  * afterwards. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
-	r->flags &= (uint8_t)~RECORD_XATTRS_APART;
+	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
 	r->xattrs.data = (char *)r->memory + record_size;
 	int error = xattr_blocks_read(m, r, (char *)r->memory + record_size);
 	return bound < mvcc_compact_revision(m) ? -ENODATA : error;
 }
 
-static int no_record(struct mvcc *m, uint64_t bound, int error)
+static int missing_record_error(struct mvcc *m, uint64_t bound, int error)
 {
 	return error != -ENOENT ? error : bound < mvcc_compact_revision(m) ? -ENODATA : -EIO;
 }
@@ -90,13 +90,13 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 		error = record_decode((struct span){copy, found.size}, &r);
 	r.stored = rev;
 	r.memory = copy;
-	if (!error && (r.flags & RECORD_XATTRS_APART))
+	if (!error && (r.flags & RECORD_XATTRS_IN_BLOCKS))
 		error = load_xattrs(m, &r, found.size, bound);
 	if (!error)
-		error = hold_blocks(m, &r, bound);
+		error = pin_record_blocks(m, &r, bound);
 	if (error) {
 		record_done(&r);
-		return no_record(m, bound, error);
+		return missing_record_error(m, bound, error);
 	}
 	*out = r;
 	return 0;
@@ -130,12 +130,12 @@ int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out
 	return load_and_unlock(m, rev, bound, out);
 }
 
-static int get_at(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+static int get_record_at(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
 {
 	uint64_t bound;
 	struct index_view view;
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, &bound);
+	int error = mvcc_resolve_revision(m, rev_main, &bound);
 	if (!error) {
 		const struct index_node *n = index_find(&m->index, key);
 		if (!n || !index_view_at(n, bound, &view))
@@ -157,7 +157,7 @@ int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *
 	/* Compaction may overtake a read of the newest revision before the blocks are pinned. In
 	 * that case, retry at the new newest revision. */
 	do {
-		error = get_at(m, key, rev_main, out);
+		error = get_record_at(m, key, rev_main, out);
 	} while (error == -ENODATA && rev_main == 0);
 	return error;
 }
@@ -167,7 +167,7 @@ int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 	struct mark one;
 	size_t count = 0;
 	mvcc_lock_shared(m);
-	const struct index_node *n = inodes_find(&m->index.inodes, ino);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
 		const struct mark *marks = index_marks(n, &one, &count);
 		*stored = mark_rev(marks[count - 1]);
@@ -193,7 +193,7 @@ int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored
 
 /* Returns true if the key's record at `rev` is visible at any readable revision. The caller holds
  * the store's lock. */
-static bool is_shown(const struct mvcc *m, struct span key, struct rev rev)
+static bool record_is_visible(const struct mvcc *m, struct span key, struct rev rev)
 {
 	struct mark one;
 	size_t count = 0, i = 0;
@@ -213,9 +213,9 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	/* The record's blocks are pinned now. If the record is still visible, compaction has
 	 * deleted none of them. */
 	mvcc_lock_shared(m);
-	bool shown = is_shown(m, r.key, rev);
+	bool visible = record_is_visible(m, r.key, rev);
 	mvcc_unlock_shared(m);
-	if (!shown) {
+	if (!visible) {
 		record_done(&r);
 		return -ENODATA;
 	}
@@ -227,7 +227,7 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 {
 	int size = -ENOENT;
 	mvcc_lock_shared(m);
-	const struct index_node *n = inodes_find(&m->index.inodes, ino);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
 		memcpy(key, n->key, n->key_size);
 		size = n->key_size;

@@ -35,6 +35,6 @@ uint64_t hash_block(uint64_t hash, const struct block_id *id, uint32_t crc);
 uint64_t hash_meta(uint64_t hash, struct span name, struct span value);
 uint64_t hash_stage(uint64_t hash, const struct stage_id *id, uint32_t chunk, struct span data);
 uint64_t hash_stage_drop(uint64_t hash, const struct stage_id *id);
-uint64_t hash_floor(uint64_t hash, uint64_t floor);
+uint64_t hash_compact_revision(uint64_t hash, uint64_t compact_rev);
 
 #endif

@@ -7,20 +7,20 @@
 /* Converts a key's revision list to its visible versions. The record that is current at the compact
  * revision is listed under that revision, even if it is a RECORD_TOUCH record. So the result does
  * not depend on how far the deletion has progressed. */
-static size_t keep_versions(const struct mark *marks, size_t count, uint64_t floor,
-			    struct mvcc_version *out)
+static size_t visible_versions(const struct mark *marks, size_t count, uint64_t compact_rev,
+			       struct mvcc_version *out)
 {
 	size_t kept = 0, first = 0;
-	while (first + 1 < count && marks[first + 1].main <= floor)
+	while (first + 1 < count && marks[first + 1].main <= compact_rev)
 		first++;
 	for (size_t i = first; i < count; i++) {
 		struct mvcc_version v = {mark_rev(marks[i]), (marks[i].sub & MARK_TOMBSTONE) != 0};
-		if (v.rev.main > floor && marks[i].sub & MARK_TOUCH)
+		if (v.rev.main > compact_rev && marks[i].sub & MARK_TOUCH)
 			continue;
-		if (v.rev.main < floor && v.tombstone)
+		if (v.rev.main < compact_rev && v.tombstone)
 			continue;
-		if (v.rev.main < floor)
-			v.rev = (struct rev){floor, 0};
+		if (v.rev.main < compact_rev)
+			v.rev = (struct rev){compact_rev, 0};
 		out[kept++] = v;
 	}
 	return kept;
@@ -39,7 +39,7 @@ int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, siz
 		if (!versions)
 			abort();
 		size_t kept =
-			keep_versions(marks, marks_count, m->state.compact_revision, versions);
+			visible_versions(marks, marks_count, m->state.compact_revision, versions);
 		if (kept > 0) {
 			*count = kept;
 			*out = versions;

@@ -6,9 +6,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-struct hold {
-	struct hold *next;
-	struct holds *table;
+struct pin {
+	struct pin *next;
+	struct pins *table;
 	uint64_t ino;
 	uint64_t main;
 	uint64_t size;
@@ -19,37 +19,37 @@ struct hold {
 	atomic_bool gone;
 };
 
-void holds_init(struct holds *t, void (*released)(void *ctx), void *ctx)
+void pins_init(struct pins *t, void (*released)(void *ctx), void *ctx)
 {
-	*t = (struct holds){.released = released, .ctx = ctx};
+	*t = (struct pins){.released = released, .ctx = ctx};
 	pthread_mutex_init(&t->lock, NULL);
 }
 
-void holds_done(struct holds *t)
+void pins_done(struct pins *t)
 {
 	usage_free(&t->usage);
 	pthread_mutex_destroy(&t->lock);
 }
 
-static struct hold **bucket_of(struct holds *t, uint64_t ino)
+static struct pin **pin_bucket(struct pins *t, uint64_t ino)
 {
 	return &t->buckets[(ino * UINT64_C(0x9e3779b97f4a7c15)) >> 54];
 }
 
-_Static_assert(HOLDS_BUCKETS == 1u << (64 - 54), "a bucket is ten bits of the hash");
+_Static_assert(PINS_BUCKETS == 1u << (64 - 54), "a bucket is ten bits of the hash");
 
-struct hold *holds_take(struct holds *t, uint64_t ino, uint64_t main, uint64_t size)
+struct pin *pins_acquire(struct pins *t, uint64_t ino, uint64_t main, uint64_t size)
 {
 	pthread_mutex_lock(&t->lock);
-	struct hold **bucket = bucket_of(t, ino);
-	struct hold *h = *bucket;
-	while (h && (h->ino != ino || h->main != main || hold_is_gone(h)))
+	struct pin **bucket = pin_bucket(t, ino);
+	struct pin *h = *bucket;
+	while (h && (h->ino != ino || h->main != main || pin_is_revoked(h)))
 		h = h->next;
 	if (!h) {
 		h = malloc(sizeof *h);
 		if (!h)
 			abort();
-		*h = (struct hold){
+		*h = (struct pin){
 			.next = *bucket, .table = t, .ino = ino, .main = main, .size = size};
 		t->count++;
 		*bucket = h;
@@ -59,21 +59,21 @@ struct hold *holds_take(struct holds *t, uint64_t ino, uint64_t main, uint64_t s
 	return h;
 }
 
-void *hold_context(const struct hold *h)
+void *pin_context(const struct pin *h)
 {
 	return h->table->ctx;
 }
 
-bool holds_any(const struct holds *t)
+bool pins_any(const struct pins *t)
 {
 	return t->count > 0;
 }
 
 /* Replaces the charge of a pin with `bytes` for the user `uid`. The caller holds the table's lock,
  * as for the next two functions. */
-static void hold_charge(struct hold *h, uint32_t uid, uint64_t bytes)
+static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
 {
-	struct holds *t = h->table;
+	struct pins *t = h->table;
 	usage_subtract(&t->usage, h->uid, h->charged);
 	usage_add(&t->usage, uid, bytes);
 	t->bytes += bytes - h->charged;
@@ -81,41 +81,41 @@ static void hold_charge(struct hold *h, uint32_t uid, uint64_t bytes)
 	h->charged = bytes;
 }
 
-static void hold_outdate(struct hold *h, uint32_t uid, enum hold_part part)
+static void pin_supersede(struct pin *h, uint32_t uid, enum pin_part part)
 {
-	uint64_t size = part == HOLD_WHOLE ? h->size : h->size % MVCC_BLOCK_BYTES;
-	uint64_t bytes = part == HOLD_NOTHING || hold_is_gone(h) ? 0 : cost_of_blocks(size);
-	hold_charge(h, uid, bytes > h->charged ? bytes : h->charged);
+	uint64_t size = part == PIN_WHOLE ? h->size : h->size % MVCC_BLOCK_BYTES;
+	uint64_t bytes = part == PIN_NOTHING || pin_is_revoked(h) ? 0 : cost_of_blocks(size);
+	pin_charge(h, uid, bytes > h->charged ? bytes : h->charged);
 }
 
-static void hold_revoke(struct hold *h)
+static void pin_revoke(struct pin *h)
 {
-	hold_charge(h, h->uid, 0);
+	pin_charge(h, h->uid, 0);
 	atomic_store(&h->gone, true);
 }
 
-void holds_outdate(struct holds *t, uint64_t ino, enum hold_part part)
+void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part)
 {
 	pthread_mutex_lock(&t->lock);
-	for (struct hold *h = *bucket_of(t, ino); h; h = h->next)
+	for (struct pin *h = *pin_bucket(t, ino); h; h = h->next)
 		if (h->ino == ino)
-			hold_outdate(h, h->uid, part);
+			pin_supersede(h, h->uid, part);
 	pthread_mutex_unlock(&t->lock);
 }
 
-void hold_assign(struct hold *h, uint32_t uid, enum hold_part part)
+void pin_assign(struct pin *h, uint32_t uid, enum pin_part part)
 {
 	pthread_mutex_lock(&h->table->lock);
-	hold_outdate(h, uid, part);
+	pin_supersede(h, uid, part);
 	pthread_mutex_unlock(&h->table->lock);
 }
 
-uint64_t holds_bytes(const struct holds *t)
+uint64_t pins_bytes(const struct pins *t)
 {
 	return t->bytes;
 }
 
-uint64_t holds_bytes_of(struct holds *t, uint32_t uid)
+uint64_t pins_bytes_of(struct pins *t, uint32_t uid)
 {
 	pthread_mutex_lock(&t->lock);
 	uint64_t bytes = usage_of(&t->usage, uid);
@@ -123,46 +123,46 @@ uint64_t holds_bytes_of(struct holds *t, uint32_t uid)
 	return bytes;
 }
 
-uint32_t holds_revoke(struct holds *t)
+uint32_t pins_revoke(struct pins *t)
 {
 	pthread_mutex_lock(&t->lock);
 	uint32_t uid = usage_largest_user(&t->usage);
-	for (unsigned i = 0; uid != 0 && i < HOLDS_BUCKETS; i++)
-		for (struct hold *h = t->buckets[i]; h; h = h->next)
+	for (unsigned i = 0; uid != 0 && i < PINS_BUCKETS; i++)
+		for (struct pin *h = t->buckets[i]; h; h = h->next)
 			if (h->uid == uid && h->charged > 0)
-				hold_revoke(h);
+				pin_revoke(h);
 	pthread_mutex_unlock(&t->lock);
 	return uid;
 }
 
-void holds_judge(struct holds *t, bool (*gone)(void *ctx, uint64_t ino, uint64_t main), void *ctx)
+void pins_revoke_if(struct pins *t, bool (*gone)(void *ctx, uint64_t ino, uint64_t main), void *ctx)
 {
 	pthread_mutex_lock(&t->lock);
-	for (unsigned i = 0; i < HOLDS_BUCKETS; i++)
-		for (struct hold *h = t->buckets[i]; h; h = h->next)
+	for (unsigned i = 0; i < PINS_BUCKETS; i++)
+		for (struct pin *h = t->buckets[i]; h; h = h->next)
 			if (gone(ctx, h->ino, h->main))
-				hold_revoke(h);
+				pin_revoke(h);
 	pthread_mutex_unlock(&t->lock);
 }
 
-bool hold_is_gone(const struct hold *h)
+bool pin_is_revoked(const struct pin *h)
 {
 	return atomic_load(&h->gone);
 }
 
-void hold_release(struct hold *h)
+void pin_release(struct pin *h)
 {
-	struct holds *t = h->table;
+	struct pins *t = h->table;
 	bool awaited = false;
 	pthread_mutex_lock(&t->lock);
 	assert(h->count > 0);
 	if (--h->count == 0) {
-		struct hold **at = bucket_of(t, h->ino);
+		struct pin **at = pin_bucket(t, h->ino);
 		while (*at != h)
 			at = &(*at)->next;
 		*at = h->next;
 		awaited = h->awaited;
-		hold_charge(h, 0, 0);
+		pin_charge(h, 0, 0);
 		t->count--;
 		free(h);
 	}
@@ -171,21 +171,21 @@ void hold_release(struct hold *h)
 		t->released(t->ctx);
 }
 
-bool holds_between(struct holds *t, uint64_t ino, uint64_t from, uint64_t end)
+bool pins_between(struct pins *t, uint64_t ino, uint64_t from, uint64_t end)
 {
 	bool held = false;
 	pthread_mutex_lock(&t->lock);
-	for (const struct hold *h = *bucket_of(t, ino); h && !held; h = h->next)
-		held = h->ino == ino && h->main >= from && h->main < end && !hold_is_gone(h);
+	for (const struct pin *h = *pin_bucket(t, ino); h && !held; h = h->next)
+		held = h->ino == ino && h->main >= from && h->main < end && !pin_is_revoked(h);
 	pthread_mutex_unlock(&t->lock);
 	return held;
 }
 
-bool holds_await(struct holds *t, uint64_t ino)
+bool pins_await(struct pins *t, uint64_t ino)
 {
 	bool some = false;
 	pthread_mutex_lock(&t->lock);
-	for (struct hold *h = *bucket_of(t, ino); h; h = h->next) {
+	for (struct pin *h = *pin_bucket(t, ino); h; h = h->next) {
 		if (h->ino == ino)
 			some = h->awaited = true;
 	}

@@ -7,7 +7,7 @@
 
 #define FANOUT 64u
 /* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */
-#define FEW (FANOUT / 4)
+#define ENTRIES_MIN (FANOUT / 4)
 #define HEIGHT_MAX 12u
 
 struct index_leaf {
@@ -33,8 +33,8 @@ struct path {
 
 /* Returns the first slot in [low, high) whose key is greater than `key`. With `equal`, an equal key
  * matches too. */
-static unsigned search(struct index_node *const *nodes, unsigned low, unsigned high,
-		       struct span key, bool equal)
+static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsigned high,
+			     struct span key, bool equal)
 {
 	while (low < high) {
 		unsigned middle = (low + high) / 2;
@@ -52,7 +52,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	void *at = x->root;
 	for (unsigned level = 0; level < x->height; level++) {
 		struct branch *b = at;
-		unsigned slot = search(b->least, 1, b->count, key, false) - 1;
+		unsigned slot = search_slots(b->least, 1, b->count, key, false) - 1;
 		if (path) {
 			path->branches[level] = b;
 			path->slots[level] = slot;
@@ -62,7 +62,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	return at;
 }
 
-static void *zeroed(size_t size)
+static void *index_calloc(size_t size)
 {
 	void *p = calloc(1, size);
 	if (!p)
@@ -73,7 +73,7 @@ static void *zeroed(size_t size)
 static void new_root(struct index *x, struct index_node *least_right, void *right)
 {
 	assert(x->height < HEIGHT_MAX);
-	struct branch *b = zeroed(sizeof *b);
+	struct branch *b = index_calloc(sizeof *b);
 	b->count = 2;
 	b->least[1] = least_right;
 	b->children[0] = x->root;
@@ -96,7 +96,7 @@ static void branch_insert(struct branch *b, unsigned slot, struct index_node *le
  * rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
-	struct branch *right = zeroed(sizeof *right);
+	struct branch *right = index_calloc(sizeof *right);
 	right->count = b->count - keep;
 	memcpy(right->least, &b->least[keep], right->count * sizeof b->least[0]);
 	memcpy(right->children, &b->children[keep], right->count * sizeof b->children[0]);
@@ -143,7 +143,7 @@ static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned
 			      struct index_node *n, const struct path *path)
 {
 	unsigned keep = slot == FANOUT ? FANOUT : FANOUT / 2;
-	struct index_leaf *right = zeroed(sizeof *right);
+	struct index_leaf *right = index_calloc(sizeof *right);
 	right->count = leaf->count - keep;
 	memcpy(right->nodes, &leaf->nodes[keep], right->count * sizeof leaf->nodes[0]);
 	leaf->count = keep;
@@ -169,13 +169,13 @@ static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 {
 	if (leaf->count > 0 && key_compare(index_node_key(leaf->nodes[leaf->count - 1]), key) < 0)
 		return leaf->count;
-	return search(leaf->nodes, 0, leaf->count, key, true);
+	return search_slots(leaf->nodes, 0, leaf->count, key, true);
 }
 
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put)
 {
 	if (!x->root)
-		x->root = x->first = zeroed(sizeof *x->first);
+		x->root = x->first = index_calloc(sizeof *x->first);
 	struct path path;
 	bool hinted = x->hint && leaf_bounds(x->hint, key);
 	struct index_leaf *leaf = hinted ? x->hint : leaf_of(x, key, &path);
@@ -308,7 +308,7 @@ static void replace_least(struct index *x, const struct path *path, const struct
 	}
 }
 
-static unsigned entries(const void *at, bool is_leaf)
+static unsigned entry_count(const void *at, bool is_leaf)
 {
 	return is_leaf ? ((const struct index_leaf *)at)->count
 		       : ((const struct branch *)at)->count;
@@ -318,7 +318,7 @@ static void remove_node(struct index *x, struct index_node *n)
 {
 	struct path path;
 	struct index_leaf *leaf = leaf_of(x, index_node_key(n), &path);
-	unsigned slot = search(leaf->nodes, 0, leaf->count, index_node_key(n), true);
+	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), true);
 	assert(slot < leaf->count && leaf->nodes[slot] == n);
 	leaf->count--;
 	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1],
@@ -327,16 +327,16 @@ static void remove_node(struct index *x, struct index_node *n)
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path.branches[level];
 		bool leaves = level + 1 == x->height;
-		if (entries(b->children[path.slots[level]], leaves) >= FEW)
+		if (entry_count(b->children[path.slots[level]], leaves) >= ENTRIES_MIN)
 			break;
 		rebalance(x, b, path.slots[level], leaves);
 	}
 	lower_root(x);
 }
 
-void index_forget(struct index *x, struct index_node *n)
+void index_remove_oldest(struct index *x, struct index_node *n)
 {
-	if (!index_node_forget(n))
+	if (!index_node_remove_oldest(n))
 		return;
 	assert(!index_node_live(n));
 	remove_node(x, n);
@@ -356,7 +356,7 @@ struct index_cursor index_seek(const struct index *x, struct span key)
 	if (!x->root)
 		return c;
 	c.leaf = leaf_of(x, key, NULL);
-	c.slot = search(c.leaf->nodes, 0, c.leaf->count, key, true);
+	c.slot = search_slots(c.leaf->nodes, 0, c.leaf->count, key, true);
 	return c;
 }
 
@@ -365,7 +365,7 @@ void index_seek_forward(const struct index *x, struct index_cursor *c, struct sp
 	if (!c->leaf)
 		return;
 	if (key_compare(index_node_key(c->leaf->nodes[c->leaf->count - 1]), key) >= 0)
-		c->slot = search(c->leaf->nodes, c->slot, c->leaf->count, key, true);
+		c->slot = search_slots(c->leaf->nodes, c->slot, c->leaf->count, key, true);
 	else
 		*c = index_seek(x, key);
 }
@@ -450,7 +450,7 @@ void index_free(struct index *x)
 {
 	free_marks(x);
 	free_tree(x->root, x->height);
-	inodes_free(&x->inodes);
+	ino_index_free(&x->inodes);
 	pool_free(&x->nodes);
 	*x = (struct index){0};
 }

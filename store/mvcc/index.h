@@ -64,7 +64,7 @@ struct index_leaf;
 /* A zeroed index is empty and ready for use. */
 struct index {
 	struct pool nodes;
-	struct inodes inodes;
+	struct ino_index inodes;
 	void *root;
 	unsigned height; /* The number of branch levels above the leaves of the B+ tree. */
 	struct index_leaf *first;
@@ -85,7 +85,7 @@ struct index_put {
 	uint32_t uid;
 	/* This size and the next are copied from struct record_outline. */
 	uint32_t inline_bytes;
-	uint32_t apart_bytes;
+	uint32_t xattr_block_bytes;
 };
 /* Adds a revision to a key, and inserts the key if it is new. The revision must be later than all
  * others of the key. */
@@ -98,10 +98,10 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 				  struct mark mark, const struct index_put *put);
 /* Removes the oldest revision of a key. The last revision must be a tombstone, and removing it
  * frees the node. */
-void index_forget(struct index *x, struct index_node *n);
+void index_remove_oldest(struct index *x, struct index_node *n);
 /* Removes the oldest revision of a key, unless it is the only one. In that case it returns true,
  * and the caller frees the node. Only index.c calls this function and the next. */
-bool index_node_forget(struct index_node *n);
+bool index_node_remove_oldest(struct index_node *n);
 void index_node_free(struct index *x, struct index_node *n);
 /* Returns the node of a key, even of a deleted one, or NULL if the key has no retained revision. */
 struct index_node *index_find(const struct index *x, struct span key);

@@ -116,7 +116,7 @@ static void marks_append(struct index_node *n, struct mark mark)
 
 /* Removes the oldest entry of a revision list. The list is copied only when half of it is unused,
  * so a removal takes amortized constant time. */
-static void marks_forget(struct index_node *n)
+static void marks_remove_oldest(struct index_node *n)
 {
 	struct marks *list = n->many;
 	list->first++;
@@ -133,11 +133,11 @@ static void marks_forget(struct index_node *n)
 	}
 }
 
-bool index_node_forget(struct index_node *n)
+bool index_node_remove_oldest(struct index_node *n)
 {
 	if (!(n->bits & NODE_MANY))
 		return true;
-	marks_forget(n);
+	marks_remove_oldest(n);
 	return false;
 }
 
@@ -163,21 +163,21 @@ static struct index_node *node_new(struct index *x, struct span key)
 	return n;
 }
 
-static void node_dies(struct index *x, struct index_node *n)
+static void node_unregister(struct index *x, struct index_node *n)
 {
-	inodes_remove(&x->inodes, n);
+	ino_index_remove(&x->inodes, n);
 	x->live--;
 }
 
-static void node_lives(struct index *x, struct index_node *n, const struct index_put *put)
+static void node_register(struct index *x, struct index_node *n, const struct index_put *put)
 {
 	n->ino = put->ino;
 	n->uid = put->uid;
 	n->name_cost = (uint16_t)(cost_of_record(put->inline_bytes) / COST_UNIT);
-	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->apart_bytes) / COST_UNIT);
+	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->xattr_block_bytes) / COST_UNIT);
 	n->size = S_ISREG(put->mode) ? put->size : 0;
 	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((put->mode & S_IFMT) >> 12));
-	inodes_add(&x->inodes, n);
+	ino_index_add(&x->inodes, n);
 	x->live++;
 }
 
@@ -186,7 +186,7 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 {
 	if (n) {
 		if (index_node_live(n))
-			node_dies(x, n);
+			node_unregister(x, n);
 		marks_append(n, mark);
 	} else {
 		n = node_new(x, key);
@@ -194,14 +194,14 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 		n->sub = mark.sub;
 	}
 	if (!(mark.sub & MARK_TOMBSTONE))
-		node_lives(x, n, put);
+		node_register(x, n, put);
 	return n;
 }
 
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
 {
 	const struct index_put put = {r->ino, r->size,         r->mode,
-				      r->uid, r->inline_bytes, r->apart_bytes};
+				      r->uid, r->inline_bytes, r->xattr_block_bytes};
 	struct mark mark = {rev.main, rev.sub};
 	if (r->flags & RECORD_TOMBSTONE)
 		mark.sub |= MARK_TOMBSTONE;

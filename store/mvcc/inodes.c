@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define INODES_BITS_MIN 6
+#define INO_INDEX_BITS_MIN 6
 /* This tag bit says that a slot points to a struct names rather than to a single node. Both are
  * aligned, so the bit is free. */
 #define SLOT_NAMES ((uintptr_t)1)
@@ -41,29 +41,29 @@ static uint64_t ino_of(uintptr_t slot)
 	return names ? names->ino : ((const struct index_node *)slot)->ino;
 }
 
-static size_t home(const struct inodes *t, uint64_t ino)
+static size_t home_slot(const struct ino_index *t, uint64_t ino)
 {
 	return (size_t)((ino * 0x9e3779b97f4a7c15u) >> (64 - t->bits));
 }
 
 /* Returns the slot that holds `ino`, or the free slot where `ino` would be inserted. */
-static size_t slot_of(const struct inodes *t, uint64_t ino)
+static size_t ino_slot(const struct ino_index *t, uint64_t ino)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
-	size_t i = home(t, ino);
+	size_t i = home_slot(t, ino);
 	while (t->slots[i] && ino_of(t->slots[i]) != ino)
 		i = (i + 1) & mask;
 	return i;
 }
 
-struct index_node *inodes_find(const struct inodes *t, uint64_t ino)
+struct index_node *ino_index_find(const struct ino_index *t, uint64_t ino)
 {
-	return t->slots ? first_of(t->slots[slot_of(t, ino)]) : NULL;
+	return t->slots ? first_of(t->slots[ino_slot(t, ino)]) : NULL;
 }
 
-struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, size_t *count)
+struct index_node *const *ino_index_names(const struct ino_index *t, uint64_t ino, size_t *count)
 {
-	const uintptr_t *slot = t->slots ? &t->slots[slot_of(t, ino)] : NULL;
+	const uintptr_t *slot = t->slots ? &t->slots[ino_slot(t, ino)] : NULL;
 	if (!slot || !*slot) {
 		*count = 0;
 		return NULL;
@@ -73,18 +73,18 @@ struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, siz
 	return names ? names->nodes : (struct index_node *const *)slot;
 }
 
-static void grow(struct inodes *t)
+static void ino_index_grow(struct ino_index *t)
 {
-	struct inodes bigger = {.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN,
-				.count = t->count,
-				.totals = t->totals,
-				.usage = t->usage};
+	struct ino_index bigger = {.bits = t->slots ? t->bits + 1 : INO_INDEX_BITS_MIN,
+				   .count = t->count,
+				   .totals = t->totals,
+				   .usage = t->usage};
 	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	if (!bigger.slots)
 		abort();
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		if (t->slots[i])
-			bigger.slots[slot_of(&bigger, ino_of(t->slots[i]))] = t->slots[i];
+			bigger.slots[ino_slot(&bigger, ino_of(t->slots[i]))] = t->slots[i];
 	free(t->slots);
 	*t = bigger;
 }
@@ -110,7 +110,7 @@ static struct names *names_begin(struct index_node *node)
 
 /* Returns the first position in the array of hard links whose key is not less than the key of
  * `node`. */
-static size_t names_place(const struct names *names, const struct index_node *node)
+static size_t names_position(const struct names *names, const struct index_node *node)
 {
 	size_t low = 0, high = names->count;
 	while (low < high) {
@@ -123,14 +123,14 @@ static size_t names_place(const struct names *names, const struct index_node *no
 	return low;
 }
 
-static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
+static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 {
 	struct names *names = names_of(slot);
 	if (!names)
 		names = names_begin((struct index_node *)slot);
 	if (names->count == names->capacity)
 		names = names_resize(names, 2 * names->capacity);
-	size_t at = names_place(names, node);
+	size_t at = names_position(names, node);
 	memmove(&names->nodes[at + 1], &names->nodes[at],
 		(names->count - at) * sizeof names->nodes[0]);
 	names->nodes[at] = node;
@@ -139,7 +139,7 @@ static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
 }
 
 /* Adds a file's blocks to the space totals. They count once, under the file's first name. */
-static void inodes_charge(struct inodes *t, const struct index_node *first)
+static void ino_index_charge(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
 	t->totals.sizes += first->size;
@@ -147,7 +147,7 @@ static void inodes_charge(struct inodes *t, const struct index_node *first)
 	usage_add(&t->usage, first->uid, cost);
 }
 
-static void inodes_refund(struct inodes *t, const struct index_node *first)
+static void ino_index_refund(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
 	t->totals.sizes -= first->size;
@@ -155,31 +155,31 @@ static void inodes_refund(struct inodes *t, const struct index_node *first)
 	usage_subtract(&t->usage, first->uid, cost);
 }
 
-void inodes_add(struct inodes *t, struct index_node *node)
+void ino_index_add(struct ino_index *t, struct index_node *node)
 {
 	t->totals.cost += index_name_cost(node);
 	t->totals.tombstones += cost_of_record(node->key_size);
 	usage_add(&t->usage, node->uid, index_name_cost(node));
 	if (!t->slots || t->count >= ((size_t)1 << t->bits) / 4 * 3)
-		grow(t);
-	uintptr_t *slot = &t->slots[slot_of(t, node->ino)];
+		ino_index_grow(t);
+	uintptr_t *slot = &t->slots[ino_slot(t, node->ino)];
 	if (*slot) {
-		inodes_refund(t, first_of(*slot));
-		*slot = slot_add(*slot, node);
+		ino_index_refund(t, first_of(*slot));
+		*slot = slot_add_name(*slot, node);
 	} else {
 		t->count++;
 		*slot = (uintptr_t)node;
 	}
-	inodes_charge(t, first_of(*slot));
+	ino_index_charge(t, first_of(*slot));
 }
 
 /* Empties slot `i`, and moves back the entries that linear probing had pushed past it (Knuth 6.4,
  * algorithm R). */
-static void close_gap(struct inodes *t, size_t i)
+static void close_gap(struct ino_index *t, size_t i)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
 	for (size_t j = (i + 1) & mask; t->slots[j]; j = (j + 1) & mask) {
-		size_t from = home(t, ino_of(t->slots[j]));
+		size_t from = home_slot(t, ino_of(t->slots[j]));
 		if (((j - from) & mask) < ((j - i) & mask))
 			continue;
 		t->slots[i] = t->slots[j];
@@ -192,7 +192,7 @@ static void close_gap(struct inodes *t, size_t i)
  * slot. */
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
-	size_t at = names_place(names, node);
+	size_t at = names_position(names, node);
 	assert(at < names->count && names->nodes[at] == node);
 	names->count--;
 	memmove(&names->nodes[at], &names->nodes[at + 1],
@@ -204,17 +204,17 @@ static uintptr_t names_remove(struct names *names, const struct index_node *node
 	return (uintptr_t)last;
 }
 
-void inodes_remove(struct inodes *t, const struct index_node *node)
+void ino_index_remove(struct ino_index *t, const struct index_node *node)
 {
-	size_t i = slot_of(t, node->ino);
+	size_t i = ino_slot(t, node->ino);
 	struct names *names = names_of(t->slots[i]);
-	inodes_refund(t, first_of(t->slots[i]));
+	ino_index_refund(t, first_of(t->slots[i]));
 	t->totals.cost -= index_name_cost(node);
 	t->totals.tombstones -= cost_of_record(node->key_size);
 	usage_subtract(&t->usage, node->uid, index_name_cost(node));
 	if (names) {
 		t->slots[i] = names_remove(names, node);
-		inodes_charge(t, first_of(t->slots[i]));
+		ino_index_charge(t, first_of(t->slots[i]));
 		return;
 	}
 	assert(t->slots[i] == (uintptr_t)node);
@@ -222,11 +222,11 @@ void inodes_remove(struct inodes *t, const struct index_node *node)
 	close_gap(t, i);
 }
 
-void inodes_free(struct inodes *t)
+void ino_index_free(struct ino_index *t)
 {
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		free(names_of(t->slots[i]));
 	free(t->slots);
 	usage_free(&t->usage);
-	*t = (struct inodes){0};
+	*t = (struct ino_index){0};
 }

@@ -7,8 +7,8 @@
  * A reader searches the buffers under the lock. On a miss, it starts its LMDB read transaction
  * before it unlocks. A buffer is freed only after its commit, so the reader cannot miss any data.
  * The reader then uses the transaction without the lock. */
-#ifndef TALLY_STORE_MVCC_INSIDE_H
-#define TALLY_STORE_MVCC_INSIDE_H
+#ifndef TALLY_STORE_MVCC_INTERNAL_H
+#define TALLY_STORE_MVCC_INTERNAL_H
 
 #include "store/mvcc/backend.h"
 #include "store/mvcc/compact.h"
@@ -97,9 +97,9 @@ struct mvcc {
 	/* The log index of the snapshot from which this store was loaded, or 0. */
 	uint64_t origin_index;
 	uint64_t origin_term;
-	struct times times;
+	struct time_index times;
 	struct hash_points hashes;
-	struct holds holds;
+	struct pins pins;
 	struct writing writing;
 	/* The staged writes that currently exist. Only the apply thread uses this array. */
 	struct stage *stages;
@@ -138,7 +138,7 @@ void mvcc_publish(struct mvcc *m);
 
 /* Resolves the revision of a read, where 0 means the newest. Returns -ENOENT for a future revision
  * and -ENODATA for a compacted one. The caller holds the store's lock. */
-int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out);
+int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out);
 /* Records that the data of this key failed its checksum, for mvcc_damaged to report. */
 void mvcc_note_damage(struct mvcc *m, struct span key);
 /* Reads the record stored at `rev`, which the index returned for a read at revision `bound`.
@@ -157,10 +157,10 @@ int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to);
 
 /* Updates the accounting of pinned file versions that `r` supersedes. The apply thread calls it
  * before it stores `r`. */
-void held_note(struct mvcc *m, const struct record *r);
+void pin_usage_note(struct mvcc *m, const struct record *r);
 /* Accounts for the pinned versions of files that lost their last name in this command. The apply
  * thread calls it after the command's last record. */
-void held_end(struct mvcc *m);
+void pin_usage_end(struct mvcc *m);
 
 int committer_start(struct mvcc *m);
 /* Ends the backend thread without a final commit. Flush first if the buffered changes matter. */
@@ -172,10 +172,10 @@ void committer_pause(struct mvcc *m);
 void committer_resume(struct mvcc *m);
 /* Asks the backend thread for a commit with the given urgency. The apply thread calls it after each
  * command. */
-void committer_notice(struct mvcc *m, enum commit_urgency urgency);
+void committer_request(struct mvcc *m, enum commit_urgency urgency);
 /* Wakes the backend thread because a file version was unpinned, so that compaction can delete its
  * blocks. Any thread may call this function. */
-void committer_released(void *ctx);
+void committer_unpinned(void *ctx);
 /* Waits until the backend thread has finished its current or next commit attempt. The caller holds
  * the store's lock exclusively, and the lock is released during the wait. */
 void committer_wait_locked(struct mvcc *m);

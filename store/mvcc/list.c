@@ -47,7 +47,7 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 
 /* Fills in the inode number and type of a directory entry from its record, if the index lacks them.
  * The index caches them only for a key's newest version. */
-static int complete(struct mvcc *m, uint64_t bound, struct index_view *view)
+static int complete_view(struct mvcc *m, uint64_t bound, struct index_view *view)
 {
 	struct record r;
 	if (view->known)
@@ -62,11 +62,11 @@ static int complete(struct mvcc *m, uint64_t bound, struct index_view *view)
 	return 0;
 }
 
-static int check_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
+static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
 {
 	struct index_view view;
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, bound);
+	int error = mvcc_resolve_revision(m, rev_main, bound);
 	if (!error) {
 		const struct index_node *n = index_find(&m->index, dir);
 		if (!n || !index_view_at(n, *bound, &view))
@@ -74,11 +74,11 @@ static int check_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_
 	}
 	mvcc_unlock_shared(m);
 	if (!error)
-		error = complete(m, *bound, &view);
+		error = complete_view(m, *bound, &view);
 	return error ? error : S_ISDIR(view.type) ? 0 : -ENOTDIR;
 }
 
-static void finish(struct listing *l, struct mvcc_list *out)
+static void listing_finish(struct listing *l, struct mvcc_list *out)
 {
 	struct mvcc_name *names = calloc(l->count + 1, sizeof *names);
 	if (!names)
@@ -95,18 +95,18 @@ int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct sp
 {
 	struct listing l = {.left = limit};
 	uint64_t bound;
-	int error = check_dir(m, dir, rev_main, &l.bound);
+	int error = check_listed_dir(m, dir, rev_main, &l.bound);
 	if (error)
 		return error;
 	mvcc_lock_shared(m);
-	error = mvcc_bound(m, l.bound, &bound);
+	error = mvcc_resolve_revision(m, l.bound, &bound);
 	if (!error)
 		index_children_after(&m->index, dir, after, add_child, &l);
 	mvcc_unlock_shared(m);
 	for (size_t i = 0; i < l.count && l.unknown > 0 && !error; i++)
-		error = complete(m, l.bound, &l.found[i].view);
+		error = complete_view(m, l.bound, &l.found[i].view);
 	if (!error)
-		finish(&l, out);
+		listing_finish(&l, out);
 	if (!error && last)
 		writer_raw(last, l.last.data, l.last.size);
 	writer_free(&l.last);
@@ -155,7 +155,7 @@ int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out)
 {
 	size_t count;
 	mvcc_lock_shared(m);
-	struct index_node *const *nodes = inodes_names(&m->index.inodes, ino, &count);
+	struct index_node *const *nodes = ino_index_names(&m->index.inodes, ino, &count);
 	if (count > 0)
 		copy_names(nodes, count, out);
 	mvcc_unlock_shared(m);

@@ -65,7 +65,7 @@ static void progress_encode(const struct mvcc_load *l, struct writer *w)
 	dump_position_encode(&p->at, w);
 }
 
-static bool same(struct span a, const struct writer *b)
+static bool span_equals_writer(struct span a, const struct writer *b)
 {
 	return a.size == b->size && (a.size == 0 || memcmp(a.data, b->data, a.size) == 0);
 }
@@ -87,7 +87,8 @@ static bool progress_decode(struct mvcc_load *l, struct span bytes)
 		p.entries[i] = reader_u64(&r);
 	p.sum = reader_u32(&r);
 	dump_position_decode(&r, &p.at);
-	if (!reader_done(&r) || !same(name, &l->name) || !same(manifest, &l->manifest_bytes))
+	if (!reader_done(&r) || !span_equals_writer(name, &l->name) ||
+	    !span_equals_writer(manifest, &l->manifest_bytes))
 		return false;
 	l->progress = p;
 	l->complete = complete;
@@ -98,13 +99,14 @@ static int put_progress(struct mvcc_load *l)
 {
 	struct writer w = {0};
 	progress_encode(l, &w);
-	int error = backend_fill_own(&l->backend, l->txn, LOAD_META, (struct span){w.data, w.size});
+	int error = backend_fill_internal(&l->backend, l->txn, LOAD_META,
+					  (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
 }
 
 /* Commits the loaded chunks together with the progress of the load. */
-static int commit(struct mvcc_load *l)
+static int load_commit(struct mvcc_load *l)
 {
 	if (!l->txn)
 		return 0;
@@ -132,26 +134,26 @@ int mvcc_load_remove(const char *dir)
 
 /* Resumes a partial load that the directory holds. Returns -ENOENT if there is none for this
  * stream. */
-static int resume(struct mvcc_load *l)
+static int load_resume(struct mvcc_load *l)
 {
 	MDB_txn *txn;
 	struct span stored;
 	int error = backend_begin(&l->backend, &txn);
 	if (error)
 		return error;
-	error = backend_find_own(&l->backend, txn, LOAD_META, &stored);
+	error = backend_find_internal(&l->backend, txn, LOAD_META, &stored);
 	if (!error && !progress_decode(l, stored))
 		error = -ENOENT;
 	backend_end(&l->backend, txn);
 	return error;
 }
 
-static int begin(struct mvcc_load *l, const struct backend_config *config, char *why,
-		 size_t why_size)
+static int load_begin(struct mvcc_load *l, const struct backend_config *config, char *why,
+		      size_t why_size)
 {
 	int error = backend_open_filling(&l->backend, config, why, why_size);
 	if (!error)
-		error = resume(l);
+		error = load_resume(l);
 	if (!error)
 		return 0;
 	/* The load cannot resume, so start over. Deleting the directory is safe, because the
@@ -165,7 +167,7 @@ static int begin(struct mvcc_load *l, const struct backend_config *config, char 
 	error = backend_open_filling(&l->backend, config, why, why_size);
 	if (!error)
 		error = backend_fill_begin(&l->backend, &l->txn);
-	return error ? error : commit(l);
+	return error ? error : load_commit(l);
 }
 
 static void load_free(struct mvcc_load *l)
@@ -202,7 +204,7 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
 			     &l->manifest);
 	snprintf(why, why_size, "%s: cannot be written", config->dir);
-	int error = begin(l, &backend, why, why_size);
+	int error = load_begin(l, &backend, why, why_size);
 	if (error) {
 		load_free(l);
 		return error;
@@ -222,7 +224,7 @@ bool mvcc_load_is_complete(const struct mvcc_load *l)
 	return l->complete;
 }
 
-static int append(void *ctx, uint8_t database, struct span key, struct span value)
+static int load_append_entry(void *ctx, uint8_t database, struct span key, struct span value)
 {
 	struct mvcc_load *l = ctx;
 	const char *name = key.data;
@@ -234,14 +236,14 @@ static int append(void *ctx, uint8_t database, struct span key, struct span valu
 }
 
 /* Writes a validated chunk to LMDB. An error here means that the disk has failed. */
-static int take(struct mvcc_load *l, struct span chunk)
+static int load_write_chunk(struct mvcc_load *l, struct span chunk)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
 	if (!error)
-		error = chunk_each(chunk, append, l);
+		error = dump_chunk_each(chunk, load_append_entry, l);
 	l->uncommitted += chunk.size;
 	if (!error && l->uncommitted >= COMMIT_BYTES)
-		error = commit(l);
+		error = load_commit(l);
 	return error;
 }
 
@@ -251,7 +253,7 @@ int mvcc_load_chunk(struct mvcc_load *l, struct span chunk)
 		return l->error;
 	if (l->complete || dump_chunk_check(&l->manifest, chunk, &l->progress))
 		return -EBADMSG;
-	l->error = take(l, chunk);
+	l->error = load_write_chunk(l, chunk);
 	return l->error;
 }
 
@@ -263,26 +265,26 @@ static int put_state(struct mvcc_load *l)
 	state.cluster_id = l->cluster_id;
 	state_encode(&state, &w);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, META_STATE,
-					 (struct span){w.data, w.size});
+		error = backend_fill_internal(&l->backend, l->txn, META_STATE,
+					      (struct span){w.data, w.size});
 	writer_clear(&w);
 	writer_u64(&w, l->manifest.index);
 	writer_u64(&w, l->manifest.term);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, ORIGIN_META,
-					 (struct span){w.data, w.size});
+		error = backend_fill_internal(&l->backend, l->txn, ORIGIN_META,
+					      (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
 }
 
-static int complete(struct mvcc_load *l)
+static int load_complete(struct mvcc_load *l)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
 	if (!error)
 		error = put_state(l);
 	l->complete = !error;
 	if (!error)
-		error = commit(l);
+		error = load_commit(l);
 	if (!error)
 		error = backend_sync(&l->backend);
 	/* Sync the directory too, because it is about to become the node's store. */
@@ -296,7 +298,7 @@ int mvcc_load_finish(struct mvcc_load *l, uint32_t sum)
 	if (dump_end_check(&l->manifest, &l->progress, sum))
 		return -EBADMSG;
 	if (!l->complete)
-		l->error = complete(l);
+		l->error = load_complete(l);
 	return l->error;
 }
 
@@ -307,7 +309,7 @@ void mvcc_load_close(struct mvcc_load *l)
 	if (l->error && l->txn)
 		backend_fill_abort(l->txn);
 	else
-		commit(l);
+		load_commit(l);
 	load_free(l);
 }
 
@@ -332,7 +334,7 @@ int load_find_origin(struct mvcc *m)
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	error = backend_find_own(m->backend, txn, ORIGIN_META, &stored);
+	error = backend_find_internal(m->backend, txn, ORIGIN_META, &stored);
 	if (!error) {
 		struct reader r = reader_over(stored.data, stored.size);
 		m->origin_index = reader_u64(&r);

@@ -57,7 +57,7 @@ static int add_older(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-static void add_buffered(struct buffer *all, const struct buffer *b)
+static void add_buffered_metas(struct buffer *all, const struct buffer *b)
 {
 	for (size_t i = 0; b && i < b->metas_count; i++)
 		add_older(all, b->metas[i].name, b->metas[i].value);
@@ -71,8 +71,8 @@ int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
 	int error = backend_begin(b, &txn);
-	add_buffered(&all, m->active);
-	add_buffered(&all, m->committing);
+	add_buffered_metas(&all, m->active);
+	add_buffered_metas(&all, m->committing);
 	mvcc_unlock_shared(m);
 	if (!error) {
 		error = backend_each_meta(b, txn, add_older, &all);

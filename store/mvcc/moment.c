@@ -33,34 +33,35 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 }
 
 /* The range [low, high] of revisions that contains the result of a search by time. */
-struct between {
+struct revision_range {
 	/* A revision made at or before the requested time, or 0 if no such revision is known. */
 	uint64_t low;
 	uint64_t high;
-	uint64_t floor;
+	uint64_t compact_rev;
 };
 
 /* Narrows a search by time to a range of revisions, without reading any record. */
-static struct between begin_search(struct mvcc *m, int64_t time_ns)
+static struct revision_range begin_search(struct mvcc *m, int64_t time_ns)
 {
 	mvcc_lock_shared(m);
-	struct between b = {.high = m->state.revision, .floor = m->state.compact_revision};
+	struct revision_range b = {.high = m->state.revision,
+				   .compact_rev = m->state.compact_revision};
 	if (time_ns >= m->state.last_time_ns)
 		b.low = m->state.revision;
 	else
-		times_bracket(&m->times, time_ns, &b.low, &b.high);
+		time_index_bracket(&m->times, time_ns, &b.low, &b.high);
 	mvcc_unlock_shared(m);
-	if (b.low < b.floor)
+	if (b.low < b.compact_rev)
 		b.low = 0;
 	return b;
 }
 
-static int search(struct mvcc *m, int64_t time_ns, uint64_t *out)
+static int search_by_time(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
-	struct between b = begin_search(m, time_ns);
-	uint64_t low = b.low, oldest = b.floor > 2 ? b.floor : 2;
+	struct revision_range b = begin_search(m, time_ns);
+	uint64_t low = b.low, oldest = b.compact_rev > 2 ? b.compact_rev : 2;
 	struct mvcc_commit at;
-	const int before = b.floor > 1 ? -ENODATA : -ENOENT;
+	const int before = b.compact_rev > 1 ? -ENODATA : -ENOENT;
 	if (b.high < oldest)
 		return before;
 	if (low < oldest) {
@@ -88,12 +89,12 @@ static int search(struct mvcc *m, int64_t time_ns, uint64_t *out)
 int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	int error;
-	uint64_t floor;
+	uint64_t compact_rev;
 	/* Retry if compaction advanced during the search, because the oldest readable revision has
 	 * changed. */
 	do {
-		floor = mvcc_compact_revision(m);
-		error = search(m, time_ns, out);
-	} while (error == -ENODATA && floor != mvcc_compact_revision(m));
+		compact_rev = mvcc_compact_revision(m);
+		error = search_by_time(m, time_ns, out);
+	} while (error == -ENODATA && compact_rev != mvcc_compact_revision(m));
 	return error;
 }

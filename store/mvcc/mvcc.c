@@ -54,7 +54,7 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 	pthread_rwlock_wrlock(&m->lock);
 	while (buffer_is_full(m)) {
 		if (!m->committing)
-			committer_notice(m, COMMIT_NOW);
+			committer_request(m, COMMIT_NOW);
 		committer_wait_locked(m);
 	}
 	writer_in = m;
@@ -115,13 +115,13 @@ static void store_record(struct mvcc *m, struct record *r)
 	struct record stored = *r;
 	struct record_outline outline;
 	if (xattr_blocks_put(m, r))
-		stored.flags |= RECORD_XATTRS_APART;
+		stored.flags |= RECORD_XATTRS_IN_BLOCKS;
 	size_t size = record_bytes(&stored) + author.size;
 	void *bytes = buffer_add_record(m->active, r->stored, size);
 	record_encode(&stored, bytes);
-	record_sign(&stored, bytes, author);
+	record_set_author(&stored, bytes, author);
 	record_peek((struct span){bytes, size}, &outline);
-	held_note(m, r);
+	pin_usage_note(m, r);
 	index_put_record(&m->index, r->stored, &outline);
 }
 
@@ -175,8 +175,8 @@ void mvcc_compact(struct mvcc *m, uint64_t revision)
 	assert(mvcc_is_writer(m) && revision > m->state.compact_revision &&
 	       revision <= m->state.revision);
 	m->state.compact_revision = revision;
-	m->state.hash = hash_floor(m->state.hash, revision);
-	times_drop(&m->times, revision);
+	m->state.hash = hash_compact_revision(m->state.hash, revision);
+	time_index_drop(&m->times, revision);
 	m->writing.urgent = true;
 }
 
@@ -186,11 +186,11 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	struct buffer *b = m->active;
 	struct state *s = &m->state;
 	seal_records(m, time_ns);
-	held_end(m);
+	pin_usage_end(m);
 	if (m->writing.sub > 0) {
 		s->revision++;
 		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;
-		times_add(&m->times, s->revision, s->last_time_ns);
+		time_index_add(&m->times, s->revision, s->last_time_ns);
 	}
 	s->applied = m->writing.index;
 	s->term = m->writing.term;
@@ -203,7 +203,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	mvcc_publish(m);
 	writer_in = NULL;
 	pthread_rwlock_unlock(&m->lock);
-	committer_notice(m, urgency);
+	committer_request(m, urgency);
 	return revision;
 }
 
@@ -235,7 +235,7 @@ int64_t mvcc_last_time(const struct mvcc *m)
 uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns)
 {
 	mvcc_lock_shared(m);
-	uint64_t revision = times_find(&m->times, time_ns);
+	uint64_t revision = time_index_find(&m->times, time_ns);
 	mvcc_unlock_shared(m);
 	return revision;
 }
@@ -279,7 +279,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 {
 	mvcc_lock_shared(m);
 	uint64_t keys = m->index.live > 0 ? m->index.live - 1 : 0;
-	const struct inodes_totals totals = m->index.inodes.totals;
+	const struct ino_index_totals totals = m->index.inodes.totals;
 	uint64_t db_bytes = backend_file_bytes(m->backend);
 	uint64_t used_bytes = atomic_load(&m->used_bytes);
 	uint64_t buffered_bytes = buffered_bytes_of(m->active) + buffered_bytes_of(m->committing);
@@ -293,7 +293,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
 		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
 		.delete_bytes = totals.tombstones,
-		.held_bytes = holds_bytes(&m->holds),
+		.held_bytes = pins_bytes(&m->pins),
 		.commits = atomic_load(&m->commits),
 		.buffered_bytes = buffered_bytes,
 		.compacted = atomic_load(&m->compacted),

@@ -111,7 +111,7 @@ struct record {
 	/* The allocation that the record's spans point into. record_done frees it. */
 	void *memory;
 	/* This pin protects the file's blocks from compaction. record_done releases it. */
-	struct hold *hold;
+	struct pin *hold;
 };
 
 /* Frees a record that the store returned, and unpins its blocks. The record may be zeroed. */

@@ -47,7 +47,7 @@ static int index_record(void *ctx, struct rev rev, struct span bytes)
 	if (rev.main > m->state.revision || rev.sub > MARK_SUB || record_peek(bytes, &r))
 		return -EIO;
 	index_put_record(&m->index, rev, &r);
-	times_add(&m->times, rev.main, r.time_ns);
+	time_index_add(&m->times, rev.main, r.time_ns);
 	return 0;
 }
 
@@ -75,7 +75,7 @@ static int check_metas(struct mvcc *m)
 	return error;
 }
 
-static int rebuild(struct mvcc *m)
+static int rebuild_from_lmdb(struct mvcc *m)
 {
 	int error = backend_each_record(m->backend, index_record, m);
 	if (!error)
@@ -86,7 +86,7 @@ static int rebuild(struct mvcc *m)
 		error = load_find_origin(m);
 	if (!error)
 		error = compaction_load(m);
-	times_drop(&m->times, m->state.compact_revision);
+	time_index_drop(&m->times, m->state.compact_revision);
 	hash_points_add(&m->hashes, (struct hash_point){m->state.applied, m->state.hash});
 	return error == -EIO ? -EBADMSG : error;
 }
@@ -108,7 +108,7 @@ static void mvcc_free(struct mvcc *m)
 	buffer_free(&m->generations[0]);
 	buffer_free(&m->generations[1]);
 	compaction_free(&m->committer.compaction);
-	holds_done(&m->holds);
+	pins_done(&m->pins);
 	free(m->stages);
 	pthread_rwlock_destroy(&m->lock);
 	free(m);
@@ -120,12 +120,12 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	if (!m || !(m->backend = calloc(1, sizeof *m->backend)))
 		abort();
 	lock_init(m);
-	holds_init(&m->holds, committer_released, m);
+	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];
 	int error = open_backend(m, config, why, why_size);
 	if (error)
 		goto out;
-	error = rebuild(m);
+	error = rebuild_from_lmdb(m);
 	if (error) {
 		snprintf(why, why_size,
 			 "%s/data.mdb: cannot be read: %s; restore this disk's content; while a "

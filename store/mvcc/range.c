@@ -18,21 +18,22 @@ struct range {
 	char next[MVCC_KEY_MAX + 1]; /* The key at which the next chunk of the scan starts. */
 };
 
-/* Scans up to `visit` keys of the index, and stops after `room` keys that exist at the revision.
- * *out gets their number, and `marks` their revisions unless it is NULL. Returns -ENODATA if the
- * revision has been compacted. */
-static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t visit, uint64_t *out)
+/* Scans up to `visit` keys of the index, and stops after `count_max` keys that exist at the
+ * revision. *out gets their number, and `marks` their revisions unless it is NULL. Returns -ENODATA
+ * if the revision has been compacted. */
+static int next_chunk(struct range *g, struct mark *marks, size_t count_max, size_t visit,
+		      uint64_t *out)
 {
 	uint64_t count = 0, bound;
 	const struct index_node *n = NULL;
 	mvcc_lock_shared(g->m);
-	int error = mvcc_bound(g->m, g->bound, &bound);
+	int error = mvcc_resolve_revision(g->m, g->bound, &bound);
 	if (error) {
 		mvcc_unlock_shared(g->m);
 		return error;
 	}
 	struct index_cursor c = index_seek(&g->m->index, (struct span){g->next, g->next_size});
-	for (; visit > 0 && count < room && g->left > 0; visit--, index_next(&c)) {
+	for (; visit > 0 && count < count_max && g->left > 0; visit--, index_next(&c)) {
 		struct index_view view;
 		n = index_at(&c);
 		if (!n || (g->end.size > 0 && key_compare(index_node_key(n), g->end) >= 0)) {
@@ -71,7 +72,7 @@ static int range_begin(struct range *g, struct mvcc *m, struct span start, struc
 	if (g->next_size > 0)
 		memcpy(g->next, start.data, start.size);
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, &g->bound);
+	int error = mvcc_resolve_revision(m, rev_main, &g->bound);
 	mvcc_unlock_shared(m);
 	return error;
 }

@@ -1,7 +1,7 @@
 /* Encodes and decodes records. Integers are little-endian, and times are in nanoseconds.
  *
  *   offset  size  field
- *   0       1     flags (enum record_flag, and RECORD_XATTRS_APART from format 4 on)
+ *   0       1     flags (enum record_flag, and RECORD_XATTRS_IN_BLOCKS from format 4 on)
  *   1       1     size of the author (from format 3 on, and only in a revision's first record)
  *   2       2     size of the key
  *   4       4     mode
@@ -90,13 +90,13 @@ void record_done(struct record *r)
 {
 	free(r->memory);
 	if (r->hold)
-		hold_release(r->hold);
+		pin_release(r->hold);
 	*r = (struct record){0};
 }
 
 static struct span record_inline_xattrs(const struct record *r)
 {
-	return r->flags & RECORD_XATTRS_APART ? (struct span){NULL, 0} : r->xattrs;
+	return r->flags & RECORD_XATTRS_IN_BLOCKS ? (struct span){NULL, 0} : r->xattrs;
 }
 
 size_t record_bytes(const struct record *r)
@@ -144,7 +144,7 @@ void record_encode(const struct record *r, void *bytes)
 	put_span(p, r->data);
 }
 
-void record_sign(const struct record *r, void *bytes, struct span author)
+void record_set_author(const struct record *r, void *bytes, struct span author)
 {
 	uint8_t *p = bytes;
 	p[1] = (uint8_t)author.size;
@@ -181,8 +181,8 @@ int record_peek(struct span bytes, struct record_outline *out)
 	out->time_ns = (int64_t)get64(p + 24);
 	out->created_main = get64(p + 40);
 	out->uid = get32(p + 60);
-	out->apart_bytes = p[0] & RECORD_XATTRS_APART ? get32(p + 104) : 0;
-	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->apart_bytes + get32(p + 108);
+	out->xattr_block_bytes = p[0] & RECORD_XATTRS_IN_BLOCKS ? get32(p + 104) : 0;
+	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->xattr_block_bytes + get32(p + 108);
 	return 0;
 }
 

@@ -8,7 +8,7 @@
 /* This flag says that a record's extended attributes are stored in blocks (xattr_blocks.c). Only
  * encoded records carry it. Decoding such a record yields the size of the attributes, but not their
  * data. */
-#define RECORD_XATTRS_APART 0x80u
+#define RECORD_XATTRS_IN_BLOCKS 0x80u
 
 /* Returns true if the file's content is stored in its record rather than in blocks. */
 static inline bool record_inline(const struct record *r)
@@ -20,7 +20,7 @@ size_t record_bytes(const struct record *r);
 /* Encodes a record into record_bytes(r) bytes. The time stays 0 until record_stamp sets it. */
 void record_encode(const struct record *r, void *bytes);
 /* Appends the author to the encoding of `r`. `bytes` must have space for the author. */
-void record_sign(const struct record *r, void *bytes, struct span author);
+void record_set_author(const struct record *r, void *bytes, struct span author);
 /* Reads the time and the author from an encoded record. Returns -EIO if the record is malformed. */
 int record_commit(struct span bytes, struct mvcc_commit *out);
 /* Writes the command's time into an encoded record. */
@@ -41,7 +41,7 @@ struct record_outline {
 	/* The total size of the key, extended attributes and data inside the record. */
 	uint32_t inline_bytes;
 	/* The size of the extended attributes if they are stored in blocks, or else 0. */
-	uint32_t apart_bytes;
+	uint32_t xattr_block_bytes;
 	uint8_t flags;
 };
 int record_peek(struct span bytes, struct record_outline *out);

@@ -12,7 +12,7 @@
 		(b) = exchanged_;                                                                  \
 	} while (0)
 
-struct judging {
+struct pin_check {
 	const struct mvcc *m;
 	/* A read transaction on the new store, or NULL if none could be started. */
 	MDB_txn *txn;
@@ -20,7 +20,7 @@ struct judging {
 
 /* Returns true if the record at `rev` belongs to the inode. A matching main revision is not enough,
  * because one command can change several files. */
-static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
+static bool record_has_inode(const struct pin_check *j, struct rev rev, uint64_t ino)
 {
 	struct span bytes;
 	struct record_outline r;
@@ -33,31 +33,31 @@ static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
  * revision. */
 static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 {
-	const struct judging *j = ctx;
+	const struct pin_check *j = ctx;
 	struct index_view view;
-	uint64_t floor = j->m->state.compact_revision;
-	if (main >= floor)
+	uint64_t compact_rev = j->m->state.compact_revision;
+	if (main >= compact_rev)
 		return false;
 	size_t count;
-	struct index_node *const *names = inodes_names(&j->m->index.inodes, ino, &count);
+	struct index_node *const *names = ino_index_names(&j->m->index.inodes, ino, &count);
 	for (size_t i = 0; i < count; i++)
-		if (index_view_at(names[i], floor, &view) && view.mark.main == main &&
-		    is_of(j, mark_rev(view.mark), ino))
+		if (index_view_at(names[i], compact_rev, &view) && view.mark.main == main &&
+		    record_has_inode(j, mark_rev(view.mark), ino))
 			return false;
 	return true;
 }
 
-static void judge_holds(struct mvcc *m)
+static void revoke_lost_pins(struct mvcc *m)
 {
-	struct judging j = {.m = m};
+	struct pin_check j = {.m = m};
 	if (backend_begin(m->backend, &j.txn))
 		j.txn = NULL;
-	holds_judge(&m->holds, version_is_gone, &j);
+	pins_revoke_if(&m->pins, version_is_gone, &j);
 	if (j.txn)
 		backend_end(m->backend, j.txn);
 }
 
-static void exchange(struct mvcc *m, struct mvcc *with)
+static void exchange_stores(struct mvcc *m, struct mvcc *with)
 {
 	EXCHANGE(m->backend, with->backend);
 	EXCHANGE(m->index, with->index);
@@ -78,14 +78,14 @@ static void exchange(struct mvcc *m, struct mvcc *with)
 
 /* Frees the replaced store. Its LMDB environment stays open until the last read transaction
  * ends. */
-static void discard(struct mvcc *old)
+static void free_replaced_store(struct mvcc *old)
 {
 	backend_retire(old->backend);
 	index_free(&old->index);
 	buffer_free(&old->generations[0]);
 	buffer_free(&old->generations[1]);
 	compaction_free(&old->committer.compaction);
-	holds_done(&old->holds);
+	pins_done(&old->pins);
 	free(old->stages);
 	pthread_rwlock_destroy(&old->lock);
 	free(old);
@@ -98,16 +98,16 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_stop(with);
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
-	exchange(m, with);
+	exchange_stores(m, with);
 	/* Publish the new compact revision before checking the pins. A reader that pins a version
 	 * after the check then sees that revision (get.c). */
 	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	atomic_store(&m->compacted, atomic_load(&with->compacted));
-	judge_holds(m);
+	revoke_lost_pins(m);
 	pthread_rwlock_unlock(&m->lock);
 	atomic_store(&m->damaged, false);
 	committer_resume(m);
-	discard(with);
+	free_replaced_store(with);
 }

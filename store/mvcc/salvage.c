@@ -14,7 +14,7 @@ struct salvage {
 	uint64_t dropped;
 };
 
-static void salvage_tell(struct salvage *s, const char *what, struct span name)
+static void salvage_report(struct salvage *s, const char *what, struct span name)
 {
 	char line[512];
 	snprintf(line, sizeof line, "%s%.*s", what, (int)name.size, (const char *)name.data);
@@ -25,31 +25,32 @@ static void salvage_tell(struct salvage *s, const char *what, struct span name)
 
 /* Reports a corrupt record by revision and key. The key comes from the corrupt record, so it may be
  * wrong. */
-static void salvage_tell_record(struct salvage *s, const uint8_t *key, struct span stored)
+static void salvage_report_record(struct salvage *s, const uint8_t *key, struct span stored)
 {
 	char what[64];
 	struct record_outline r = {.key = {"?", 1}};
 	record_peek(stored, &r);
 	snprintf(what, sizeof what, "revision %" PRIu64 " of ", backend_key_u64(key));
-	salvage_tell(s, what, r.key);
+	salvage_report(s, what, r.key);
 }
 
 /* Returns true if an LMDB entry fails its checksum, and reports the entry as lost. */
-static bool salvage_judge(struct salvage *s, MDB_dbi dbi, const MDB_val *key, const MDB_val *value)
+static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *key,
+			       const MDB_val *value)
 {
 	struct span stored = {value->mv_data, value->mv_size}, rest;
 	const char *name = key->mv_data;
 	if (dbi == s->backend.records) {
 		if (key->mv_size == RECORD_KEY_BYTES && backend_check_record(stored, &rest) == 0)
 			return false;
-		salvage_tell_record(s, key->mv_data, stored);
+		salvage_report_record(s, key->mv_data, stored);
 		return true;
 	}
 	if (key->mv_size == strlen(META_STATE) && memcmp(name, META_STATE, key->mv_size) == 0)
 		return false; /* backend_open has verified the state's own checksum already. */
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
-	salvage_tell(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});
+	salvage_report(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});
 	return true;
 }
 
@@ -62,7 +63,7 @@ static int salvage_database(struct salvage *s, MDB_txn *txn, MDB_dbi dbi)
 		return rc;
 	for (rc = mdb_cursor_get(cursor, &key, &value, MDB_FIRST); rc == 0;
 	     rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT))
-		if (salvage_judge(s, dbi, &key, &value) && (rc = mdb_cursor_del(cursor, 0)))
+		if (salvage_is_corrupt(s, dbi, &key, &value) && (rc = mdb_cursor_del(cursor, 0)))
 			break;
 	mdb_cursor_close(cursor);
 	return rc == MDB_NOTFOUND ? 0 : rc;

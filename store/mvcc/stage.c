@@ -39,8 +39,8 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
 	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
 }
 
-static int read_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id, uint32_t chunk,
-		      struct span *out)
+static int read_staged_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id,
+			     uint32_t chunk, struct span *out)
 {
 	if (buffer_find_stage(m->active, id, chunk, out) ||
 	    (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
@@ -61,7 +61,7 @@ int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 	int error = backend_begin(m->backend, &txn);
 	for (uint32_t chunk = 0; chunk < s->chunks && !error; chunk++) {
 		struct span data;
-		error = read_chunk(m, txn, id, chunk, &data);
+		error = read_staged_chunk(m, txn, id, chunk, &data);
 		if (!error)
 			error = fn(ctx, data);
 	}

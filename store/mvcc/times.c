@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* Drops every second sample, and doubles the spacing of future samples. */
-static void thin(struct times *t)
+static void time_index_thin(struct time_index *t)
 {
 	size_t kept = 0;
 	for (size_t i = 0; i < t->count; i += 2, kept++) {
@@ -15,20 +15,20 @@ static void thin(struct times *t)
 	t->spacing *= 2;
 }
 
-void times_add(struct times *t, uint64_t revision, int64_t time_ns)
+void time_index_add(struct time_index *t, uint64_t revision, int64_t time_ns)
 {
 	if (t->count == 0)
 		t->spacing = 1;
 	else if (revision - t->revisions[t->count - 1] < t->spacing)
 		return;
-	if (t->count == TIMES_MAX)
-		thin(t);
+	if (t->count == TIME_INDEX_MAX)
+		time_index_thin(t);
 	t->revisions[t->count] = revision;
 	t->times_ns[t->count++] = time_ns;
 }
 
 /* Returns the number of sampled revisions that were made at or before `time_ns`. */
-static size_t count_until(const struct times *t, int64_t time_ns)
+static size_t count_until(const struct time_index *t, int64_t time_ns)
 {
 	size_t low = 0, high = t->count;
 	while (low < high) {
@@ -41,13 +41,13 @@ static size_t count_until(const struct times *t, int64_t time_ns)
 	return low;
 }
 
-uint64_t times_find(const struct times *t, int64_t time_ns)
+uint64_t time_index_find(const struct time_index *t, int64_t time_ns)
 {
 	size_t until = count_until(t, time_ns);
 	return until > 0 ? t->revisions[until - 1] : 0;
 }
 
-void times_bracket(const struct times *t, int64_t time_ns, uint64_t *low, uint64_t *high)
+void time_index_bracket(const struct time_index *t, int64_t time_ns, uint64_t *low, uint64_t *high)
 {
 	size_t until = count_until(t, time_ns);
 	if (until > 0)
@@ -56,7 +56,7 @@ void times_bracket(const struct times *t, int64_t time_ns, uint64_t *low, uint64
 		*high = t->revisions[until] - 1;
 }
 
-void times_drop(struct times *t, uint64_t below)
+void time_index_drop(struct time_index *t, uint64_t below)
 {
 	size_t gone = 0;
 	while (gone < t->count && t->revisions[gone] < below)
@@ -65,6 +65,6 @@ void times_drop(struct times *t, uint64_t below)
 	memmove(t->revisions, t->revisions + gone, t->count * sizeof t->revisions[0]);
 	memmove(t->times_ns, t->times_ns + gone, t->count * sizeof t->times_ns[0]);
 	/* The table is mostly empty now, so sample future revisions more densely. */
-	if (t->count < TIMES_MAX / 4 && t->spacing > 1)
+	if (t->count < TIME_INDEX_MAX / 4 && t->spacing > 1)
 		t->spacing /= 2;
 }

@@ -10,7 +10,7 @@ struct usage_owner {
 };
 
 /* Returns the first position in the sorted table whose uid is not less than `uid`. */
-static size_t usage_place(const struct usage *u, uint32_t uid)
+static size_t usage_position(const struct usage *u, uint32_t uid)
 {
 	size_t low = 0, high = u->count;
 	while (low < high) {
@@ -25,7 +25,7 @@ static size_t usage_place(const struct usage *u, uint32_t uid)
 
 uint64_t usage_of(const struct usage *u, uint32_t uid)
 {
-	size_t at = usage_place(u, uid);
+	size_t at = usage_position(u, uid);
 	return at < u->count && u->owners[at].uid == uid ? u->owners[at].bytes : 0;
 }
 
@@ -45,7 +45,7 @@ void usage_add(struct usage *u, uint32_t uid, uint64_t bytes)
 {
 	if (bytes == 0)
 		return;
-	size_t at = usage_place(u, uid);
+	size_t at = usage_position(u, uid);
 	if (at == u->count || u->owners[at].uid != uid)
 		usage_insert(u, at, uid);
 	u->owners[at].bytes += bytes;

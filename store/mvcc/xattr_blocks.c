@@ -33,11 +33,11 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
 	if (m->state.format < MVCC_FORMAT_CHECKS || (r->flags & RECORD_TOMBSTONE))
 		return false;
-	bool apart = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
-	const struct index_node *before = inodes_find(&m->index.inodes, r->ino);
-	if (!apart && !(before && before->xattrs_cost > 0))
+	bool in_blocks = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
+	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);
+	if (!in_blocks && !(before && before->xattrs_cost > 0))
 		return false;
-	struct reader in = reader_over(r->xattrs.data, apart ? r->xattrs.size : 0);
+	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
 		const struct block_id id = {.ino = r->ino,
 					    .block = XATTR_BLOCK_FIRST + i,
@@ -46,7 +46,7 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 		if (!xattr_block_is(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
 	}
-	return apart;
+	return in_blocks;
 }
 
 int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to)

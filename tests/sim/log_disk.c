@@ -97,7 +97,7 @@ int wal_disk_open_temporary(struct wal_disk *d)
 	return open_file(l, f);
 }
 
-int wal_disk_publish(struct wal_disk *d, const struct wal_segment *s)
+int wal_disk_install(struct wal_disk *d, const struct wal_segment *s)
 {
 	struct log_disk *l = log_disk_now();
 	char name[WAL_NAME_BYTES];

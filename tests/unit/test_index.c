@@ -37,7 +37,7 @@ static void check_order(char **keys, size_t count)
 		assert_non_null(n);
 		assert_int_equal(key_compare(index_node_key(n), text(keys[i])), 0);
 		assert_ptr_equal(index_find(&x, text(keys[i])), n);
-		assert_ptr_equal(inodes_find(&x.inodes, n->ino), n);
+		assert_ptr_equal(ino_index_find(&x.inodes, n->ino), n);
 	}
 	assert_null(index_at(&c));
 	assert_null(index_find(&x, text("k")));
@@ -121,14 +121,14 @@ static void inode_numbers_follow_renames_exchanges_and_deletions(void **state)
 	/* a rename: the new name first, then the tombstone */
 	add(&x, "c", 3, 101);
 	index_put(&x, text("a"), (struct mark){3, MARK_TOMBSTONE | 1}, &(struct index_put){0});
-	assert_ptr_equal(inodes_find(&x.inodes, 101), index_find(&x, text("c")));
+	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("c")));
 	/* an exchange */
 	add(&x, "b", 4, 101);
 	add(&x, "c", 4, 102);
-	assert_ptr_equal(inodes_find(&x.inodes, 101), index_find(&x, text("b")));
-	assert_ptr_equal(inodes_find(&x.inodes, 102), index_find(&x, text("c")));
+	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("b")));
+	assert_ptr_equal(ino_index_find(&x.inodes, 102), index_find(&x, text("c")));
 	index_put(&x, text("b"), (struct mark){5, MARK_TOMBSTONE}, &(struct index_put){0});
-	assert_null(inodes_find(&x.inodes, 101));
+	assert_null(ino_index_find(&x.inodes, 101));
 	assert_int_equal(x.live, 1);
 	assert_int_equal(x.inodes.totals.sizes, 10);
 	assert_int_equal(x.inodes.count, 1);
@@ -148,7 +148,7 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 		snprintf(key, sizeof key, "%zu", k);
 		if (ino_of[k]) {
 			index_put(&x, text(key), (struct mark){rev, MARK_TOMBSTONE}, &(struct index_put){0});
-			assert_null(inodes_find(&x.inodes, ino_of[k]));
+			assert_null(ino_index_find(&x.inodes, ino_of[k]));
 			ino_of[k] = 0;
 		} else {
 			ino_of[k] = next++;
@@ -158,7 +158,7 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 	for (size_t k = 0; k < KEYS; k++) {
 		snprintf(key, sizeof key, "%zu", k);
 		if (ino_of[k])
-			assert_ptr_equal(inodes_find(&x.inodes, ino_of[k]), index_find(&x, text(key)));
+			assert_ptr_equal(ino_index_find(&x.inodes, ino_of[k]), index_find(&x, text(key)));
 	}
 	index_free(&x);
 }
@@ -179,7 +179,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 		add(&x, "k", main, 5);
 	struct index_node *n = index_find(&x, text("k"));
 	for (uint64_t main = 1; main <= 900; main++) {
-		index_forget(&x, n);
+		index_remove_oldest(&x, n);
 		assert_int_equal(index_marks(n, &one, &count)[0].main, main + 1);
 		assert_int_equal(count, 1000 - main);
 	}
@@ -192,7 +192,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 	assert_true(index_view_at(n, 1100, &v));
 	assert_int_equal(v.mark.main, 1100);
 	while (index_marks(n, &one, &count), count > 1)
-		index_forget(&x, n);
+		index_remove_oldest(&x, n);
 	assert_false(n->bits & NODE_MANY);
 	assert_int_equal(index_marks(n, &one, &count)[0].main, 1200);
 	assert_int_equal(x.live, 1);
@@ -238,7 +238,7 @@ static void check_plain(const struct index *x, const struct plain *plain, size_t
 static void step_plain(struct index *x, struct plain *p, uint64_t main, bool shrink)
 {
 	if (p->marks > 0 && !p->live && shrink) {
-		index_forget(x, index_find(x, text(p->key)));
+		index_remove_oldest(x, index_find(x, text(p->key)));
 		p->marks--;
 	} else if (p->live && shrink) {
 		bury(x, p->key, main);
@@ -298,7 +298,7 @@ static void keys_that_go_in_order_leave_nothing(void **state)
 		for (uint64_t i = 0; i < KEYS; i++) {
 			uint64_t k = order == 0 ? i : order == 1 ? KEYS - 1 - i : i * 7919 % KEYS;
 			snprintf(key, sizeof key, "%08llu", (unsigned long long)k);
-			index_forget(&x, index_find(&x, text(key)));
+			index_remove_oldest(&x, index_find(&x, text(key)));
 			assert_null(index_find(&x, text(key)));
 		}
 		assert_null(x.root);
@@ -316,7 +316,7 @@ static void memory_of_keys_that_went_is_used_again(void **state)
 	for (uint64_t i = 0; i < 400000; i++) {
 		snprintf(key, sizeof key, "tmp.%020llu", (unsigned long long)(i * 2654435761u));
 		bury(&x, key, i + 1);
-		index_forget(&x, index_find(&x, text(key)));
+		index_remove_oldest(&x, index_find(&x, text(key)));
 		if (i == 1000)
 			bytes = x.nodes.arena.bytes;
 	}

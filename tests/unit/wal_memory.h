@@ -194,7 +194,7 @@ int wal_disk_open_temporary(struct wal_disk *d)
 	return rc < 0 ? rc : (int)at;
 }
 
-int wal_disk_publish(struct wal_disk *d, const struct wal_segment *s)
+int wal_disk_install(struct wal_disk *d, const struct wal_segment *s)
 {
 	char name[WAL_NAME_BYTES];
 	wal_segment_name(s, name);
