@@ -54,11 +54,9 @@ static bool inbound_from_fd(const struct visitors *v, int fd, struct inbound *ou
 	    info.tcpi_state != ESTABLISHED ||
 	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
 		return false;
-	*out = (struct inbound){.fd = fd,
-				.host = there.sin_addr.s_addr,
-				.idle_ms = info.tcpi_bytes_received <= GREETING_BYTES
-						   ? UINT32_MAX
-						   : info.tcpi_last_data_recv};
+	bool only_greeted = info.tcpi_bytes_received <= GREETING_BYTES;
+	uint32_t idle_ms = only_greeted ? UINT32_MAX : info.tcpi_last_data_recv;
+	*out = (struct inbound){.fd = fd, .host = there.sin_addr.s_addr, .idle_ms = idle_ms};
 	return true;
 }
 

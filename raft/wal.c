@@ -92,8 +92,9 @@ static int advance_epoch(struct wal *w, struct wal_why why)
 		wal_record_epoch(&w->scratch, w->epoch + 1);
 		rc = wal_append(w, w->scratch.data, w->scratch.size, &done);
 	}
-	return rc == 0 ? 0
-		       : wal_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
+	if (rc != 0)
+		return wal_fail(why, rc, "%s: writing the log: %s", w->disk.path, strerror(-rc));
+	return 0;
 }
 
 /* Syncs the last segment and the directory, and removes obsolete segments. A process that died
@@ -108,8 +109,9 @@ static int sync_existing_log(struct wal *w, struct wal_why why)
 		rc = wal_file_sync(w->disk.dir_fd);
 	if (rc == 0)
 		rc = wal_drop_obsolete(w);
-	return rc == 0 ? 0
-		       : wal_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
+	if (rc != 0)
+		return wal_fail(why, rc, "%s: syncing the log: %s", w->disk.path, strerror(-rc));
+	return 0;
 }
 
 int wal_open(const struct wal_config *config, struct wal **out, char *why_text, size_t why_size)

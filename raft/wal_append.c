@@ -92,8 +92,8 @@ static int fill_spare(struct wal *w, uint64_t bytes)
 int wal_prepare(struct wal *w)
 {
 	uint64_t from = w->spare.filled;
-	uint64_t target = from + PREPARE_SLICE_BYTES < w->segment_bytes ? from + PREPARE_SLICE_BYTES
-									: w->segment_bytes;
+	uint64_t slice_end = from + PREPARE_SLICE_BYTES;
+	uint64_t target = slice_end < w->segment_bytes ? slice_end : w->segment_bytes;
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
@@ -185,15 +185,14 @@ out:
 
 int wal_begin_segment(struct wal *w, uint64_t extent)
 {
-	return begin_segment(
-		w, (struct wal_segment){.first = w->last + 1, .base_term = w->last_term}, extent);
+	const struct wal_segment s = {.first = w->last + 1, .base_term = w->last_term};
+	return begin_segment(w, s, extent);
 }
 
 int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term)
 {
-	return begin_segment(
-		w, (struct wal_segment){.resets_log = true, .first = index + 1, .base_term = term},
-		0);
+	const struct wal_segment s = {.resets_log = true, .first = index + 1, .base_term = term};
+	return begin_segment(w, s, 0);
 }
 
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)

@@ -261,8 +261,8 @@ enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t 
 		if (frame.seq != seq || extent > bytes - offset ||
 		    !wal_all_zero(segment + offset + extent, bytes - offset - extent))
 			return WAL_TAIL_DAMAGED;
-		return partly_unwritten(segment, offset, offset + extent) ? WAL_TAIL_TORN
-									  : WAL_TAIL_DAMAGED;
+		bool torn = partly_unwritten(segment, offset, offset + extent);
+		return torn ? WAL_TAIL_TORN : WAL_TAIL_DAMAGED;
 	}
 	/* The frame header is invalid, and lies within one sector. The frame is torn if that sector
 	 * is unwritten, or if the write ended inside the header. Otherwise the header is

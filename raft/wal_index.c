@@ -2,6 +2,7 @@
 #include "raft/wal_index.h"
 
 #include <assert.h>
+#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,6 +52,6 @@ void wal_index_trim(struct wal_index *x, uint64_t first)
 
 const struct wal_position *wal_index_find(const struct wal_index *x, uint64_t index)
 {
-	return index >= x->first && index - x->first < x->count ? &x->positions[index - x->first]
-								: NULL;
+	bool present = index >= x->first && index - x->first < x->count;
+	return present ? &x->positions[index - x->first] : NULL;
 }

@@ -120,9 +120,10 @@ static int check_segment_tail(struct wal *w, const struct image *m, uint64_t off
 		int rc = wal_file_zero(w->fd, offset, m->size);
 		if (rc == 0)
 			rc = wal_file_sync(w->fd);
-		return rc == 0 ? 0
-			       : wal_fail(why, rc, "%s: cutting off the torn tail: %s", m->path,
-					  strerror(-rc));
+		if (rc != 0)
+			return wal_fail(why, rc, "%s: cutting off the torn tail: %s", m->path,
+					strerror(-rc));
+		return 0;
 	}
 	if (offset == WAL_HEAD_BYTES)
 		return damage_at(why, m, offset, "its first frame fails its check");

@@ -27,6 +27,9 @@
 
 #define BACKEND_READERS_MAX 256
 #define BACKEND_META_NAME_MAX 500u
+/* The advice at the end of each error message about a corrupt LMDB file. */
+#define BACKEND_REMEDY                                                                             \
+	"restore this disk's content; while a majority of the other members runs, nothing is lost"
 
 struct backend {
 	MDB_env *env;

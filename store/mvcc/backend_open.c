@@ -66,9 +66,7 @@ static int env_open(struct backend *b, const struct opening *o)
 			"or move it away to begin anew");
 	if (rc == MDB_INVALID)
 		return open_fail(o, -EBADMSG,
-				 "not an LMDB file, or its header is damaged; restore this disk's "
-				 "content; while a majority of the other "
-				 "members runs, nothing is lost");
+				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
 	if (rc) {
 		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
 		return backend_errno(rc);
@@ -91,9 +89,7 @@ static int check_length(struct backend *b, const struct opening *o)
 	    pages * stat.ms_psize)
 		return 0;
 	snprintf(o->why, o->why_size,
-		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64
-		 " are in use; restore this disk's content; while a majority of the other members "
-		 "runs, nothing is lost",
+		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64 " are in use; " BACKEND_REMEDY,
 		 o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 	return -EBADMSG;
 }
@@ -101,10 +97,7 @@ static int check_length(struct backend *b, const struct opening *o)
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
-		return open_fail(
-			o, -EBADMSG,
-			"its state is damaged; restore this disk's content; while a majority "
-			"of the other members runs, nothing is lost");
+		return open_fail(o, -EBADMSG, "its state is damaged; " BACKEND_REMEDY);
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
 			 "%s: in format %" PRIu32
@@ -164,10 +157,7 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	else
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))
-		error = open_fail(o, -EBADMSG,
-				  "parts of it are missing; restore this disk's content; while a "
-				  "majority of the other members runs, nothing "
-				  "is lost");
+		error = open_fail(o, -EBADMSG, "parts of it are missing; " BACKEND_REMEDY);
 	/* LMDB retains the database handles only if the transaction is committed. */
 	if (error)
 		mdb_txn_abort(txn);

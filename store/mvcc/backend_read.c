@@ -43,9 +43,8 @@ static int seek_block_at_most(MDB_cursor *cursor, const struct block_id *id, MDB
 			      MDB_val *value)
 {
 	uint8_t after[BLOCK_KEY_BYTES];
-	backend_block_key(
-		after, &(struct block_id){.ino = id->ino, .block = id->block, .main = id->main + 1},
-		0);
+	const struct block_id next = {.ino = id->ino, .block = id->block, .main = id->main + 1};
+	backend_block_key(after, &next, 0);
 	*key = (MDB_val){sizeof after, after};
 	int rc = mdb_cursor_get(cursor, key, value, MDB_SET_RANGE);
 	if (rc != 0 && rc != MDB_NOTFOUND)
@@ -67,9 +66,9 @@ static int lmdb_find_block(struct backend *b, MDB_txn *txn, const struct block_i
 	const uint8_t *found = key->mv_data;
 	if (key->mv_size != BLOCK_KEY_BYTES || value->mv_size > MVCC_BLOCK_BYTES)
 		return -EIO;
-	return backend_key_u64(found) != id->ino || backend_key_u32(found + 8) != id->block
-		       ? -ENOENT
-		       : 0;
+	if (backend_key_u64(found) != id->ino || backend_key_u32(found + 8) != id->block)
+		return -ENOENT;
+	return 0;
 }
 
 int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,

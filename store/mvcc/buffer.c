@@ -29,9 +29,8 @@ void buffer_free(struct buffer *b)
 
 bool buffer_has_changes(const struct buffer *b)
 {
-	return b->records_count + b->blocks_count + b->metas_count + b->stages_count +
-		       b->dropped.size >
-	       0;
+	size_t entries = b->records_count + b->blocks_count + b->metas_count + b->stages_count;
+	return entries > 0 || b->dropped.size > 0;
 }
 
 static void *grow_buffer_array(void *items, size_t *capacity, size_t item_size)

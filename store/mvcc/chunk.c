@@ -226,6 +226,6 @@ int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct lo
 
 int dump_end_check(const struct dump_manifest *m, const struct load_progress *p, uint32_t sum)
 {
-	return p->sum == sum && memcmp(p->entries, m->entries, sizeof p->entries) == 0 ? 0
-										       : -EBADMSG;
+	bool complete = memcmp(p->entries, m->entries, sizeof p->entries) == 0;
+	return p->sum == sum && complete ? 0 : -EBADMSG;
 }

@@ -11,6 +11,7 @@
 #define COMMIT_LAZY_MS 1000
 /* The pause before an LMDB write is retried while the disk is full. */
 #define FULL_PAUSE_NS 100000000
+/* After a count of the used pages, the next count waits this many times as long as it took. */
 #define USED_PAUSES 20
 /* A compaction pass starts at once if the newly compacted revisions number at least 1/PASS_SHARE of
  * the records that the last pass visited. Otherwise it waits for PASS_PAUSES times the duration of
@@ -65,6 +66,7 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 		int urgency = atomic_load(&c->urgency);
 		int64_t compact_ns = compaction_ns(m);
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
+		int64_t wake_ns = idle || compact_ns < c->deadline_ns ? compact_ns : c->deadline_ns;
 		if (c->paused)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else if (commit_is_due(m, urgency))
@@ -74,9 +76,7 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 		else if (idle && compact_ns == INT64_MAX)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else
-			timed_wait(&c->wake, &c->lock,
-				   idle || compact_ns < c->deadline_ns ? compact_ns
-								       : c->deadline_ns);
+			timed_wait(&c->wake, &c->lock, wake_ns);
 	}
 	if (work == WORK_COMMIT)
 		atomic_store(&c->urgency, COMMIT_IDLE);

@@ -94,9 +94,8 @@ static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 	/* Scan LMDB. If it has no matching record, the caller retries from the first buffered
 	 * revision. */
 	if (!error && txn) {
-		const struct buffer *first = m->committing && m->committing->records_count > 0
-						     ? m->committing
-						     : m->active;
+		bool committing = m->committing && m->committing->records_count > 0;
+		const struct buffer *first = committing ? m->committing : m->active;
 		struct rev next = first->records_count > 0 ? first->records[0].rev : b->from;
 		mvcc_unlock_shared(m);
 		error = backend_scan_records(backend, txn, b->from, batch_add_record, b);
@@ -200,9 +199,10 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);
 		struct rev last = b.items[delivered - 1].rev;
 		bool cut = delivered < b.count && b.items[delivered].rev.main == last.main;
-		*from = cut || (b.count == b.capacity && delivered == b.count)
-				? (struct rev){last.main, last.sub + 1}
-				: (struct rev){last.main + 1, 0};
+		if (cut || (b.count == b.capacity && delivered == b.count))
+			*from = (struct rev){last.main, last.sub + 1};
+		else
+			*from = (struct rev){last.main + 1, 0};
 	}
 	/* The previous batch ended exactly at the end of a revision, so advance to the next
 	 * revision. */

@@ -300,10 +300,9 @@ static void replace_least(struct index *x, const struct path *path, const struct
 			continue;
 		/* If the leaf is now empty, borrow the first key of the next leaf. The rebalancing
 		 * that follows corrects or removes this separator. */
+		const struct index_leaf *source = leaf->count > 0 ? leaf : leaf->next;
 		if (b->least[slot] == n)
-			b->least[slot] = leaf->count > 0 ? leaf->nodes[0]
-					 : leaf->next    ? leaf->next->nodes[0]
-							 : NULL;
+			b->least[slot] = source ? source->nodes[0] : NULL;
 		return;
 	}
 }

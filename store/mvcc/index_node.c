@@ -200,8 +200,14 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
 {
-	const struct index_put put = {r->ino, r->size,         r->mode,
-				      r->uid, r->inline_bytes, r->xattr_block_bytes};
+	const struct index_put put = {
+		.ino = r->ino,
+		.size = r->size,
+		.mode = r->mode,
+		.uid = r->uid,
+		.inline_bytes = r->inline_bytes,
+		.xattr_block_bytes = r->xattr_block_bytes,
+	};
 	struct mark mark = {rev.main, rev.sub};
 	if (r->flags & RECORD_TOMBSTONE)
 		mark.sub |= MARK_TOMBSTONE;

@@ -36,8 +36,7 @@
 #include <sys/types.h>
 
 #define MVCC_INLINE_MAX 4096u
-/* A file block is eight LMDB pages minus the page header, so it fills its overflow pages
- * exactly. */
+/* A file block is eight LMDB pages minus the page header, so it fills its pages exactly. */
 #define MVCC_BLOCK_BYTES (8u * 4096u - 16u)
 #define MVCC_COMMIT_MS 100
 #define MVCC_COMMIT_COMMANDS 10000
@@ -58,8 +57,7 @@
 #define MVCC_HASH_STEP 256u
 #define MVCC_HASH_STRIDE 16384u
 
-/* A revision, as in etcd. All changes of one command share `main`, and `sub` numbers them from
- * 0. */
+/* A revision, as in etcd. All changes of one command share `main`, and `sub` numbers them. */
 struct rev {
 	uint64_t main;
 	uint32_t sub;

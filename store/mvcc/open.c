@@ -127,10 +127,7 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 		goto out;
 	error = rebuild_from_lmdb(m);
 	if (error) {
-		snprintf(why, why_size,
-			 "%s/data.mdb: cannot be read: %s; restore this disk's content; while a "
-			 "majority of the other members runs, "
-			 "nothing is lost",
+		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s; " BACKEND_REMEDY,
 			 config->dir, error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
 	}
