@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 struct pin {
-	struct pin *next;
+	LIST_ENTRY(pin) link;
 	struct pins *table;
 	uint64_t ino;
 	uint64_t main;
@@ -31,7 +31,7 @@ void pins_done(struct pins *t)
 	pthread_mutex_destroy(&t->lock);
 }
 
-static struct pin **pin_bucket(struct pins *t, uint64_t ino)
+static struct pin_list *pin_bucket(struct pins *t, uint64_t ino)
 {
 	return &t->buckets[(ino * UINT64_C(0x9e3779b97f4a7c15)) >> 54];
 }
@@ -41,18 +41,17 @@ _Static_assert(PINS_BUCKETS == 1u << (64 - 54), "a bucket is ten bits of the has
 struct pin *pins_acquire(struct pins *t, uint64_t ino, uint64_t main, uint64_t size)
 {
 	pthread_mutex_lock(&t->lock);
-	struct pin **bucket = pin_bucket(t, ino);
-	struct pin *h = *bucket;
+	struct pin_list *bucket = pin_bucket(t, ino);
+	struct pin *h = LIST_FIRST(bucket);
 	while (h && (h->ino != ino || h->main != main || pin_is_revoked(h)))
-		h = h->next;
+		h = LIST_NEXT(h, link);
 	if (!h) {
 		h = malloc(sizeof *h);
 		if (!h)
 			abort();
-		*h = (struct pin){
-			.next = *bucket, .table = t, .ino = ino, .main = main, .size = size};
+		*h = (struct pin){.table = t, .ino = ino, .main = main, .size = size};
 		t->count++;
-		*bucket = h;
+		LIST_INSERT_HEAD(bucket, h, link);
 	}
 	h->count++;
 	pthread_mutex_unlock(&t->lock);
@@ -97,7 +96,7 @@ static void pin_revoke(struct pin *h)
 void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part)
 {
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = *pin_bucket(t, ino); h; h = h->next)
+	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link))
 		if (h->ino == ino)
 			pin_supersede(h, h->uid, part);
 	pthread_mutex_unlock(&t->lock);
@@ -128,7 +127,7 @@ uint32_t pins_revoke(struct pins *t)
 	pthread_mutex_lock(&t->lock);
 	uint32_t uid = usage_largest_user(&t->usage);
 	for (unsigned i = 0; uid != 0 && i < PINS_BUCKETS; i++)
-		for (struct pin *h = t->buckets[i]; h; h = h->next)
+		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
 			if (h->uid == uid && h->charged > 0)
 				pin_revoke(h);
 	pthread_mutex_unlock(&t->lock);
@@ -139,7 +138,7 @@ void pins_revoke_if(struct pins *t, bool (*gone)(void *ctx, uint64_t ino, uint64
 {
 	pthread_mutex_lock(&t->lock);
 	for (unsigned i = 0; i < PINS_BUCKETS; i++)
-		for (struct pin *h = t->buckets[i]; h; h = h->next)
+		for (struct pin *h = LIST_FIRST(&t->buckets[i]); h; h = LIST_NEXT(h, link))
 			if (gone(ctx, h->ino, h->main))
 				pin_revoke(h);
 	pthread_mutex_unlock(&t->lock);
@@ -157,10 +156,7 @@ void pin_release(struct pin *h)
 	pthread_mutex_lock(&t->lock);
 	assert(h->count > 0);
 	if (--h->count == 0) {
-		struct pin **at = pin_bucket(t, h->ino);
-		while (*at != h)
-			at = &(*at)->next;
-		*at = h->next;
+		LIST_REMOVE(h, link);
 		awaited = h->awaited;
 		pin_charge(h, 0, 0);
 		t->count--;
@@ -173,22 +169,21 @@ void pin_release(struct pin *h)
 
 bool pins_between(struct pins *t, uint64_t ino, uint64_t from, uint64_t end)
 {
-	bool held = false;
+	bool pinned = false;
 	pthread_mutex_lock(&t->lock);
-	for (const struct pin *h = *pin_bucket(t, ino); h && !held; h = h->next)
-		held = h->ino == ino && h->main >= from && h->main < end && !pin_is_revoked(h);
+	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h && !pinned; h = LIST_NEXT(h, link))
+		pinned = h->ino == ino && h->main >= from && h->main < end && !pin_is_revoked(h);
 	pthread_mutex_unlock(&t->lock);
-	return held;
+	return pinned;
 }
 
 bool pins_await(struct pins *t, uint64_t ino)
 {
 	bool some = false;
 	pthread_mutex_lock(&t->lock);
-	for (struct pin *h = *pin_bucket(t, ino); h; h = h->next) {
+	for (struct pin *h = LIST_FIRST(pin_bucket(t, ino)); h; h = LIST_NEXT(h, link))
 		if (h->ino == ino)
 			some = h->awaited = true;
-	}
 	pthread_mutex_unlock(&t->lock);
 	return some;
 }

@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #define PINS_BUCKETS 1024u
 
@@ -28,7 +29,7 @@ enum pin_part {
 struct pins {
 	pthread_mutex_t lock;
 	/* The hash table of the pins, keyed by inode number. */
-	struct pin *buckets[PINS_BUCKETS];
+	LIST_HEAD(pin_list, pin) buckets[PINS_BUCKETS];
 	atomic_size_t count;
 	/* The total size of the superseded blocks that only pins keep alive. */
 	_Atomic uint64_t bytes;
