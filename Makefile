@@ -21,7 +21,7 @@ DESTDIR ?=
 SBINDIR ?= $(if $(filter /usr /usr/local,$(PREFIX)),,$(PREFIX))/sbin
 UNITDIR ?= $(PREFIX)/lib/systemd/system
 ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
-PKGS    := fuse3 lmdb nanomsg libsodium libmicrohttpd
+PKGS    := fuse3 lmdb nanomsg libsodium libisal libmicrohttpd
 OPT     ?= -O2
 SAN     ?=
 
@@ -93,7 +93,7 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/l
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
 	@echo "  LD   $@"
-	@$(CC) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ -pthread -lcmocka
+	@$(CC) $(SAN) $(SIM_WRAP:%=-Wl,--wrap=%) -o $@ $^ $(shell pkg-config --libs libisal) -pthread -lcmocka
 
 tests: all $(UNIT) $(CLUSTER) $(SIM) $(POWER)
 	@:

@@ -14,6 +14,7 @@ need_to_build() {
 	need_command pkg-config pkg-config
 	need_library fuse3 libfuse3-dev
 	need_library lmdb liblmdb-dev
+	need_library libisal libisal-dev
 	need_library nanomsg libnanomsg-dev
 	need_library libsodium libsodium-dev
 	need_library libmicrohttpd libmicrohttpd-dev
