@@ -1,3 +1,4 @@
+/* Implements the writer and the reader of codec.h, which encode and decode all binary formats. */
 #include "base/codec.h"
 
 #include <assert.h>
@@ -11,7 +12,8 @@ bool span_equal(struct span a, struct span b)
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are little-endian and written by memcpy");
+_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
+	       "the formats are little-endian and written by memcpy");
 
 void *writer_reserve(struct writer *w, size_t size)
 {
@@ -26,9 +28,9 @@ void *writer_reserve(struct writer *w, size_t size)
 			abort();
 		w->capacity = capacity;
 	}
-	void *room = w->data + w->size;
+	void *reserved = w->data + w->size;
 	w->size += size;
-	return room;
+	return reserved;
 }
 
 void writer_u8(struct writer *w, uint8_t v)

@@ -1,4 +1,4 @@
-/* Writing: frames, and the segments that they go to. */
+/* Appends frames to the write-ahead log, and prepares and starts its segments. */
 #include "raft/wal_log.h"
 
 #include <assert.h>
@@ -19,15 +19,18 @@ void wal_push_segment(struct wal *w, const struct wal_segment *s)
 	w->segments[w->segments_count++] = *s;
 }
 
-static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset, const struct wal_record *record)
+static int index_log_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+			   const struct wal_record *record)
 {
 	const struct raft_entry *e = &record->entry;
 	if (e->index == 0 || e->index > w->last + 1)
 		return -EBADMSG;
-	w->severed |= e->index < w->index.first;
-	if (!w->severed)
+	w->needs_removed_segment |= e->index < w->index.first;
+	if (!w->needs_removed_segment)
 		wal_index_put(&w->index, e->index,
-			      (struct wal_place){s->number, (uint32_t)(frame_offset / WAL_BLOCK_BYTES), record->offset});
+			      (struct wal_position){s->number,
+						    (uint32_t)(frame_offset / WAL_BLOCK_BYTES),
+						    record->offset});
 	w->last = e->index;
 	w->last_term = e->term;
 	if (e->index < s->low)
@@ -35,7 +38,8 @@ static int take_entry(struct wal *w, struct wal_segment *s, uint64_t frame_offse
 	return 0;
 }
 
-int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct span payload)
+int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
+		    struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct wal_record record;
@@ -45,7 +49,7 @@ int wal_take(struct wal *w, struct wal_segment *s, uint64_t frame_offset, struct
 			w->hard = record.hard;
 		else if (record.kind == WAL_RECORD_EPOCH)
 			w->epoch = record.epoch;
-		else if (take_entry(w, s, frame_offset, &record) != 0)
+		else if (index_log_entry(w, s, frame_offset, &record) != 0)
 			return -EBADMSG;
 	}
 	return reader_done(&r) ? 0 : -EBADMSG;
@@ -68,7 +72,7 @@ void wal_drop_spare(struct wal *w)
 	w->spare = (struct wal_spare){.fd = -1, .gave_up = true};
 }
 
-/* Fills the spare up to `bytes`. */
+/* Fills the spare segment file with zeros up to the offset `bytes`, and creates it if needed. */
 static int fill_spare(struct wal *w, uint64_t bytes)
 {
 	if (w->spare.fd < 0) {
@@ -88,7 +92,8 @@ static int fill_spare(struct wal *w, uint64_t bytes)
 int wal_prepare(struct wal *w)
 {
 	uint64_t from = w->spare.filled;
-	uint64_t target = from + PREPARE_SLICE_BYTES < w->segment_bytes ? from + PREPARE_SLICE_BYTES : w->segment_bytes;
+	uint64_t slice_end = from + PREPARE_SLICE_BYTES;
+	uint64_t target = slice_end < w->segment_bytes ? slice_end : w->segment_bytes;
 
 	int rc = w->error;
 	if (rc == 0 && from < target)
@@ -98,7 +103,8 @@ int wal_prepare(struct wal *w)
 	if (rc == 0 && target == w->segment_bytes)
 		rc = wal_file_sync(w->spare.fd);
 	if (rc != 0) {
-		/* After a sync that failed its zeros may be gone, and on a full disk others need the room. */
+		/* Delete the spare segment. A failed sync may have lost its zeros, and on a full
+		 * disk other files need the space. */
 		wal_drop_spare(w);
 		w->spare.gave_up = true;
 		return rc;
@@ -106,18 +112,20 @@ int wal_prepare(struct wal *w)
 	return w->spare.filled < w->segment_bytes;
 }
 
-/* Every segment begins with the hard state and the epoch, so that the ones before it can go. */
+/* Encodes the hard state and the boot epoch. Every segment starts with them, so that older segments
+ * can be removed. */
 static void state_records(const struct wal *w, struct writer *out)
 {
 	wal_record_hard(out, &w->hard);
 	wal_record_epoch(out, w->epoch);
 }
 
-static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *sealed, struct writer *state)
+static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *sealed,
+		      struct writer *state)
 {
 	uint8_t head[WAL_HEAD_BYTES];
 	struct wal_head h = {
-		.anew = s->anew,
+		.resets_log = s->resets_log,
 		.number = s->number,
 		.prev = w->prev,
 		.cluster_id = w->cluster_id,
@@ -130,8 +138,10 @@ static int write_head(struct wal *w, struct wal_segment *s, struct wal_sealed *s
 	wal_head_encode(&h, head);
 	s->seed = h.crc;
 	wal_frame_seal(s->seed, w->seq, w->prev, state->data, (uint32_t)state->size, sealed);
-	struct iovec iov[] = {
-		{head, sizeof(head)}, {sealed->head, sizeof(sealed->head)}, {state->data, state->size}, {sealed->tail, sealed->tail_size}};
+	struct iovec iov[] = {{head, sizeof(head)},
+			      {sealed->head, sizeof(sealed->head)},
+			      {state->data, state->size},
+			      {sealed->tail, sealed->tail_size}};
 	int rc = wal_file_write(w->spare.fd, 0, iov, 4);
 	if (rc == 0)
 		rc = wal_file_sync(w->spare.fd);
@@ -155,7 +165,7 @@ static int begin_segment(struct wal *w, struct wal_segment s, uint64_t extent)
 	if (rc == 0)
 		rc = write_head(w, &s, &sealed, &state);
 	if (rc == 0)
-		rc = wal_disk_publish(&w->disk, &s);
+		rc = wal_disk_install(&w->disk, &s);
 	if (rc != 0) {
 		wal_drop_spare(w);
 		goto out;
@@ -175,12 +185,14 @@ out:
 
 int wal_begin_segment(struct wal *w, uint64_t extent)
 {
-	return begin_segment(w, (struct wal_segment){.first = w->last + 1, .base_term = w->last_term}, extent);
+	const struct wal_segment s = {.first = w->last + 1, .base_term = w->last_term};
+	return begin_segment(w, s, extent);
 }
 
-int wal_begin_anew(struct wal *w, uint64_t index, uint64_t term)
+int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term)
 {
-	return begin_segment(w, (struct wal_segment){.anew = true, .first = index + 1, .base_term = term}, 0);
+	const struct wal_segment s = {.resets_log = true, .first = index + 1, .base_term = term};
+	return begin_segment(w, s, 0);
 }
 
 static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
@@ -195,7 +207,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 		return rc;
 	struct wal_segment *s = wal_current(w);
 	wal_frame_seal(s->seed, w->seq, w->prev, payload, size, &sealed);
-	struct iovec iov[] = {{sealed.head, sizeof(sealed.head)}, {payload, size}, {sealed.tail, sealed.tail_size}};
+	struct iovec iov[] = {{sealed.head, sizeof(sealed.head)},
+			      {payload, size},
+			      {sealed.tail, sealed.tail_size}};
 	rc = wal_file_write(w->fd, w->offset, iov, 3);
 	if (rc == 0)
 		rc = wal_file_sync(w->fd);
@@ -205,15 +219,15 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	w->syncs++;
 	w->seq++;
 	w->prev = sealed.frame.crc;
-	rc = wal_take(w, s, w->offset, (struct span){payload, size});
+	rc = wal_apply_frame(w, s, w->offset, (struct span){payload, size});
 	assert(rc == 0);
 	w->offset += extent;
 	return rc;
 }
 
-/* The bytes of the records that go to the next frame: at least one record. Entries must follow each other: what would not
- * open again is never written. */
-static size_t cut_frame(const struct wal *w, const uint8_t *records, size_t size)
+/* Returns how many bytes of `records` go into the next frame, which takes at least one record.
+ * Asserts that the entries leave no gap in the log, because such a log would not open again. */
+static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);
 	struct wal_record record;
@@ -236,7 +250,7 @@ static size_t cut_frame(const struct wal *w, const uint8_t *records, size_t size
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done)
 {
 	while (*done < size && w->error == 0) {
-		size_t n = cut_frame(w, records + *done, size - *done);
+		size_t n = next_frame_bytes(w, records + *done, size - *done);
 		int rc = append_frame(w, records + *done, (uint32_t)n);
 		if (rc == -ENOSPC)
 			return rc;

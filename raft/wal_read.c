@@ -1,4 +1,4 @@
-/* Reading entries back, from the page cache mostly: a window of the segment, and the frame in it that was checked last. */
+/* Reads entries back from the write-ahead log, through a small read cache (struct wal_window). */
 #include "raft/wal_log.h"
 
 #include "base/crc32c.h"
@@ -23,7 +23,7 @@ void wal_window_forget(struct wal_window *v, uint32_t segment)
 		wal_window_free(v);
 }
 
-static int enter_segment(struct wal *w, const struct wal_segment *s)
+static int window_open_segment(struct wal *w, const struct wal_segment *s)
 {
 	struct wal_window *v = &w->window;
 
@@ -40,8 +40,9 @@ static int enter_segment(struct wal *w, const struct wal_segment *s)
 	return 0;
 }
 
-/* Makes the window hold [offset, offset + size), and what lies behind it up to `end` as far as there is room. */
-static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
+/* Loads the bytes [offset, offset + size) of the segment into the read cache. It reads ahead, but
+ * not past the offset `end`. */
+static int window_load(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t end)
 {
 	if (size > end - offset)
 		return -EBADMSG;
@@ -51,7 +52,7 @@ static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t 
 	if (want > end - offset)
 		want = end - offset;
 	v->size = 0;
-	/* A window that a huge frame has stretched shrinks again. */
+	/* Grow the read buffer if it is too small, or shrink it after a very large frame. */
 	if (want > v->capacity || v->capacity > 16 * WINDOW_BYTES) {
 		free(v->data);
 		v->capacity = want > WINDOW_BYTES ? want : WINDOW_BYTES;
@@ -67,7 +68,8 @@ static int slide(struct wal_window *v, uint64_t offset, uint64_t size, uint64_t 
 	return 0;
 }
 
-/* Makes v->payload the payload of the frame at `block` of segment `s`, checked and unmasked. */
+/* Reads, verifies and unmasks the frame at `block` of segment `s`. The result is in
+ * w->window.payload. */
 static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block)
 {
 	struct wal_window *v = &w->window;
@@ -75,16 +77,16 @@ static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block
 	uint64_t offset = (uint64_t)block * WAL_BLOCK_BYTES;
 	uint64_t end = s == wal_current(w) ? w->offset : s->bytes;
 
-	int rc = enter_segment(w, s);
+	int rc = window_open_segment(w, s);
 	if (rc != 0 || (v->checked && v->block == block))
 		return rc;
 	v->checked = false;
-	rc = slide(v, offset, WAL_BLOCK_BYTES, end);
+	rc = window_load(v, offset, WAL_BLOCK_BYTES, end);
 	if (rc != 0)
 		return rc;
 	if (!wal_frame_decode(s->seed, v->data + (offset - v->start), &f))
 		return -EBADMSG;
-	rc = slide(v, offset, wal_frame_extent(f.size), end);
+	rc = window_load(v, offset, wal_frame_extent(f.size), end);
 	if (rc != 0)
 		return rc;
 	const uint8_t *payload = v->data + (offset - v->start) + WAL_FRAME_HEAD_BYTES;
@@ -102,17 +104,19 @@ static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block
 	return 0;
 }
 
-static int read_entry(struct wal *w, uint64_t index, struct raft_entry *out)
+static int read_log_entry(struct wal *w, uint64_t index, struct raft_entry *out)
 {
-	const struct wal_place *place = wal_index_find(&w->index, index);
+	const struct wal_position *position = wal_index_find(&w->index, index);
 	struct wal_record record;
 
-	int rc = read_frame(w, &w->segments[place->segment - w->segments[0].number], place->block);
+	int rc = read_frame(w, &w->segments[position->segment - w->segments[0].number],
+			    position->block);
 	if (rc != 0)
 		return rc;
 	struct reader r = reader_over(w->window.payload.data, w->window.payload.size);
-	reader_raw(&r, place->record);
-	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY || record.entry.index != index)
+	reader_raw(&r, position->record);
+	if (!wal_record_next(&r, &record) || record.kind != WAL_RECORD_ENTRY ||
+	    record.entry.index != index)
 		return -EBADMSG;
 	*out = record.entry;
 	return 0;
@@ -128,7 +132,7 @@ int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entr
 	if (hi > w->last + 1)
 		hi = w->last + 1;
 	for (uint64_t i = lo; i < hi; i++) {
-		int rc = read_entry(w, i, &entry);
+		int rc = read_log_entry(w, i, &entry);
 		if (rc != 0)
 			return rc;
 		bytes += entry.size;

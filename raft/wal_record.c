@@ -1,3 +1,4 @@
+/* Encodes and decodes the records in a frame's payload. wal.c describes the format. */
 #include "raft/wal_record.h"
 
 #include <string.h>
@@ -35,7 +36,8 @@ void wal_record_epoch(struct writer *w, uint64_t epoch)
 	writer_u64(w, epoch);
 }
 
-void wal_record_save(struct writer *w, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+void wal_record_save(struct writer *w, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count)
 {
 	if (hard)
 		wal_record_hard(w, hard);
@@ -43,14 +45,15 @@ void wal_record_save(struct writer *w, const struct raft_hard_state *hard, const
 		wal_record_entry(w, &entries[i]);
 }
 
-static void read_hard(struct reader *r, struct raft_hard_state *out)
+static void decode_hard_state_record(struct reader *r, struct raft_hard_state *out)
 {
 	out->term = reader_u64(r);
 	out->vote = reader_u64(r);
 	out->commit = reader_u64(r);
 }
 
-static void read_entry(struct reader *r, uint8_t type, uint32_t size, struct raft_entry *out)
+static void decode_entry_record(struct reader *r, uint8_t type, uint32_t size,
+				struct raft_entry *out)
 {
 	if (size < ENTRY_BODY_BYTES) {
 		reader_fail(r);
@@ -73,11 +76,11 @@ bool wal_record_next(struct reader *r, struct wal_record *out)
 	reader_u16(r);
 	uint32_t size = reader_u32(r);
 	if (out->kind == WAL_RECORD_HARD && size == 24)
-		read_hard(r, &out->hard);
+		decode_hard_state_record(r, &out->hard);
 	else if (out->kind == WAL_RECORD_EPOCH && size == 8)
 		out->epoch = reader_u64(r);
 	else if (out->kind == WAL_RECORD_ENTRY)
-		read_entry(r, type, size, &out->entry);
+		decode_entry_record(r, type, size, &out->entry);
 	else
 		reader_fail(r);
 	return !r->failed;

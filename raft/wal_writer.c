@@ -1,5 +1,7 @@
-/* The thread that makes saves durable. Saves are encoded straight into the pending buffer; the thread swaps it for an empty one and writes
- * all of it as one frame, so the more saves wait for a sync, the fewer syncs they cost each. */
+/* The WAL writer thread, which makes saves durable with group commit.
+ *
+ * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
+ * and writes all its saves as one frame with one sync. */
 #include "base/clock.h"
 #include "base/thread.h"
 #include "raft/wal_log.h"
@@ -10,8 +12,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#define BUFFER_KEEP_BYTES (4u << 20) /* a buffer that a burst has stretched further is given back */
-#define FULL_PAUSE_NS 100000000      /* between two tries to save what the disk had no room for */
+/* A batch buffer that has grown beyond this size is freed after use. */
+#define BUFFER_KEEP_BYTES (4u << 20)
+/* The pause before a save is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
 
 struct fetch {
 	uint64_t to;
@@ -20,25 +24,28 @@ struct fetch {
 	size_t bytes_max;
 };
 
-/* What waits for the thread. */
+/* A batch of saves, with at most one log reset, that the writer thread writes together. */
 struct batch {
 	struct writer records;
 	uint64_t saves;
-	uint64_t ticket; /* of the last of them */
-	bool reset;      /* behind `reset_at` bytes of records the log begins anew */
+	uint64_t ticket; /* The id of the last save in the batch. */
+	/* True if the log must be reset after the first `reset_at` bytes of records. */
+	bool reset;
 	size_t reset_at;
 	uint64_t reset_index;
 	uint64_t reset_term;
-	size_t done;   /* bytes of records that are durable */
-	bool switched; /* events.resetting has succeeded */
+	size_t done; /* The number of bytes of the batch's records that are durable already. */
+	/* True once the callback events.resetting has succeeded for this batch. */
+	bool switched;
 };
 
 struct wal_writer {
-	struct wal *wal; /* the thread's own until it ends */
+	struct wal *wal; /* Only the writer thread uses the log while that thread runs. */
 	struct wal_writer_events events;
 	pthread_t thread;
 
-	pthread_mutex_t lock; /* guards the four that follow */
+	/* This mutex guards `pending`, the fetch queue, `trim_below` and `stop`. */
+	pthread_mutex_t lock;
 	pthread_cond_t work;
 	struct batch pending;
 	struct fetch fetches[RAFT_MEMBERS_MAX];
@@ -46,8 +53,11 @@ struct wal_writer {
 	uint64_t trim_below;
 	bool stop;
 
-	struct batch taken; /* the thread's own, like what follows; with saves in it: the disk has no room for them */
-	int64_t retry_ns;   /* when to try again then */
+	/* The batch that is being written. It still has saves between attempts if the disk is full.
+	 * Only the writer thread uses the fields from here to `failed`. */
+	struct batch taken;
+	/* The monotonic time at which a batch is retried after the disk was full. */
+	int64_t retry_ns;
 	struct raft_entry *entries;
 	uint32_t entries_count;
 	struct writer entries_data;
@@ -62,12 +72,14 @@ struct wal_writer {
 	struct histogram durations;
 };
 
-static void publish_figures(struct wal_writer *t)
+static void update_wal_metrics(struct wal_writer *t)
 {
 	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
 	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
 	atomic_store_explicit(&t->first, wal_first(t->wal), memory_order_relaxed);
-	atomic_store_explicit(&t->recent, wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes), memory_order_relaxed);
+	atomic_store_explicit(&t->recent,
+			      wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes),
+			      memory_order_relaxed);
 }
 
 static void fail_once(struct wal_writer *t, int error)
@@ -78,7 +90,7 @@ static void fail_once(struct wal_writer *t, int error)
 	t->events.failed(t->events.ctx, error);
 }
 
-static int begin_anew(struct wal_writer *t, struct batch *b)
+static int reset_in_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
 	if (rc == 0 && !b->switched) {
@@ -91,12 +103,12 @@ static int begin_anew(struct wal_writer *t, struct batch *b)
 	return rc;
 }
 
-/* -ENOSPC: the next call goes on from there. */
+/* Writes a batch to the log. After -ENOSPC, the next call resumes where this call stopped. */
 static int append_batch(struct wal_writer *t, struct batch *b)
 {
 	int rc = t->failed ? -EIO : 0;
 	if (rc == 0 && b->reset)
-		rc = begin_anew(t, b);
+		rc = reset_in_batch(t, b);
 	return rc == 0 ? wal_append(t->wal, b->records.data, b->records.size, &b->done) : rc;
 }
 
@@ -123,19 +135,20 @@ static void store_batch(struct wal_writer *t)
 	if (rc == 0) {
 		histogram_add(&t->durations, clock_mono_ns() - began_ns);
 		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
-		publish_figures(t);
+		update_wal_metrics(t);
 		t->events.stored(t->events.ctx, b->ticket);
 	} else {
 		fail_once(t, rc);
 	}
 	clear_batch(b);
-	/* Under steady load the thread is never idle: the next segment must get ready all the same. */
+	/* Prepare the next segment here too, because under steady load the thread is never idle. */
 	if (wal_prepare_due(t->wal, false))
 		wal_prepare(t->wal);
 }
 
-/* Its data is copied one after the other; the pointer is set once that memory has stopped moving. */
-static int collect(void *ctx, const struct raft_entry *entry)
+/* Copies one entry into the result of a fetch. The caller sets the data pointers afterwards,
+ * because the buffer may still move as it grows. */
+static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
 
@@ -150,7 +163,7 @@ static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 
 	t->entries_count = 0;
 	writer_clear(&t->entries_data);
-	int rc = wal_read(t->wal, f->lo, f->hi, f->bytes_max, collect, t);
+	int rc = wal_read(t->wal, f->lo, f->hi, f->bytes_max, collect_fetched_entry, t);
 	if (rc < 0 && rc != -ERANGE)
 		fail_once(t, rc);
 	for (uint32_t i = 0; i < t->entries_count; i++) {
@@ -160,33 +173,37 @@ static void answer_fetch(struct wal_writer *t, const struct fetch *f)
 	t->events.fetched(t->events.ctx, f->to, t->entries, t->entries_count);
 }
 
-static void trim(struct wal_writer *t, uint64_t below)
+static void run_wal_trim(struct wal_writer *t, uint64_t below)
 {
 	int rc = wal_trim(t->wal, below);
 	if (rc != 0)
 		fail_once(t, rc);
-	publish_figures(t);
-	t->retry_ns = 0; /* there may be room now */
+	update_wal_metrics(t);
+	/* The trim may have freed disk space, so retry a blocked batch at once. */
+	t->retry_ns = 0;
 }
 
-/* With the lock held. */
+/* Returns true if saves should be written now. The caller holds the writer's mutex. */
 static bool has_saves(const struct wal_writer *t)
 {
 	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;
 }
 
-/* With the lock held: until something comes in, or it is time to try again. */
-static void wait_for_news(struct wal_writer *t)
+/* Sleeps until a request arrives or a blocked batch is due for a retry. The caller holds the
+ * writer's mutex. */
+static void wal_writer_sleep(struct wal_writer *t)
 {
-	struct timespec until = {.tv_sec = t->retry_ns / 1000000000, .tv_nsec = t->retry_ns % 1000000000};
+	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
+				 .tv_nsec = t->retry_ns % 1000000000};
 	if (t->taken.saves > 0)
 		pthread_cond_timedwait(&t->work, &t->lock, &until);
 	else
 		pthread_cond_wait(&t->work, &t->lock);
 }
 
-/* With the lock held: waits until there is work; false when there will be none any more. */
-static bool wait_for_work(struct wal_writer *t)
+/* Waits for a save, fetch or trim, and prepares the next segment meanwhile. Returns false when the
+ * thread should exit. The caller holds the writer's mutex. */
+static bool wal_writer_wait(struct wal_writer *t)
 {
 	while (!has_saves(t) && t->fetches_count == 0 && t->trim_below == 0) {
 		if (t->stop)
@@ -194,17 +211,18 @@ static bool wait_for_work(struct wal_writer *t)
 		if (wal_prepare_due(t->wal, true)) {
 			pthread_mutex_unlock(&t->lock);
 			wal_prepare(t->wal);
-			publish_figures(t);
+			update_wal_metrics(t);
 			pthread_mutex_lock(&t->lock);
 			continue;
 		}
-		wait_for_news(t);
+		wal_writer_sleep(t);
 	}
 	return true;
 }
 
-/* With the lock held, which is let go while the work is done: saves first, then one fetch or trim. */
-static void work_once(struct wal_writer *t)
+/* Does one job: a batch of saves if there is one, or else a fetch, or else a trim. The caller holds
+ * the writer's mutex, which is released during the I/O. */
+static void wal_writer_step(struct wal_writer *t)
 {
 	if (has_saves(t)) {
 		if (t->taken.saves == 0) {
@@ -225,7 +243,7 @@ static void work_once(struct wal_writer *t)
 		uint64_t below = t->trim_below;
 		t->trim_below = 0;
 		pthread_mutex_unlock(&t->lock);
-		trim(t, below);
+		run_wal_trim(t, below);
 	}
 	pthread_mutex_lock(&t->lock);
 }
@@ -235,8 +253,8 @@ static void *writer_main(void *arg)
 	struct wal_writer *t = arg;
 
 	pthread_mutex_lock(&t->lock);
-	while (wait_for_work(t))
-		work_once(t);
+	while (wal_writer_wait(t))
+		wal_writer_step(t);
 	pthread_mutex_unlock(&t->lock);
 	return NULL;
 }
@@ -268,7 +286,7 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	pthread_mutex_init(&t->lock, NULL);
 	pthread_cond_init(&t->work, &monotonic);
 	pthread_condattr_destroy(&monotonic);
-	publish_figures(t);
+	update_wal_metrics(t);
 	int rc = thread_start(&t->thread, "wal", writer_main, t);
 	if (rc != 0) {
 		writer_release(t);
@@ -278,8 +296,8 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	return 0;
 }
 
-void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard, const struct raft_entry *entries,
-		     uint32_t count)
+void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count)
 {
 	pthread_mutex_lock(&t->lock);
 	assert(!t->stop);

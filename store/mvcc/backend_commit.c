@@ -1,3 +1,4 @@
+/* Commits a write buffer to LMDB in one transaction. */
 #include "base/crc32c.h"
 #include "store/mvcc/backend.h"
 
@@ -7,17 +8,19 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* With less than this the disk counts as full: a transaction can need so much. */
+/* The disk counts as full below this much free space, because one transaction can need that
+ * much. */
 #define FULL_BYTES (UINT64_C(64) << 20)
 
-static int put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
+static int lmdb_put(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
 {
 	MDB_val k = {key_size, (void *)key};
 	MDB_val v = {value.size, (void *)value.data};
 	return mdb_put(txn, dbi, &k, &v, 0);
 }
 
-int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size, struct span value)
+int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_size,
+			struct span value)
 {
 	uint32_t crc = htobe32(crc32c(crc32c(0, key, key_size), value.data, value.size));
 	MDB_val k = {key_size, (void *)key};
@@ -31,7 +34,8 @@ int backend_put_checked(MDB_txn *txn, MDB_dbi dbi, const void *key, size_t key_s
 	return 0;
 }
 
-/* Revisions only grow, so each record goes to the end: that is quick, and leaves the pages full. */
+/* Writes the buffered records. Revisions only increase, so MDB_APPEND applies, which is fast and
+ * fills pages completely. */
 static int commit_records(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
 	int rc = 0;
@@ -58,12 +62,13 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 		const struct buffer_block *block = &changes->blocks[i];
 		uint8_t key[BLOCK_KEY_BYTES];
 		backend_block_key(key, &block->id, block->crc);
-		rc = put(txn, b->blocks, key, sizeof key, block->data);
+		rc = lmdb_put(txn, b->blocks, key, sizeof key, block->data);
 	}
 	return rc;
 }
 
-/* Deletes the first block of the inode numbers from <= ino < end. MDB_NOTFOUND: there is none. */
+/* Deletes the first block of any inode number in [from, end). Returns MDB_NOTFOUND if there is
+ * none. */
 static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
 {
 	uint8_t key[BLOCK_KEY_BYTES];
@@ -83,7 +88,8 @@ static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t e
 
 static int commit_dropped(struct backend *b, MDB_txn *txn, const struct buffer *changes)
 {
-	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size); reader_left(&r) > 0;) {
+	for (struct reader r = reader_over(changes->dropped.data, changes->dropped.size);
+	     reader_left(&r) > 0;) {
 		uint64_t from = reader_u64(&r), end = reader_u64(&r);
 		int rc = 0;
 		while (rc == 0)
@@ -143,12 +149,14 @@ static int commit_state(struct backend *b, MDB_txn *txn, const struct state *sta
 {
 	struct writer w = {0};
 	state_encode(state, &w);
-	int rc = put(txn, b->metas, META_STATE, strlen(META_STATE), (struct span){w.data, w.size});
+	int rc = lmdb_put(txn, b->metas, META_STATE, strlen(META_STATE),
+			  (struct span){w.data, w.size});
 	writer_free(&w);
 	return rc;
 }
 
-int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes, const struct state *state)
+int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
+		  const struct state *state)
 {
 	int rc = commit_records(b, txn, changes);
 	if (rc == 0)
@@ -164,8 +172,9 @@ int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 	return rc;
 }
 
-/* LMDB calls a write that a full disk has cut short an I/O error. */
-static bool lacks_room(struct backend *b, int rc)
+/* Returns true if an LMDB error means that the disk is full. LMDB reports a short write on a full
+ * disk as EIO. */
+static bool is_disk_full_error(struct backend *b, int rc)
 {
 	struct statvfs st;
 	if (rc == ENOSPC || rc == EDQUOT)
@@ -173,8 +182,9 @@ static bool lacks_room(struct backend *b, int rc)
 	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
 }
 
-/* A transaction that could not be written has changed nothing, and can be made again. But if a sync has failed, what LMDB wrote before may be gone from the
- * page cache and the disk alike. Linux tells each descriptor of that once, so this one has yet to hear of what LMDB has heard. */
+/* A commit whose writes failed has changed nothing, and can be retried. But after a failed sync,
+ * earlier writes may be lost from both the page cache and the disk. Linux reports such a loss once
+ * to each descriptor, so an fsync on b->fd tells the two cases apart. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 {
 	if (rc) {
@@ -182,7 +192,7 @@ int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 		return backend_errno(rc);
 	}
 	rc = mdb_txn_commit(txn);
-	if (rc && lacks_room(b, rc) && fsync(b->fd) == 0)
+	if (rc && is_disk_full_error(b, rc) && fsync(b->fd) == 0)
 		return -EAGAIN;
 	return backend_errno(rc);
 }

@@ -1,4 +1,4 @@
-/* Filling a new store from a snapshot, in write transactions of its own. */
+/* Provides the write transactions that fill a new LMDB store from a snapshot. */
 #include "store/mvcc/backend.h"
 
 #include <errno.h>
@@ -9,7 +9,8 @@ int backend_fill_begin(struct backend *b, MDB_txn **out)
 	return backend_errno(mdb_txn_begin(b->env, NULL, 0, out));
 }
 
-int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which, struct span key, struct span value)
+int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which,
+			struct span key, struct span value)
 {
 	const MDB_dbi all[] = {b->records, b->blocks, b->metas, b->stages};
 	MDB_val k = {key.size, (void *)key.data};
@@ -18,7 +19,7 @@ int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database w
 	return rc == MDB_KEYEXIST ? -EBADMSG : backend_errno(rc);
 }
 
-int backend_fill_own(struct backend *b, MDB_txn *txn, const char *key, struct span value)
+int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, struct span value)
 {
 	MDB_val k = {strlen(key), (void *)key};
 	MDB_val v = {value.size, (void *)value.data};

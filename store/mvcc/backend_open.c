@@ -1,3 +1,4 @@
+/* Opens and validates the LMDB file, or creates it atomically. */
 #include "store/mvcc/backend.h"
 #include "store/mvcc/backend_folder.h"
 
@@ -12,9 +13,11 @@
 
 #define MAP_BYTES_DEFAULT ((uint64_t)1 << 40)
 #define MAP_BYTES_MIN ((uint64_t)1 << 28)
-/* LMDB may leave the last few pages unwritten when nothing is in them; a file shorter than that was cut off. */
+/* LMDB may leave a few unused pages at the end of its file unwritten. A file that lacks more pages
+ * than this was truncated. */
 #define PAGES_UNWRITTEN_MAX 256u
-#define LOCK_BYTES 65536 /* more than the readers' table has */
+/* The space to preallocate for lock.mdb, which is more than LMDB's reader table needs. */
+#define LOCK_BYTES 65536
 
 struct opening {
 	const struct backend_config *config;
@@ -23,7 +26,7 @@ struct opening {
 	size_t why_size;
 };
 
-static int refuse(const struct opening *o, int error, const char *what)
+static int open_fail(const struct opening *o, int error, const char *what)
 {
 	snprintf(o->why, o->why_size, "%s: %s", o->file, what);
 	return error;
@@ -46,7 +49,8 @@ static int env_try(struct backend *b, const struct opening *o, uint64_t map_byte
 	return rc;
 }
 
-/* Address space may be scarce (ulimit -v, sanitizers): then a smaller map has to do. */
+/* Opens the LMDB environment. If address space is short, as under ulimit -v or a sanitizer, it
+ * halves the map size and retries. */
 static int env_open(struct backend *b, const struct opening *o)
 {
 	uint64_t map_bytes = o->config->map_bytes ? o->config->map_bytes : MAP_BYTES_DEFAULT;
@@ -56,12 +60,13 @@ static int env_open(struct backend *b, const struct opening *o)
 		rc = env_try(b, o, map_bytes);
 	}
 	if (rc == MDB_VERSION_MISMATCH)
-		return refuse(o, -EPROTONOSUPPORT,
-			      "made by another version of LMDB; start the tallyfs that wrote it, or move it away to begin anew");
+		return open_fail(
+			o, -EPROTONOSUPPORT,
+			"made by another version of LMDB; start the tallyfs that wrote it, "
+			"or move it away to begin anew");
 	if (rc == MDB_INVALID)
-		return refuse(o, -EBADMSG,
-			      "not an LMDB file, or its header is damaged; restore this disk's content; while a majority of the other "
-			      "members runs, nothing is lost");
+		return open_fail(o, -EBADMSG,
+				 "not an LMDB file, or its header is damaged; " BACKEND_REMEDY);
 	if (rc) {
 		snprintf(o->why, o->why_size, "%s: cannot open: %s", o->file, mdb_strerror(rc));
 		return backend_errno(rc);
@@ -69,21 +74,22 @@ static int env_open(struct backend *b, const struct opening *o)
 	return 0;
 }
 
-/* Touching the map beyond the end of the file would kill the process. */
+/* Rejects a truncated LMDB file, because an access to the map beyond the file's end would raise
+ * SIGBUS. */
 static int check_length(struct backend *b, const struct opening *o)
 {
 	struct stat st;
 	mdb_filehandle_t fd;
 	if (mdb_env_get_fd(b->env, &fd) || fstat(fd, &st))
-		return refuse(o, -EIO, "cannot tell its length");
+		return open_fail(o, -EIO, "cannot tell its length");
 	MDB_stat stat;
 	mdb_env_stat(b->env, &stat);
 	uint64_t pages = backend_file_bytes(b) / stat.ms_psize;
-	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >= pages * stat.ms_psize)
+	if ((uint64_t)st.st_size + (uint64_t)PAGES_UNWRITTEN_MAX * stat.ms_psize >=
+	    pages * stat.ms_psize)
 		return 0;
 	snprintf(o->why, o->why_size,
-		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64
-		 " are in use; restore this disk's content; while a majority of the other members runs, nothing is lost",
+		 "%s: cut off: %" PRIu64 " bytes long, but %" PRIu64 " are in use; " BACKEND_REMEDY,
 		 o->file, (uint64_t)st.st_size, pages * stat.ms_psize);
 	return -EBADMSG;
 }
@@ -91,27 +97,29 @@ static int check_length(struct backend *b, const struct opening *o)
 static int check_state(const struct opening *o, MDB_val stored, struct state *out)
 {
 	if (state_decode((struct span){stored.mv_data, stored.mv_size}, out))
-		return refuse(
-			o, -EBADMSG,
-			"its state is damaged; restore this disk's content; while a majority of the other members runs, nothing is lost");
+		return open_fail(o, -EBADMSG, "its state is damaged; " BACKEND_REMEDY);
 	if (!state_is_known(out)) {
 		snprintf(o->why, o->why_size,
-			 "%s: in format %" PRIu32 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it", o->file,
-			 out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
+			 "%s: in format %" PRIu32
+			 ", this tallyfs reads format %u to %u; start the tallyfs that wrote it",
+			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
-	/* Made while its node waited to be told its cluster, or after it had lost its data: used by none so far. */
+	/* A store that has applied no entry takes the configured cluster id. It may have been
+	 * created before the node learned its cluster. */
 	if (out->applied == 0)
 		out->cluster_id = o->config->cluster_id;
 	if (out->cluster_id != o->config->cluster_id) {
-		snprintf(o->why, o->why_size, "%s: of cluster %016" PRIx64 ", not %016" PRIx64 "; use the data directory of this cluster",
+		snprintf(o->why, o->why_size,
+			 "%s: of cluster %016" PRIx64 ", not %016" PRIx64
+			 "; use the data directory of this cluster",
 			 o->file, out->cluster_id, o->config->cluster_id);
 		return -EPERM;
 	}
 	return 0;
 }
 
-/* Opens the databases. With `create` they are made. */
+/* Opens the four LMDB databases. `create` is MDB_CREATE or 0. */
 static int open_databases(struct backend *b, MDB_txn *txn, unsigned create)
 {
 	int rc = mdb_dbi_open(txn, "metas", create, &b->metas);
@@ -124,7 +132,8 @@ static int open_databases(struct backend *b, MDB_txn *txn, unsigned create)
 	return rc;
 }
 
-/* Looks at what is there in a read transaction, so that a refused file stays as it is. -ENOENT: nothing is there. */
+/* Validates an existing store in a read transaction, so that a refused file stays unmodified.
+ * Returns -ENOENT if the LMDB file is empty. */
 static int open_existing(struct backend *b, const struct opening *o, struct state *out)
 {
 	MDB_txn *txn;
@@ -137,20 +146,19 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	if (rc == 0)
 		rc = mdb_txn_begin(b->env, NULL, MDB_RDONLY, &txn);
 	if (rc)
-		return refuse(o, backend_errno(rc), mdb_strerror(rc));
+		return open_fail(o, backend_errno(rc), mdb_strerror(rc));
 	int error;
 	rc = mdb_dbi_open(txn, "metas", 0, &b->metas);
 	if (rc == 0)
 		rc = mdb_get(txn, b->metas, &key, &value);
 	if (rc)
-		error = refuse(o, -EBADMSG, "not a store of tallyfs; move it away to begin anew");
+		error = open_fail(o, -EBADMSG,
+				  "not a store of tallyfs; move it away to begin anew");
 	else
 		error = check_state(o, value, out);
 	if (!error && open_databases(b, txn, 0))
-		error = refuse(o, -EBADMSG,
-			       "parts of it are missing; restore this disk's content; while a majority of the other members runs, nothing "
-			       "is lost");
-	/* Committing, not aborting, keeps the handles of the databases. */
+		error = open_fail(o, -EBADMSG, "parts of it are missing; " BACKEND_REMEDY);
+	/* LMDB retains the database handles only if the transaction is committed. */
 	if (error)
 		mdb_txn_abort(txn);
 	else
@@ -158,7 +166,8 @@ static int open_existing(struct backend *b, const struct opening *o, struct stat
 	return error;
 }
 
-static int make_new(struct backend *b, const struct opening *o, const struct state *fresh, const struct buffer *first)
+static int create_databases(struct backend *b, const struct opening *o, const struct state *fresh,
+			    const struct buffer *first)
 {
 	MDB_txn *txn;
 	int rc = mdb_txn_begin(b->env, NULL, 0, &txn);
@@ -171,7 +180,7 @@ static int make_new(struct backend *b, const struct opening *o, const struct sta
 		else
 			rc = mdb_txn_commit(txn);
 	}
-	return rc ? refuse(o, backend_errno(rc), mdb_strerror(rc)) : 0;
+	return rc ? open_fail(o, backend_errno(rc), mdb_strerror(rc)) : 0;
 }
 
 static void pool_init(struct backend *b)
@@ -189,20 +198,22 @@ static int make_folder(const struct opening *o)
 	return error;
 }
 
-/* LMDB maps its table of readers from a file with holes. To write to one on a full disk would kill the process. */
+/* Preallocates lock.mdb. LMDB maps this sparse file, and a write to a hole on a full disk would
+ * raise SIGBUS. */
 static int allocate_lock(const struct opening *o)
 {
 	char path[PATH_MAX];
 	snprintf(path, sizeof path, "%s/lock.mdb", o->config->dir);
 	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
-		return 0; /* LMDB will say why */
+		return 0; /* mdb_env_open will report the error. */
 	bool full = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_BYTES) && errno == ENOSPC;
 	close(fd);
-	return full ? refuse(o, -ENOSPC, strerror(ENOSPC)) : 0;
+	return full ? open_fail(o, -ENOSPC, strerror(ENOSPC)) : 0;
 }
 
-/* The folder and the environment in it, whatever that holds. */
+/* Creates the directory if needed, and opens the LMDB environment without looking at its
+ * databases. */
 static int begin_opening(struct backend *b, struct opening *o)
 {
 	snprintf(o->file, sizeof o->file, "%s/data.mdb", o->config->dir);
@@ -217,11 +228,12 @@ static int begin_opening(struct backend *b, struct opening *o)
 	pool_init(b);
 	b->fd = open(o->file, O_RDONLY | O_CLOEXEC);
 	if (b->fd < 0)
-		return refuse(o, -errno, strerror(errno));
+		return open_fail(o, -errno, strerror(errno));
 	return check_length(b, o);
 }
 
-int backend_open_filling(struct backend *b, const struct backend_config *config, char *why, size_t why_size)
+int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
+			 size_t why_size)
 {
 	struct opening o = {.config = config, .why = why, .why_size = why_size};
 	MDB_txn *txn;
@@ -236,12 +248,13 @@ int backend_open_filling(struct backend *b, const struct backend_config *config,
 		else
 			rc = mdb_txn_commit(txn);
 	}
-	return rc ? refuse(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
+	return rc ? open_fail(&o, backend_errno(rc), mdb_strerror(rc)) : 0;
 }
 
-/* A store that is not whole could not be told from a damaged one, so it is made aside, and gets its name when it is on the disk. */
-static int make_aside(const struct backend_config *config, const struct state *fresh, const struct buffer *first, char *why,
-		      size_t why_size)
+/* Creates a new store in a temporary directory, and renames the directory once the store is
+ * durable. Otherwise a half-created store would look like a corrupt one. */
+static int create_atomically(const struct backend_config *config, const struct state *fresh,
+			     const struct buffer *first, char *why, size_t why_size)
 {
 	char dir[PATH_MAX];
 	struct backend b;
@@ -252,38 +265,38 @@ static int make_aside(const struct backend_config *config, const struct state *f
 	aside.dir = dir;
 	int error = begin_opening(&b, &o);
 	if (!error)
-		error = make_new(&b, &o, fresh, first);
+		error = create_databases(&b, &o, fresh, first);
 	if (!error && (error = backend_sync(&b)))
-		refuse(&o, error, strerror(-error));
+		open_fail(&o, error, strerror(-error));
 	backend_close(&b);
 	if (!error && (error = backend_folder_rename(dir, config->dir, !config->no_sync)))
-		refuse(&o, error, strerror(-error));
+		open_fail(&o, error, strerror(-error));
 	if (error)
 		backend_folder_clear(dir);
 	return error;
 }
 
-int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh, const struct buffer *first,
-		 struct state *out, char *why, size_t why_size)
+int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
+		 const struct buffer *first, struct state *out, char *why, size_t why_size)
 {
 	struct opening o = {.config = config, .why = why, .why_size = why_size};
 	*b = (struct backend){.env = NULL};
 	int error = make_folder(&o);
 	if (!error && backend_folder_is_new(config->dir))
-		error = make_aside(config, fresh, first, why, why_size);
+		error = create_atomically(config, fresh, first, why, why_size);
 	if (!error)
 		error = begin_opening(b, &o);
 	if (error)
 		return error;
 	error = open_existing(b, &o, out);
 	if (error == -ENOENT) {
-		error = make_new(b, &o, fresh, first);
+		error = create_databases(b, &o, fresh, first);
 		*out = *fresh;
 	}
 	if (!error) {
 		error = backend_sync(b);
 		if (error)
-			refuse(&o, error, strerror(-error));
+			open_fail(&o, error, strerror(-error));
 	}
 	return error;
 }

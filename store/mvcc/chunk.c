@@ -1,21 +1,29 @@
-/* Manifest (little-endian; bytes: a u32 length, then so many bytes)
+/* Encodes and validates a snapshot stream, which consists of a manifest and chunks. Integers are
+ * little-endian. The type "bytes" is a u32 length followed by that many bytes.
  *
- *	u16    format     1
- *	bytes  state      as in state.c, with its checksum
- *	u64    entries    of records, blocks, metas, stages
- *	u64    bytes      about, of the stream
+ * The manifest:
  *
- * Chunk: entries, one after the other; over the whole stream they are in order of database and key, as LMDB has them, each once:
+ *   u16      format    1
+ *   bytes    state     as in state.c, with its checksum
+ *   u64 x 4  entries   the numbers of records, blocks, metas and stages
+ *   u64      bytes     the approximate size of the stream
  *
- *	u8     database   1 records, 2 blocks, 3 metas, 4 stages
- *	u16    bytes of key
- *	u32    bytes of value
- *	       key, value: as they are stored (backend.h), with their checksums. Of the metas only those of users ('u') are there.
+ * A chunk is a series of entries. Across the stream, entries are unique and sorted by database and
+ * key. Each entry has this format:
  *
- * Position: u8 database, u16 bytes of key, key; 0 and nothing for the start.
+ *   u8   database      1 records, 2 blocks, 3 metas, 4 stages
+ *   u16  size of the key
+ *   u32  size of the value
+ *        key, value    as stored in LMDB (backend.h), with their checksums
  *
- * Valid: order and lengths as said; keys of the right size; records and blocks that pass their checksums, no later than the manifest's revision;
- * records that decode, with a key that is a path and a number that was given out. */
+ * Of the `metas` database, the stream has only the keys with the prefix 'u'.
+ *
+ * A stream position is a u8 database, a u16 key size and the key. Both numbers are 0 at the start
+ * of the stream.
+ *
+ * In a valid stream, all keys have the right size and all checksums match. No record or block is
+ * newer than the manifest's revision. Each record decodes, and has a valid path and an allocated
+ * inode number. */
 #include "store/mvcc/chunk.h"
 
 #include "base/crc32c.h"
@@ -40,7 +48,8 @@ void dump_position_decode(struct reader *r, struct dump_position *out)
 {
 	struct dump_position p = {.database = reader_u8(r), .key_size = reader_u16(r)};
 	bool start = p.database == 0 && p.key_size == 0;
-	if (!start && (p.database == 0 || p.database > DUMP_DATABASES || p.key_size == 0 || p.key_size > DUMP_KEY_MAX))
+	if (!start && (p.database == 0 || p.database > DUMP_DATABASES || p.key_size == 0 ||
+		       p.key_size > DUMP_KEY_MAX))
 		reader_fail(r);
 	struct span key = reader_raw(r, p.key_size);
 	if (r->failed)
@@ -50,7 +59,7 @@ void dump_position_decode(struct reader *r, struct dump_position *out)
 	*out = p;
 }
 
-void manifest_encode(const struct dump_manifest *m, struct writer *w)
+void dump_manifest_encode(const struct dump_manifest *m, struct writer *w)
 {
 	writer_u16(w, MANIFEST_FORMAT);
 	writer_bytes(w, m->state.data, m->state.size);
@@ -82,7 +91,7 @@ int dump_manifest_decode(struct span bytes, struct dump_manifest *out)
 	return 0;
 }
 
-void chunk_add(struct writer *w, uint8_t database, struct span key, struct span value)
+void dump_chunk_add(struct writer *w, uint8_t database, struct span key, struct span value)
 {
 	writer_u8(w, database);
 	writer_u16(w, (uint16_t)key.size);
@@ -91,7 +100,9 @@ void chunk_add(struct writer *w, uint8_t database, struct span key, struct span 
 	writer_raw(w, value.data, value.size);
 }
 
-int chunk_each(struct span chunk, int (*fn)(void *ctx, uint8_t database, struct span key, struct span value), void *ctx)
+int dump_chunk_each(struct span chunk,
+		    int (*fn)(void *ctx, uint8_t database, struct span key, struct span value),
+		    void *ctx)
 {
 	struct reader r = reader_over(chunk.data, chunk.size);
 	while (reader_left(&r) > 0) {
@@ -100,8 +111,8 @@ int chunk_each(struct span chunk, int (*fn)(void *ctx, uint8_t database, struct 
 		uint32_t value_size = reader_u32(&r);
 		struct span key = reader_raw(&r, key_size);
 		struct span value = reader_raw(&r, value_size);
-		if (r.failed || database == 0 || database > DUMP_DATABASES || key_size == 0 || key_size > DUMP_KEY_MAX ||
-		    value_size > CHUNK_VALUE_MAX)
+		if (r.failed || database == 0 || database > DUMP_DATABASES || key_size == 0 ||
+		    key_size > DUMP_KEY_MAX || value_size > CHUNK_VALUE_MAX)
 			return -EBADMSG;
 		int error = fn(ctx, database, key, value);
 		if (error)
@@ -110,7 +121,7 @@ int chunk_each(struct span chunk, int (*fn)(void *ctx, uint8_t database, struct 
 	return r.failed ? -EBADMSG : 0;
 }
 
-/* One chunk being checked. */
+/* The state of the validation of one snapshot chunk. */
 struct checking {
 	struct state state;
 	struct load_progress to;
@@ -123,7 +134,8 @@ static bool path_is_valid(struct span key)
 		const char *slash = memchr(s + from, '/', key.size - from);
 		size_t size = slash ? (size_t)(slash - s) - from : key.size - from;
 		bool dots = size <= 2 && memcmp(s + from, "..", size) == 0;
-		if (size == 0 || size > 255 || dots || memchr(s + from, 0, size) || (slash && from + size + 1 == key.size))
+		if (size == 0 || size > 255 || dots || memchr(s + from, 0, size) ||
+		    (slash && from + size + 1 == key.size))
 			return false;
 		from += size + 1;
 	}
@@ -138,10 +150,11 @@ static bool record_is_valid(const struct state *s, struct span key, struct span 
 	struct span bytes = {value.data, value.size - 4};
 	uint64_t main = backend_key_u64(key.data);
 	if (main == 0 || main > s->revision ||
-	    backend_key_u32((const uint8_t *)value.data + bytes.size) != crc32c(0, bytes.data, bytes.size))
+	    backend_key_u32((const uint8_t *)value.data + bytes.size) !=
+		    crc32c(0, bytes.data, bytes.size))
 		return false;
-	return record_decode(bytes, &r) == 0 && path_is_valid(r.key) && r.ino > 0 && r.ino < s->next_ino && r.modified.main <= main &&
-	       r.created.main <= main;
+	return record_decode(bytes, &r) == 0 && path_is_valid(r.key) && r.ino > 0 &&
+	       r.ino < s->next_ino && r.modified.main <= main && r.created.main <= main;
 }
 
 static bool block_is_valid(const struct state *s, struct span key, struct span value)
@@ -149,10 +162,12 @@ static bool block_is_valid(const struct state *s, struct span key, struct span v
 	const uint8_t *k = key.data;
 	if (key.size != BLOCK_KEY_BYTES || value.size > MVCC_BLOCK_BYTES)
 		return false;
-	return backend_key_u64(k + 12) <= s->revision && backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
+	return backend_key_u64(k + 12) <= s->revision &&
+	       backend_key_u32(k + 20) == crc32c(0, value.data, value.size);
 }
 
-bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span key, struct span value)
+bool dump_entry_is_valid(const struct state *s, uint8_t database, struct span key,
+			 struct span value)
 {
 	struct span bytes;
 	switch (database) {
@@ -161,14 +176,16 @@ bool chunk_entry_is_valid(const struct state *s, uint8_t database, struct span k
 	case BACKEND_BLOCKS:
 		return block_is_valid(s, key, value);
 	case BACKEND_METAS:
-		return key.size > 1 && key.size <= 1 + BACKEND_META_NAME_MAX && *(const char *)key.data == 'u' &&
+		return key.size > 1 && key.size <= 1 + BACKEND_META_NAME_MAX &&
+		       *(const char *)key.data == 'u' &&
 		       backend_check_keyed(key.data, key.size, value, &bytes) == 0;
 	default:
-		return key.size == STAGE_KEY_BYTES && backend_check_keyed(key.data, key.size, value, &bytes) == 0;
+		return key.size == STAGE_KEY_BYTES &&
+		       backend_check_keyed(key.data, key.size, value, &bytes) == 0;
 	}
 }
 
-bool chunk_entry_follows(const struct dump_position *at, uint8_t database, struct span key)
+bool dump_entry_follows(const struct dump_position *at, uint8_t database, struct span key)
 {
 	if (database != at->database)
 		return database > at->database;
@@ -179,7 +196,8 @@ static int check_entry(void *ctx, uint8_t database, struct span key, struct span
 {
 	struct checking *c = ctx;
 	struct dump_position *at = &c->to.at;
-	if (!chunk_entry_follows(at, database, key) || !chunk_entry_is_valid(&c->state, database, key, value))
+	if (!dump_entry_follows(at, database, key) ||
+	    !dump_entry_is_valid(&c->state, database, key, value))
 		return -EBADMSG;
 	at->database = database;
 	at->key_size = (uint16_t)key.size;
@@ -193,7 +211,7 @@ int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct lo
 	struct checking c = {.to = *p};
 	if (chunk.size > DUMP_CHUNK_BYTES_MAX || state_decode(m->state, &c.state))
 		return -EBADMSG;
-	int error = chunk_each(chunk, check_entry, &c);
+	int error = dump_chunk_each(chunk, check_entry, &c);
 	for (unsigned i = 0; i < DUMP_DATABASES; i++)
 		if (c.to.entries[i] > m->entries[i])
 			error = -EBADMSG;
@@ -208,5 +226,6 @@ int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct lo
 
 int dump_end_check(const struct dump_manifest *m, const struct load_progress *p, uint32_t sum)
 {
-	return p->sum == sum && memcmp(p->entries, m->entries, sizeof p->entries) == 0 ? 0 : -EBADMSG;
+	bool complete = memcmp(p->entries, m->entries, sizeof p->entries) == 0;
+	return p->sum == sum && complete ? 0 : -EBADMSG;
 }

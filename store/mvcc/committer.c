@@ -1,5 +1,7 @@
-/* The backend thread: takes the active generation of the buffer, commits it, drops it; and in between does a step of compaction, if there is
- * anything to compact, and then lets twice as much time pass as the step took, so that others have the disk too. Else it sleeps. */
+/* The backend thread, which commits the write buffer to LMDB and runs compaction between commits.
+ *
+ * After each compaction step, the thread pauses compaction for twice the step's duration. This
+ * leaves disk bandwidth for other work. */
 #include "base/clock.h"
 #include "base/descriptors.h"
 #include "store/mvcc/inside.h"
@@ -7,9 +9,13 @@
 #include <errno.h>
 
 #define COMMIT_LAZY_MS 1000
-#define FULL_PAUSE_NS 100000000 /* between two tries while the disk has no room */
+/* The pause before an LMDB write is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
+/* After a count of the used pages, the next count waits this many times as long as it took. */
 #define USED_PAUSES 20
-/* A pass over a large store that has little to delete may wait until a share of what it goes over is worth it, or time has passed. */
+/* A compaction pass starts at once if the newly compacted revisions number at least 1/PASS_SHARE of
+ * the records that the last pass visited. Otherwise it waits for PASS_PAUSES times the duration of
+ * the last pass. */
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20
@@ -20,18 +26,20 @@ static void timed_wait(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t unti
 	pthread_cond_timedwait(cond, lock, &ts);
 }
 
-/* Is there something to do now? With the mutex. */
-static bool due(struct mvcc *m, int urgency)
+/* Returns true if a commit to LMDB is due now. The caller holds the backend thread's mutex. */
+static bool commit_is_due(struct mvcc *m, int urgency)
 {
 	struct committer *c = &m->committer;
 	if (c->flush_wanted != c->flush_done)
 		return true;
 	if (urgency == COMMIT_IDLE || atomic_load(&m->error))
 		return false;
-	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) || clock_mono_ns() >= c->deadline_ns;
+	return (urgency == COMMIT_NOW && !atomic_load(&m->full)) ||
+	       clock_mono_ns() >= c->deadline_ns;
 }
 
-/* When compaction may go on; INT64_MAX: it has nothing to do. */
+/* Returns the time at which the next compaction step may run, or INT64_MAX if there is nothing to
+ * compact. */
 static int64_t compaction_ns(const struct mvcc *m)
 {
 	const struct committer *c = &m->committer;
@@ -40,15 +48,16 @@ static int64_t compaction_ns(const struct mvcc *m)
 		return INT64_MAX;
 	if (!compaction_runs(work) && c->hurried)
 		return 0;
-	if (!compaction_runs(work) && (work->committed - work->done) * PASS_SHARE >= work->visited_last)
+	if (!compaction_runs(work) &&
+	    (work->committed - work->done) * PASS_SHARE >= work->visited_last)
 		return 0;
 	return c->compact_ns;
 }
 
 enum work { WORK_STOP, WORK_COMMIT, WORK_COMPACT };
 
-/* Waits for work. */
-static enum work await(struct mvcc *m, uint64_t *flush)
+/* Sleeps until a commit or a compaction step is due, or until the thread must stop. */
+static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 {
 	struct committer *c = &m->committer;
 	enum work work = WORK_STOP;
@@ -57,16 +66,17 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 		int urgency = atomic_load(&c->urgency);
 		int64_t compact_ns = compaction_ns(m);
 		bool idle = urgency == COMMIT_IDLE || atomic_load(&m->error);
+		int64_t wake_ns = idle || compact_ns < c->deadline_ns ? compact_ns : c->deadline_ns;
 		if (c->paused)
 			pthread_cond_wait(&c->wake, &c->lock);
-		else if (due(m, urgency))
+		else if (commit_is_due(m, urgency))
 			work = WORK_COMMIT;
 		else if (compact_ns <= clock_mono_ns())
 			work = WORK_COMPACT;
 		else if (idle && compact_ns == INT64_MAX)
 			pthread_cond_wait(&c->wake, &c->lock);
 		else
-			timed_wait(&c->wake, &c->lock, idle || compact_ns < c->deadline_ns ? compact_ns : c->deadline_ns);
+			timed_wait(&c->wake, &c->lock, wake_ns);
 	}
 	if (work == WORK_COMMIT)
 		atomic_store(&c->urgency, COMMIT_IDLE);
@@ -78,25 +88,27 @@ static enum work await(struct mvcc *m, uint64_t *flush)
 	return work;
 }
 
-/* Makes the active generation the one to be committed, unless one is left that the disk had no room for. False: there is nothing to commit. */
-static bool take(struct mvcc *m)
+/* Swaps the write buffers, so that the active buffer can be committed. If a buffer is left over
+ * from a full disk, that buffer is retried instead. Returns false if there is nothing to commit. */
+static bool swap_buffers(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	bool some = m->committing || m->active->commands > 0;
 	if (some && !m->committing) {
 		m->committing = m->active;
-		m->active = m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
+		m->active =
+			m->active == &m->generations[0] ? &m->generations[1] : &m->generations[0];
 		m->committer.taken = m->state;
 	}
 	pthread_rwlock_unlock(&m->lock);
 	return some;
 }
 
-static void drop(struct mvcc *m)
+static void free_committed_buffer(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	struct buffer old = *m->committing;
-	/* This estimate stands until count_used has counted. */
+	/* Add the buffer's estimated size to used_bytes, until the LMDB pages are counted again. */
 	atomic_fetch_add(&m->used_bytes, old.cost);
 	*m->committing = (struct buffer){0};
 	m->committing = NULL;
@@ -104,23 +116,25 @@ static void drop(struct mvcc *m)
 	buffer_free(&old);
 }
 
-/* LMDB runs without syncing its meta page, so a power cut may undo the last commit, but not the one before it. */
-static int commit(struct mvcc *m)
+/* Commits one write buffer. LMDB does not sync its meta page, so a power cut may undo this commit.
+ * Only the previous commit becomes durable here. */
+static int commit_buffer(struct mvcc *m)
 {
-	if (!take(m))
+	if (!swap_buffers(m))
 		return 0;
 	const struct state state = m->committer.taken;
 	int64_t began_ns = clock_mono_ns();
 	unsigned waits = 0;
 	int error;
-	/* Without memory LMDB gives a transaction up before it writes. */
+	/* Retrying after ENOMEM is safe, because LMDB then aborts the transaction before it
+	 * writes. */
 	do
 		error = backend_commit(m->backend, m->committing, &state);
 	while (error && descriptors_wait(-error, &waits));
 	if (error)
 		return error;
 	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
-	drop(m);
+	free_committed_buffer(m);
 	atomic_store(&m->durable, m->committer.committed);
 	m->committer.committed = state.applied;
 	compaction_raise(&m->committer.compaction, state.compact_revision);
@@ -128,8 +142,8 @@ static int commit(struct mvcc *m)
 	return 0;
 }
 
-/* What is in use is counted after a commit, but not so often that it takes more than a small share of the time: the list of what is free may be
- * long. */
+/* Updates used_bytes from LMDB's list of free pages. That list may be long, so each count is
+ * followed by a pause of USED_PAUSES times its duration. */
 static int count_used(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
@@ -155,21 +169,23 @@ static int sync_all(struct mvcc *m)
 	return error;
 }
 
-/* With the mutex: the disk has no room, so the same is tried again soon. */
-static void try_again(struct committer *c)
+/* Schedules a retry of the commit after the disk was full. The caller holds the backend thread's
+ * mutex. */
+static void schedule_commit_retry(struct committer *c)
 {
 	c->deadline_ns = clock_mono_ns() + FULL_PAUSE_NS;
 	if (atomic_load(&c->urgency) < COMMIT_SOON)
 		atomic_store(&c->urgency, COMMIT_SOON);
 }
 
-/* Once the disk failed, nothing is tried again: what LMDB then holds on it is not known. */
-static void cycle(struct mvcc *m, uint64_t flush)
+/* Commits, syncs if a flush was requested, and wakes the waiting threads. After a disk failure
+ * nothing is retried, because the content of the LMDB file is then unknown. */
+static void commit_cycle(struct mvcc *m, uint64_t flush)
 {
 	struct committer *c = &m->committer;
 	int error = atomic_load(&m->error);
 	if (!error)
-		error = commit(m);
+		error = commit_buffer(m);
 	if (!error && flush != c->flush_done)
 		error = sync_all(m);
 	if (!error)
@@ -182,14 +198,14 @@ static void cycle(struct mvcc *m, uint64_t flush)
 		atomic_store(&m->error, error);
 	pthread_mutex_lock(&c->lock);
 	if (full)
-		try_again(c);
+		schedule_commit_retry(c);
 	c->cycles++;
 	c->flush_done = flush;
 	pthread_cond_broadcast(&c->done);
 	pthread_mutex_unlock(&c->lock);
 }
 
-static void compact(struct mvcc *m)
+static void run_compaction_step(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
 	int64_t began_ns = clock_mono_ns();
@@ -209,7 +225,7 @@ static void compact(struct mvcc *m)
 	}
 }
 
-static void rest(struct committer *c)
+static void committer_set_idle(struct committer *c)
 {
 	pthread_mutex_lock(&c->lock);
 	c->busy = false;
@@ -217,16 +233,16 @@ static void rest(struct committer *c)
 	pthread_mutex_unlock(&c->lock);
 }
 
-static void *run(void *arg)
+static void *committer_main(void *arg)
 {
 	struct mvcc *m = arg;
 	uint64_t flush;
-	for (enum work work; (work = await(m, &flush)) != WORK_STOP;) {
+	for (enum work work; (work = committer_wait(m, &flush)) != WORK_STOP;) {
 		if (work == WORK_COMMIT)
-			cycle(m, flush);
+			commit_cycle(m, flush);
 		else
-			compact(m);
-		rest(&m->committer);
+			run_compaction_step(m);
+		committer_set_idle(&m->committer);
 	}
 	return NULL;
 }
@@ -254,7 +270,7 @@ void committer_resume(struct mvcc *m)
 	pthread_mutex_unlock(&c->lock);
 }
 
-void committer_released(void *ctx)
+void committer_unpinned(void *ctx)
 {
 	struct mvcc *m = ctx;
 	atomic_store(&m->committer.compaction.released, true);
@@ -263,12 +279,14 @@ void committer_released(void *ctx)
 	pthread_mutex_unlock(&m->committer.lock);
 }
 
-void committer_notice(struct mvcc *m, enum commit_urgency urgency)
+void committer_request(struct mvcc *m, enum commit_urgency urgency)
 {
 	struct committer *c = &m->committer;
 	if (atomic_load(&c->urgency) >= (int)urgency)
 		return;
-	int64_t deadline_ns = clock_mono_ns() + (urgency == COMMIT_LAZY ? COMMIT_LAZY_MS : MVCC_COMMIT_MS) * (int64_t)1000000;
+	int64_t deadline_ns =
+		clock_mono_ns() +
+		(urgency == COMMIT_LAZY ? COMMIT_LAZY_MS : MVCC_COMMIT_MS) * (int64_t)1000000;
 	pthread_mutex_lock(&c->lock);
 	if (atomic_load(&c->urgency) < (int)urgency) {
 		if (atomic_load(&c->urgency) == COMMIT_IDLE || deadline_ns < c->deadline_ns)
@@ -326,7 +344,7 @@ void mvcc_give_up(struct mvcc *m)
 {
 	atomic_store(&m->closing, true);
 	if (atomic_load(&m->full))
-		mvcc_flush(m); /* whoever waits for a commit looks again */
+		mvcc_flush(m); /* This flush wakes the threads that wait for a commit. */
 }
 
 int committer_start(struct mvcc *m)
@@ -341,7 +359,7 @@ int committer_start(struct mvcc *m)
 	pthread_condattr_destroy(&monotonic);
 	c->committed = m->state.applied;
 	count_used(m);
-	int rc = pthread_create(&c->thread, NULL, run, m);
+	int rc = pthread_create(&c->thread, NULL, committer_main, m);
 	if (rc) {
 		pthread_cond_destroy(&c->done);
 		pthread_cond_destroy(&c->wake);

@@ -1,3 +1,4 @@
+/* Computes the space that records and blocks take in LMDB, from a fixed model of its pages. */
 #include "store/mvcc/cost.h"
 
 #include "store/mvcc/inside.h"
@@ -8,11 +9,12 @@
 
 #define PAGE_BYTES 4096u
 #define PAGE_HEADER_BYTES 16u
-/* A larger entry gets whole pages for its value. */
+/* LMDB moves the value of an entry above this size to overflow pages. */
 #define LEAF_ENTRY_MAX 2038u
-/* An entry's header, its place in the page's table, and its key with the checksum. */
+/* The overhead of an LMDB entry: its node header, its slot in the page, its key and the
+ * checksum. */
 #define ENTRY_BYTES 40u
-/* The fixed fields of a record, and an author of the usual length. */
+/* The size of a record's fixed fields, plus an author of typical length. */
 #define RECORD_BYTES 128u
 
 uint64_t cost_of_entry(uint64_t value_bytes)
@@ -51,13 +53,14 @@ uint64_t cost_of_content(const struct record *r)
 	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? cost_of_blocks(r->size) : 0;
 }
 
-/* The caller holds the lock. */
+/* Returns the quota usage of an index node, which may be NULL. The caller holds the store's
+ * lock. */
 static struct cost_live cost_at_node(const struct mvcc *m, const struct index_node *n)
 {
 	size_t names;
 	if (!n || !index_node_live(n))
 		return (struct cost_live){0};
-	inodes_names(&m->index.inodes, n->ino, &names);
+	ino_index_names(&m->index.inodes, n->ino, &names);
 	return (struct cost_live){
 		.ino = n->ino,
 		.names = (uint32_t)names,
@@ -79,7 +82,7 @@ struct cost_live cost_at_key(struct mvcc *m, struct span key)
 struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino)
 {
 	mvcc_lock_shared(m);
-	struct cost_live cost = cost_at_node(m, inodes_find(&m->index.inodes, ino));
+	struct cost_live cost = cost_at_node(m, ino_index_find(&m->index.inodes, ino));
 	mvcc_unlock_shared(m);
 	return cost;
 }

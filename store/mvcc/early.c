@@ -1,10 +1,12 @@
-/* Blocks of files that have no record yet. Compaction finds blocks through records, so it never sees these. */
+/* Stores orphan blocks, which belong to files that have no record yet. Compaction finds blocks only
+ * through records, so it never deletes orphan blocks. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
 #include <errno.h>
 
-/* They are stored under the last revision, since a snapshot may hold no later one. */
+/* An orphan block is stored under the current revision, not the next one. A snapshot must not
+ * contain a block that is newer than its revision. */
 void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
@@ -21,11 +23,12 @@ void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end)
 	writer_u64(&m->active->dropped, end);
 }
 
-static int early_find(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_t block)
+static int find_orphan_block(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_t block)
 {
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	uint64_t main;
-	if (buffer_find_block_main(m->active, &id, &main) || (m->committing && buffer_find_block_main(m->committing, &id, &main)))
+	if (buffer_find_block_main(m->active, &id, &main) ||
+	    (m->committing && buffer_find_block_main(m->committing, &id, &main)))
 		return 0;
 	return backend_find_block_main(m->backend, txn, &id, &main);
 }
@@ -38,7 +41,7 @@ int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out
 	int error = backend_begin(m->backend, &txn);
 	while (!error && least < most) {
 		uint32_t middle = least + (most - least) / 2;
-		int found = early_find(m, txn, ino, middle);
+		int found = find_orphan_block(m, txn, ino, middle);
 		if (found == 0)
 			least = middle + 1;
 		else if (found == -ENOENT)

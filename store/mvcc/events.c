@@ -1,8 +1,9 @@
-/* The changes of revisions, in order: records are kept by revision, in LMDB and in the buffer, so this is a scan. What is in the buffer's two generations
- * is newer than all that is in LMDB.
+/* Turns stored records into watch events. Records are keyed by revision, so a scan of LMDB and then
+ * of the write buffers yields the changes in order.
  *
- * A rename puts the tombstone of the old key and the record of the new one, which has the same inode number, right after one another (apply_plan.c).
- * So does who deletes one of a file's names, for another one that is left; but that one was there before. */
+ * A rename stores the old key's tombstone directly before the new key's record, with the same inode
+ * number (apply_plan.c). Unlinking a hard link gives a similar pair, but there the second key is
+ * not newly created. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -14,30 +15,37 @@ struct item {
 	uint64_t ino;
 	uint32_t mode;
 	bool created;
-	size_t key; /* offset in the text */
+	size_t key; /* The offset of the record's key in the batch's `text` buffer. */
 	uint16_t key_size;
 };
 
-/* One record more than the batch may have tells whether its last revision is whole. */
+/* The records for one call of mvcc_events. One extra record is read, to learn whether the last
+ * revision in the batch is complete. */
 struct batch {
 	struct rev from;
 	struct item *items;
 	size_t count;
-	size_t room;
+	size_t capacity;
 	struct writer text;
 	int error;
 };
 
-static int add(void *ctx, struct rev rev, struct span bytes)
+static int batch_add_record(void *ctx, struct rev rev, struct span bytes)
 {
 	struct batch *b = ctx;
 	struct record_outline o;
 	b->error = record_peek(bytes, &o);
 	if (b->error)
 		return b->error;
-	b->items[b->count++] = (struct item){rev, o.flags, o.ino, o.mode, o.created_main == rev.main, b->text.size, (uint16_t)o.key.size};
+	b->items[b->count++] = (struct item){rev,
+					     o.flags,
+					     o.ino,
+					     o.mode,
+					     o.created_main == rev.main,
+					     b->text.size,
+					     (uint16_t)o.key.size};
 	writer_raw(&b->text, o.key.data, o.key.size);
-	return b->count == b->room;
+	return b->count == b->capacity;
 }
 
 static bool rev_less(struct rev a, struct rev b)
@@ -45,13 +53,14 @@ static bool rev_less(struct rev a, struct rev b)
 	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
 }
 
-/* Is everything from `from` on in this generation or a later one? */
+/* Returns true if the write buffer `g` starts at or before the revision `from`, so that LMDB need
+ * not be read. */
 static bool begins_before(const struct buffer *g, struct rev from)
 {
 	return g && g->records_count > 0 && !rev_less(from, g->records[0].rev);
 }
 
-static void add_buffered(struct batch *b, const struct buffer *g)
+static void batch_add_buffered(struct batch *b, const struct buffer *g)
 {
 	size_t low = 0;
 	size_t high = g ? g->records_count : 0;
@@ -62,30 +71,34 @@ static void add_buffered(struct batch *b, const struct buffer *g)
 		else
 			high = middle;
 	}
-	for (; g && low < g->records_count && b->count < b->room; low++)
-		if (add(b, g->records[low].rev, g->records[low].bytes))
+	for (; g && low < g->records_count && b->count < b->capacity; low++)
+		if (batch_add_record(b, g->records[low].rev, g->records[low].bytes))
 			return;
 }
 
-/* With the lock, which it gives up. LMDB holds whole revisions, so if it has something, that is enough of a batch. */
-static int gather_and_unlock(struct mvcc *m, struct batch *b)
+/* Fills the batch from either the write buffers or LMDB. LMDB holds only whole revisions, so a
+ * batch may end where LMDB ends. The caller holds the store's lock, and this function releases
+ * it. */
+static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 {
 	MDB_txn *txn = NULL;
 	struct backend *backend = m->backend;
 	int error = 0;
 	if (begins_before(m->committing, b->from) || begins_before(m->active, b->from)) {
-		add_buffered(b, m->committing);
-		if (b->count < b->room && !b->error)
-			add_buffered(b, m->active);
+		batch_add_buffered(b, m->committing);
+		if (b->count < b->capacity && !b->error)
+			batch_add_buffered(b, m->active);
 	} else {
 		error = backend_begin(backend, &txn);
 	}
-	/* What is in neither generation is in LMDB by now; a batch that LMDB has nothing for begins with the buffer. */
+	/* Scan LMDB. If it has no matching record, the caller retries from the first buffered
+	 * revision. */
 	if (!error && txn) {
-		const struct buffer *first = m->committing && m->committing->records_count > 0 ? m->committing : m->active;
+		bool committing = m->committing && m->committing->records_count > 0;
+		const struct buffer *first = committing ? m->committing : m->active;
 		struct rev next = first->records_count > 0 ? first->records[0].rev : b->from;
 		mvcc_unlock_shared(m);
-		error = backend_scan_records(backend, txn, b->from, add, b);
+		error = backend_scan_records(backend, txn, b->from, batch_add_record, b);
 		backend_end(backend, txn);
 		if (error == 0 && b->count == 0)
 			b->from = next;
@@ -95,7 +108,7 @@ static int gather_and_unlock(struct mvcc *m, struct batch *b)
 	return error ? error : b->error;
 }
 
-static int gather(struct mvcc *m, struct batch *b)
+static int batch_fill(struct mvcc *m, struct batch *b)
 {
 	struct rev asked;
 	int error;
@@ -112,16 +125,17 @@ static int gather(struct mvcc *m, struct batch *b)
 			mvcc_unlock_shared(m);
 			return error;
 		}
-		error = gather_and_unlock(m, b);
+		error = batch_fill_and_unlock(m, b);
 	} while (!error && b->count == 0 && rev_less(asked, b->from));
 	return error;
 }
 
-/* How many of the records make whole revisions; all but the last one if they are of one and the same. */
-static size_t whole(const struct batch *b)
+/* Returns how many records at the start of the batch form complete revisions. If one revision fills
+ * the whole batch, all records but the extra one count. */
+static size_t batch_complete_count(const struct batch *b)
 {
 	size_t count = b->count;
-	if (count < b->room)
+	if (count < b->capacity)
 		return count;
 	uint64_t last = b->items[count - 1].rev.main;
 	while (count > 0 && b->items[count - 1].rev.main == last)
@@ -131,13 +145,15 @@ static size_t whole(const struct batch *b)
 
 static bool is_rename(const struct item *gone, const struct item *put)
 {
-	return (gone->flags & RECORD_TOMBSTONE) && !(put->flags & (RECORD_TOMBSTONE | RECORD_TOUCH)) && put->created &&
+	return (gone->flags & RECORD_TOMBSTONE) &&
+	       !(put->flags & (RECORD_TOMBSTONE | RECORD_TOUCH)) && put->created &&
 	       gone->ino == put->ino && gone->rev.main == put->rev.main && gone->ino != 0;
 }
 
-static struct mvcc_event event_of(const struct batch *b, const struct item *at)
+static struct mvcc_event event_from_item(const struct batch *b, const struct item *at)
 {
-	struct mvcc_event e = {.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
+	struct mvcc_event e = {
+		.rev = at->rev, .ino = at->ino, .key = {b->text.data + at->key, at->key_size}};
 
 	e.type = at->flags & RECORD_TOMBSTONE ? MVCC_EVENT_DELETE : MVCC_EVENT_PUT;
 	if (e.type == MVCC_EVENT_DELETE)
@@ -148,13 +164,15 @@ static struct mvcc_event event_of(const struct batch *b, const struct item *at)
 	return e;
 }
 
-/* Tells items up to `count`, or one more if it belongs to the last. Returns how many. */
-static size_t tell(const struct batch *b, size_t count, void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+/* Delivers the first `count` records as events, plus one more if it completes a rename. Returns the
+ * number of records consumed. */
+static size_t deliver_events(const struct batch *b, size_t count,
+			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
 	size_t i = 0;
 	while (i < count) {
 		const struct item *at = &b->items[i++];
-		struct mvcc_event e = event_of(b, at);
+		struct mvcc_event e = event_from_item(b, at);
 		if ((at->flags & RECORD_TOUCH) || at->key_size == 0)
 			continue;
 		if (i < b->count && is_rename(at, &b->items[i])) {
@@ -168,21 +186,26 @@ static size_t tell(const struct batch *b, size_t count, void (*fn)(void *ctx, co
 	return i;
 }
 
-int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max, void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
+int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
+		void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
-	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0}, .room = (size_t)records_max + 1};
-	b.items = malloc(b.room * sizeof *b.items);
+	struct batch b = {.from = from->main > 0 ? *from : (struct rev){1, 0},
+			  .capacity = (size_t)records_max + 1};
+	b.items = malloc(b.capacity * sizeof *b.items);
 	if (!b.items)
 		abort();
-	int error = gather(m, &b);
+	int error = batch_fill(m, &b);
 	if (!error && b.count > 0) {
-		size_t told = tell(&b, whole(&b), fn, ctx);
-		struct rev last = b.items[told - 1].rev;
-		bool cut = told < b.count && b.items[told].rev.main == last.main;
-		*from = cut || (b.count == b.room && told == b.count) ? (struct rev){last.main, last.sub + 1}
-								      : (struct rev){last.main + 1, 0};
+		size_t delivered = deliver_events(&b, batch_complete_count(&b), fn, ctx);
+		struct rev last = b.items[delivered - 1].rev;
+		bool cut = delivered < b.count && b.items[delivered].rev.main == last.main;
+		if (cut || (b.count == b.capacity && delivered == b.count))
+			*from = (struct rev){last.main, last.sub + 1};
+		else
+			*from = (struct rev){last.main + 1, 0};
 	}
-	/* A revision that ended with the last batch. */
+	/* The previous batch ended exactly at the end of a revision, so advance to the next
+	 * revision. */
 	if (!error && b.count == 0 && from->sub > 0)
 		*from = (struct rev){from->main + 1, 0};
 	free(b.items);

@@ -1,3 +1,4 @@
+/* Reads single records by key, by inode number or by revision. */
 #include "base/escape.h"
 #include "store/mvcc/inside.h"
 
@@ -7,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
+int mvcc_resolve_revision(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 {
 	uint64_t newest = m->state.revision + (mvcc_is_writer(m) ? 1 : 0);
 	if (rev_main == 0)
@@ -22,46 +23,50 @@ int mvcc_bound(const struct mvcc *m, uint64_t rev_main, uint64_t *out)
 
 static bool find_buffered(const struct mvcc *m, struct rev rev, struct span *out)
 {
-	return buffer_find_record(m->active, rev, out) || (m->committing && buffer_find_record(m->committing, rev, out));
+	return buffer_find_record(m->active, rev, out) ||
+	       (m->committing && buffer_find_record(m->committing, rev, out));
 }
 
-/* The copy has room behind it for extended attributes that lie in blocks. */
+/* Copies an encoded record, with extra space at the end for extended attributes that are stored in
+ * blocks. */
 static void *copy_of(struct span bytes)
 {
 	struct record_outline r;
-	bool sound = record_peek(bytes, &r) == 0 && r.apart_bytes <= MVCC_XATTRS_MAX;
-	void *copy = malloc(bytes.size + (sound ? r.apart_bytes : 0));
+	bool sound = record_peek(bytes, &r) == 0 && r.xattr_block_bytes <= MVCC_XATTRS_MAX;
+	void *copy = malloc(bytes.size + (sound ? r.xattr_block_bytes : 0));
 	if (!copy)
 		abort();
 	return memcpy(copy, bytes.data, bytes.size);
 }
 
-/* From here on compaction leaves the blocks of `r` alone. It looks at holds only after it has raised the floor: whoever still finds the floor at
- * or below what it reads, after it took its hold, was in time. */
-static int hold_blocks(struct mvcc *m, struct record *r, uint64_t bound)
+/* Pins the blocks of `r` against compaction. Compaction checks pins only after the compact revision
+ * has risen. So the pin came in time if the revision `bound` is still readable afterwards. */
+static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
 		return 0;
-	r->hold = holds_take(&m->holds, r->ino, r->stored.main, r->size);
+	r->hold = pins_acquire(&m->pins, r->ino, r->stored.main, r->size);
 	return bound < mvcc_compact_revision(m) ? -ENODATA : 0;
 }
 
-/* Compaction deletes blocks only after the floor has risen. So what was read is right if the floor
- * is still at or below `bound` afterwards. */
+/* Reads the extended attributes that are stored in blocks. Compaction deletes blocks only after the
+ * compact revision has risen. So the result is valid if the revision `bound` is still readable
+ * afterwards. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
-	r->flags &= (uint8_t)~RECORD_XATTRS_APART;
+	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
 	r->xattrs.data = (char *)r->memory + record_size;
 	int error = xattr_blocks_read(m, r, (char *)r->memory + record_size);
 	return bound < mvcc_compact_revision(m) ? -ENODATA : error;
 }
 
-static int no_record(struct mvcc *m, uint64_t bound, int error)
+static int missing_record_error(struct mvcc *m, uint64_t bound, int error)
 {
 	return error != -ENOENT ? error : bound < mvcc_compact_revision(m) ? -ENODATA : -EIO;
 }
 
-/* With the lock, which it gives up. */
+/* Reads and decodes the record at `rev`. The caller holds the store's lock, and this function
+ * releases it. */
 static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out)
 {
 	struct span found;
@@ -85,13 +90,13 @@ static int load_and_unlock(struct mvcc *m, struct rev rev, uint64_t bound, struc
 		error = record_decode((struct span){copy, found.size}, &r);
 	r.stored = rev;
 	r.memory = copy;
-	if (!error && (r.flags & RECORD_XATTRS_APART))
+	if (!error && (r.flags & RECORD_XATTRS_IN_BLOCKS))
 		error = load_xattrs(m, &r, found.size, bound);
 	if (!error)
-		error = hold_blocks(m, &r, bound);
+		error = pin_record_blocks(m, &r, bound);
 	if (error) {
 		record_done(&r);
-		return no_record(m, bound, error);
+		return missing_record_error(m, bound, error);
 	}
 	*out = r;
 	return 0;
@@ -101,7 +106,8 @@ void mvcc_note_damage(struct mvcc *m, struct span key)
 {
 	pthread_mutex_lock(&m->committer.lock);
 	if (!atomic_load(&m->damaged)) {
-		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size, (const char *)key.data);
+		snprintf(m->damaged_key, sizeof m->damaged_key, "%.*s", (int)key.size,
+			 (const char *)key.data);
 		escape_message(m->damaged_key);
 	}
 	atomic_store(&m->damaged, true);
@@ -124,12 +130,12 @@ int mvcc_load(struct mvcc *m, struct rev rev, uint64_t bound, struct record *out
 	return load_and_unlock(m, rev, bound, out);
 }
 
-static int get_at(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
+static int get_record_at(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
 {
 	uint64_t bound;
 	struct index_view view;
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, &bound);
+	int error = mvcc_resolve_revision(m, rev_main, &bound);
 	if (!error) {
 		const struct index_node *n = index_find(&m->index, key);
 		if (!n || !index_view_at(n, bound, &view))
@@ -148,9 +154,10 @@ static int get_at(struct mvcc *m, struct span key, uint64_t rev_main, struct rec
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
 {
 	int error;
-	/* What was the present may have been compacted before its record was held; then there is a newer present. */
+	/* Compaction may overtake a read of the newest revision before the blocks are pinned. In
+	 * that case, retry at the new newest revision. */
 	do {
-		error = get_at(m, key, rev_main, out);
+		error = get_record_at(m, key, rev_main, out);
 	} while (error == -ENODATA && rev_main == 0);
 	return error;
 }
@@ -160,7 +167,7 @@ int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 	struct mark one;
 	size_t count = 0;
 	mvcc_lock_shared(m);
-	const struct index_node *n = inodes_find(&m->index.inodes, ino);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
 		const struct mark *marks = index_marks(n, &one, &count);
 		*stored = mark_rev(marks[count - 1]);
@@ -184,8 +191,9 @@ int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored
 	return live ? 0 : -ENOENT;
 }
 
-/* Does a revision from the floor on show what is stored at `rev` under the key? With the lock. */
-static bool is_shown(const struct mvcc *m, struct span key, struct rev rev)
+/* Returns true if the key's record at `rev` is visible at any readable revision. The caller holds
+ * the store's lock. */
+static bool record_is_visible(const struct mvcc *m, struct span key, struct rev rev)
 {
 	struct mark one;
 	size_t count = 0, i = 0;
@@ -202,11 +210,12 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	int error = mvcc_load(m, rev, UINT64_MAX, &r);
 	if (error)
 		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
-	/* Its blocks are held by now: if the floor does not hide it, they are all there. */
+	/* The record's blocks are pinned now. If the record is still visible, compaction has
+	 * deleted none of them. */
 	mvcc_lock_shared(m);
-	bool shown = is_shown(m, r.key, rev);
+	bool visible = record_is_visible(m, r.key, rev);
 	mvcc_unlock_shared(m);
-	if (!shown) {
+	if (!visible) {
 		record_done(&r);
 		return -ENODATA;
 	}
@@ -218,7 +227,7 @@ int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key)
 {
 	int size = -ENOENT;
 	mvcc_lock_shared(m);
-	const struct index_node *n = inodes_find(&m->index.inodes, ino);
+	const struct index_node *n = ino_index_find(&m->index.inodes, ino);
 	if (n) {
 		memcpy(key, n->key, n->key_size);
 		size = n->key_size;

@@ -1,3 +1,4 @@
+/* Implements the B+ tree of the in-memory index: search, insertion, removal and directory scans. */
 #include "store/mvcc/index.h"
 
 #include <assert.h>
@@ -5,7 +6,8 @@
 #include <string.h>
 
 #define FANOUT 64u
-#define FEW (FANOUT / 4) /* with fewer, what is left is joined with its neighbour, or takes from it */
+/* A leaf or branch with fewer entries is merged with a sibling, or takes entries from it. */
+#define ENTRIES_MIN (FANOUT / 4)
 #define HEIGHT_MAX 12u
 
 struct index_leaf {
@@ -14,22 +16,25 @@ struct index_leaf {
 	struct index_node *nodes[FANOUT];
 };
 
-/* Child i holds the keys from least[i] on, up to least[i + 1]. least[0] is NULL: the first child takes all that is smaller. All other nodes
- * that are named here are in the tree. */
+/* An inner node of the B+ tree. Child i holds the keys in [least[i], least[i + 1]). least[0] is
+ * NULL, because the first child has no lower bound. Every other least[i] points to a key that is
+ * still in the tree. */
 struct branch {
 	unsigned count;
 	struct index_node *least[FANOUT];
 	void *children[FANOUT];
 };
 
-/* The way from the root down to a leaf. */
+/* The branches and child slots on the path from the root of the B+ tree to a leaf. */
 struct path {
 	struct branch *branches[HEIGHT_MAX];
 	unsigned slots[HEIGHT_MAX];
 };
 
-/* The first slot in [low, high) whose key is > key, or >= key if `equal`. */
-static unsigned search(struct index_node *const *nodes, unsigned low, unsigned high, struct span key, bool equal)
+/* Returns the first slot in [low, high) whose key is greater than `key`. With `equal`, an equal key
+ * matches too. */
+static unsigned search_slots(struct index_node *const *nodes, unsigned low, unsigned high,
+			     struct span key, bool equal)
 {
 	while (low < high) {
 		unsigned middle = (low + high) / 2;
@@ -47,7 +52,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	void *at = x->root;
 	for (unsigned level = 0; level < x->height; level++) {
 		struct branch *b = at;
-		unsigned slot = search(b->least, 1, b->count, key, false) - 1;
+		unsigned slot = search_slots(b->least, 1, b->count, key, false) - 1;
 		if (path) {
 			path->branches[level] = b;
 			path->slots[level] = slot;
@@ -57,7 +62,7 @@ static struct index_leaf *leaf_of(const struct index *x, struct span key, struct
 	return at;
 }
 
-static void *zeroed(size_t size)
+static void *index_calloc(size_t size)
 {
 	void *p = calloc(1, size);
 	if (!p)
@@ -68,7 +73,7 @@ static void *zeroed(size_t size)
 static void new_root(struct index *x, struct index_node *least_right, void *right)
 {
 	assert(x->height < HEIGHT_MAX);
-	struct branch *b = zeroed(sizeof *b);
+	struct branch *b = index_calloc(sizeof *b);
 	b->count = 2;
 	b->least[1] = least_right;
 	b->children[0] = x->root;
@@ -80,16 +85,18 @@ static void new_root(struct index *x, struct index_node *least_right, void *righ
 static void branch_insert(struct branch *b, unsigned slot, struct index_node *least, void *child)
 {
 	memmove(&b->least[slot + 1], &b->least[slot], (b->count - slot) * sizeof b->least[0]);
-	memmove(&b->children[slot + 1], &b->children[slot], (b->count - slot) * sizeof b->children[0]);
+	memmove(&b->children[slot + 1], &b->children[slot],
+		(b->count - slot) * sizeof b->children[0]);
 	b->least[slot] = least;
 	b->children[slot] = child;
 	b->count++;
 }
 
-/* Moves the upper part of a full branch to a new one. Keys that come in order leave the lower part full. */
+/* Splits a full branch. It retains the first `keep` children, and the returned new branch gets the
+ * rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
-	struct branch *right = zeroed(sizeof *right);
+	struct branch *right = index_calloc(sizeof *right);
 	right->count = b->count - keep;
 	memcpy(right->least, &b->least[keep], right->count * sizeof b->least[0]);
 	memcpy(right->children, &b->children[keep], right->count * sizeof b->children[0]);
@@ -97,8 +104,10 @@ static struct branch *branch_split(struct branch *b, unsigned keep)
 	return right;
 }
 
-/* A child on the path was split: enters its new right half in the branches above, splitting those that are full. */
-static void path_insert(struct index *x, const struct path *path, struct index_node *least, void *right)
+/* Inserts the new right half of a split node into its parent, and splits full ancestors as needed.
+ * Ascending keys split a branch at its end, so that the left half stays full. */
+static void path_insert(struct index *x, const struct path *path, struct index_node *least,
+			void *right)
 {
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path->branches[level];
@@ -120,18 +129,21 @@ static void path_insert(struct index *x, const struct path *path, struct index_n
 	new_root(x, least, right);
 }
 
-static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot, struct index_node *n)
+static void leaf_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
+			struct index_node *n)
 {
-	memmove(&leaf->nodes[slot + 1], &leaf->nodes[slot], (leaf->count - slot) * sizeof leaf->nodes[0]);
+	memmove(&leaf->nodes[slot + 1], &leaf->nodes[slot],
+		(leaf->count - slot) * sizeof leaf->nodes[0]);
 	leaf->nodes[slot] = n;
 	leaf->count++;
 	x->hint = leaf;
 }
 
-static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot, struct index_node *n, const struct path *path)
+static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned slot,
+			      struct index_node *n, const struct path *path)
 {
 	unsigned keep = slot == FANOUT ? FANOUT : FANOUT / 2;
-	struct index_leaf *right = zeroed(sizeof *right);
+	struct index_leaf *right = index_calloc(sizeof *right);
 	right->count = leaf->count - keep;
 	memcpy(right->nodes, &leaf->nodes[keep], right->count * sizeof leaf->nodes[0]);
 	leaf->count = keep;
@@ -144,25 +156,26 @@ static void leaf_split_insert(struct index *x, struct index_leaf *leaf, unsigned
 	path_insert(x, path, right->nodes[0], right);
 }
 
-/* May the key be nowhere but in this leaf? */
+/* Returns true if the key falls into the key range of this leaf. */
 static bool leaf_bounds(const struct index_leaf *leaf, struct span key)
 {
 	return key_compare(index_node_key(leaf->nodes[0]), key) <= 0 &&
 	       (!leaf->next || key_compare(index_node_key(leaf->next->nodes[0]), key) > 0);
 }
 
-/* Where keys come in order, this is all of the search. */
+/* Returns the slot for a key in a leaf. The last slot is tried first, since keys often arrive in
+ * ascending order. */
 static unsigned leaf_slot(const struct index_leaf *leaf, struct span key)
 {
 	if (leaf->count > 0 && key_compare(index_node_key(leaf->nodes[leaf->count - 1]), key) < 0)
 		return leaf->count;
-	return search(leaf->nodes, 0, leaf->count, key, true);
+	return search_slots(leaf->nodes, 0, leaf->count, key, true);
 }
 
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put)
 {
 	if (!x->root)
-		x->root = x->first = zeroed(sizeof *x->first);
+		x->root = x->first = index_calloc(sizeof *x->first);
 	struct path path;
 	bool hinted = x->hint && leaf_bounds(x->hint, key);
 	struct index_leaf *leaf = hinted ? x->hint : leaf_of(x, key, &path);
@@ -182,7 +195,8 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 	leaf_split_insert(x, leaf, slot, after, &path);
 }
 
-/* Of two neighbours with `a` and `b` entries that are to be joined or evened out: how many the left one gets. */
+/* Returns how many entries the left one of two siblings gets when they are rebalanced. It gets all
+ * if they fit, and half otherwise. */
 static unsigned share_of_left(unsigned a, unsigned b)
 {
 	return a + b <= FANOUT ? a + b : (a + b) / 2;
@@ -200,8 +214,10 @@ static void leaf_share(struct index_leaf *left, struct index_leaf *right)
 	right->count = a + b - share;
 }
 
-/* `least` is the least node of the right one before, and returned is that after. */
-static struct index_node *branch_share(struct branch *left, struct branch *right, struct index_node *least)
+/* Merges or rebalances two sibling branches. `least` is the smallest key of the right branch.
+ * Returns the new smallest key of the right branch, or NULL if that branch is now empty. */
+static struct index_node *branch_share(struct branch *left, struct branch *right,
+				       struct index_node *least)
 {
 	unsigned a = left->count, b = right->count, share = share_of_left(a, b);
 	struct branch *both[2] = {left, right};
@@ -226,10 +242,12 @@ static void branch_remove(struct branch *b, unsigned slot)
 {
 	b->count--;
 	memmove(&b->least[slot], &b->least[slot + 1], (b->count - slot) * sizeof b->least[0]);
-	memmove(&b->children[slot], &b->children[slot + 1], (b->count - slot) * sizeof b->children[0]);
+	memmove(&b->children[slot], &b->children[slot + 1],
+		(b->count - slot) * sizeof b->children[0]);
 }
 
-/* Child `slot` of `b` has few entries: it is joined or evened out with a neighbour. `leaves`: the children are leaves. */
+/* Merges or rebalances the underfull child `slot` of branch `b` with a sibling. `leaves` is true if
+ * the children are leaves. */
 static void rebalance(struct index *x, struct branch *b, unsigned slot, bool leaves)
 {
 	unsigned right = slot > 0 ? slot : 1;
@@ -255,7 +273,7 @@ static void rebalance(struct index *x, struct branch *b, unsigned slot, bool lea
 	}
 }
 
-/* The root has a single entry, or none: one level less. */
+/* Removes the root of the B+ tree if it is a branch with one child, or an empty leaf. */
 static void lower_root(struct index *x)
 {
 	struct index_leaf *leaf = x->root;
@@ -270,49 +288,54 @@ static void lower_root(struct index *x)
 	}
 }
 
-/* `n`, just taken out of `leaf`, may be what a branch names as the least of a child: the only one is the deepest whose child is not its first,
- * since to be the least there it has to be the first of all below. */
-static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf, const struct index_node *n)
+/* Updates the separator that may still point to the node `n`, which was just removed from `leaf`.
+ * Only the deepest branch where the path does not take the first child can have that separator. */
+static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf,
+			  const struct index_node *n)
 {
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path->branches[level];
 		unsigned slot = path->slots[level];
 		if (slot == 0)
 			continue;
-		/* An empty leaf is about to be joined with its neighbour: the left one if it is not the first child, and then its least goes. */
+		/* If the leaf is now empty, borrow the first key of the next leaf. The rebalancing
+		 * that follows corrects or removes this separator. */
+		const struct index_leaf *source = leaf->count > 0 ? leaf : leaf->next;
 		if (b->least[slot] == n)
-			b->least[slot] = leaf->count > 0 ? leaf->nodes[0] : leaf->next ? leaf->next->nodes[0] : NULL;
+			b->least[slot] = source ? source->nodes[0] : NULL;
 		return;
 	}
 }
 
-static unsigned entries(const void *at, bool is_leaf)
+static unsigned entry_count(const void *at, bool is_leaf)
 {
-	return is_leaf ? ((const struct index_leaf *)at)->count : ((const struct branch *)at)->count;
+	return is_leaf ? ((const struct index_leaf *)at)->count
+		       : ((const struct branch *)at)->count;
 }
 
 static void remove_node(struct index *x, struct index_node *n)
 {
 	struct path path;
 	struct index_leaf *leaf = leaf_of(x, index_node_key(n), &path);
-	unsigned slot = search(leaf->nodes, 0, leaf->count, index_node_key(n), true);
+	unsigned slot = search_slots(leaf->nodes, 0, leaf->count, index_node_key(n), true);
 	assert(slot < leaf->count && leaf->nodes[slot] == n);
 	leaf->count--;
-	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1], (leaf->count - slot) * sizeof leaf->nodes[0]);
+	memmove(&leaf->nodes[slot], &leaf->nodes[slot + 1],
+		(leaf->count - slot) * sizeof leaf->nodes[0]);
 	replace_least(x, &path, leaf, n);
 	for (unsigned level = x->height; level-- > 0;) {
 		struct branch *b = path.branches[level];
 		bool leaves = level + 1 == x->height;
-		if (entries(b->children[path.slots[level]], leaves) >= FEW)
+		if (entry_count(b->children[path.slots[level]], leaves) >= ENTRIES_MIN)
 			break;
 		rebalance(x, b, path.slots[level], leaves);
 	}
 	lower_root(x);
 }
 
-void index_forget(struct index *x, struct index_node *n)
+void index_remove_oldest(struct index *x, struct index_node *n)
 {
-	if (!index_node_forget(n))
+	if (!index_node_remove_oldest(n))
 		return;
 	assert(!index_node_live(n));
 	remove_node(x, n);
@@ -332,7 +355,7 @@ struct index_cursor index_seek(const struct index *x, struct span key)
 	if (!x->root)
 		return c;
 	c.leaf = leaf_of(x, key, NULL);
-	c.slot = search(c.leaf->nodes, 0, c.leaf->count, key, true);
+	c.slot = search_slots(c.leaf->nodes, 0, c.leaf->count, key, true);
 	return c;
 }
 
@@ -341,7 +364,7 @@ void index_seek_forward(const struct index *x, struct index_cursor *c, struct sp
 	if (!c->leaf)
 		return;
 	if (key_compare(index_node_key(c->leaf->nodes[c->leaf->count - 1]), key) >= 0)
-		c->slot = search(c->leaf->nodes, c->slot, c->leaf->count, key, true);
+		c->slot = search_slots(c->leaf->nodes, c->slot, c->leaf->count, key, true);
 	else
 		*c = index_seek(x, key);
 }
@@ -361,7 +384,8 @@ void index_next(struct index_cursor *c)
 }
 
 void index_children_after(const struct index *x, struct span dir, struct span after,
-			  bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
+			  void *ctx)
 {
 	char key[MVCC_KEY_MAX + 3];
 	if (dir.size + after.size > MVCC_KEY_MAX)
@@ -372,7 +396,7 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 		key[dir.size] = '/';
 		prefix = dir.size + 1;
 	}
-	/* No key has a NUL, so this comes right behind `after`. */
+	/* Keys contain no NUL, so `after` plus a NUL byte sorts directly after `after`. */
 	if (after.size > 0)
 		memcpy(key + prefix, after.data, after.size);
 	key[prefix + after.size] = '\0';
@@ -382,7 +406,8 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 		struct span name = {n->key + prefix, n->key_size - prefix};
 		const char *slash = memchr(name.data, '/', name.size);
 		if (slash) {
-			/* Below a child: on to the first key that is not, '0' being the byte after '/'. */
+			/* This key is inside a subdirectory. Skip that subtree by seeking to its
+			 * name plus '0', the byte after '/'. */
 			size_t skip = (size_t)(slash - n->key);
 			memcpy(key + prefix, n->key + prefix, skip - prefix);
 			key[skip] = '/' + 1;
@@ -395,7 +420,8 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 	}
 }
 
-void index_children(const struct index *x, struct span dir, bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
+void index_children(const struct index *x, struct span dir,
+		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx)
 {
 	index_children_after(x, dir, (struct span){0}, fn, ctx);
 }
@@ -423,7 +449,7 @@ void index_free(struct index *x)
 {
 	free_marks(x);
 	free_tree(x->root, x->height);
-	inodes_free(&x->inodes);
+	ino_index_free(&x->inodes);
 	pool_free(&x->nodes);
 	*x = (struct index){0};
 }

@@ -1,3 +1,4 @@
+/* Maintains the index node of one key: its list of revisions and its cached attributes. */
 #include "store/mvcc/index.h"
 
 #include <stdlib.h>
@@ -38,7 +39,7 @@ bool index_node_live(const struct index_node *n)
 	return !(last_mark(n).sub & MARK_TOMBSTONE);
 }
 
-/* The number of marks whose main revision is at most `bound`. */
+/* Returns the number of entries in a key's revision list whose main revision is at most `bound`. */
 static size_t marks_until(const struct mark *marks, size_t count, uint64_t bound)
 {
 	if (marks[count - 1].main <= bound)
@@ -63,8 +64,9 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 	if (until == 0 || marks[until - 1].sub & MARK_TOMBSTONE)
 		return false;
 	out->mark = marks[until - 1];
-	/* The node keeps what the last put said: that is this mark, or else only tombstones and touches may have followed. A directory
-	 * has very many of those; reading its record is cheaper then. */
+	/* The node caches the inode number and type of the key's newest record. They apply to this
+	 * revision if only tombstones and RECORD_TOUCH records follow it. A directory can have very
+	 * many such records, so give up after TRAIL_MAX. */
 	out->known = count - until <= TRAIL_MAX;
 	for (size_t i = until; i < count && out->known; i++)
 		out->known = marks[i].sub & (MARK_TOMBSTONE | MARK_TOUCH);
@@ -75,14 +77,15 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 
 static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 {
-	struct marks *resized = realloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
+	struct marks *resized =
+		realloc(list, sizeof *resized + capacity * sizeof resized->items[0]);
 	if (!resized)
 		abort();
 	resized->capacity = capacity;
 	return resized;
 }
 
-/* A list of the one mark that the node has. */
+/* Allocates a revision list, and copies the node's only revision into it. */
 static struct marks *marks_begin(const struct index_node *n)
 {
 	struct marks *list = marks_resize(NULL, 2);
@@ -92,7 +95,7 @@ static struct marks *marks_begin(const struct index_node *n)
 	return list;
 }
 
-/* Closes the gap that forgotten marks have left. */
+/* Moves the entries of a revision list to the front, over the slots that compaction has freed. */
 static void marks_close(struct marks *list)
 {
 	memmove(list->items, list->items + list->first, list->count * sizeof list->items[0]);
@@ -111,8 +114,9 @@ static void marks_append(struct index_node *n, struct mark mark)
 	n->many = list;
 }
 
-/* Half of the room may be gaps before it is worth a copy, so that forgetting many marks one by one costs little for each. */
-static void marks_forget(struct index_node *n)
+/* Removes the oldest entry of a revision list. The list is copied only when half of it is unused,
+ * so a removal takes amortized constant time. */
+static void marks_remove_oldest(struct index_node *n)
 {
 	struct marks *list = n->many;
 	list->first++;
@@ -129,11 +133,11 @@ static void marks_forget(struct index_node *n)
 	}
 }
 
-bool index_node_forget(struct index_node *n)
+bool index_node_remove_oldest(struct index_node *n)
 {
 	if (!(n->bits & NODE_MANY))
 		return true;
-	marks_forget(n);
+	marks_remove_oldest(n);
 	return false;
 }
 
@@ -159,29 +163,30 @@ static struct index_node *node_new(struct index *x, struct span key)
 	return n;
 }
 
-static void node_dies(struct index *x, struct index_node *n)
+static void node_unregister(struct index *x, struct index_node *n)
 {
-	inodes_remove(&x->inodes, n);
+	ino_index_remove(&x->inodes, n);
 	x->live--;
 }
 
-static void node_lives(struct index *x, struct index_node *n, const struct index_put *put)
+static void node_register(struct index *x, struct index_node *n, const struct index_put *put)
 {
 	n->ino = put->ino;
 	n->uid = put->uid;
 	n->name_cost = (uint16_t)(cost_of_record(put->inline_bytes) / COST_UNIT);
-	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->apart_bytes) / COST_UNIT);
+	n->xattrs_cost = (uint16_t)(cost_of_blocks(put->xattr_block_bytes) / COST_UNIT);
 	n->size = S_ISREG(put->mode) ? put->size : 0;
 	n->bits = (uint8_t)((n->bits & NODE_MANY) | ((put->mode & S_IFMT) >> 12));
-	inodes_add(&x->inodes, n);
+	ino_index_add(&x->inodes, n);
 	x->live++;
 }
 
-struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key, struct mark mark, const struct index_put *put)
+struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key,
+				  struct mark mark, const struct index_put *put)
 {
 	if (n) {
 		if (index_node_live(n))
-			node_dies(x, n);
+			node_unregister(x, n);
 		marks_append(n, mark);
 	} else {
 		n = node_new(x, key);
@@ -189,13 +194,20 @@ struct index_node *index_node_put(struct index *x, struct index_node *n, struct 
 		n->sub = mark.sub;
 	}
 	if (!(mark.sub & MARK_TOMBSTONE))
-		node_lives(x, n, put);
+		node_register(x, n, put);
 	return n;
 }
 
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r)
 {
-	const struct index_put put = {r->ino, r->size, r->mode, r->uid, r->inline_bytes, r->apart_bytes};
+	const struct index_put put = {
+		.ino = r->ino,
+		.size = r->size,
+		.mode = r->mode,
+		.uid = r->uid,
+		.inline_bytes = r->inline_bytes,
+		.xattr_block_bytes = r->xattr_block_bytes,
+	};
 	struct mark mark = {rev.main, rev.sub};
 	if (r->flags & RECORD_TOMBSTONE)
 		mark.sub |= MARK_TOMBSTONE;

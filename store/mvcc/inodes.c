@@ -1,3 +1,4 @@
+/* Implements the hash table from inode number to index nodes, with linear probing. */
 #include "store/mvcc/inodes.h"
 
 #include "store/mvcc/index.h"
@@ -6,11 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define INODES_BITS_MIN 6
-#define SLOT_NAMES ((uintptr_t)1) /* the slot points to a struct names, not to a node; both are aligned */
+#define INO_INDEX_BITS_MIN 6
+/* This tag bit says that a slot points to a struct names rather than to a single node. Both are
+ * aligned, so the bit is free. */
+#define SLOT_NAMES ((uintptr_t)1)
 #define NAMES_MIN 4u
 
-/* The nodes of a file with several names, in byte order of their keys. */
+/* The index nodes of a file with several hard links, in byte order of their keys. */
 struct names {
 	uint64_t ino;
 	size_t count;
@@ -18,7 +21,8 @@ struct names {
 	struct index_node *nodes[];
 };
 
-_Static_assert(sizeof(uintptr_t) == sizeof(struct index_node *), "a slot can be read as the pointer that it holds");
+_Static_assert(sizeof(uintptr_t) == sizeof(struct index_node *),
+	       "a slot can be read as the pointer that it holds");
 
 static struct names *names_of(uintptr_t slot)
 {
@@ -37,29 +41,29 @@ static uint64_t ino_of(uintptr_t slot)
 	return names ? names->ino : ((const struct index_node *)slot)->ino;
 }
 
-static size_t home(const struct inodes *t, uint64_t ino)
+static size_t home_slot(const struct ino_index *t, uint64_t ino)
 {
 	return (size_t)((ino * 0x9e3779b97f4a7c15u) >> (64 - t->bits));
 }
 
-/* The slot of `ino`, or the free one where it would go. */
-static size_t slot_of(const struct inodes *t, uint64_t ino)
+/* Returns the slot that holds `ino`, or the free slot where `ino` would be inserted. */
+static size_t ino_slot(const struct ino_index *t, uint64_t ino)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
-	size_t i = home(t, ino);
+	size_t i = home_slot(t, ino);
 	while (t->slots[i] && ino_of(t->slots[i]) != ino)
 		i = (i + 1) & mask;
 	return i;
 }
 
-struct index_node *inodes_find(const struct inodes *t, uint64_t ino)
+struct index_node *ino_index_find(const struct ino_index *t, uint64_t ino)
 {
-	return t->slots ? first_of(t->slots[slot_of(t, ino)]) : NULL;
+	return t->slots ? first_of(t->slots[ino_slot(t, ino)]) : NULL;
 }
 
-struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, size_t *count)
+struct index_node *const *ino_index_names(const struct ino_index *t, uint64_t ino, size_t *count)
 {
-	const uintptr_t *slot = t->slots ? &t->slots[slot_of(t, ino)] : NULL;
+	const uintptr_t *slot = t->slots ? &t->slots[ino_slot(t, ino)] : NULL;
 	if (!slot || !*slot) {
 		*count = 0;
 		return NULL;
@@ -69,16 +73,18 @@ struct index_node *const *inodes_names(const struct inodes *t, uint64_t ino, siz
 	return names ? names->nodes : (struct index_node *const *)slot;
 }
 
-static void grow(struct inodes *t)
+static void ino_index_grow(struct ino_index *t)
 {
-	struct inodes bigger = {
-		.bits = t->slots ? t->bits + 1 : INODES_BITS_MIN, .count = t->count, .totals = t->totals, .usage = t->usage};
+	struct ino_index bigger = {.bits = t->slots ? t->bits + 1 : INO_INDEX_BITS_MIN,
+				   .count = t->count,
+				   .totals = t->totals,
+				   .usage = t->usage};
 	bigger.slots = calloc((size_t)1 << bigger.bits, sizeof *bigger.slots);
 	if (!bigger.slots)
 		abort();
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		if (t->slots[i])
-			bigger.slots[slot_of(&bigger, ino_of(t->slots[i]))] = t->slots[i];
+			bigger.slots[ino_slot(&bigger, ino_of(t->slots[i]))] = t->slots[i];
 	free(t->slots);
 	*t = bigger;
 }
@@ -92,7 +98,7 @@ static struct names *names_resize(struct names *names, size_t capacity)
 	return names;
 }
 
-/* A list of the one node that the slot has. */
+/* Allocates the array of a file's hard links, with `node` as its only element. */
 static struct names *names_begin(struct index_node *node)
 {
 	struct names *names = names_resize(NULL, NAMES_MIN);
@@ -102,8 +108,9 @@ static struct names *names_begin(struct index_node *node)
 	return names;
 }
 
-/* The first place whose key is not before that of `node`. */
-static size_t names_place(const struct names *names, const struct index_node *node)
+/* Returns the first position in the array of hard links whose key is not less than the key of
+ * `node`. */
+static size_t names_position(const struct names *names, const struct index_node *node)
 {
 	size_t low = 0, high = names->count;
 	while (low < high) {
@@ -116,22 +123,23 @@ static size_t names_place(const struct names *names, const struct index_node *no
 	return low;
 }
 
-static uintptr_t slot_add(uintptr_t slot, struct index_node *node)
+static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 {
 	struct names *names = names_of(slot);
 	if (!names)
 		names = names_begin((struct index_node *)slot);
 	if (names->count == names->capacity)
 		names = names_resize(names, 2 * names->capacity);
-	size_t at = names_place(names, node);
-	memmove(&names->nodes[at + 1], &names->nodes[at], (names->count - at) * sizeof names->nodes[0]);
+	size_t at = names_position(names, node);
+	memmove(&names->nodes[at + 1], &names->nodes[at],
+		(names->count - at) * sizeof names->nodes[0]);
 	names->nodes[at] = node;
 	names->count++;
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
-/* The blocks of a file count under its first name. */
-static void inodes_charge(struct inodes *t, const struct index_node *first)
+/* Adds a file's blocks to the space totals. They count once, under the file's first name. */
+static void ino_index_charge(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
 	t->totals.sizes += first->size;
@@ -139,7 +147,7 @@ static void inodes_charge(struct inodes *t, const struct index_node *first)
 	usage_add(&t->usage, first->uid, cost);
 }
 
-static void inodes_refund(struct inodes *t, const struct index_node *first)
+static void ino_index_refund(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
 	t->totals.sizes -= first->size;
@@ -147,30 +155,31 @@ static void inodes_refund(struct inodes *t, const struct index_node *first)
 	usage_subtract(&t->usage, first->uid, cost);
 }
 
-void inodes_add(struct inodes *t, struct index_node *node)
+void ino_index_add(struct ino_index *t, struct index_node *node)
 {
 	t->totals.cost += index_name_cost(node);
 	t->totals.tombstones += cost_of_record(node->key_size);
 	usage_add(&t->usage, node->uid, index_name_cost(node));
 	if (!t->slots || t->count >= ((size_t)1 << t->bits) / 4 * 3)
-		grow(t);
-	uintptr_t *slot = &t->slots[slot_of(t, node->ino)];
+		ino_index_grow(t);
+	uintptr_t *slot = &t->slots[ino_slot(t, node->ino)];
 	if (*slot) {
-		inodes_refund(t, first_of(*slot));
-		*slot = slot_add(*slot, node);
+		ino_index_refund(t, first_of(*slot));
+		*slot = slot_add_name(*slot, node);
 	} else {
 		t->count++;
 		*slot = (uintptr_t)node;
 	}
-	inodes_charge(t, first_of(*slot));
+	ino_index_charge(t, first_of(*slot));
 }
 
-/* Closes the gap at `i` by moving back whatever was pushed past it (Knuth 6.4, algorithm R). */
-static void close_gap(struct inodes *t, size_t i)
+/* Empties slot `i`, and moves back the entries that linear probing had pushed past it (Knuth 6.4,
+ * algorithm R). */
+static void close_gap(struct ino_index *t, size_t i)
 {
 	size_t mask = ((size_t)1 << t->bits) - 1;
 	for (size_t j = (i + 1) & mask; t->slots[j]; j = (j + 1) & mask) {
-		size_t from = home(t, ino_of(t->slots[j]));
+		size_t from = home_slot(t, ino_of(t->slots[j]));
 		if (((j - from) & mask) < ((j - i) & mask))
 			continue;
 		t->slots[i] = t->slots[j];
@@ -179,13 +188,15 @@ static void close_gap(struct inodes *t, size_t i)
 	t->slots[i] = 0;
 }
 
-/* At least one node is left. */
+/* Removes a node from an array of at least two hard links. Returns the new value of the hash
+ * slot. */
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
-	size_t at = names_place(names, node);
+	size_t at = names_position(names, node);
 	assert(at < names->count && names->nodes[at] == node);
 	names->count--;
-	memmove(&names->nodes[at], &names->nodes[at + 1], (names->count - at) * sizeof names->nodes[0]);
+	memmove(&names->nodes[at], &names->nodes[at + 1],
+		(names->count - at) * sizeof names->nodes[0]);
 	if (names->count > 1)
 		return (uintptr_t)names | SLOT_NAMES;
 	struct index_node *last = names->nodes[0];
@@ -193,17 +204,17 @@ static uintptr_t names_remove(struct names *names, const struct index_node *node
 	return (uintptr_t)last;
 }
 
-void inodes_remove(struct inodes *t, const struct index_node *node)
+void ino_index_remove(struct ino_index *t, const struct index_node *node)
 {
-	size_t i = slot_of(t, node->ino);
+	size_t i = ino_slot(t, node->ino);
 	struct names *names = names_of(t->slots[i]);
-	inodes_refund(t, first_of(t->slots[i]));
+	ino_index_refund(t, first_of(t->slots[i]));
 	t->totals.cost -= index_name_cost(node);
 	t->totals.tombstones -= cost_of_record(node->key_size);
 	usage_subtract(&t->usage, node->uid, index_name_cost(node));
 	if (names) {
 		t->slots[i] = names_remove(names, node);
-		inodes_charge(t, first_of(t->slots[i]));
+		ino_index_charge(t, first_of(t->slots[i]));
 		return;
 	}
 	assert(t->slots[i] == (uintptr_t)node);
@@ -211,11 +222,11 @@ void inodes_remove(struct inodes *t, const struct index_node *node)
 	close_gap(t, i);
 }
 
-void inodes_free(struct inodes *t)
+void ino_index_free(struct ino_index *t)
 {
 	for (size_t i = 0; t->slots && i < (size_t)1 << t->bits; i++)
 		free(names_of(t->slots[i]));
 	free(t->slots);
 	usage_free(&t->usage);
-	*t = (struct inodes){0};
+	*t = (struct ino_index){0};
 }

@@ -1,3 +1,4 @@
+/* Lists the children of a directory and the hard links of an inode. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -5,10 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* A child on its way into the list. */
+/* A directory entry that was found in the index and will be part of the listing. */
 struct found {
 	struct index_view view;
-	size_t name; /* offset in the text */
+	size_t name; /* The offset of the entry's name in the listing's `text` buffer. */
 };
 
 struct listing {
@@ -17,9 +18,10 @@ struct listing {
 	size_t count;
 	size_t capacity;
 	struct writer text;
-	size_t unknown;     /* whose record must be read */
-	size_t left;        /* children that may still be looked at */
-	struct writer last; /* the name of the child at which they were used up */
+	/* The number of entries whose inode number and type must be read from their records. */
+	size_t unknown;
+	size_t left;        /* The number of children that the listing may still visit. */
+	struct writer last; /* The name of the child at which the listing reached its limit. */
 };
 
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
@@ -43,8 +45,9 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	return l->left == 0;
 }
 
-/* The index knows keys as they are now; of a former incarnation the record must tell. */
-static int complete(struct mvcc *m, uint64_t bound, struct index_view *view)
+/* Fills in the inode number and type of a directory entry from its record, if the index lacks them.
+ * The index caches them only for a key's newest version. */
+static int complete_view(struct mvcc *m, uint64_t bound, struct index_view *view)
 {
 	struct record r;
 	if (view->known)
@@ -59,11 +62,11 @@ static int complete(struct mvcc *m, uint64_t bound, struct index_view *view)
 	return 0;
 }
 
-static int check_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
+static int check_listed_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_t *bound)
 {
 	struct index_view view;
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, bound);
+	int error = mvcc_resolve_revision(m, rev_main, bound);
 	if (!error) {
 		const struct index_node *n = index_find(&m->index, dir);
 		if (!n || !index_view_at(n, *bound, &view))
@@ -71,38 +74,39 @@ static int check_dir(struct mvcc *m, struct span dir, uint64_t rev_main, uint64_
 	}
 	mvcc_unlock_shared(m);
 	if (!error)
-		error = complete(m, *bound, &view);
+		error = complete_view(m, *bound, &view);
 	return error ? error : S_ISDIR(view.type) ? 0 : -ENOTDIR;
 }
 
-static void finish(struct listing *l, struct mvcc_list *out)
+static void listing_finish(struct listing *l, struct mvcc_list *out)
 {
 	struct mvcc_name *names = calloc(l->count + 1, sizeof *names);
 	if (!names)
 		abort();
 	for (size_t i = 0; i < l->count; i++)
-		names[i] = (struct mvcc_name){l->found[i].view.ino, l->found[i].view.type, (const char *)l->text.data + l->found[i].name};
+		names[i] = (struct mvcc_name){l->found[i].view.ino, l->found[i].view.type,
+					      (const char *)l->text.data + l->found[i].name};
 	*out = (struct mvcc_list){names, l->count, l->text.data};
 	l->text = (struct writer){0};
 }
 
-int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after, size_t limit, struct mvcc_list *out,
-		   struct writer *last)
+int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
+		   size_t limit, struct mvcc_list *out, struct writer *last)
 {
 	struct listing l = {.left = limit};
 	uint64_t bound;
-	int error = check_dir(m, dir, rev_main, &l.bound);
+	int error = check_listed_dir(m, dir, rev_main, &l.bound);
 	if (error)
 		return error;
 	mvcc_lock_shared(m);
-	error = mvcc_bound(m, l.bound, &bound);
+	error = mvcc_resolve_revision(m, l.bound, &bound);
 	if (!error)
 		index_children_after(&m->index, dir, after, add_child, &l);
 	mvcc_unlock_shared(m);
 	for (size_t i = 0; i < l.count && l.unknown > 0 && !error; i++)
-		error = complete(m, l.bound, &l.found[i].view);
+		error = complete_view(m, l.bound, &l.found[i].view);
 	if (!error)
-		finish(&l, out);
+		listing_finish(&l, out);
 	if (!error && last)
 		writer_raw(last, l.last.data, l.last.size);
 	writer_free(&l.last);
@@ -114,7 +118,8 @@ int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct sp
 int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out)
 {
 	int error;
-	/* As in mvcc_get. */
+	/* If compaction overtakes a listing of the newest revision, retry at the new newest
+	 * revision. */
 	do {
 		error = mvcc_list_part(m, dir, rev_main, (struct span){0}, SIZE_MAX, out, NULL);
 	} while (error == -ENODATA && rev_main == 0);
@@ -128,7 +133,7 @@ void mvcc_list_done(struct mvcc_list *l)
 	*l = (struct mvcc_list){0};
 }
 
-/* With the lock. */
+/* Builds a list from the paths of the given index nodes. The caller holds the store's lock. */
 static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
 {
 	struct writer text = {0};
@@ -141,7 +146,8 @@ static void copy_names(struct index_node *const *nodes, size_t count, struct mvc
 	}
 	const char *at = (const char *)text.data;
 	for (size_t i = 0; i < count; at += nodes[i++]->key_size + 1u)
-		names[i] = (struct mvcc_name){nodes[i]->ino, (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12, at};
+		names[i] = (struct mvcc_name){nodes[i]->ino,
+					      (uint32_t)(nodes[i]->bits & NODE_TYPE) << 12, at};
 	*out = (struct mvcc_list){names, count, text.data};
 }
 
@@ -149,7 +155,7 @@ int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out)
 {
 	size_t count;
 	mvcc_lock_shared(m);
-	struct index_node *const *nodes = inodes_names(&m->index.inodes, ino, &count);
+	struct index_node *const *nodes = ino_index_names(&m->index.inodes, ino, &count);
 	if (count > 0)
 		copy_names(nodes, count, out);
 	mvcc_unlock_shared(m);
@@ -163,7 +169,7 @@ static bool stop_at_live(void *ctx, const struct index_node *n, struct span name
 	return *(bool *)ctx;
 }
 
-/* Whatever lives below a directory does so below a child that lives. */
+/* Checking the direct children is enough, because every live descendant has a live parent. */
 bool mvcc_has_children(struct mvcc *m, struct span dir)
 {
 	bool live = false;

@@ -1,16 +1,18 @@
-/* The receiving side of a snapshot: a new store, filled chunk by chunk.
+/* Loads a snapshot stream into a new store, chunk by chunk.
  *
- * Where it stands is the meta "lload", put in each transaction with what was taken:
+ * Each transaction also stores the progress of the load, under the key "lload" in `metas`:
  *
- *	u16    format     1
- *	bytes  name       of the stream, and its manifest: what a later load must give to go on
- *	bytes  manifest
- *	u8     complete   1: it is a store
- *	u64    chunks, bytes, then entries of records, blocks, metas, stages
- *	u32    sum
- *	       position   as in chunk.c
+ *   u16      format    1
+ *   bytes    name      the name of the stream, which must match for a load to resume
+ *   bytes    manifest  must also match for a load to resume
+ *   u8       complete  1 once the load has finished
+ *   u64 x 2            the numbers of chunks and bytes received
+ *   u64 x 4            the numbers of records, blocks, metas and stages received
+ *   u32      sum       the CRC32C of the chunks received
+ *            position  as in chunk.c
  *
- * A complete one has the meta "lorigin" besides the state: u64 index, u64 term of the log entry that it stands at. */
+ * A finished load also stores the state, and the key "lorigin". That key holds the snapshot's log
+ * index and term, each as a u64. */
 #include "base/durable.h"
 #include "store/mvcc/backend_folder.h"
 #include "store/mvcc/chunk.h"
@@ -27,7 +29,7 @@
 #define LOAD_META "lload"
 #define ORIGIN_META "lorigin"
 #define NAME_BYTES_MAX 64u
-/* What a transaction takes before it is committed: a sync for each, and a crash loses no more. */
+/* A load commits and syncs after this many bytes of chunks, so a crash loses no more than that. */
 #define COMMIT_BYTES (2u << 20)
 
 struct mvcc_load {
@@ -37,12 +39,15 @@ struct mvcc_load {
 	bool (*keep)(struct span meta);
 	struct writer name;
 	struct writer manifest_bytes;
-	struct dump_manifest manifest; /* borrows from manifest_bytes */
-	MDB_txn *txn;                  /* NULL: none is open */
+	/* The decoded manifest, which points into manifest_bytes. */
+	struct dump_manifest manifest;
+	MDB_txn *txn; /* The open LMDB write transaction, or NULL. */
 	size_t uncommitted;
 	struct load_progress progress;
 	bool complete;
-	int error; /* the disk failed */
+	/* The negative errno of a failed write, or 0. After a failure, the load accepts nothing
+	 * more. */
+	int error;
 };
 
 static void progress_encode(const struct mvcc_load *l, struct writer *w)
@@ -60,12 +65,13 @@ static void progress_encode(const struct mvcc_load *l, struct writer *w)
 	dump_position_encode(&p->at, w);
 }
 
-static bool same(struct span a, const struct writer *b)
+static bool span_equals_writer(struct span a, const struct writer *b)
 {
 	return a.size == b->size && (a.size == 0 || memcmp(a.data, b->data, a.size) == 0);
 }
 
-/* False if it is of another stream, or malformed. */
+/* Restores the stored progress of a load. Returns false if the progress is malformed or belongs to
+ * another stream. */
 static bool progress_decode(struct mvcc_load *l, struct span bytes)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
@@ -81,7 +87,8 @@ static bool progress_decode(struct mvcc_load *l, struct span bytes)
 		p.entries[i] = reader_u64(&r);
 	p.sum = reader_u32(&r);
 	dump_position_decode(&r, &p.at);
-	if (!reader_done(&r) || !same(name, &l->name) || !same(manifest, &l->manifest_bytes))
+	if (!reader_done(&r) || !span_equals_writer(name, &l->name) ||
+	    !span_equals_writer(manifest, &l->manifest_bytes))
 		return false;
 	l->progress = p;
 	l->complete = complete;
@@ -92,13 +99,14 @@ static int put_progress(struct mvcc_load *l)
 {
 	struct writer w = {0};
 	progress_encode(l, &w);
-	int error = backend_fill_own(&l->backend, l->txn, LOAD_META, (struct span){w.data, w.size});
+	int error = backend_fill_internal(&l->backend, l->txn, LOAD_META,
+					  (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
 }
 
-/* What was taken, and that it was. */
-static int commit(struct mvcc_load *l)
+/* Commits the loaded chunks together with the progress of the load. */
+static int load_commit(struct mvcc_load *l)
 {
 	if (!l->txn)
 		return 0;
@@ -124,29 +132,32 @@ int mvcc_load_remove(const char *dir)
 	return rmdir(dir) && errno != ENOENT ? -errno : 0;
 }
 
-/* Goes on with what is there. -ENOENT: it is nothing to go on with. */
-static int resume(struct mvcc_load *l)
+/* Resumes a partial load that the directory holds. Returns -ENOENT if there is none for this
+ * stream. */
+static int load_resume(struct mvcc_load *l)
 {
 	MDB_txn *txn;
 	struct span stored;
 	int error = backend_begin(&l->backend, &txn);
 	if (error)
 		return error;
-	error = backend_find_own(&l->backend, txn, LOAD_META, &stored);
+	error = backend_find_internal(&l->backend, txn, LOAD_META, &stored);
 	if (!error && !progress_decode(l, stored))
 		error = -ENOENT;
 	backend_end(&l->backend, txn);
 	return error;
 }
 
-static int begin(struct mvcc_load *l, const struct backend_config *config, char *why, size_t why_size)
+static int load_begin(struct mvcc_load *l, const struct backend_config *config, char *why,
+		      size_t why_size)
 {
 	int error = backend_open_filling(&l->backend, config, why, why_size);
 	if (!error)
-		error = resume(l);
+		error = load_resume(l);
 	if (!error)
 		return 0;
-	/* Whatever it is, it is a part of a snapshot that can be had again. */
+	/* The load cannot resume, so start over. Deleting the directory is safe, because the
+	 * snapshot can be fetched again. */
 	backend_close(&l->backend);
 	error = mvcc_load_remove(config->dir);
 	if (error) {
@@ -156,7 +167,7 @@ static int begin(struct mvcc_load *l, const struct backend_config *config, char 
 	error = backend_open_filling(&l->backend, config, why, why_size);
 	if (!error)
 		error = backend_fill_begin(&l->backend, &l->txn);
-	return error ? error : commit(l);
+	return error ? error : load_commit(l);
 }
 
 static void load_free(struct mvcc_load *l)
@@ -168,13 +179,16 @@ static void load_free(struct mvcc_load *l)
 	free(l);
 }
 
-int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest, struct mvcc_load **out, char *why,
-		   size_t why_size)
+int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
+		   struct mvcc_load **out, char *why, size_t why_size)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id, config->no_sync};
+	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					 config->no_sync};
 	struct dump_manifest m;
-	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) || (!config->keep && m.cluster_id != config->cluster_id)) {
-		snprintf(why, why_size, "not a snapshot of this cluster in a format that this tallyfs knows");
+	if (name.size > NAME_BYTES_MAX || dump_manifest_decode(manifest, &m) ||
+	    (!config->keep && m.cluster_id != config->cluster_id)) {
+		snprintf(why, why_size,
+			 "not a snapshot of this cluster in a format that this tallyfs knows");
 		return -EBADMSG;
 	}
 	struct mvcc_load *l = calloc(1, sizeof *l);
@@ -187,9 +201,10 @@ int mvcc_load_open(const struct mvcc_load_config *config, struct span name, stru
 	l->keep = config->keep;
 	writer_raw(&l->name, name.data, name.size);
 	writer_raw(&l->manifest_bytes, manifest.data, manifest.size);
-	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size}, &l->manifest);
+	dump_manifest_decode((struct span){l->manifest_bytes.data, l->manifest_bytes.size},
+			     &l->manifest);
 	snprintf(why, why_size, "%s: cannot be written", config->dir);
-	int error = begin(l, &backend, why, why_size);
+	int error = load_begin(l, &backend, why, why_size);
 	if (error) {
 		load_free(l);
 		return error;
@@ -209,7 +224,7 @@ bool mvcc_load_is_complete(const struct mvcc_load *l)
 	return l->complete;
 }
 
-static int append(void *ctx, uint8_t database, struct span key, struct span value)
+static int load_append_entry(void *ctx, uint8_t database, struct span key, struct span value)
 {
 	struct mvcc_load *l = ctx;
 	const char *name = key.data;
@@ -220,15 +235,15 @@ static int append(void *ctx, uint8_t database, struct span key, struct span valu
 	return backend_fill_append(&l->backend, l->txn, database, key, value);
 }
 
-/* What has been checked goes in whole, or the disk failed. */
-static int take(struct mvcc_load *l, struct span chunk)
+/* Writes a validated chunk to LMDB. An error here means that the disk has failed. */
+static int load_write_chunk(struct mvcc_load *l, struct span chunk)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
 	if (!error)
-		error = chunk_each(chunk, append, l);
+		error = dump_chunk_each(chunk, load_append_entry, l);
 	l->uncommitted += chunk.size;
 	if (!error && l->uncommitted >= COMMIT_BYTES)
-		error = commit(l);
+		error = load_commit(l);
 	return error;
 }
 
@@ -238,7 +253,7 @@ int mvcc_load_chunk(struct mvcc_load *l, struct span chunk)
 		return l->error;
 	if (l->complete || dump_chunk_check(&l->manifest, chunk, &l->progress))
 		return -EBADMSG;
-	l->error = take(l, chunk);
+	l->error = load_write_chunk(l, chunk);
 	return l->error;
 }
 
@@ -250,27 +265,29 @@ static int put_state(struct mvcc_load *l)
 	state.cluster_id = l->cluster_id;
 	state_encode(&state, &w);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, META_STATE, (struct span){w.data, w.size});
+		error = backend_fill_internal(&l->backend, l->txn, META_STATE,
+					      (struct span){w.data, w.size});
 	writer_clear(&w);
 	writer_u64(&w, l->manifest.index);
 	writer_u64(&w, l->manifest.term);
 	if (!error)
-		error = backend_fill_own(&l->backend, l->txn, ORIGIN_META, (struct span){w.data, w.size});
+		error = backend_fill_internal(&l->backend, l->txn, ORIGIN_META,
+					      (struct span){w.data, w.size});
 	writer_free(&w);
 	return error;
 }
 
-static int complete(struct mvcc_load *l)
+static int load_complete(struct mvcc_load *l)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);
 	if (!error)
 		error = put_state(l);
 	l->complete = !error;
 	if (!error)
-		error = commit(l);
+		error = load_commit(l);
 	if (!error)
 		error = backend_sync(&l->backend);
-	/* The names in it, too: the folder is about to be the store. */
+	/* Sync the directory too, because it is about to become the node's store. */
 	return error || l->backend.no_sync ? error : durable_names(l->dir);
 }
 
@@ -281,7 +298,7 @@ int mvcc_load_finish(struct mvcc_load *l, uint32_t sum)
 	if (dump_end_check(&l->manifest, &l->progress, sum))
 		return -EBADMSG;
 	if (!l->complete)
-		l->error = complete(l);
+		l->error = load_complete(l);
 	return l->error;
 }
 
@@ -292,7 +309,7 @@ void mvcc_load_close(struct mvcc_load *l)
 	if (l->error && l->txn)
 		backend_fill_abort(l->txn);
 	else
-		commit(l);
+		load_commit(l);
 	load_free(l);
 }
 
@@ -317,7 +334,7 @@ int load_find_origin(struct mvcc *m)
 	int error = backend_begin(m->backend, &txn);
 	if (error)
 		return error;
-	error = backend_find_own(m->backend, txn, ORIGIN_META, &stored);
+	error = backend_find_internal(m->backend, txn, ORIGIN_META, &stored);
 	if (!error) {
 		struct reader r = reader_over(stored.data, stored.size);
 		m->origin_index = reader_u64(&r);

@@ -1,3 +1,4 @@
+/* Stores and reads the small named metadata values, which have no history. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -31,7 +32,8 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	int error;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
-	if (buffer_find_meta(m->active, name, &value) || (m->committing && buffer_find_meta(m->committing, name, &value)))
+	if (buffer_find_meta(m->active, name, &value) ||
+	    (m->committing && buffer_find_meta(m->committing, name, &value)))
 		error = copy_out(value, out, size);
 	else
 		error = backend_begin(b, &txn);
@@ -45,7 +47,7 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	return error;
 }
 
-/* Adds what a newer source has not already said. */
+/* Adds a metadata value to the merged set, unless a newer buffer has supplied that name already. */
 static int add_older(void *ctx, struct span name, struct span value)
 {
 	struct buffer *all = ctx;
@@ -55,21 +57,22 @@ static int add_older(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-static void add_buffered(struct buffer *all, const struct buffer *b)
+static void add_buffered_metas(struct buffer *all, const struct buffer *b)
 {
 	for (size_t i = 0; b && i < b->metas_count; i++)
 		add_older(all, b->metas[i].name, b->metas[i].value);
 }
 
-int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
+int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
+		   void *ctx)
 {
 	struct buffer all = {0};
 	MDB_txn *txn = NULL;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
 	int error = backend_begin(b, &txn);
-	add_buffered(&all, m->active);
-	add_buffered(&all, m->committing);
+	add_buffered_metas(&all, m->active);
+	add_buffered_metas(&all, m->committing);
 	mvcc_unlock_shared(m);
 	if (!error) {
 		error = backend_each_meta(b, txn, add_older, &all);

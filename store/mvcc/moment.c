@@ -1,5 +1,8 @@
-/* Which revision stood at a time. Each record carries the time of its command, and times rise with revisions: a binary search, which the table of
- * times begins and LMDB ends. From the floor on every revision has its first record: what compaction deletes is of before. */
+/* Finds the revision that was current at a given time.
+ *
+ * Each record carries its command's time, and times rise with revisions. The sampled table of
+ * times.h narrows the range, and a binary search over the records finishes the job. The search
+ * reads each revision's first record, which exists from the compact revision on. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
@@ -12,7 +15,8 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 	int error = 0;
 	mvcc_lock_shared(m);
 	struct backend *b = m->backend;
-	if (buffer_find_record(m->active, first, &found) || (m->committing && buffer_find_record(m->committing, first, &found)))
+	if (buffer_find_record(m->active, first, &found) ||
+	    (m->committing && buffer_find_record(m->committing, first, &found)))
 		error = record_commit(found, out);
 	else
 		error = backend_begin(b, &txn);
@@ -28,34 +32,36 @@ int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out)
 	return error;
 }
 
-/* What is known without looking: the answer is one of low .. high, and that of low is not later than the time asked for. */
-struct between {
-	uint64_t low; /* 0: nothing is known to be that old */
+/* The range [low, high] of revisions that contains the result of a search by time. */
+struct revision_range {
+	/* A revision made at or before the requested time, or 0 if no such revision is known. */
+	uint64_t low;
 	uint64_t high;
-	uint64_t floor;
+	uint64_t compact_rev;
 };
 
-/* Revision 1, the empty tree, has no time. */
-static struct between begin_search(struct mvcc *m, int64_t time_ns)
+/* Narrows a search by time to a range of revisions, without reading any record. */
+static struct revision_range begin_search(struct mvcc *m, int64_t time_ns)
 {
 	mvcc_lock_shared(m);
-	struct between b = {.high = m->state.revision, .floor = m->state.compact_revision};
+	struct revision_range b = {.high = m->state.revision,
+				   .compact_rev = m->state.compact_revision};
 	if (time_ns >= m->state.last_time_ns)
 		b.low = m->state.revision;
 	else
-		times_bracket(&m->times, time_ns, &b.low, &b.high);
+		time_index_bracket(&m->times, time_ns, &b.low, &b.high);
 	mvcc_unlock_shared(m);
-	if (b.low < b.floor)
+	if (b.low < b.compact_rev)
 		b.low = 0;
 	return b;
 }
 
-static int search(struct mvcc *m, int64_t time_ns, uint64_t *out)
+static int search_by_time(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
-	struct between b = begin_search(m, time_ns);
-	uint64_t low = b.low, oldest = b.floor > 2 ? b.floor : 2;
+	struct revision_range b = begin_search(m, time_ns);
+	uint64_t low = b.low, oldest = b.compact_rev > 2 ? b.compact_rev : 2;
 	struct mvcc_commit at;
-	const int before = b.floor > 1 ? -ENODATA : -ENOENT;
+	const int before = b.compact_rev > 1 ? -ENODATA : -ENOENT;
 	if (b.high < oldest)
 		return before;
 	if (low < oldest) {
@@ -83,11 +89,12 @@ static int search(struct mvcc *m, int64_t time_ns, uint64_t *out)
 int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out)
 {
 	int error;
-	uint64_t floor;
-	/* A floor that rose above what was being looked at: there is another oldest revision now. */
+	uint64_t compact_rev;
+	/* Retry if compaction advanced during the search, because the oldest readable revision has
+	 * changed. */
 	do {
-		floor = mvcc_compact_revision(m);
-		error = search(m, time_ns, out);
-	} while (error == -ENODATA && floor != mvcc_compact_revision(m));
+		compact_rev = mvcc_compact_revision(m);
+		error = search_by_time(m, time_ns, out);
+	} while (error == -ENODATA && compact_rev != mvcc_compact_revision(m));
 	return error;
 }

@@ -1,4 +1,5 @@
-/* The writer's side, and the numbers that anybody may ask for. */
+/* Implements the store's write path, from mvcc_begin to mvcc_end, and its counters and
+ * statistics. */
 #include "base/crc32c.h"
 #include "store/mvcc/inside.h"
 
@@ -6,11 +7,12 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-/* Of the active generation while the other one is being committed. Twice that is the most memory that both take, a larger command aside, and
- * LMDB keeps as much again for the pages of its largest transaction. */
+/* Apply blocks if the active write buffer exceeds this size while the other buffer is being
+ * committed. So both buffers take about twice this much memory, unless one command is larger. LMDB
+ * retains as much again for the pages of its largest transaction. */
 #define BUFFER_FULL_BYTES MVCC_COMMIT_BYTES
 
-/* The store in which this thread is within a command. */
+/* The store in which this thread is applying a command, or NULL. */
 static _Thread_local const struct mvcc *writer_in;
 
 bool mvcc_is_writer(const struct mvcc *m)
@@ -40,7 +42,8 @@ void mvcc_publish(struct mvcc *m)
 
 static bool buffer_is_full(struct mvcc *m)
 {
-	/* Without a commit under way, the committer is about to take this generation. But it may get no processor. */
+	/* If no commit is running, the backend thread is about to swap the buffers, so allow half
+	 * as much again. A limit is still needed, because that thread may get no CPU time. */
 	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
 	return m->active->bytes > most && !atomic_load(&m->error);
 }
@@ -51,11 +54,12 @@ void mvcc_begin(struct mvcc *m, uint64_t index, uint64_t term)
 	pthread_rwlock_wrlock(&m->lock);
 	while (buffer_is_full(m)) {
 		if (!m->committing)
-			committer_notice(m, COMMIT_NOW);
+			committer_request(m, COMMIT_NOW);
 		committer_wait_locked(m);
 	}
 	writer_in = m;
-	m->writing = (struct writing){.index = index, .term = term, .records_first = m->active->records_count};
+	m->writing = (struct writing){
+		.index = index, .term = term, .records_first = m->active->records_count};
 }
 
 uint64_t mvcc_next_revision(const struct mvcc *m)
@@ -102,7 +106,7 @@ static void store_record(struct mvcc *m, struct record *r)
 {
 	assert(m->writing.sub <= MARK_SUB);
 	r->stored = (struct rev){mvcc_next_revision(m), m->writing.sub++};
-	/* A caller cannot know its sub-revision beforehand. */
+	/* Fill in the sub-revisions, which the caller cannot know in advance. */
 	if (!(r->flags & RECORD_TOUCH) && r->modified.main == r->stored.main)
 		r->modified = r->stored;
 	if (r->created.main == r->stored.main)
@@ -111,13 +115,13 @@ static void store_record(struct mvcc *m, struct record *r)
 	struct record stored = *r;
 	struct record_outline outline;
 	if (xattr_blocks_put(m, r))
-		stored.flags |= RECORD_XATTRS_APART;
+		stored.flags |= RECORD_XATTRS_IN_BLOCKS;
 	size_t size = record_bytes(&stored) + author.size;
 	void *bytes = buffer_add_record(m->active, r->stored, size);
 	record_encode(&stored, bytes);
-	record_sign(&stored, bytes, author);
+	record_set_author(&stored, bytes, author);
 	record_peek((struct span){bytes, size}, &outline);
-	held_note(m, r);
+	pin_usage_note(m, r);
 	index_put_record(&m->index, r->stored, &outline);
 }
 
@@ -139,7 +143,10 @@ void mvcc_tombstone(struct mvcc *m, struct span key)
 	assert(mvcc_is_writer(m));
 	const struct index_node *n = index_find(&m->index, key);
 	assert(n && index_node_live(n));
-	struct record r = {.flags = RECORD_TOMBSTONE, .key = key, .ino = n->ino, .modified = {mvcc_next_revision(m), 0}};
+	struct record r = {.flags = RECORD_TOMBSTONE,
+			   .key = key,
+			   .ino = n->ino,
+			   .modified = {mvcc_next_revision(m), 0}};
 	store_record(m, &r);
 }
 
@@ -150,7 +157,8 @@ static enum commit_urgency urgency_of(const struct buffer *b)
 	return buffer_has_changes(b) ? COMMIT_SOON : COMMIT_LAZY;
 }
 
-/* The command's records are as they will stay. */
+/* Finalizes the command's records: writes the time into each, computes its CRC, and adds it to the
+ * store's hash. */
 static void seal_records(struct mvcc *m, int64_t time_ns)
 {
 	struct buffer *b = m->active;
@@ -164,10 +172,11 @@ static void seal_records(struct mvcc *m, int64_t time_ns)
 
 void mvcc_compact(struct mvcc *m, uint64_t revision)
 {
-	assert(mvcc_is_writer(m) && revision > m->state.compact_revision && revision <= m->state.revision);
+	assert(mvcc_is_writer(m) && revision > m->state.compact_revision &&
+	       revision <= m->state.revision);
 	m->state.compact_revision = revision;
-	m->state.hash = hash_floor(m->state.hash, revision);
-	times_drop(&m->times, revision);
+	m->state.hash = hash_compact_revision(m->state.hash, revision);
+	time_index_drop(&m->times, revision);
 	m->writing.urgent = true;
 }
 
@@ -177,11 +186,11 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	struct buffer *b = m->active;
 	struct state *s = &m->state;
 	seal_records(m, time_ns);
-	held_end(m);
+	pin_usage_end(m);
 	if (m->writing.sub > 0) {
 		s->revision++;
 		s->last_time_ns = time_ns > s->last_time_ns ? time_ns : s->last_time_ns;
-		times_add(&m->times, s->revision, s->last_time_ns);
+		time_index_add(&m->times, s->revision, s->last_time_ns);
 	}
 	s->applied = m->writing.index;
 	s->term = m->writing.term;
@@ -194,7 +203,7 @@ uint64_t mvcc_end(struct mvcc *m, int64_t time_ns)
 	mvcc_publish(m);
 	writer_in = NULL;
 	pthread_rwlock_unlock(&m->lock);
-	committer_notice(m, urgency);
+	committer_request(m, urgency);
 	return revision;
 }
 
@@ -226,7 +235,7 @@ int64_t mvcc_last_time(const struct mvcc *m)
 uint64_t mvcc_revision_by(struct mvcc *m, int64_t time_ns)
 {
 	mvcc_lock_shared(m);
-	uint64_t revision = times_find(&m->times, time_ns);
+	uint64_t revision = time_index_find(&m->times, time_ns);
 	mvcc_unlock_shared(m);
 	return revision;
 }
@@ -259,7 +268,8 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 	return bytes;
 }
 
-/* `cost` leaves stages and metas out, and `bytes` the rounding to pages. */
+/* Returns the larger of two estimates of a write buffer's size. `cost` omits staged chunks and
+ * metadata, and `bytes` omits the rounding to LMDB pages. */
 static uint64_t buffered_bytes_of(const struct buffer *b)
 {
 	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;
@@ -269,7 +279,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 {
 	mvcc_lock_shared(m);
 	uint64_t keys = m->index.live > 0 ? m->index.live - 1 : 0;
-	const struct inodes_totals totals = m->index.inodes.totals;
+	const struct ino_index_totals totals = m->index.inodes.totals;
 	uint64_t db_bytes = backend_file_bytes(m->backend);
 	uint64_t used_bytes = atomic_load(&m->used_bytes);
 	uint64_t buffered_bytes = buffered_bytes_of(m->active) + buffered_bytes_of(m->committing);
@@ -279,11 +289,11 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.db_bytes = db_bytes,
 		.used_bytes = used_bytes,
 		.staged_bytes = atomic_load(&m->staged_bytes),
-		/* A store without keys counts as empty, although it has a root. */
+		/* Subtract the root directory, so that a store without keys reports 0 bytes. */
 		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
 		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
 		.delete_bytes = totals.tombstones,
-		.held_bytes = holds_bytes(&m->holds),
+		.held_bytes = pins_bytes(&m->pins),
 		.commits = atomic_load(&m->commits),
 		.buffered_bytes = buffered_bytes,
 		.compacted = atomic_load(&m->compacted),

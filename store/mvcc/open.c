@@ -1,3 +1,4 @@
+/* Opens and closes the store. Opening rebuilds the in-memory index from LMDB. */
 #include "base/crc32c.h"
 #include "store/mvcc/inside.h"
 
@@ -7,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The root directory of a new store, the same on every node. */
+/* Creates the record of a new store's root directory, which is identical on every node. */
 static void make_root(struct buffer *b)
 {
 	struct record root = {
@@ -23,10 +24,15 @@ static void make_root(struct buffer *b)
 	b->records[0].crc = crc32c(0, bytes, record_bytes(&root));
 }
 
-static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *why, size_t why_size)
+static int open_backend(struct mvcc *m, const struct mvcc_config *config, char *why,
+			size_t why_size)
 {
-	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id, config->no_sync};
-	struct state fresh = {.format = MVCC_FORMAT, .cluster_id = config->cluster_id, .revision = 1, .next_ino = MVCC_ROOT_INO + 1};
+	struct backend_config backend = {config->dir, config->map_bytes, config->cluster_id,
+					 config->no_sync};
+	struct state fresh = {.format = MVCC_FORMAT,
+			      .cluster_id = config->cluster_id,
+			      .revision = 1,
+			      .next_ino = MVCC_ROOT_INO + 1};
 	struct buffer first = {0};
 	make_root(&first);
 	int error = backend_open(m->backend, &backend, &fresh, &first, &m->state, why, why_size);
@@ -41,7 +47,7 @@ static int index_record(void *ctx, struct rev rev, struct span bytes)
 	if (rev.main > m->state.revision || rev.sub > MARK_SUB || record_peek(bytes, &r))
 		return -EIO;
 	index_put_record(&m->index, rev, &r);
-	times_add(&m->times, rev.main, r.time_ns);
+	time_index_add(&m->times, rev.main, r.time_ns);
 	return 0;
 }
 
@@ -56,7 +62,8 @@ static int pass_meta(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-/* Checks them all, so that a damaged one is told here, and not by whoever needs it. */
+/* Verifies the checksums of all metadata values, so that corruption is reported at startup rather
+ * than on first use. */
 static int check_metas(struct mvcc *m)
 {
 	MDB_txn *txn;
@@ -68,7 +75,7 @@ static int check_metas(struct mvcc *m)
 	return error;
 }
 
-static int rebuild(struct mvcc *m)
+static int rebuild_from_lmdb(struct mvcc *m)
 {
 	int error = backend_each_record(m->backend, index_record, m);
 	if (!error)
@@ -79,7 +86,7 @@ static int rebuild(struct mvcc *m)
 		error = load_find_origin(m);
 	if (!error)
 		error = compaction_load(m);
-	times_drop(&m->times, m->state.compact_revision);
+	time_index_drop(&m->times, m->state.compact_revision);
 	hash_points_add(&m->hashes, (struct hash_point){m->state.applied, m->state.hash});
 	return error == -EIO ? -EBADMSG : error;
 }
@@ -101,7 +108,7 @@ static void mvcc_free(struct mvcc *m)
 	buffer_free(&m->generations[0]);
 	buffer_free(&m->generations[1]);
 	compaction_free(&m->committer.compaction);
-	holds_done(&m->holds);
+	pins_done(&m->pins);
 	free(m->stages);
 	pthread_rwlock_destroy(&m->lock);
 	free(m);
@@ -113,16 +120,14 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	if (!m || !(m->backend = calloc(1, sizeof *m->backend)))
 		abort();
 	lock_init(m);
-	holds_init(&m->holds, committer_released, m);
+	pins_init(&m->pins, committer_unpinned, m);
 	m->active = &m->generations[0];
 	int error = open_backend(m, config, why, why_size);
 	if (error)
 		goto out;
-	error = rebuild(m);
+	error = rebuild_from_lmdb(m);
 	if (error) {
-		snprintf(why, why_size,
-			 "%s/data.mdb: cannot be read: %s; restore this disk's content; while a majority of the other members runs, "
-			 "nothing is lost",
+		snprintf(why, why_size, "%s/data.mdb: cannot be read: %s; " BACKEND_REMEDY,
 			 config->dir, error == -EBADMSG ? "a record is damaged" : strerror(-error));
 		goto out;
 	}
@@ -130,7 +135,8 @@ int mvcc_open(const struct mvcc_config *config, struct mvcc **out, char *why, si
 	atomic_store(&m->durable, m->state.applied);
 	error = committer_start(m);
 	if (error) {
-		snprintf(why, why_size, "%s: cannot start the thread that commits: %s", config->dir, strerror(-error));
+		snprintf(why, why_size, "%s: cannot start the thread that commits: %s", config->dir,
+			 strerror(-error));
 		goto out;
 	}
 	*out = m;

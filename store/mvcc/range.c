@@ -1,4 +1,5 @@
-/* Ranges go over the index in chunks, so that no lock is held for long; all of them at one revision, so that the whole is one picture. */
+/* Reads and counts ranges of keys. A scan works in chunks, so that it never holds the store's lock
+ * for long. All chunks read the same revision, so the result is consistent. */
 #include "store/mvcc/inside.h"
 
 #include <string.h>
@@ -8,27 +9,31 @@
 
 struct range {
 	struct mvcc *m;
-	struct span end; /* empty: none */
+	/* The exclusive end of the key range. An empty span means no upper bound. */
+	struct span end;
 	uint64_t bound;
-	uint64_t left; /* of the limit */
+	uint64_t left; /* The number of keys that the caller's limit still allows. */
 	bool over;
 	size_t next_size;
-	char next[MVCC_KEY_MAX + 1]; /* where the next chunk begins */
+	char next[MVCC_KEY_MAX + 1]; /* The key at which the next chunk of the scan starts. */
 };
 
-/* Live keys in the next `visit` keys, with the marks of up to `room` of them if `marks` is given. -ENODATA if the revision has been compacted. */
-static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t visit, uint64_t *out)
+/* Scans up to `visit` keys of the index, and stops after `count_max` keys that exist at the
+ * revision. *out gets their number, and `marks` their revisions unless it is NULL. Returns -ENODATA
+ * if the revision has been compacted. */
+static int next_chunk(struct range *g, struct mark *marks, size_t count_max, size_t visit,
+		      uint64_t *out)
 {
 	uint64_t count = 0, bound;
 	const struct index_node *n = NULL;
 	mvcc_lock_shared(g->m);
-	int error = mvcc_bound(g->m, g->bound, &bound);
+	int error = mvcc_resolve_revision(g->m, g->bound, &bound);
 	if (error) {
 		mvcc_unlock_shared(g->m);
 		return error;
 	}
 	struct index_cursor c = index_seek(&g->m->index, (struct span){g->next, g->next_size});
-	for (; visit > 0 && count < room && g->left > 0; visit--, index_next(&c)) {
+	for (; visit > 0 && count < count_max && g->left > 0; visit--, index_next(&c)) {
 		struct index_view view;
 		n = index_at(&c);
 		if (!n || (g->end.size > 0 && key_compare(index_node_key(n), g->end) >= 0)) {
@@ -44,7 +49,8 @@ static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t v
 	}
 	if (g->left == 0)
 		g->over = true;
-	/* The key and a zero byte: the least key that is greater. */
+	/* The next chunk starts at the last key plus a zero byte, which is the smallest greater
+	 * key. */
 	if (!g->over && n) {
 		memcpy(g->next, n->key, n->key_size);
 		g->next[n->key_size] = 0;
@@ -55,7 +61,8 @@ static int next_chunk(struct range *g, struct mark *marks, size_t room, size_t v
 	return 0;
 }
 
-static int range_begin(struct range *g, struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t limit)
+static int range_begin(struct range *g, struct mvcc *m, struct span start, struct span end,
+		       uint64_t rev_main, uint64_t limit)
 {
 	g->m = m;
 	g->end = end;
@@ -65,13 +72,13 @@ static int range_begin(struct range *g, struct mvcc *m, struct span start, struc
 	if (g->next_size > 0)
 		memcpy(g->next, start.data, start.size);
 	mvcc_lock_shared(m);
-	int error = mvcc_bound(m, rev_main, &g->bound);
+	int error = mvcc_resolve_revision(m, rev_main, &g->bound);
 	mvcc_unlock_shared(m);
 	return error;
 }
 
-int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main, uint64_t limit,
-	       int (*fn)(void *ctx, const struct record *r), void *ctx)
+int mvcc_range(struct mvcc *m, struct span start, struct span end, uint64_t rev_main,
+	       uint64_t limit, int (*fn)(void *ctx, const struct record *r), void *ctx)
 {
 	struct range g;
 	struct mark marks[RANGE_CHUNK];

@@ -1,31 +1,32 @@
-/* A record, little-endian:
+/* Encodes and decodes records. Integers are little-endian, and times are in nanoseconds.
  *
- *	offset  size
- *	0       1     flags (enum record_flag, and in format 4 RECORD_XATTRS_APART)
- *	1       1     bytes of author: only the first record of a revision has one, and only in format 3
- *	2       2     bytes of key
- *	4       4     mode
- *	8       8     ino
- *	16      8     size
- *	24      8     time of the command, ns
- *	32      8     modified.main
- *	40      8     created.main
- *	48      4     modified.sub
- *	52      4     created.sub
- *	56      4     version
- *	60      4     uid
- *	64      4     gid
- *	68      4     nlink
- *	72      8     rdev; of a regular file: rewritten
- *	80      8     atime, ns
- *	88      8     mtime, ns
- *	96      8     ctime, ns
- *	104     4     bytes of xattrs
- *	108     4     bytes of data
- *	112           key, xattrs unless they are apart, data, author
+ *   offset  size  field
+ *   0       1     flags (enum record_flag, and RECORD_XATTRS_IN_BLOCKS from format 4 on)
+ *   1       1     size of the author (from format 3 on, and only in a revision's first record)
+ *   2       2     size of the key
+ *   4       4     mode
+ *   8       8     ino
+ *   16      8     size
+ *   24      8     time of the command
+ *   32      8     modified.main
+ *   40      8     created.main
+ *   48      4     modified.sub
+ *   52      4     created.sub
+ *   56      4     version
+ *   60      4     uid
+ *   64      4     gid
+ *   68      4     nlink
+ *   72      8     `rewritten` for a regular file, and rdev for other types
+ *   80      8     atime
+ *   88      8     mtime
+ *   96      8     ctime
+ *   104     4     size of the xattrs
+ *   108     4     size of the data
+ *   112           key, xattrs (unless they are stored in blocks), data, author
  *
- * Valid if the lengths add up and stay within their limits, and the data of a regular file is either all of it or nothing. Of a tombstone only flags,
- * key, time and revisions mean anything. */
+ * A record is valid if its sizes add up and stay within their limits. The data of a regular file is
+ * either its whole content or empty. In a tombstone, only flags, key, ino, time and revisions have
+ * a meaning. */
 #include "store/mvcc/record.h"
 
 #include "store/mvcc/holds.h"
@@ -89,13 +90,13 @@ void record_done(struct record *r)
 {
 	free(r->memory);
 	if (r->hold)
-		hold_release(r->hold);
+		pin_release(r->hold);
 	*r = (struct record){0};
 }
 
 static struct span record_inline_xattrs(const struct record *r)
 {
-	return r->flags & RECORD_XATTRS_APART ? (struct span){NULL, 0} : r->xattrs;
+	return r->flags & RECORD_XATTRS_IN_BLOCKS ? (struct span){NULL, 0} : r->xattrs;
 }
 
 size_t record_bytes(const struct record *r)
@@ -105,7 +106,8 @@ size_t record_bytes(const struct record *r)
 
 static bool sizes_fit(const struct record *r)
 {
-	if (r->key.size > MVCC_KEY_MAX || r->xattrs.size > MVCC_XATTRS_MAX || r->data.size > MVCC_INLINE_MAX)
+	if (r->key.size > MVCC_KEY_MAX || r->xattrs.size > MVCC_XATTRS_MAX ||
+	    r->data.size > MVCC_INLINE_MAX)
 		return false;
 	if (!S_ISREG(r->mode) || r->flags & RECORD_TOMBSTONE)
 		return true;
@@ -142,7 +144,7 @@ void record_encode(const struct record *r, void *bytes)
 	put_span(p, r->data);
 }
 
-void record_sign(const struct record *r, void *bytes, struct span author)
+void record_set_author(const struct record *r, void *bytes, struct span author)
 {
 	uint8_t *p = bytes;
 	p[1] = (uint8_t)author.size;
@@ -168,7 +170,8 @@ void record_stamp(void *bytes, int64_t time_ns)
 int record_peek(struct span bytes, struct record_outline *out)
 {
 	const uint8_t *p = bytes.data;
-	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + 2) || get16(p + 2) > MVCC_KEY_MAX)
+	if (bytes.size < HEADER_BYTES || bytes.size - HEADER_BYTES < get16(p + 2) ||
+	    get16(p + 2) > MVCC_KEY_MAX)
 		return -EIO;
 	out->flags = p[0];
 	out->key = (struct span){p + HEADER_BYTES, get16(p + 2)};
@@ -178,8 +181,8 @@ int record_peek(struct span bytes, struct record_outline *out)
 	out->time_ns = (int64_t)get64(p + 24);
 	out->created_main = get64(p + 40);
 	out->uid = get32(p + 60);
-	out->apart_bytes = p[0] & RECORD_XATTRS_APART ? get32(p + 104) : 0;
-	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->apart_bytes + get32(p + 108);
+	out->xattr_block_bytes = p[0] & RECORD_XATTRS_IN_BLOCKS ? get32(p + 104) : 0;
+	out->inline_bytes = get16(p + 2) + get32(p + 104) - out->xattr_block_bytes + get32(p + 108);
 	return 0;
 }
 
@@ -208,7 +211,8 @@ int record_decode(struct span bytes, struct record *out)
 	r.xattrs = (struct span){p + HEADER_BYTES + r.key.size, get32(p + 104)};
 	if (!sizes_fit(&(struct record){.key = r.key, .xattrs = r.xattrs}))
 		return -EIO;
-	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size, get32(p + 108)};
+	r.data = (struct span){p + HEADER_BYTES + r.key.size + record_inline_xattrs(&r).size,
+			       get32(p + 108)};
 	if (!sizes_fit(&r) || record_bytes(&r) + p[1] != bytes.size)
 		return -EIO;
 	*out = r;

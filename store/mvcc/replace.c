@@ -1,56 +1,63 @@
-/* A snapshot takes the place of a running store: what `struct mvcc` points to is exchanged, the struct and its lock stay. */
+/* Replaces the content of a running store with a loaded snapshot. The struct mvcc and its lock stay
+ * in place, so the pointers that other threads hold remain valid. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#define EXCHANGE(a, b)                                                                                                                     \
-	do {                                                                                                                               \
-		__typeof__(a) exchanged_ = (a);                                                                                            \
-		(a) = (b);                                                                                                                 \
-		(b) = exchanged_;                                                                                                          \
+#define EXCHANGE(a, b)                                                                             \
+	do {                                                                                       \
+		__typeof__(a) exchanged_ = (a);                                                    \
+		(a) = (b);                                                                         \
+		(b) = exchanged_;                                                                  \
 	} while (0)
 
-struct judging {
+struct pin_check {
 	const struct mvcc *m;
-	MDB_txn *txn; /* NULL: nothing can be looked up */
+	/* A read transaction on the new store, or NULL if none could be started. */
+	MDB_txn *txn;
 };
 
-/* One command may have put several files: the revision alone does not say which. */
-static bool is_of(const struct judging *j, struct rev rev, uint64_t ino)
+/* Returns true if the record at `rev` belongs to the inode. A matching main revision is not enough,
+ * because one command can change several files. */
+static bool record_has_inode(const struct pin_check *j, struct rev rev, uint64_t ino)
 {
 	struct span bytes;
 	struct record_outline r;
-	return j->txn && !backend_find_record(j->m->backend, j->txn, rev, &bytes) && !record_peek(bytes, &r) && r.ino == ino;
+	return j->txn && !backend_find_record(j->m->backend, j->txn, rev, &bytes) &&
+	       !record_peek(bytes, &r) && r.ino == ino;
 }
 
-/* From the floor on the new store has all that the old one had. Of what is older it has only what stood at the floor. */
+/* Returns true if the new store lacks a pinned file version. The new store has every version from
+ * its compact revision on. Of older versions, it has only those that were current at the compact
+ * revision. */
 static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 {
-	const struct judging *j = ctx;
+	const struct pin_check *j = ctx;
 	struct index_view view;
-	uint64_t floor = j->m->state.compact_revision;
-	if (main >= floor)
+	uint64_t compact_rev = j->m->state.compact_revision;
+	if (main >= compact_rev)
 		return false;
 	size_t count;
-	struct index_node *const *names = inodes_names(&j->m->index.inodes, ino, &count);
+	struct index_node *const *names = ino_index_names(&j->m->index.inodes, ino, &count);
 	for (size_t i = 0; i < count; i++)
-		if (index_view_at(names[i], floor, &view) && view.mark.main == main && is_of(j, mark_rev(view.mark), ino))
+		if (index_view_at(names[i], compact_rev, &view) && view.mark.main == main &&
+		    record_has_inode(j, mark_rev(view.mark), ino))
 			return false;
 	return true;
 }
 
-static void judge_holds(struct mvcc *m)
+static void revoke_lost_pins(struct mvcc *m)
 {
-	struct judging j = {.m = m};
+	struct pin_check j = {.m = m};
 	if (backend_begin(m->backend, &j.txn))
 		j.txn = NULL;
-	holds_judge(&m->holds, version_is_gone, &j);
+	pins_revoke_if(&m->pins, version_is_gone, &j);
 	if (j.txn)
 		backend_end(m->backend, j.txn);
 }
 
-static void exchange(struct mvcc *m, struct mvcc *with)
+static void exchange_stores(struct mvcc *m, struct mvcc *with)
 {
 	EXCHANGE(m->backend, with->backend);
 	EXCHANGE(m->index, with->index);
@@ -69,15 +76,16 @@ static void exchange(struct mvcc *m, struct mvcc *with)
 	EXCHANGE(m->committer.compaction, with->committer.compaction);
 }
 
-/* What is left of the old store. Readers at work keep its backend until they end. */
-static void discard(struct mvcc *old)
+/* Frees the replaced store. Its LMDB environment stays open until the last read transaction
+ * ends. */
+static void free_replaced_store(struct mvcc *old)
 {
 	backend_retire(old->backend);
 	index_free(&old->index);
 	buffer_free(&old->generations[0]);
 	buffer_free(&old->generations[1]);
 	compaction_free(&old->committer.compaction);
-	holds_done(&old->holds);
+	pins_done(&old->pins);
 	free(old->stages);
 	pthread_rwlock_destroy(&old->lock);
 	free(old);
@@ -85,19 +93,21 @@ static void discard(struct mvcc *old)
 
 void mvcc_replace(struct mvcc *m, struct mvcc *with)
 {
-	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) && with->state.revision >= m->state.revision);
+	assert(!mvcc_is_writer(m) && !buffer_has_changes(with->active) &&
+	       with->state.revision >= m->state.revision);
 	committer_stop(with);
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
-	exchange(m, with);
-	/* First the floor, then the holds: whoever takes one in this moment finds the floor raised (get.c). */
+	exchange_stores(m, with);
+	/* Publish the new compact revision before checking the pins. A reader that pins a version
+	 * after the check then sees that revision (get.c). */
 	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);
 	atomic_store(&m->compacted, atomic_load(&with->compacted));
-	judge_holds(m);
+	revoke_lost_pins(m);
 	pthread_rwlock_unlock(&m->lock);
 	atomic_store(&m->damaged, false);
 	committer_resume(m);
-	discard(with);
+	free_replaced_store(with);
 }

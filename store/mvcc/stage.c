@@ -1,4 +1,5 @@
-/* Chunks of large writes on their way. Which stages there are is known in memory, so that dropping costs nothing when there is none. */
+/* Stores the chunks of staged writes, which are large writes that span several log entries. A list
+ * in memory tracks these writes, so a drop costs nothing if there are none. */
 #include "store/mvcc/inside.h"
 
 #include <assert.h>
@@ -38,15 +39,19 @@ void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, s
 	m->state.hash = hash_stage(m->state.hash, id, chunk, data);
 }
 
-static int read_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id, uint32_t chunk, struct span *out)
+static int read_staged_chunk(struct mvcc *m, MDB_txn *txn, const struct stage_id *id,
+			     uint32_t chunk, struct span *out)
 {
-	if (buffer_find_stage(m->active, id, chunk, out) || (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
+	if (buffer_find_stage(m->active, id, chunk, out) ||
+	    (m->committing && buffer_find_stage(m->committing, id, chunk, out)))
 		return 0;
 	return backend_find_stage(m->backend, txn, id, chunk, out);
 }
 
-/* Under the lock, so that neither generation goes while fn looks at a chunk. */
-int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *ctx, struct span data), void *ctx)
+/* The store's lock is held throughout, so that no write buffer is freed while `fn` reads a
+ * chunk. */
+int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
+		    int (*fn)(void *ctx, struct span data), void *ctx)
 {
 	const struct stage *s = find_stage(m, id);
 	MDB_txn *txn = NULL;
@@ -56,7 +61,7 @@ int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *c
 	int error = backend_begin(m->backend, &txn);
 	for (uint32_t chunk = 0; chunk < s->chunks && !error; chunk++) {
 		struct span data;
-		error = read_chunk(m, txn, id, chunk, &data);
+		error = read_staged_chunk(m, txn, id, chunk, &data);
 		if (!error)
 			error = fn(ctx, data);
 	}
@@ -68,7 +73,9 @@ int mvcc_stage_read(struct mvcc *m, const struct stage_id *id, int (*fn)(void *c
 
 static bool is_below(const struct stage_id *id, const struct stage_id *below)
 {
-	return id->origin == below->origin && (id->epoch < below->epoch || (id->epoch == below->epoch && id->number < below->number));
+	return id->origin == below->origin &&
+	       (id->epoch < below->epoch ||
+		(id->epoch == below->epoch && id->number < below->number));
 }
 
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
@@ -82,7 +89,8 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		else
 			m->stages[kept++] = s;
 	}
-	/* Which stages there were to drop is told by what is in the hash already. */
+	/* Hashing `below` is enough, because the hash already covers the staged writes that were
+	 * dropped. */
 	if (kept < m->stages_count)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;

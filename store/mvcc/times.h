@@ -1,27 +1,30 @@
-/* times.h: when revisions were made: a table of some thousand of them, thinner the more there are, so that it costs the same for any store. */
-#ifndef TALLY_STORE_MVCC_TIMES_H
-#define TALLY_STORE_MVCC_TIMES_H
+/* times.h: a table of fixed size that samples the times at which revisions were made. The
+ * samples get sparser as the store retains more revisions. */
+#ifndef TALLY_STORE_MVCC_TIME_INDEX_H
+#define TALLY_STORE_MVCC_TIME_INDEX_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-#define TIMES_MAX 4096u
+#define TIME_INDEX_MAX 4096u
 
-/* A zeroed table is empty and ready. */
-struct times {
+/* A zeroed table is empty and ready for use. */
+struct time_index {
 	size_t count;
-	uint64_t spacing; /* at least so many revisions between two entries */
-	uint64_t revisions[TIMES_MAX];
-	int64_t times_ns[TIMES_MAX];
+	uint64_t spacing; /* The minimum number of revisions from one sample to the next. */
+	uint64_t revisions[TIME_INDEX_MAX];
+	int64_t times_ns[TIME_INDEX_MAX];
 };
 
-/* A revision later than all before, at a time that is not earlier. */
-void times_add(struct times *t, uint64_t revision, int64_t time_ns);
-/* The newest revision in the table that was made at `time_ns` or before; 0 if there is none. */
-uint64_t times_find(const struct times *t, int64_t time_ns);
-/* The same with the one after it: what is made at `time_ns` or before, at the newest, is from *low to *high. Each is as it was if there is none. */
-void times_bracket(const struct times *t, int64_t time_ns, uint64_t *low, uint64_t *high);
-/* Forgets what is below a revision. */
-void times_drop(struct times *t, uint64_t below);
+/* Offers a revision and its time as a sample. Revisions and times must not decrease from call to
+ * call. */
+void time_index_add(struct time_index *t, uint64_t revision, int64_t time_ns);
+/* Returns the newest sampled revision made at or before `time_ns`, or 0 if there is none. */
+uint64_t time_index_find(const struct time_index *t, int64_t time_ns);
+/* Narrows [*low, *high] to the range that contains the newest revision made at or before `time_ns`.
+ * A bound stays unchanged if the table has no sample on that side. */
+void time_index_bracket(const struct time_index *t, int64_t time_ns, uint64_t *low, uint64_t *high);
+/* Removes the samples of all revisions less than `below`. */
+void time_index_drop(struct time_index *t, uint64_t below);
 
 #endif

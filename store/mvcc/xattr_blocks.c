@@ -1,15 +1,16 @@
-/* xattr_blocks.c: large extended attributes lie in blocks of their inode, from format 4 on.
+/* Stores large extended attributes in blocks of their inode, from format 4 on.
  *
- * A record is stored anew under each name of a file, for each rename, and for each change in a
- * directory. A block is stored only when it changes. The blocks of attributes have the last
- * numbers, which no content reaches. Compaction and snapshots treat them like those of content. */
+ * A record is stored again for each hard link, each rename, and each change in a directory. A block
+ * is stored only when it changes, which saves space. Attributes use the highest block numbers,
+ * which file content never reaches. Compaction and snapshots treat these blocks like content. */
 #include "store/mvcc/inside.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A hole and a missing block are the same here, because compaction deletes holes at any time. */
+/* Returns true if the stored block already has the content `wanted`. A missing block counts as a
+ * hole, because compaction may delete holes at any time. */
 static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct span wanted)
 {
 	struct span stored = {0};
@@ -18,8 +19,8 @@ static bool xattr_block_is(struct mvcc *m, const struct block_id *id, struct spa
 		return span_equal(stored, wanted);
 	if (m->committing && buffer_find_block(m->committing, id, &stored))
 		return span_equal(stored, wanted);
-	/* A guess would make this node store other blocks than the others. After a restart, the
-	 * log has the command again. */
+	/* Abort if LMDB cannot be read, since a guess could make this replica diverge. After a
+	 * restart, the command is applied again from the log. */
 	if (backend_begin(m->backend, &txn))
 		abort();
 	int error = backend_find_block(m->backend, txn, id, &stored);
@@ -32,18 +33,20 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r)
 {
 	if (m->state.format < MVCC_FORMAT_CHECKS || (r->flags & RECORD_TOMBSTONE))
 		return false;
-	bool apart = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
-	const struct index_node *before = inodes_find(&m->index.inodes, r->ino);
-	if (!apart && !(before && before->xattrs_cost > 0))
+	bool in_blocks = r->xattrs.size > MVCC_XATTRS_INLINE_MAX;
+	const struct index_node *before = ino_index_find(&m->index.inodes, r->ino);
+	if (!in_blocks && !(before && before->xattrs_cost > 0))
 		return false;
-	struct reader in = reader_over(r->xattrs.data, apart ? r->xattrs.size : 0);
+	struct reader in = reader_over(r->xattrs.data, in_blocks ? r->xattrs.size : 0);
 	for (uint32_t i = 0; i < XATTR_BLOCKS; i++) {
-		const struct block_id id = {.ino = r->ino, .block = XATTR_BLOCK_FIRST + i, .main = mvcc_next_revision(m)};
+		const struct block_id id = {.ino = r->ino,
+					    .block = XATTR_BLOCK_FIRST + i,
+					    .main = mvcc_next_revision(m)};
 		const struct span data = reader_raw(&in, MIN(reader_left(&in), MVCC_BLOCK_BYTES));
 		if (!xattr_block_is(m, &id, data))
 			mvcc_put_block(m, id.ino, id.block, data);
 	}
-	return apart;
+	return in_blocks;
 }
 
 int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to)
