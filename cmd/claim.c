@@ -40,12 +40,20 @@ static int take_place(struct ctl *ctl, struct claim *c, const char *value)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct writer bytes = {0};
-	struct txn_compare absent = {.target = TXN_CREATE, .relation = TXN_EQUAL, .key = text(c->key), .number = 0};
-	struct txn_op make[] = {{.type = TXN_PUT, .key = text(c->key), .value = text(value), .lease = keeper_lease(c->keeper)},
+	struct txn_compare absent = {
+		.target = TXN_CREATE, .relation = TXN_EQUAL, .key = text(c->key), .number = 0};
+	struct txn_op make[] = {{.type = TXN_PUT,
+				 .key = text(c->key),
+				 .value = text(value),
+				 .lease = keeper_lease(c->keeper)},
 				{.type = TXN_GET, .key = text(c->key)}};
-	struct txn t = {.compares = &absent, .compares_count = 1, .ops = {&make[1], make}, .ops_count = {1, 2}};
+	struct txn t = {.compares = &absent,
+			.compares_count = 1,
+			.ops = {&make[1], make},
+			.ops_count = {1, 2}};
 	txn_encode(&bytes, &t);
-	int rc = ask(ctl, c, &call, &(struct request){.type = REQUEST_TXN, .value = {bytes.data, bytes.size}});
+	int rc = ask(ctl, c, &call,
+		     &(struct request){.type = REQUEST_TXN, .value = {bytes.data, bytes.size}});
 	if (rc == 0 && (call.error || call.response.error || call.response.kvs_count == 0))
 		rc = ctl_say_refused(ctl, &call);
 	else if (rc == 0)
@@ -58,15 +66,18 @@ static int take_place(struct ctl *ctl, struct claim *c, const char *value)
 /* A key of the queue is NAME/ and 16 hex digits: what lies deeper is another queue's. */
 static bool is_place(const struct kv *kv, size_t prefix_size)
 {
-	return kv->key.size == prefix_size + 16 && !memchr((const char *)kv->key.data + prefix_size, '/', 16);
+	return kv->key.size == prefix_size + 16 &&
+	       !memchr((const char *)kv->key.data + prefix_size, '/', 16);
 }
 
 /* The last key made before revision *made, in `before`, and its revision, in *made; empty if there is none. *at: the revision that shows it so. */
-static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, char *before, size_t before_size, uint64_t *made, uint64_t *at)
+static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, char *before,
+		       size_t before_size, uint64_t *made, uint64_t *at)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
-	struct request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = prefix};
+	struct request r = {
+		.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = prefix};
 	uint64_t latest = 0;
 	bool more = true;
 	int rc = 0;
@@ -77,10 +88,12 @@ static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, cha
 			rc = ctl_say_refused(ctl, &call);
 		for (uint32_t i = 0; rc == 0 && i < call.response.kvs_count; i++) {
 			const struct kv *kv = &call.response.kvs[i];
-			if (!is_place(kv, prefix.size) || kv->create_revision >= *made || kv->create_revision < latest)
+			if (!is_place(kv, prefix.size) || kv->create_revision >= *made ||
+			    kv->create_revision < latest)
 				continue;
 			latest = kv->create_revision;
-			snprintf(before, before_size, "%.*s", (int)kv->key.size, (const char *)kv->key.data);
+			snprintf(before, before_size, "%.*s", (int)kv->key.size,
+				 (const char *)kv->key.data);
 		}
 		more = rc == 0 && (call.response.flags & PROTOCOL_MORE);
 		if (rc == 0)
@@ -98,7 +111,8 @@ static int find_before(struct ctl *ctl, struct claim *c, struct span prefix, cha
 static int check_alive(struct ctl *ctl, struct claim *c, const char *id, bool *alive)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int rc = ask(ctl, c, &call, &(struct request){.type = REQUEST_LEASE_TTL, .rev = strtoull(id, NULL, 16)});
+	int rc = ask(ctl, c, &call,
+		     &(struct request){.type = REQUEST_LEASE_TTL, .rev = strtoull(id, NULL, 16)});
 	*alive = call.response.error != -ENOENT;
 	if (rc == 0 && *alive && (call.error || call.response.error))
 		rc = ctl_say_refused(ctl, &call);
@@ -109,7 +123,8 @@ static int check_alive(struct ctl *ctl, struct claim *c, const char *id, bool *a
 /* Waits until something happens to that key after revision `at`. */
 static int wait_for_change(struct ctl *ctl, struct claim *c, const char *key, uint64_t at)
 {
-	struct request r = {.type = REQUEST_WATCH, .rev = at + 1, .limit = WAIT_MS, .key = text(key)};
+	struct request r = {
+		.type = REQUEST_WATCH, .rev = at + 1, .limit = WAIT_MS, .key = text(key)};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool changed = false;
 	int rc = 0;
@@ -146,10 +161,12 @@ static int wait_for_turn(struct ctl *ctl, struct claim *c, struct span prefix)
 	}
 }
 
-int claim_begin(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s, struct claim *out)
+int claim_begin(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s,
+		struct claim *out)
 {
 	struct claim c = {.revision = 0};
-	if (!command_key_valid(text(name)) || ctl_key_reserved(text(name)) || strlen(name) + 18 > PROTOCOL_KEY_MAX) {
+	if (!command_key_valid(text(name)) || ctl_key_reserved(text(name)) ||
+	    strlen(name) + 18 > PROTOCOL_KEY_MAX) {
 		ctl_say("%s: not a valid name: its keys are to be NAME/ID", name);
 		return CTL_REFUSED;
 	}

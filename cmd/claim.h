@@ -13,7 +13,8 @@ struct claim {
 
 /* Takes a place, with this value, and waits until it is the first one. CTL_DONE: the name is owned, as long as the keeper is not lost. Else the reason is said (or a
  * signal came), and there is nothing to give back. */
-int claim_begin(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s, struct claim *out);
+int claim_begin(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s,
+		struct claim *out);
 /* Gives the place back. */
 void claim_end(struct claim *c);
 

@@ -38,7 +38,8 @@ static bool address_used(const struct store_config *c, const char *address)
 }
 
 /* "NAME=HOST:PORT" of `size` bytes. */
-static int parse_member(const char *text, size_t size, struct store_member *m, char *why, size_t why_size)
+static int parse_member(const char *text, size_t size, struct store_member *m, char *why,
+			size_t why_size)
 {
 	const char *equals = memchr(text, '=', size);
 	size_t name_size = equals ? (size_t)(equals - text) : 0;
@@ -57,7 +58,8 @@ static int parse_member(const char *text, size_t size, struct store_member *m, c
 		return -EINVAL;
 	}
 	if (quantity_address(m->address)) {
-		snprintf(why, why_size, "cluster=: '%s' of %s is not HOST:PORT", m->address, m->name);
+		snprintf(why, why_size, "cluster=: '%s' of %s is not HOST:PORT", m->address,
+			 m->name);
 		return -EINVAL;
 	}
 	return 0;
@@ -74,11 +76,13 @@ int cluster_option_parse(const char *text, struct store_config *c, char *why, si
 			return error;
 		if (cluster_option_find(c, m.name) || address_used(c, m.address)) {
 			bool same_name = cluster_option_find(c, m.name);
-			snprintf(why, why_size, "cluster=: %s is there twice", same_name ? m.name : m.address);
+			snprintf(why, why_size, "cluster=: %s is there twice",
+				 same_name ? m.name : m.address);
 			return -EINVAL;
 		}
 		if (c->members_count == STORE_MEMBERS_MAX) {
-			snprintf(why, why_size, "cluster=: more than %d members", STORE_MEMBERS_MAX);
+			snprintf(why, why_size, "cluster=: more than %d members",
+				 STORE_MEMBERS_MAX);
 			return -EINVAL;
 		}
 		c->members[c->members_count++] = m;

@@ -83,7 +83,8 @@ int ctl_history(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
 /* The same for arguments as a user writes them. `content`: with the changed lines. */
-int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to, bool content);
+int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
+		     bool content);
 int ctl_rollback(struct ctl *ctl);
 int ctl_publish(struct ctl *ctl);
 int ctl_endpoint(struct ctl *ctl);

@@ -30,12 +30,18 @@ int ctl_say_refused(struct ctl *ctl, const struct client_call *call)
 		return CTL_REFUSED;
 	}
 	if (call->error) {
-		ctl_say("no answer within %.3g s: %s%s", (double)ctl->options->timeout_ns / 1e9, call->why,
-			call->may_have_applied && !strstr(call->why, "may have been") ? "; the write may have been applied" : "");
+		ctl_say("no answer within %.3g s: %s%s", (double)ctl->options->timeout_ns / 1e9,
+			call->why,
+			call->may_have_applied && !strstr(call->why, "may have been")
+				? "; the write may have been applied"
+				: "");
 		return CTL_NO_ANSWER;
 	}
-	ctl_say("%.*s", (int)call->response.text.size, call->response.text.data ? (const char *)call->response.text.data : "");
-	return call->response.error == -ETIMEDOUT || call->response.error == -ESHUTDOWN ? CTL_NO_ANSWER : CTL_REFUSED;
+	ctl_say("%.*s", (int)call->response.text.size,
+		call->response.text.data ? (const char *)call->response.text.data : "");
+	return call->response.error == -ETIMEDOUT || call->response.error == -ESHUTDOWN
+		       ? CTL_NO_ANSWER
+		       : CTL_REFUSED;
 }
 
 int ctl_ask(struct ctl *ctl, struct client_call *call, const struct request *r)
@@ -54,7 +60,8 @@ int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t wh
 	const struct client_config config = {.endpoints = ctl->options->endpoints,
 					     .policy = ctl->options->policy,
 					     .timeout_ns = ctl->options->timeout_ns,
-					     .seed = (uint64_t)now.tv_nsec / 64 * 2654435761u + (uint64_t)getpid(),
+					     .seed = (uint64_t)now.tv_nsec / 64 * 2654435761u +
+						     (uint64_t)getpid(),
 					     .signs = true,
 					     .secret = ctl->secret};
 	return client_open(&config, out, why, why_size);

@@ -58,7 +58,8 @@ static void on_done(struct client_call *call)
 			snprintf(l->why, sizeof(l->why), "%s", call->why);
 		else
 			snprintf(l->why, sizeof(l->why), "%.*s", (int)call->response.text.size,
-				 call->response.text.data ? (const char *)call->response.text.data : "");
+				 call->response.text.data ? (const char *)call->response.text.data
+							  : "");
 	}
 	client_call_done(call);
 	o->busy = false;
@@ -70,8 +71,12 @@ static void send_one(struct load *l, struct one *o)
 	char key[128];
 
 	snprintf(key, sizeof(key), "%s%u", l->prefix, l->sent);
-	*o = (struct one){.call = {.done = on_done, .endpoint = CLIENT_ANY}, .load = l, .began_ns = clock_mono_ns(), .busy = true};
-	const struct request r = {.type = REQUEST_PUT, .key = {key, strlen(key)}, .value = {value, sizeof(value)}};
+	*o = (struct one){.call = {.done = on_done, .endpoint = CLIENT_ANY},
+			  .load = l,
+			  .began_ns = clock_mono_ns(),
+			  .busy = true};
+	const struct request r = {
+		.type = REQUEST_PUT, .key = {key, strlen(key)}, .value = {value, sizeof(value)}};
 	/* Never refused: there are fewer clients than calls may be out. */
 	client_submit(l->ctl->client, &o->call, &r);
 	l->sent++;
@@ -130,7 +135,9 @@ static struct figures figures_of(const struct load *l)
 	for (unsigned i = 0; i < l->answered; i++)
 		squares += (l->took_s[i] - mean) * (l->took_s[i] - mean);
 	f.stddev_s = l->answered ? sqrt(squares / l->answered) : 0;
-	f.throughput = l->ended_ns > l->began_ns ? l->answered / ((double)(l->ended_ns - l->began_ns) / 1e9) : 0;
+	f.throughput = l->ended_ns > l->began_ns
+			       ? l->answered / ((double)(l->ended_ns - l->began_ns) / 1e9)
+			       : 0;
 	return f;
 }
 
@@ -148,24 +155,29 @@ static int verdict(const struct ctl *ctl, const struct load *l)
 {
 	const struct figures f = figures_of(l);
 
-	bool pass = judge(ctl, f.throughput >= THROUGHPUT_MIN, "Throughput is %.0f writes/s", f.throughput);
+	bool pass = judge(ctl, f.throughput >= THROUGHPUT_MIN, "Throughput is %.0f writes/s",
+			  f.throughput);
 	pass &= judge(ctl, f.slowest_s <= SLOWEST_S_MAX, "Slowest request took %.6fs", f.slowest_s);
 	pass &= judge(ctl, f.stddev_s <= STDDEV_S_MAX, "Stddev is %.6fs", f.stddev_s);
 	pass &= judge(ctl, l->failed == 0, "%.0f requests failed", l->failed);
 	if (ctl->options->json)
-		printf("{\"pass\":%s,\"throughput\":%.1f,\"slowest_s\":%.6f,\"stddev_s\":%.6f,\"failed\":%u}\n", pass ? "true" : "false",
-		       f.throughput, f.slowest_s, f.stddev_s, l->failed);
+		printf("{\"pass\":%s,\"throughput\":%.1f,\"slowest_s\":%.6f,\"stddev_s\":%.6f,"
+		       "\"failed\":%u}\n",
+		       pass ? "true" : "false", f.throughput, f.slowest_s, f.stddev_s, l->failed);
 	else
 		printf("%s\n", pass ? "PASS" : "FAIL");
 	if (!pass)
-		ctl_say("check perf: the cluster is not fast enough%s%s", l->failed ? ": " : "", l->why);
+		ctl_say("check perf: the cluster is not fast enough%s%s", l->failed ? ": " : "",
+			l->why);
 	return pass ? CTL_DONE : CTL_REFUSED;
 }
 
 static int clean_up(struct load *l)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct request r = {.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE, .key = {l->prefix, strlen(l->prefix) - 1}};
+	const struct request r = {.type = REQUEST_DELETE,
+				  .flags = REQUEST_RECURSIVE,
+				  .key = {l->prefix, strlen(l->prefix) - 1}};
 
 	int status = ctl_ask(l->ctl, &call, &r);
 	client_call_done(&call);
@@ -183,7 +195,8 @@ int ctl_check(struct ctl *ctl)
 		abort();
 	l->ctl = ctl;
 	/* A folder that nobody else has. */
-	snprintf(l->prefix, sizeof(l->prefix), "tallyctl-check-perf-%d-%" PRIx64 "/", (int)getpid(), (uint64_t)clock_wall_ns());
+	snprintf(l->prefix, sizeof(l->prefix), "tallyctl-check-perf-%d-%" PRIx64 "/", (int)getpid(),
+		 (uint64_t)clock_wall_ns());
 	ctl_catch_interrupts();
 	run_load(l);
 	int status = ctl_interrupted() ? CTL_REFUSED : verdict(ctl, l);

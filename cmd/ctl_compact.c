@@ -15,7 +15,8 @@ int ctl_compact(struct ctl *ctl)
 	}
 	int rc = ctl_ask(ctl, &call, &r);
 	if (rc == CTL_DONE && ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"compact_revision\":%" PRIu64 "}\n", call.response.revision, r.rev);
+		printf("{\"revision\":%" PRIu64 ",\"compact_revision\":%" PRIu64 "}\n",
+		       call.response.revision, r.rev);
 	else if (rc == CTL_DONE)
 		printf("compacted revision %" PRIu64 "\n", r.rev);
 	client_call_done(&call);

@@ -31,7 +31,14 @@ struct difference {
 };
 
 static const char *const aspects[] = {"type", "content", "mode", "owner", "links", "xattrs"};
-enum aspect { ASPECT_TYPE = 1, ASPECT_CONTENT = 2, ASPECT_MODE = 4, ASPECT_OWNER = 8, ASPECT_LINKS = 16, ASPECT_XATTRS = 32 };
+enum aspect {
+	ASPECT_TYPE = 1,
+	ASPECT_CONTENT = 2,
+	ASPECT_MODE = 4,
+	ASPECT_OWNER = 8,
+	ASPECT_LINKS = 16,
+	ASPECT_XATTRS = 32
+};
 
 static unsigned diff_aspects(const struct listed *a, const struct listed *b, bool xattrs)
 {
@@ -39,8 +46,10 @@ static unsigned diff_aspects(const struct listed *a, const struct listed *b, boo
 
 	if ((x->mode ^ y->mode) & S_IFMT)
 		return ASPECT_TYPE;
-	return (listed_same_content(a, b) ? 0 : ASPECT_CONTENT) | (x->mode == y->mode ? 0 : ASPECT_MODE) |
-	       (x->uid == y->uid && x->gid == y->gid ? 0 : ASPECT_OWNER) | (listed_same_names(a, b) ? 0 : ASPECT_LINKS) |
+	return (listed_same_content(a, b) ? 0 : ASPECT_CONTENT) |
+	       (x->mode == y->mode ? 0 : ASPECT_MODE) |
+	       (x->uid == y->uid && x->gid == y->gid ? 0 : ASPECT_OWNER) |
+	       (listed_same_names(a, b) ? 0 : ASPECT_LINKS) |
 	       (!xattrs || listed_same_xattrs(a, b) ? 0 : ASPECT_XATTRS);
 }
 
@@ -57,7 +66,8 @@ static void diff_print_key(struct span key)
 
 static int diff_failed(int error)
 {
-	ctl_say("diff(1) cannot compare the files: %s; --keys-only works without it", error ? strerror(error) : "it failed");
+	ctl_say("diff(1) cannot compare the files: %s; --keys-only works without it",
+		error ? strerror(error) : "it failed");
 	return CTL_REFUSED;
 }
 
@@ -66,13 +76,16 @@ static uint64_t diff_size(const struct difference *d, enum side side)
 	return d->item[side] ? d->item[side]->entry.size : 0;
 }
 
-static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side, FILE *to, bool *binary)
+static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side side, FILE *to,
+		      bool *binary)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (diff_size(d, side) == 0)
 		return CTL_DONE;
-	int status = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
+	int status = ctl_ask(
+		ctl, &call,
+		&(struct request){.type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
 	if (status == CTL_DONE && call.response.kvs_count == 1) {
 		const struct span value = call.response.kvs[0].value;
 		*binary |= memchr(value.data, 0, value.size) != NULL;
@@ -104,7 +117,8 @@ static int diff_run(FILE *files[SIDES + 1])
 	posix_spawn_file_actions_destroy(&actions);
 	if (!error && waitpid(pid, &status, 0) < 0)
 		error = errno;
-	return error || !WIFEXITED(status) || WEXITSTATUS(status) > 1 ? diff_failed(error) : CTL_DONE;
+	return error || !WIFEXITED(status) || WEXITSTATUS(status) > 1 ? diff_failed(error)
+								      : CTL_DONE;
 }
 
 /* Any user may have written the lines, so a terminal gets none of their control characters. */
@@ -138,14 +152,18 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 	bool binary = diff_size(d, OLD) > TEXT_BYTES_MAX || diff_size(d, NEW) > TEXT_BYTES_MAX;
 	int status = CTL_DONE;
 
-	if (diff_size(d, OLD) + diff_size(d, NEW) == 0 || (d->aspects && !(d->aspects & (ASPECT_TYPE | ASPECT_CONTENT))))
+	if (diff_size(d, OLD) + diff_size(d, NEW) == 0 ||
+	    (d->aspects && !(d->aspects & (ASPECT_TYPE | ASPECT_CONTENT))))
 		return CTL_DONE;
 	for (int i = 0; i <= SIDES && status == CTL_DONE && !binary; i++) {
 		files[i] = fdopen(memfd_create("diff", 0), "w+");
-		status = !files[i] ? diff_failed(errno) : i < SIDES ? diff_fetch(ctl, d, i, files[i], &binary) : diff_run(files);
+		status = !files[i]   ? diff_failed(errno)
+			 : i < SIDES ? diff_fetch(ctl, d, i, files[i], &binary)
+				     : diff_run(files);
 	}
 	if (binary)
-		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD), diff_size(d, NEW));
+		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
+		       diff_size(d, NEW));
 	else if (status == CTL_DONE)
 		diff_print_lines(d, files[SIDES]);
 	for (int i = 0; i <= SIDES && files[i]; i++)
@@ -185,9 +203,12 @@ static void diff_print_side(const char *name, const struct listed *item)
 	if (!item)
 		return;
 	const struct tree_entry *e = &item->entry;
-	const char *type = S_ISREG(e->mode) ? "file" : S_ISDIR(e->mode) ? "directory" : S_ISLNK(e->mode) ? "symlink" : "special";
-	printf("{\"type\":\"%s\",\"mode\":\"%04o\",\"uid\":%u,\"gid\":%u,\"size\":%" PRIu64 "}", type, e->mode & 07777, e->uid, e->gid,
-	       e->size);
+	const char *type = S_ISREG(e->mode)   ? "file"
+			   : S_ISDIR(e->mode) ? "directory"
+			   : S_ISLNK(e->mode) ? "symlink"
+					      : "special";
+	printf("{\"type\":\"%s\",\"mode\":\"%04o\",\"uid\":%u,\"gid\":%u,\"size\":%" PRIu64 "}",
+	       type, e->mode & 07777, e->uid, e->gid, e->size);
 }
 
 static void diff_print_json(const struct difference *d, bool first)
@@ -204,18 +225,25 @@ static void diff_print_json(const struct difference *d, bool first)
 	putchar('}');
 }
 
-int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to, bool content)
+int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
+			  bool content)
 {
 	bool json = ctl->options->json;
 	int status = CTL_DONE;
 
 	if (json)
 		putchar('[');
-	for (size_t i = 0, j = 0, printed = 0; (i < from->count || j < to->count) && status == CTL_DONE;) {
-		int order = i == from->count ? 1 : j == to->count ? -1 : tree_order(from->items[i].entry.key, to->items[j].entry.key);
-		struct difference d = {.item = {order <= 0 ? &from->items[i++] : NULL, order >= 0 ? &to->items[j++] : NULL},
+	for (size_t i = 0, j = 0, printed = 0;
+	     (i < from->count || j < to->count) && status == CTL_DONE;) {
+		int order = i == from->count ? 1
+			    : j == to->count
+				    ? -1
+				    : tree_order(from->items[i].entry.key, to->items[j].entry.key);
+		struct difference d = {.item = {order <= 0 ? &from->items[i++] : NULL,
+						order >= 0 ? &to->items[j++] : NULL},
 				       .revision = {from->revision, to->revision}};
-		if (order == 0 && (d.aspects = diff_aspects(d.item[OLD], d.item[NEW], to->revision != 0)) == 0)
+		if (order == 0 &&
+		    (d.aspects = diff_aspects(d.item[OLD], d.item[NEW], to->revision != 0)) == 0)
 			continue;
 		d.what = order < 0 ? "deleted" : order > 0 ? "added" : "changed";
 		d.key = d.item[order < 0 ? OLD : NEW]->entry.key;
@@ -233,7 +261,8 @@ int listing_print_changes(struct ctl *ctl, const struct listing *from, const str
 	return status;
 }
 
-int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, const char *to, bool content)
+int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, const char *to,
+		     bool content)
 {
 	struct listing trees[SIDES] = {0};
 	uint64_t revisions[SIDES];
@@ -245,7 +274,8 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
 		status = listing_fetch(ctl, path, revisions[side], revisions[!side], &trees[side]);
 	if (status == CTL_DONE && !trees[OLD].exists && !trees[NEW].exists) {
-		ctl_say("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text, revisions[OLD], revisions[NEW]);
+		ctl_say("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text,
+			revisions[OLD], revisions[NEW]);
 		status = CTL_REFUSED;
 	}
 	if (status == CTL_DONE)
@@ -257,7 +287,8 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 
 int ctl_diff(struct ctl *ctl)
 {
-	bool second = ctl->args_count == 3 || (ctl->args_count == 2 && when_parse(ctl->args[1], &(struct when){0}));
+	bool second = ctl->args_count == 3 ||
+		      (ctl->args_count == 2 && when_parse(ctl->args[1], &(struct when){0}));
 	const char *path = ctl->args[1 + second];
 
 	return ctl_diff_between(ctl, path ? path : "/", ctl->args[0], second ? ctl->args[1] : "now",

@@ -57,7 +57,8 @@ static bool is_number(struct span s)
 /* Names and identities stay strings, even one like "12". */
 static bool is_name(struct span key)
 {
-	static const char *const names[] = {"name", "leader", "id", "cluster_id", "version", "health"};
+	static const char *const names[] = {"name",       "leader",  "id",
+					    "cluster_id", "version", "health"};
 
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		if (key.size == strlen(names[i]) && memcmp(key.data, names[i], key.size) == 0)
@@ -78,7 +79,8 @@ static void status_json(struct span text)
 		line_end = line_end ? line_end : end;
 		const char *colon = memchr(at, ':', (size_t)(line_end - at));
 		if (colon) {
-			const char *value = colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
+			const char *value =
+				colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
 			struct span v = {value, (size_t)(line_end - value)};
 			printf("%s", first ? "" : ",");
 			struct span key = {at, (size_t)(colon - at)};
@@ -118,7 +120,8 @@ static void status_plain(struct span name, struct span text, bool first)
 /* What follows "ok": members that the endpoint does not hear. */
 static struct span silent_of(struct span text)
 {
-	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3} : (struct span){"", 0};
+	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3}
+			     : (struct span){"", 0};
 }
 
 static void health_members(struct span text)
@@ -137,8 +140,9 @@ static void health_plain(struct span name, struct span text, bool first)
 	struct span silent = silent_of(text);
 
 	(void)first;
-	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN), colour_code(COLOUR_NONE),
-	       silent.size > 0 ? ", but does not hear " : "", (int)silent.size, (const char *)silent.data);
+	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN),
+	       colour_code(COLOUR_NONE), silent.size > 0 ? ", but does not hear " : "",
+	       (int)silent.size, (const char *)silent.data);
 }
 
 /* "HASH REVISION INDEX" as the members of an object. The hash is no number to most readers of JSON. */
@@ -148,18 +152,22 @@ static void hash_members(struct span text)
 	uint64_t revision, index;
 	char line[128];
 
-	snprintf(line, sizeof(line), "%.*s", (int)text.size, text.data ? (const char *)text.data : "");
+	snprintf(line, sizeof(line), "%.*s", (int)text.size,
+		 text.data ? (const char *)text.data : "");
 	if (sscanf(line, "%16[0-9a-f] %" SCNu64 " %" SCNu64, hash, &revision, &index) == 3)
-		printf(",\"hash\":\"%s\",\"revision\":%" PRIu64 ",\"applied_index\":%" PRIu64, hash, revision, index);
+		printf(",\"hash\":\"%s\",\"revision\":%" PRIu64 ",\"applied_index\":%" PRIu64, hash,
+		       revision, index);
 }
 
 static void hash_plain(struct span name, struct span text, bool first)
 {
 	(void)first;
-	printf("%s %.*s\n", (const char *)name.data, (int)text.size, text.data ? (const char *)text.data : "");
+	printf("%s %.*s\n", (const char *)name.data, (int)text.size,
+	       text.data ? (const char *)text.data : "");
 }
 
-static void print_json(const struct question *q, const struct client_call *call, struct span name, bool first)
+static void print_json(const struct question *q, const struct client_call *call, struct span name,
+		       bool first)
 {
 	printf("%s\n{\"endpoint\":", first ? "" : ",");
 	json_string(name);
@@ -172,24 +180,28 @@ static void print_json(const struct question *q, const struct client_call *call,
 	putchar('}');
 }
 
-static void print_plain(const struct question *q, const struct client_call *call, struct span name, bool first)
+static void print_plain(const struct question *q, const struct client_call *call, struct span name,
+			bool first)
 {
 	struct span why = why_of(call, name);
 
 	if (!call->error && !call->response.error)
 		q->plain(name, call->response.text, first);
 	else if (q->type == REQUEST_HEALTH)
-		printf("%s %sunhealthy%s: %.*s\n", (const char *)name.data, colour_code(COLOUR_RED), colour_code(COLOUR_NONE),
-		       (int)why.size, why.data ? (const char *)why.data : "");
+		printf("%s %sunhealthy%s: %.*s\n", (const char *)name.data, colour_code(COLOUR_RED),
+		       colour_code(COLOUR_NONE), (int)why.size,
+		       why.data ? (const char *)why.data : "");
 	else
-		ctl_say("%s: %.*s", (const char *)name.data, (int)why.size, why.data ? (const char *)why.data : "");
+		ctl_say("%s: %.*s", (const char *)name.data, (int)why.size,
+			why.data ? (const char *)why.data : "");
 }
 
 static const struct question *question_of(const char *name)
 {
-	static const struct question questions[] = {{"status", REQUEST_STATUS, status_members, status_plain},
-						    {"health", REQUEST_HEALTH, health_members, health_plain},
-						    {"hash", REQUEST_HASH, hash_members, hash_plain}};
+	static const struct question questions[] = {
+		{"status", REQUEST_STATUS, status_members, status_plain},
+		{"health", REQUEST_HEALTH, health_members, health_plain},
+		{"hash", REQUEST_HASH, hash_members, hash_plain}};
 
 	for (size_t i = 0; i < sizeof(questions) / sizeof(questions[0]); i++)
 		if (strcmp(questions[i].name, name) == 0)
@@ -216,7 +228,9 @@ int ctl_endpoint(struct ctl *ctl)
 		struct span name = name_of(ctl, i);
 		(ctl->options->json ? print_json : print_plain)(question, &calls[i], name, first);
 		if (calls[i].error || calls[i].response.error)
-			status = calls[i].error && calls[i].error != -EACCES && !health ? CTL_NO_ANSWER : CTL_REFUSED;
+			status = calls[i].error && calls[i].error != -EACCES && !health
+					 ? CTL_NO_ANSWER
+					 : CTL_REFUSED;
 		first = false;
 		client_call_done(&calls[i]);
 	}

@@ -21,9 +21,10 @@ void ctl_kv_json(const struct kv *kv, bool value)
 {
 	putchar('{');
 	json_bytes("key", kv->key);
-	printf(",\"create_revision\":%" PRIu64 ",\"mod_revision\":%" PRIu64 ",\"version\":%" PRIu32 ",\"size\":%" PRIu64
-	       ",\"mode\":\"%06o\",\"mtime_ns\":%" PRId64,
-	       kv->create_revision, kv->mod_revision, kv->version, kv->size, kv->mode, kv->mtime_ns);
+	printf(",\"create_revision\":%" PRIu64 ",\"mod_revision\":%" PRIu64 ",\"version\":%" PRIu32
+	       ",\"size\":%" PRIu64 ",\"mode\":\"%06o\",\"mtime_ns\":%" PRId64,
+	       kv->create_revision, kv->mod_revision, kv->version, kv->size, kv->mode,
+	       kv->mtime_ns);
 	if (value) {
 		putchar(',');
 		json_bytes("value", kv->value);
@@ -84,15 +85,18 @@ static void listing_begin(struct listing *l, uint64_t revision)
 static void listing_end(struct listing *l)
 {
 	if (l->options->json)
-		printf("],\"count\":%" PRIu64 ",\"more\":%s}\n", l->count, l->more ? "true" : "false");
+		printf("],\"count\":%" PRIu64 ",\"more\":%s}\n", l->count,
+		       l->more ? "true" : "false");
 	else if (l->options->given & GIVEN_COUNT_ONLY)
 		printf("%" PRIu64 "\n", l->count);
 }
 
 static uint8_t get_flags(const struct ctl_options *o)
 {
-	return (uint8_t)((o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0) | (o->serial ? REQUEST_SERIAL : 0) |
-			 (o->given & GIVEN_KEYS_ONLY ? REQUEST_KEYS_ONLY : 0) | (o->given & GIVEN_COUNT_ONLY ? REQUEST_COUNT_ONLY : 0));
+	return (uint8_t)((o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0) |
+			 (o->serial ? REQUEST_SERIAL : 0) |
+			 (o->given & GIVEN_KEYS_ONLY ? REQUEST_KEYS_ONLY : 0) |
+			 (o->given & GIVEN_COUNT_ONLY ? REQUEST_COUNT_ONLY : 0));
 }
 
 int ctl_get(struct ctl *ctl)
@@ -101,8 +105,11 @@ int ctl_get(struct ctl *ctl)
 	struct listing l = {.options = o};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
-	struct request r = {
-		.type = REQUEST_GET, .flags = get_flags(o), .rev = o->rev, .limit = o->limit, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct request r = {.type = REQUEST_GET,
+			    .flags = get_flags(o),
+			    .rev = o->rev,
+			    .limit = o->limit,
+			    .key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	for (bool first = true;; first = false) {
 		int rc = ctl_ask(ctl, &call, &r);
@@ -119,7 +126,8 @@ int ctl_get(struct ctl *ctl)
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};
-		memcpy(from, call.response.next.data ? call.response.next.data : "", call.response.next.size);
+		memcpy(from, call.response.next.data ? call.response.next.data : "",
+		       call.response.next.size);
 		client_call_done(&call);
 		if (!l.more || (o->limit && l.count >= o->limit))
 			break;
@@ -128,7 +136,8 @@ int ctl_get(struct ctl *ctl)
 	return CTL_DONE;
 }
 
-static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv, bool first)
+static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv,
+			  bool first)
 {
 	bool deleted = kv->flags & KV_DELETED;
 	char when[40] = "";
@@ -136,9 +145,12 @@ static void version_print(const struct ctl_options *o, struct table *t, const st
 	time_t seconds = (time_t)(kv->mtime_ns / 1000000000);
 
 	if (o->json) {
-		printf("%s\n{\"revision\":%" PRIu64 ",\"event\":\"%s\"", first ? "" : ",", kv->mod_revision, deleted ? "delete" : "put");
+		printf("%s\n{\"revision\":%" PRIu64 ",\"event\":\"%s\"", first ? "" : ",",
+		       kv->mod_revision, deleted ? "delete" : "put");
 		if (!deleted)
-			printf(",\"version\":%" PRIu32 ",\"size\":%" PRIu64 ",\"mtime_ns\":%" PRId64, kv->version, kv->size, kv->mtime_ns);
+			printf(",\"version\":%" PRIu32 ",\"size\":%" PRIu64
+			       ",\"mtime_ns\":%" PRId64,
+			       kv->version, kv->size, kv->mtime_ns);
 		putchar('}');
 		return;
 	}

@@ -53,12 +53,14 @@ void json_string(struct span s)
 
 static void base64(struct span s)
 {
-	static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+	static const char digits[] =
+		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 	const unsigned char *p = s.data;
 
 	for (size_t at = 0; at < s.size; at += 3) {
 		size_t left = s.size - at;
-		unsigned bits = (unsigned)p[at] << 16 | (left > 1 ? (unsigned)p[at + 1] << 8 : 0) | (left > 2 ? p[at + 2] : 0);
+		unsigned bits = (unsigned)p[at] << 16 | (left > 1 ? (unsigned)p[at + 1] << 8 : 0) |
+				(left > 2 ? p[at + 2] : 0);
 		putchar(digits[bits >> 18]);
 		putchar(digits[bits >> 12 & 63]);
 		putchar(left > 1 ? digits[bits >> 6 & 63] : '=');

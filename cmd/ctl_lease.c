@@ -46,7 +46,8 @@ static bool ttl_parse(const char *text, uint64_t *seconds)
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_GRANT, .limit = ttl_s});
+	int status =
+		ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_GRANT, .limit = ttl_s});
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);
@@ -62,7 +63,9 @@ static int grant(struct ctl *ctl)
 	uint64_t id = 0;
 
 	if (ctl->args_count != 2 || !ttl_parse(ctl->args[1], &ttl_s)) {
-		ctl_say("usage: tallyctl lease grant TTL, which is a number of seconds, from 1 to %u", LEASE_TTL_S_MAX);
+		ctl_say("usage: tallyctl lease grant TTL, which is a number of seconds, from 1 to "
+			"%u",
+			LEASE_TTL_S_MAX);
 		return CTL_USAGE;
 	}
 	int status = ctl_lease_grant(ctl, ttl_s, &id);
@@ -78,11 +81,13 @@ static int grant(struct ctl *ctl)
 static int revoke_lease(struct ctl *ctl, uint64_t id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = id});
+	int status =
+		ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = id});
 
 	if (status == CTL_DONE && ctl->options->json)
-		printf("{\"id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64 ",\"deleted\":%" PRIu64 "}\n", id, call.response.revision,
-		       call.response.count);
+		printf("{\"id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64 ",\"deleted\":%" PRIu64
+		       "}\n",
+		       id, call.response.revision, call.response.count);
 	else if (status == CTL_DONE)
 		printf("lease %016" PRIx64 " revoked\n", id);
 	client_call_done(&call);
@@ -150,18 +155,21 @@ static int time_to_live(struct ctl *ctl, uint64_t id)
 {
 	bool keys = ctl->options->given & GIVEN_KEYS;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct request r = {.type = REQUEST_LEASE_TTL, .flags = keys ? REQUEST_KEYS_ONLY : 0, .rev = id};
+	const struct request r = {
+		.type = REQUEST_LEASE_TTL, .flags = keys ? REQUEST_KEYS_ONLY : 0, .rev = id};
 	int status = ctl_ask(ctl, &call, &r);
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);
 		uint64_t remaining_s = (reader_u64(&in) + 999) / 1000;
 		if (ctl->options->json)
-			printf("{\"id\":\"%016" PRIx64 "\",\"granted_ttl\":%" PRIu64 ",\"ttl\":%" PRIu64, id, call.response.count,
-			       remaining_s);
+			printf("{\"id\":\"%016" PRIx64 "\",\"granted_ttl\":%" PRIu64
+			       ",\"ttl\":%" PRIu64,
+			       id, call.response.count, remaining_s);
 		else
-			printf("lease %016" PRIx64 " granted with TTL(%" PRIu64 "s), remaining(%" PRIu64 "s)", id, call.response.count,
-			       remaining_s);
+			printf("lease %016" PRIx64 " granted with TTL(%" PRIu64
+			       "s), remaining(%" PRIu64 "s)",
+			       id, call.response.count, remaining_s);
 		if (keys)
 			keys_print(ctl, &in);
 		printf("%s\n", ctl->options->json ? "}" : "");
@@ -180,9 +188,10 @@ static int list(struct ctl *ctl)
 		printf("{\"leases\":[");
 	else if (status == CTL_DONE)
 		printf("found %" PRIu64 " leases\n", call.response.count);
-	for (bool first = true; status == CTL_DONE && reader_left(&ids) > 0 && !ids.failed; first = false)
-		printf(ctl->options->json ? "%s\"%016" PRIx64 "\"" : "%s%016" PRIx64 "\n", first || !ctl->options->json ? "" : ",",
-		       reader_u64(&ids));
+	for (bool first = true; status == CTL_DONE && reader_left(&ids) > 0 && !ids.failed;
+	     first = false)
+		printf(ctl->options->json ? "%s\"%016" PRIx64 "\"" : "%s%016" PRIx64 "\n",
+		       first || !ctl->options->json ? "" : ",", reader_u64(&ids));
 	if (status == CTL_DONE && ctl->options->json)
 		printf("]}\n");
 	client_call_done(&call);

@@ -53,7 +53,8 @@ static int wait_for_command(struct claim *c, pid_t pid, const char *name)
 			kill(pid, passed = ctl_interrupted());
 		if (keeper_lost(c->keeper) && !lost) {
 			lost = true;
-			ctl_say("%s: lost: its lease was not renewed in time; the command is ended", name);
+			ctl_say("%s: lost: its lease was not renewed in time; the command is ended",
+				name);
 			kill(pid, SIGTERM);
 		}
 	}

@@ -36,7 +36,8 @@ static void log_json_name(const char *field, const char *name)
 
 static void log_print_json(const struct log_line *l)
 {
-	printf("{\"revision\":%" PRIu64 ",\"time\":\"%s.%09" PRId64 "Z\"", l->kv->mod_revision, l->time, l->kv->mtime_ns % 1000000000);
+	printf("{\"revision\":%" PRIu64 ",\"time\":\"%s.%09" PRId64 "Z\"", l->kv->mod_revision,
+	       l->time, l->kv->mtime_ns % 1000000000);
 	log_json_name("node", l->author.node);
 	log_json_name("user", l->author.user);
 	if (l->author.uid == AUTHOR_NOBODY)
@@ -54,7 +55,8 @@ static void log_print_json(const struct log_line *l)
 
 static void log_name_cell(struct table *t, const char *name)
 {
-	table_name(t, COLOUR_NONE, name[0] ? (struct span){name, strlen(name)} : (struct span){"-", 1});
+	table_name(t, COLOUR_NONE,
+		   name[0] ? (struct span){name, strlen(name)} : (struct span){"-", 1});
 }
 
 static void log_print_row(struct table *t, const struct log_line *l)
@@ -104,7 +106,8 @@ static void log_print(struct log_output *out, const struct kv *kv)
 	out->lines++;
 }
 
-static int log_pages(struct ctl *ctl, struct span path, const struct when *since, struct log_output *out)
+static int log_pages(struct ctl *ctl, struct span path, const struct when *since,
+		     struct log_output *out)
 {
 	uint64_t limit = ctl->options->limit ? ctl->options->limit : UINT64_MAX;
 	struct request r = {.type = REQUEST_LOG, .key = path};
@@ -141,7 +144,9 @@ int ctl_log(struct ctl *ctl)
 		return status;
 	if (o->since && when_parse(o->since, &since) && since.revision == 0 && since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
-	struct log_output out = {.options = o, .table = table_begin(">REV TIME NODE USER WHAT KEY"), .looked_up.uid = AUTHOR_NOBODY};
+	struct log_output out = {.options = o,
+				 .table = table_begin(">REV TIME NODE USER WHAT KEY"),
+				 .looked_up.uid = AUTHOR_NOBODY};
 	status = log_pages(ctl, path, &since, &out);
 	table_end(&out.table);
 	if (status == CTL_DONE && out.lines == 0 && path.size > 0 && !o->since) {

@@ -14,7 +14,8 @@
 /* ID NAME ADDRESS voter|learner HEARD [MATCH] */
 static void member_json(const char *line, size_t size, bool first)
 {
-	static const char *const names[FIELDS_MAX] = {"id", "name", "address", "role", "heard", "match"};
+	static const char *const names[FIELDS_MAX] = {"id",   "name",  "address",
+						      "role", "heard", "match"};
 	const char *end = line + size;
 	printf("%s\n{", first ? "" : ",");
 	for (int i = 0; i < FIELDS_MAX && line < end; i++) {
@@ -95,7 +96,8 @@ static int change(struct ctl *ctl, const struct request *r, const char *done)
 
 static int usage(void)
 {
-	ctl_say("usage: tallyctl member list | add NAME HOST:PORT [--learner] | promote NAME|ID | remove NAME|ID");
+	ctl_say("usage: tallyctl member list | add NAME HOST:PORT [--learner] | promote NAME|ID | "
+		"remove NAME|ID");
 	return CTL_USAGE;
 }
 
@@ -129,7 +131,8 @@ int ctl_member(struct ctl *ctl)
 		const char *name;
 		uint8_t type;
 		const char *done;
-	} changes[] = {{"promote", REQUEST_MEMBER_PROMOTE, "promoted"}, {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
+	} changes[] = {{"promote", REQUEST_MEMBER_PROMOTE, "promoted"},
+		       {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
 		return add(ctl);
@@ -139,12 +142,17 @@ int ctl_member(struct ctl *ctl)
 		return list(ctl);
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
 		if (strcmp(what, changes[i].name) == 0 && ctl->args_count == 2)
-			return change(ctl, &(struct request){.type = changes[i].type, .key = text_of(ctl->args[1])}, changes[i].done);
+			return change(ctl,
+				      &(struct request){.type = changes[i].type,
+							.key = text_of(ctl->args[1])},
+				      changes[i].done);
 	}
 	return usage();
 }
 
 int ctl_move_leader(struct ctl *ctl)
 {
-	return change(ctl, &(struct request){.type = REQUEST_MOVE_LEADER, .key = text_of(ctl->args[0])}, "leader");
+	return change(ctl,
+		      &(struct request){.type = REQUEST_MOVE_LEADER, .key = text_of(ctl->args[0])},
+		      "leader");
 }

@@ -58,7 +58,8 @@ static bool on_change_ask(struct on_change *w, const struct request *r)
 		return true;
 	if (rc == 0 && w->call.response.error == -ENODATA) {
 		if (r->type == REQUEST_WATCH)
-			on_change_skip_to(w, w->call.response.revision, "history was compacted before it was read");
+			on_change_skip_to(w, w->call.response.revision,
+					  "history was compacted before it was read");
 	} else if (w->next == 0) {
 		w->status = ctl_say_refused(w->ctl, &w->call);
 	} else {
@@ -95,7 +96,8 @@ static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 	if (!on_change_ask(w, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
-		if (on_change_covers(w, answer->kvs[i].key) || on_change_covers(w, answer->kvs[i].value))
+		if (on_change_covers(w, answer->kvs[i].key) ||
+		    on_change_covers(w, answer->kvs[i].value))
 			on_change_note(w, answer->kvs[i].mod_revision);
 	w->next = answer->revision;
 	writer_clear(&w->sub);
@@ -108,7 +110,8 @@ static uint64_t on_change_cluster_id(struct span status)
 {
 	static const char name[] = "\ncluster_id: ";
 	char digits[17] = "";
-	const char *line = status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
+	const char *line =
+		status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
 	if (line)
 		memcpy(digits, line + strlen(name), 16);
 	return strtoull(digits, NULL, 16);
@@ -138,7 +141,10 @@ static bool on_change_check_node(struct on_change *w)
 /* Reads all that the cluster has committed. True if none of it is a new change, and the mount is there. */
 static bool on_change_is_quiet(struct on_change *w)
 {
-	const struct request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .key = w->key, .limit = 1};
+	const struct request r = {.type = REQUEST_GET,
+				  .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
+				  .key = w->key,
+				  .limit = 1};
 	int64_t settled_ns = w->settled_ns;
 	if (!on_change_check_node(w) || !on_change_ask(w, &r))
 		return false;
@@ -169,11 +175,15 @@ static void on_change_report(const struct on_change *w, bool ran, int status)
 {
 	const char *name = w->ctl->args[1];
 	if (w->ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",\"status\":%d}\n", w->changed, ran ? "ran" : "test_failed", status);
+		printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",\"status\":%d}\n", w->changed,
+		       ran ? "ran" : "test_failed", status);
 	else if (!ran)
-		ctl_say("on-change: revision %" PRIu64 ": the test failed with status %d, so %s does not run", w->changed, status, name);
+		ctl_say("on-change: revision %" PRIu64
+			": the test failed with status %d, so %s does not run",
+			w->changed, status, name);
 	else if (status != 0)
-		ctl_say("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed, name, status);
+		ctl_say("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed,
+			name, status);
 	else
 		ctl_say("on-change: revision %" PRIu64 ": ran %s", w->changed, name);
 	fflush(stdout);
@@ -208,7 +218,9 @@ int ctl_on_change(struct ctl *ctl)
 {
 	const char *path = ctl->args[0];
 	struct on_change w = {.ctl = ctl,
-			      .settle_ns = ctl->options->given & GIVEN_SETTLE ? ctl->options->settle_ns : SETTLE_NS,
+			      .settle_ns = ctl->options->given & GIVEN_SETTLE
+						   ? ctl->options->settle_ns
+						   : SETTLE_NS,
 			      .call.endpoint = CLIENT_ANY};
 
 	if (ctl_tree_path(path, &w.key) != CTL_DONE)
@@ -217,7 +229,8 @@ int ctl_on_change(struct ctl *ctl)
 	if (on_change_check_node(&w) && on_change_read(&w, 0))
 		ctl_say("on-change: watching %s", w.key.size > 0 ? path : "everything");
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
-		if (!on_change_read(&w, on_change_wait_ms(&w)) || (w.changed && clock_mono_ns() < w.settled_ns))
+		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
+		    (w.changed && clock_mono_ns() < w.settled_ns))
 			continue;
 		/* Also while nothing changes: that leads away from an endpoint that is cut off. */
 		if (on_change_is_quiet(&w) && w.changed)

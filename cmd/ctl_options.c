@@ -39,33 +39,34 @@ enum option_code {
 	OPTION_RECURSIVE
 };
 
-static const struct option long_options[] = {{"endpoints", required_argument, NULL, OPTION_ENDPOINTS},
-					     {"secret", required_argument, NULL, OPTION_SECRET},
-					     {"balance", required_argument, NULL, OPTION_BALANCE},
-					     {"timeout", required_argument, NULL, OPTION_TIMEOUT},
-					     {"output", required_argument, NULL, OPTION_OUTPUT},
-					     {"prefix", no_argument, NULL, OPTION_PREFIX},
-					     {"rev", required_argument, NULL, OPTION_REV},
-					     {"consistency", required_argument, NULL, OPTION_CONSISTENCY},
-					     {"limit", required_argument, NULL, OPTION_LIMIT},
-					     {"since", required_argument, NULL, OPTION_SINCE},
-					     {"dry-run", no_argument, NULL, OPTION_DRY_RUN},
-					     {"confirm", required_argument, NULL, OPTION_CONFIRM},
-					     {"exclude", required_argument, NULL, OPTION_EXCLUDE},
-					     {"keys-only", no_argument, NULL, OPTION_KEYS_ONLY},
-					     {"count-only", no_argument, NULL, OPTION_COUNT_ONLY},
-					     {"learner", no_argument, NULL, OPTION_LEARNER},
-					     {"lease", required_argument, NULL, OPTION_LEASE},
-					     {"watch", no_argument, NULL, OPTION_WATCH},
-					     {"settle", required_argument, NULL, OPTION_SETTLE},
-					     {"test", required_argument, NULL, OPTION_TEST},
-					     {"once", no_argument, NULL, OPTION_ONCE},
-					     {"keys", no_argument, NULL, OPTION_KEYS},
-					     {"ttl", required_argument, NULL, OPTION_TTL},
-					     {"recursive", no_argument, NULL, OPTION_RECURSIVE},
-					     {"help", no_argument, NULL, 'h'},
-					     {"version", no_argument, NULL, 'V'},
-					     {NULL, 0, NULL, 0}};
+static const struct option long_options[] = {
+	{"endpoints", required_argument, NULL, OPTION_ENDPOINTS},
+	{"secret", required_argument, NULL, OPTION_SECRET},
+	{"balance", required_argument, NULL, OPTION_BALANCE},
+	{"timeout", required_argument, NULL, OPTION_TIMEOUT},
+	{"output", required_argument, NULL, OPTION_OUTPUT},
+	{"prefix", no_argument, NULL, OPTION_PREFIX},
+	{"rev", required_argument, NULL, OPTION_REV},
+	{"consistency", required_argument, NULL, OPTION_CONSISTENCY},
+	{"limit", required_argument, NULL, OPTION_LIMIT},
+	{"since", required_argument, NULL, OPTION_SINCE},
+	{"dry-run", no_argument, NULL, OPTION_DRY_RUN},
+	{"confirm", required_argument, NULL, OPTION_CONFIRM},
+	{"exclude", required_argument, NULL, OPTION_EXCLUDE},
+	{"keys-only", no_argument, NULL, OPTION_KEYS_ONLY},
+	{"count-only", no_argument, NULL, OPTION_COUNT_ONLY},
+	{"learner", no_argument, NULL, OPTION_LEARNER},
+	{"lease", required_argument, NULL, OPTION_LEASE},
+	{"watch", no_argument, NULL, OPTION_WATCH},
+	{"settle", required_argument, NULL, OPTION_SETTLE},
+	{"test", required_argument, NULL, OPTION_TEST},
+	{"once", no_argument, NULL, OPTION_ONCE},
+	{"keys", no_argument, NULL, OPTION_KEYS},
+	{"ttl", required_argument, NULL, OPTION_TTL},
+	{"recursive", no_argument, NULL, OPTION_RECURSIVE},
+	{"help", no_argument, NULL, 'h'},
+	{"version", no_argument, NULL, 'V'},
+	{NULL, 0, NULL, 0}};
 
 bool ctl_number_parse(const char *text, uint64_t *out)
 {
@@ -148,7 +149,8 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 		return ctl_lease_parse(text, &o->lease);
 	case OPTION_SETTLE:
 		o->given |= GIVEN_SETTLE;
-		return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
+		return quantity_duration(text, &o->settle_ns) == 0 &&
+		       o->settle_ns <= TIMEOUT_MAX_NS;
 	case OPTION_TEST:
 		o->given |= GIVEN_TEST;
 		o->test = text;
@@ -183,7 +185,8 @@ static bool option_set_any(struct ctl_options *o, int code, const char *text)
 		return true;
 	case OPTION_CONFIRM:
 		o->given |= GIVEN_CONFIRM;
-		if (quantity_duration(text, &ns) != 0 || ns <= 0 || ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
+		if (quantity_duration(text, &ns) != 0 || ns <= 0 ||
+		    ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
 			return false;
 		o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
 		return true;
@@ -220,9 +223,11 @@ static void option_refuse_slash(struct ctl_options *o, const char *text)
 	if (o->wrong[0])
 		return;
 	if (trailing)
-		snprintf(o->wrong, sizeof(o->wrong), "%s: write --exclude '%.*s'", rule, (int)size, text);
+		snprintf(o->wrong, sizeof(o->wrong), "%s: write --exclude '%.*s'", rule, (int)size,
+			 text);
 	else
-		snprintf(o->wrong, sizeof(o->wrong), "%s: write a name without a slash instead of \"%s\"", rule, text);
+		snprintf(o->wrong, sizeof(o->wrong),
+			 "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
 /* Is the next argument a command to run, with all that follows it? */

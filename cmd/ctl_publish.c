@@ -53,7 +53,10 @@ static int upload_step(struct upload *u, struct draft_step step)
 	}
 	step.path = u->path;
 	draft_step_encode(&value, &step);
-	int status = ctl_ask(u->ctl, &call, &(struct request){.type = REQUEST_DRAFT, .rev = u->lease, .value = {value.data, value.size}});
+	int status = ctl_ask(u->ctl, &call,
+			     &(struct request){.type = REQUEST_DRAFT,
+					       .rev = u->lease,
+					       .value = {value.data, value.size}});
 	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
 	draft_outcome_decode(&reply, &u->outcome);
 	u->begun |= status == CTL_DONE;
@@ -71,23 +74,27 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 	bool changed = o->added + o->changed + o->deleted > 0;
 
 	if (u->ctl->options->json) {
-		printf("{\"revision\":%" PRIu64 ",\"added\":%" PRIu64 ",\"changed\":%" PRIu64 ",\"deleted\":%" PRIu64
-		       ",\"confirm_seconds\":%u}\n",
+		printf("{\"revision\":%" PRIu64 ",\"added\":%" PRIu64 ",\"changed\":%" PRIu64
+		       ",\"deleted\":%" PRIu64 ",\"confirm_seconds\":%u}\n",
 		       u->revision, o->added, o->changed, o->deleted, changed ? confirm_s : 0);
 		return;
 	}
 	printf("revision %" PRIu64 "\n", u->revision);
 	if (changed)
-		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added, o->changed, o->deleted);
+		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added,
+		       o->changed, o->deleted);
 	else
 		printf("nothing to change\n");
 	if (changed && confirm_s > 0)
-		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm %" PRIu64 "\n", confirm_s, u->revision);
+		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
+		       "%" PRIu64 "\n",
+		       confirm_s, u->revision);
 }
 
 static int upload_commit(struct upload *u)
 {
-	const struct draft_step step = {.verb = DRAFT_COMMIT, .confirm_s = u->ctl->options->confirm_s};
+	const struct draft_step step = {.verb = DRAFT_COMMIT,
+					.confirm_s = u->ctl->options->confirm_s};
 	uint64_t total_bytes = 0;
 	int status;
 
@@ -109,7 +116,8 @@ static int upload_end(struct upload *u, int status)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (u->begun && status == CTL_REFUSED) {
-		client_call(u->ctl->client, &call, &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
+		client_call(u->ctl->client, &call,
+			    &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
 		client_call_done(&call);
 	}
 	listing_free(&u->local);
@@ -125,7 +133,9 @@ static int upload_path(struct upload *u, const char *text)
 
 	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
 		return status;
-	ctl_say("\"%.300s\": paths do not start at the current directory: give the path below the mount point, or / for everything", text);
+	ctl_say("\"%.300s\": paths do not start at the current directory: give the path below the "
+		"mount point, or / for everything",
+		text);
 	return CTL_REFUSED;
 }
 
@@ -149,11 +159,13 @@ int ctl_rollback(struct ctl *ctl)
 /* Sends what has been gathered, if it is enough or `all` is set. */
 static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 {
-	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX || clock_mono_ns() - u->sent_ns > SEND_EVERY_NS;
+	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX ||
+		   clock_mono_ns() - u->sent_ns > SEND_EVERY_NS;
 
 	if (!due || u->data.size == 0)
 		return CTL_DONE;
-	int status = upload_step(u, (struct draft_step){.verb = verb, .data = {u->data.data, u->data.size}});
+	int status = upload_step(
+		u, (struct draft_step){.verb = verb, .data = {u->data.data, u->data.size}});
 	writer_clear(&u->data);
 	return status;
 }
@@ -182,7 +194,9 @@ static int publish_entry(struct upload *u, const struct listed *item)
 	e.source = publish_source(u, item);
 	e.data = (struct span){content, e.source == TREE_INLINE ? e.size : 0};
 	u->total_bytes += e.source == TREE_BLOCKS ? e.size : 0;
-	int status = e.data.size > 0 ? listing_read(&u->tree, &item->entry, publish_keep_inline, content) : CTL_DONE;
+	int status = e.data.size > 0
+			     ? listing_read(&u->tree, &item->entry, publish_keep_inline, content)
+			     : CTL_DONE;
 	if (status != CTL_DONE)
 		return status;
 	tree_entry_encode(&u->data, &e);
@@ -207,7 +221,8 @@ static uint64_t publish_live_bytes(const struct listing *l)
 	uint64_t bytes = 0;
 
 	for (const struct listed *item = l->items; item < l->items + l->count; item++)
-		bytes += MVCC_KEY_COST + (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
+		bytes += MVCC_KEY_COST +
+			 (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
 	return bytes;
 }
 
@@ -235,19 +250,22 @@ static int publish_confirm(struct ctl *ctl)
 	struct draft_step step = {.verb = DRAFT_CONFIRM};
 
 	if (ctl->options->given || !ctl_number_parse(ctl->args[1], &step.revision)) {
-		ctl_say("usage: tallyctl publish confirm REV; write ./confirm for a directory of that name");
+		ctl_say("usage: tallyctl publish confirm REV; write ./confirm for a directory of "
+			"that name");
 		return CTL_USAGE;
 	}
 	int status = upload_step(&(struct upload){.ctl = ctl}, step);
 	if (status == CTL_DONE)
-		printf(ctl->options->json ? "{\"revision\":%" PRIu64 ",\"confirmed\":true}\n" : "confirmed revision %" PRIu64 "\n",
+		printf(ctl->options->json ? "{\"revision\":%" PRIu64 ",\"confirmed\":true}\n"
+					  : "confirmed revision %" PRIu64 "\n",
 		       step.revision);
 	return status;
 }
 
 int ctl_publish(struct ctl *ctl)
 {
-	struct upload u = {.ctl = ctl, .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
+	struct upload u = {.ctl = ctl,
+			   .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
 
 	if (strcmp(ctl->args[0], "confirm") == 0)
 		return publish_confirm(ctl);
@@ -264,7 +282,9 @@ int ctl_publish(struct ctl *ctl)
 	if (status == CTL_DONE)
 		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
 	if (status == CTL_DONE)
-		status = ctl->options->given & GIVEN_DRY_RUN ? listing_print_changes(ctl, &u.shared, &u.local, false) : publish_send(&u);
+		status = ctl->options->given & GIVEN_DRY_RUN
+				 ? listing_print_changes(ctl, &u.shared, &u.local, false)
+				 : publish_send(&u);
 	close(u.tree.fd);
 	return upload_end(&u, status);
 }

@@ -25,7 +25,8 @@ int ctl_read_stdin(struct writer *w, size_t bytes_max)
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
 {
 	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"%s\":%" PRIu64 "}\n", r->revision, verb, r->count);
+		printf("{\"revision\":%" PRIu64 ",\"%s\":%" PRIu64 "}\n", r->revision, verb,
+		       r->count);
 	else if (strcmp(verb, "deleted") == 0)
 		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
 	else
@@ -93,11 +94,13 @@ int ctl_put(struct ctl *ctl)
 int ctl_del(struct ctl *ctl)
 {
 	bool recursive = ctl->options->given & GIVEN_RECURSIVE;
-	struct request r = {
-		.type = REQUEST_DELETE, .flags = recursive ? REQUEST_RECURSIVE : 0, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct request r = {.type = REQUEST_DELETE,
+			    .flags = recursive ? REQUEST_RECURSIVE : 0,
+			    .key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	if (ctl->options->given & GIVEN_PREFIX) {
-		ctl_say("del: there is no --prefix: use --recursive to delete KEY and everything below it");
+		ctl_say("del: there is no --prefix: use --recursive to delete KEY and everything "
+			"below it");
 		return CTL_USAGE;
 	}
 	/* As a shell completes the name of a directory. */

@@ -35,7 +35,8 @@ int ctl_recover(struct ctl *ctl)
 	}
 	ctl_print_restored(ctl, &got);
 	fprintf(stderr,
-		"WARNING: This node is now a cluster of its own. Changes that had not reached it are lost.\n"
+		"WARNING: This node is now a cluster of its own. Changes that had not reached it "
+		"are lost.\n"
 		"Never start another old member with its old data: it could serve the old files.\n"
 		"Next: start this node. Then, for each other machine:\n"
 		"  1. Remove its data directory.\n"

@@ -25,12 +25,13 @@ static void describe(const struct ctl *ctl, const struct described *d)
 {
 	progress_finish();
 	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"size\":%" PRIu64 ",\"hash\":\"%016" PRIx64
-		       "\",\"checksum\":\"ok\"}\n",
+		printf("{\"revision\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"size\":%" PRIu64
+		       ",\"hash\":\"%016" PRIx64 "\",\"checksum\":\"ok\"}\n",
 		       d->revision, d->keys, d->size, d->hash);
 	else
-		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64 "\nhash: %016" PRIx64 "\nchecksum: ok\n", d->revision,
-		       d->keys, d->size, d->hash);
+		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
+		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
+		       d->revision, d->keys, d->size, d->hash);
 }
 
 /* A picture that is being fetched: always from the node that took it. */
@@ -58,7 +59,8 @@ static int ask(struct fetching *f)
 		client_call_done(&f->call);
 		if (attempt == PAGE_ATTEMPTS || f->request.rev == 0)
 			return ctl_ask(f->ctl, &f->call, &f->request);
-		if (client_call(f->ctl->client, &f->call, &f->request) == 0 && f->call.response.error == 0)
+		if (client_call(f->ctl->client, &f->call, &f->request) == 0 &&
+		    f->call.response.error == 0)
 			return CTL_DONE;
 		if (f->call.error == 0 && f->call.response.error != -EBUSY)
 			return ctl_ask(f->ctl, &f->call, &f->request);
@@ -67,7 +69,8 @@ static int ask(struct fetching *f)
 
 static int begin(struct fetching *f, const char *path)
 {
-	f->request = (struct request){.type = REQUEST_SNAPSHOT, .flags = f->ctl->options->serial ? REQUEST_SERIAL : 0};
+	f->request = (struct request){.type = REQUEST_SNAPSHOT,
+				      .flags = f->ctl->options->serial ? REQUEST_SERIAL : 0};
 	int status = ask(f);
 	if (status)
 		return status;
@@ -92,7 +95,8 @@ static int take_page(struct fetching *f, bool *more)
 		return refuse(f);
 	}
 	dump_count_add(f->count, r->text);
-	progress_show("saving", snapshot_file_progress(f->file)->bytes, snapshot_file_manifest(f->file)->bytes);
+	progress_show("saving", snapshot_file_progress(f->file)->bytes,
+		      snapshot_file_manifest(f->file)->bytes);
 	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
 	f->request.from.size = r->next.size;
 	f->request.limit++;
@@ -119,13 +123,15 @@ static int fetch(struct fetching *f)
 
 static int save(struct ctl *ctl, const char *path)
 {
-	struct fetching f = {.ctl = ctl, .call = {.endpoint = CLIENT_ANY}, .count = dump_count_new()};
+	struct fetching f = {
+		.ctl = ctl, .call = {.endpoint = CLIENT_ANY}, .count = dump_count_new()};
 	int status = begin(&f, path);
 	if (status == CTL_DONE)
 		status = fetch(&f);
 	if (status == CTL_DONE) {
 		const struct load_progress *p = snapshot_file_progress(f.file);
-		f.got = (struct described){snapshot_file_manifest(f.file)->revision, dump_count_keys(f.count), p->bytes,
+		f.got = (struct described){snapshot_file_manifest(f.file)->revision,
+					   dump_count_keys(f.count), p->bytes,
 					   snapshot_file_manifest(f.file)->hash};
 		if (snapshot_file_finish(f.file, f.why, sizeof(f.why)))
 			status = refuse(&f);
@@ -153,7 +159,8 @@ static int status_of(struct ctl *ctl, const char *path)
 	while ((rc = snapshot_file_next(file, &chunk, why, sizeof(why))) == 1)
 		dump_count_add(count, chunk);
 	const struct load_progress *p = snapshot_file_progress(file);
-	struct described d = {snapshot_file_manifest(file)->revision, dump_count_keys(count), p->bytes, snapshot_file_manifest(file)->hash};
+	struct described d = {snapshot_file_manifest(file)->revision, dump_count_keys(count),
+			      p->bytes, snapshot_file_manifest(file)->hash};
 	dump_count_free(count);
 	snapshot_file_close(file);
 	if (rc < 0) {
@@ -167,10 +174,12 @@ static int status_of(struct ctl *ctl, const char *path)
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
 {
 	if (ctl->options->json)
-		printf("{\"cluster_id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64 ",\"keys\":%" PRIu64 "}\n", r->cluster_id, r->revision,
-		       r->keys);
+		printf("{\"cluster_id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64
+		       ",\"keys\":%" PRIu64 "}\n",
+		       r->cluster_id, r->revision, r->keys);
 	else
-		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n", r->cluster_id, r->revision, r->keys);
+		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n",
+		       r->cluster_id, r->revision, r->keys);
 }
 
 static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)

@@ -30,7 +30,8 @@ static bool status_is_ill(const struct survey_member *m)
 
 /* --- for people --- */
 
-static void status_number_cell(struct table *t, enum colour colour, int64_t number, const char *unit)
+static void status_number_cell(struct table *t, enum colour colour, int64_t number,
+			       const char *unit)
 {
 	if (number == SURVEY_UNKNOWN)
 		table_cell(t, COLOUR_DIM, "-");
@@ -56,7 +57,11 @@ static void status_row(struct table *t, const struct survey *v, const struct sur
 	char size[QUANTITY_TEXT_BYTES];
 
 	table_cell(t, COLOUR_NONE, "%s", m->who.name);
-	table_cell(t, !up ? COLOUR_RED : status_is_ill(m) ? COLOUR_YELLOW : COLOUR_GREEN, up ? "up" : "down");
+	table_cell(t,
+		   !up                ? COLOUR_RED
+		   : status_is_ill(m) ? COLOUR_YELLOW
+				      : COLOUR_GREEN,
+		   up ? "up" : "down");
 	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", survey_role(v, m));
 	status_number_cell(t, plain, survey_lag(v, m), "");
 	status_number_cell(t, COLOUR_YELLOW, survey_catch_up_percent(v, m), "%");
@@ -65,13 +70,16 @@ static void status_row(struct table *t, const struct survey *v, const struct sur
 	table_cell(t, plain, "%s", r->version[0] ? quantity_size_text(r->data_bytes, size) : "-");
 	table_cell(t, r->disk_free_bytes < r->disk_bytes / 10 ? COLOUR_YELLOW : plain, "%s",
 		   r->disk_bytes ? quantity_size_text(r->disk_free_bytes, size) : "-");
-	status_number_cell(t, COLOUR_NONE, m->heard_ns == SURVEY_UNKNOWN ? SURVEY_UNKNOWN : m->heard_ns / SECOND_NS, "s");
+	status_number_cell(t, COLOUR_NONE,
+			   m->heard_ns == SURVEY_UNKNOWN ? SURVEY_UNKNOWN : m->heard_ns / SECOND_NS,
+			   "s");
 	table_row(t);
 }
 
 static void status_table(const struct survey *v)
 {
-	struct table t = table_begin("NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
+	struct table t = table_begin(
+		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
 	struct table notes = table_begin(NULL);
 	bool first = true;
 
@@ -125,9 +133,12 @@ static void status_json_member(const struct survey *v, const struct survey_membe
 	status_json_number("catch_up_percent", survey_catch_up_percent(v, m), 1);
 	status_json_number("clock_offset_ms", m->clock_ahead_ns, 1000000);
 	status_json_text("version", r->version);
-	status_json_number("data_bytes", r->version[0] ? (int64_t)r->data_bytes : SURVEY_UNKNOWN, 1);
-	status_json_number("disk_free_bytes", r->disk_bytes ? (int64_t)r->disk_free_bytes : SURVEY_UNKNOWN, 1);
-	status_json_number("disk_bytes", r->disk_bytes ? (int64_t)r->disk_bytes : SURVEY_UNKNOWN, 1);
+	status_json_number("data_bytes", r->version[0] ? (int64_t)r->data_bytes : SURVEY_UNKNOWN,
+			   1);
+	status_json_number("disk_free_bytes",
+			   r->disk_bytes ? (int64_t)r->disk_free_bytes : SURVEY_UNKNOWN, 1);
+	status_json_number("disk_bytes", r->disk_bytes ? (int64_t)r->disk_bytes : SURVEY_UNKNOWN,
+			   1);
 	status_json_number("heard_ms", m->heard_ns, 1000000);
 	putchar('}');
 }
@@ -163,7 +174,8 @@ static bool status_ask(struct ctl *ctl, struct client_call *call, struct survey 
 		client_call_done(call);
 		if (ctl_ask_interruptible(ctl, call, &r) != 0)
 			break;
-		found |= call->response.error == 0 && call->response.count > 0 && survey_decode(call->response.text, v) == 0;
+		found |= call->response.error == 0 && call->response.count > 0 &&
+			 survey_decode(call->response.text, v) == 0;
 		if (found && v->leader != 0)
 			break;
 		call->endpoint = (call->endpoint + 1) % count;
@@ -175,7 +187,8 @@ static int status_say_missing(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error || call->response.error)
 		return ctl_say_refused(ctl, call);
-	ctl_say("status: this node runs an older version: ask an upgraded node, or use `member list` and `endpoint status`");
+	ctl_say("status: this node runs an older version: ask an upgraded node, or use `member "
+		"list` and `endpoint status`");
 	return CTL_REFUSED;
 }
 

@@ -49,11 +49,13 @@ static int results_print(const struct ctl *ctl, const struct txn *t, const struc
 	int branch = r->count ? TXN_THEN : TXN_ELSE;
 
 	if (r->kvs_count != t->ops_count[branch]) {
-		ctl_say("malformed answer: %" PRIu32 " results of %" PRIu32 " operations", r->kvs_count, t->ops_count[branch]);
+		ctl_say("malformed answer: %" PRIu32 " results of %" PRIu32 " operations",
+			r->kvs_count, t->ops_count[branch]);
 		return CTL_REFUSED;
 	}
 	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"succeeded\":%s,\"responses\":[", r->revision, r->count ? "true" : "false");
+		printf("{\"revision\":%" PRIu64 ",\"succeeded\":%s,\"responses\":[", r->revision,
+		       r->count ? "true" : "false");
 	else
 		printf("%s\n", r->count ? "SUCCESS" : "FAILURE");
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
@@ -76,7 +78,8 @@ static bool puts_reserved(const struct txn *t)
 			const struct txn_op *op = &t->ops[branch][i];
 			if (op->type != TXN_PUT || !ctl_key_reserved(op->key))
 				continue;
-			ctl_say("%.*s: a name reserved for revision and control paths", (int)op->key.size, (const char *)op->key.data);
+			ctl_say("%.*s: a name reserved for revision and control paths",
+				(int)op->key.size, (const char *)op->key.data);
 			return true;
 		}
 	}
@@ -112,7 +115,8 @@ int ctl_txn(struct ctl *ctl)
 		writer_free(&text);
 		return CTL_REFUSED;
 	}
-	uint32_t line = txn_text_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
+	uint32_t line =
+		txn_text_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
 	int status = CTL_USAGE;
 	if (line)
 		ctl_say("line %" PRIu32 ": %s", line, why);

@@ -23,7 +23,9 @@ static struct mvcc_event event_of(const struct kv *kv)
 
 static void event_json(const struct mvcc_event *e)
 {
-	static const char *const names[] = {[MVCC_EVENT_PUT] = "put", [MVCC_EVENT_DELETE] = "delete", [MVCC_EVENT_RENAME] = "rename"};
+	static const char *const names[] = {[MVCC_EVENT_PUT] = "put",
+					    [MVCC_EVENT_DELETE] = "delete",
+					    [MVCC_EVENT_RENAME] = "rename"};
 
 	printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",", e->rev.main, names[e->type]);
 	json_bytes("key", e->key);
@@ -108,7 +110,9 @@ static int watch(struct ctl *ctl, struct request *r, struct position *at)
 			status = ctl_say_refused(ctl, &call);
 		} else {
 			if (!said)
-				ctl_say("nobody answers; watching goes on from revision %" PRIu64 " once somebody does", at->rev);
+				ctl_say("nobody answers; watching goes on from revision %" PRIu64
+					" once somebody does",
+					at->rev);
 			said = true;
 			ctl_pause(100);
 		}
@@ -122,8 +126,9 @@ int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct position at = {.rev = o->rev};
-	struct request r = {
-		.type = REQUEST_WATCH, .flags = o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct request r = {.type = REQUEST_WATCH,
+			    .flags = o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0,
+			    .key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	ctl_catch_interrupts();
 	int status = watch(ctl, &r, &at);

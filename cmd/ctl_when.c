@@ -18,7 +18,8 @@ bool when_parse(const char *text, struct when *out)
 		return true;
 	if (ctl_number_parse(text, &out->revision))
 		return out->revision > 0;
-	snprintf(name, sizeof(name), "%c%s%s", PATH_MARK, text, strchr(text, 'T') ? "" : "T00:00:00Z");
+	snprintf(name, sizeof(name), "%c%s%s", PATH_MARK, text,
+		 strchr(text, 'T') ? "" : "T00:00:00Z");
 	const struct path_name p = path_parse(name, false, PATH_MARK);
 	if (p.shape == PATH_TIME && p.base_len == 0 && !p.no_date)
 		out->time_ns = p.time_ns;
@@ -37,7 +38,9 @@ int when_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 	struct when w;
 
 	if (!when_parse(text, &w)) {
-		ctl_say("%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for ten minutes ago", text);
+		ctl_say("%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for "
+			"ten minutes ago",
+			text);
 		return CTL_USAGE;
 	}
 	/* Most likely it is a local time. A second is allowed for rounding. */
@@ -45,7 +48,10 @@ int when_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 		ctl_say("%s is still to come: times are in UTC", text);
 		return CTL_REFUSED;
 	}
-	int status = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_REVISION, .rev = w.revision, .limit = (uint64_t)w.time_ns});
+	int status = ctl_ask(ctl, &call,
+			     &(struct request){.type = REQUEST_REVISION,
+					       .rev = w.revision,
+					       .limit = (uint64_t)w.time_ns});
 	*revision = call.response.revision;
 	client_call_done(&call);
 	return status;
@@ -60,8 +66,11 @@ int ctl_tree_path(const char *text, struct span *out)
 		size--;
 	*out = (struct span){key + slashes, size};
 	/* An empty argument is most likely a variable that was not set, and an absolute one includes the mount point. */
-	if (size == 0 ? text[0] != '\0' : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
+	if (size == 0 ? text[0] != '\0'
+		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
 		return CTL_DONE;
-	ctl_say("\"%.300s\": not a valid key: give the path below the mount point, or / for everything", text);
+	ctl_say("\"%.300s\": not a valid key: give the path below the mount point, or / for "
+		"everything",
+		text);
 	return CTL_REFUSED;
 }

@@ -44,11 +44,13 @@ static void wait_for_child(int fd, void (*last)(const void *ctx), const void *ct
 		last(ctx);
 		_exit(0);
 	}
-	fprintf(stderr, "tallyfs: %s%s", size ? line : "the daemon ended before it was ready", size && line[size - 1] == '\n' ? "" : "\n");
+	fprintf(stderr, "tallyfs: %s%s", size ? line : "the daemon ended before it was ready",
+		size && line[size - 1] == '\n' ? "" : "\n");
 	_exit(1);
 }
 
-void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const void *ctx), const void *ctx)
+void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const void *ctx),
+		     const void *ctx)
 {
 	int ends[2];
 

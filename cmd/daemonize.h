@@ -10,7 +10,8 @@ struct daemonize {
 
 /* Forks, unless `foreground`; call before any thread is made. Returns in the child alone; the parent waits for one of the two calls below,
  * calls last(ctx) if the service is ready, and exits 0 or 1. Exits if there can be no child. */
-void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const void *ctx), const void *ctx);
+void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const void *ctx),
+		     const void *ctx);
 /* Does who started the daemon still wait for its answer? True in the foreground. */
 bool daemonize_awaited(const struct daemonize *d);
 /* The service answers. Lets go of the terminal. Any thread. */

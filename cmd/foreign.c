@@ -11,7 +11,8 @@
 /* What a start leaves that was cut short; a log or a store without its node file is the store's to refuse. */
 static bool is_own(const char *name)
 {
-	static const char *const names[] = {".", "..", "lost+found", "lock", "node.new", "ctl", "wal", "store", NULL};
+	static const char *const names[] = {".",   "..",  "lost+found", "lock", "node.new",
+					    "ctl", "wal", "store",      NULL};
 
 	for (size_t i = 0; names[i]; i++) {
 		if (strcmp(name, names[i]) == 0)
@@ -24,7 +25,8 @@ static bool leads_to(const char *path, const char *mountpoint)
 {
 	size_t size = strlen(path);
 
-	return strncmp(mountpoint, path, size) == 0 && (mountpoint[size] == '\0' || mountpoint[size] == '/');
+	return strncmp(mountpoint, path, size) == 0 &&
+	       (mountpoint[size] == '\0' || mountpoint[size] == '/');
 }
 
 int foreign_check(const char *data, const char *mountpoint, char *why, size_t why_size)
@@ -40,7 +42,9 @@ int foreign_check(const char *data, const char *mountpoint, char *why, size_t wh
 		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
 		if (is_own(e->d_name) || leads_to(path, mountpoint))
 			continue;
-		snprintf(why, why_size, "DATA %s holds other files, such as %s: give an empty or a new directory", data, e->d_name);
+		snprintf(why, why_size,
+			 "DATA %s holds other files, such as %s: give an empty or a new directory",
+			 data, e->d_name);
 		error = -ENOTEMPTY;
 	}
 	closedir(folder);

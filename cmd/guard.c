@@ -27,7 +27,9 @@ static int make_switches(void)
 
 	if (fs < 0)
 		return -1;
-	int mounted = fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0 ? fsmount(fs, FSMOUNT_CLOEXEC, 0) : -1;
+	int mounted = fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
+			      ? fsmount(fs, FSMOUNT_CLOEXEC, 0)
+			      : -1;
 	close(fs);
 	return mounted;
 }
@@ -71,7 +73,8 @@ static _Noreturn void stand_guard(int daemon)
 	dup2(daemon, STDIN_FILENO);
 	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
 		_exit(0);
-	if (write(STDIN_FILENO, "", 1) != 1 || read(STDIN_FILENO, &device, sizeof(device)) != sizeof(device))
+	if (write(STDIN_FILENO, "", 1) != 1 ||
+	    read(STDIN_FILENO, &device, sizeof(device)) != sizeof(device))
 		_exit(0);
 	int fd = open_switch(make_switches(), device);
 	if (fd < 0)

@@ -67,11 +67,14 @@ void holder_tell(const char *data, char *why, size_t why_size)
 		return;
 	if ((high || low) && !mountpoint_shows(makedev(high, low)))
 		snprintf(why, why_size,
-			 "%s is in use by the tallyfs daemon with process ID %d. It was unmounted here, but another mount namespace (a "
+			 "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
+			 "here, but another mount namespace (a "
 			 "container?) or an "
 			 "open file still holds its mount: let go of that, or kill %d",
 			 data, pid, pid);
 	else
-		snprintf(why, why_size, "%s is in use by the tallyfs daemon with process ID %d; stop that one, or give another DATA", data,
-			 pid);
+		snprintf(why, why_size,
+			 "%s is in use by the tallyfs daemon with process ID %d; stop that one, or "
+			 "give another DATA",
+			 data, pid);
 }

@@ -34,19 +34,23 @@ static unsigned http_page(struct http *h, const char *method, const char *url, s
 }
 
 /* Answers as soon as the headers are there. The library then reads no body, and closes the connection. */
-static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection, const char *url, const char *method, const char *version,
-				   const char *upload, size_t *upload_size, void **request)
+static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection, const char *url,
+				   const char *method, const char *version, const char *upload,
+				   size_t *upload_size, void **request)
 {
 	(void)version, (void)upload, (void)upload_size, (void)request;
 	struct writer body = {0};
 	unsigned code = http_page(ctx, method, url, &body);
-	struct MHD_Response *response = MHD_create_response_from_buffer(body.size, body.data, MHD_RESPMEM_MUST_COPY);
+	struct MHD_Response *response =
+		MHD_create_response_from_buffer(body.size, body.data, MHD_RESPMEM_MUST_COPY);
 
 	writer_free(&body);
 	if (!response)
 		return MHD_NO;
 	MHD_add_response_header(response, "Content-Type",
-				strcmp(url, "/metrics") == 0 ? "text/plain; version=0.0.4; charset=utf-8" : "text/plain; charset=utf-8");
+				strcmp(url, "/metrics") == 0
+					? "text/plain; version=0.0.4; charset=utf-8"
+					: "text/plain; charset=utf-8");
 	MHD_add_response_header(response, "Allow", "GET, HEAD");
 	enum MHD_Result result = MHD_queue_response(connection, code, response);
 	MHD_destroy_response(response);
@@ -61,7 +65,8 @@ static int http_resolve(const char *address, struct addrinfo **out)
 	int bracket = address[0] == '[';
 	char host[NI_MAXHOST];
 
-	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * bracket, address + bracket);
+	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * bracket,
+		 address + bracket);
 	return getaddrinfo(host, colon + 1, &hints, out);
 }
 
@@ -77,8 +82,8 @@ static int http_listen(const struct addrinfo *found)
 	int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		return -errno;
-	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 && bind(fd, a->ai_addr, a->ai_addrlen) == 0 &&
-	    listen(fd, HTTP_CONNECTIONS_MAX) == 0)
+	if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) == 0 &&
+	    bind(fd, a->ai_addr, a->ai_addrlen) == 0 && listen(fd, HTTP_CONNECTIONS_MAX) == 0)
 		return fd;
 	int error = -errno;
 	close(fd);
@@ -88,22 +93,27 @@ static int http_listen(const struct addrinfo *found)
 int http_start(struct http *h, const char *address, char *why, size_t why_size)
 {
 	/* A thread for each connection: /readyz waits for the cluster, and /livez must not wait behind it. */
-	const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
+	const unsigned flags =
+		MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
 	struct addrinfo *found = NULL;
 	int code = http_resolve(address, &found);
 
 	if (code) {
-		snprintf(why, why_size, "metrics=%s: %s; give an address of this machine", address, gai_strerror(code));
+		snprintf(why, why_size, "metrics=%s: %s; give an address of this machine", address,
+			 gai_strerror(code));
 		return -EHOSTUNREACH;
 	}
 	int fd = http_listen(found);
 	freeaddrinfo(found);
 	if (fd < 0) {
-		snprintf(why, why_size, "metrics=%s: %s; give a free port on an address of this machine", address, strerror(-fd));
+		snprintf(why, why_size,
+			 "metrics=%s: %s; give a free port on an address of this machine", address,
+			 strerror(-fd));
 		return fd;
 	}
-	h->server = MHD_start_daemon(flags, 0, NULL, NULL, http_answer, h, MHD_OPTION_LISTEN_SOCKET, fd, MHD_OPTION_CONNECTION_LIMIT,
-				     HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_HOST_CONNECTIONS_MAX,
+	h->server = MHD_start_daemon(flags, 0, NULL, NULL, http_answer, h, MHD_OPTION_LISTEN_SOCKET,
+				     fd, MHD_OPTION_CONNECTION_LIMIT, HTTP_CONNECTIONS_MAX,
+				     MHD_OPTION_PER_IP_CONNECTION_LIMIT, HTTP_HOST_CONNECTIONS_MAX,
 				     MHD_OPTION_CONNECTION_TIMEOUT, HTTP_IDLE_S, MHD_OPTION_END);
 	if (!h->server)
 		snprintf(why, why_size, "metrics=%s: cannot start the HTTP server", address);

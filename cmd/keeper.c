@@ -48,7 +48,8 @@ static int64_t renew(struct keeper *k)
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	/* Its time begins when the leader applies it, which is after now. */
 	int64_t asked_ns = clock_mono_ns();
-	int rc = client_call(k->client, &call, &(struct request){.type = REQUEST_LEASE_KEEPALIVE, .rev = k->lease});
+	int rc = client_call(k->client, &call,
+			     &(struct request){.type = REQUEST_LEASE_KEEPALIVE, .rev = k->lease});
 	bool renewed = rc == 0 && call.response.error == 0;
 	bool gone = rc == 0 && call.response.error == -ENOENT;
 	client_call_done(&call);
@@ -110,7 +111,8 @@ int keeper_start(struct ctl *ctl, uint64_t ttl_s, struct keeper **out)
 	struct keeper *k = keeper_new(ctl, ttl_s);
 	k->until_ns = clock_mono_ns() + ttl_ns(k);
 	int status = ctl_lease_grant(ctl, ttl_s, &k->lease);
-	if (status == CTL_DONE && (ctl_connect(ctl, &k->client, why, sizeof(why)) || start_thread(k))) {
+	if (status == CTL_DONE &&
+	    (ctl_connect(ctl, &k->client, why, sizeof(why)) || start_thread(k))) {
 		ctl_say("the lease cannot be kept alive");
 		status = CTL_REFUSED;
 	}
@@ -140,7 +142,8 @@ void keeper_stop(struct keeper *k)
 	pthread_mutex_unlock(&k->lock);
 	pthread_join(k->thread, NULL);
 	/* What is not answered runs out by itself. */
-	client_call(k->ctl->client, &call, &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
+	client_call(k->ctl->client, &call,
+		    &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
 	client_call_done(&call);
 	keeper_free(k);
 }

@@ -4,10 +4,15 @@
 #include <string.h>
 #include <sys/stat.h>
 
-int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other, struct listing *out)
+int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
+		  struct listing *out)
 {
 	char next[PROTOCOL_KEY_MAX];
-	struct request r = {.type = REQUEST_TREE, .key = path, .rev = revision, .limit = other, .from = {next, 0}};
+	struct request r = {.type = REQUEST_TREE,
+			    .key = path,
+			    .rev = revision,
+			    .limit = other,
+			    .from = {next, 0}};
 	int status;
 
 	do {
@@ -27,7 +32,8 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 
 static int listing_by_key(const void *a, const void *b)
 {
-	return tree_order(((const struct listed *)a)->entry.key, ((const struct listed *)b)->entry.key);
+	return tree_order(((const struct listed *)a)->entry.key,
+			  ((const struct listed *)b)->entry.key);
 }
 
 static int listing_by_file(const void *a, const void *b)
@@ -65,15 +71,16 @@ int listing_index(struct listing *l)
 {
 	struct reader r = reader_over(l->bytes.data, l->bytes.size);
 
-	l->items = calloc(l->bytes.size / (TREE_ENTRY_BYTES_MIN + 2 * TREE_DIGEST_BYTES) + 1, sizeof(*l->items));
+	l->items = calloc(l->bytes.size / (TREE_ENTRY_BYTES_MIN + 2 * TREE_DIGEST_BYTES) + 1,
+			  sizeof(*l->items));
 	if (!l->items)
 		abort();
 	for (; reader_left(&r) > 0; l->count++) {
 		tree_entry_decode(&r, &l->items[l->count].entry);
 		if (r.failed || l->items[l->count].entry.source != TREE_DIGESTS) {
 			const struct span key = l->items[l->count].entry.key;
-			ctl_say("%.*s: tallyfs cannot hold a file of this type or size", (int)key.size,
-				key.size ? (const char *)key.data : "");
+			ctl_say("%.*s: tallyfs cannot hold a file of this type or size",
+				(int)key.size, key.size ? (const char *)key.data : "");
 			return CTL_REFUSED;
 		}
 	}
@@ -90,14 +97,16 @@ void listing_free(struct listing *l)
 
 const struct listed *listing_find(const struct listing *l, struct span key)
 {
-	return bsearch(&(struct listed){.entry.key = key}, l->items, l->count, sizeof(*l->items), listing_by_key);
+	return bsearch(&(struct listed){.entry.key = key}, l->items, l->count, sizeof(*l->items),
+		       listing_by_key);
 }
 
 bool listed_same_content(const struct listed *a, const struct listed *b)
 {
 	const struct tree_entry *x = &a->entry, *y = &b->entry;
 
-	return !((x->mode ^ y->mode) & S_IFMT) && x->rdev == y->rdev && memcmp(x->data.data, y->data.data, TREE_DIGEST_BYTES) == 0;
+	return !((x->mode ^ y->mode) & S_IFMT) && x->rdev == y->rdev &&
+	       memcmp(x->data.data, y->data.data, TREE_DIGEST_BYTES) == 0;
 }
 
 bool listed_same_xattrs(const struct listed *a, const struct listed *b)

@@ -22,7 +22,8 @@ struct listing {
 };
 
 /* The tree at a revision (0: the present). Unless `other` is 0, keys that are the same at that revision may be left out. */
-int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other, struct listing *out);
+int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
+		  struct listing *out);
 /* Makes the items from the entries in l->bytes, which may have any order. */
 int listing_index(struct listing *l);
 void listing_free(struct listing *l);
@@ -44,11 +45,13 @@ struct local_tree {
 };
 int listing_scan(const struct local_tree *tree, struct listing *out);
 /* Reads a scanned file or link again, and calls fn for each MVCC_BLOCK_BYTES until it fails. Fails if the content has changed since. */
-int listing_read(const struct local_tree *tree, const struct tree_entry *e, int (*fn)(void *ctx, struct span block), void *ctx);
+int listing_read(const struct local_tree *tree, const struct tree_entry *e,
+		 int (*fn)(void *ctx, struct span block), void *ctx);
 
 /* --- ctl_diff.c --- */
 
 /* Prints what turns `from` into `to`. With `content`, both are from the cluster, and the changed lines are printed too. */
-int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to, bool content);
+int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
+			  bool content);
 
 #endif

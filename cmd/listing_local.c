@@ -72,14 +72,17 @@ static int local_read(struct reading *r, int dir, const char *name)
 	crypto_generichash_state state;
 	int status = CTL_DONE, fd = -1;
 
-	if (S_ISREG(e->mode) && (fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0)
+	if (S_ISREG(e->mode) &&
+	    (fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0)
 		return local_refuse(r->tree, e->key, strerror(errno));
 	crypto_generichash_init(&state, NULL, 0, TREE_DIGEST_BYTES);
 	for (uint64_t at = 0; at < e->size && status == CTL_DONE; at += sizeof(block)) {
 		size_t size = e->size - at < sizeof(block) ? e->size - at : sizeof(block);
-		ssize_t got = fd < 0 ? readlinkat(dir, name, block, sizeof(block)) : local_read_block(fd, block, sizeof(block));
+		ssize_t got = fd < 0 ? readlinkat(dir, name, block, sizeof(block))
+				     : local_read_block(fd, block, sizeof(block));
 		if (got != (ssize_t)size) {
-			status = got < 0 ? local_refuse(r->tree, e->key, strerror(errno)) : local_changed(r);
+			status = got < 0 ? local_refuse(r->tree, e->key, strerror(errno))
+					 : local_changed(r);
 			break;
 		}
 		crypto_generichash_update(&state, (const uint8_t *)block, size);
@@ -92,20 +95,25 @@ static int local_read(struct reading *r, int dir, const char *name)
 	return status;
 }
 
-int listing_read(const struct local_tree *tree, const struct tree_entry *e, int (*fn)(void *ctx, struct span block), void *ctx)
+int listing_read(const struct local_tree *tree, const struct tree_entry *e,
+		 int (*fn)(void *ctx, struct span block), void *ctx)
 {
 	struct reading r = {.tree = tree, .entry = e, .fn = fn, .ctx = ctx};
 	char path[PATH_MAX];
 
 	local_path(tree, e->key, path);
 	int status = local_read(&r, tree->fd, path);
-	return status == CTL_DONE && memcmp(r.digests, e->data.data, TREE_DIGEST_BYTES) != 0 ? local_changed(&r) : status;
+	return status == CTL_DONE && memcmp(r.digests, e->data.data, TREE_DIGEST_BYTES) != 0
+		       ? local_changed(&r)
+		       : status;
 }
 
 /* Device and inode number, in 64 bits. On one device, no two files get the same. */
 static uint64_t local_file_number(const struct stat *st)
 {
-	return st->st_nlink > 1 && !S_ISDIR(st->st_mode) ? st->st_ino ^ (st->st_dev + 1) * UINT64_C(0x9e3779b97f4a7c15) : 0;
+	return st->st_nlink > 1 && !S_ISDIR(st->st_mode)
+		       ? st->st_ino ^ (st->st_dev + 1) * UINT64_C(0x9e3779b97f4a7c15)
+		       : 0;
 }
 
 /* ACLs are not copied. The group bits of a file with an ACL are its mask, which may allow far more
@@ -122,21 +130,26 @@ static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 }
 
 /* Not inlined: its buffers must not be in each level of the recursion. */
-static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir, const char *name, const struct stat *st)
+static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir,
+					       const char *name, const struct stat *st)
 {
-	struct tree_entry e = {.key = key,
-			       .mode = local_mode(dir, name, st),
-			       .uid = st->st_uid,
-			       .gid = st->st_gid,
-			       .source = TREE_DIGESTS,
-			       .file = local_file_number(st),
-			       .rdev = S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode) ? st->st_rdev : 0,
-			       .size = S_ISREG(st->st_mode) || S_ISLNK(st->st_mode) ? (uint64_t)st->st_size : 0,
-			       .mtime_ns = (int64_t)((uint64_t)st->st_mtim.tv_sec * 1000000000 + (uint64_t)st->st_mtim.tv_nsec)};
+	struct tree_entry e = {
+		.key = key,
+		.mode = local_mode(dir, name, st),
+		.uid = st->st_uid,
+		.gid = st->st_gid,
+		.source = TREE_DIGESTS,
+		.file = local_file_number(st),
+		.rdev = S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode) ? st->st_rdev : 0,
+		.size = S_ISREG(st->st_mode) || S_ISLNK(st->st_mode) ? (uint64_t)st->st_size : 0,
+		.mtime_ns = (int64_t)((uint64_t)st->st_mtim.tv_sec * 1000000000 +
+				      (uint64_t)st->st_mtim.tv_nsec)};
 	struct reading r = {.tree = s->tree, .entry = &e};
 
 	if (ctl_key_reserved(key))
-		return local_refuse(s->tree, key, "a name reserved for revision and control paths: rename it, or use --exclude");
+		return local_refuse(s->tree, key,
+				    "a name reserved for revision and control paths: rename it, or "
+				    "use --exclude");
 	int status = local_read(&r, dir, name);
 	e.data = (struct span){r.digests, sizeof(r.digests)};
 	tree_entry_encode(&s->out->bytes, &e);
@@ -164,9 +177,11 @@ static int local_scan_names(struct scan *s, struct span key, DIR *dir)
 			return errno ? local_refuse(s->tree, key, strerror(errno)) : CTL_DONE;
 		if (local_is_left_out(s->tree, d->d_name))
 			continue;
-		size_t size = key.size + (size_t)snprintf(s->key + key.size, NAME_MAX + 2, "%s%s", key.size ? "/" : "", d->d_name);
+		size_t size = key.size + (size_t)snprintf(s->key + key.size, NAME_MAX + 2, "%s%s",
+							  key.size ? "/" : "", d->d_name);
 		if (size > MVCC_KEY_MAX)
-			return local_refuse(s->tree, key, "a path in it would be longer than 4095 bytes");
+			return local_refuse(s->tree, key,
+					    "a path in it would be longer than 4095 bytes");
 		status = local_scan(s, size, dirfd(dir), d->d_name);
 	}
 	return status;
@@ -184,7 +199,8 @@ static int local_scan(struct scan *s, size_t key_size, int dir, const char *name
 		return status;
 	int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	DIR *names = fd < 0 ? NULL : fdopendir(fd);
-	status = names ? local_scan_names(s, key, names) : local_refuse(s->tree, key, strerror(errno));
+	status = names ? local_scan_names(s, key, names)
+		       : local_refuse(s->tree, key, strerror(errno));
 	if (names)
 		closedir(names);
 	else if (fd >= 0)

@@ -29,7 +29,9 @@ static int notify_send(const char *name, const char *text)
 	if (fd < 0)
 		return -errno;
 	size += offsetof(struct sockaddr_un, sun_path);
-	int error = sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)size) < 0 ? -errno : 0;
+	int error = sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)size) < 0
+			    ? -errno
+			    : 0;
 	close(fd);
 	return error;
 }
@@ -42,12 +44,14 @@ static void *notify_run(void *ctx)
 
 	for (; !n->over; nanosleep(&pause, NULL)) {
 		bool ready = readiness_check(n->readiness, why);
-		snprintf(text, sizeof(text), "%sSTATUS=%s\n", ready ? "READY=1\n" : "", ready ? "" : why);
+		snprintf(text, sizeof(text), "%sSTATUS=%s\n", ready ? "READY=1\n" : "",
+			 ready ? "" : why);
 		int error = strcmp(text, sent) != 0 ? notify_send(n->socket_name, text) : 0;
 		if (error == -EAGAIN)
 			continue;
 		if (error)
-			log_error("cannot notify systemd at %s: %s", n->socket_name, strerror(-error));
+			log_error("cannot notify systemd at %s: %s", n->socket_name,
+				  strerror(-error));
 		if (error || ready)
 			break;
 		memcpy(sent, text, sizeof(sent));

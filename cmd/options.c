@@ -34,7 +34,8 @@ static int needs(const char *value, const char *name, char *why, size_t why_size
 	return value && *value ? 0 : fail(why, why_size, name, "needs a value");
 }
 
-static int set_text(char *to, size_t to_size, const char *name, const char *value, char *why, size_t why_size)
+static int set_text(char *to, size_t to_size, const char *name, const char *value, char *why,
+		    size_t why_size)
 {
 	if (needs(value, name, why, why_size))
 		return -EINVAL;
@@ -43,7 +44,8 @@ static int set_text(char *to, size_t to_size, const char *name, const char *valu
 	return 0;
 }
 
-static int set_address(char *to, size_t to_size, const char *name, const char *value, char *why, size_t why_size)
+static int set_address(char *to, size_t to_size, const char *name, const char *value, char *why,
+		       size_t why_size)
 {
 	int error = set_text(to, to_size, name, value, why, why_size);
 
@@ -54,12 +56,14 @@ static int set_address(char *to, size_t to_size, const char *name, const char *v
 	return error;
 }
 
-static int set_duration(int64_t *to, const char *name, const char *value, char *why, size_t why_size)
+static int set_duration(int64_t *to, const char *name, const char *value, char *why,
+			size_t why_size)
 {
 	if (needs(value, name, why, why_size))
 		return -EINVAL;
 	if (quantity_duration(value, to) || *to <= 0) {
-		snprintf(why, why_size, "option %s: '%s' is not a time (as 50ms, 5s, 2m)", name, value);
+		snprintf(why, why_size, "option %s: '%s' is not a time (as 50ms, 5s, 2m)", name,
+			 value);
 		return -EINVAL;
 	}
 	return 0;
@@ -91,7 +95,8 @@ static int set_size(uint64_t *to, const char *name, const char *value, char *why
 	return 0;
 }
 
-static int set_flag(bool *to, bool on, const char *name, const char *value, char *why, size_t why_size)
+static int set_flag(bool *to, bool on, const char *name, const char *value, char *why,
+		    size_t why_size)
 {
 	if (value)
 		return fail(why, why_size, name, "takes no value");
@@ -101,7 +106,8 @@ static int set_flag(bool *to, bool on, const char *name, const char *value, char
 
 static int on_consistency(struct options *o, const char *value, char *why, size_t why_size)
 {
-	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "leased") != 0 && strcmp(value, "serial") != 0))
+	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "leased") != 0 &&
+		       strcmp(value, "serial") != 0))
 		return fail(why, why_size, "consistency", "must be linearizable, leased or serial");
 	o->store.serial = strcmp(value, "serial") == 0;
 	o->store.leased = strcmp(value, "leased") == 0;
@@ -129,7 +135,9 @@ static int on_name(struct options *o, const char *value, char *why, size_t why_s
 
 static int on_cluster(struct options *o, const char *value, char *why, size_t why_size)
 {
-	return needs(value, "cluster", why, why_size) ? -EINVAL : cluster_option_parse(value, &o->store, why, why_size);
+	return needs(value, "cluster", why, why_size)
+		       ? -EINVAL
+		       : cluster_option_parse(value, &o->store, why, why_size);
 }
 
 static int on_listen(struct options *o, const char *value, char *why, size_t why_size)
@@ -175,7 +183,9 @@ static int on_lock_ttl(struct options *o, const char *value, char *why, size_t w
 	if (set_duration(&ns, "lock_ttl", value, why, why_size))
 		return -EINVAL;
 	if (ns % (1000 * NS_PER_MS) || ns > 3600 * 1000 * NS_PER_MS) {
-		snprintf(why, why_size, "option lock_ttl: '%s' is not a number of whole seconds, from 1s to 1h", value);
+		snprintf(why, why_size,
+			 "option lock_ttl: '%s' is not a number of whole seconds, from 1s to 1h",
+			 value);
 		return -EINVAL;
 	}
 	o->lock_ttl_s = (uint32_t)(ns / (1000 * NS_PER_MS));
@@ -210,9 +220,13 @@ static int on_retain(struct options *o, const char *value, char *why, size_t why
 
 	if (needs(value, "retain", why, why_size))
 		return -EINVAL;
-	int error = value[strspn(value, "0123456789")] ? quantity_duration(value, &ns) : quantity_size(value, &revisions);
+	int error = value[strspn(value, "0123456789")] ? quantity_duration(value, &ns)
+						       : quantity_size(value, &revisions);
 	if (error || (ns <= 0 && revisions == 0)) {
-		snprintf(why, why_size, "option retain: '%s' is neither a time (as 7d, 12h) nor a number of revisions, above 0", value);
+		snprintf(why, why_size,
+			 "option retain: '%s' is neither a time (as 7d, 12h) nor a number of "
+			 "revisions, above 0",
+			 value);
 		return -EINVAL;
 	}
 	o->store.retain_ns = ns;
@@ -290,7 +304,8 @@ static int on_max_threads(struct options *o, const char *value, char *why, size_
 static int on_rev_mark(struct options *o, const char *value, char *why, size_t why_size)
 {
 	if (!value || !value[0] || value[1] || !path_mark_valid(value[0]))
-		return fail(why, why_size, "rev_mark", "must be one punctuation character other than / - . :");
+		return fail(why, why_size, "rev_mark",
+			    "must be one punctuation character other than / - . :");
 	o->rev_mark = value[0];
 	return 0;
 }
@@ -308,7 +323,8 @@ static int on_max_read(struct options *o, const char *value, char *why, size_t w
 {
 	uint64_t n;
 
-	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 || n > UINT32_MAX)
+	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 ||
+	    n > UINT32_MAX)
 		return fail(why, why_size, "max_read", "must be a number of bytes, from 4096");
 	o->max_read = (uint32_t)n;
 	return 0;
@@ -358,25 +374,31 @@ static bool listed(const char *const *list, const char *name)
 }
 
 /* Words that mount(8) and fstab add: for libfuse, or of no meaning to a file system. */
-static int set_mount_word(struct options *o, const char *name, bool has_value, char *why, size_t why_size)
+static int set_mount_word(struct options *o, const char *name, bool has_value, char *why,
+			  size_t why_size)
 {
-	static const char *const passed[] = {"nodev",   "nosuid", "noexec", "dev",     "suid",         "exec",       "atime",
-					     "noatime", "sync",   "async",  "dirsync", "auto_unmount", "allow_root", NULL};
-	static const char *const ignored[] = {"_netdev",  "auto",       "noauto",      "user",          "users",    "nouser",
-					      "owner",    "noowner",    "group",       "nogroup",       "nofail",   "defaults",
-					      "relatime", "norelatime", "strictatime", "nostrictatime", "lazytime", "nolazytime",
-					      "diratime", "nodiratime", "silent",      "loud",          "mand",     "nomand",
-					      "iversion", "noiversion", "nonempty",    "clone_fd",      NULL};
+	static const char *const passed[] = {
+		"nodev",   "nosuid", "noexec", "dev",     "suid",         "exec",       "atime",
+		"noatime", "sync",   "async",  "dirsync", "auto_unmount", "allow_root", NULL};
+	static const char *const ignored[] = {
+		"_netdev",  "auto",       "noauto",      "user",          "users",    "nouser",
+		"owner",    "noowner",    "group",       "nogroup",       "nofail",   "defaults",
+		"relatime", "norelatime", "strictatime", "nostrictatime", "lazytime", "nolazytime",
+		"diratime", "nodiratime", "silent",      "loud",          "mand",     "nomand",
+		"iversion", "noiversion", "nonempty",    "clone_fd",      NULL};
 
 	/* Those that the kernel shows of a mount, and mount(8) hands back to change it. */
 	if (o->remount && (strcmp(name, "user_id") == 0 || strcmp(name, "group_id") == 0))
 		return 0;
-	if (strncmp(name, "x-", 2) == 0 || strncmp(name, "X-", 2) == 0 || strcmp(name, "subtype") == 0 ||
-	    strcmp(name, "default_permissions") == 0 || strcmp(name, "comment") == 0 || (!has_value && listed(ignored, name)))
+	if (strncmp(name, "x-", 2) == 0 || strncmp(name, "X-", 2) == 0 ||
+	    strcmp(name, "subtype") == 0 || strcmp(name, "default_permissions") == 0 ||
+	    strcmp(name, "comment") == 0 || (!has_value && listed(ignored, name)))
 		return 0;
 	if (has_value || !listed(passed, name)) {
 		snprintf(why, why_size, "unknown option '%s'%s", name,
-			 has_value && o->store.members_count == 1 ? "; members of cluster= are separated by /" : "");
+			 has_value && o->store.members_count == 1
+				 ? "; members of cluster= are separated by /"
+				 : "");
 		return -EINVAL;
 	}
 	/* Under mount(8), mount.fuse3 adds suid and dev by itself. They mean nothing then. */
@@ -424,7 +446,11 @@ static int set_list(struct options *o, const char *list, char *why, size_t why_s
 
 static void set_defaults(struct options *o)
 {
-	*o = (struct options){.acl = true, .max_threads = 4, .lock_ttl_s = 10, .publish_idle_ns = 1000 * NS_PER_MS, .rev_mark = PATH_MARK};
+	*o = (struct options){.acl = true,
+			      .max_threads = 4,
+			      .lock_ttl_s = 10,
+			      .publish_idle_ns = 1000 * NS_PER_MS,
+			      .rev_mark = PATH_MARK};
 	o->store.timeout_ns = INT64_C(5000) * NS_PER_MS;
 	o->store.heartbeat_ms = 50;
 	o->store.election_ms = 500;
@@ -436,11 +462,13 @@ static void set_defaults(struct options *o)
 }
 
 /* Without a secret nothing is sealed: then nothing goes beyond this machine. */
-static int check_sealed(const struct options *o, const char *option, const char *address, char *why, size_t why_size)
+static int check_sealed(const struct options *o, const char *option, const char *address, char *why,
+			size_t why_size)
 {
 	if (o->secret[0] || !address[0] || is_loopback(address))
 		return 0;
-	snprintf(why, why_size, "%s: %s is not a loopback address, so it needs secret=", option, address);
+	snprintf(why, why_size, "%s: %s is not a loopback address, so it needs secret=", option,
+		 address);
 	return -EINVAL;
 }
 
@@ -450,7 +478,9 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 
 	/* Every user of this machine reaches its loopback addresses, and a client may do what root may. */
 	if (!error && o->client[0] && !o->secret[0]) {
-		snprintf(why, why_size, "client=%s needs secret=: without a key, every user of this machine could change all files",
+		snprintf(why, why_size,
+			 "client=%s needs secret=: without a key, every user of this machine could "
+			 "change all files",
 			 o->client);
 		error = -EINVAL;
 	}
@@ -464,12 +494,13 @@ static int check_whole(struct options *o, char *why, size_t why_size)
 	const struct store_member *self = cluster_option_find(&o->store, o->name);
 
 	if (o->store.members_count && !self) {
-		snprintf(why, why_size, "cluster= has no member '%s' (name= says who this node is)", o->name);
+		snprintf(why, why_size, "cluster= has no member '%s' (name= says who this node is)",
+			 o->name);
 		return -EINVAL;
 	}
 	if (o->store.heartbeat_ms >= o->store.election_ms) {
-		snprintf(why, why_size, "heartbeat= (%ums) must be shorter than election= (%ums)", o->store.heartbeat_ms,
-			 o->store.election_ms);
+		snprintf(why, why_size, "heartbeat= (%ums) must be shorter than election= (%ums)",
+			 o->store.heartbeat_ms, o->store.election_ms);
 		return -EINVAL;
 	}
 	if (check_network(o, why, why_size))
@@ -487,14 +518,17 @@ static int set_paths(struct options *o, int count, char **paths, char *why, size
 	if (count != wanted) {
 		const char *what = count == 0       ? "DATA is missing (see tallyfs -h)"
 				   : count < wanted ? "MOUNTPOINT is missing (see tallyfs -h)"
-				   : o->nomount     ? "with nomount there is no MOUNTPOINT (see tallyfs -h)"
-						    : "too many arguments (see tallyfs -h)";
+				   : o->nomount
+					   ? "with nomount there is no MOUNTPOINT (see tallyfs -h)"
+					   : "too many arguments (see tallyfs -h)";
 		snprintf(why, why_size, "%s", what);
 		return -EINVAL;
 	}
 	if (set_text(o->data, sizeof(o->data), "DATA", paths[0], why, why_size))
 		return -EINVAL;
-	return o->nomount ? 0 : set_text(o->mountpoint, sizeof(o->mountpoint), "MOUNTPOINT", paths[1], why, why_size);
+	return o->nomount ? 0
+			  : set_text(o->mountpoint, sizeof(o->mountpoint), "MOUNTPOINT", paths[1],
+				     why, why_size);
 }
 
 static int unknown_letter(int argc, char **argv, char *why, size_t why_size)
@@ -504,13 +538,16 @@ static int unknown_letter(int argc, char **argv, char *why, size_t why_size)
 	else if (optopt)
 		snprintf(why, why_size, "unknown option '-%c'", optopt);
 	else
-		snprintf(why, why_size, "unknown option '%s'", optind > 0 && optind <= argc ? argv[optind - 1] : "");
+		snprintf(why, why_size, "unknown option '%s'",
+			 optind > 0 && optind <= argc ? argv[optind - 1] : "");
 	return -EINVAL;
 }
 
 int options_parse(int argc, char **argv, struct options *out, char *why, size_t why_size)
 {
-	static const struct option words[] = {{"help", no_argument, NULL, 'h'}, {"version", no_argument, NULL, 'V'}, {NULL, 0, NULL, 0}};
+	static const struct option words[] = {{"help", no_argument, NULL, 'h'},
+					      {"version", no_argument, NULL, 'V'},
+					      {NULL, 0, NULL, 0}};
 	int error = 0, letter;
 
 	set_defaults(out);
@@ -547,13 +584,15 @@ static int keep_option(const struct options *running, char *text, char *why, siz
 			continue;
 		int error = r->set(&now, value, why, why_size);
 		if (!error && memcmp(&now, running, sizeof(now)) != 0)
-			error = fail(why, why_size, text, "a remount cannot change it: unmount, and mount again");
+			error = fail(why, why_size, text,
+				     "a remount cannot change it: unmount, and mount again");
 		return error;
 	}
 	return 0;
 }
 
-int options_check_remount(int argc, char **argv, const struct options *running, char *why, size_t why_size)
+int options_check_remount(int argc, char **argv, const struct options *running, char *why,
+			  size_t why_size)
 {
 	int error = 0, letter;
 

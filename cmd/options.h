@@ -34,11 +34,12 @@ struct options {
 	char fsname[PATH_MAX];              /* empty: that of DATA */
 	char mount_words[OPTIONS_TEXT_MAX]; /* for mount(8), separated by commas */
 	char name[STORE_NAME_MAX];
-	char listen[128];          /* empty: from cluster= */
-	char client[128];          /* empty: none */
-	char metrics[128];         /* empty: none */
-	char secret[PATH_MAX];     /* the file; empty: none */
-	struct store_config store; /* complete but for `data`; its strings are those above, so a copy of the whole does not keep them */
+	char listen[128];      /* empty: from cluster= */
+	char client[128];      /* empty: none */
+	char metrics[128];     /* empty: none */
+	char secret[PATH_MAX]; /* the file; empty: none */
+	struct store_config
+		store; /* complete but for `data`; its strings are those above, so a copy of the whole does not keep them */
 };
 
 /* 0, or -EINVAL and one line in `why`, which names what is wrong. With help or version nothing else is checked. May change the order
@@ -46,7 +47,8 @@ struct options {
 int options_parse(int argc, char **argv, struct options *out, char *why, size_t why_size);
 /* Of mount -o remount, with a command line that options_parse took, and the options of the daemon that runs: -EINVAL, and one line in `why` that names
  * the option, if one would have to change that only a new mount can change. */
-int options_check_remount(int argc, char **argv, const struct options *running, char *why, size_t why_size);
+int options_check_remount(int argc, char **argv, const struct options *running, char *why,
+			  size_t why_size);
 
 #define OPTIONS_WORDS_MAX (OPTIONS_TEXT_MAX + 16)
 

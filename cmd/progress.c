@@ -23,15 +23,18 @@ static void progress_draw(int percent)
 	static const char full[] = "########################################";
 	char done[QUANTITY_TEXT_BYTES], rate[QUANTITY_TEXT_BYTES];
 	struct winsize window;
-	int columns = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0 ? window.ws_col : 80;
+	int columns = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0
+			      ? window.ws_col
+			      : 80;
 	int room = columns - FIGURES_COLUMNS - (int)strlen(bar.label);
 	int width = room < 0 ? 0 : room < (int)strlen(full) ? room : (int)strlen(full);
 
 	bar.drawn_ns = clock_mono_ns();
 	int64_t took_ms = (bar.drawn_ns - bar.began_ns) / 1000000;
-	fprintf(stderr, "\r%s [%-*.*s] %3d%% %6s %6s/s\033[K", bar.label, width, width * percent / 100, full, percent,
-		quantity_size_text(bar.done_bytes, done),
-		took_ms > 0 ? quantity_size_text(bar.done_bytes * 1000 / (uint64_t)took_ms, rate) : "-");
+	fprintf(stderr, "\r%s [%-*.*s] %3d%% %6s %6s/s\033[K", bar.label, width,
+		width * percent / 100, full, percent, quantity_size_text(bar.done_bytes, done),
+		took_ms > 0 ? quantity_size_text(bar.done_bytes * 1000 / (uint64_t)took_ms, rate)
+			    : "-");
 }
 
 void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes)

@@ -35,8 +35,9 @@ static int number_with_unit(const char *text, const struct unit *units, uint64_t
 
 int quantity_duration(const char *text, int64_t *ns)
 {
-	static const struct unit units[] = {{"ms", 1000000},      {"s", 1000000000},     {"", 1000000000}, {"m", 60000000000},
-					    {"h", 3600000000000}, {"d", 86400000000000}, {NULL, 0}};
+	static const struct unit units[] = {
+		{"ms", 1000000},      {"s", 1000000000},     {"", 1000000000}, {"m", 60000000000},
+		{"h", 3600000000000}, {"d", 86400000000000}, {NULL, 0}};
 	uint64_t value;
 	int error = number_with_unit(text, units, INT64_MAX, &value);
 
@@ -47,7 +48,8 @@ int quantity_duration(const char *text, int64_t *ns)
 
 int quantity_size(const char *text, uint64_t *bytes)
 {
-	static const struct unit units[] = {{"", 1}, {"K", 1u << 10}, {"M", 1u << 20}, {"G", 1u << 30}, {NULL, 0}};
+	static const struct unit units[] = {
+		{"", 1}, {"K", 1u << 10}, {"M", 1u << 20}, {"G", 1u << 30}, {NULL, 0}};
 
 	return number_with_unit(text, units, INT64_MAX, bytes);
 }

@@ -38,10 +38,12 @@ bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES])
 	struct store_status status;
 	bool started = r->serves && store_complete(r->store);
 
-	if (started && store_readable(r->store) == 0 && (!r->needs_quorum || readiness_read(r->store)))
+	if (started && store_readable(r->store) == 0 &&
+	    (!r->needs_quorum || readiness_read(r->store)))
 		return true;
 	store_status(r->store, &status);
 	const char *otherwise = started ? "the cluster did not confirm a read in time" : "starting";
-	snprintf(why, STORE_HEALTH_BYTES, "%s", strcmp(status.health, "ok") != 0 ? status.health : otherwise);
+	snprintf(why, STORE_HEALTH_BYTES, "%s",
+		 strcmp(status.health, "ok") != 0 ? status.health : otherwise);
 	return false;
 }

@@ -13,7 +13,8 @@ static void read_again(struct rekey *r)
 	if (count < 0)
 		log_error("%s; the keys stay as they were", why);
 	else
-		log_info("secret=%s: read again, %s", r->file, count == 2 ? "two keys: the first one is used to send" : "one key");
+		log_info("secret=%s: read again, %s", r->file,
+			 count == 2 ? "two keys: the first one is used to send" : "one key");
 }
 
 static void *rekey_run(void *arg)

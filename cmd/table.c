@@ -24,7 +24,8 @@ bool terminal_capable(int fd)
 
 const char *colour_code(enum colour colour)
 {
-	static const char *const codes[] = {"\033[0m", "\033[1m", "\033[2m", "\033[31m", "\033[32m", "\033[33m", "\033[36m"};
+	static const char *const codes[] = {"\033[0m",  "\033[1m",  "\033[2m", "\033[31m",
+					    "\033[32m", "\033[33m", "\033[36m"};
 	static int coloured = -1;
 
 	if (coloured < 0) {
@@ -124,7 +125,8 @@ static void table_print_row(const struct table *t, struct reader *in)
 		struct span text = reader_bytes(in, UINT32_MAX);
 		blanks += t->right[i] ? spare : 0;
 		if (text.size > 0) {
-			printf("%*s%s%.*s%s", (int)blanks, "", colour ? colour_code(colour) : "", (int)text.size, (const char *)text.data,
+			printf("%*s%s%.*s%s", (int)blanks, "", colour ? colour_code(colour) : "",
+			       (int)text.size, (const char *)text.data,
 			       colour ? colour_code(COLOUR_NONE) : "");
 			blanks = 0;
 		}

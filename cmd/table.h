@@ -11,7 +11,15 @@
 
 #define TABLE_COLUMNS_MAX 12
 
-enum colour { COLOUR_NONE, COLOUR_BOLD, COLOUR_DIM, COLOUR_RED, COLOUR_GREEN, COLOUR_YELLOW, COLOUR_CYAN };
+enum colour {
+	COLOUR_NONE,
+	COLOUR_BOLD,
+	COLOUR_DIM,
+	COLOUR_RED,
+	COLOUR_GREEN,
+	COLOUR_YELLOW,
+	COLOUR_CYAN
+};
 
 /* Is `fd` a terminal that understands escape sequences? */
 bool terminal_capable(int fd);
@@ -36,7 +44,8 @@ struct table {
 /* `heading` is borrowed, or NULL. It names the columns, with ">" before those that align to the right: ">REV WHAT KEY". */
 struct table table_begin(const char *heading);
 /* The next cell of the row, cut at 511 bytes. Blanks stay as they are. */
-void table_cell(struct table *t, enum colour colour, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void table_cell(struct table *t, enum colour colour, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 /* The next cell is a name of any length, escaped as by ls -b: blanks too. */
 void table_name(struct table *t, enum colour colour, struct span name);
 /* Ends a row, which may lack its last cells. A long table is printed in parts, and a later part may have wider columns. */

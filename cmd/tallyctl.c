@@ -17,7 +17,8 @@ static const struct ctl_command *find_command(const struct ctl_options *o)
 		ctl_say("%s: no such command: try tallyctl --help", o->args[0]);
 		return NULL;
 	}
-	if (!o->help && (o->args_count - 1 < e->arguments_min || o->args_count - 1 > e->arguments_max || (o->given & ~e->takes))) {
+	if (!o->help && (o->args_count - 1 < e->arguments_min ||
+			 o->args_count - 1 > e->arguments_max || (o->given & ~e->takes))) {
 		ctl_say("usage: tallyctl %s %s", e->name, e->arguments);
 		return NULL;
 	}
@@ -84,9 +85,11 @@ int main(int argc, char **argv)
 	if (!e)
 		return CTL_USAGE;
 	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
-		return e->run(&(struct ctl){.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
+		return e->run(&(struct ctl){
+			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (!o.endpoints) {
-		ctl_say("no endpoint: give a node's data directory, or its client= address, in --endpoints or TALLYCTL_ENDPOINTS");
+		ctl_say("no endpoint: give a node's data directory, or its client= address, in "
+			"--endpoints or TALLYCTL_ENDPOINTS");
 		return CTL_USAGE;
 	}
 	return run(&o, e);

@@ -26,38 +26,47 @@
 
 #define WHY_SIZE (3 * PATH_MAX)
 
-static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
-			    "       tallyfs DATA -o nomount[,OPTION...]\n"
-			    "\n"
-			    "DATA is the directory for the data of this node. It is created if it is missing.\n"
-			    "Without options, the node is a cluster of its own and uses no network.\n"
-			    "\n"
-			    "  -f  stay in the foreground      -d  the same, and print each request\n"
-			    "  -V  print the version           -h  print this help\n"
-			    "\n"
-			    "options (times take ms, s, m, h, d; sizes take K, M, G):\n"
-			    "  consistency=linearizable|leased|serial\n"
-			    "                                    how this mount reads (linearizable)\n"
-			    "  degraded=fail|serial              what reads do without a majority: fail, or answer from own state (fail)\n"
-			    "  name=NAME                         the name of this node in the cluster (the host name)\n"
-			    "  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when DATA is new\n"
-			    "  listen=HOST:PORT                  accept connections of nodes here (the address in cluster=)\n"
-			    "  client=HOST:PORT                  accept connections of tallyctl here; needs secret= (none)\n"
-			    "  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here (none)\n"
-			    "  secret=FILE                       the key of the cluster; required for client=, and beyond loopback\n"
-			    "  timeout=T                         how long an operation waits for the cluster (5s)\n"
-			    "  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
-			    "  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
-			    "  publish_idle=T                    publish an open file after this time without a write (1s; 0: never)\n"
-			    "  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
-			    "  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
-			    "  rev_mark=C                        the character that marks revision paths and control files (@)\n"
-			    "  inotify                           changes of other machines raise inotify events here\n"
-			    "  nomount                           run a node without a file system\n"
-			    "  noacl                             ignore POSIX ACLs on this mount\n"
-			    "  allow_suid, allow_dev             lift the default nosuid, nodev\n"
-			    "  max_threads=N                     threads that take requests (4)\n"
-			    "  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
+static const char usage[] =
+	"usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
+	"       tallyfs DATA -o nomount[,OPTION...]\n"
+	"\n"
+	"DATA is the directory for the data of this node. It is created if it is missing.\n"
+	"Without options, the node is a cluster of its own and uses no network.\n"
+	"\n"
+	"  -f  stay in the foreground      -d  the same, and print each request\n"
+	"  -V  print the version           -h  print this help\n"
+	"\n"
+	"options (times take ms, s, m, h, d; sizes take K, M, G):\n"
+	"  consistency=linearizable|leased|serial\n"
+	"                                    how this mount reads (linearizable)\n"
+	"  degraded=fail|serial              what reads do without a majority: fail, or answer "
+	"from own state (fail)\n"
+	"  name=NAME                         the name of this node in the cluster (the host name)\n"
+	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
+	"DATA is new\n"
+	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
+	"cluster=)\n"
+	"  client=HOST:PORT                  accept connections of tallyctl here; needs secret= "
+	"(none)\n"
+	"  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here "
+	"(none)\n"
+	"  secret=FILE                       the key of the cluster; required for client=, and "
+	"beyond loopback\n"
+	"  timeout=T                         how long an operation waits for the cluster (5s)\n"
+	"  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
+	"  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
+	"  publish_idle=T                    publish an open file after this time without a write "
+	"(1s; 0: never)\n"
+	"  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
+	"  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
+	"  rev_mark=C                        the character that marks revision paths and control "
+	"files (@)\n"
+	"  inotify                           changes of other machines raise inotify events here\n"
+	"  nomount                           run a node without a file system\n"
+	"  noacl                             ignore POSIX ACLs on this mount\n"
+	"  allow_suid, allow_dev             lift the default nosuid, nodev\n"
+	"  max_threads=N                     threads that take requests (4)\n"
+	"  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
 
 struct daemon {
 	struct options options;
@@ -113,8 +122,11 @@ static int prepare_secret(struct daemon *d)
 
 	if (!file[0])
 		return 0;
-	int error = access(file, F_OK) != 0 || (file[0] != '/' && !getcwd(here, sizeof(here))) ? -errno : 0;
-	if (!error && snprintf(d->secret_file, PATH_MAX, "%s%s%s", here, here[0] ? "/" : "", file) >= PATH_MAX)
+	int error = access(file, F_OK) != 0 || (file[0] != '/' && !getcwd(here, sizeof(here)))
+			    ? -errno
+			    : 0;
+	if (!error && snprintf(d->secret_file, PATH_MAX, "%s%s%s", here, here[0] ? "/" : "",
+			       file) >= PATH_MAX)
 		error = -ENAMETOOLONG;
 	if (error)
 		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
@@ -134,7 +146,8 @@ static bool covers_files(const struct daemon *d)
 	size_t size = strlen(d->data);
 	const char *inside = d->mountpoint + size + 1;
 
-	return below(d->mountpoint, d->data) && d->mountpoint[size] && (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
+	return below(d->mountpoint, d->data) && d->mountpoint[size] &&
+	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
 }
 
 /* The arguments were swapped. */
@@ -152,15 +165,21 @@ static int prepare_mountpoint(struct daemon *d)
 	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, d->why, WHY_SIZE);
 
 	if (!error && is_data(d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE, "the mount point %s holds the data of a node; write: tallyfs DATA MOUNTPOINT", d->mountpoint);
+		snprintf(d->why, WHY_SIZE,
+			 "the mount point %s holds the data of a node; write: tallyfs DATA "
+			 "MOUNTPOINT",
+			 d->mountpoint);
 		error = -EINVAL;
 	}
 	if (!error && covers_files(d)) {
-		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA", d->mountpoint);
+		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA",
+			 d->mountpoint);
 		error = -EINVAL;
 	}
 	if (!error && below(d->data, d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE, "DATA %s is below the mount point %s, which would hide it", d->data, d->mountpoint);
+		snprintf(d->why, WHY_SIZE,
+			 "DATA %s is below the mount point %s, which would hide it", d->data,
+			 d->mountpoint);
 		error = -EINVAL;
 	}
 	return error;
@@ -277,7 +296,8 @@ static int start(struct daemon *d, const sigset_t *signals)
 
 	config.data = d->data;
 	users_start();
-	int error = d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
+	int error =
+		d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
 	config.secret = d->secret;
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
@@ -361,8 +381,10 @@ static void know_controls(const void *ctx)
 	char path[PATH_MAX + 16];
 	struct stat st;
 
-	for (size_t i = 0; i < sizeof(names) / sizeof(*names) && !d->options.nomount && geteuid() == 0; i++) {
-		snprintf(path, sizeof(path), "%s/%c%s", d->mountpoint, d->options.rev_mark, names[i]);
+	for (size_t i = 0;
+	     i < sizeof(names) / sizeof(*names) && !d->options.nomount && geteuid() == 0; i++) {
+		snprintf(path, sizeof(path), "%s/%c%s", d->mountpoint, d->options.rev_mark,
+			 names[i]);
 		if (lstat(path, &st) != 0)
 			return;
 	}
@@ -397,7 +419,8 @@ int main(int argc, char **argv)
 	daemonize_start(&d.background, d.options.foreground, know_controls, &d);
 	if (!d.options.nomount)
 		guard_start(&d.guard, argc, argv);
-	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO, !d.options.foreground);
+	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
+		  !d.options.foreground);
 	descriptors_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
 	error = start(&d, &ends);

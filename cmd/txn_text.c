@@ -22,7 +22,10 @@ typedef const char *verdict;
 
 static int hex_digit(char c)
 {
-	return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
+	return c >= '0' && c <= '9'   ? c - '0'
+	       : c >= 'a' && c <= 'f' ? c - 'a' + 10
+	       : c >= 'A' && c <= 'F' ? c - 'A' + 10
+				      : -1;
 }
 
 /* After a backslash; NULL if it is no escape. */
@@ -102,7 +105,8 @@ static verdict split(const char *at, const char *end, struct line *l, struct wri
 
 static bool is(struct span word, const char *text)
 {
-	return word.size == strlen(text) && (word.size == 0 || memcmp(word.data, text, word.size) == 0);
+	return word.size == strlen(text) &&
+	       (word.size == 0 || memcmp(word.data, text, word.size) == 0);
 }
 
 static bool number(struct span word, int base, uint64_t *out)
@@ -123,8 +127,9 @@ static uint8_t target_of(struct span word)
 	static const struct {
 		const char *name;
 		uint8_t target;
-	} names[] = {{"version", TXN_VERSION}, {"ver", TXN_VERSION}, {"create", TXN_CREATE}, {"c", TXN_CREATE},
-		     {"mod", TXN_MOD},         {"m", TXN_MOD},       {"value", TXN_VALUE},   {"val", TXN_VALUE}};
+	} names[] = {{"version", TXN_VERSION}, {"ver", TXN_VERSION}, {"create", TXN_CREATE},
+		     {"c", TXN_CREATE},        {"mod", TXN_MOD},     {"m", TXN_MOD},
+		     {"value", TXN_VALUE},     {"val", TXN_VALUE}};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		if (is(word, names[i].name))
 			return names[i].target;
@@ -148,7 +153,8 @@ static const char *relation(const char *at, const char *end, struct writer *out)
 }
 
 /* TARGET(KEY) RELATION VALUE: blanks may stand between them all. */
-static verdict split_compare(const char *at, const char *end, struct span words[4], struct writer *memory)
+static verdict split_compare(const char *at, const char *end, struct span words[4],
+			     struct writer *memory)
 {
 	static const char *const stops[4] = {"(", ")", "", ""};
 	size_t offsets[5] = {0};
@@ -169,7 +175,8 @@ static verdict split_compare(const char *at, const char *end, struct span words[
 	return NULL;
 }
 
-static verdict compare_parse(const char *at, const char *end, struct txn_compare *c, struct writer *memory)
+static verdict compare_parse(const char *at, const char *end, struct txn_compare *c,
+			     struct writer *memory)
 {
 	struct span words[4];
 	verdict wrong = split_compare(at, end, words, memory);
@@ -200,9 +207,12 @@ static verdict take_options(struct line *l, struct txn_op *op)
 		bool begins = w.size >= strlen(lease) && memcmp(w.data, lease, strlen(lease)) == 0;
 		if (op->type == TXN_DELETE && is(w, "--recursive")) {
 			op->recursive = true;
-		} else if (op->type == TXN_PUT && begins && (w.size == strlen(lease) || ((const char *)w.data)[strlen(lease)] == '=')) {
+		} else if (op->type == TXN_PUT && begins &&
+			   (w.size == strlen(lease) ||
+			    ((const char *)w.data)[strlen(lease)] == '=')) {
 			if (w.size > strlen(lease))
-				w = (struct span){(const char *)w.data + strlen(lease) + 1, w.size - strlen(lease) - 1};
+				w = (struct span){(const char *)w.data + strlen(lease) + 1,
+						  w.size - strlen(lease) - 1};
 			else if (++i < l->count)
 				w = l->words[i];
 			if (!number(w, 16, &op->lease) || op->lease == 0)
@@ -221,7 +231,10 @@ static verdict op_parse(const char *at, const char *end, struct txn_op *op, stru
 	verdict wrong = split(at, end, &l, memory);
 	if (wrong)
 		return wrong;
-	op->type = is(l.words[0], "put") ? TXN_PUT : is(l.words[0], "del") ? TXN_DELETE : is(l.words[0], "get") ? TXN_GET : 0;
+	op->type = is(l.words[0], "put")   ? TXN_PUT
+		   : is(l.words[0], "del") ? TXN_DELETE
+		   : is(l.words[0], "get") ? TXN_GET
+					   : 0;
 	if (op->type == 0)
 		return "expected put KEY VALUE, del KEY or get KEY";
 	if ((wrong = take_options(&l, op)))

@@ -50,8 +50,9 @@ int address_tcp_url(const char *host_port, bool listening, char *url)
 	char host[HOST_MAX];
 	char port[8];
 	char numeric[NI_MAXHOST];
-	struct addrinfo hints = {
-		.ai_family = AF_INET, .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV | (listening ? AI_PASSIVE : 0)};
+	struct addrinfo hints = {.ai_family = AF_INET,
+				 .ai_socktype = SOCK_STREAM,
+				 .ai_flags = AI_NUMERICSERV | (listening ? AI_PASSIVE : 0)};
 	struct addrinfo *found = NULL;
 
 	if (host_port_split(host_port, host, port))
@@ -62,7 +63,8 @@ int address_tcp_url(const char *host_port, bool listening, char *url)
 	}
 	if (getaddrinfo(host, port, &hints, &found) != 0 || !found)
 		return -EHOSTUNREACH;
-	int rc = getnameinfo(found->ai_addr, found->ai_addrlen, numeric, sizeof(numeric), NULL, 0, NI_NUMERICHOST);
+	int rc = getnameinfo(found->ai_addr, found->ai_addrlen, numeric, sizeof(numeric), NULL, 0,
+			     NI_NUMERICHOST);
 	freeaddrinfo(found);
 	if (rc != 0)
 		return -EHOSTUNREACH;
@@ -127,7 +129,10 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 			rc = host_port_split(a.text, host, port);
 	}
 	if (rc) {
-		snprintf(why, why_size, "endpoint \"%.*s\" is neither HOST:PORT, HOST:PORT*WEIGHT nor a data directory", (int)size, text);
+		snprintf(why, why_size,
+			 "endpoint \"%.*s\" is neither HOST:PORT, HOST:PORT*WEIGHT nor a data "
+			 "directory",
+			 (int)size, text);
 		free(a.text);
 		return rc;
 	}

@@ -7,7 +7,8 @@
 
 int balance_policy_parse(const char *text, enum balance_policy *out)
 {
-	static const char *const names[] = {"round_robin", "random", "least_connections", "weighted"};
+	static const char *const names[] = {"round_robin", "random", "least_connections",
+					    "weighted"};
 
 	for (unsigned i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		if (strcmp(text, names[i]) == 0) {
@@ -107,16 +108,21 @@ static int pick_earliest(const struct balance *b, uint64_t among)
 	int best = -1;
 
 	for (unsigned i = 0; i < b->count; i++) {
-		if ((among & bit(i)) && (best < 0 || b->endpoints[i].until_ns < b->endpoints[best].until_ns))
+		if ((among & bit(i)) &&
+		    (best < 0 || b->endpoints[i].until_ns < b->endpoints[best].until_ns))
 			best = (int)i;
 	}
 	return best;
 }
 
-void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights, unsigned count, uint64_t seed)
+void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights,
+		  unsigned count, uint64_t seed)
 {
 	assert(count > 0 && count <= BALANCE_ENDPOINTS_MAX);
-	*b = (struct balance){.policy = policy, .count = count, .cursor = (unsigned)(seed % count), .random = seed};
+	*b = (struct balance){.policy = policy,
+			      .count = count,
+			      .cursor = (unsigned)(seed % count),
+			      .random = seed};
 	uint64_t total = 0;
 	for (unsigned i = 0; i < count; i++) {
 		assert(weights[i] > 0);

@@ -25,7 +25,7 @@ int balance_policy_parse(const char *text, enum balance_policy *out);
 struct balance_endpoint {
 	uint32_t weight;
 	uint32_t outstanding;
-	int64_t credit;    /* weighted: grows by weight at each pick, and pays the total when picked */
+	int64_t credit; /* weighted: grows by weight at each pick, and pays the total when picked */
 	uint32_t failures; /* in a row */
 	int64_t until_ns;  /* passed over until then, if failures > 0 */
 	bool trial;        /* a request is out to see whether it is well again */
@@ -40,7 +40,8 @@ struct balance {
 };
 
 /* 1 <= count <= BALANCE_ENDPOINTS_MAX, weights > 0. The seed says where the first turn begins, and what is random. */
-void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights, unsigned count, uint64_t seed);
+void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights,
+		  unsigned count, uint64_t seed);
 /* The endpoint for the next request. Those in `avoid` (bit i: endpoint i) only if no other is left. */
 unsigned balance_pick(struct balance *b, uint64_t avoid, int64_t now_ns);
 /* A request was given to endpoint i, and: it ended, one way or the other. */

@@ -56,8 +56,11 @@ struct channel *channel_open(const char *url, const struct secret *secret, int *
 	struct channel *c = malloc(sizeof(*c));
 	if (!c)
 		abort();
-	*c = (struct channel){
-		.socket = s, .send_fd = send_fd, .receive_fd = receive_fd, .secret = secret, .seal = secret ? CHANNEL_NEW : CHANNEL_PLAIN};
+	*c = (struct channel){.socket = s,
+			      .send_fd = send_fd,
+			      .receive_fd = receive_fd,
+			      .secret = secret,
+			      .seal = secret ? CHANNEL_NEW : CHANNEL_PLAIN};
 	return c;
 }
 
@@ -76,12 +79,15 @@ static int send_bytes(struct channel *c, struct span bytes)
 	uint32_t id = (c->id + 1) & ~HEADER_END;
 	uint32_t header = __builtin_bswap32(id | HEADER_END);
 
-	control.head = (struct nn_cmsghdr){.cmsg_len = sizeof(control.bytes), .cmsg_level = PROTO_SP, .cmsg_type = SP_HDR};
+	control.head = (struct nn_cmsghdr){
+		.cmsg_len = sizeof(control.bytes), .cmsg_level = PROTO_SP, .cmsg_type = SP_HDR};
 	memcpy(control.bytes + sizeof(struct nn_cmsghdr), &header_bytes, sizeof(header_bytes));
 	memcpy(control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t), &header, sizeof(header));
 	struct nn_iovec piece = {.iov_base = (void *)bytes.data, .iov_len = bytes.size};
-	struct nn_msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof(control.bytes)};
+	struct nn_msghdr message = {.msg_iov = &piece,
+				    .msg_iovlen = 1,
+				    .msg_control = control.bytes,
+				    .msg_controllen = sizeof(control.bytes)};
 	if (nn_sendmsg(c->socket, &message, NN_DONTWAIT) < 0)
 		return -EAGAIN;
 	c->id = id;
@@ -95,8 +101,10 @@ static int receive_bytes(struct channel *c, void **out, size_t *size)
 	void *body = NULL;
 	uint32_t header = 0;
 	struct nn_iovec piece = {.iov_base = &body, .iov_len = NN_MSG};
-	struct nn_msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof(control.bytes)};
+	struct nn_msghdr message = {.msg_iov = &piece,
+				    .msg_iovlen = 1,
+				    .msg_control = control.bytes,
+				    .msg_controllen = sizeof(control.bytes)};
 
 	int received = nn_recvmsg(c->socket, &message, NN_DONTWAIT);
 	if (received < 0)
@@ -146,7 +154,8 @@ static void hear_hello(struct channel *c)
 		return;
 	if (!sealed_is((struct span){message, size})) {
 		c->seal = CHANNEL_DENIED;
-	} else if (sealed_decode(c->secret, message, size, c->last.nonce, &head, &body) == 0 && head.kind == SEALED_SESSION) {
+	} else if (sealed_decode(c->secret, message, size, c->last.nonce, &head, &body) == 0 &&
+		   head.kind == SEALED_SESSION) {
 		memcpy(c->last.session, head.session, sizeof(head.session));
 		c->last.seq = 0;
 		c->seal = CHANNEL_OPEN;
@@ -159,8 +168,8 @@ static int send_rest(struct channel *c)
 {
 	size_t left = c->rest.size - c->rest_at;
 	size_t size = left < SEALED_PIECE_MAX ? left : SEALED_PIECE_MAX;
-	int rc =
-		send_sealed(c, size < left ? SEALED_PART : SEALED_REQUEST, c->last.seq + 1, (struct span){c->rest.data + c->rest_at, size});
+	int rc = send_sealed(c, size < left ? SEALED_PART : SEALED_REQUEST, c->last.seq + 1,
+			     (struct span){c->rest.data + c->rest_at, size});
 
 	c->rest_at += size;
 	if (rc || size == left)

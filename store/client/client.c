@@ -52,7 +52,8 @@ struct client {
 	struct client_call *finished;
 };
 
-static int add_endpoint(struct client *c, const char *text, size_t size, uint32_t *weights, char *why, size_t why_size)
+static int add_endpoint(struct client *c, const char *text, size_t size, uint32_t *weights,
+			char *why, size_t why_size)
 {
 	if (c->count == BALANCE_ENDPOINTS_MAX) {
 		snprintf(why, why_size, "more than %d endpoints", BALANCE_ENDPOINTS_MAX);
@@ -169,7 +170,8 @@ static struct channel *take_channel(struct client *c, struct client_endpoint *e,
 		c->channels--;
 	}
 	*error = address_url(&e->address, url);
-	struct channel *channel = *error ? NULL : channel_open(url, e->address.local ? NULL : c->secret, error);
+	struct channel *channel =
+		*error ? NULL : channel_open(url, e->address.local ? NULL : c->secret, error);
 	if (channel)
 		c->channels++;
 	return channel;
@@ -252,19 +254,23 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 {
 	int64_t share = c->timeout_ns / c->count;
 	int error = 0;
-	bool named = call->endpoint != CLIENT_ANY && (call->only || !(call->avoid & bit((unsigned)call->endpoint)));
+	bool named = call->endpoint != CLIENT_ANY &&
+		     (call->only || !(call->avoid & bit((unsigned)call->endpoint)));
 
 	call->on = named ? (unsigned)call->endpoint : balance_pick(&c->balance, call->avoid, now);
 	balance_started(&c->balance, call->on, now);
 	call->state = CALL_CONNECTING;
 	call->look_ns = now + LOOK_CONNECTING_NS;
 	call->ready = false;
-	call->try_deadline_ns =
-		call->only ? call->deadline_ns : earlier(call->deadline_ns, now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
+	call->try_deadline_ns = call->only
+					? call->deadline_ns
+					: earlier(call->deadline_ns,
+						  now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
 	int barred = address_barred(&c->endpoints[call->on].address);
 	if (barred) {
 		try_denied(c, call, now,
-			   barred == -EACCES ? "permission denied: this needs the user who started the node, or root"
+			   barred == -EACCES ? "permission denied: this needs the user who started "
+					       "the node, or root"
 					     : "there is no such data directory");
 		return;
 	}
@@ -311,7 +317,8 @@ static bool is_answer_to(const struct client_call *call, const struct response *
 	return r->type == call->type || (r->type == 0 && r->error);
 }
 
-static void call_answered(struct client *c, struct client_call *call, int64_t now, void *message, struct span body)
+static void call_answered(struct client *c, struct client_call *call, int64_t now, void *message,
+			  struct span body)
 {
 	struct response response = {0};
 
@@ -322,7 +329,8 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 		return;
 	}
 	if (worth_another(c, call, response.error)) {
-		snprintf(call->why, sizeof(call->why), "%s: %.*s", c->endpoints[call->on].address.text, (int)response.text.size,
+		snprintf(call->why, sizeof(call->why), "%s: %.*s",
+			 c->endpoints[call->on].address.text, (int)response.text.size,
 			 response.text.data ? (const char *)response.text.data : "");
 		if (response.error != -EBUSY)
 			balance_failed(&c->balance, call->on, now);
@@ -359,7 +367,9 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 		call_answered(c, call, now, message, body);
 	else if (broken || received < 0)
 		try_failed(c, call, now,
-			   request_writes(call->type) ? "connection lost: the write may have been applied" : "connection lost");
+			   request_writes(call->type)
+				   ? "connection lost: the write may have been applied"
+				   : "connection lost");
 	else if (now >= call->try_deadline_ns && !request_writes(call->type))
 		try_failed(c, call, now, "no answer in time");
 }
@@ -414,7 +424,8 @@ int client_submit(struct client *c, struct client_call *call, const struct reque
 
 	if (c->calls_count >= CLIENT_CALLS_MAX)
 		return -EBUSY;
-	assert(call->endpoint == CLIENT_ANY || (call->endpoint >= 0 && (unsigned)call->endpoint < c->count));
+	assert(call->endpoint == CLIENT_ANY ||
+	       (call->endpoint >= 0 && (unsigned)call->endpoint < c->count));
 	writer_clear(&call->bytes);
 	client_encode(c, *r, &call->bytes);
 	call->type = r->type;
@@ -465,7 +476,9 @@ static void wait_for_news(struct client *c, int64_t now, int64_t until)
 		if (call->state == CALL_WAITING)
 			continue;
 		of[count] = call;
-		fds[count++] = (struct pollfd){.fd = call->state == CALL_SENT ? call->channel->receive_fd : channel_ready_fd(call->channel),
+		fds[count++] = (struct pollfd){.fd = call->state == CALL_SENT
+							     ? call->channel->receive_fd
+							     : channel_ready_fd(call->channel),
 					       .events = POLLIN};
 	}
 	int64_t ns = until > now ? until - now : 0;

@@ -19,25 +19,29 @@
 struct client_config {
 	const char *endpoints; /* address.h, separated by commas; borrowed for the call */
 	enum balance_policy policy;
-	int64_t timeout_ns;          /* of a call, retries included */
-	const struct secret *secret; /* seals what goes to HOST:PORT endpoints; NULL: nothing is sealed. Borrowed until client_close */
-	uint64_t seed;               /* balance_init: clients that live for one call should differ in it */
-	bool signs;                  /* writes name the user of this process */
+	int64_t timeout_ns; /* of a call, retries included */
+	const struct secret *
+		secret; /* seals what goes to HOST:PORT endpoints; NULL: nothing is sealed. Borrowed until client_close */
+	uint64_t seed; /* balance_init: clients that live for one call should differ in it */
+	bool signs;    /* writes name the user of this process */
 };
 
 struct client;
 struct channel;
 
 /* Connects nothing yet. -EINVAL and one line in `why` for a malformed endpoint, none, or too many. */
-int client_open(const struct client_config *config, struct client **out, char *why, size_t why_size);
+int client_open(const struct client_config *config, struct client **out, char *why,
+		size_t why_size);
 /* No call may be out. NULL is fine. */
 void client_close(struct client *c);
 
 /* A call: memory of the caller's, zeroed but for the first part, kept until it is done. */
 struct client_call {
-	void (*done)(struct client_call *call); /* called from client_run; may submit, this very call too; or NULL */
-	int endpoint;                           /* CLIENT_ANY; or which to ask, and after the call: which answered */
-	bool only;                              /* ask no other than `endpoint`; else it is a preference */
+	void (*done)(
+		struct client_call *
+			call); /* called from client_run; may submit, this very call too; or NULL */
+	int endpoint;          /* CLIENT_ANY; or which to ask, and after the call: which answered */
+	bool only;             /* ask no other than `endpoint`; else it is a preference */
 	/* the result */
 	bool finished;
 	int error; /* 0: there is a response, which may be an error of its own; -ETIMEDOUT: none in time; -EACCES: no endpoint takes our secret, or lets this user in */

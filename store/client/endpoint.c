@@ -67,8 +67,9 @@ struct endpoint {
 	bool (*mount_present)(void *ctx);
 	void *mount_ctx;
 	_Atomic uint64_t mount_id; /* 0 until the two above are set */
-	struct waiting *waiting;   /* all of them, but those that watch; the thread's own, but cancelled under the lock */
-	pthread_mutex_t lock;      /* guards what follows, and `completed` above */
+	struct waiting *
+		waiting; /* all of them, but those that watch; the thread's own, but cancelled under the lock */
+	pthread_mutex_t lock; /* guards what follows, and `completed` above */
 	struct waiting *first_completed;
 	struct waiting **last_completed;
 	bool stopping;
@@ -115,7 +116,8 @@ static void reply(struct endpoint *e, struct waiting *asked)
 	call->ended_ns = clock_mono_ns();
 	hooks_after(&e->hooks, call);
 	if (gate_seal(e->gate, &asked->sealed, head, kvs, &e->sealed))
-		listener_reply(asked->listener, &asked->route, (struct span){e->sealed.data, e->sealed.size}, none);
+		listener_reply(asked->listener, &asked->route,
+			       (struct span){e->sealed.data, e->sealed.size}, none);
 	else
 		listener_reply(asked->listener, &asked->route, head, kvs);
 	/* One large answer must not keep its memory for ever. */
@@ -163,7 +165,8 @@ static bool watch(struct endpoint *e, struct waiting *asked)
 	struct watcher w;
 	int64_t now_ns = asked->call.began_ns;
 
-	if (handler_hides(e->store, &asked->request, &e->answer) || !watcher_begin(ws, &w, &asked->request, now_ns, &e->answer))
+	if (handler_hides(e->store, &asked->request, &e->answer) ||
+	    !watcher_begin(ws, &w, &asked->request, now_ns, &e->answer))
 		return false;
 	if (watcher_answer(ws, &w, now_ns, &e->answer)) {
 		watcher_end(ws, &w);
@@ -269,9 +272,11 @@ static bool handle(struct endpoint *e, struct waiting *asked, bool stopping)
 		rc = -EBUSY;
 	answer_clear(&e->answer);
 	if (rc)
-		answer_refuse(&e->answer, rc, stopping ? "the node is stopping" : "the node is busy: try again");
+		answer_refuse(&e->answer, rc,
+			      stopping ? "the node is stopping" : "the node is busy: try again");
 	else if (malformed)
-		answer_refuse(&e->answer, malformed, "malformed request, or one of another version of tallyfs");
+		answer_refuse(&e->answer, malformed,
+			      "malformed request, or one of another version of tallyfs");
 	else if (handler_needs_barrier(&asked->request) || request_writes(asked->request.type)) {
 		if (submit(e, asked))
 			return true;
@@ -281,7 +286,9 @@ static bool handle(struct endpoint *e, struct waiting *asked, bool stopping)
 	} else {
 		handler_read(e->store, &asked->request, &e->answer);
 		if (asked->request.type == REQUEST_STATUS && asked->request.limit == 1)
-			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx) ? e->mount_id : PROTOCOL_UNMOUNTED;
+			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
+						       ? e->mount_id
+						       : PROTOCOL_UNMOUNTED;
 	}
 	reply(e, asked);
 	return false;
@@ -293,7 +300,8 @@ static void join_parts(struct endpoint *e, struct waiting *asked)
 	struct writer parts = gate_take_parts(e->gate, &asked->sealed);
 
 	if (parts.size > 0) {
-		void *whole = listener_message_join((struct span){parts.data, parts.size}, asked->body);
+		void *whole =
+			listener_message_join((struct span){parts.data, parts.size}, asked->body);
 		asked->body = (struct span){whole, parts.size + asked->body.size};
 		asked->call.request_bytes += parts.size;
 		listener_message_free(asked->message);
@@ -309,12 +317,15 @@ static bool admit(struct endpoint *e, struct waiting *asked, size_t size)
 	/* The first listener is the local one. */
 	if (asked->listener == &e->listeners[0])
 		return true;
-	enum gate_verdict verdict = gate_pass(e->gate, asked->message, size, &asked->sealed, &asked->body, &e->sealed);
+	enum gate_verdict verdict =
+		gate_pass(e->gate, asked->message, size, &asked->sealed, &asked->body, &e->sealed);
 	/* Whoever is told finds it counted. */
 	if (verdict == GATE_REFUSED || verdict == GATE_REPLAYED)
 		store_count_refused(e->store, verdict == GATE_REPLAYED);
 	if (verdict == GATE_REPLY || verdict == GATE_REFUSED)
-		listener_reply(asked->listener, &asked->route, (struct span){e->sealed.data, e->sealed.size}, (struct span){NULL, 0});
+		listener_reply(asked->listener, &asked->route,
+			       (struct span){e->sealed.data, e->sealed.size},
+			       (struct span){NULL, 0});
 	if (verdict == GATE_PASS)
 		join_parts(e, asked);
 	return verdict == GATE_PASS;
@@ -405,13 +416,15 @@ static void *endpoint_run(void *ctx)
 	while (!stopping || e->waiting) {
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
 		for (unsigned i = 0; i < e->listeners_count; i++)
-			fds[1 + i] = (struct pollfd){.fd = e->listeners[i].receive_fd, .events = POLLIN};
+			fds[1 + i] =
+				(struct pollfd){.fd = e->listeners[i].receive_fd, .events = POLLIN};
 		if (poll(fds, 1 + e->listeners_count, poll_ms(e)) < 0)
 			continue;
 		if (!stopping && is_stopping(e)) {
 			stopping = true;
 			cancel_all(e);
-			watchers_stop(&e->watchers, -ESHUTDOWN, "the node is stopping", &e->answer, watch_answered, e);
+			watchers_stop(&e->watchers, -ESHUTDOWN, "the node is stopping", &e->answer,
+				      watch_answered, e);
 		}
 		if (fds[0].revents)
 			answer_completed(e);
@@ -420,7 +433,9 @@ static void *endpoint_run(void *ctx)
 				receive(e, &e->listeners[i], stopping);
 		}
 		if (store_readable(e->store))
-			watchers_stop(&e->watchers, -EIO, "watch: this node has diverged from the others", &e->answer, watch_answered, e);
+			watchers_stop(&e->watchers, -EIO,
+				      "watch: this node has diverged from the others", &e->answer,
+				      watch_answered, e);
 		watchers_serve(&e->watchers, clock_mono_ns(), &e->answer, watch_answered, e);
 		visitors_look(&e->visitors, clock_mono_ns());
 	}
@@ -459,12 +474,15 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 		return rc;
 	}
 	if (!store_settings(e->store)->secret) {
-		snprintf(why, why_size, "client=%s needs secret=: without a key, every user of this machine could change all files",
+		snprintf(why, why_size,
+			 "client=%s needs secret=: without a key, every user of this machine could "
+			 "change all files",
 			 address);
 		return -EACCES;
 	}
 	if (rc == 0)
-		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &e->listeners[e->listeners_count]);
+		rc = listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES,
+				   &e->listeners[e->listeners_count]);
 	if (rc == 0) {
 		e->listeners_count++;
 		visitors_open(&e->visitors, address, ENDPOINT_CONNECTIONS_MAX);
@@ -509,8 +527,9 @@ static struct endpoint *endpoint_new(struct store *s)
 	e->last_completed = &e->first_completed;
 	pthread_mutex_init(&e->lock, NULL);
 	watchers_open(&e->watchers, store_watch(s), e->wake_fd);
-	e->limit = (struct hook_limit){
-		.in_flight_max = ENDPOINT_IN_FLIGHT_MAX, .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX, .watches_max = ENDPOINT_WATCHES_MAX};
+	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,
+				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
+				       .watches_max = ENDPOINT_WATCHES_MAX};
 	/* Count and trace go around limit, so that they see what it refuses. */
 	hooks_add(&e->hooks, hook_count(&e->counters));
 	hooks_add(&e->hooks, hook_trace());
@@ -518,7 +537,8 @@ static struct endpoint *endpoint_new(struct store *s)
 	return e;
 }
 
-int endpoint_start(struct store *s, const char *data_dir, const char *client_address, struct endpoint **out, char *why, size_t why_size)
+int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
+		   struct endpoint **out, char *why, size_t why_size)
 {
 	struct endpoint *e = endpoint_new(s);
 	int rc = e->wake_fd < 0 ? -EMFILE : 0;

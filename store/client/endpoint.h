@@ -17,13 +17,15 @@
 #define ENDPOINT_IN_FLIGHT_MAX 1024u
 #define ENDPOINT_WATCHES_MAX 4096u /* not counted among those above: they only wait */
 #define ENDPOINT_IN_FLIGHT_BYTES_MAX (256u << 20)
-#define ENDPOINT_CONNECTIONS_MAX 4096u /* over TCP; what happens beyond them is in base/visitors.h */
+#define ENDPOINT_CONNECTIONS_MAX                                                                   \
+	4096u /* over TCP; what happens beyond them is in base/visitors.h */
 
 struct endpoint;
 
 /* Binds DATA/ctl and, unless client_address is NULL, that HOST:PORT, and starts. DATA must be locked by the caller (a socket left over in it is
  * removed). Strings are borrowed for the call. On failure a negative errno (-EADDRINUSE: the port is taken) and one line in `why`. */
-int endpoint_start(struct store *s, const char *data_dir, const char *client_address, struct endpoint **out, char *why, size_t why_size);
+int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
+		   struct endpoint **out, char *why, size_t why_size);
 /* Ends what is under way (the store must still be open), at the latest when the store's timeout has passed; removes the socket. NULL is fine. */
 void endpoint_stop(struct endpoint *e);
 /* The node has started. From now on the endpoint's thread asks `present` whether the mount is still there. Call it once, from any thread. */

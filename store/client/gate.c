@@ -75,16 +75,19 @@ static struct gate_session *new_session(struct gate *g)
 static enum gate_verdict refuse(struct writer *reply, const char *text)
 {
 	writer_clear(reply);
-	response_encode_head(reply, &(struct response){.error = -EACCES, .text = {text, strlen(text)}});
+	response_encode_head(reply,
+			     &(struct response){.error = -EACCES, .text = {text, strlen(text)}});
 	return GATE_REFUSED;
 }
 
-static enum gate_verdict give_session(struct gate *g, const struct sealed_head *asked, struct writer *reply)
+static enum gate_verdict give_session(struct gate *g, const struct sealed_head *asked,
+				      struct writer *reply)
 {
 	struct sealed_head h = {.kind = SEALED_SESSION};
 
 	memcpy(h.session, new_session(g)->name, sizeof(h.session));
-	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0}, reply);
+	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0},
+		      reply);
 	return GATE_REPLY;
 }
 
@@ -100,7 +103,8 @@ static struct gate_session *stalest(struct gate *g)
 }
 
 /* A request of which a piece was forgotten must not pass: so its session is forgotten, too. */
-static enum gate_verdict take_part(struct gate *g, struct gate_session *s, const struct sealed_head *asked, struct span piece,
+static enum gate_verdict take_part(struct gate *g, struct gate_session *s,
+				   const struct sealed_head *asked, struct span piece,
 				   struct writer *reply)
 {
 	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = asked->seq};
@@ -114,11 +118,13 @@ static enum gate_verdict take_part(struct gate *g, struct gate_session *s, const
 	while (g->parts_bytes > GATE_PARTS_BYTES_MAX)
 		forget(g, stalest(g));
 	memcpy(h.session, asked->session, sizeof(h.session));
-	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0}, reply);
+	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0},
+		      reply);
 	return GATE_REPLY;
 }
 
-static enum gate_verdict take_request(struct gate *g, const struct sealed_head *asked, struct span body, struct writer *reply)
+static enum gate_verdict take_request(struct gate *g, const struct sealed_head *asked,
+				      struct span body, struct writer *reply)
 {
 	struct gate_session *s = find_session(g, asked->session);
 
@@ -142,19 +148,22 @@ struct writer gate_take_parts(struct gate *g, const struct sealed_head *asked)
 	return parts;
 }
 
-enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size, struct sealed_head *asked, struct span *body,
-			    struct writer *reply)
+enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size,
+			    struct sealed_head *asked, struct span *body, struct writer *reply)
 {
 	*asked = (struct sealed_head){0};
 	if (!sealed_is((struct span){message, size}))
-		return refuse(reply, "this node answers only requests that are sealed with the cluster's secret (--secret FILE)");
+		return refuse(reply, "this node answers only requests that are sealed with the "
+				     "cluster's secret (--secret FILE)");
 	g->messages++;
 	if (sealed_decode(g->secret, message, size, NULL, asked, body))
 		return refuse(reply, "the request is sealed with another secret, or was altered");
-	return asked->kind == SEALED_HELLO ? give_session(g, asked, reply) : take_request(g, asked, *body, reply);
+	return asked->kind == SEALED_HELLO ? give_session(g, asked, reply)
+					   : take_request(g, asked, *body, reply);
 }
 
-bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head, struct span rest, struct writer *out)
+bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head,
+	       struct span rest, struct writer *out)
 {
 	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = asked->seq};
 

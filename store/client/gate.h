@@ -28,11 +28,12 @@ enum gate_verdict {
 };
 
 /* Looks at a message, and opens it where it lies. */
-enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size, struct sealed_head *asked, struct span *body,
-			    struct writer *reply);
+enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size,
+			    struct sealed_head *asked, struct span *body, struct writer *reply);
 /* The pieces that came before the one that passed; empty for most requests. The caller frees it. */
 struct writer gate_take_parts(struct gate *g, const struct sealed_head *asked);
 /* The answer to what passed, as it is to be sent, in `out`. False: it is to be sent as it is. */
-bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head, struct span rest, struct writer *out);
+bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head,
+	       struct span rest, struct writer *out);
 
 #endif

@@ -16,7 +16,8 @@ struct answer {
 void answer_clear(struct answer *a);
 void answer_free(struct answer *a);
 /* Makes it an error with one line of text, and nothing else. */
-void answer_refuse(struct answer *a, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
+void answer_refuse(struct answer *a, int error, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
 /* Does it have to pass a read barrier before handler_read? */
 bool handler_needs_barrier(const struct request *r);
@@ -27,28 +28,35 @@ void handler_read(struct store *s, const struct request *r, struct answer *out);
 /* A part of handler_read. Its first page waits for a commit to the disk. */
 void handler_snapshot(struct store *s, const struct request *r, struct answer *out);
 /* PUT, DELETE, LOAD, TXN, COMPACT: the command, its spans borrowed from `r`. Or a negative errno, the answer saying why. */
-int handler_command(struct store *s, const struct request *r, struct command *c, struct answer *out);
+int handler_command(struct store *s, const struct request *r, struct command *c,
+		    struct answer *out);
 /* Requests that change members, or who of them leads: what is asked of the store, with `fresh_id` for a new one; or a negative errno, the
  * answer saying why. Then the answer to it. */
 struct member_request;
 bool handler_changes_members(uint8_t type);
-int handler_member_request(const struct request *r, uint64_t fresh_id, struct member_request *q, struct answer *out);
-void handler_member_done(const struct request *r, struct command_result *result, struct answer *out);
+int handler_member_request(const struct request *r, uint64_t fresh_id, struct member_request *q,
+			   struct answer *out);
+void handler_member_done(const struct request *r, struct command_result *result,
+			 struct answer *out);
 /* The answer to a write that the store is done with. */
-void handler_written(const struct request *r, const struct command_result *result, struct answer *out);
+void handler_written(const struct request *r, const struct command_result *result,
+		     struct answer *out);
 /* Why the store refused a write. */
 const char *handler_error_text(int error);
 /* The same for leases; parts of the above. */
 int handler_lease_command(const struct request *r, struct command *c, struct answer *out);
-void handler_lease_written(const struct request *r, int error, const struct command_result *result, struct answer *out);
+void handler_lease_written(const struct request *r, int error, const struct command_result *result,
+			   struct answer *out);
 void handler_lease_read(struct store *s, const struct request *r, struct answer *out);
 static inline bool handler_is_lease(uint8_t type)
 {
 	return type >= REQUEST_LEASE_GRANT && type <= REQUEST_LEASE_LIST;
 }
 /* The same for drafts; the second takes the place of handler_written. */
-int handler_draft_command(struct store *s, const struct request *r, struct command *c, struct answer *out);
-void handler_draft_written(struct store *s, const struct request *r, const struct command_result *result, struct answer *out);
+int handler_draft_command(struct store *s, const struct request *r, struct command *c,
+			  struct answer *out);
+void handler_draft_written(struct store *s, const struct request *r,
+			   const struct command_result *result, struct answer *out);
 /* LOG, TREE, REVISION: a part of handler_read. */
 void handler_past(struct store *s, const struct request *r, struct answer *out);
 static inline bool handler_is_past(uint8_t type)
@@ -56,7 +64,8 @@ static inline bool handler_is_past(uint8_t type)
 	return type >= REQUEST_LOG && type <= REQUEST_REVISION;
 }
 /* Why a key or a revision cannot be read, by the error of mvcc. */
-void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error, struct answer *out);
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
+			 struct answer *out);
 /* The answer to a read whose barrier failed. */
 void handler_unreadable(struct store *s, const struct request *r, int error, struct answer *out);
 

@@ -14,7 +14,8 @@ static int draft_check_sizes(struct store *s, struct span entries, struct answer
 		if (r.failed)
 			answer_refuse(out, -EBADMSG, "publish: malformed entry");
 		else if (e.source != TREE_PAST && e.size > store_settings(s)->max_file)
-			answer_refuse(out, -EFBIG, "%.*s: larger than max_file=", (int)(e.key.size < 200 ? e.key.size : 200),
+			answer_refuse(out, -EFBIG, "%.*s: larger than max_file=",
+				      (int)(e.key.size < 200 ? e.key.size : 200),
 				      (const char *)e.key.data);
 		if (out->head.error)
 			break;
@@ -22,7 +23,8 @@ static int draft_check_sizes(struct store *s, struct span entries, struct answer
 	return out->head.error;
 }
 
-int handler_draft_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
+int handler_draft_command(struct store *s, const struct request *r, struct command *c,
+			  struct answer *out)
 {
 	struct draft_step step;
 	c->type = COMMAND_DRAFT;
@@ -39,17 +41,23 @@ static const char *draft_error_text(int error)
 {
 	switch (error) {
 	case -EPROTONOSUPPORT:
-		return "publish and rollback need this version of tallyfs on all members: upgrade and start the others, or remove them";
+		return "publish and rollback need this version of tallyfs on all members: upgrade "
+		       "and start the others, or remove them";
 	case -ENOSPC:
-		return "no room: the tree does not fit quota=, or the disk of a member; nothing has changed";
+		return "no room: the tree does not fit quota=, or the disk of a member; nothing "
+		       "has changed";
 	case -EDQUOT:
-		return "the undo would not fit the disk of a member, or one revision: make room, or publish without --confirm";
+		return "the undo would not fit the disk of a member, or one revision: make room, "
+		       "or publish without --confirm";
 	case -E2BIG:
-		return "too many small files change for one revision: take the subdirectories one by one";
+		return "too many small files change for one revision: take the subdirectories one "
+		       "by one";
 	case -EMFILE:
-		return "too many trees are on their way or unconfirmed: confirm some, or try again later";
+		return "too many trees are on their way or unconfirmed: confirm some, or try again "
+		       "later";
 	case -ESRCH:
-		return "the cluster has dropped the prepared tree, because its lease ended: try again";
+		return "the cluster has dropped the prepared tree, because its lease ended: try "
+		       "again";
 	case -EMLINK:
 		return "a file has more than 1000 hard links";
 	case -ENOENT:
@@ -68,28 +76,33 @@ static void draft_refuse_unconfirmed(struct store *s, struct span path, struct a
 	const struct draft *d = drafts_unconfirmed(&drafts, path);
 	if (d)
 		answer_refuse(out, -EALREADY,
-			      "revision %" PRIu64 " is unconfirmed: keep it with `publish confirm %" PRIu64
+			      "revision %" PRIu64
+			      " is unconfirmed: keep it with `publish confirm %" PRIu64
 			      "`, or undo it with `lease revoke %016" PRIx64 "`",
 			      d->revision + 1, d->revision + 1, d->lease);
 	else
-		answer_refuse(out, -EALREADY, "an earlier publish was still unconfirmed: try again");
+		answer_refuse(out, -EALREADY,
+			      "an earlier publish was still unconfirmed: try again");
 	drafts_done(&drafts);
 }
 
-void handler_draft_written(struct store *s, const struct request *r, const struct command_result *result, struct answer *out)
+void handler_draft_written(struct store *s, const struct request *r,
+			   const struct command_result *result, struct answer *out)
 {
 	struct draft_step step = {0};
 	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
 	answer_clear(out);
 	draft_step_decode(r->value, &step);
 	if (error == -ENODATA || error == -ERANGE)
-		handler_refuse_read(s, step.path, step.revision, error == -ERANGE ? -ENOENT : error, out);
+		handler_refuse_read(s, step.path, step.revision, error == -ERANGE ? -ENOENT : error,
+				    out);
 	else if (error == -EALREADY)
 		draft_refuse_unconfirmed(s, step.path, out);
 	else if (error == -ESRCH && step.verb == DRAFT_CONFIRM)
 		answer_refuse(out, error,
 			      "revision %" PRIu64
-			      " awaits no confirmation: if it was undone, `tallyctl log` shows a later change by the user -",
+			      " awaits no confirmation: if it was undone, `tallyctl log` shows a "
+			      "later change by the user -",
 			      step.revision);
 	else if (error)
 		answer_refuse(out, error, "%s", draft_error_text(error));

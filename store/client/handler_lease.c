@@ -42,7 +42,9 @@ int handler_lease_command(const struct request *r, struct command *c, struct ans
 static void refuse(struct answer *out, int error, uint64_t id)
 {
 	if (error == -ENOENT)
-		answer_refuse(out, error, "lease %016llx: there is none (it may have expired, or been revoked)", (unsigned long long)id);
+		answer_refuse(out, error,
+			      "lease %016llx: there is none (it may have expired, or been revoked)",
+			      (unsigned long long)id);
 	else if (error == -EEXIST)
 		answer_refuse(out, error, "lease %016llx is there already", (unsigned long long)id);
 	else if (error == -ENOSPC)
@@ -51,15 +53,19 @@ static void refuse(struct answer *out, int error, uint64_t id)
 		answer_refuse(out, error, "lease: %s", handler_error_text(error));
 }
 
-void handler_lease_written(const struct request *r, int error, const struct command_result *result, struct answer *out)
+void handler_lease_written(const struct request *r, int error, const struct command_result *result,
+			   struct answer *out)
 {
 	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
-		answer_refuse(out, error, "the undo of this publish does not fit the disk of a member: make room, or confirm the publish");
+		answer_refuse(out, error,
+			      "the undo of this publish does not fit the disk of a member: make "
+			      "room, or confirm the publish");
 	else if (error)
 		refuse(out, error, r->rev);
 	else if (result->abandoned)
 		answer_refuse(out, -ENOTDIR,
-			      "the lease has ended, but revision %llu cannot be undone: a file is above its path, or history is damaged",
+			      "the lease has ended, but revision %llu cannot be undone: a file is "
+			      "above its path, or history is damaged",
 			      (unsigned long long)result->abandoned);
 	if (error || result->abandoned)
 		return;
@@ -83,7 +89,8 @@ static void look(struct store *s, const struct request *r, struct answer *out)
 		return;
 	}
 	if (out->text.size > PROTOCOL_PAGE_BYTES) {
-		answer_refuse(out, -EMSGSIZE, "lease %016llx has too many keys to list", (unsigned long long)r->rev);
+		answer_refuse(out, -EMSGSIZE, "lease %016llx has too many keys to list",
+			      (unsigned long long)r->rev);
 		return;
 	}
 	writer_patch_u32(&out->text, head, (uint32_t)(remaining_ns / 1000000));

@@ -29,7 +29,8 @@ static void past_log_event(void *ctx, const struct mvcc_event *e)
 	struct log_page *p = ctx;
 	struct writer value = {0};
 	bool renamed = e->type == MVCC_EVENT_RENAME;
-	if (e->rev.main != p->revision || !(tree_has(p->path, e->key) || (renamed && tree_has(p->path, e->to))))
+	if (e->rev.main != p->revision ||
+	    !(tree_has(p->path, e->key) || (renamed && tree_has(p->path, e->to))))
 		return;
 	const struct kv kv = {.key = e->key,
 			      .mod_revision = e->rev.main,
@@ -51,9 +52,11 @@ static int past_log(struct mvcc *m, const struct request *r, struct answer *out)
 	struct rev at = {out->head.revision, reader_u32(&in)};
 	int64_t since_ns = (int64_t)reader_u64(&in);
 	uint64_t oldest = reader_u64(&in);
-	for (uint32_t records = 0; records < LOG_RECORDS_MAX && out->kvs.size < PROTOCOL_PAGE_BYTES;) {
+	for (uint32_t records = 0;
+	     records < LOG_RECORDS_MAX && out->kvs.size < PROTOCOL_PAGE_BYTES;) {
 		uint32_t batch = at.sub == 0 ? LOG_FIRST_RECORDS : LOG_MORE_RECORDS;
-		if (at.main < 2 || at.main < oldest || (r->limit > 0 && out->head.kvs_count >= r->limit))
+		if (at.main < 2 || at.main < oldest ||
+		    (r->limit > 0 && out->head.kvs_count >= r->limit))
 			return 0;
 		p.revision = at.main;
 		int error = mvcc_commit_of(m, at.main, &p.commit);
@@ -96,7 +99,8 @@ static int past_tree_add(struct tree_page *p, const struct record *r)
 		crypto_generichash_update(&state, block, (size_t)size);
 	}
 	crypto_generichash_final(&state, digests, TREE_DIGEST_BYTES);
-	crypto_generichash(digests + TREE_DIGEST_BYTES, TREE_DIGEST_BYTES, r->xattrs.data, r->xattrs.size, NULL, 0);
+	crypto_generichash(digests + TREE_DIGEST_BYTES, TREE_DIGEST_BYTES, r->xattrs.data,
+			   r->xattrs.size, NULL, 0);
 	p->hashed_bytes += e.size;
 	e.source = TREE_DIGESTS;
 	e.data = (struct span){digests, sizeof(digests)};
@@ -110,12 +114,15 @@ static int past_tree_record(void *ctx, const struct record *r)
 	struct answer *out = p->out;
 	struct record other = {0};
 	/* All names of a file with hard links are listed, so that the client sees which belong together. */
-	int error = p->other && tree_entry_of(r).file == 0 ? mvcc_get(p->m, r->key, p->other, &other) : -ENOENT;
+	int error = p->other && tree_entry_of(r).file == 0
+			    ? mvcc_get(p->m, r->key, p->other, &other)
+			    : -ENOENT;
 	bool differs = error == -ENOENT || (!error && other.stored.main != r->stored.main);
 	record_done(&other);
 	p->error = differs ? past_tree_add(p, r) : error;
 	out->head.count++;
-	if (++p->seen < PROTOCOL_PAGE_KEYS && p->hashed_bytes < TREE_HASHED_BYTES_MAX && out->text.size < PROTOCOL_PAGE_BYTES / 2)
+	if (++p->seen < PROTOCOL_PAGE_KEYS && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
+	    out->text.size < PROTOCOL_PAGE_BYTES / 2)
 		return p->error;
 	*(char *)mempcpy(out->next, r->key.data, r->key.size) = '\0';
 	out->head.next = (struct span){out->next, r->key.size + 1};
@@ -126,7 +133,9 @@ static int past_tree_record(void *ctx, const struct record *r)
 static int past_tree(struct mvcc *m, const struct request *r, struct answer *out)
 {
 	struct tree_page p = {.m = m, .other = r->limit, .out = out};
-	int error = sodium_init() < 0 ? -EIO : tree_each(m, r->key, r->from, out->head.revision, past_tree_record, &p);
+	int error = sodium_init() < 0 ? -EIO
+				      : tree_each(m, r->key, r->from, out->head.revision,
+						  past_tree_record, &p);
 	return error ? error : p.error;
 }
 
@@ -136,11 +145,15 @@ static void past_revision_at(struct mvcc *m, int64_t time_ns, struct answer *out
 {
 	int error = mvcc_revision_at(m, time_ns, &out->head.revision);
 	if (error == -ENODATA)
-		answer_refuse(out, error, "the history of that time has been compacted: the oldest revision is %" PRIu64,
+		answer_refuse(out, error,
+			      "the history of that time has been compacted: the oldest revision is "
+			      "%" PRIu64,
 			      mvcc_compact_revision(m));
 	else if (error)
 		answer_refuse(out, error, "%s",
-			      error == -ENOENT ? "that time is before the first change: revision 1 is the empty tree" : strerror(-error));
+			      error == -ENOENT ? "that time is before the first change: revision 1 "
+						 "is the empty tree"
+					       : strerror(-error));
 }
 
 void handler_past(struct store *s, const struct request *r, struct answer *out)

@@ -38,19 +38,21 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 	a->head.text = (struct span){a->text.data, a->text.size};
 }
 
-void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error, struct answer *out)
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
+			 struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	int size = (int)(key.size < 200 ? key.size : 200);
 	const char *name = key.data ? key.data : "";
 
 	if (error == -ENOENT && rev > mvcc_revision(m))
-		answer_refuse(out, error, "revision %llu is still to come: the store is at %llu", (unsigned long long)rev,
-			      (unsigned long long)mvcc_revision(m));
+		answer_refuse(out, error, "revision %llu is still to come: the store is at %llu",
+			      (unsigned long long)rev, (unsigned long long)mvcc_revision(m));
 	else if (error == -ENOENT)
 		answer_refuse(out, error, "%.*s: no such key", size, name);
 	else if (error == -ENODATA)
-		answer_refuse(out, error, "revision %llu has been compacted: the oldest is %llu", (unsigned long long)rev,
+		answer_refuse(out, error, "revision %llu has been compacted: the oldest is %llu",
+			      (unsigned long long)rev,
 			      (unsigned long long)mvcc_compact_revision(m));
 	else
 		answer_refuse(out, error, "%.*s: %s", size, name, strerror(-error));
@@ -112,8 +114,9 @@ static void get_one(struct store *s, const struct request *r, struct answer *out
 	int rc = mvcc_get(m, r->key, r->rev, &found);
 	if (rc == 0 && S_ISDIR(found.mode)) {
 		record_done(&found);
-		answer_refuse(out, -EISDIR, "%.*s is a directory: use --prefix %.*s/", (int)r->key.size, (const char *)r->key.data,
-			      (int)r->key.size, (const char *)r->key.data);
+		answer_refuse(out, -EISDIR, "%.*s is a directory: use --prefix %.*s/",
+			      (int)r->key.size, (const char *)r->key.data, (int)r->key.size,
+			      (const char *)r->key.data);
 		return;
 	}
 	if (rc == 0 && !(r->flags & REQUEST_COUNT_ONLY))
@@ -162,7 +165,8 @@ static int page_add(void *ctx, const struct record *r)
 	if (p->error)
 		return 1;
 	p->out->head.count++;
-	p->full = p->out->kvs.size >= PROTOCOL_PAGE_BYTES || (q->limit > 0 && p->out->head.count >= q->limit);
+	p->full = p->out->kvs.size >= PROTOCOL_PAGE_BYTES ||
+		  (q->limit > 0 && p->out->head.count >= q->limit);
 	return 0;
 }
 
@@ -192,10 +196,12 @@ static void get_prefix(struct store *s, const struct request *r, struct answer *
 	}
 }
 
-static void history_add(struct mvcc *m, const struct request *r, const struct mvcc_version *v, struct answer *out)
+static void history_add(struct mvcc *m, const struct request *r, const struct mvcc_version *v,
+			struct answer *out)
 {
 	struct record at = {0};
-	struct kv kv = {.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
+	struct kv kv = {
+		.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
 
 	if (!v->tombstone) {
 		/* Compacted since it was listed: it is gone. */
@@ -222,8 +228,10 @@ static void history(struct store *s, const struct request *r, struct answer *out
 
 	int rc = mvcc_history(m, r->key, &versions, &count);
 	if (rc == -ENOENT && mvcc_compact_revision(m) > 0) {
-		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest", (int)(r->key.size < 200 ? r->key.size : 200),
-			      (const char *)r->key.data, (unsigned long long)mvcc_compact_revision(m));
+		answer_refuse(out, rc, "%.*s: no such key since revision %llu, the oldest",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
+			      (const char *)r->key.data,
+			      (unsigned long long)mvcc_compact_revision(m));
 		return;
 	}
 	if (rc) {
@@ -233,7 +241,8 @@ static void history(struct store *s, const struct request *r, struct answer *out
 	for (size_t i = 0; i < count; i++) {
 		if (versions[i].rev.main <= r->rev)
 			continue;
-		if (out->head.kvs_count >= PROTOCOL_PAGE_KEYS || out->kvs.size >= PROTOCOL_PAGE_BYTES ||
+		if (out->head.kvs_count >= PROTOCOL_PAGE_KEYS ||
+		    out->kvs.size >= PROTOCOL_PAGE_BYTES ||
 		    (r->limit > 0 && out->head.count >= r->limit)) {
 			out->head.flags |= PROTOCOL_MORE;
 			break;
@@ -268,8 +277,8 @@ static void hash(struct store *s, struct answer *out)
 	char line[LINE_MAX];
 
 	mvcc_hash_now(store_mvcc(s), &now);
-	int size = snprintf(line, sizeof(line), "%016llx %llu %llu", (unsigned long long)now.hash, (unsigned long long)now.revision,
-			    (unsigned long long)now.index);
+	int size = snprintf(line, sizeof(line), "%016llx %llu %llu", (unsigned long long)now.hash,
+			    (unsigned long long)now.revision, (unsigned long long)now.index);
 	writer_raw(&out->text, line, (size_t)size);
 	out->head.revision = now.revision;
 }
@@ -297,7 +306,8 @@ bool handler_hides(struct store *s, const struct request *r, struct answer *out)
 	if (!shows_the_store(r->type) || (!lacks && !store_readable(s)))
 		return false;
 	store_status(s, &status);
-	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type), status.health);
+	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
+		      status.health);
 	return true;
 }
 
@@ -307,9 +317,11 @@ bool handler_needs_barrier(const struct request *r)
 		return true;
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
-	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST || handler_is_past(r->type))
+	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST ||
+	    handler_is_past(r->type))
 		return !(r->flags & REQUEST_SERIAL);
-	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) && !(r->flags & REQUEST_SERIAL);
+	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) &&
+	       !(r->flags & REQUEST_SERIAL);
 }
 
 static void handler_survey(struct store *s, struct answer *out)
@@ -346,8 +358,10 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 		handler_past(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
-	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key) : !command_key_valid(r->key)) {
-		answer_refuse(out, -EINVAL, "%.*s: not a valid key", (int)(r->key.size < 200 ? r->key.size : 200),
+	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)
+						    : !command_key_valid(r->key)) {
+		answer_refuse(out, -EINVAL, "%.*s: not a valid key",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
 			      r->key.data ? (const char *)r->key.data : "");
 	} else if (r->type == REQUEST_HISTORY) {
 		history(s, r, out);
@@ -367,7 +381,8 @@ void handler_unreadable(struct store *s, const struct request *r, int error, str
 	if (r->type == REQUEST_HEALTH && strcmp(status.health, "ok") != 0)
 		answer_refuse(out, error, "%s", status.health);
 	else if (error == -ETIMEDOUT)
-		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)", request_type_name(r->type), status.leader);
+		answer_refuse(out, error, "%s: the cluster did not answer in time (leader: %s)",
+			      request_type_name(r->type), status.leader);
 	else if (error == -EIO)
 		answer_refuse(out, error, "%s: %s", request_type_name(r->type), status.health);
 	else

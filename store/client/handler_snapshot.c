@@ -6,14 +6,19 @@
 #include <errno.h>
 #include <string.h>
 
-_Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES && DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX, "a page is a response");
+_Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
+		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
+	       "a page is a response");
 
 static void begin(struct store *s, struct answer *out)
 {
 	uint64_t id = 0;
 	int rc = dumps_begin(store_dumps(s), clock_mono_ns(), &id, &out->text);
 	if (rc == -EBUSY) {
-		answer_refuse(out, rc, "snapshot: %u snapshots are being fetched from this node: try again later", DUMPS_MAX);
+		answer_refuse(
+			out, rc,
+			"snapshot: %u snapshots are being fetched from this node: try again later",
+			DUMPS_MAX);
 		return;
 	}
 	if (rc) {
@@ -30,7 +35,10 @@ static void refuse_damaged(struct store *s, struct answer *out)
 	struct store_status status;
 	store_note_damage(s);
 	store_status(s, &status);
-	answer_refuse(out, -EIO, "snapshot: the store of %s is damaged: use another endpoint, or see its health", status.name);
+	answer_refuse(
+		out, -EIO,
+		"snapshot: the store of %s is damaged: use another endpoint, or see its health",
+		status.name);
 }
 
 static void page(struct store *s, const struct request *r, struct answer *out)
@@ -41,14 +49,18 @@ static void page(struct store *s, const struct request *r, struct answer *out)
 	struct reader in = reader_over(r->from.data, r->from.size);
 	dump_position_decode(&in, &at);
 	bool valid = r->from.size == 0 || reader_done(&in);
-	int rc = valid ? dumps_page(store_dumps(s), clock_mono_ns(), r->rev, r->limit, &at, &out->text, &sum) : -EINVAL;
+	int rc = valid ? dumps_page(store_dumps(s), clock_mono_ns(), r->rev, r->limit, &at,
+				    &out->text, &sum)
+		       : -EINVAL;
 	if (rc == -EIO) {
 		refuse_damaged(s, out);
 		return;
 	}
 	if (rc < 0) {
 		answer_refuse(out, rc, "snapshot: %s",
-			      rc == -ENOENT ? "the node does not have it any more (it waits for a minute, an hour in all)" : strerror(-rc));
+			      rc == -ENOENT ? "the node does not have it any more (it waits for a "
+					      "minute, an hour in all)"
+					    : strerror(-rc));
 		return;
 	}
 	dump_position_encode(&at, &next);

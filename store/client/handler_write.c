@@ -15,11 +15,13 @@ static int key_shown(struct span key)
 
 static int refuse(struct answer *out, int error, struct span key, const char *why)
 {
-	answer_refuse(out, error, "%.*s: %s", key_shown(key), key.data ? (const char *)key.data : "", why);
+	answer_refuse(out, error, "%.*s: %s", key_shown(key),
+		      key.data ? (const char *)key.data : "", why);
 	return error;
 }
 
-static int put_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
+static int put_command(struct store *s, const struct request *r, struct command *c,
+		       struct answer *out)
 {
 	if (!command_key_valid(r->key))
 		return refuse(out, -EINVAL, r->key, "not a valid key");
@@ -27,7 +29,8 @@ static int put_command(struct store *s, const struct request *r, struct command 
 		return refuse(out, -EFBIG, r->key, "larger than max_file=");
 	int rc = store_admit_value(s, r->key, r->value.size, 0);
 	if (rc)
-		return refuse(out, rc, r->key, "no room: the store is at its quota= (deleting still works)");
+		return refuse(out, rc, r->key,
+			      "no room: the store is at its quota= (deleting still works)");
 	c->type = COMMAND_PUT;
 	c->lease = r->rev;
 	c->write_flags = r->rev ? WRITE_LEASED : 0;
@@ -49,7 +52,8 @@ static int delete_command(const struct request *r, struct command *c, struct ans
 	return 0;
 }
 
-static int load_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
+static int load_command(struct store *s, const struct request *r, struct command *c,
+			struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
 
@@ -103,16 +107,19 @@ static int check_puts(struct store *s, const struct txn *t, struct answer *out)
 	}
 	int rc = bytes > 0 ? store_admit(s, bytes, 0) : 0;
 	if (rc)
-		answer_refuse(out, rc, "txn: no room: the store is at its quota= (deleting still works)");
+		answer_refuse(out, rc,
+			      "txn: no room: the store is at its quota= (deleting still works)");
 	return rc;
 }
 
-static int txn_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
+static int txn_command(struct store *s, const struct request *r, struct command *c,
+		       struct answer *out)
 {
 	struct txn t = {0};
 
 	if (r->value.size > TXN_BYTES_MAX) {
-		answer_refuse(out, -EMSGSIZE, "txn: %zu bytes: more than the %u that one may have", r->value.size, TXN_BYTES_MAX);
+		answer_refuse(out, -EMSGSIZE, "txn: %zu bytes: more than the %u that one may have",
+			      r->value.size, TXN_BYTES_MAX);
 		return -EMSGSIZE;
 	}
 	int rc = txn_decode(r->value, &t);
@@ -170,7 +177,8 @@ const char *handler_error_text(int error)
 	case -EISDIR:
 		return "is a directory";
 	case -ENOSPC:
-		return "no room: this does not fit quota=, the disk of a member, or one revision; nothing has changed";
+		return "no room: this does not fit quota=, the disk of a member, or one revision; "
+		       "nothing has changed";
 	case -ETIMEDOUT:
 		return "the cluster did not answer in time; the write may still take effect";
 	case -ESHUTDOWN:
@@ -205,23 +213,28 @@ static void txn_answer(const struct command_result *result, struct answer *out)
 	assert(reader_done(&in));
 }
 
-static void refuse_compact(const struct request *r, const struct command_result *result, int error, struct answer *out)
+static void refuse_compact(const struct request *r, const struct command_result *result, int error,
+			   struct answer *out)
 {
 	unsigned long long rev = (unsigned long long)r->rev;
 
 	if (error == -ENOENT)
-		answer_refuse(out, error, "compact: revision %llu is still to come: the store is at %llu", rev,
+		answer_refuse(out, error,
+			      "compact: revision %llu is still to come: the store is at %llu", rev,
 			      (unsigned long long)result->revision);
 	else if (error == -EALREADY)
 		answer_refuse(out, error,
-			      "compact: a rollback or an unconfirmed publish needs history before revision %llu: try again later", rev);
+			      "compact: a rollback or an unconfirmed publish needs history before "
+			      "revision %llu: try again later",
+			      rev);
 	else if (error == -ENODATA)
 		answer_refuse(out, error, "compact: revision %llu has been compacted already", rev);
 	else
 		answer_refuse(out, error, "compact: %s", handler_error_text(error));
 }
 
-static void refuse_write(const struct request *r, const struct command_result *result, int error, struct answer *out)
+static void refuse_write(const struct request *r, const struct command_result *result, int error,
+			 struct answer *out)
 {
 	const char *txn = r->type == REQUEST_TXN ? txn_error_text(error) : NULL;
 
@@ -230,12 +243,15 @@ static void refuse_write(const struct request *r, const struct command_result *r
 	else if (r->type == REQUEST_COMPACT)
 		refuse_compact(r, result, error, out);
 	else if (r->type == REQUEST_PUT && error == -ENOENT)
-		answer_refuse(out, error, "there is no lease %016llx (it may have expired, or been revoked)", (unsigned long long)r->rev);
+		answer_refuse(out, error,
+			      "there is no lease %016llx (it may have expired, or been revoked)",
+			      (unsigned long long)r->rev);
 	else
 		refuse(out, error, r->key, handler_error_text(error));
 }
 
-void handler_written(const struct request *r, const struct command_result *result, struct answer *out)
+void handler_written(const struct request *r, const struct command_result *result,
+		     struct answer *out)
 {
 	/* Interrupted by the end of the endpoint, the only one to cancel. */
 	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;

@@ -53,8 +53,10 @@ int listener_receive(struct listener *l, struct listener_route *route, void **bo
 	union route_control control = {0};
 	void *received = NULL;
 	struct nn_iovec piece = {.iov_base = &received, .iov_len = NN_MSG};
-	struct nn_msghdr message = {
-		.msg_iov = &piece, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof(control.bytes)};
+	struct nn_msghdr message = {.msg_iov = &piece,
+				    .msg_iovlen = 1,
+				    .msg_control = control.bytes,
+				    .msg_controllen = sizeof(control.bytes)};
 
 	int rc = nn_recvmsg(l->socket, &message, NN_DONTWAIT);
 	if (rc < 0)
@@ -63,7 +65,8 @@ int listener_receive(struct listener *l, struct listener_route *route, void **bo
 	/* nanomsg leaves the control data empty when the header does not fit: then nobody can be answered, and a route of size 0 is dropped. */
 	if (route->size > LISTENER_ROUTE_MAX)
 		route->size = 0;
-	memcpy(route->bytes, control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t), route->size);
+	memcpy(route->bytes, control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t),
+	       route->size);
 	*body = received;
 	*size = (size_t)rc;
 	return 1;
@@ -86,7 +89,8 @@ void *listener_message_join(struct span first, struct span second)
 	return message;
 }
 
-void listener_reply(struct listener *l, const struct listener_route *route, struct span head, struct span rest)
+void listener_reply(struct listener *l, const struct listener_route *route, struct span head,
+		    struct span rest)
 {
 	union route_control control = {0};
 	struct nn_iovec pieces[2] = {{.iov_base = (void *)head.data, .iov_len = head.size},
@@ -96,9 +100,11 @@ void listener_reply(struct listener *l, const struct listener_route *route, stru
 				    .msg_control = control.bytes,
 				    .msg_controllen = sizeof(control.bytes)};
 
-	control.head =
-		(struct nn_cmsghdr){.cmsg_len = NN_CMSG_SPACE(sizeof(size_t) + route->size), .cmsg_level = PROTO_SP, .cmsg_type = SP_HDR};
+	control.head = (struct nn_cmsghdr){.cmsg_len = NN_CMSG_SPACE(sizeof(size_t) + route->size),
+					   .cmsg_level = PROTO_SP,
+					   .cmsg_type = SP_HDR};
 	memcpy(control.bytes + sizeof(struct nn_cmsghdr), &route->size, sizeof(route->size));
-	memcpy(control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t), route->bytes, route->size);
+	memcpy(control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t), route->bytes,
+	       route->size);
 	(void)nn_sendmsg(l->socket, &message, NN_DONTWAIT);
 }

@@ -28,6 +28,7 @@ void listener_message_free(void *body);
 /* A message of both, one behind the other. */
 void *listener_message_join(struct span first, struct span second);
 /* Sends the pieces as one message; never waits. A client that is gone, or does not read, gets nothing. */
-void listener_reply(struct listener *l, const struct listener_route *route, struct span head, struct span rest);
+void listener_reply(struct listener *l, const struct listener_route *route, struct span head,
+		    struct span rest);
 
 #endif

@@ -8,7 +8,8 @@
 
 static bool segment_valid(const char *s, size_t size)
 {
-	return size > 0 && size <= SEGMENT_MAX && !(size == 1 && s[0] == '.') && !(size == 2 && s[0] == '.' && s[1] == '.');
+	return size > 0 && size <= SEGMENT_MAX && !(size == 1 && s[0] == '.') &&
+	       !(size == 2 && s[0] == '.' && s[1] == '.');
 }
 
 bool prefix_valid(struct span prefix)

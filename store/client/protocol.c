@@ -38,7 +38,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REQUEST_FLAGS_ALL (REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY | REQUEST_RECURSIVE)
+#define REQUEST_FLAGS_ALL                                                                          \
+	(REQUEST_PREFIX | REQUEST_SERIAL | REQUEST_KEYS_ONLY | REQUEST_COUNT_ONLY |                \
+	 REQUEST_RECURSIVE)
 #define KV_BYTES_MIN 49u
 #define ERRNO_MAX 4095
 
@@ -83,13 +85,14 @@ static bool is_known(uint8_t type)
 
 bool request_changes_files(uint8_t type)
 {
-	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LOAD || type == REQUEST_TXN ||
-	       type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
+	return type == REQUEST_PUT || type == REQUEST_DELETE || type == REQUEST_LOAD ||
+	       type == REQUEST_TXN || type == REQUEST_LEASE_REVOKE || type == REQUEST_DRAFT;
 }
 
 bool request_writes(uint8_t type)
 {
-	return request_changes_files(type) || type == REQUEST_COMPACT || type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
+	return request_changes_files(type) || type == REQUEST_COMPACT ||
+	       type == REQUEST_LEASE_GRANT || type == REQUEST_LEASE_KEEPALIVE ||
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 

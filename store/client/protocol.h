@@ -26,7 +26,8 @@
 #define PROTOCOL_UNMOUNTED 1u /* the node is starting, or its mount is gone */
 
 enum request_type {
-	REQUEST_GET = 1,     /* key; or, with REQUEST_PREFIX, the files and links whose key begins with it */
+	REQUEST_GET =
+		1, /* key; or, with REQUEST_PREFIX, the files and links whose key begins with it */
 	REQUEST_PUT = 2,     /* key, value; rev: the lease that the key is attached to, or 0 */
 	REQUEST_DELETE = 3,  /* key, REQUEST_RECURSIVE */
 	REQUEST_HISTORY = 4, /* key; goes on after revision `rev` */
@@ -34,12 +35,14 @@ enum request_type {
 	REQUEST_STATUS = 5,
 	/* text: what is wrong, at once; or "ok" and the names of members that the node does not hear, after a read barrier */
 	REQUEST_HEALTH = 6,
-	REQUEST_LOAD = 7, /* value: pairs of (key, value), each a length-prefixed string: many puts in one revision */
+	REQUEST_LOAD =
+		7, /* value: pairs of (key, value), each a length-prefixed string: many puts in one revision */
 	/* value: a transaction, txn.h. count: 1 if all comparisons held. A kv for each operation of the branch that was taken, all without a key: of a
 	 * put nothing more; of a delete, size: how many keys; of a get what GET gives, or KV_DELETED. */
 	REQUEST_TXN = 8,
 	/* Leases, by their id in `rev`. */
-	REQUEST_LEASE_GRANT = 9,      /* limit: its time in seconds; rev 0: any id. text: the id, a u64 */
+	REQUEST_LEASE_GRANT =
+		9, /* limit: its time in seconds; rev 0: any id. text: the id, a u64 */
 	REQUEST_LEASE_REVOKE = 10,    /* count: keys that were attached, and are deleted */
 	REQUEST_LEASE_KEEPALIVE = 11, /* count: its time in seconds, which begins anew */
 	REQUEST_LEASE_TTL =
@@ -77,7 +80,8 @@ enum request_type {
 	/* rev: the lease of a draft, value: a step (store/draft.h). text: its reply. */
 	REQUEST_DRAFT = 27
 };
-#define REQUEST_TYPES 28 /* 0 stands for what could not be decoded; numbers without a name are not known yet */
+#define REQUEST_TYPES                                                                              \
+	28 /* 0 stands for what could not be decoded; numbers without a name are not known yet */
 
 enum request_flag {
 	REQUEST_PREFIX = 1,

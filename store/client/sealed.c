@@ -25,7 +25,8 @@ struct image {
 	uint8_t session[SEALED_SESSION_BYTES];
 	uint64_t seq;
 };
-_Static_assert(sizeof(struct image) == SEALED_HEAD_BYTES, "the header is sent as it lies in memory");
+_Static_assert(sizeof(struct image) == SEALED_HEAD_BYTES,
+	       "the header is sent as it lies in memory");
 
 /* What the tag covers besides the body. */
 struct covered {
@@ -60,8 +61,8 @@ bool sealed_is(struct span message)
 	return magic == MAGIC;
 }
 
-void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked, struct span body, struct span rest,
-		   struct writer *out)
+void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked,
+		   struct span body, struct span rest, struct writer *out)
 {
 	struct image i = {.magic = MAGIC, .format = FORMAT, .kind = h->kind, .seq = h->seq};
 
@@ -74,24 +75,26 @@ void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t 
 	writer_raw(out, rest.data, rest.size);
 	writer_reserve(out, SECRET_TAG_BYTES);
 	const struct covered c = cover(&i, asked);
-	secret_seal(s, is_of_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, i.nonce, (struct span){c.bytes, c.size},
-		    out->data + sizeof(i), body.size + rest.size);
+	secret_seal(s, is_of_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, i.nonce,
+		    (struct span){c.bytes, c.size}, out->data + sizeof(i), body.size + rest.size);
 }
 
-int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked, struct sealed_head *out, struct span *body)
+int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked,
+		  struct sealed_head *out, struct span *body)
 {
 	struct image i;
 
 	if (!sealed_is((struct span){message, size}))
 		return -EBADMSG;
 	memcpy(&i, message, sizeof(i));
-	if (i.format != FORMAT || i.kind < SEALED_HELLO || i.kind > SEALED_PART || i.reserved != 0 ||
-	    is_of_client(i.kind) != (asked == NULL))
+	if (i.format != FORMAT || i.kind < SEALED_HELLO || i.kind > SEALED_PART ||
+	    i.reserved != 0 || is_of_client(i.kind) != (asked == NULL))
 		return -EBADMSG;
 	uint8_t *text = message + sizeof(i);
 	size_t text_size = size - SEALED_OVERHEAD_BYTES;
 	const struct covered c = cover(&i, asked);
-	if (!secret_open(s, asked ? SECRET_ANSWER : SECRET_REQUEST, i.nonce, (struct span){c.bytes, c.size}, text, text_size))
+	if (!secret_open(s, asked ? SECRET_ANSWER : SECRET_REQUEST, i.nonce,
+			 (struct span){c.bytes, c.size}, text, text_size))
 		return -EACCES;
 	out->kind = i.kind;
 	out->seq = i.seq;

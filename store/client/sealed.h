@@ -18,9 +18,11 @@
 enum sealed_kind {
 	SEALED_HELLO = 1,   /* of a client: give me a session */
 	SEALED_REQUEST = 2, /* of a client */
-	SEALED_SESSION = 3, /* of an endpoint: here is a new session; if it answers a REQUEST, that one's session is not known */
-	SEALED_ANSWER = 4,  /* of an endpoint */
-	SEALED_PART = 5 /* of a client: a piece of a large request, whose last piece is a REQUEST; each is answered by an empty ANSWER */
+	SEALED_SESSION =
+		3, /* of an endpoint: here is a new session; if it answers a REQUEST, that one's session is not known */
+	SEALED_ANSWER = 4, /* of an endpoint */
+	SEALED_PART =
+		5 /* of a client: a piece of a large request, whose last piece is a REQUEST; each is answered by an empty ANSWER */
 };
 
 struct sealed_head {
@@ -33,9 +35,10 @@ struct sealed_head {
 /* Does it look like a sealed message? */
 bool sealed_is(struct span message);
 /* Makes a message of the pieces, which are copied; it replaces what `out` holds. Draws h->nonce. `asked`: the nonce of what an answer answers; NULL in a request. */
-void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked, struct span body, struct span rest,
-		   struct writer *out);
+void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked,
+		   struct span body, struct span rest, struct writer *out);
 /* Opens a message where it lies. -EBADMSG: malformed; -EACCES: another secret, altered, or no answer to `asked`. */
-int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked, struct sealed_head *out, struct span *body);
+int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked,
+		  struct sealed_head *out, struct span *body);
 
 #endif

@@ -19,7 +19,10 @@ static void on_moved(struct watch_listener *l)
 
 void watchers_open(struct watchers *ws, struct watch_hub *hub, int wake_fd)
 {
-	*ws = (struct watchers){.listener.wake = on_moved, .hub = hub, .wake_fd = wake_fd, .deadline_ns = INT64_MAX};
+	*ws = (struct watchers){.listener.wake = on_moved,
+				.hub = hub,
+				.wake_fd = wake_fd,
+				.deadline_ns = INT64_MAX};
 	watch_listen(hub, &ws->listener);
 }
 
@@ -45,19 +48,24 @@ static bool sub_of(const struct request *r, uint32_t *out)
 static void refuse_compacted(struct watchers *ws, uint64_t asked, struct answer *out)
 {
 	uint64_t oldest = watch_oldest(ws->hub);
-	answer_refuse(out, -ENODATA, "the changes of revision %llu have been compacted: the oldest are those of %llu",
-		      (unsigned long long)asked, (unsigned long long)oldest);
+	answer_refuse(
+		out, -ENODATA,
+		"the changes of revision %llu have been compacted: the oldest are those of %llu",
+		(unsigned long long)asked, (unsigned long long)oldest);
 	out->head.revision = oldest;
 }
 
-bool watcher_begin(struct watchers *ws, struct watcher *w, const struct request *r, int64_t now_ns, struct answer *out)
+bool watcher_begin(struct watchers *ws, struct watcher *w, const struct request *r, int64_t now_ns,
+		   struct answer *out)
 {
 	uint32_t sub;
 	bool prefix = r->flags & REQUEST_PREFIX;
 	uint64_t wait_ms = r->limit < WATCHER_WAIT_MS_MAX ? r->limit : WATCHER_WAIT_MS_MAX;
 	if (!sub_of(r, &sub) || !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
-		answer_refuse(out, -EINVAL, "%.*s: not a valid %s", (int)(r->key.size < 200 ? r->key.size : 200),
-			      r->key.data ? (const char *)r->key.data : "", prefix ? "prefix" : "key");
+		answer_refuse(out, -EINVAL, "%.*s: not a valid %s",
+			      (int)(r->key.size < 200 ? r->key.size : 200),
+			      r->key.data ? (const char *)r->key.data : "",
+			      prefix ? "prefix" : "key");
 		return false;
 	}
 	/* Who is on the way may read on in what this node remembers; who begins is told the same by every node, whatever it remembers. */
@@ -83,7 +91,9 @@ void watcher_end(struct watchers *ws, struct watcher *w)
 static void format_kv(struct writer *out, const struct mvcc_event *e)
 {
 	struct kv kv = {.key = e->key, .mod_revision = e->rev.main};
-	kv.flags = e->type == MVCC_EVENT_DELETE ? KV_DELETED : e->type == MVCC_EVENT_RENAME ? KV_RENAMED : 0;
+	kv.flags = e->type == MVCC_EVENT_DELETE   ? KV_DELETED
+		   : e->type == MVCC_EVENT_RENAME ? KV_RENAMED
+						  : 0;
 	void *room = kv_encode(out, &kv, (uint32_t)e->to.size);
 	if (e->to.size > 0)
 		memcpy(room, e->to.data, e->to.size);
@@ -100,7 +110,10 @@ static void refuse(struct watchers *ws, struct watcher *w, int error, struct ans
 bool watcher_answer(struct watchers *ws, struct watcher *w, int64_t now_ns, struct answer *out)
 {
 	answer_clear(out);
-	struct watch_batch b = {.format = format_kv, .out = out->kvs, .bytes_soft = PROTOCOL_PAGE_BYTES, .bytes_hard = REVISION_BYTES_MAX};
+	struct watch_batch b = {.format = format_kv,
+				.out = out->kvs,
+				.bytes_soft = PROTOCOL_PAGE_BYTES,
+				.bytes_hard = REVISION_BYTES_MAX};
 	struct rev before = w->watch.next;
 	int error = watch_read(ws->hub, &w->watch, &b);
 	out->kvs = b.out;
@@ -113,7 +126,8 @@ bool watcher_answer(struct watchers *ws, struct watcher *w, int64_t now_ns, stru
 	out->head.kvs_count = b.events;
 	/* Who has a long way to go is told how far it came, so that it need not begin anew on another node. */
 	bool moved = before.main != w->watch.next.main || before.sub != w->watch.next.sub;
-	return b.events > 0 || now_ns >= w->deadline_ns || (moved && watch_ready(ws->hub, &w->watch));
+	return b.events > 0 || now_ns >= w->deadline_ns ||
+	       (moved && watch_ready(ws->hub, &w->watch));
 }
 
 static void note_deadline(struct watchers *ws, const struct watcher *w)
@@ -144,7 +158,8 @@ static void take_out(struct watchers *ws, struct watcher *w)
 		w->next->prev = w->prev;
 }
 
-void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out, void (*answered)(void *ctx, struct watcher *w), void *ctx)
+void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out,
+		    void (*answered)(void *ctx, struct watcher *w), void *ctx)
 {
 	struct watcher *next;
 	if (!atomic_exchange(&ws->news, false) && now_ns < ws->deadline_ns)
@@ -152,7 +167,8 @@ void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out, voi
 	ws->deadline_ns = INT64_MAX;
 	for (struct watcher *w = ws->all; w; w = next) {
 		next = w->next;
-		if ((now_ns >= w->deadline_ns || watch_ready(ws->hub, &w->watch)) && watcher_answer(ws, w, now_ns, out)) {
+		if ((now_ns >= w->deadline_ns || watch_ready(ws->hub, &w->watch)) &&
+		    watcher_answer(ws, w, now_ns, out)) {
 			take_out(ws, w);
 			answered(ctx, w);
 			continue;
@@ -163,8 +179,8 @@ void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out, voi
 	}
 }
 
-void watchers_stop(struct watchers *ws, int error, const char *why, struct answer *out, void (*answered)(void *ctx, struct watcher *w),
-		   void *ctx)
+void watchers_stop(struct watchers *ws, int error, const char *why, struct answer *out,
+		   void (*answered)(void *ctx, struct watcher *w), void *ctx)
 {
 	while (ws->all) {
 		struct watcher *w = ws->all;
