@@ -1,3 +1,4 @@
+/* Waits at startup until the node has caught up, and prints its progress. */
 #include "cmd/catch_up.h"
 
 #include "base/clock.h"
@@ -6,19 +7,22 @@
 #include <stdio.h>
 #include <time.h>
 
-#define LOOK_NS 20000000
-#define FIRST_WORD_NS INT64_C(1000000000)
-#define WORDS_APART_NS INT64_C(3000000000)
+#define CHECK_NS 20000000
+#define FIRST_MESSAGE_NS INT64_C(1000000000)
+#define MESSAGE_INTERVAL_NS INT64_C(3000000000)
 
-static bool is_to_end(const struct daemonize *background, const sigset_t *signals)
+static bool startup_cancelled(const struct daemonize *background, const sigset_t *signals)
 {
-	const struct timespec pause = {.tv_nsec = LOOK_NS};
+	const struct timespec pause = {.tv_nsec = CHECK_NS};
 
-	return sigtimedwait(signals, NULL, &pause) > 0 || !daemonize_awaited(background);
+	return sigtimedwait(signals, NULL, &pause) > 0 || !daemonize_parent_waits(background);
 }
 
-/* How long it may stand still. New members that have heard of no cluster have nothing to wait for but each other. */
-static int64_t patience_ns(struct store *s, const struct store_progress *p)
+/*
+ * Returns how long the start waits without progress. The initial members of a new cluster wait only
+ * two election timeouts, as they have no data to fetch.
+ */
+static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 {
 	const struct store_config *config = store_settings(s);
 
@@ -29,17 +33,17 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	     char *why, size_t why_size)
 {
 	struct store_progress p;
-	int64_t now = clock_mono_ns(), moved_ns = now, word_ns = now + FIRST_WORD_NS;
+	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
 	uint64_t moved = 0;
 
-	for (store_progress(s, &p); !p.complete && now - moved_ns < patience_ns(s, &p);
+	for (store_progress(s, &p); !p.complete && now - moved_ns < stall_timeout_ns(s, &p);
 	     store_progress(s, &p)) {
-		if (p.heard && now >= word_ns) {
+		if (p.heard && now >= message_ns) {
 			fprintf(stderr, "tallyfs: %s\n",
 				p.elects ? "waiting for the members to elect a leader" : p.health);
-			word_ns = now + WORDS_APART_NS;
+			message_ns = now + MESSAGE_INTERVAL_NS;
 		}
-		if (is_to_end(background, signals)) {
+		if (startup_cancelled(background, signals)) {
 			snprintf(why, why_size, "ended before it had anything to show: %s",
 				 p.health);
 			return -EINTR;
@@ -57,7 +61,7 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	return -ETIMEDOUT;
 }
 
-void catch_up_tell_mounted(struct store *s, const char *mountpoint)
+void catch_up_warn_if_behind(struct store *s, const char *mountpoint)
 {
 	struct store_progress p;
 

@@ -1,4 +1,7 @@
-/* catch_up.h: a mount that shows nothing yet would be taken for an empty one: so it appears once there is something to read. */
+/*
+ * catch_up.h: delays the mount until the node has data. Programs would mistake an earlier mount for
+ * an empty file system.
+ */
 #ifndef TALLY_CMD_CATCH_UP_H
 #define TALLY_CMD_CATCH_UP_H
 
@@ -7,12 +10,22 @@
 
 #include <signal.h>
 
-/* Waits until the store has caught up with its cluster, and says on stderr how far it is. 0: mount now. That is also the answer if the first members of
- * a new cluster still have to meet, or if those that answer cannot help yet: reads wait then. -ETIMEDOUT and one line in `why`: the node has to copy
- * everything, and nobody answered within timeout=. -EINTR, likewise: one of the signals came, which are blocked, or nobody waits for the daemon any more. */
+/*
+ * Waits until the store has caught up with its cluster, and prints the progress on stderr.
+ *
+ * Returns 0 if the daemon should mount now. That includes a new cluster whose members have not met,
+ * and a cluster that answers but cannot serve yet. Reads on the mount then wait.
+ *
+ * Returns -ETIMEDOUT if the node has no data and no member answered within timeout=. Returns -EINTR
+ * if one of the blocked `signals` arrived, or the waiting parent process has gone. Both errors
+ * write one line into `why`.
+ */
 int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,
 	     char *why, size_t why_size);
-/* Call after the mount. If the store has still not caught up, says on stderr that the mount succeeded and what it waits for. */
-void catch_up_tell_mounted(struct store *s, const char *mountpoint);
+/*
+ * Call this after the mount. If the store has still not caught up, it prints on stderr what the
+ * mount waits for.
+ */
+void catch_up_warn_if_behind(struct store *s, const char *mountpoint);
 
 #endif

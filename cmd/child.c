@@ -1,3 +1,4 @@
+/* Runs the child commands of `tallyctl on-change`. */
 #include "cmd/child.h"
 #include "base/clock.h"
 #include "cmd/ctl.h"
@@ -10,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define LOOK_MS 10
+#define CHECK_MS 10
 #define NOT_FOUND 127
 #define BY_SIGNAL 128
 
@@ -19,7 +20,7 @@ static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
 	posix_spawn_file_actions_t files;
 	posix_spawnattr_t attributes;
 
-	/* While it is ignored, the kernel keeps no status. */
+	/* If SIGCHLD is ignored, the kernel discards the exit status of the child. */
 	signal(SIGCHLD, SIG_DFL);
 	posix_spawn_file_actions_init(&files);
 	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
@@ -41,7 +42,7 @@ int child_run(char *const argv[], bool to_stderr, int64_t grace_ns)
 	int rc = child_spawn(argv, to_stderr, &pid);
 
 	if (rc < 0) {
-		ctl_say("%s: %s", argv[0], strerror(-rc));
+		ctl_message("%s: %s", argv[0], strerror(-rc));
 		return NOT_FOUND;
 	}
 	while (waitpid(pid, &status, WNOHANG) == 0) {
@@ -51,7 +52,7 @@ int child_run(char *const argv[], bool to_stderr, int64_t grace_ns)
 		}
 		if (clock_mono_ns() > kill_ns)
 			kill(-pid, SIGKILL);
-		poll(NULL, 0, LOOK_MS);
+		poll(NULL, 0, CHECK_MS);
 	}
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 }

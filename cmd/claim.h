@@ -1,21 +1,28 @@
-/* claim.h: a place in a queue for a name: a key below it that lives as long as this process's lease. Whoever has the key with the lowest create revision owns the
- * name; each of the others watches the key just before its own, so that one that goes wakes one and not all. */
+/*
+ * claim.h: a distributed mutex, built as in etcd. Each waiter creates the key NAME/LEASE-ID,
+ * attached to its own lease. The key with the lowest create revision owns the mutex. Each other
+ * waiter watches only its predecessor, so a release wakes one waiter.
+ */
 #ifndef TALLY_CMD_CLAIM_H
 #define TALLY_CMD_CLAIM_H
 
 #include "cmd/keeper.h"
 
-struct claim {
-	struct keeper *keeper;
+struct ctl_mutex {
+	struct keepalive *keepalive;
 	char key[PROTOCOL_KEY_MAX + 32];
-	uint64_t revision; /* that made the key */
+	/* The create revision of `key`. It orders the waiters, and serves as a fencing token. */
+	uint64_t revision;
 };
 
-/* Takes a place, with this value, and waits until it is the first one. CTL_DONE: the name is owned, as long as the keeper is not lost. Else the reason is said (or a
- * signal came), and there is nothing to give back. */
-int claim_begin(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s,
-		struct claim *out);
-/* Gives the place back. */
-void claim_end(struct claim *c);
+/*
+ * Joins the queue of the mutex `name` with a key that holds `value`, and waits for ownership. After
+ * CTL_DONE, the caller owns the mutex until its lease is lost. Any other result has printed an
+ * error, and leaves nothing to release.
+ */
+int ctl_mutex_lock(struct ctl *ctl, const char *name, const char *value, uint64_t ttl_s,
+		   struct ctl_mutex *out);
+/* Releases the mutex by revoking its lease. */
+void ctl_mutex_unlock(struct ctl_mutex *c);
 
 #endif

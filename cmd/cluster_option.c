@@ -1,3 +1,4 @@
+/* Parses the list of members in the option cluster=. */
 #include "cmd/cluster_option.h"
 
 #include "cmd/quantity.h"
@@ -37,7 +38,7 @@ static bool address_used(const struct store_config *c, const char *address)
 	return false;
 }
 
-/* "NAME=HOST:PORT" of `size` bytes. */
+/* Parses one member, NAME=HOST:PORT, from the first `size` bytes of `text`. */
 static int parse_member(const char *text, size_t size, struct store_member *m, char *why,
 			size_t why_size)
 {

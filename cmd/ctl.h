@@ -1,4 +1,4 @@
-/* ctl.h: the parts of tallyctl. */
+/* ctl.h: the options, commands and shared functions of tallyctl. */
 #ifndef TALLY_CMD_CTL_H
 #define TALLY_CMD_CTL_H
 
@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Exit status of tallyctl. */
+/* The exit statuses of tallyctl. */
 enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 };
 
-/* Options that only some commands take. */
+/* A bit for each option that only some commands accept. */
 enum ctl_given {
 	GIVEN_PREFIX = 1,
 	GIVEN_REV = 2,
@@ -38,13 +38,13 @@ enum ctl_given {
 
 struct ctl_options {
 	const char *endpoints;
-	const char *secret; /* the file; NULL: none */
+	const char *secret; /* The path of the file with the cluster's key, or NULL. */
 	enum balance_policy policy;
 	int64_t timeout_ns;
 	bool json;
 	bool help;
 	bool version;
-	unsigned given; /* enum ctl_given */
+	unsigned given; /* The options that the user has given, as bits of enum ctl_given. */
 	uint64_t rev;
 	uint64_t limit;
 	int64_t settle_ns;
@@ -54,35 +54,43 @@ struct ctl_options {
 	uint64_t ttl_s;
 	const char *since;
 	uint32_t confirm_s;
-	const char *excludes[CTL_EXCLUDES_MAX + 1]; /* NULL-terminated */
+	/* The patterns of all --exclude options. The array ends with NULL. */
+	const char *excludes[CTL_EXCLUDES_MAX + 1];
 	unsigned excludes_count;
-	char **args; /* the command and its arguments, NULL-terminated */
+	char **args; /* The command name and its arguments. The array ends with NULL. */
 	int args_count;
-	char wrong[160]; /* one line, if something could not be understood */
+	char wrong[160]; /* The first error in the command line, or an empty string. */
 };
 
-/* Options may stand before and after the command, but of `lock NAME COMMAND...` and `on-change PATH COMMAND...` all that follows COMMAND is its own. Always fills *out; what is wrong is said in out->wrong. Reorders argv. */
+/*
+ * Parses the command line, and reorders argv. Options may precede or follow the command name. For
+ * `lock` and `on-change`, all words from COMMAND on belong to the child process. Always fills *out,
+ * and reports an error in out->wrong.
+ */
 void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 
 struct ctl {
 	const struct ctl_options *options;
 	struct client *client;
-	struct secret *secret; /* NULL: none */
-	char **args;           /* of the command, its name left out */
+	struct secret *secret; /* The key of the cluster, or NULL if none was given. */
+	char **args;           /* The arguments of the command, without the command name. */
 	int args_count;
 };
 
-/* Another client of the same endpoints. Errors of client_open. */
+/* Opens a client for the endpoints in the options. Returns the errors of client_open. */
 int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size);
 
-/* Commands; each returns an enum ctl_exit. */
+/* Each function from here to ctl_check runs a command, and returns an enum ctl_exit. */
 int ctl_get(struct ctl *ctl);
 int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
 int ctl_history(struct ctl *ctl);
 int ctl_log(struct ctl *ctl);
 int ctl_diff(struct ctl *ctl);
-/* The same for arguments as a user writes them. `content`: with the changed lines. */
+/*
+ * Prints the differences of `path` between two revisions or times, given as the user wrote them.
+ * With `content`, also prints the changed lines.
+ */
 int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
 		     bool content);
 int ctl_rollback(struct ctl *ctl);
@@ -90,11 +98,11 @@ int ctl_publish(struct ctl *ctl);
 int ctl_endpoint(struct ctl *ctl);
 int ctl_compact(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
-/* Working on a file needs no node. */
+/* Returns true for `snapshot save`. The other snapshot commands work offline on a file. */
 bool ctl_snapshot_needs_node(const struct ctl_options *o);
-/* A new cluster, on stdout. */
+/* Prints the ID, revision and key count of a cluster that restore or recover has created. */
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
-/* Works on DATA: needs no node. */
+/* Runs `tallyctl recover`, which works offline on a data directory. */
 int ctl_recover(struct ctl *ctl);
 int ctl_txn(struct ctl *ctl);
 int ctl_member(struct ctl *ctl);
@@ -107,36 +115,51 @@ int ctl_lock(struct ctl *ctl);
 int ctl_elect(struct ctl *ctl);
 int ctl_check(struct ctl *ctl);
 
-/* Asks; the answer is in *call, for client_call_done in any case. CTL_DONE, or the reason is said on stderr. */
-int ctl_ask(struct ctl *ctl, struct client_call *call, const struct request *r);
-/* Says on stderr why a call was not answered, or was refused, and what exit status that is. */
-int ctl_say_refused(struct ctl *ctl, const struct client_call *call);
+/*
+ * Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
+ * exit status. The caller must always call client_call_done.
+ */
+int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
+/* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
+int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 
-/* The longest that an endpoint may keep a REQUEST_WATCH. */
+/* Returns how long an endpoint may hold a WATCH request of this client before it must respond. */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
-/* The id of a lease: up to 16 hex digits. */
+/* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
 bool ctl_lease_parse(const char *text, uint64_t *id);
-/* CTL_DONE, or the reason is said. */
+/* Grants a lease. Returns CTL_DONE, or prints the error and returns an exit status. */
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
 
-/* From now on SIGINT, SIGTERM and SIGHUP only make ctl_interrupted true: the signal's number. Under nohup(1) SIGHUP stays ignored. */
+/*
+ * Catches SIGINT, SIGTERM and SIGHUP. After such a signal, ctl_interrupted returns its number
+ * instead of 0. Under nohup(1), SIGHUP stays ignored.
+ */
 void ctl_catch_interrupts(void);
 int ctl_interrupted(void);
-/* client_call; or -EINTR once interrupted, and the call may or may not have been carried out. */
-int ctl_ask_interruptible(struct ctl *ctl, struct client_call *call, const struct request *r);
-/* At most so long, not at all once interrupted. */
+/*
+ * Works like client_call, but returns -EINTR after a signal. The request may then have been
+ * executed or not.
+ */
+int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
+/* Sleeps for `ms` milliseconds. A caught signal, past or new, ends the sleep at once. */
 void ctl_pause(int64_t ms);
 
-/* Would a mount take a part of the key for a revision or control path? The file could then not be reached there. */
+/*
+ * Returns true if a component of the key looks like a revision path or a control file. A mount
+ * could not reach a file with such a key.
+ */
 bool ctl_key_reserved(struct span key);
-/* All of stdin; -EFBIG if it is more than `bytes_max`. */
+/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
 int ctl_read_stdin(struct writer *w, size_t bytes_max);
-/* {"key":..., ...}: a kv of a GET, with its value or without. */
+/*
+ * Returns a JSON object with the key and attributes of a file. With `value`, it also has the
+ * content.
+ */
 void ctl_kv_json(const struct kv *kv, bool value);
-/* Digits and nothing else. */
+/* Parses a decimal number. Signs, blanks and suffixes are rejected. */
 bool ctl_number_parse(const char *text, uint64_t *out);
-/* A line on stderr, after the program's name. */
-void ctl_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */
+void ctl_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -1,3 +1,4 @@
+/* The table of all tallyctl commands, with their arguments and help texts. */
 #include "cmd/ctl_commands.h"
 
 #include <limits.h>

@@ -1,4 +1,4 @@
-/* tallyctl compact. */
+/* tallyctl compact: deletes the history before a revision. */
 #include "cmd/ctl.h"
 
 #include <inttypes.h>
@@ -7,13 +7,13 @@
 int ctl_compact(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct request r = {.type = REQUEST_COMPACT};
+	struct rpc_request r = {.type = REQUEST_COMPACT};
 
 	if (!ctl_number_parse(ctl->args[0], &r.rev)) {
-		ctl_say("compact: %s is not a revision", ctl->args[0]);
+		ctl_message("compact: %s is not a revision", ctl->args[0]);
 		return CTL_USAGE;
 	}
-	int rc = ctl_ask(ctl, &call, &r);
+	int rc = ctl_call(ctl, &call, &r);
 	if (rc == CTL_DONE && ctl->options->json)
 		printf("{\"revision\":%" PRIu64 ",\"compact_revision\":%" PRIu64 "}\n",
 		       call.response.revision, r.rev);

@@ -1,4 +1,4 @@
-/* tallyctl diff, and the changes that --dry-run prints. diff(1) finds the changed lines. */
+/* tallyctl diff, and the list of changes that --dry-run prints. diff(1) finds the changed lines. */
 #include "base/escape.h"
 #include "cmd/ctl_json.h"
 #include "cmd/ctl_when.h"
@@ -17,17 +17,24 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The lines of larger files are not printed. */
+/* The changed lines are printed only for files up to this size. */
 #define TEXT_BYTES_MAX (1u << 20)
 
 enum side { OLD, NEW, SIDES };
 
 struct difference {
 	struct span key;
-	const struct listed *item[SIDES]; /* NULL: it is not there */
+	/*
+	 * The old and the new entry of the key. An entry is NULL if the key is missing on that
+	 * side.
+	 */
+	const struct listing_item *item[SIDES];
 	uint64_t revision[SIDES];
 	const char *what;
-	unsigned aspects; /* of a key that is on both sides: a bit for each of `aspects` */
+	/*
+	 * The properties that differ, as bits of enum aspect. It is 0 for an added or deleted key.
+	 */
+	unsigned aspects;
 };
 
 static const char *const aspects[] = {"type", "content", "mode", "owner", "links", "xattrs"};
@@ -40,17 +47,18 @@ enum aspect {
 	ASPECT_XATTRS = 32
 };
 
-static unsigned diff_aspects(const struct listed *a, const struct listed *b, bool xattrs)
+static unsigned diff_aspects(const struct listing_item *a, const struct listing_item *b,
+			     bool xattrs)
 {
 	const struct tree_entry *x = &a->entry, *y = &b->entry;
 
 	if ((x->mode ^ y->mode) & S_IFMT)
 		return ASPECT_TYPE;
-	return (listed_same_content(a, b) ? 0 : ASPECT_CONTENT) |
+	return (listing_same_content(a, b) ? 0 : ASPECT_CONTENT) |
 	       (x->mode == y->mode ? 0 : ASPECT_MODE) |
 	       (x->uid == y->uid && x->gid == y->gid ? 0 : ASPECT_OWNER) |
-	       (listed_same_names(a, b) ? 0 : ASPECT_LINKS) |
-	       (!xattrs || listed_same_xattrs(a, b) ? 0 : ASPECT_XATTRS);
+	       (listing_same_links(a, b) ? 0 : ASPECT_LINKS) |
+	       (!xattrs || listing_same_xattrs(a, b) ? 0 : ASPECT_XATTRS);
 }
 
 static void diff_print_key(struct span key)
@@ -62,12 +70,12 @@ static void diff_print_key(struct span key)
 	writer_free(&w);
 }
 
-/* --- lines --- */
+/* --- changed lines within a file --- */
 
 static int diff_failed(int error)
 {
-	ctl_say("diff(1) cannot compare the files: %s; --keys-only works without it",
-		error ? strerror(error) : "it failed");
+	ctl_message("diff(1) cannot compare the files: %s; --keys-only works without it",
+		    error ? strerror(error) : "it failed");
 	return CTL_REFUSED;
 }
 
@@ -83,9 +91,10 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 
 	if (diff_size(d, side) == 0)
 		return CTL_DONE;
-	int status = ctl_ask(
-		ctl, &call,
-		&(struct request){.type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
+	int status =
+		ctl_call(ctl, &call,
+			 &(struct rpc_request){
+				 .type = REQUEST_GET, .key = d->key, .rev = d->revision[side]});
 	if (status == CTL_DONE && call.response.kvs_count == 1) {
 		const struct span value = call.response.kvs[0].value;
 		*binary |= memchr(value.data, 0, value.size) != NULL;
@@ -99,7 +108,7 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 	return status;
 }
 
-/* The third file takes the output. */
+/* Runs diff(1) on the first two files, and writes its output into the third file. */
 static int diff_run(FILE *files[SIDES + 1])
 {
 	char names[SIDES][32];
@@ -117,11 +126,23 @@ static int diff_run(FILE *files[SIDES + 1])
 	posix_spawn_file_actions_destroy(&actions);
 	if (!error && waitpid(pid, &status, 0) < 0)
 		error = errno;
-	return error || !WIFEXITED(status) || WEXITSTATUS(status) > 1 ? diff_failed(error)
-								      : CTL_DONE;
+	bool failed = error || !WIFEXITED(status) || WEXITSTATUS(status) > 1;
+	return failed ? diff_failed(error) : CTL_DONE;
 }
 
-/* Any user may have written the lines, so a terminal gets none of their control characters. */
+static enum colour diff_line_colour(const char *line)
+{
+	if (*line == '+')
+		return COLOUR_GREEN;
+	if (*line == '-')
+		return COLOUR_RED;
+	return *line == '@' ? COLOUR_CYAN : COLOUR_NONE;
+}
+
+/*
+ * Prints the output of diff(1). Any user may have written these lines, so control characters are
+ * escaped on a terminal.
+ */
 static void diff_print_lines(const struct difference *d, FILE *from)
 {
 	char *line = NULL;
@@ -135,11 +156,7 @@ static void diff_print_lines(const struct difference *d, FILE *from)
 			printf("@%" PRIu64 "\n", d->revision[number]);
 			continue;
 		}
-		fputs(colour_code(*line == '+'   ? COLOUR_GREEN
-				  : *line == '-' ? COLOUR_RED
-				  : *line == '@' ? COLOUR_CYAN
-						 : COLOUR_NONE),
-		      stdout);
+		fputs(colour_code(diff_line_colour(line)), stdout);
 		terminal_print_content((struct span){line, strcspn(line, "\n")});
 		puts(colour_code(COLOUR_NONE));
 	}
@@ -157,9 +174,12 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 		return CTL_DONE;
 	for (int i = 0; i <= SIDES && status == CTL_DONE && !binary; i++) {
 		files[i] = fdopen(memfd_create("diff", 0), "w+");
-		status = !files[i]   ? diff_failed(errno)
-			 : i < SIDES ? diff_fetch(ctl, d, i, files[i], &binary)
-				     : diff_run(files);
+		if (!files[i])
+			status = diff_failed(errno);
+		else if (i < SIDES)
+			status = diff_fetch(ctl, d, i, files[i], &binary);
+		else
+			status = diff_run(files);
 	}
 	if (binary)
 		printf("\\ binary or large: %" PRIu64 " -> %" PRIu64 " bytes\n", diff_size(d, OLD),
@@ -171,17 +191,15 @@ static int diff_content(struct ctl *ctl, const struct difference *d)
 	return status;
 }
 
-/* --- keys --- */
+/* --- added, changed and deleted keys --- */
 
 static void diff_print_text(const struct difference *d)
 {
 	const char *before = " (";
 
-	printf("%s%-7s%s ",
-	       colour_code(d->aspects     ? COLOUR_YELLOW
-			   : d->item[NEW] ? COLOUR_GREEN
-					  : COLOUR_RED),
-	       d->what, colour_code(COLOUR_NONE));
+	enum colour presence = d->item[NEW] ? COLOUR_GREEN : COLOUR_RED;
+	printf("%s%-7s%s ", colour_code(d->aspects ? COLOUR_YELLOW : presence), d->what,
+	       colour_code(COLOUR_NONE));
 	diff_print_key(d->key);
 	for (unsigned i = 0; d->aspects >> i; i++) {
 		const struct tree_entry *x = &d->item[OLD]->entry, *y = &d->item[NEW]->entry;
@@ -197,7 +215,7 @@ static void diff_print_text(const struct difference *d)
 	puts(d->aspects ? ")" : "");
 }
 
-static void diff_print_side(const char *name, const struct listed *item)
+static void diff_print_side(const char *name, const struct listing_item *item)
 {
 	printf(",\"%s\":%s", name, item ? "" : "null");
 	if (!item)
@@ -270,12 +288,12 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 	int status = ctl_tree_path(path_text, &path);
 
 	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
-		status = when_resolve(ctl, side == OLD ? from : to, &revisions[side]);
+		status = revision_arg_resolve(ctl, side == OLD ? from : to, &revisions[side]);
 	for (int side = OLD; side < SIDES && status == CTL_DONE; side++)
 		status = listing_fetch(ctl, path, revisions[side], revisions[!side], &trees[side]);
 	if (status == CTL_DONE && !trees[OLD].exists && !trees[NEW].exists) {
-		ctl_say("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text,
-			revisions[OLD], revisions[NEW]);
+		ctl_message("%s: no such key at revision %" PRIu64 " or %" PRIu64, path_text,
+			    revisions[OLD], revisions[NEW]);
 		status = CTL_REFUSED;
 	}
 	if (status == CTL_DONE)
@@ -288,7 +306,8 @@ int ctl_diff_between(struct ctl *ctl, const char *path_text, const char *from, c
 int ctl_diff(struct ctl *ctl)
 {
 	bool second = ctl->args_count == 3 ||
-		      (ctl->args_count == 2 && when_parse(ctl->args[1], &(struct when){0}));
+		      (ctl->args_count == 2 &&
+		       revision_arg_parse(ctl->args[1], &(struct revision_arg){0}));
 	const char *path = ctl->args[1 + second];
 
 	return ctl_diff_between(ctl, path ? path : "/", ctl->args[0], second ? ctl->args[1] : "now",

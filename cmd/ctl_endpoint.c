@@ -1,4 +1,4 @@
-/* tallyctl endpoint status, health and hash: every endpoint is asked, all at once. */
+/* tallyctl endpoint status, health and hash: these commands query all endpoints in parallel. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/table.h"
@@ -8,22 +8,24 @@
 #include <stdio.h>
 #include <string.h>
 
-static void ask_all(struct ctl *ctl, struct client_call *calls, uint8_t type)
+static void call_all_endpoints(struct ctl *ctl, struct client_call *calls, uint8_t type)
 {
-	struct request r = {.type = type, .flags = ctl->options->serial ? REQUEST_SERIAL : 0};
+	struct rpc_request r = {.type = type, .flags = ctl->options->serial ? REQUEST_SERIAL : 0};
 	unsigned count = client_endpoints(ctl->client);
 	unsigned done = 0;
 
 	for (unsigned i = 0; i < count; i++) {
 		calls[i] = (struct client_call){.endpoint = (int)i, .only = true};
-		/* Never refused: there are fewer endpoints than calls may be out. */
+		/*
+		 * The submit cannot fail, because there are fewer endpoints than CLIENT_CALLS_MAX.
+		 */
 		client_submit(ctl->client, &calls[i], &r);
 	}
 	while (done < count)
 		done += client_run(ctl->client, ctl->options->timeout_ns);
 }
 
-static struct span name_of(struct ctl *ctl, unsigned i)
+static struct span endpoint_name(struct ctl *ctl, unsigned i)
 {
 	struct client_stats stats;
 
@@ -31,8 +33,8 @@ static struct span name_of(struct ctl *ctl, unsigned i)
 	return (struct span){stats.name, strlen(stats.name)};
 }
 
-/* Why an endpoint did not answer well, without its name in front. */
-static struct span why_of(const struct client_call *call, struct span name)
+/* Returns the error text of a failed call, without the name of the endpoint in front. */
+static struct span endpoint_error_text(const struct client_call *call, struct span name)
 {
 	const char *why = call->why;
 
@@ -43,7 +45,7 @@ static struct span why_of(const struct client_call *call, struct span name)
 	return (struct span){why, strlen(why)};
 }
 
-static bool is_number(struct span s)
+static bool is_json_integer(struct span s)
 {
 	const char *p = s.data;
 
@@ -54,8 +56,8 @@ static bool is_number(struct span s)
 	return s.size > 0 && s.size < 16 && (s.size == 1 || p[0] != '0');
 }
 
-/* Names and identities stay strings, even one like "12". */
-static bool is_name(struct span key)
+/* Returns true for the status fields that are always JSON strings, even with a value like "12". */
+static bool is_string_field(struct span key)
 {
 	static const char *const names[] = {"name",       "leader",  "id",
 					    "cluster_id", "version", "health"};
@@ -67,7 +69,7 @@ static bool is_name(struct span key)
 	return false;
 }
 
-/* Lines "key: value" as the members of an object. */
+/* Converts the "key: value" lines of @status into a JSON object. */
 static void status_json(struct span text)
 {
 	const char *at = text.data;
@@ -86,7 +88,7 @@ static void status_json(struct span text)
 			struct span key = {at, (size_t)(colon - at)};
 			json_string(key);
 			putchar(':');
-			if (is_number(v) && !is_name(key))
+			if (is_json_integer(v) && !is_string_field(key))
 				fwrite(v.data, 1, v.size, stdout);
 			else
 				json_string(v);
@@ -96,8 +98,10 @@ static void status_json(struct span text)
 	}
 }
 
-/* How the answer of a well endpoint to a question is shown, in JSON as members of its object. */
-struct question {
+/*
+ * A subcommand of `tallyctl endpoint`: its request type, and how a successful response is printed.
+ */
+struct endpoint_query {
 	const char *name;
 	uint8_t type;
 	void (*json)(struct span text);
@@ -117,8 +121,8 @@ static void status_plain(struct span name, struct span text, bool first)
 	       text.data ? (const char *)text.data : "");
 }
 
-/* What follows "ok": members that the endpoint does not hear. */
-static struct span silent_of(struct span text)
+/* Returns the names of the silent members, which follow "ok" in a health response. */
+static struct span silent_members(struct span text)
 {
 	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3}
 			     : (struct span){"", 0};
@@ -126,7 +130,7 @@ static struct span silent_of(struct span text)
 
 static void health_members(struct span text)
 {
-	struct span silent = silent_of(text);
+	struct span silent = silent_members(text);
 
 	printf(",\"healthy\":true");
 	if (silent.size > 0) {
@@ -137,7 +141,7 @@ static void health_members(struct span text)
 
 static void health_plain(struct span name, struct span text, bool first)
 {
-	struct span silent = silent_of(text);
+	struct span silent = silent_members(text);
 
 	(void)first;
 	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN),
@@ -145,7 +149,10 @@ static void health_plain(struct span name, struct span text, bool first)
 	       (int)silent.size, (const char *)silent.data);
 }
 
-/* "HASH REVISION INDEX" as the members of an object. The hash is no number to most readers of JSON. */
+/*
+ * Adds the fields of "HASH REVISION INDEX" to a JSON object. The hash is a string, because most
+ * JSON parsers cannot hold 64-bit numbers.
+ */
 static void hash_members(struct span text)
 {
 	char hash[17];
@@ -166,8 +173,8 @@ static void hash_plain(struct span name, struct span text, bool first)
 	       text.data ? (const char *)text.data : "");
 }
 
-static void print_json(const struct question *q, const struct client_call *call, struct span name,
-		       bool first)
+static void print_json(const struct endpoint_query *q, const struct client_call *call,
+		       struct span name, bool first)
 {
 	printf("%s\n{\"endpoint\":", first ? "" : ",");
 	json_string(name);
@@ -175,15 +182,15 @@ static void print_json(const struct question *q, const struct client_call *call,
 		q->json(call->response.text);
 	} else {
 		printf("%s,\"error\":", q->type == REQUEST_HEALTH ? ",\"healthy\":false" : "");
-		json_string(why_of(call, name));
+		json_string(endpoint_error_text(call, name));
 	}
 	putchar('}');
 }
 
-static void print_plain(const struct question *q, const struct client_call *call, struct span name,
-			bool first)
+static void endpoint_print_text(const struct endpoint_query *q, const struct client_call *call,
+				struct span name, bool first)
 {
-	struct span why = why_of(call, name);
+	struct span why = endpoint_error_text(call, name);
 
 	if (!call->error && !call->response.error)
 		q->plain(name, call->response.text, first);
@@ -192,41 +199,42 @@ static void print_plain(const struct question *q, const struct client_call *call
 		       colour_code(COLOUR_NONE), (int)why.size,
 		       why.data ? (const char *)why.data : "");
 	else
-		ctl_say("%s: %.*s", (const char *)name.data, (int)why.size,
-			why.data ? (const char *)why.data : "");
+		ctl_message("%s: %.*s", (const char *)name.data, (int)why.size,
+			    why.data ? (const char *)why.data : "");
 }
 
-static const struct question *question_of(const char *name)
+static const struct endpoint_query *endpoint_query_find(const char *name)
 {
-	static const struct question questions[] = {
+	static const struct endpoint_query queries[] = {
 		{"status", REQUEST_STATUS, status_members, status_plain},
 		{"health", REQUEST_HEALTH, health_members, health_plain},
 		{"hash", REQUEST_HASH, hash_members, hash_plain}};
 
-	for (size_t i = 0; i < sizeof(questions) / sizeof(questions[0]); i++)
-		if (strcmp(questions[i].name, name) == 0)
-			return &questions[i];
+	for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
+		if (strcmp(queries[i].name, name) == 0)
+			return &queries[i];
 	return NULL;
 }
 
 int ctl_endpoint(struct ctl *ctl)
 {
 	static struct client_call calls[BALANCE_ENDPOINTS_MAX];
-	const struct question *question = question_of(ctl->args[0]);
+	const struct endpoint_query *query = endpoint_query_find(ctl->args[0]);
 	int status = CTL_DONE;
 	bool first = true;
 
-	if (!question) {
-		ctl_say("endpoint %s: expected status, health or hash", ctl->args[0]);
+	if (!query) {
+		ctl_message("endpoint %s: expected status, health or hash", ctl->args[0]);
 		return CTL_USAGE;
 	}
-	bool health = question->type == REQUEST_HEALTH;
-	ask_all(ctl, calls, question->type);
+	bool health = query->type == REQUEST_HEALTH;
+	call_all_endpoints(ctl, calls, query->type);
 	if (ctl->options->json)
 		putchar('[');
 	for (unsigned i = 0; i < client_endpoints(ctl->client); i++) {
-		struct span name = name_of(ctl, i);
-		(ctl->options->json ? print_json : print_plain)(question, &calls[i], name, first);
+		struct span name = endpoint_name(ctl, i);
+		(ctl->options->json ? print_json : endpoint_print_text)(query, &calls[i], name,
+									first);
 		if (calls[i].error || calls[i].response.error)
 			status = calls[i].error && calls[i].error != -EACCES && !health
 					 ? CTL_NO_ANSWER
@@ -237,6 +245,6 @@ int ctl_endpoint(struct ctl *ctl)
 	if (ctl->options->json)
 		printf("]\n");
 	if (health && status && ctl->options->json)
-		ctl_say("an endpoint is unhealthy");
+		ctl_message("an endpoint is unhealthy");
 	return status;
 }

@@ -1,4 +1,4 @@
-/* tallyctl get and history. */
+/* tallyctl get and history: these commands read files, and list the versions of a file. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/table.h"
@@ -8,8 +8,8 @@
 #include <string.h>
 #include <time.h>
 
-/* What a listing of several pages has come to. */
-struct listing {
+/* The state of the output of `get`, which may span several pages. */
+struct get_output {
 	const struct ctl_options *options;
 	uint64_t revision;
 	uint64_t count;
@@ -32,7 +32,7 @@ void ctl_kv_json(const struct kv *kv, bool value)
 	putchar('}');
 }
 
-/* A script gets the key as it is. A terminal must not get its control characters. */
+/* Prints a key on its own line. A pipe gets the exact bytes, and a terminal gets them escaped. */
 static void key_print(struct span key, enum colour colour)
 {
 	struct table line = table_begin(NULL);
@@ -50,7 +50,7 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 {
 	bool keys_only = o->given & GIVEN_KEYS_ONLY;
 
-	/* A single key gives only its value, without a newline after it. */
+	/* A get of a single key prints only the value, without a newline. */
 	if (keys_only || (o->given & GIVEN_PREFIX))
 		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
 	if (keys_only)
@@ -60,7 +60,7 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 		putchar('\n');
 }
 
-static void page_print(struct listing *l, const struct response *r)
+static void page_print(struct get_output *l, const struct response *r)
 {
 	const struct ctl_options *o = l->options;
 
@@ -75,14 +75,14 @@ static void page_print(struct listing *l, const struct response *r)
 	}
 }
 
-static void listing_begin(struct listing *l, uint64_t revision)
+static void get_output_begin(struct get_output *l, uint64_t revision)
 {
 	l->revision = revision;
 	if (l->options->json)
 		printf("{\"revision\":%" PRIu64 ",\"kvs\":[", revision);
 }
 
-static void listing_end(struct listing *l)
+static void get_output_end(struct get_output *l)
 {
 	if (l->options->json)
 		printf("],\"count\":%" PRIu64 ",\"more\":%s}\n", l->count,
@@ -102,27 +102,30 @@ static uint8_t get_flags(const struct ctl_options *o)
 int ctl_get(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct listing l = {.options = o};
+	struct get_output l = {.options = o};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
-	struct request r = {.type = REQUEST_GET,
-			    .flags = get_flags(o),
-			    .rev = o->rev,
-			    .limit = o->limit,
-			    .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_GET,
+				.flags = get_flags(o),
+				.rev = o->rev,
+				.limit = o->limit,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	for (bool first = true;; first = false) {
-		int rc = ctl_ask(ctl, &call, &r);
+		int rc = ctl_call(ctl, &call, &r);
 		if (rc) {
 			client_call_done(&call);
 			return rc;
 		}
 		if (first)
-			listing_begin(&l, call.response.revision);
+			get_output_begin(&l, call.response.revision);
 		page_print(&l, &call.response);
 		l.count += call.response.count;
 		l.more = call.response.flags & PROTOCOL_MORE;
-		/* The rest of the listing at the same revision, which the node that answered is sure to have. */
+		/*
+		 * Read the next page at the same revision, from the same node, which surely has
+		 * this revision.
+		 */
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};
@@ -132,7 +135,7 @@ int ctl_get(struct ctl *ctl)
 		if (!l.more || (o->limit && l.count >= o->limit))
 			break;
 	}
-	listing_end(&l);
+	get_output_end(&l);
 	return CTL_DONE;
 }
 
@@ -169,12 +172,13 @@ int ctl_history(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct request r = {.type = REQUEST_HISTORY, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_HISTORY,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 	struct table t = table_begin(">REV WHAT >SIZE MODIFIED");
 	bool more = true;
 
 	for (bool first = true; more;) {
-		int rc = ctl_ask(ctl, &call, &r);
+		int rc = ctl_call(ctl, &call, &r);
 		if (rc) {
 			client_call_done(&call);
 			table_end(&t);

@@ -1,4 +1,4 @@
-/* Commands that go on until a signal ends them. */
+/* Signal handling for the commands that run until the user interrupts them. */
 #include "cmd/ctl.h"
 
 #include <errno.h>
@@ -7,12 +7,12 @@
 #include <signal.h>
 #include <string.h>
 
-/* How soon a signal is noticed that came just before a wait. */
+/* The longest delay before tallyctl notices a signal that arrived just before a wait. */
 #define SLICE_NS INT64_C(50000000)
 
 static volatile sig_atomic_t interrupted;
 
-static void on_signal(int number)
+static void record_interrupt(int number)
 {
 	interrupted = number;
 }
@@ -23,7 +23,7 @@ void ctl_catch_interrupts(void)
 	struct sigaction action, hangup;
 
 	memset(&action, 0, sizeof(action));
-	action.sa_handler = on_signal;
+	action.sa_handler = record_interrupt;
 	sigemptyset(&action.sa_mask);
 	sigaction(SIGHUP, NULL, &hangup);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
@@ -36,7 +36,7 @@ int ctl_interrupted(void)
 	return interrupted;
 }
 
-int ctl_ask_interruptible(struct ctl *ctl, struct client_call *call, const struct request *r)
+int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
 {
 	int rc = client_submit(ctl->client, call, r);
 

@@ -1,4 +1,4 @@
-/* tallyctl lease. */
+/* tallyctl lease: grants, revokes, renews, inspects and lists leases. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
@@ -22,12 +22,13 @@ bool ctl_lease_parse(const char *text, uint64_t *id)
 	return errno == 0 && *id != 0;
 }
 
-static int with_id(struct ctl *ctl, int (*run)(struct ctl *ctl, uint64_t id))
+static int lease_run_with_id(struct ctl *ctl, int (*run)(struct ctl *ctl, uint64_t id))
 {
 	uint64_t id;
 
 	if (ctl->args_count != 2 || !ctl_lease_parse(ctl->args[1], &id)) {
-		ctl_say("usage: tallyctl lease %s ID, which is up to 16 hex digits", ctl->args[0]);
+		ctl_message("usage: tallyctl lease %s ID, which is up to 16 hex digits",
+			    ctl->args[0]);
 		return CTL_USAGE;
 	}
 	return run(ctl, id);
@@ -46,8 +47,8 @@ static bool ttl_parse(const char *text, uint64_t *seconds)
 int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status =
-		ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_GRANT, .limit = ttl_s});
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_LEASE_GRANT, .limit = ttl_s});
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);
@@ -57,13 +58,14 @@ int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 	return status;
 }
 
-static int grant(struct ctl *ctl)
+static int lease_grant_command(struct ctl *ctl)
 {
 	uint64_t ttl_s;
 	uint64_t id = 0;
 
 	if (ctl->args_count != 2 || !ttl_parse(ctl->args[1], &ttl_s)) {
-		ctl_say("usage: tallyctl lease grant TTL, which is a number of seconds, from 1 to "
+		ctl_message(
+			"usage: tallyctl lease grant TTL, which is a number of seconds, from 1 to "
 			"%u",
 			LEASE_TTL_S_MAX);
 		return CTL_USAGE;
@@ -78,11 +80,11 @@ static int grant(struct ctl *ctl)
 	return CTL_DONE;
 }
 
-static int revoke_lease(struct ctl *ctl, uint64_t id)
+static int lease_revoke_command(struct ctl *ctl, uint64_t id)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status =
-		ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = id});
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = id});
 
 	if (status == CTL_DONE && ctl->options->json)
 		printf("{\"id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64 ",\"deleted\":%" PRIu64
@@ -103,10 +105,13 @@ static void keepalive_print(const struct ctl *ctl, uint64_t id, uint64_t ttl_s)
 	fflush(stdout);
 }
 
-/* Renewed when a third of its time has passed; what is not answered is tried again soon, until the lease is gone. */
-static int keepalive(struct ctl *ctl, uint64_t id)
+/*
+ * Renews a lease each time a third of its TTL has passed. After the first success, failed renewals
+ * are retried until the lease has expired.
+ */
+static int lease_keepalive_command(struct ctl *ctl, uint64_t id)
 {
-	const struct request r = {.type = REQUEST_LEASE_KEEPALIVE, .rev = id};
+	const struct rpc_request r = {.type = REQUEST_LEASE_KEEPALIVE, .rev = id};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool once = ctl->options->given & GIVEN_ONCE;
 	int status = CTL_DONE;
@@ -115,7 +120,7 @@ static int keepalive(struct ctl *ctl, uint64_t id)
 	ctl_catch_interrupts();
 	while (status == CTL_DONE && !ctl_interrupted()) {
 		call.endpoint = CLIENT_ANY;
-		int rc = ctl_ask_interruptible(ctl, &call, &r);
+		int rc = ctl_call_interruptible(ctl, &call, &r);
 		if (rc == -EINTR)
 			break;
 		bool renewed = rc == 0 && call.response.error == 0;
@@ -123,7 +128,7 @@ static int keepalive(struct ctl *ctl, uint64_t id)
 		if (renewed)
 			keepalive_print(ctl, id, ttl_s);
 		else if (once || !begun || (rc == 0 && call.response.error == -ENOENT))
-			status = ctl_say_refused(ctl, &call);
+			status = ctl_report_failure(ctl, &call);
 		begun = true;
 		client_call_done(&call);
 		if (once)
@@ -151,13 +156,13 @@ static void keys_print(const struct ctl *ctl, struct reader *in)
 	printf("%s", json ? "]" : "])");
 }
 
-static int time_to_live(struct ctl *ctl, uint64_t id)
+static int lease_ttl_command(struct ctl *ctl, uint64_t id)
 {
 	bool keys = ctl->options->given & GIVEN_KEYS;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	const struct request r = {
+	const struct rpc_request r = {
 		.type = REQUEST_LEASE_TTL, .flags = keys ? REQUEST_KEYS_ONLY : 0, .rev = id};
-	int status = ctl_ask(ctl, &call, &r);
+	int status = ctl_call(ctl, &call, &r);
 
 	if (status == CTL_DONE) {
 		struct reader in = reader_over(call.response.text.data, call.response.text.size);
@@ -178,10 +183,10 @@ static int time_to_live(struct ctl *ctl, uint64_t id)
 	return status;
 }
 
-static int list(struct ctl *ctl)
+static int lease_list_command(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int status = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_LEASE_LIST});
+	int status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_LEASE_LIST});
 	struct reader ids = reader_over(call.response.text.data, call.response.text.size);
 
 	if (status == CTL_DONE && ctl->options->json)
@@ -203,15 +208,15 @@ int ctl_lease(struct ctl *ctl)
 	const char *what = ctl->args[0];
 
 	if (strcmp(what, "grant") == 0)
-		return grant(ctl);
+		return lease_grant_command(ctl);
 	if (strcmp(what, "revoke") == 0)
-		return with_id(ctl, revoke_lease);
+		return lease_run_with_id(ctl, lease_revoke_command);
 	if (strcmp(what, "keepalive") == 0)
-		return with_id(ctl, keepalive);
+		return lease_run_with_id(ctl, lease_keepalive_command);
 	if (strcmp(what, "timetolive") == 0)
-		return with_id(ctl, time_to_live);
+		return lease_run_with_id(ctl, lease_ttl_command);
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
-		return list(ctl);
-	ctl_say("lease: expected grant TTL, revoke ID, keepalive ID, timetolive ID or list");
+		return lease_list_command(ctl);
+	ctl_message("lease: expected grant TTL, revoke ID, keepalive ID, timetolive ID or list");
 	return CTL_USAGE;
 }

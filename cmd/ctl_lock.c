@@ -1,4 +1,4 @@
-/* tallyctl lock and elect. */
+/* tallyctl lock and elect: both commands acquire a distributed mutex, and hold it. */
 #include "cmd/claim.h"
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
@@ -16,31 +16,34 @@
 #include <unistd.h>
 
 #define TTL_S 60
-#define LOOK_MS 50
-/* As a shell says it. */
+#define CHECK_MS 50
+/* These exit statuses follow the shell: 127 for a missing command, and 128 plus a signal number. */
 #define NOT_FOUND 127
 #define BY_SIGNAL 128
 
 extern char **environ;
 
-static uint64_t ttl_of(const struct ctl *ctl)
+static uint64_t lock_ttl_seconds(const struct ctl *ctl)
 {
 	return ctl->options->ttl_s ? ctl->options->ttl_s : TTL_S;
 }
 
-/* Until a signal comes. The lease's loss ends it too. */
-static int hold(struct claim *c, const char *name)
+/* Holds the lock until a signal arrives or the lease is lost. */
+static int hold_until_interrupted(struct ctl_mutex *c, const char *name)
 {
-	while (!ctl_interrupted() && !keeper_lost(c->keeper))
-		ctl_pause(LOOK_MS);
-	if (!keeper_lost(c->keeper))
+	while (!ctl_interrupted() && !keepalive_lost(c->keepalive))
+		ctl_pause(CHECK_MS);
+	if (!keepalive_lost(c->keepalive))
 		return CTL_DONE;
-	ctl_say("%s: lost: its lease was not renewed in time", name);
+	ctl_message("%s: lost: its lease was not renewed in time", name);
 	return CTL_REFUSED;
 }
 
-/* Passes signals on, and ends the command if the lock is lost: another one may hold it by then. */
-static int wait_for_command(struct claim *c, pid_t pid, const char *name)
+/*
+ * Waits for the child process, and forwards signals to it. If the lock is lost, the child gets
+ * SIGTERM, because another process may hold the lock by then.
+ */
+static int wait_for_command(struct ctl_mutex *c, pid_t pid, const char *name)
 {
 	int status = 0;
 	int passed = 0;
@@ -48,12 +51,13 @@ static int wait_for_command(struct claim *c, pid_t pid, const char *name)
 	int fd = pidfd_open(pid, 0);
 	while (waitpid(pid, &status, WNOHANG) == 0) {
 		struct pollfd ended = {.fd = fd, .events = POLLIN};
-		poll(&ended, 1, LOOK_MS);
+		poll(&ended, 1, CHECK_MS);
 		if (ctl_interrupted() != passed)
 			kill(pid, passed = ctl_interrupted());
-		if (keeper_lost(c->keeper) && !lost) {
+		if (keepalive_lost(c->keepalive) && !lost) {
 			lost = true;
-			ctl_say("%s: lost: its lease was not renewed in time; the command is ended",
+			ctl_message(
+				"%s: lost: its lease was not renewed in time; the command is ended",
 				name);
 			kill(pid, SIGTERM);
 		}
@@ -65,7 +69,7 @@ static int wait_for_command(struct claim *c, pid_t pid, const char *name)
 	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-static int run_command(struct ctl *ctl, struct claim *c)
+static int run_locked_command(struct ctl *ctl, struct ctl_mutex *c)
 {
 	char revision[24];
 	pid_t pid;
@@ -74,13 +78,13 @@ static int run_command(struct ctl *ctl, struct claim *c)
 	setenv("TALLYCTL_LOCK_REV", revision, 1);
 	int rc = posix_spawnp(&pid, ctl->args[1], NULL, NULL, &ctl->args[1], environ);
 	if (rc) {
-		ctl_say("%s: %s", ctl->args[1], strerror(rc));
+		ctl_message("%s: %s", ctl->args[1], strerror(rc));
 		return NOT_FOUND;
 	}
 	return wait_for_command(c, pid, ctl->args[0]);
 }
 
-static void print(const struct ctl *ctl, const struct claim *c, const char *value)
+static void print_lock_owner(const struct ctl *ctl, const struct ctl_mutex *c, const char *value)
 {
 	if (ctl->options->json) {
 		printf("{\"key\":");
@@ -101,32 +105,32 @@ static void print(const struct ctl *ctl, const struct claim *c, const char *valu
 
 int ctl_lock(struct ctl *ctl)
 {
-	struct claim c;
+	struct ctl_mutex c;
 
 	ctl_catch_interrupts();
-	int status = claim_begin(ctl, ctl->args[0], "", ttl_of(ctl), &c);
+	int status = ctl_mutex_lock(ctl, ctl->args[0], "", lock_ttl_seconds(ctl), &c);
 	if (status != CTL_DONE)
 		return status;
 	if (ctl->args_count > 1) {
-		status = run_command(ctl, &c);
+		status = run_locked_command(ctl, &c);
 	} else {
-		print(ctl, &c, NULL);
-		status = hold(&c, ctl->args[0]);
+		print_lock_owner(ctl, &c, NULL);
+		status = hold_until_interrupted(&c, ctl->args[0]);
 	}
-	claim_end(&c);
+	ctl_mutex_unlock(&c);
 	return status;
 }
 
 int ctl_elect(struct ctl *ctl)
 {
-	struct claim c;
+	struct ctl_mutex c;
 
 	ctl_catch_interrupts();
-	int status = claim_begin(ctl, ctl->args[0], ctl->args[1], ttl_of(ctl), &c);
+	int status = ctl_mutex_lock(ctl, ctl->args[0], ctl->args[1], lock_ttl_seconds(ctl), &c);
 	if (status != CTL_DONE)
 		return status;
-	print(ctl, &c, ctl->args[1]);
-	status = hold(&c, ctl->args[0]);
-	claim_end(&c);
+	print_lock_owner(ctl, &c, ctl->args[1]);
+	status = hold_until_interrupted(&c, ctl->args[0]);
+	ctl_mutex_unlock(&c);
 	return status;
 }

@@ -1,4 +1,4 @@
-/* tallyctl log. */
+/* tallyctl log: lists the changes below a path, with their time, node and user. */
 #include "base/clock.h"
 #include "cmd/ctl_json.h"
 #include "cmd/ctl_when.h"
@@ -15,14 +15,15 @@ struct log_line {
 	const char *what;
 	struct span to;
 	struct author author;
-	char time[32]; /* to the second, without the zone */
+	/* The UTC time of the change, in whole seconds and without the trailing "Z". */
+	char time[32];
 };
 
 struct log_output {
 	const struct ctl_options *options;
 	struct table table;
 	uint64_t lines;
-	struct author looked_up; /* the last user without a recorded name */
+	struct author looked_up; /* Caches the last lookup of a user name by its uid. */
 };
 
 static void log_json_name(const char *field, const char *name)
@@ -75,7 +76,10 @@ static void log_print_row(struct table *t, const struct log_line *l)
 	table_row(t);
 }
 
-/* A daemon does not wait for the name of a user that is new to it. This machine may know it. */
+/*
+ * Looks up a missing user name on this machine. A daemon records only the uid if it has not cached
+ * the name yet.
+ */
 static void log_complete_user(struct log_output *out, struct author *a)
 {
 	if (a->user[0] || a->uid == AUTHOR_NOBODY)
@@ -106,11 +110,11 @@ static void log_print(struct log_output *out, const struct kv *kv)
 	out->lines++;
 }
 
-static int log_pages(struct ctl *ctl, struct span path, const struct when *since,
+static int log_pages(struct ctl *ctl, struct span path, const struct revision_arg *since,
 		     struct log_output *out)
 {
 	uint64_t limit = ctl->options->limit ? ctl->options->limit : UINT64_MAX;
-	struct request r = {.type = REQUEST_LOG, .key = path};
+	struct rpc_request r = {.type = REQUEST_LOG, .key = path};
 	struct writer value = {0};
 	int status = CTL_DONE;
 
@@ -121,7 +125,7 @@ static int log_pages(struct ctl *ctl, struct span path, const struct when *since
 	for (bool more = true; more && out->lines < limit && !ferror(stdout);) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		r.limit = limit - out->lines;
-		status = ctl_ask(ctl, &call, &r);
+		status = ctl_call(ctl, &call, &r);
 		for (uint32_t i = 0; i < call.response.kvs_count && out->lines < limit; i++)
 			log_print(out, &call.response.kvs[i]);
 		more = status == CTL_DONE && (call.response.flags & PROTOCOL_MORE);
@@ -136,13 +140,14 @@ static int log_pages(struct ctl *ctl, struct span path, const struct when *since
 int ctl_log(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct when since = {0};
+	struct revision_arg since = {0};
 	struct span path;
 	int status = ctl_tree_path(ctl->args_count > 0 ? ctl->args[0] : "/", &path);
 
 	if (status != CTL_DONE)
 		return status;
-	if (o->since && when_parse(o->since, &since) && since.revision == 0 && since.time_ns == 0)
+	if (o->since && revision_arg_parse(o->since, &since) && since.revision == 0 &&
+	    since.time_ns == 0)
 		since.time_ns = clock_wall_ns();
 	struct log_output out = {.options = o,
 				 .table = table_begin(">REV TIME NODE USER WHAT KEY"),
@@ -150,7 +155,7 @@ int ctl_log(struct ctl *ctl)
 	status = log_pages(ctl, path, &since, &out);
 	table_end(&out.table);
 	if (status == CTL_DONE && out.lines == 0 && path.size > 0 && !o->since) {
-		ctl_say("%s: no change of it is in the history", ctl->args[0]);
+		ctl_message("%s: no change of it is in the history", ctl->args[0]);
 		return CTL_REFUSED;
 	}
 	if (status == CTL_DONE && o->json)

@@ -1,4 +1,4 @@
-/* tallyctl member and move-leader. */
+/* tallyctl member and move-leader: these commands list and change the members of the cluster. */
 #include "cmd/cluster_option.h"
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
@@ -11,7 +11,7 @@
 #define FIELDS_MAX 6
 #define NUMBERS_FROM 4
 
-/* ID NAME ADDRESS voter|learner HEARD [MATCH] */
+/* Converts a line of @members to JSON. The line is: ID NAME ADDRESS voter|learner HEARD [MATCH]. */
 static void member_json(const char *line, size_t size, bool first)
 {
 	static const char *const names[FIELDS_MAX] = {"id",   "name",  "address",
@@ -31,7 +31,7 @@ static void member_json(const char *line, size_t size, bool first)
 	putchar('}');
 }
 
-static void list_table(const char *at, const char *end)
+static void member_list_table(const char *at, const char *end)
 {
 	struct table t = table_begin("ID NAME ADDRESS ROLE >HEARD >MATCH");
 	int column = 0;
@@ -48,12 +48,12 @@ static void list_table(const char *at, const char *end)
 	table_end(&t);
 }
 
-static void list_print(const struct ctl *ctl, struct span text)
+static void member_list_print(const struct ctl *ctl, struct span text)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
 	if (!ctl->options->json) {
-		list_table(at, end);
+		member_list_table(at, end);
 		return;
 	}
 	putchar('[');
@@ -66,21 +66,23 @@ static void list_print(const struct ctl *ctl, struct span text)
 	printf("]\n");
 }
 
-static int list(struct ctl *ctl)
+static int member_list_command(struct ctl *ctl)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int rc = ctl_ask(ctl, &call, &(struct request){.type = REQUEST_MEMBER_LIST});
+	int rc = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_MEMBER_LIST});
 	if (rc == CTL_DONE && call.response.text.size > 0)
-		list_print(ctl, call.response.text);
+		member_list_print(ctl, call.response.text);
 	client_call_done(&call);
 	return rc;
 }
 
-/* A change of the one member that the key names, and what it has become: `done`. */
-static int change(struct ctl *ctl, const struct request *r, const char *done)
+/*
+ * Sends a change of the member that r->key names. On success, prints the word `done` and this name.
+ */
+static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int rc = ctl_ask(ctl, &call, r);
+	int rc = ctl_call(ctl, &call, r);
 	client_call_done(&call);
 	if (rc != CTL_DONE)
 		return rc;
@@ -94,35 +96,36 @@ static int change(struct ctl *ctl, const struct request *r, const char *done)
 	return CTL_DONE;
 }
 
-static int usage(void)
+static int member_usage(void)
 {
-	ctl_say("usage: tallyctl member list | add NAME HOST:PORT [--learner] | promote NAME|ID | "
+	ctl_message(
+		"usage: tallyctl member list | add NAME HOST:PORT [--learner] | promote NAME|ID | "
 		"remove NAME|ID");
 	return CTL_USAGE;
 }
 
-static struct span text_of(const char *s)
+static struct span member_argument(const char *s)
 {
 	return (struct span){s, strlen(s)};
 }
 
-static int add(struct ctl *ctl)
+static int member_add_command(struct ctl *ctl)
 {
 	if (ctl->args_count != 3)
-		return usage();
+		return member_usage();
 	if (!cluster_option_name(ctl->args[1])) {
-		ctl_say("member add: '%s' is not a name for a node", ctl->args[1]);
+		ctl_message("member add: '%s' is not a name for a node", ctl->args[1]);
 		return CTL_USAGE;
 	}
 	if (quantity_address(ctl->args[2])) {
-		ctl_say("member add: '%s' is not HOST:PORT", ctl->args[2]);
+		ctl_message("member add: '%s' is not HOST:PORT", ctl->args[2]);
 		return CTL_USAGE;
 	}
-	const struct request r = {.type = REQUEST_MEMBER_ADD,
-				  .key = text_of(ctl->args[1]),
-				  .value = text_of(ctl->args[2]),
-				  .limit = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
-	return change(ctl, &r, "added");
+	const struct rpc_request r = {.type = REQUEST_MEMBER_ADD,
+				      .key = member_argument(ctl->args[1]),
+				      .value = member_argument(ctl->args[2]),
+				      .limit = ctl->options->given & GIVEN_LEARNER ? 1 : 0};
+	return request_member_change(ctl, &r, "added");
 }
 
 int ctl_member(struct ctl *ctl)
@@ -135,24 +138,25 @@ int ctl_member(struct ctl *ctl)
 		       {"remove", REQUEST_MEMBER_REMOVE, "removed"}};
 	const char *what = ctl->args[0];
 	if (strcmp(what, "add") == 0)
-		return add(ctl);
+		return member_add_command(ctl);
 	if (ctl->options->given & GIVEN_LEARNER)
-		return usage();
+		return member_usage();
 	if (strcmp(what, "list") == 0 && ctl->args_count == 1)
-		return list(ctl);
+		return member_list_command(ctl);
 	for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
 		if (strcmp(what, changes[i].name) == 0 && ctl->args_count == 2)
-			return change(ctl,
-				      &(struct request){.type = changes[i].type,
-							.key = text_of(ctl->args[1])},
-				      changes[i].done);
+			return request_member_change(
+				ctl,
+				&(struct rpc_request){.type = changes[i].type,
+						      .key = member_argument(ctl->args[1])},
+				changes[i].done);
 	}
-	return usage();
+	return member_usage();
 }
 
 int ctl_move_leader(struct ctl *ctl)
 {
-	return change(ctl,
-		      &(struct request){.type = REQUEST_MOVE_LEADER, .key = text_of(ctl->args[0])},
-		      "leader");
+	const struct rpc_request r = {.type = REQUEST_MOVE_LEADER,
+				      .key = member_argument(ctl->args[0])};
+	return request_member_change(ctl, &r, "leader");
 }

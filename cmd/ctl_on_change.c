@@ -1,7 +1,10 @@
-/* tallyctl on-change: runs a command when the changes below a path have settled.
+/*
+ * tallyctl on-change: runs a command when the changes below a path have settled.
  *
- * The watch is a position in the history, so changes wait for it while a command runs or no node answers. Silence alone proves
- * nothing, because the endpoint may be behind or cut off. So a majority confirms it before each command. */
+ * The watch is a position in the history, so no change is lost while a command runs or the cluster
+ * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
+ * read confirms the quiet period before each run.
+ */
 #include "base/clock.h"
 #include "cmd/child.h"
 #include "cmd/ctl.h"
@@ -18,18 +21,26 @@
 
 struct on_change {
 	struct ctl *ctl;
-	struct span key; /* empty: everything */
+	struct span key; /* The watched path. An empty key means the whole tree. */
 	int64_t settle_ns;
 	struct client_call call;
-	uint64_t next;       /* the revision that the watch goes on from; 0: it has not begun */
-	struct writer sub;   /* the place within that revision */
-	uint64_t changed;    /* the revision of the last change that waits for a run; 0: none */
-	uint64_t ran;        /* the revision of a run that may have lost its mount; 0: none */
-	uint64_t mount;      /* see REQUEST_STATUS */
-	uint64_t cluster_id; /* 0: unknown */
+	/* The revision at which the watch continues, or 0 before the watch has begun. */
+	uint64_t next;
+	/* The encoded offset within revision `next`, if a large revision was split. */
+	struct writer sub;
+	/* The revision of the last change for which the command has not run yet, or 0. */
+	uint64_t changed;
+	/*
+	 * The revision of the last run, or 0. The run is repeated if the mount has changed during
+	 * it.
+	 */
+	uint64_t ran;
+	uint64_t mount;      /* The ID of the node's mount, as REQUEST_STATUS last reported it. */
+	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
-	bool unanswered; /* and that has been said */
-	int status;      /* not CTL_DONE: the end */
+	/* True while the cluster does not answer. The user has then been warned. */
+	bool unanswered;
+	int status; /* The exit status. Any value but CTL_DONE ends the main loop. */
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -38,20 +49,26 @@ static void on_change_note(struct on_change *w, uint64_t revision)
 	w->settled_ns = clock_mono_ns() + w->settle_ns;
 }
 
-/* The changes before `next` can't be known. One run too many is better than one too few. */
+/*
+ * Skips history that cannot be read. The gap counts as a change, because an extra run is safer than
+ * a missed run.
+ */
 static void on_change_skip_to(struct on_change *w, uint64_t next, const char *why)
 {
-	ctl_say("on-change: %s; that counts as a change", why);
+	ctl_message("on-change: %s; that counts as a change", why);
 	w->next = next;
 	writer_clear(&w->sub);
 	on_change_note(w, next - 1);
 }
 
-/* True: w->call has the answer. Otherwise the failure has been dealt with. */
-static bool on_change_ask(struct on_change *w, const struct request *r)
+/*
+ * Sends a request. Returns true if w->call holds a successful response. Otherwise the failure has
+ * already been handled.
+ */
+static bool on_change_call(struct on_change *w, const struct rpc_request *r)
 {
 	client_call_done(&w->call);
-	int rc = ctl_ask_interruptible(w->ctl, &w->call, r);
+	int rc = ctl_call_interruptible(w->ctl, &w->call, r);
 	if (ctl_interrupted())
 		return false;
 	if (rc == 0 && w->call.response.error == 0)
@@ -61,12 +78,12 @@ static bool on_change_ask(struct on_change *w, const struct request *r)
 			on_change_skip_to(w, w->call.response.revision,
 					  "history was compacted before it was read");
 	} else if (w->next == 0) {
-		w->status = ctl_say_refused(w->ctl, &w->call);
+		w->status = ctl_report_failure(w->ctl, &w->call);
 	} else {
-		/* Any failure can pass: even DATA is missing while a node is restored. */
+		/* Retry after any error. Even DATA is missing while a node is being restored. */
 		if (!w->unanswered) {
-			ctl_say_refused(w->ctl, &w->call);
-			ctl_say("on-change: waiting for the cluster");
+			ctl_report_failure(w->ctl, &w->call);
+			ctl_message("on-change: waiting for the cluster");
 		}
 		w->unanswered = true;
 		w->call.endpoint = CLIENT_ANY;
@@ -75,7 +92,10 @@ static bool on_change_ask(struct on_change *w, const struct request *r)
 	return false;
 }
 
-/* A watch of the prefix "conf" also reports "config". */
+/*
+ * Returns true if `key` is at or below the watched path. A watch of the prefix "conf" also reports
+ * "config".
+ */
 static bool on_change_covers(const struct on_change *w, struct span key)
 {
 	size_t size = w->key.size;
@@ -83,17 +103,17 @@ static bool on_change_covers(const struct on_change *w, struct span key)
 			     (key.size == size || ((const char *)key.data)[size] == '/'));
 }
 
-/* Reads the next changes, and waits for them at most so long. */
+/* Reads the next changes from the watch, and waits at most `wait_ms` for them. */
 static bool on_change_read(struct on_change *w, uint64_t wait_ms)
 {
-	const struct request r = {.type = REQUEST_WATCH,
-				  .flags = REQUEST_PREFIX,
-				  .key = w->key,
-				  .rev = w->next,
-				  .value = {w->sub.data, w->sub.size},
-				  .limit = wait_ms};
+	const struct rpc_request r = {.type = REQUEST_WATCH,
+				      .flags = REQUEST_PREFIX,
+				      .key = w->key,
+				      .rev = w->next,
+				      .value = {w->sub.data, w->sub.size},
+				      .limit = wait_ms};
 	const struct response *answer = &w->call.response;
-	if (!on_change_ask(w, &r))
+	if (!on_change_call(w, &r))
 		return false;
 	for (uint32_t i = 0; i < answer->kvs_count; i++)
 		if (on_change_covers(w, answer->kvs[i].key) ||
@@ -117,17 +137,20 @@ static uint64_t on_change_cluster_id(struct span status)
 	return strtoull(digits, NULL, 16);
 }
 
-/* Notices another mount or another cluster behind the endpoint. True if it has answered. */
+/*
+ * Checks whether the endpoint now has another mount or belongs to another cluster. Returns true if
+ * the endpoint has answered.
+ */
 static bool on_change_check_node(struct on_change *w)
 {
 	const struct response *answer = &w->call.response;
-	if (!on_change_ask(w, &(struct request){.type = REQUEST_STATUS, .limit = 1}))
+	if (!on_change_call(w, &(struct rpc_request){.type = REQUEST_STATUS, .limit = 1}))
 		return false;
 	if (answer->count != w->mount) {
 		w->mount = answer->count;
 		on_change_note(w, w->changed ? w->changed : w->ran);
 		if (w->mount == PROTOCOL_UNMOUNTED)
-			ctl_say("on-change: waiting for the mount");
+			ctl_message("on-change: waiting for the mount");
 	}
 	w->ran = 0;
 	uint64_t id = on_change_cluster_id(answer->text);
@@ -138,28 +161,33 @@ static bool on_change_check_node(struct on_change *w)
 	return true;
 }
 
-/* Reads all that the cluster has committed. True if none of it is a new change, and the mount is there. */
+/*
+ * Catches up with the commit point of the cluster. Returns true if there was no new change, and the
+ * mount exists.
+ */
 static bool on_change_is_quiet(struct on_change *w)
 {
-	const struct request r = {.type = REQUEST_GET,
-				  .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
-				  .key = w->key,
-				  .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_GET,
+				      .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
+				      .key = w->key,
+				      .limit = 1};
 	int64_t settled_ns = w->settled_ns;
-	if (!on_change_check_node(w) || !on_change_ask(w, &r))
+	if (!on_change_check_node(w) || !on_change_call(w, &r))
 		return false;
 	uint64_t newest = w->call.response.revision;
 	if (w->unanswered) {
-		ctl_say("on-change: the cluster answers again");
+		ctl_message("on-change: the cluster answers again");
 		w->unanswered = false;
-		on_change_note(w, w->changed); /* writers have waited too, and may go on now */
+		/* Restart the settle time, because blocked writers may continue now. */
+		on_change_note(w, w->changed);
 	}
 	if (w->next > newest + 1)
 		on_change_skip_to(w, newest + 1, "the cluster was restored to an earlier revision");
 	while (w->next <= newest)
 		if (!on_change_read(w, 1))
 			return false;
-	if (w->changed && !on_change_check_node(w)) /* the node may have restarted meanwhile */
+	/* Check the node again, because it may have restarted during these reads. */
+	if (w->changed && !on_change_check_node(w))
 		return false;
 	if (w->mount == PROTOCOL_UNMOUNTED)
 		ctl_pause(RETRY_MS);
@@ -178,14 +206,14 @@ static void on_change_report(const struct on_change *w, bool ran, int status)
 		printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",\"status\":%d}\n", w->changed,
 		       ran ? "ran" : "test_failed", status);
 	else if (!ran)
-		ctl_say("on-change: revision %" PRIu64
-			": the test failed with status %d, so %s does not run",
-			w->changed, status, name);
+		ctl_message("on-change: revision %" PRIu64
+			    ": the test failed with status %d, so %s does not run",
+			    w->changed, status, name);
 	else if (status != 0)
-		ctl_say("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed,
-			name, status);
+		ctl_message("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed,
+			    name, status);
 	else
-		ctl_say("on-change: revision %" PRIu64 ": ran %s", w->changed, name);
+		ctl_message("on-change: revision %" PRIu64 ": ran %s", w->changed, name);
 	fflush(stdout);
 }
 
@@ -193,7 +221,7 @@ static void on_change_act(struct on_change *w)
 {
 	char *const test[] = {"/bin/sh", "-c", (char *)w->ctl->options->test, NULL};
 	int status = test[2] ? on_change_spawn(w, test) : 0;
-	/* A test says nothing about files that have changed while it ran. */
+	/* Discard the result of --test if files have changed while the test ran. */
 	if (test[2] && !on_change_is_quiet(w))
 		return;
 	bool runs = status == 0;
@@ -205,7 +233,7 @@ static void on_change_act(struct on_change *w)
 	on_change_check_node(w);
 }
 
-/* Never 0, which would begin a new watch. */
+/* Returns the timeout for the next long poll. It is never 0, which would start a new watch. */
 static uint64_t on_change_wait_ms(const struct on_change *w)
 {
 	uint64_t most_ms = ctl_watch_wait_ms(w->ctl);
@@ -227,12 +255,15 @@ int ctl_on_change(struct ctl *ctl)
 		return CTL_REFUSED;
 	ctl_catch_interrupts();
 	if (on_change_check_node(&w) && on_change_read(&w, 0))
-		ctl_say("on-change: watching %s", w.key.size > 0 ? path : "everything");
+		ctl_message("on-change: watching %s", w.key.size > 0 ? path : "everything");
 	while (w.status == CTL_DONE && !ctl_interrupted()) {
 		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
 		    (w.changed && clock_mono_ns() < w.settled_ns))
 			continue;
-		/* Also while nothing changes: that leads away from an endpoint that is cut off. */
+		/*
+		 * Check for a quorum even without changes, to fail over from a partitioned
+		 * endpoint.
+		 */
 		if (on_change_is_quiet(&w) && w.changed)
 			on_change_act(&w);
 	}

@@ -1,3 +1,4 @@
+/* Parses the command line of tallyctl. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_when.h"
 #include "cmd/quantity.h"
@@ -87,14 +88,14 @@ static bool timeout_parse(const char *text, int64_t *out)
 	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
 }
 
-/* One of two words. */
+/* Parses an option value that must be the word `no` or the word `yes`. Sets *out for `yes`. */
 static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
 {
 	*out = strcmp(text, yes) == 0;
 	return *out || strcmp(text, no) == 0;
 }
 
-/* The bit of an option without a value. */
+/* Returns the bit in enum ctl_given for an option that takes no value. */
 static unsigned option_flag(int code)
 {
 	switch (code) {
@@ -119,7 +120,7 @@ static unsigned option_flag(int code)
 	}
 }
 
-/* False: the argument is malformed. */
+/* Stores one option. Returns false if its value is malformed. */
 static bool option_set(struct ctl_options *o, int code, const char *text)
 {
 	switch (code) {
@@ -170,7 +171,7 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 	}
 }
 
-/* The options of log, rollback and publish, and then all others. */
+/* Stores an option of log, rollback or publish, and passes all other options to option_set. */
 static bool option_set_any(struct ctl_options *o, int code, const char *text)
 {
 	int64_t ns;
@@ -179,7 +180,7 @@ static bool option_set_any(struct ctl_options *o, int code, const char *text)
 	case OPTION_SINCE:
 		o->given |= GIVEN_SINCE;
 		o->since = text;
-		return when_parse(text, &(struct when){0});
+		return revision_arg_parse(text, &(struct revision_arg){0});
 	case OPTION_DRY_RUN:
 		o->given |= GIVEN_DRY_RUN;
 		return true;
@@ -201,19 +202,22 @@ static bool option_set_any(struct ctl_options *o, int code, const char *text)
 	}
 }
 
-static void wrong(struct ctl_options *o, const char *what, const char *text)
+static void option_error(struct ctl_options *o, const char *what, const char *text)
 {
 	if (!o->wrong[0])
 		snprintf(o->wrong, sizeof(o->wrong), "%s: %s", text, what);
 }
 
-static void malformed(struct ctl_options *o, const char *name, const char *text)
+static void option_value_error(struct ctl_options *o, const char *name, const char *text)
 {
 	if (!o->wrong[0])
 		snprintf(o->wrong, sizeof(o->wrong), "--%s: malformed value \"%s\"", name, text);
 }
 
-/* Only trailing slashes can be dropped. A part of a longer path would match more than was meant. */
+/*
+ * Rejects an --exclude pattern with a slash. A fix is suggested only for trailing slashes, since
+ * one component of a longer path would match too much.
+ */
 static void option_refuse_slash(struct ctl_options *o, const char *text)
 {
 	size_t size = strcspn(text, "/");
@@ -230,14 +234,17 @@ static void option_refuse_slash(struct ctl_options *o, const char *text)
 			 "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
-/* Is the next argument a command to run, with all that follows it? */
+/* Returns true if the next argument starts the child command of `lock` or `on-change`. */
 static bool command_begins(char **args, int count)
 {
 	return count >= 2 && (strcmp(args[0], "lock") == 0 || strcmp(args[0], "on-change") == 0);
 }
 
-/* Moves the arguments that are no options to the front. getopt_long would do so by itself, but for the end of it. */
-static void parse(int argc, char **argv, struct ctl_options *o)
+/*
+ * Parses the options, and moves the other arguments to the front of argv. getopt_long is not
+ * allowed to reorder argv, because it would take the options of a child command.
+ */
+static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 {
 	int index = 0;
 
@@ -248,13 +255,13 @@ static void parse(int argc, char **argv, struct ctl_options *o)
 		int code = getopt_long(argc, argv, "+:hV", long_options, &index);
 		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;
 		if (code == ':')
-			wrong(o, "needs a value", argv[optind - 1]);
+			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
-			wrong(o, "unknown option", argv[optind - 1]);
+			option_error(o, "unknown option", argv[optind - 1]);
 		else if (code == OPTION_EXCLUDE && strchr(optarg, '/'))
 			option_refuse_slash(o, optarg);
 		else if (code != -1 && !option_set_any(o, code, optarg))
-			malformed(o, long_options[index].name, optarg);
+			option_value_error(o, long_options[index].name, optarg);
 		if (code != -1)
 			continue;
 		bool rest = ended || command_begins(o->args, o->args_count);
@@ -272,8 +279,8 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out)
 				.secret = secret && *secret ? secret : NULL,
 				.timeout_ns = TIMEOUT_DEFAULT_NS};
 
-	parse(argc, argv, &o);
+	parse_arguments(argc, argv, &o);
 	if (o.wrong[0] == '\0' && o.endpoints && !*o.endpoints)
-		wrong(&o, "is empty", "--endpoints");
+		option_error(&o, "is empty", "--endpoints");
 	*out = o;
 }

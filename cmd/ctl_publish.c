@@ -1,4 +1,7 @@
-/* tallyctl publish and rollback: the client's side of a draft (store/draft.h). */
+/*
+ * tallyctl publish and rollback: both prepare a tree in the cluster as a draft (store/draft.h), and
+ * then commit it as one revision.
+ */
 #include "base/clock.h"
 #include "cmd/ctl_when.h"
 #include "cmd/listing.h"
@@ -14,27 +17,30 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Room in a step for one more block or entry. */
+/* The space that one more block or tree entry can need in a request. */
 #define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
-/* A slow disk must not let the lease of the draft run out. */
+/* Buffered data is sent at this interval, so that the draft's lease survives a slow local disk. */
 #define SEND_EVERY_NS INT64_C(1000000000)
 
 struct upload {
 	struct ctl *ctl;
 	struct span path;
-	uint64_t lease; /* 0 until the first step */
+	/* The lease ID that identifies the draft. It is 0 until the first request. */
+	uint64_t lease;
 	bool begun;
-	int endpoint; /* that answered last */
+	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
-	uint64_t revision; /* of the last answer, like the next */
+	/* The revision in the last response. `outcome` comes from the same response. */
+	uint64_t revision;
 	struct draft_outcome outcome;
-	/* Of a publish: */
+	/* Only publish uses the remaining fields. */
 	struct local_tree tree;
 	struct listing local;
 	struct listing shared;
-	struct writer data; /* of the next step */
+	struct writer data; /* The entries or blocks that are buffered for the next request. */
 	struct draft_block block;
-	uint64_t done_bytes; /* of blocks */
+	/* The progress of the upload. Only file content that is sent in blocks counts. */
+	uint64_t done_bytes;
 	uint64_t total_bytes;
 };
 
@@ -48,15 +54,15 @@ static int upload_step(struct upload *u, struct draft_step step)
 		ctl_catch_interrupts();
 	}
 	if (ctl_interrupted()) {
-		ctl_say("interrupted: nothing has changed");
+		ctl_message("interrupted: nothing has changed");
 		return CTL_REFUSED;
 	}
 	step.path = u->path;
 	draft_step_encode(&value, &step);
-	int status = ctl_ask(u->ctl, &call,
-			     &(struct request){.type = REQUEST_DRAFT,
-					       .rev = u->lease,
-					       .value = {value.data, value.size}});
+	int status = ctl_call(u->ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_DRAFT,
+						    .rev = u->lease,
+						    .value = {value.data, value.size}});
 	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
 	draft_outcome_decode(&reply, &u->outcome);
 	u->begun |= status == CTL_DONE;
@@ -110,14 +116,17 @@ static int upload_commit(struct upload *u)
 	return status;
 }
 
-/* After a refusal the draft goes at once. If the cluster does not answer, its lease runs out. */
+/*
+ * Frees the upload. After an error, the draft is revoked at once. If the cluster is unreachable,
+ * the lease of the draft expires instead.
+ */
 static int upload_end(struct upload *u, int status)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (u->begun && status == CTL_REFUSED) {
 		client_call(u->ctl->client, &call,
-			    &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
+			    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
 		client_call_done(&call);
 	}
 	listing_free(&u->local);
@@ -126,14 +135,18 @@ static int upload_end(struct upload *u, int status)
 	return status;
 }
 
-/* Who types "." may stand in a subdirectory of the mount, and does not mean to replace everything. */
+/*
+ * Parses the target path, and rejects ".". A user in a subdirectory of the mount would not expect
+ * "." to replace the whole tree.
+ */
 static int upload_path(struct upload *u, const char *text)
 {
 	int status = ctl_tree_path(text, &u->path);
 
 	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
 		return status;
-	ctl_say("\"%.300s\": paths do not start at the current directory: give the path below the "
+	ctl_message(
+		"\"%.300s\": paths do not start at the current directory: give the path below the "
 		"mount point, or / for everything",
 		text);
 	return CTL_REFUSED;
@@ -148,15 +161,18 @@ int ctl_rollback(struct ctl *ctl)
 	if (status == CTL_DONE && (ctl->options->given & GIVEN_DRY_RUN))
 		return ctl_diff_between(ctl, ctl->args[0], "now", ctl->args[1], false);
 	if (status == CTL_DONE)
-		status = when_resolve(ctl, ctl->args[1], &begin.revision);
+		status = revision_arg_resolve(ctl, ctl->args[1], &begin.revision);
 	if (status == CTL_DONE)
 		status = upload_step(&u, begin);
 	return upload_end(&u, status == CTL_DONE ? upload_commit(&u) : status);
 }
 
-/* --- publish --- */
+/* --- tallyctl publish --- */
 
-/* Sends what has been gathered, if it is enough or `all` is set. */
+/*
+ * Sends the buffered data if the buffer is nearly full, if SEND_EVERY_NS has passed, or if `all` is
+ * set.
+ */
 static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 {
 	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX ||
@@ -170,12 +186,15 @@ static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 	return status;
 }
 
-/* Content that the cluster has under the same key is not sent. Neither is that of a file's further names. */
-static enum tree_source publish_source(const struct upload *u, const struct listed *item)
+/*
+ * Decides how the content of a file reaches the cluster. Unchanged content is not uploaded, and a
+ * file with hard links is uploaded only once.
+ */
+static enum tree_source publish_source(const struct upload *u, const struct listing_item *item)
 {
-	const struct listed *there = listing_find(&u->shared, item->entry.key);
+	const struct listing_item *there = listing_find(&u->shared, item->entry.key);
 
-	if (item != item->first || (there && listed_same_content(there, item)))
+	if (item != item->first || (there && listing_same_content(there, item)))
 		return TREE_PAST;
 	return item->entry.size > MVCC_INLINE_MAX ? TREE_BLOCKS : TREE_INLINE;
 }
@@ -186,7 +205,7 @@ static int publish_keep_inline(void *ctx, struct span content)
 	return CTL_DONE;
 }
 
-static int publish_entry(struct upload *u, const struct listed *item)
+static int publish_entry(struct upload *u, const struct listing_item *item)
 {
 	char content[MVCC_INLINE_MAX];
 	struct tree_entry e = item->entry;
@@ -220,7 +239,7 @@ static uint64_t publish_live_bytes(const struct listing *l)
 {
 	uint64_t bytes = 0;
 
-	for (const struct listed *item = l->items; item < l->items + l->count; item++)
+	for (const struct listing_item *item = l->items; item < l->items + l->count; item++)
 		bytes += MVCC_KEY_COST +
 			 (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
 	return bytes;
@@ -250,7 +269,8 @@ static int publish_confirm(struct ctl *ctl)
 	struct draft_step step = {.verb = DRAFT_CONFIRM};
 
 	if (ctl->options->given || !ctl_number_parse(ctl->args[1], &step.revision)) {
-		ctl_say("usage: tallyctl publish confirm REV; write ./confirm for a directory of "
+		ctl_message(
+			"usage: tallyctl publish confirm REV; write ./confirm for a directory of "
 			"that name");
 		return CTL_USAGE;
 	}
@@ -275,7 +295,7 @@ int ctl_publish(struct ctl *ctl)
 	u.tree.path = u.path;
 	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (u.tree.fd < 0) {
-		ctl_say("%s: %s", u.tree.name, strerror(errno));
+		ctl_message("%s: %s", u.tree.name, strerror(errno));
 		return CTL_REFUSED;
 	}
 	status = listing_scan(&u.tree, &u.local);

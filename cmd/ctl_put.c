@@ -1,4 +1,4 @@
-/* tallyctl put and del. */
+/* tallyctl put and del: these commands write and delete a key. */
 #include "cmd/ctl.h"
 #include "fs/path.h"
 
@@ -33,10 +33,10 @@ static void written_print(const struct ctl *ctl, const char *verb, const struct 
 		printf("revision %" PRIu64 "\n", r->revision);
 }
 
-static int write_and_print(struct ctl *ctl, const struct request *r, const char *verb)
+static int write_and_print(struct ctl *ctl, const struct rpc_request *r, const char *verb)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	int rc = ctl_ask(ctl, &call, r);
+	int rc = ctl_call(ctl, &call, r);
 
 	if (rc == CTL_DONE)
 		written_print(ctl, verb, &call.response);
@@ -68,19 +68,19 @@ int ctl_put(struct ctl *ctl)
 {
 	struct writer from_stdin = {0};
 	const char *value = ctl->args_count > 1 ? ctl->args[1] : "-";
-	struct request r = {.type = REQUEST_PUT,
-			    .key = {ctl->args[0], strlen(ctl->args[0])},
-			    .value = {value, strlen(value)},
-			    .rev = ctl->options->lease};
+	struct rpc_request r = {.type = REQUEST_PUT,
+				.key = {ctl->args[0], strlen(ctl->args[0])},
+				.value = {value, strlen(value)},
+				.rev = ctl->options->lease};
 
 	if (ctl_key_reserved(r.key)) {
-		ctl_say("%s: a name reserved for revision and control paths", ctl->args[0]);
+		ctl_message("%s: a name reserved for revision and control paths", ctl->args[0]);
 		return CTL_REFUSED;
 	}
 	if (strcmp(value, "-") == 0) {
 		int rc = ctl_read_stdin(&from_stdin, PROTOCOL_VALUE_MAX);
 		if (rc) {
-			ctl_say("standard input: %s", strerror(-rc));
+			ctl_message("standard input: %s", strerror(-rc));
 			writer_free(&from_stdin);
 			return CTL_REFUSED;
 		}
@@ -94,16 +94,17 @@ int ctl_put(struct ctl *ctl)
 int ctl_del(struct ctl *ctl)
 {
 	bool recursive = ctl->options->given & GIVEN_RECURSIVE;
-	struct request r = {.type = REQUEST_DELETE,
-			    .flags = recursive ? REQUEST_RECURSIVE : 0,
-			    .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_DELETE,
+				.flags = recursive ? REQUEST_RECURSIVE : 0,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	if (ctl->options->given & GIVEN_PREFIX) {
-		ctl_say("del: there is no --prefix: use --recursive to delete KEY and everything "
+		ctl_message(
+			"del: there is no --prefix: use --recursive to delete KEY and everything "
 			"below it");
 		return CTL_USAGE;
 	}
-	/* As a shell completes the name of a directory. */
+	/* Accept the trailing slash that shell completion appends to a directory name. */
 	if (recursive && r.key.size > 1 && ctl->args[0][r.key.size - 1] == '/')
 		r.key.size--;
 	return write_and_print(ctl, &r, "deleted");

@@ -1,4 +1,7 @@
-/* tallyctl recover: a new cluster from the data of one node, when the majority of the old one is lost for good. */
+/*
+ * tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
+ * good.
+ */
 #include "cmd/ctl.h"
 #include "cmd/holder.h"
 #include "store/salvage.h"
@@ -9,10 +12,10 @@
 
 #define WHY_BYTES 4608
 
-static void tell_lost(void *ctx, const char *line)
+static void print_lost_record(void *ctx, const char *line)
 {
 	(void)ctx;
-	ctl_say("damaged and lost: %s", line);
+	ctl_message("damaged and lost: %s", line);
 }
 
 int ctl_recover(struct ctl *ctl)
@@ -20,17 +23,17 @@ int ctl_recover(struct ctl *ctl)
 	const char *data = ctl->args[0];
 	char why[WHY_BYTES];
 	struct restored got;
-	const struct mvcc_salvage_events events = {NULL, tell_lost};
+	const struct mvcc_salvage_events events = {NULL, print_lost_record};
 	int tries = 0;
 	int rc = store_salvage(data, &events, why, sizeof(why));
-	while (rc == -EBUSY && holder_may_end(&tries))
+	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
 		rc = store_salvage(data, &events, why, sizeof(why));
 	if (rc == 0)
 		rc = store_recover(data, &got, why, sizeof(why));
 	if (rc == -EBUSY)
-		holder_tell(data, why, sizeof(why));
+		pidfile_describe_owner(data, why, sizeof(why));
 	if (rc < 0) {
-		ctl_say("%s", why);
+		ctl_message("%s", why);
 		return CTL_REFUSED;
 	}
 	ctl_print_restored(ctl, &got);

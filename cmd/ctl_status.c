@@ -1,4 +1,4 @@
-/* tallyctl status: all members in one table, as one node knows them. */
+/* tallyctl status: shows all members in one table, as one node sees them. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
@@ -17,18 +17,21 @@
 #define SECOND_NS INT64_C(1000000000)
 #define CLEAR_SCREEN "\033[H\033[J"
 
-/* The report of a member that is down says nothing about its health now. */
+/*
+ * Returns the health text of a member. It is empty if the member is down, because its last report
+ * is stale.
+ */
 static const char *status_health(const struct survey_member *m)
 {
 	return survey_is_up(m) ? m->report.health : "";
 }
 
-static bool status_is_ill(const struct survey_member *m)
+static bool status_is_unhealthy(const struct survey_member *m)
 {
 	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
 }
 
-/* --- for people --- */
+/* --- table output --- */
 
 static void status_number_cell(struct table *t, enum colour colour, int64_t number,
 			       const char *unit)
@@ -54,14 +57,11 @@ static void status_row(struct table *t, const struct survey *v, const struct sur
 	const struct survey_report *r = &m->report;
 	bool up = survey_is_up(m);
 	enum colour plain = up ? COLOUR_NONE : COLOUR_DIM;
+	enum colour health = status_is_unhealthy(m) ? COLOUR_YELLOW : COLOUR_GREEN;
 	char size[QUANTITY_TEXT_BYTES];
 
 	table_cell(t, COLOUR_NONE, "%s", m->who.name);
-	table_cell(t,
-		   !up                ? COLOUR_RED
-		   : status_is_ill(m) ? COLOUR_YELLOW
-				      : COLOUR_GREEN,
-		   up ? "up" : "down");
+	table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
 	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", survey_role(v, m));
 	status_number_cell(t, plain, survey_lag(v, m), "");
 	status_number_cell(t, COLOUR_YELLOW, survey_catch_up_percent(v, m), "%");
@@ -88,7 +88,7 @@ static void status_table(const struct survey *v)
 		status_row(&t, v, &v->members[i]);
 	table_end(&t);
 	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
-		if (!status_is_ill(m))
+		if (!status_is_unhealthy(m))
 			continue;
 		if (first)
 			putchar('\n');
@@ -99,7 +99,7 @@ static void status_table(const struct survey *v)
 	table_end(&notes);
 }
 
-/* --- for programs: every field is always there, and null if it is unknown --- */
+/* --- JSON output: every field is always present, and null if its value is unknown --- */
 
 static void status_json_text(const char *name, const char *text)
 {
@@ -161,18 +161,21 @@ static void status_json(const struct survey *v)
 	printf("]}\n");
 }
 
-/* --- asking --- */
+/* --- fetching the status --- */
 
-/* Prefers an endpoint that has a leader: one that is cut off takes all others for down. False: `call` tells why there is no survey. */
-static bool status_ask(struct ctl *ctl, struct client_call *call, struct survey *v)
+/*
+ * Fetches the report on all members. It prefers an endpoint that knows a leader, because a
+ * partitioned node reports all other members as down. If it returns false, `call` holds the error.
+ */
+static bool status_fetch(struct ctl *ctl, struct client_call *call, struct survey *v)
 {
-	const struct request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
+	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
 	int count = (int)client_endpoints(ctl->client);
 	bool found = false;
 
 	for (int i = 0; i < count; i++) {
 		client_call_done(call);
-		if (ctl_ask_interruptible(ctl, call, &r) != 0)
+		if (ctl_call_interruptible(ctl, call, &r) != 0)
 			break;
 		found |= call->response.error == 0 && call->response.count > 0 &&
 			 survey_decode(call->response.text, v) == 0;
@@ -183,16 +186,16 @@ static bool status_ask(struct ctl *ctl, struct client_call *call, struct survey 
 	return found;
 }
 
-static int status_say_missing(struct ctl *ctl, const struct client_call *call)
+static int status_report_failure(struct ctl *ctl, const struct client_call *call)
 {
 	if (call->error || call->response.error)
-		return ctl_say_refused(ctl, call);
-	ctl_say("status: this node runs an older version: ask an upgraded node, or use `member "
-		"list` and `endpoint status`");
+		return ctl_report_failure(ctl, call);
+	ctl_message("status: this node runs an older version: ask an upgraded node, or use `member "
+		    "list` and `endpoint status`");
 	return CTL_REFUSED;
 }
 
-/* Begins a picture of --watch. `v` is NULL if no node has answered. */
+/* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
 static void status_title(const struct survey *v, bool first)
 {
 	time_t now = time(NULL);
@@ -200,36 +203,34 @@ static void status_title(const struct survey *v, bool first)
 	char when[32];
 
 	strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &tm));
-	printf("%s%s%s%s\n",
-	       terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN
-	       : first                         ? ""
-					       : "\n",
-	       when, v ? ", as seen by " : "", v ? v->node : "");
+	const char *separator = first ? "" : "\n";
+	printf("%s%s%s%s\n", terminal_capable(STDOUT_FILENO) ? CLEAR_SCREEN : separator, when,
+	       v ? ", as seen by " : "", v ? v->node : "");
 	if (!v)
 		fflush(stdout);
 }
 
 int ctl_status(struct ctl *ctl)
 {
-	static char picture[16384];
+	static char screen[16384];
 	bool watch = ctl->options->given & GIVEN_WATCH;
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	struct survey v;
 	int status = CTL_DONE;
 
-	/* A picture that is written in one piece does not flicker. */
-	setvbuf(stdout, picture, _IOFBF, sizeof(picture));
+	/* Buffer each screen and write it at once, so that the terminal does not flicker. */
+	setvbuf(stdout, screen, _IOFBF, sizeof(screen));
 	if (watch)
 		ctl_catch_interrupts();
 	for (bool first = true; !ctl_interrupted(); first = false) {
-		bool found = status_ask(ctl, &call, &v);
+		bool found = status_fetch(ctl, &call, &v);
 		if (ctl_interrupted())
 			break;
 		if (watch && !ctl->options->json && (found || !first))
 			status_title(found ? &v : NULL, first);
 		if (found)
 			(ctl->options->json ? status_json : status_table)(&v);
-		status = found ? CTL_DONE : status_say_missing(ctl, &call);
+		status = found ? CTL_DONE : status_report_failure(ctl, &call);
 		if (!watch || (first && !found) || fflush(stdout) != 0)
 			break;
 		ctl_pause(WATCH_MS);

@@ -1,4 +1,4 @@
-/* tallyctl txn: a transaction from stdin. */
+/* tallyctl txn: reads a transaction from stdin, runs it, and prints the results. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "cmd/table.h"
@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Quotes and escapes take more room than what they stand for. */
+/*
+ * The limit on the input. It exceeds the limit on a transaction, as quotes and escapes take space.
+ */
 #define TEXT_BYTES_MAX (8u << 20)
 
 static void result_text(const struct txn_op *op, const struct kv *kv)
@@ -49,8 +51,8 @@ static int results_print(const struct ctl *ctl, const struct txn *t, const struc
 	int branch = r->count ? TXN_THEN : TXN_ELSE;
 
 	if (r->kvs_count != t->ops_count[branch]) {
-		ctl_say("malformed answer: %" PRIu32 " results of %" PRIu32 " operations",
-			r->kvs_count, t->ops_count[branch]);
+		ctl_message("malformed answer: %" PRIu32 " results of %" PRIu32 " operations",
+			    r->kvs_count, t->ops_count[branch]);
 		return CTL_REFUSED;
 	}
 	if (ctl->options->json)
@@ -78,15 +80,15 @@ static bool puts_reserved(const struct txn *t)
 			const struct txn_op *op = &t->ops[branch][i];
 			if (op->type != TXN_PUT || !ctl_key_reserved(op->key))
 				continue;
-			ctl_say("%.*s: a name reserved for revision and control paths",
-				(int)op->key.size, (const char *)op->key.data);
+			ctl_message("%.*s: a name reserved for revision and control paths",
+				    (int)op->key.size, (const char *)op->key.data);
 			return true;
 		}
 	}
 	return false;
 }
 
-static int txn_ask(struct ctl *ctl, const struct txn *t)
+static int txn_send(struct ctl *ctl, const struct txn *t)
 {
 	struct writer bytes = {0};
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -94,8 +96,8 @@ static int txn_ask(struct ctl *ctl, const struct txn *t)
 	if (puts_reserved(t))
 		return CTL_REFUSED;
 	txn_encode(&bytes, t);
-	struct request r = {.type = REQUEST_TXN, .value = {bytes.data, bytes.size}};
-	int status = ctl_ask(ctl, &call, &r);
+	struct rpc_request r = {.type = REQUEST_TXN, .value = {bytes.data, bytes.size}};
+	int status = ctl_call(ctl, &call, &r);
 	if (status == CTL_DONE)
 		status = results_print(ctl, t, &call.response);
 	client_call_done(&call);
@@ -106,23 +108,22 @@ static int txn_ask(struct ctl *ctl, const struct txn *t)
 int ctl_txn(struct ctl *ctl)
 {
 	struct writer text = {0};
-	struct txn_text parsed;
+	struct txn_parsed parsed;
 	char why[128];
 
 	int rc = ctl_read_stdin(&text, TEXT_BYTES_MAX);
 	if (rc) {
-		ctl_say("standard input: %s", strerror(-rc));
+		ctl_message("standard input: %s", strerror(-rc));
 		writer_free(&text);
 		return CTL_REFUSED;
 	}
-	uint32_t line =
-		txn_text_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
+	uint32_t line = txn_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
 	int status = CTL_USAGE;
 	if (line)
-		ctl_say("line %" PRIu32 ": %s", line, why);
+		ctl_message("line %" PRIu32 ": %s", line, why);
 	else
-		status = txn_ask(ctl, &parsed.txn);
-	txn_text_done(&parsed);
+		status = txn_send(ctl, &parsed.txn);
+	txn_parse_done(&parsed);
 	writer_free(&text);
 	return status;
 }

@@ -1,4 +1,4 @@
-/* tallyctl watch: a line for each change, as it happens, until interrupted. */
+/* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
 #include "cmd/ctl.h"
 #include "cmd/ctl_json.h"
 #include "store/watch.h"
@@ -11,14 +11,17 @@
 #define WAIT_MS_MIN 100
 #define WAIT_MS_MAX 30000
 
-static struct mvcc_event event_of(const struct kv *kv)
+static struct mvcc_event event_from_kv(const struct kv *kv)
 {
-	return (struct mvcc_event){.type = kv->flags & KV_DELETED   ? MVCC_EVENT_DELETE
-					   : kv->flags & KV_RENAMED ? MVCC_EVENT_RENAME
-								    : MVCC_EVENT_PUT,
-				   .rev = {kv->mod_revision, 0},
-				   .key = kv->key,
-				   .to = kv->value};
+	struct mvcc_event e = {.type = MVCC_EVENT_PUT,
+			       .rev = {kv->mod_revision, 0},
+			       .key = kv->key,
+			       .to = kv->value};
+	if (kv->flags & KV_DELETED)
+		e.type = MVCC_EVENT_DELETE;
+	else if (kv->flags & KV_RENAMED)
+		e.type = MVCC_EVENT_RENAME;
+	return e;
 }
 
 static void event_json(const struct mvcc_event *e)
@@ -36,13 +39,13 @@ static void event_json(const struct mvcc_event *e)
 	printf("}\n");
 }
 
-/* All events of an answer, at once. False: nobody reads them any more. */
-static bool print(const struct ctl *ctl, const struct response *r)
+/* Prints all events of a response, and flushes them. Returns false if stdout cannot be written. */
+static bool print_watch_events(const struct ctl *ctl, const struct response *r)
 {
 	struct writer lines = {0};
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
-		const struct mvcc_event e = event_of(&r->kvs[i]);
+		const struct mvcc_event e = event_from_kv(&r->kvs[i]);
 		if (ctl->options->json)
 			event_json(&e);
 		else
@@ -54,7 +57,10 @@ static bool print(const struct ctl *ctl, const struct response *r)
 	return fflush(stdout) == 0;
 }
 
-/* An endpoint must answer before the client takes it for dead, and before its share of the time, if others are to be asked after it. */
+/*
+ * A long poll takes half of one endpoint's share of the timeout. So the endpoint responds before
+ * the client fails over.
+ */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
 {
 	int64_t ms = ctl->options->timeout_ns / 1000000 / client_endpoints(ctl->client) / 2;
@@ -62,7 +68,7 @@ uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
 	return (uint64_t)(ms < WAIT_MS_MIN ? WAIT_MS_MIN : ms > WAIT_MS_MAX ? WAIT_MS_MAX : ms);
 }
 
-/* A position, and where it is kept for the next request. */
+/* The position at which the watch continues: a revision, and an encoded offset within it. */
 struct position {
 	uint64_t rev;
 	struct writer sub;
@@ -76,44 +82,50 @@ static void position_set(struct position *p, const struct response *r)
 		writer_u32(&p->sub, (uint32_t)r->count);
 }
 
-/* An endpoint that stopped, or lost its disk, is no reason to end: another one will answer, or it comes back. */
-static bool goes_on(const struct client_call *call)
+/*
+ * Returns true if the watch should retry after this error. Another endpoint may answer, or this
+ * endpoint may recover.
+ */
+static bool is_transient_error(const struct client_call *call)
 {
 	int error = call->error ? call->error : call->response.error;
 
 	return error == -ETIMEDOUT || error == -ESHUTDOWN || error == -EIO || error == -EBUSY;
 }
 
-static int watch(struct ctl *ctl, struct request *r, struct position *at)
+static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struct position *at)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	bool begun = false;
-	bool said = false;
+	bool warned = false;
 	int status = CTL_DONE;
 
 	while (status == CTL_DONE) {
 		r->rev = at->rev;
 		r->value = (struct span){at->sub.data, at->sub.size};
-		/* The first answer comes at once: it tells where "now" is. */
+		/*
+		 * The first request does not wait, because its response gives the current revision.
+		 */
 		r->limit = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;
-		int rc = ctl_ask_interruptible(ctl, &call, r);
+		int rc = ctl_call_interruptible(ctl, &call, r);
 		if (rc == -EINTR)
 			break;
 		if (rc == 0 && call.response.error == 0) {
 			begun = true;
-			said = false;
+			warned = false;
 			position_set(at, &call.response);
-			if (!print(ctl, &call.response))
+			if (!print_watch_events(ctl, &call.response))
 				status = CTL_REFUSED;
-		} else if (!begun || !goes_on(&call)) {
-			status = ctl_say_refused(ctl, &call);
+		} else if (!begun || !is_transient_error(&call)) {
+			status = ctl_report_failure(ctl, &call);
 		} else {
-			if (!said)
-				ctl_say("nobody answers; watching goes on from revision %" PRIu64
+			if (!warned)
+				ctl_message(
+					"nobody answers; watching goes on from revision %" PRIu64
 					" once somebody does",
 					at->rev);
-			said = true;
+			warned = true;
 			ctl_pause(100);
 		}
 		client_call_done(&call);
@@ -126,12 +138,12 @@ int ctl_watch(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct position at = {.rev = o->rev};
-	struct request r = {.type = REQUEST_WATCH,
-			    .flags = o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0,
-			    .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_WATCH,
+				.flags = o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	ctl_catch_interrupts();
-	int status = watch(ctl, &r, &at);
+	int status = watch_until_interrupted(ctl, &r, &at);
 	writer_free(&at.sub);
 	return status;
 }

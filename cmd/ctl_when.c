@@ -1,3 +1,4 @@
+/* Parses the revisions, times and paths in the arguments of tallyctl. */
 #include "cmd/ctl_when.h"
 
 #include "base/clock.h"
@@ -8,12 +9,12 @@
 #include <stdio.h>
 #include <string.h>
 
-bool when_parse(const char *text, struct when *out)
+bool revision_arg_parse(const char *text, struct revision_arg *out)
 {
 	char name[64];
 	int64_t ago_ns;
 
-	*out = (struct when){0};
+	*out = (struct revision_arg){0};
 	if (strcmp(text, "now") == 0)
 		return true;
 	if (ctl_number_parse(text, &out->revision))
@@ -32,26 +33,30 @@ bool when_parse(const char *text, struct when *out)
 	return true;
 }
 
-int when_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
+int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct when w;
+	struct revision_arg w;
 
-	if (!when_parse(text, &w)) {
-		ctl_say("%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for "
+	if (!revision_arg_parse(text, &w)) {
+		ctl_message(
+			"%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for "
 			"ten minutes ago",
 			text);
 		return CTL_USAGE;
 	}
-	/* Most likely it is a local time. A second is allowed for rounding. */
+	/*
+	 * A time in the future is probably a local time instead of UTC. One second is allowed for
+	 * rounding.
+	 */
 	if (w.time_ns > clock_wall_ns() + 1000000000) {
-		ctl_say("%s is still to come: times are in UTC", text);
+		ctl_message("%s is still to come: times are in UTC", text);
 		return CTL_REFUSED;
 	}
-	int status = ctl_ask(ctl, &call,
-			     &(struct request){.type = REQUEST_REVISION,
-					       .rev = w.revision,
-					       .limit = (uint64_t)w.time_ns});
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_REVISION,
+						    .rev = w.revision,
+						    .limit = (uint64_t)w.time_ns});
 	*revision = call.response.revision;
 	client_call_done(&call);
 	return status;
@@ -65,12 +70,15 @@ int ctl_tree_path(const char *text, struct span *out)
 	while (size > 0 && key[slashes + size - 1] == '/')
 		size--;
 	*out = (struct span){key + slashes, size};
-	/* An empty argument is most likely a variable that was not set, and an absolute one includes the mount point. */
+	/*
+	 * Reject an empty path, which is probably an unset shell variable. Also reject an absolute
+	 * path, which probably includes the mount point.
+	 */
 	if (size == 0 ? text[0] != '\0'
 		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
 		return CTL_DONE;
-	ctl_say("\"%.300s\": not a valid key: give the path below the mount point, or / for "
-		"everything",
-		text);
+	ctl_message("\"%.300s\": not a valid key: give the path below the mount point, or / for "
+		    "everything",
+		    text);
 	return CTL_REFUSED;
 }

@@ -1,20 +1,28 @@
-/* ctl_when.h: the arguments of commands that work on the past: a revision or a time, and the path of a tree.
- * Functions that return an int return an enum ctl_exit, and have said what is wrong. */
+/*
+ * ctl_when.h: parses the arguments of commands that read history: revisions, times and paths. A
+ * function that returns an int returns an enum ctl_exit, and has printed any error.
+ */
 #ifndef TALLY_CMD_CTL_WHEN_H
 #define TALLY_CMD_CTL_WHEN_H
 
 #include "cmd/ctl.h"
 
-struct when {
-	uint64_t revision; /* 0: it is a time */
-	int64_t time_ns;   /* 0: it is a revision, or the present */
+struct revision_arg {
+	uint64_t revision; /* The revision that the user gave, or 0 for a time or "now". */
+	int64_t time_ns; /* The wall-clock time that the user gave, or 0 for a revision or "now". */
 };
 
-/* "120", "2026-11-22T10:00:00Z", "2026-11-22" (at 00:00 UTC), "10m" (so long ago) or "now". */
-bool when_parse(const char *text, struct when *out);
-/* The revision that an argument names. It can be read. */
-int when_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
-/* The key of a tree, borrowed from `text`: without "./" before it or slashes behind. "/" and "." give the empty key of the root. */
+/*
+ * Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
+ * an age ("10m"), or "now".
+ */
+bool revision_arg_parse(const char *text, struct revision_arg *out);
+/* Asks the cluster which revision an argument names. Fails if this revision cannot be read. */
+int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
+/*
+ * Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
+ * are dropped. "/" and "." give the empty key of the root.
+ */
 int ctl_tree_path(const char *text, struct span *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Forks the daemon into the background, and passes the result of its start through a pipe. */
 #include "cmd/daemonize.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 
 #define READY "\n"
 
-static void send_line(int fd, const char *text, size_t size)
+static void write_to_parent(int fd, const char *text, size_t size)
 {
 	while (size > 0) {
 		ssize_t sent = write(fd, text, size);
@@ -25,7 +26,10 @@ static void send_line(int fd, const char *text, size_t size)
 	}
 }
 
-/* The child sends a bare newline, or the line that says what is wrong, or dies without a word. */
+/*
+ * Runs in the parent, and exits with the result of the start. The child sends a newline on success,
+ * or an error message. It sends nothing if it crashes.
+ */
 static void wait_for_child(int fd, void (*last)(const void *ctx), const void *ctx)
 {
 	char line[3 * PATH_MAX];
@@ -77,7 +81,7 @@ void daemonize_start(struct daemonize *d, bool foreground, void (*last)(const vo
 		daemonize_failed(d, "cannot enter /");
 }
 
-bool daemonize_awaited(const struct daemonize *d)
+bool daemonize_parent_waits(const struct daemonize *d)
 {
 	struct pollfd reader = {.fd = d->pipe};
 
@@ -93,7 +97,7 @@ void daemonize_ready(struct daemonize *d)
 		dup2(null, fd);
 	if (null > 2)
 		close(null);
-	send_line(d->pipe, READY, 1);
+	write_to_parent(d->pipe, READY, 1);
 	close(d->pipe);
 	d->pipe = -1;
 }
@@ -104,7 +108,7 @@ void daemonize_failed(struct daemonize *d, const char *line)
 		dprintf(STDERR_FILENO, "tallyfs: %s\n", line);
 		return;
 	}
-	send_line(d->pipe, line, strlen(line));
+	write_to_parent(d->pipe, line, strlen(line));
 	close(d->pipe);
 	d->pipe = -1;
 }

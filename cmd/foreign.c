@@ -1,3 +1,4 @@
+/* Checks that a new data directory holds no unrelated files. */
 #include "cmd/foreign.h"
 
 #include <dirent.h>
@@ -8,8 +9,11 @@
 #include <string.h>
 #include <unistd.h>
 
-/* What a start leaves that was cut short; a log or a store without its node file is the store's to refuse. */
-static bool is_own(const char *name)
+/*
+ * Returns true for the names that a new disk or an interrupted first start leaves in DATA. The
+ * store itself rejects a log or database without a node file.
+ */
+static bool is_datadir_entry(const char *name)
 {
 	static const char *const names[] = {".",   "..",  "lost+found", "lock", "node.new",
 					    "ctl", "wal", "store",      NULL};
@@ -21,7 +25,7 @@ static bool is_own(const char *name)
 	return strncmp(name, "store.", strlen("store.")) == 0;
 }
 
-static bool leads_to(const char *path, const char *mountpoint)
+static bool contains_mountpoint(const char *path, const char *mountpoint)
 {
 	size_t size = strlen(path);
 
@@ -29,7 +33,7 @@ static bool leads_to(const char *path, const char *mountpoint)
 	       (mountpoint[size] == '\0' || mountpoint[size] == '/');
 }
 
-int foreign_check(const char *data, const char *mountpoint, char *why, size_t why_size)
+int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size)
 {
 	char path[PATH_MAX + NAME_MAX + 2];
 	int error = 0;
@@ -40,7 +44,7 @@ int foreign_check(const char *data, const char *mountpoint, char *why, size_t wh
 		return 0;
 	for (struct dirent *e; !error && (e = readdir(folder));) {
 		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
-		if (is_own(e->d_name) || leads_to(path, mountpoint))
+		if (is_datadir_entry(e->d_name) || contains_mountpoint(path, mountpoint))
 			continue;
 		snprintf(why, why_size,
 			 "DATA %s holds other files, such as %s: give an empty or a new directory",

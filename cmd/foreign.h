@@ -1,11 +1,14 @@
-/* foreign.h: DATA that is somebody's directory: a home, say, that was named by mistake. */
+/* foreign.h: rejects a DATA directory that was named by mistake, such as a home directory. */
 #ifndef TALLY_CMD_FOREIGN_H
 #define TALLY_CMD_FOREIGN_H
 
 #include <stddef.h>
 
-/* -ENOTEMPTY and one line in `why` if DATA is no node's yet and holds anything but what a new disk has, and the way to the mount point. Both paths are absolute;
- * `mountpoint` may be empty. */
-int foreign_check(const char *data, const char *mountpoint, char *why, size_t why_size);
+/*
+ * Returns -ENOTEMPTY and writes one line into `why` if DATA belongs to no node yet, but holds
+ * unrelated files. lost+found and a directory that leads to the mount point are allowed. Both paths
+ * are absolute, and `mountpoint` may be empty.
+ */
+int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size);
 
 #endif

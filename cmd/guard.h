@@ -1,25 +1,34 @@
-/* guard.h: cuts the daemon's connection to the kernel when it was killed.
+/*
+ * guard.h: a helper process that aborts the FUSE connection when the daemon is killed.
  *
- * The kernel cuts it by itself once nobody has it open. But a thread that tells the kernel what changed may have to wait there for a directory, which is locked
- * by a process that waits for an answer of the daemon. Killed at that moment, the daemon could never end: it would keep the connection open, its callers
- * waiting, and DATA locked. So a process of its own, with nothing open but the switch of that connection, is told by the kernel when the daemon's first
- * thread is gone, and turns the switch. It is called tally-guard, so that who kills all that is called tallyfs leaves it to its work. */
+ * The kernel aborts a connection when its last descriptor is closed. But a daemon thread that
+ * invalidates a dentry can wait in the kernel for a directory lock. The process that holds this
+ * lock may in turn wait for a FUSE reply. A daemon that is killed in this state could never exit.
+ * Its callers would hang, and DATA would stay locked.
+ *
+ * The helper holds only the abort file of the connection in fusectl. It writes to this file when
+ * the kernel signals that the daemon's main thread has died. Its process name is tally-guard, so
+ * that `killall tallyfs` does not kill it.
+ */
 #ifndef TALLY_CMD_GUARD_H
 #define TALLY_CMD_GUARD_H
 
 #include <sys/types.h>
 
-struct guard {
-	pid_t pid;  /* 0: there is none */
-	int socket; /* to it */
+struct abort_helper {
+	pid_t pid;  /* The process ID of the helper, or 0 if no helper runs. */
+	int socket; /* The daemon's end of a socket pair to the helper. */
 };
 
-/* Forks, and waits until it stands. By the thread that lives as long as the daemon, before there is another. argv: all of the process's, of which the copy is renamed.
- * If there can be no guard, the daemon works all the same. */
-void guard_start(struct guard *g, int argc, char **argv);
-/* The mount that it is to watch, by its device. Once. */
-void guard_watch(struct guard *g, dev_t device);
-/* The daemon ends by itself. */
-void guard_end(struct guard *g);
+/*
+ * Forks the helper, and waits until it is ready. Call this from the main thread, before other
+ * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
+ * daemon runs without a helper.
+ */
+void abort_helper_start(struct abort_helper *g, int argc, char **argv);
+/* Tells the helper the device number of the mount to abort. Call this once. */
+void abort_helper_watch(struct abort_helper *g, dev_t device);
+/* Kills and reaps the helper, when the daemon exits normally. */
+void abort_helper_stop(struct abort_helper *g);
 
 #endif

@@ -1,3 +1,4 @@
+/* Writes and reads the process ID of the daemon in DATA/lock. */
 #include "cmd/holder.h"
 
 #include "fs/fs.h"
@@ -12,7 +13,7 @@
 #define END_TRIES 250
 #define END_PAUSE_NS 20000000
 
-static FILE *open_note(const char *data, const char *mode)
+static FILE *open_pidfile(const char *data, const char *mode)
 {
 	char path[PATH_MAX + 8];
 
@@ -20,9 +21,9 @@ static FILE *open_note(const char *data, const char *mode)
 	return fopen(path, mode);
 }
 
-void holder_note(const char *data, dev_t device)
+void pidfile_write(const char *data, dev_t device)
 {
-	FILE *f = open_note(data, "we");
+	FILE *f = open_pidfile(data, "we");
 
 	if (!f)
 		return;
@@ -30,9 +31,9 @@ void holder_note(const char *data, dev_t device)
 	fclose(f);
 }
 
-int holder_pid(const char *data)
+int pidfile_read_pid(const char *data)
 {
-	FILE *f = open_note(data, "re");
+	FILE *f = open_pidfile(data, "re");
 	int pid = 0;
 
 	if (f && fscanf(f, "%d", &pid) != 1)
@@ -42,7 +43,7 @@ int holder_pid(const char *data)
 	return pid;
 }
 
-bool holder_may_end(int *tries)
+bool pidfile_wait_for_exit(int *tries)
 {
 	const struct timespec pause = {.tv_nsec = END_PAUSE_NS};
 
@@ -53,9 +54,9 @@ bool holder_may_end(int *tries)
 	return true;
 }
 
-void holder_tell(const char *data, char *why, size_t why_size)
+void pidfile_describe_owner(const char *data, char *why, size_t why_size)
 {
-	FILE *f = open_note(data, "re");
+	FILE *f = open_pidfile(data, "re");
 	unsigned high, low;
 	int pid;
 
@@ -68,9 +69,8 @@ void holder_tell(const char *data, char *why, size_t why_size)
 	if ((high || low) && !mountpoint_shows(makedev(high, low)))
 		snprintf(why, why_size,
 			 "%s is in use by the tallyfs daemon with process ID %d. It was unmounted "
-			 "here, but another mount namespace (a "
-			 "container?) or an "
-			 "open file still holds its mount: let go of that, or kill %d",
+			 "here, but another mount namespace (a container?) or an open file still "
+			 "holds its mount: let go of that, or kill %d",
 			 data, pid, pid);
 	else
 		snprintf(why, why_size,

@@ -1,4 +1,8 @@
-/* holder.h: which daemon has DATA. It writes into DATA/lock, which the store keeps locked, so that the next one that is started can name it. */
+/*
+ * holder.h: records which daemon uses a data directory. The store holds a lock on DATA/lock, and
+ * the daemon writes its process ID into this file. A second daemon can then name the first in its
+ * error message.
+ */
 #ifndef TALLY_CMD_HOLDER_H
 #define TALLY_CMD_HOLDER_H
 
@@ -6,14 +10,22 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/* This process has DATA, and serves the mount with this device (0: none). A failure is passed over: the note only serves a message. */
-void holder_note(const char *data, dev_t device);
-/* The process ID in the last note; 0: there is none. The process may have ended. */
-int holder_pid(const char *data);
-/* DATA is locked. An unmount returns before the daemon behind it has ended, so this waits a moment for it, and counts that in *tries, from 0. False, at once:
- * it has had 5 seconds, and does not end. */
-bool holder_may_end(int *tries);
-/* Says in one line who has DATA, and what to do. Leaves `why` as it is if that is not known. */
-void holder_tell(const char *data, char *why, size_t why_size);
+/*
+ * Records the ID of this process and the device number of its mount (0 for none). Errors are
+ * ignored, because the record is only informational.
+ */
+void pidfile_write(const char *data, dev_t device);
+/* Returns the recorded process ID, or 0 if there is none. The process may have exited since. */
+int pidfile_read_pid(const char *data);
+/*
+ * Sleeps briefly before the caller retries a locked DATA, because umount returns before the old
+ * daemon has exited. *tries starts at 0. Returns false without sleeping after a total of 5 seconds.
+ */
+bool pidfile_wait_for_exit(int *tries);
+/*
+ * Writes into `why` which daemon uses DATA, and what the user can do. Leaves `why` unchanged if no
+ * daemon is recorded.
+ */
+void pidfile_describe_owner(const char *data, char *why, size_t why_size);
 
 #endif

@@ -1,3 +1,4 @@
+/* Serves /metrics, /livez and /readyz with libmicrohttpd. */
 #include "cmd/http.h"
 
 #include <errno.h>
@@ -7,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns the status code. */
+/* Writes the page for `url` into `body`, and returns the HTTP status code. */
 static unsigned http_page(struct http *h, const char *method, const char *url, struct writer *body)
 {
 	char why[STORE_HEALTH_BYTES];
@@ -33,7 +34,10 @@ static unsigned http_page(struct http *h, const char *method, const char *url, s
 	return MHD_HTTP_NOT_FOUND;
 }
 
-/* Answers as soon as the headers are there. The library then reads no body, and closes the connection. */
+/*
+ * Responds as soon as the request headers have arrived. libmicrohttpd then skips any request body,
+ * and closes the connection.
+ */
 static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection, const char *url,
 				   const char *method, const char *version, const char *upload,
 				   size_t *upload_size, void **request)
@@ -57,7 +61,7 @@ static enum MHD_Result http_answer(void *ctx, struct MHD_Connection *connection,
 	return result;
 }
 
-/* Returns a code of getaddrinfo(3). */
+/* Resolves HOST:PORT. Returns 0 or an error code of getaddrinfo(3). */
 static int http_resolve(const char *address, struct addrinfo **out)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -70,7 +74,10 @@ static int http_resolve(const char *address, struct addrinfo **out)
 	return getaddrinfo(host, colon + 1, &hints, out);
 }
 
-/* Of a name with both kinds of address, IPv4 is taken, as for the other ports. Returns the socket or a negative errno. */
+/*
+ * Returns a listening socket, or a negative errno. An IPv4 address is preferred over IPv6, as on
+ * the other ports of the daemon.
+ */
 static int http_listen(const struct addrinfo *found)
 {
 	const struct addrinfo *a = found;
@@ -92,7 +99,7 @@ static int http_listen(const struct addrinfo *found)
 
 int http_start(struct http *h, const char *address, char *why, size_t why_size)
 {
-	/* A thread for each connection: /readyz waits for the cluster, and /livez must not wait behind it. */
+	/* Each connection has its own thread, so that a slow /readyz does not delay /livez. */
 	const unsigned flags =
 		MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
 	struct addrinfo *found = NULL;

@@ -1,3 +1,4 @@
+/* A thread of tallyctl that keeps a lease alive. */
 #include "cmd/keeper.h"
 
 #include "base/clock.h"
@@ -8,16 +9,21 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* Renewed that often in its time; and how soon again when nobody answered. */
+/* The lease is renewed RENEWALS times per TTL. A failed renewal is retried after RETRY_NS. */
 #define RENEWALS 3
-#define AGAIN_NS INT64_C(200000000)
+#define RETRY_NS INT64_C(200000000)
 
-struct keeper {
+struct keepalive {
 	struct ctl *ctl;
-	struct client *client; /* the thread's own */
+	/* A separate client for the renewal thread, because a client is not thread-safe. */
+	struct client *client;
 	uint64_t lease;
 	uint64_t ttl_s;
-	int64_t until_ns; /* the lease lives at least so long; the thread's */
+	/*
+	 * The lease is certain to live until this monotonic time. The renewal thread owns this
+	 * field.
+	 */
+	int64_t until_ns;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
@@ -25,13 +31,13 @@ struct keeper {
 	atomic_bool lost;
 };
 
-static int64_t ttl_ns(const struct keeper *k)
+static int64_t keepalive_ttl_ns(const struct keepalive *k)
 {
 	return (int64_t)k->ttl_s * 1000000000;
 }
 
-/* False: the thread is to end. */
-static bool wait_until_ns(struct keeper *k, int64_t until_ns)
+/* Sleeps until the given monotonic time. Returns false if the thread must stop. */
+static bool keepalive_sleep_until(struct keepalive *k, int64_t until_ns)
 {
 	struct timespec until = {.tv_sec = until_ns / 1000000000, .tv_nsec = until_ns % 1000000000};
 	pthread_mutex_lock(&k->lock);
@@ -42,49 +48,53 @@ static bool wait_until_ns(struct keeper *k, int64_t until_ns)
 	return !stop;
 }
 
-/* When to do so again. */
-static int64_t renew(struct keeper *k)
+/* Renews the lease once. Returns the monotonic time of the next attempt. */
+static int64_t keepalive_renew(struct keepalive *k)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	/* Its time begins when the leader applies it, which is after now. */
+	/*
+	 * Count the TTL from before the request. That is safe, because the leader starts counting
+	 * later.
+	 */
 	int64_t asked_ns = clock_mono_ns();
-	int rc = client_call(k->client, &call,
-			     &(struct request){.type = REQUEST_LEASE_KEEPALIVE, .rev = k->lease});
+	int rc = client_call(
+		k->client, &call,
+		&(struct rpc_request){.type = REQUEST_LEASE_KEEPALIVE, .rev = k->lease});
 	bool renewed = rc == 0 && call.response.error == 0;
 	bool gone = rc == 0 && call.response.error == -ENOENT;
 	client_call_done(&call);
 	if (renewed)
-		k->until_ns = asked_ns + ttl_ns(k);
+		k->until_ns = asked_ns + keepalive_ttl_ns(k);
 	if (gone || clock_mono_ns() >= k->until_ns)
 		atomic_store(&k->lost, true);
-	return renewed ? asked_ns + ttl_ns(k) / RENEWALS : clock_mono_ns() + AGAIN_NS;
+	return renewed ? asked_ns + keepalive_ttl_ns(k) / RENEWALS : clock_mono_ns() + RETRY_NS;
 }
 
-static void *run(void *arg)
+static void *keepalive_run(void *arg)
 {
-	struct keeper *k = arg;
-	int64_t next_ns = k->until_ns - ttl_ns(k) + ttl_ns(k) / RENEWALS;
-	while (wait_until_ns(k, next_ns) && !atomic_load(&k->lost))
-		next_ns = renew(k);
+	struct keepalive *k = arg;
+	int64_t next_ns = k->until_ns - keepalive_ttl_ns(k) + keepalive_ttl_ns(k) / RENEWALS;
+	while (keepalive_sleep_until(k, next_ns) && !atomic_load(&k->lost))
+		next_ns = keepalive_renew(k);
 	return NULL;
 }
 
-/* Signals are for the main thread. */
-static int start_thread(struct keeper *k)
+/* Starts the renewal thread with all signals blocked, so that the main thread receives them. */
+static int keepalive_start_thread(struct keepalive *k)
 {
 	sigset_t all;
 	sigset_t before;
 	sigfillset(&all);
 	pthread_sigmask(SIG_SETMASK, &all, &before);
-	int rc = pthread_create(&k->thread, NULL, run, k);
+	int rc = pthread_create(&k->thread, NULL, keepalive_run, k);
 	pthread_sigmask(SIG_SETMASK, &before, NULL);
 	return rc;
 }
 
-static struct keeper *keeper_new(struct ctl *ctl, uint64_t ttl_s)
+static struct keepalive *keepalive_new(struct ctl *ctl, uint64_t ttl_s)
 {
 	pthread_condattr_t monotonic;
-	struct keeper *k = calloc(1, sizeof(*k));
+	struct keepalive *k = calloc(1, sizeof(*k));
 	if (!k)
 		abort();
 	k->ctl = ctl;
@@ -97,7 +107,7 @@ static struct keeper *keeper_new(struct ctl *ctl, uint64_t ttl_s)
 	return k;
 }
 
-static void keeper_free(struct keeper *k)
+static void keepalive_free(struct keepalive *k)
 {
 	client_close(k->client);
 	pthread_mutex_destroy(&k->lock);
@@ -105,35 +115,35 @@ static void keeper_free(struct keeper *k)
 	free(k);
 }
 
-int keeper_start(struct ctl *ctl, uint64_t ttl_s, struct keeper **out)
+int keepalive_start(struct ctl *ctl, uint64_t ttl_s, struct keepalive **out)
 {
 	char why[CLIENT_WHY_MAX];
-	struct keeper *k = keeper_new(ctl, ttl_s);
-	k->until_ns = clock_mono_ns() + ttl_ns(k);
+	struct keepalive *k = keepalive_new(ctl, ttl_s);
+	k->until_ns = clock_mono_ns() + keepalive_ttl_ns(k);
 	int status = ctl_lease_grant(ctl, ttl_s, &k->lease);
 	if (status == CTL_DONE &&
-	    (ctl_connect(ctl, &k->client, why, sizeof(why)) || start_thread(k))) {
-		ctl_say("the lease cannot be kept alive");
+	    (ctl_connect(ctl, &k->client, why, sizeof(why)) || keepalive_start_thread(k))) {
+		ctl_message("the lease cannot be kept alive");
 		status = CTL_REFUSED;
 	}
 	if (status == CTL_DONE)
 		*out = k;
 	else
-		keeper_free(k);
+		keepalive_free(k);
 	return status;
 }
 
-uint64_t keeper_lease(const struct keeper *k)
+uint64_t keepalive_lease(const struct keepalive *k)
 {
 	return k->lease;
 }
 
-bool keeper_lost(struct keeper *k)
+bool keepalive_lost(struct keepalive *k)
 {
 	return atomic_load(&k->lost);
 }
 
-void keeper_stop(struct keeper *k)
+void keepalive_stop(struct keepalive *k)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	pthread_mutex_lock(&k->lock);
@@ -141,9 +151,9 @@ void keeper_stop(struct keeper *k)
 	pthread_cond_signal(&k->wake);
 	pthread_mutex_unlock(&k->lock);
 	pthread_join(k->thread, NULL);
-	/* What is not answered runs out by itself. */
+	/* If the revoke fails, the lease expires by itself. */
 	client_call(k->ctl->client, &call,
-		    &(struct request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
+		    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
 	client_call_done(&call);
-	keeper_free(k);
+	keepalive_free(k);
 }

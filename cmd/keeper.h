@@ -1,17 +1,23 @@
-/* keeper.h: a lease of this process, kept alive in the background until it is given back. */
+/* keeper.h: a lease that a background thread renews until the process releases it. */
 #ifndef TALLY_CMD_KEEPER_H
 #define TALLY_CMD_KEEPER_H
 
 #include "cmd/ctl.h"
 
-struct keeper;
+struct keepalive;
 
-/* Grants a lease of that time and begins to renew it. CTL_DONE, or the reason is said. */
-int keeper_start(struct ctl *ctl, uint64_t ttl_s, struct keeper **out);
-uint64_t keeper_lease(const struct keeper *k);
-/* Did it end, or may it have ended because no renewal was answered in time? Then nothing is held any more. */
-bool keeper_lost(struct keeper *k);
-/* Ends the renewing, and the lease with all its keys, as far as somebody answers in time. */
-void keeper_stop(struct keeper *k);
+/*
+ * Grants a lease, and starts to renew it. Returns CTL_DONE, or prints the error and returns an exit
+ * status.
+ */
+int keepalive_start(struct ctl *ctl, uint64_t ttl_s, struct keepalive **out);
+uint64_t keepalive_lease(const struct keepalive *k);
+/*
+ * Returns true if the lease has ended, or may have expired because no renewal succeeded in time.
+ * The caller then holds no lock any more.
+ */
+bool keepalive_lost(struct keepalive *k);
+/* Stops the renewals, and tries to revoke the lease, which deletes its keys. Frees `k`. */
+void keepalive_stop(struct keepalive *k);
 
 #endif

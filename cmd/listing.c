@@ -1,3 +1,4 @@
+/* Fetches the listing of a tree from the cluster, sorts it, and compares its entries. */
 #include "cmd/listing.h"
 
 #include <stdlib.h>
@@ -8,17 +9,17 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 		  struct listing *out)
 {
 	char next[PROTOCOL_KEY_MAX];
-	struct request r = {.type = REQUEST_TREE,
-			    .key = path,
-			    .rev = revision,
-			    .limit = other,
-			    .from = {next, 0}};
+	struct rpc_request r = {.type = REQUEST_TREE,
+				.key = path,
+				.rev = revision,
+				.limit = other,
+				.from = {next, 0}};
 	int status;
 
 	do {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		const struct response *page = &call.response;
-		status = ctl_ask(ctl, &call, &r);
+		status = ctl_call(ctl, &call, &r);
 		writer_raw(&out->bytes, page->text.data, page->text.size);
 		out->exists |= page->count > 0;
 		out->revision = r.rev = page->revision;
@@ -32,27 +33,28 @@ int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t
 
 static int listing_by_key(const void *a, const void *b)
 {
-	return tree_order(((const struct listed *)a)->entry.key,
-			  ((const struct listed *)b)->entry.key);
+	return tree_order(((const struct listing_item *)a)->entry.key,
+			  ((const struct listing_item *)b)->entry.key);
 }
 
 static int listing_by_file(const void *a, const void *b)
 {
-	const struct listed *x = *(struct listed *const *)a, *y = *(struct listed *const *)b;
+	const struct listing_item *x = *(struct listing_item *const *)a,
+				  *y = *(struct listing_item *const *)b;
 
 	if (x->entry.file != y->entry.file)
 		return x->entry.file > y->entry.file ? 1 : -1;
 	return (x > y) - (x < y);
 }
 
-static void listing_join_names(struct listing *l)
+static void listing_group_hard_links(struct listing *l)
 {
-	struct listed **linked = calloc(l->count + 1, sizeof(*linked));
+	struct listing_item **linked = calloc(l->count + 1, sizeof(*linked));
 	size_t count = 0;
 
 	if (!linked)
 		abort();
-	for (struct listed *item = l->items; item < l->items + l->count; item++) {
+	for (struct listing_item *item = l->items; item < l->items + l->count; item++) {
 		item->first = item;
 		if (item->entry.file != 0)
 			linked[count++] = item;
@@ -79,13 +81,13 @@ int listing_index(struct listing *l)
 		tree_entry_decode(&r, &l->items[l->count].entry);
 		if (r.failed || l->items[l->count].entry.source != TREE_DIGESTS) {
 			const struct span key = l->items[l->count].entry.key;
-			ctl_say("%.*s: tallyfs cannot hold a file of this type or size",
-				(int)key.size, key.size ? (const char *)key.data : "");
+			ctl_message("%.*s: tallyfs cannot hold a file of this type or size",
+				    (int)key.size, key.size ? (const char *)key.data : "");
 			return CTL_REFUSED;
 		}
 	}
 	qsort(l->items, l->count, sizeof(*l->items), listing_by_key);
-	listing_join_names(l);
+	listing_group_hard_links(l);
 	return CTL_DONE;
 }
 
@@ -95,13 +97,13 @@ void listing_free(struct listing *l)
 	writer_free(&l->bytes);
 }
 
-const struct listed *listing_find(const struct listing *l, struct span key)
+const struct listing_item *listing_find(const struct listing *l, struct span key)
 {
-	return bsearch(&(struct listed){.entry.key = key}, l->items, l->count, sizeof(*l->items),
-		       listing_by_key);
+	return bsearch(&(struct listing_item){.entry.key = key}, l->items, l->count,
+		       sizeof(*l->items), listing_by_key);
 }
 
-bool listed_same_content(const struct listed *a, const struct listed *b)
+bool listing_same_content(const struct listing_item *a, const struct listing_item *b)
 {
 	const struct tree_entry *x = &a->entry, *y = &b->entry;
 
@@ -109,14 +111,14 @@ bool listed_same_content(const struct listed *a, const struct listed *b)
 	       memcmp(x->data.data, y->data.data, TREE_DIGEST_BYTES) == 0;
 }
 
-bool listed_same_xattrs(const struct listed *a, const struct listed *b)
+bool listing_same_xattrs(const struct listing_item *a, const struct listing_item *b)
 {
 	const uint8_t *x = a->entry.data.data, *y = b->entry.data.data;
 
 	return memcmp(x + TREE_DIGEST_BYTES, y + TREE_DIGEST_BYTES, TREE_DIGEST_BYTES) == 0;
 }
 
-bool listed_same_names(const struct listed *a, const struct listed *b)
+bool listing_same_links(const struct listing_item *a, const struct listing_item *b)
 {
 	for (a = a->first, b = b->first; a && b; a = a->next, b = b->next)
 		if (!span_equal(a->entry.key, b->entry.key))

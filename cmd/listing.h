@@ -1,56 +1,74 @@
-/* listing.h: a tree as tallyctl compares it: the attributes and digests of its keys, from the cluster or from a local directory.
+/*
+ * listing.h: the attributes and content digests of all keys in a tree, for comparing trees. A
+ * listing comes from the cluster or from a local directory.
  *
- * Functions that return an int return an enum ctl_exit, and have said what is wrong. A listing begins zeroed, and needs listing_free in any case. */
+ * A function that returns an int returns an enum ctl_exit, and has printed any error. A listing
+ * starts zeroed, and always needs listing_free.
+ */
 #ifndef TALLY_CMD_LISTING_H
 #define TALLY_CMD_LISTING_H
 
 #include "cmd/ctl.h"
 #include "store/tree.h"
 
-struct listed {
-	struct tree_entry entry;    /* with TREE_DIGESTS */
-	const struct listed *first; /* of the names of its file */
-	const struct listed *next;
+struct listing_item {
+	/* The attributes of the key. Its `data` holds the digests of the content and the xattrs. */
+	struct tree_entry entry;
+	/* The first of all hard links to this file. `next` leads through the other links. */
+	const struct listing_item *first;
+	const struct listing_item *next;
 };
 
 struct listing {
-	struct listed *items; /* in the order of their keys */
+	struct listing_item *items; /* The entries of the tree, sorted by key. */
 	size_t count;
-	uint64_t revision; /* 0: it is local, and has no extended attributes */
-	bool exists;       /* the cluster has the tree, even if all items were left out */
+	/* The revision of the listing. It is 0 for a local directory, whose xattrs are not read. */
+	uint64_t revision;
+	/* True if the cluster has the tree, even if it has omitted all entries as unchanged. */
+	bool exists;
 	struct writer bytes;
 };
 
-/* The tree at a revision (0: the present). Unless `other` is 0, keys that are the same at that revision may be left out. */
+/*
+ * Fetches the listing of `path` at `revision`, where 0 means now. If `other` is not 0, keys that
+ * are the same at revision `other` may be omitted.
+ */
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out);
-/* Makes the items from the entries in l->bytes, which may have any order. */
+/* Builds the sorted items from the encoded entries in l->bytes, which may be in any order. */
 int listing_index(struct listing *l);
 void listing_free(struct listing *l);
-/* NULL if there is no such key. */
-const struct listed *listing_find(const struct listing *l, struct span key);
+/* Returns the item with this key, or NULL. */
+const struct listing_item *listing_find(const struct listing *l, struct span key);
 
-bool listed_same_content(const struct listed *a, const struct listed *b);
-bool listed_same_xattrs(const struct listed *a, const struct listed *b);
-bool listed_same_names(const struct listed *a, const struct listed *b);
+bool listing_same_content(const struct listing_item *a, const struct listing_item *b);
+bool listing_same_xattrs(const struct listing_item *a, const struct listing_item *b);
+bool listing_same_links(const struct listing_item *a, const struct listing_item *b);
 
-/* --- listing_local.c --- */
+/* --- local directories (listing_local.c) --- */
 
-/* A local directory that is to become `path`. */
+/* A local directory that `tallyctl publish` copies to `path` in the cluster. */
 struct local_tree {
 	const char *name;
 	int fd;
 	struct span path;
-	const char *const *excludes; /* patterns of fnmatch(3) for names; NULL-terminated */
+	/* The fnmatch(3) patterns of the file names to skip. The array ends with NULL. */
+	const char *const *excludes;
 };
 int listing_scan(const struct local_tree *tree, struct listing *out);
-/* Reads a scanned file or link again, and calls fn for each MVCC_BLOCK_BYTES until it fails. Fails if the content has changed since. */
+/*
+ * Reads a scanned file or symlink again, and calls `fn` for each block of MVCC_BLOCK_BYTES. Fails
+ * if `fn` fails, or if the content has changed since the scan.
+ */
 int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 		 int (*fn)(void *ctx, struct span block), void *ctx);
 
-/* --- ctl_diff.c --- */
+/* --- output (ctl_diff.c) --- */
 
-/* Prints what turns `from` into `to`. With `content`, both are from the cluster, and the changed lines are printed too. */
+/*
+ * Prints the changes that turn `from` into `to`. With `content`, also prints the changed lines;
+ * both listings must then come from the cluster.
+ */
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,
 			  bool content);
 

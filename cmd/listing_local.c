@@ -1,4 +1,7 @@
-/* listing_local.c: reads a local directory. No symbolic link in it is followed, even if one replaces a directory meanwhile. */
+/*
+ * Scans a local directory for `tallyctl publish`. The scan follows no symlink, even if a symlink
+ * replaces a directory meanwhile.
+ */
 #include "cmd/listing.h"
 
 #include "store/acl.h"
@@ -20,7 +23,10 @@ struct scan {
 	char key[MVCC_KEY_MAX + NAME_MAX + 2];
 };
 
-/* The content of one file, on its way to a digest and to `fn`, unless that is NULL. */
+/*
+ * The state of reading one local file. Its content is hashed, and also passed to `fn` if that is
+ * set.
+ */
 struct reading {
 	const struct local_tree *tree;
 	const struct tree_entry *entry;
@@ -29,7 +35,7 @@ struct reading {
 	uint8_t digests[2 * TREE_DIGEST_BYTES];
 };
 
-/* The path of a key within the directory. */
+/* Converts a key into a path relative to the local directory. */
 static void local_path(const struct local_tree *tree, struct span key, char out[PATH_MAX])
 {
 	size_t skip = tree->path.size + (tree->path.size > 0 && key.size > tree->path.size);
@@ -42,7 +48,7 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 	char path[PATH_MAX];
 
 	local_path(tree, key, path);
-	ctl_say("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
+	ctl_message("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
 	return CTL_REFUSED;
 }
 
@@ -51,7 +57,7 @@ static int local_changed(const struct reading *r)
 	return local_refuse(r->tree, r->entry->key, "it changed while it was read");
 }
 
-/* Short only at the end of the file. */
+/* Reads `size` bytes, and returns fewer only at the end of the file. */
 static ssize_t local_read_block(int fd, char *block, size_t size)
 {
 	size_t have = 0;
@@ -108,7 +114,10 @@ int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 		       : status;
 }
 
-/* Device and inode number, in 64 bits. On one device, no two files get the same. */
+/*
+ * Returns an ID that all hard links to a file share, or 0 for a file with one link. The ID mixes
+ * device and inode number, and is unique within one device.
+ */
 static uint64_t local_file_number(const struct stat *st)
 {
 	return st->st_nlink > 1 && !S_ISDIR(st->st_mode)
@@ -116,8 +125,10 @@ static uint64_t local_file_number(const struct stat *st)
 		       : 0;
 }
 
-/* ACLs are not copied. The group bits of a file with an ACL are its mask, which may allow far more
- * than the group has. */
+/*
+ * Returns the mode to publish for a file, whose ACL is not copied. With an ACL, the group bits are
+ * the ACL mask, which may allow far more than the group has. So the mode is narrowed.
+ */
 static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 {
 	char file[NAME_MAX + 32], acl[ACL_BYTES_MAX];
@@ -129,7 +140,10 @@ static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, st->st_mode);
 }
 
-/* Not inlined: its buffers must not be in each level of the recursion. */
+/*
+ * Adds one file to the listing. It is not inlined, so that its large buffers stay out of the
+ * recursive stack frames.
+ */
 static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir,
 					       const char *name, const struct stat *st)
 {

@@ -1,3 +1,4 @@
+/* A thread that reports the readiness of the node to systemd. */
 #include "cmd/notify.h"
 
 #include "base/log.h"
@@ -12,9 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LOOK_NS 50000000
+#define CHECK_NS 50000000
 
-/* A name that begins with @ is in the abstract namespace. */
+/* Sends one datagram to systemd. A socket name that begins with @ is in the abstract namespace. */
 static int notify_send(const char *name, const char *text)
 {
 	struct sockaddr_un to = {.sun_family = AF_UNIX};
@@ -38,7 +39,7 @@ static int notify_send(const char *name, const char *text)
 
 static void *notify_run(void *ctx)
 {
-	const struct timespec pause = {.tv_nsec = LOOK_NS};
+	const struct timespec pause = {.tv_nsec = CHECK_NS};
 	char why[STORE_HEALTH_BYTES], text[STORE_HEALTH_BYTES + 32] = "", sent[sizeof(text)] = "";
 	struct notify *n = ctx;
 

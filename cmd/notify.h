@@ -1,4 +1,7 @@
-/* notify.h: tells systemd when the node can be read, and until then why not. The protocol is that of sd_notify(3). */
+/*
+ * notify.h: tells systemd when the node is ready for reads, and until then why it is not. The
+ * protocol is that of sd_notify(3).
+ */
 #ifndef TALLY_CMD_NOTIFY_H
 #define TALLY_CMD_NOTIFY_H
 
@@ -6,7 +9,7 @@
 
 #include <pthread.h>
 
-/* A zeroed one does not run. */
+/* The state of the notifying thread. A zeroed struct means that no thread runs. */
 struct notify {
 	struct readiness *readiness;
 	const char *socket_name;
@@ -15,9 +18,12 @@ struct notify {
 	atomic_bool over;
 };
 
-/* Does nothing unless NOTIFY_SOCKET is set. `readiness` is borrowed until notify_stop. 0 or a negative errno. */
+/*
+ * Starts the thread if NOTIFY_SOCKET is set. `readiness` is borrowed until notify_stop. Returns 0
+ * or a negative errno.
+ */
 int notify_start(struct notify *n, struct readiness *readiness);
-/* Before store_stop. */
+/* Stops the notifying thread. Call this before store_stop. */
 void notify_stop(struct notify *n);
 
 #endif

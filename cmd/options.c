@@ -1,3 +1,4 @@
+/* Parses and checks the command line and the mount options of the daemon. */
 #include "cmd/options.h"
 
 #include "base/log.h"
@@ -15,32 +16,35 @@
 
 #define NS_PER_MS INT64_C(1000000)
 
-static int fail(char *why, size_t why_size, const char *name, const char *what)
+static int reject_option(char *why, size_t why_size, const char *name, const char *what)
 {
 	snprintf(why, why_size, "option %s: %s", name, what);
 	return -EINVAL;
 }
 
-/* --- one option: its value into `o` --- */
+/* --- setters: each function parses the value of one option into struct options --- */
 
 struct option_rule {
 	const char *name;
-	/* `value` is NULL if there is no '='. Says in `why` what is wrong with it. */
+	/*
+	 * Parses the value of the option, which is NULL if there is no '='. Writes any error into
+	 * `why`.
+	 */
 	int (*set)(struct options *o, const char *value, char *why, size_t why_size);
 };
 
-static int needs(const char *value, const char *name, char *why, size_t why_size)
+static int require_value(const char *value, const char *name, char *why, size_t why_size)
 {
-	return value && *value ? 0 : fail(why, why_size, name, "needs a value");
+	return value && *value ? 0 : reject_option(why, why_size, name, "needs a value");
 }
 
 static int set_text(char *to, size_t to_size, const char *name, const char *value, char *why,
 		    size_t why_size)
 {
-	if (needs(value, name, why, why_size))
+	if (require_value(value, name, why, why_size))
 		return -EINVAL;
 	if ((size_t)snprintf(to, to_size, "%s", value) >= to_size)
-		return fail(why, why_size, name, "too long");
+		return reject_option(why, why_size, name, "too long");
 	return 0;
 }
 
@@ -59,7 +63,7 @@ static int set_address(char *to, size_t to_size, const char *name, const char *v
 static int set_duration(int64_t *to, const char *name, const char *value, char *why,
 			size_t why_size)
 {
-	if (needs(value, name, why, why_size))
+	if (require_value(value, name, why, why_size))
 		return -EINVAL;
 	if (quantity_duration(value, to) || *to <= 0) {
 		snprintf(why, why_size, "option %s: '%s' is not a time (as 50ms, 5s, 2m)", name,
@@ -69,7 +73,7 @@ static int set_duration(int64_t *to, const char *name, const char *value, char *
 	return 0;
 }
 
-/* A timer of raft: whole milliseconds, at most an hour. */
+/* Parses a Raft timer, from 1ms to 1h, and stores it in milliseconds. */
 static int set_timer(uint32_t *to, const char *name, const char *value, char *why, size_t why_size)
 {
 	int64_t ns;
@@ -86,7 +90,7 @@ static int set_timer(uint32_t *to, const char *name, const char *value, char *wh
 
 static int set_size(uint64_t *to, const char *name, const char *value, char *why, size_t why_size)
 {
-	if (needs(value, name, why, why_size))
+	if (require_value(value, name, why, why_size))
 		return -EINVAL;
 	if (quantity_size(value, to) || *to == 0) {
 		snprintf(why, why_size, "option %s: '%s' is not a size (as 64M)", name, value);
@@ -99,7 +103,7 @@ static int set_flag(bool *to, bool on, const char *name, const char *value, char
 		    size_t why_size)
 {
 	if (value)
-		return fail(why, why_size, name, "takes no value");
+		return reject_option(why, why_size, name, "takes no value");
 	*to = on;
 	return 0;
 }
@@ -108,7 +112,8 @@ static int on_consistency(struct options *o, const char *value, char *why, size_
 {
 	if (!value || (strcmp(value, "linearizable") != 0 && strcmp(value, "leased") != 0 &&
 		       strcmp(value, "serial") != 0))
-		return fail(why, why_size, "consistency", "must be linearizable, leased or serial");
+		return reject_option(why, why_size, "consistency",
+				     "must be linearizable, leased or serial");
 	o->store.serial = strcmp(value, "serial") == 0;
 	o->store.leased = strcmp(value, "leased") == 0;
 	return 0;
@@ -117,7 +122,7 @@ static int on_consistency(struct options *o, const char *value, char *why, size_
 static int on_degraded(struct options *o, const char *value, char *why, size_t why_size)
 {
 	if (!value || (strcmp(value, "fail") != 0 && strcmp(value, "serial") != 0))
-		return fail(why, why_size, "degraded", "must be fail or serial");
+		return reject_option(why, why_size, "degraded", "must be fail or serial");
 	o->store.degraded_serial = strcmp(value, "serial") == 0;
 	return 0;
 }
@@ -135,7 +140,7 @@ static int on_name(struct options *o, const char *value, char *why, size_t why_s
 
 static int on_cluster(struct options *o, const char *value, char *why, size_t why_size)
 {
-	return needs(value, "cluster", why, why_size)
+	return require_value(value, "cluster", why, why_size)
 		       ? -EINVAL
 		       : cluster_option_parse(value, &o->store, why, why_size);
 }
@@ -175,7 +180,7 @@ static int on_election(struct options *o, const char *value, char *why, size_t w
 	return set_timer(&o->store.election_ms, "election", value, why, why_size);
 }
 
-/* Leases count in seconds. */
+/* lock_ttl= must be whole seconds, because that is the unit of a lease's TTL. */
 static int on_lock_ttl(struct options *o, const char *value, char *why, size_t why_size)
 {
 	int64_t ns;
@@ -194,7 +199,7 @@ static int on_lock_ttl(struct options *o, const char *value, char *why, size_t w
 
 static int on_publish_idle(struct options *o, const char *value, char *why, size_t why_size)
 {
-	/* 0 turns it off: no other duration may be 0. */
+	/* The value 0 disables idle writeback. No other duration option accepts 0. */
 	if (value && strspn(value, "0") > 0 && value[strspn(value, "0")] == '\0') {
 		o->publish_idle_ns = 0;
 		return 0;
@@ -212,13 +217,13 @@ static int on_quota(struct options *o, const char *value, char *why, size_t why_
 	return set_size(&o->store.quota, "quota", value, why, why_size);
 }
 
-/* A time, or, as a bare number, so many revisions. */
+/* retain= takes a duration with a unit, or a bare number of revisions. */
 static int on_retain(struct options *o, const char *value, char *why, size_t why_size)
 {
 	uint64_t revisions = 0;
 	int64_t ns = 0;
 
-	if (needs(value, "retain", why, why_size))
+	if (require_value(value, "retain", why, why_size))
 		return -EINVAL;
 	int error = value[strspn(value, "0123456789")] ? quantity_duration(value, &ns)
 						       : quantity_size(value, &revisions);
@@ -296,7 +301,8 @@ static int on_max_threads(struct options *o, const char *value, char *why, size_
 	uint64_t n;
 
 	if (!value || quantity_size(value, &n) || n < 1 || n > 1000)
-		return fail(why, why_size, "max_threads", "must be a number from 1 to 1000");
+		return reject_option(why, why_size, "max_threads",
+				     "must be a number from 1 to 1000");
 	o->max_threads = (uint32_t)n;
 	return 0;
 }
@@ -304,18 +310,18 @@ static int on_max_threads(struct options *o, const char *value, char *why, size_
 static int on_rev_mark(struct options *o, const char *value, char *why, size_t why_size)
 {
 	if (!value || !value[0] || value[1] || !path_mark_valid(value[0]))
-		return fail(why, why_size, "rev_mark",
-			    "must be one punctuation character other than / - . :");
+		return reject_option(why, why_size, "rev_mark",
+				     "must be one punctuation character other than / - . :");
 	o->rev_mark = value[0];
 	return 0;
 }
 
-static int pass_word(struct options *o, const char *name, char *why, size_t why_size)
+static int append_mount_word(struct options *o, const char *name, char *why, size_t why_size)
 {
 	size_t used = strlen(o->mount_words), left = sizeof(o->mount_words) - used;
 
 	if ((size_t)snprintf(o->mount_words + used, left, "%s%s", used ? "," : "", name) >= left)
-		return fail(why, why_size, name, "too many options");
+		return reject_option(why, why_size, name, "too many options");
 	return 0;
 }
 
@@ -325,7 +331,8 @@ static int on_max_read(struct options *o, const char *value, char *why, size_t w
 
 	if (!value || value[strspn(value, "0123456789")] || quantity_size(value, &n) || n < 4096 ||
 	    n > UINT32_MAX)
-		return fail(why, why_size, "max_read", "must be a number of bytes, from 4096");
+		return reject_option(why, why_size, "max_read",
+				     "must be a number of bytes, from 4096");
 	o->max_read = (uint32_t)n;
 	return 0;
 }
@@ -364,7 +371,7 @@ static const struct option_rule rules[] = {
 	{NULL, NULL},
 };
 
-static bool listed(const char *const *list, const char *name)
+static bool is_in_word_list(const char *const *list, const char *name)
 {
 	for (; *list; list++) {
 		if (strcmp(*list, name) == 0)
@@ -373,7 +380,10 @@ static bool listed(const char *const *list, const char *name)
 	return false;
 }
 
-/* Words that mount(8) and fstab add: for libfuse, or of no meaning to a file system. */
+/*
+ * Handles the generic options of mount(8) and fstab. Each is either passed on to libfuse or
+ * ignored.
+ */
 static int set_mount_word(struct options *o, const char *name, bool has_value, char *why,
 			  size_t why_size)
 {
@@ -387,27 +397,30 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 		"diratime", "nodiratime", "silent",      "loud",          "mand",     "nomand",
 		"iversion", "noiversion", "nonempty",    "clone_fd",      NULL};
 
-	/* Those that the kernel shows of a mount, and mount(8) hands back to change it. */
+	/* On a remount, mount(8) repeats user_id and group_id from the kernel's mount table. */
 	if (o->remount && (strcmp(name, "user_id") == 0 || strcmp(name, "group_id") == 0))
 		return 0;
 	if (strncmp(name, "x-", 2) == 0 || strncmp(name, "X-", 2) == 0 ||
 	    strcmp(name, "subtype") == 0 || strcmp(name, "default_permissions") == 0 ||
-	    strcmp(name, "comment") == 0 || (!has_value && listed(ignored, name)))
+	    strcmp(name, "comment") == 0 || (!has_value && is_in_word_list(ignored, name)))
 		return 0;
-	if (has_value || !listed(passed, name)) {
+	if (has_value || !is_in_word_list(passed, name)) {
 		snprintf(why, why_size, "unknown option '%s'%s", name,
 			 has_value && o->store.members_count == 1
 				 ? "; members of cluster= are separated by /"
 				 : "");
 		return -EINVAL;
 	}
-	/* Under mount(8), mount.fuse3 adds suid and dev by itself. They mean nothing then. */
+	/*
+	 * Under mount(8), mount.fuse3 adds suid and dev by itself, so both options are ignored
+	 * there.
+	 */
 	if (strcmp(name, "suid") == 0)
 		*(o->by_mount ? &o->ignored_suid : &o->allow_suid) = true;
 	else if (strcmp(name, "dev") == 0)
 		*(o->by_mount ? &o->ignored_dev : &o->allow_dev) = true;
 	else
-		return pass_word(o, name, why, why_size);
+		return append_mount_word(o, name, why, why_size);
 	return 0;
 }
 
@@ -422,7 +435,7 @@ static int set_option(struct options *o, char *text, char *why, size_t why_size)
 		if (strcmp(r->name, text) == 0)
 			return r->set(o, value, why, why_size);
 	}
-	if (listed(later, text)) {
+	if (is_in_word_list(later, text)) {
 		snprintf(why, why_size, "option '%s' is not supported yet", text);
 		return -EINVAL;
 	}
@@ -461,9 +474,9 @@ static void set_defaults(struct options *o)
 		snprintf(o->name, sizeof(o->name), "localhost");
 }
 
-/* Without a secret nothing is sealed: then nothing goes beyond this machine. */
-static int check_sealed(const struct options *o, const char *option, const char *address, char *why,
-			size_t why_size)
+/* Without a secret, traffic is not encrypted, so only loopback addresses are allowed. */
+static int check_address_needs_secret(const struct options *o, const char *option,
+				      const char *address, char *why, size_t why_size)
 {
 	if (o->secret[0] || !address[0] || is_loopback(address))
 		return 0;
@@ -474,9 +487,12 @@ static int check_sealed(const struct options *o, const char *option, const char 
 
 static int check_network(const struct options *o, char *why, size_t why_size)
 {
-	int error = check_sealed(o, "listen=", o->listen, why, why_size);
+	int error = check_address_needs_secret(o, "listen=", o->listen, why, why_size);
 
-	/* Every user of this machine reaches its loopback addresses, and a client may do what root may. */
+	/*
+	 * client= always needs a secret. Any local user can reach a loopback port, and a client has
+	 * the rights of root.
+	 */
 	if (!error && o->client[0] && !o->secret[0]) {
 		snprintf(why, why_size,
 			 "client=%s needs secret=: without a key, every user of this machine could "
@@ -485,11 +501,12 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 		error = -EINVAL;
 	}
 	for (uint32_t i = 0; !error && i < o->store.members_count; i++)
-		error = check_sealed(o, "cluster=", o->store.members[i].address, why, why_size);
+		error = check_address_needs_secret(o, "cluster=", o->store.members[i].address, why,
+						   why_size);
 	return error;
 }
 
-static int check_whole(struct options *o, char *why, size_t why_size)
+static int check_combination(struct options *o, char *why, size_t why_size)
 {
 	const struct store_member *self = cluster_option_find(&o->store, o->name);
 
@@ -512,16 +529,19 @@ static int check_whole(struct options *o, char *why, size_t why_size)
 
 static int set_paths(struct options *o, int count, char **paths, char *why, size_t why_size)
 {
-	o->store.leased &= !o->nomount; /* writes would wait for a lease that nobody uses */
+	/* A node without a mount takes no read lease. Writes would wait for it in vain. */
+	o->store.leased &= !o->nomount;
 	int wanted = o->nomount ? 1 : 2;
 
 	if (count != wanted) {
-		const char *what = count == 0       ? "DATA is missing (see tallyfs -h)"
-				   : count < wanted ? "MOUNTPOINT is missing (see tallyfs -h)"
-				   : o->nomount
-					   ? "with nomount there is no MOUNTPOINT (see tallyfs -h)"
-					   : "too many arguments (see tallyfs -h)";
-		snprintf(why, why_size, "%s", what);
+		const char *what = "too many arguments";
+		if (count == 0)
+			what = "DATA is missing";
+		else if (count < wanted)
+			what = "MOUNTPOINT is missing";
+		else if (o->nomount)
+			what = "with nomount there is no MOUNTPOINT";
+		snprintf(why, why_size, "%s (see tallyfs -h)", what);
 		return -EINVAL;
 	}
 	if (set_text(o->data, sizeof(o->data), "DATA", paths[0], why, why_size))
@@ -566,11 +586,15 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 	if (error || out->help || out->version)
 		return error;
 	error = set_paths(out, argc - optind, argv + optind, why, why_size);
-	return error ? error : check_whole(out, why, why_size);
+	return error ? error : check_combination(out, why, why_size);
 }
 
-/* What is set to what it is already may be there: mount(8) adds the whole line of fstab. */
-static int keep_option(const struct options *running, char *text, char *why, size_t why_size)
+/*
+ * Checks that a remount does not change this option. Repeating the current value is allowed,
+ * because mount(8) passes the whole fstab line.
+ */
+static int check_option_unchanged(const struct options *running, char *text, char *why,
+				  size_t why_size)
 {
 	static const char *const changeable[] = {"ro", "rw", "remount", NULL};
 	struct options now;
@@ -579,13 +603,15 @@ static int keep_option(const struct options *running, char *text, char *why, siz
 	if (value)
 		*value++ = '\0';
 	memcpy(&now, running, sizeof(now));
-	for (const struct option_rule *r = rules; r->name && !listed(changeable, text); r++) {
+	for (const struct option_rule *r = rules; r->name && !is_in_word_list(changeable, text);
+	     r++) {
 		if (strcmp(r->name, text) != 0)
 			continue;
 		int error = r->set(&now, value, why, why_size);
 		if (!error && memcmp(&now, running, sizeof(now)) != 0)
-			error = fail(why, why_size, text,
-				     "a remount cannot change it: unmount, and mount again");
+			error = reject_option(
+				why, why_size, text,
+				"a remount cannot change it: unmount, and mount again");
 		return error;
 	}
 	return 0;
@@ -600,7 +626,7 @@ int options_check_remount(int argc, char **argv, const struct options *running, 
 	while (!error && (letter = getopt(argc, argv, "o:fdVh")) != -1) {
 		char *copy = letter == 'o' ? strdup(optarg) : NULL, *rest = copy;
 		for (char *one = strsep(&rest, ","); one && !error; one = strsep(&rest, ","))
-			error = keep_option(running, one, why, why_size);
+			error = check_option_unchanged(running, one, why, why_size);
 		free(copy);
 	}
 	return error;
@@ -612,7 +638,7 @@ void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX])
 	const char *dev = o->allow_dev ? "dev" : "nodev";
 	const char *comma = o->mount_words[0] ? "," : "";
 
-	/* Later words override earlier ones. */
+	/* The kernel lets later options override earlier options, so the defaults come first. */
 	snprintf(out, OPTIONS_WORDS_MAX, "%s,%s%s%s", suid, dev, comma, o->mount_words);
 }
 

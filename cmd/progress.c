@@ -1,3 +1,4 @@
+/* Draws the progress bar of tallyctl. */
 #include "cmd/progress.h"
 #include "base/clock.h"
 #include "cmd/quantity.h"
@@ -9,10 +10,11 @@
 #include <unistd.h>
 
 #define DRAW_NS INT64_C(100000000)
-#define FIGURES_COLUMNS 26 /* all but the label and the bar itself */
+/* The width of the progress line without its label and the bar itself. */
+#define NUMBERS_COLUMNS 26
 
 static struct {
-	const char *label; /* NULL: there is no bar */
+	const char *label; /* The label of the current progress bar, or NULL if no bar is shown. */
 	uint64_t done_bytes;
 	int64_t began_ns;
 	int64_t drawn_ns;
@@ -26,7 +28,7 @@ static void progress_draw(int percent)
 	int columns = ioctl(STDERR_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col > 0
 			      ? window.ws_col
 			      : 80;
-	int room = columns - FIGURES_COLUMNS - (int)strlen(bar.label);
+	int room = columns - NUMBERS_COLUMNS - (int)strlen(bar.label);
 	int width = room < 0 ? 0 : room < (int)strlen(full) ? room : (int)strlen(full);
 
 	bar.drawn_ns = clock_mono_ns();

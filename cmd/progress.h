@@ -1,14 +1,23 @@
-/* progress.h: a progress bar on stderr, if that is a terminal. There is one bar at a time. Main thread only. */
+/*
+ * progress.h: a progress bar on stderr, shown only on a terminal. There is one bar at a time, and
+ * only the main thread may draw it.
+ */
 #ifndef TALLY_CMD_PROGRESS_H
 #define TALLY_CMD_PROGRESS_H
 
 #include <stdint.h>
 
-/* Draws the bar, at most ten times a second. `total_bytes` may be an estimate: the bar stays below 100%. `label` must outlive the bar. */
+/*
+ * Draws the bar, at most ten times a second. `total_bytes` may be an estimate, so the bar stays
+ * below 100%. `label` must outlive the bar.
+ */
 void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes);
-/* The work has succeeded: leaves the bar at 100%. */
+/* Draws the bar at 100% and ends its line. Call this when the work has succeeded. */
 void progress_finish(void);
-/* Ends the line of the bar, if there is one, so that a message can follow. Any thread may call it while there is no bar. */
+/*
+ * Ends the line of the progress bar, so that a message can follow. While no bar is shown, this does
+ * nothing, and any thread may call it.
+ */
 void progress_break(void);
 
 #endif

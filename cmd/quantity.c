@@ -1,3 +1,4 @@
+/* Parses durations, sizes and addresses, and formats sizes. */
 #include "cmd/quantity.h"
 
 #include <errno.h>
@@ -6,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Digits, then a unit out of `units` (name and factor), of which "" may be one. */
+/* A unit suffix and its factor. The empty name stands for a number without a suffix. */
 struct unit {
 	const char *name;
 	uint64_t factor;

@@ -1,3 +1,4 @@
+/* Probes whether the node can serve reads. */
 #include "cmd/readiness.h"
 
 #include "base/clock.h"
@@ -6,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PATIENCE_NS INT64_C(1000000000)
+#define PROBE_TIMEOUT_NS INT64_C(1000000000)
 
 struct probe {
 	struct store_op op;
@@ -26,7 +27,7 @@ static bool readiness_read(struct store *s)
 		return store_settings(s)->degraded_serial;
 	sem_init(&p.done, 0, 0);
 	store_read(s, &p.op);
-	store_interrupt(s, &p.op, clock_mono_ns() + PATIENCE_NS);
+	store_interrupt(s, &p.op, clock_mono_ns() + PROBE_TIMEOUT_NS);
 	while (sem_wait(&p.done) != 0)
 		;
 	sem_destroy(&p.done);

@@ -1,4 +1,7 @@
-/* readiness.h: can programs read from this node now? /readyz and systemd get the same answer. */
+/*
+ * readiness.h: decides whether programs can read from this node now. /readyz and the notification
+ * of systemd both use this check.
+ */
 #ifndef TALLY_CMD_READINESS_H
 #define TALLY_CMD_READINESS_H
 
@@ -8,11 +11,16 @@
 
 struct readiness {
 	struct store *store;
-	bool needs_quorum;  /* reads ask the cluster */
-	atomic_bool serves; /* the mount answers, or the node runs without one */
+	/* True if reads need a quorum, which is the case unless consistency=serial. */
+	bool needs_quorum;
+	/* True once the mount answers requests, or the node has started without a mount. */
+	atomic_bool serves;
 };
 
-/* Tries a read, and waits for it at most a second. If it fails, `why` has one line. Any thread but those of the store, until store_stop. */
+/*
+ * Tries a read, and waits at most one second. If the node is not ready, returns false and writes
+ * the reason into `why`. Any thread outside the store may call this until store_stop.
+ */
 bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES]);
 
 #endif

@@ -1,3 +1,4 @@
+/* A thread that reloads the secret file on SIGHUP. */
 #include "cmd/rekey.h"
 
 #include "base/log.h"
@@ -5,7 +6,7 @@
 
 #include <signal.h>
 
-static void read_again(struct rekey *r)
+static void reload_secret_file(struct rekey *r)
 {
 	char why[512];
 	int count = secret_reload(r->secret, r->file, why, sizeof(why));
@@ -30,7 +31,7 @@ static void *rekey_run(void *arg)
 			continue;
 		if (atomic_load(&r->over))
 			return NULL;
-		read_again(r);
+		reload_secret_file(r);
 	}
 }
 

@@ -1,4 +1,4 @@
-/* rekey.h: SIGHUP makes the daemon read the file of secret= again, so that a cluster can change its key while it runs. */
+/* rekey.h: reloads the file of secret= on SIGHUP, so that a running cluster can rotate its key. */
 #ifndef TALLY_CMD_REKEY_H
 #define TALLY_CMD_REKEY_H
 
@@ -16,9 +16,12 @@ struct rekey {
 	const char *file;
 };
 
-/* SIGHUP must be blocked in all threads, and nobody else may wait for it. Both are borrowed until rekey_stop. 0 or a negative errno. */
+/*
+ * Starts the thread that waits for SIGHUP. All threads must block SIGHUP, and no other thread may
+ * wait for it. `secret` and `file` are borrowed until rekey_stop. Returns 0 or a negative errno.
+ */
 int rekey_start(struct rekey *r, struct secret *secret, const char *file);
-/* A zeroed one is fine. */
+/* Stops the thread. A zeroed struct, whose thread never started, is allowed. */
 void rekey_stop(struct rekey *r);
 
 #endif

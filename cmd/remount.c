@@ -1,3 +1,4 @@
+/* Implements `mount -o remount` for a running tallyfs mount. */
 #include "cmd/remount.h"
 
 #include "base/log.h"
@@ -11,13 +12,16 @@
 #define ARGUMENTS_MAX 64
 #define COMMAND_LINE_MAX (64u << 10)
 
-/* The options that the daemon with DATA was started with. False: it cannot be found, as with a DATA that is only the fsname= of the mount. */
-static bool find_running(const char *data, struct options *out)
+/*
+ * Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
+ * for example if `data` is only the fsname= of the mount.
+ */
+static bool read_running_options(const char *data, struct options *out)
 {
 	static char line[COMMAND_LINE_MAX];
 	char path[64], why[256];
 	char *argv[ARGUMENTS_MAX + 1] = {NULL};
-	int argc = 0, pid = holder_pid(data);
+	int argc = 0, pid = pidfile_read_pid(data);
 
 	snprintf(path, sizeof(path), "/proc/%d/cmdline", pid);
 	FILE *f = pid > 0 ? fopen(path, "re") : NULL;
@@ -35,11 +39,14 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 	struct options wanted = *o;
 	char words[OPTIONS_WORDS_MAX];
 
-	if (find_running(o->data, &running)) {
+	if (read_running_options(o->data, &running)) {
 		int error = options_check_remount(argc, argv, &running, why, why_size);
 		if (error)
 			return error;
-		/* Without a line in fstab, mount(8) repeats only what the kernel shows. */
+		/*
+		 * Keep these options of the daemon. Without an fstab line, mount(8) passes only the
+		 * options that the kernel knows.
+		 */
 		wanted.allow_suid = running.allow_suid;
 		wanted.allow_dev = running.allow_dev;
 	}

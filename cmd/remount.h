@@ -1,10 +1,16 @@
-/* remount.h: mount -o remount: what it can change, it changes without the daemon; the rest it refuses by name. */
+/*
+ * remount.h: `mount -o remount`. It changes the kernel's mount flags without involving the daemon,
+ * and rejects a change of any other option.
+ */
 #ifndef TALLY_CMD_REMOUNT_H
 #define TALLY_CMD_REMOUNT_H
 
 #include "cmd/options.h"
 
-/* `o` is what the command line says. On failure a negative errno, and one line in `why`. */
+/*
+ * Remounts with the parsed command line `o`. On failure, returns a negative errno and writes one
+ * line into `why`.
+ */
 int remount(const struct options *o, int argc, char **argv, char *why, size_t why_size);
 
 #endif

@@ -1,7 +1,10 @@
-/* table.h: tables and colours on stdout. One thread.
+/*
+ * table.h: prints tables and colours on stdout. Only one thread may use these functions.
  *
- * On a terminal a table has a heading, aligned columns and colours. Anywhere else a row is its
- * cells with one blank between them, for scripts. A cell never holds a control character. */
+ * On a terminal, a table has a heading, aligned columns and colours. In a pipe or a file, the cells
+ * of a row are separated by one blank, for scripts. Control characters in a cell are always
+ * escaped.
+ */
 #ifndef TALLY_CMD_TABLE_H
 #define TALLY_CMD_TABLE_H
 
@@ -21,19 +24,28 @@ enum colour {
 	COLOUR_CYAN
 };
 
-/* Is `fd` a terminal that understands escape sequences? */
+/* Returns true if `fd` is a terminal that understands escape sequences. */
 bool terminal_capable(int fd);
-/* What begins a colour on stdout; COLOUR_NONE ends it. "" unless stdout is a capable terminal and NO_COLOR is unset or empty. */
+/*
+ * Returns the escape sequence that starts a colour; COLOUR_NONE resets it. Returns "" if stdout is
+ * not a capable terminal, or NO_COLOR is set and not empty.
+ */
 const char *colour_code(enum colour colour);
 
-/* These print bytes that a user chose. A terminal gets them escaped, as base/escape.h describes.
- * A pipe or a file gets them exactly. */
+/*
+ * These functions print untrusted names and file content. A terminal gets the bytes escaped
+ * (base/escape.h). A pipe or a file gets the exact bytes.
+ */
 void terminal_print_name(struct span name);
 void terminal_print_content(struct span content);
 
 struct table {
-	bool aligned; /* stdout is a terminal. Set it before the first row to get heading and alignment anyway. */
-	/* The rest is private. */
+	/*
+	 * True if stdout is a terminal. Set this before the first row to force the heading and
+	 * alignment.
+	 */
+	bool aligned;
+	/* The remaining fields are private to table.c. */
 	const char *heading;
 	struct writer cells;
 	unsigned column;
@@ -41,14 +53,22 @@ struct table {
 	bool right[TABLE_COLUMNS_MAX];
 };
 
-/* `heading` is borrowed, or NULL. It names the columns, with ">" before those that align to the right: ">REV WHAT KEY". */
+/*
+ * Starts a table. `heading` is borrowed, and names the columns, as in ">REV WHAT KEY". A ">" aligns
+ * its column to the right. With NULL, the table has one column and no heading.
+ */
 struct table table_begin(const char *heading);
-/* The next cell of the row, cut at 511 bytes. Blanks stay as they are. */
+/* Adds a formatted cell to the current row, truncated to 511 bytes. Blanks are not escaped. */
 void table_cell(struct table *t, enum colour colour, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* The next cell is a name of any length, escaped as by ls -b: blanks too. */
+/*
+ * Adds a cell with a name of any length. The name is escaped as by `ls -b`, including its blanks.
+ */
 void table_name(struct table *t, enum colour colour, struct span name);
-/* Ends a row, which may lack its last cells. A long table is printed in parts, and a later part may have wider columns. */
+/*
+ * Ends the current row, which may omit its last cells. A long table is printed in parts, whose
+ * column widths may differ.
+ */
 void table_row(struct table *t);
 /* Prints the remaining rows and frees the table. A table without rows prints nothing. */
 void table_end(struct table *t);

@@ -1,4 +1,6 @@
-/* tallyctl: keys and nodes from the command line. */
+/*
+ * The main function of tallyctl, the command-line client for keys and for cluster administration.
+ */
 #include "cmd/ctl_commands.h"
 #include "store/store.h"
 
@@ -8,24 +10,24 @@
 #include <time.h>
 #include <unistd.h>
 
-/* NULL, with the reason said, if the command line makes no sense. */
+/* Looks up the command, and checks its arguments. On a usage error, prints it and returns NULL. */
 static const struct ctl_command *find_command(const struct ctl_options *o)
 {
 	const struct ctl_command *e = ctl_command_find(o->args[0]);
 
 	if (!e) {
-		ctl_say("%s: no such command: try tallyctl --help", o->args[0]);
+		ctl_message("%s: no such command: try tallyctl --help", o->args[0]);
 		return NULL;
 	}
 	if (!o->help && (o->args_count - 1 < e->arguments_min ||
 			 o->args_count - 1 > e->arguments_max || (o->given & ~e->takes))) {
-		ctl_say("usage: tallyctl %s %s", e->name, e->arguments);
+		ctl_message("usage: tallyctl %s %s", e->name, e->arguments);
 		return NULL;
 	}
 	return e;
 }
 
-static int help(const struct ctl_options *o)
+static int print_requested_help(const struct ctl_options *o)
 {
 	if (o->args_count == 0) {
 		ctl_commands_help(stdout);
@@ -38,17 +40,17 @@ static int help(const struct ctl_options *o)
 	return CTL_DONE;
 }
 
-static int run(const struct ctl_options *o, const struct ctl_command *e)
+static int connect_and_run(const struct ctl_options *o, const struct ctl_command *e)
 {
 	char why[CLIENT_WHY_MAX];
 	struct ctl ctl = {.options = o, .args = o->args + 1, .args_count = o->args_count - 1};
 
 	if (o->secret && secret_load(o->secret, &ctl.secret, why, sizeof(why))) {
-		ctl_say("%s", why);
+		ctl_message("%s", why);
 		return CTL_USAGE;
 	}
 	if (ctl_connect(&ctl, &ctl.client, why, sizeof(why))) {
-		ctl_say("%s", why);
+		ctl_message("%s", why);
 		secret_free(ctl.secret);
 		return CTL_USAGE;
 	}
@@ -56,7 +58,7 @@ static int run(const struct ctl_options *o, const struct ctl_command *e)
 	client_close(ctl.client);
 	secret_free(ctl.secret);
 	if (fflush(stdout) == EOF || ferror(stdout)) {
-		ctl_say("standard output: %s", strerror(errno));
+		ctl_message("standard output: %s", strerror(errno));
 		return CTL_REFUSED;
 	}
 	return status;
@@ -68,13 +70,13 @@ int main(int argc, char **argv)
 
 	ctl_options_parse(argc, argv, &o);
 	if (o.help)
-		return help(&o);
+		return print_requested_help(&o);
 	if (o.version) {
 		printf("tallyctl %s\n", TALLYFS_VERSION);
 		return CTL_DONE;
 	}
 	if (o.wrong[0]) {
-		ctl_say("%s", o.wrong);
+		ctl_message("%s", o.wrong);
 		return CTL_USAGE;
 	}
 	if (o.args_count == 0) {
@@ -88,9 +90,9 @@ int main(int argc, char **argv)
 		return e->run(&(struct ctl){
 			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
 	if (!o.endpoints) {
-		ctl_say("no endpoint: give a node's data directory, or its client= address, in "
-			"--endpoints or TALLYCTL_ENDPOINTS");
+		ctl_message("no endpoint: give a node's data directory, or its client= address, in "
+			    "--endpoints or TALLYCTL_ENDPOINTS");
 		return CTL_USAGE;
 	}
-	return run(&o, e);
+	return connect_and_run(&o, e);
 }

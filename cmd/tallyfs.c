@@ -1,4 +1,6 @@
-/* tallyfs: one process: a node of the store, and the file system that shows it. */
+/*
+ * The main function of the daemon. One process runs a node of the store and its FUSE file system.
+ */
 #include "base/descriptors.h"
 #include "base/log.h"
 #include "base/users.h"
@@ -70,25 +72,27 @@ static const char usage[] =
 
 struct daemon {
 	struct options options;
-	char mountpoint[PATH_MAX];  /* absolute */
-	char data[PATH_MAX];        /* absolute */
-	char secret_file[PATH_MAX]; /* absolute; empty: none */
+	char mountpoint[PATH_MAX]; /* The absolute path of the mount point. */
+	char data[PATH_MAX];       /* The absolute path of the data directory. */
+	/* The absolute path of the secret file, or an empty string for none. */
+	char secret_file[PATH_MAX];
 	char mount_words[OPTIONS_WORDS_MAX];
 	struct secret *secret;
 	struct rekey rekey;
 	struct daemonize background;
-	struct guard guard;
+	struct abort_helper abort_helper;
 	struct store *store;
 	struct endpoint *endpoint;
 	struct fs *fs;
-	dev_t device; /* of the mount; 0: none, or unknown */
+	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
+	dev_t device;
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
 	char why[WHY_SIZE];
 };
 
-/* DATA exists, is a directory, can be written to. */
+/* Creates DATA if it is missing, and checks that it is a writable directory. */
 static int prepare_data(struct daemon *d)
 {
 	const char *path = d->options.data;
@@ -113,8 +117,11 @@ static int prepare_data(struct daemon *d)
 	return 0;
 }
 
-/* Read after the fork, as locked memory is not inherited; but here the working directory is still the user's. Symbolic links stay in the name: by the time the
- * key is read again they may lead to another file. */
+/*
+ * Makes the path of the secret file absolute, before the daemon changes its directory. The file is
+ * read after the fork, because a child does not inherit memory locks. Symlinks are not resolved,
+ * since a key rotation may redirect them.
+ */
 static int prepare_secret(struct daemon *d)
 {
 	const char *file = d->options.secret;
@@ -133,25 +140,31 @@ static int prepare_secret(struct daemon *d)
 	return error;
 }
 
-static bool below(const char *path, const char *top)
+static bool path_is_within(const char *path, const char *top)
 {
 	size_t size = strlen(top);
 
 	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
 }
 
-/* The daemon finds its own files by their names. */
-static bool covers_files(const struct daemon *d)
+/*
+ * Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
+ * path.
+ */
+static bool mount_hides_data(const struct daemon *d)
 {
 	size_t size = strlen(d->data);
 	const char *inside = d->mountpoint + size + 1;
 
-	return below(d->mountpoint, d->data) && d->mountpoint[size] &&
+	return path_is_within(d->mountpoint, d->data) && d->mountpoint[size] &&
 	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
 }
 
-/* The arguments were swapped. */
-static bool is_data(const char *mountpoint)
+/*
+ * Returns true if the mount point holds the data of a node. The user has then swapped the
+ * arguments.
+ */
+static bool is_data_directory(const char *mountpoint)
 {
 	char node[PATH_MAX + 8], wal[PATH_MAX + 8];
 
@@ -164,19 +177,19 @@ static int prepare_mountpoint(struct daemon *d)
 {
 	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, d->why, WHY_SIZE);
 
-	if (!error && is_data(d->mountpoint)) {
+	if (!error && is_data_directory(d->mountpoint)) {
 		snprintf(d->why, WHY_SIZE,
 			 "the mount point %s holds the data of a node; write: tallyfs DATA "
 			 "MOUNTPOINT",
 			 d->mountpoint);
 		error = -EINVAL;
 	}
-	if (!error && covers_files(d)) {
+	if (!error && mount_hides_data(d)) {
 		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA",
 			 d->mountpoint);
 		error = -EINVAL;
 	}
-	if (!error && below(d->data, d->mountpoint)) {
+	if (!error && path_is_within(d->data, d->mountpoint)) {
 		snprintf(d->why, WHY_SIZE,
 			 "DATA %s is below the mount point %s, which would hide it", d->data,
 			 d->mountpoint);
@@ -185,8 +198,8 @@ static int prepare_mountpoint(struct daemon *d)
 	return error;
 }
 
-/* All that can be told before the fork. */
-static int prepare(struct daemon *d)
+/* Runs all checks of the paths that are possible before the fork. */
+static int check_paths(struct daemon *d)
 {
 	int error = prepare_secret(d);
 
@@ -194,11 +207,14 @@ static int prepare(struct daemon *d)
 		error = prepare_data(d);
 	if (!error && !d->options.nomount)
 		error = prepare_mountpoint(d);
-	return error ? error : foreign_check(d->data, d->mountpoint, d->why, WHY_SIZE);
+	return error ? error : datadir_check_unused(d->data, d->mountpoint, d->why, WHY_SIZE);
 }
 
-/* For sigwait: the threads made later inherit it. `ends`: those that end the daemon. SIGHUP is one of them unless there is a key to read again. nohup(1) is
- * heeded: what is ignored never comes, unless it is blocked. */
+/*
+ * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
+ * the daemon. With a secret, SIGHUP reloads the key instead. Otherwise a SIGHUP that nohup(1)
+ * ignores is left unblocked, so that it stays ignored.
+ */
 static void block_signals(bool has_secret, sigset_t *ends)
 {
 	struct sigaction hangup;
@@ -216,7 +232,7 @@ static void block_signals(bool has_secret, sigset_t *ends)
 	signal(SIGPIPE, SIG_IGN);
 }
 
-static void ready(void *ctx)
+static void daemon_ready(void *ctx)
 {
 	struct daemon *d = ctx;
 
@@ -224,7 +240,7 @@ static void ready(void *ctx)
 	daemonize_ready(&d->background);
 }
 
-static int mount_it(struct daemon *d)
+static int daemon_mount(struct daemon *d)
 {
 	const struct options *o = &d->options;
 	struct fs_config config = {
@@ -242,7 +258,7 @@ static int mount_it(struct daemon *d)
 		.publish_idle_ns = o->publish_idle_ns,
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
-		.ready = ready,
+		.ready = daemon_ready,
 		.ready_ctx = d,
 	};
 
@@ -251,29 +267,32 @@ static int mount_it(struct daemon *d)
 	int error = fs_mount(d->store, &config, &d->fs, d->why, WHY_SIZE);
 	if (!error) {
 		d->device = fs_device(d->fs);
-		guard_watch(&d->guard, d->device);
-		holder_note(d->data, d->device);
-		catch_up_tell_mounted(d->store, d->mountpoint);
+		abort_helper_watch(&d->abort_helper, d->device);
+		pidfile_write(d->data, d->device);
+		catch_up_warn_if_behind(d->store, d->mountpoint);
 	}
 	return error;
 }
 
-/* -EBUSY: another daemon has DATA, and keeps it. */
-static int open_store(struct daemon *d, const struct store_config *config)
+/* Opens the store. Returns -EBUSY if another daemon still holds DATA after a short wait. */
+static int daemon_open_store(struct daemon *d, const struct store_config *config)
 {
 	int tries = 0;
 	int error = store_open(config, &d->store, d->why, WHY_SIZE);
 
-	while (error == -EBUSY && holder_may_end(&tries))
+	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, d->why, WHY_SIZE);
 	if (!error)
-		holder_note(d->data, 0);
+		pidfile_write(d->data, 0);
 	else if (error == -EBUSY)
-		holder_tell(d->data, d->why, WHY_SIZE);
+		pidfile_describe_owner(d->data, d->why, WHY_SIZE);
 	return error;
 }
 
-/* Tells systemd and the port of metrics= how the node is, also while it catches up. */
+/*
+ * Starts the HTTP server and the systemd notifications. Both already work while the node catches
+ * up.
+ */
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
@@ -289,7 +308,7 @@ static int start_reporting(struct daemon *d)
 	return error;
 }
 
-static int start(struct daemon *d, const sigset_t *signals)
+static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
 	const char *client = d->options.client[0] ? d->options.client : NULL;
@@ -302,10 +321,10 @@ static int start(struct daemon *d, const sigset_t *signals)
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
 	if (!error)
-		error = open_store(d, &config);
+		error = daemon_open_store(d, &config);
 	if (!error)
 		store_settle(d->store);
-	/* Before the mount: tallyctl tells how far it is. */
+	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
 	if (!error)
 		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
 	if (!error)
@@ -313,14 +332,14 @@ static int start(struct daemon *d, const sigset_t *signals)
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
 	if (!error && !d->options.nomount)
-		error = mount_it(d);
+		error = daemon_mount(d);
 	if (!error && d->fs)
 		fs_show_clients(d->fs, d->endpoint);
 	d->http.fs = d->fs;
 	return error;
 }
 
-/* After an unmount, the endpoint answers for as long as the daemon lives. */
+/* Tells the endpoint whether the mount still exists. The endpoint outlives an unmount. */
 static bool mount_present(void *ctx)
 {
 	const struct daemon *d = ctx;
@@ -328,7 +347,7 @@ static bool mount_present(void *ctx)
 	return !d->device || mountpoint_shows(d->device);
 }
 
-static int serve(struct daemon *d, const sigset_t *ends)
+static int daemon_serve(struct daemon *d, const sigset_t *ends)
 {
 	int number;
 
@@ -339,14 +358,14 @@ static int serve(struct daemon *d, const sigset_t *ends)
 			snprintf(d->why, WHY_SIZE, "the file system stopped: %s", strerror(-error));
 		return error;
 	}
-	ready(d);
+	daemon_ready(d);
 	while (sigwait(ends, &number) != 0)
 		;
 	log_info("signal %d: ending", number);
 	return 0;
 }
 
-static void stop(struct daemon *d)
+static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
 	http_stop(&d->http);
@@ -361,7 +380,10 @@ static void stop(struct daemon *d)
 	secret_free(d->secret);
 }
 
-/* A descriptor of the store's must never be taken for a standard stream that the caller had closed. */
+/*
+ * Opens /dev/null on any closed standard stream. Otherwise a file of the store could get descriptor
+ * 1 or 2, and receive log output.
+ */
 static void hold_standard_streams(void)
 {
 	int fd = open("/dev/null", O_RDWR);
@@ -371,10 +393,16 @@ static void hold_standard_streams(void)
 		close(fd);
 }
 
-/* The kernel looks up a name that it does not know with the directory locked, and whoever makes a file there keeps it locked for as long as he waits for the cluster.
- * So it is to know the control files before that, which are to be read above all without a majority. Not by a process that has the connection to the kernel open:
- * killed while it waits for itself, it could not end. A user's mount may wait on the way. */
-static void know_controls(const void *ctx)
+/*
+ * Looks up the control files once, so that the kernel caches their dentries. An uncached lookup
+ * needs the directory lock, which a blocked create can hold while there is no quorum. The control
+ * files must be readable especially then.
+ *
+ * This runs in the parent process. A process that holds the FUSE connection could not be killed
+ * while it waits for its own mount. Only root does the lookup, because a user's mount on the path
+ * may block.
+ */
+static void cache_control_dentries(const void *ctx)
 {
 	static const char *const names[] = {"status", "members", "metrics"};
 	const struct daemon *d = ctx;
@@ -409,25 +437,25 @@ int main(int argc, char **argv)
 	if (changes)
 		error = remount(&d.options, argc, argv, d.why, WHY_SIZE);
 	else if (!error)
-		error = prepare(&d);
+		error = check_paths(&d);
 	if (!error && changes)
 		return 0;
 	if (error) {
 		fprintf(stderr, "tallyfs: %s\n", d.why);
 		return 1;
 	}
-	daemonize_start(&d.background, d.options.foreground, know_controls, &d);
+	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
 	if (!d.options.nomount)
-		guard_start(&d.guard, argc, argv);
+		abort_helper_start(&d.abort_helper, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
 	descriptors_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
-	error = start(&d, &ends);
+	error = daemon_start(&d, &ends);
 	if (!error)
-		error = serve(&d, &ends);
-	stop(&d);
-	guard_end(&d.guard);
+		error = daemon_serve(&d, &ends);
+	daemon_stop(&d);
+	abort_helper_stop(&d.abort_helper);
 	if (error)
 		daemonize_failed(&d.background, d.why);
 	return error && error != -EINTR ? 1 : 0;

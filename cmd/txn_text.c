@@ -1,3 +1,4 @@
+/* Parses the text that `tallyctl txn` reads. */
 #include "cmd/txn_text.h"
 
 #include "store/command.h"
@@ -9,7 +10,7 @@
 
 #define WORDS_MAX 8
 
-/* One line, cut into words, which lie in one piece of memory. */
+/* One input line, split into words. All words point into one buffer. */
 struct line {
 	struct span words[WORDS_MAX];
 	int count;
@@ -17,19 +18,23 @@ struct line {
 
 enum part { PART_COMPARE, PART_THEN, PART_ELSE, PART_END };
 
-/* NULL: the line is fine; or what is wrong with it. */
+/* The error message for a line, or NULL if the line is valid. */
 typedef const char *verdict;
 
 static int hex_digit(char c)
 {
-	return c >= '0' && c <= '9'   ? c - '0'
-	       : c >= 'a' && c <= 'f' ? c - 'a' + 10
-	       : c >= 'A' && c <= 'F' ? c - 'A' + 10
-				      : -1;
+	if (c >= '0' && c <= '9')
+		return c - '0';
+	if (c >= 'a' && c <= 'f')
+		return c - 'a' + 10;
+	return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
 }
 
-/* After a backslash; NULL if it is no escape. */
-static const char *unescape(const char *at, const char *end, struct writer *out)
+/*
+ * Decodes the escape that follows a backslash. Returns the position after it, or NULL if it is
+ * invalid.
+ */
+static const char *parse_escape(const char *at, const char *end, struct writer *out)
 {
 	static const char from[] = "\"\\ntr'";
 	static const char to[] = "\"\\\n\t\r'";
@@ -46,13 +51,15 @@ static const char *unescape(const char *at, const char *end, struct writer *out)
 	return at + 1;
 }
 
-/* From a quote on, to behind its end; NULL if there is none. */
-static const char *quoted(const char *at, const char *end, struct writer *out)
+/*
+ * Decodes a quoted string. Returns the position after the closing quote, or NULL on a syntax error.
+ */
+static const char *parse_quoted(const char *at, const char *end, struct writer *out)
 {
 	char quote = *at++;
 	while (at < end && *at != quote) {
 		if (*at == '\\' && quote == '"') {
-			at = unescape(at + 1, end, out);
+			at = parse_escape(at + 1, end, out);
 			if (!at)
 				return NULL;
 		} else {
@@ -62,38 +69,44 @@ static const char *quoted(const char *at, const char *end, struct writer *out)
 	return at < end ? at + 1 : NULL;
 }
 
-static bool is_blank(char c)
+static bool is_txn_blank(char c)
 {
 	return c == ' ' || c == '\t' || c == '\r';
 }
 
-/* A word up to a blank, or to one of `stops` outside quotes. */
-static const char *word(const char *at, const char *end, const char *stops, struct writer *out)
+/*
+ * Decodes one word, which ends at an unquoted blank or character of `stops`. Returns NULL on a
+ * syntax error.
+ */
+static const char *parse_word(const char *at, const char *end, const char *stops,
+			      struct writer *out)
 {
-	while (at && at < end && !is_blank(*at) && !strchr(stops, *at)) {
+	while (at && at < end && !is_txn_blank(*at) && !strchr(stops, *at)) {
 		if (*at == '"' || *at == '\'')
-			at = quoted(at, end, out);
+			at = parse_quoted(at, end, out);
 		else
 			writer_u8(out, (uint8_t)*at++);
 	}
 	return at;
 }
 
-static const char *blanks(const char *at, const char *end)
+static const char *skip_blanks(const char *at, const char *end)
 {
-	while (at < end && is_blank(*at))
+	while (at < end && is_txn_blank(*at))
 		at++;
 	return at;
 }
 
-/* The words are spans of offsets at first: the memory may move while it grows. */
-static verdict split(const char *at, const char *end, struct line *l, struct writer *memory)
+/*
+ * Splits a line into words. It records offsets first, because the buffer may move while it grows.
+ */
+static verdict split_words(const char *at, const char *end, struct line *l, struct writer *memory)
 {
 	size_t offsets[WORDS_MAX + 1] = {0};
-	for (at = blanks(at, end); at < end; at = blanks(at, end)) {
+	for (at = skip_blanks(at, end); at < end; at = skip_blanks(at, end)) {
 		if (l->count == WORDS_MAX)
 			return "too many words";
-		at = word(at, end, "", memory);
+		at = parse_word(at, end, "", memory);
 		if (!at)
 			return "a quote that does not end, or an unknown escape";
 		offsets[++l->count] = memory->size;
@@ -103,13 +116,13 @@ static verdict split(const char *at, const char *end, struct line *l, struct wri
 	return NULL;
 }
 
-static bool is(struct span word, const char *text)
+static bool word_equals(struct span word, const char *text)
 {
 	return word.size == strlen(text) &&
 	       (word.size == 0 || memcmp(word.data, text, word.size) == 0);
 }
 
-static bool number(struct span word, int base, uint64_t *out)
+static bool parse_txn_number(struct span word, int base, uint64_t *out)
 {
 	char text[24];
 	char *end;
@@ -131,40 +144,45 @@ static uint8_t target_of(struct span word)
 		     {"c", TXN_CREATE},        {"mod", TXN_MOD},     {"m", TXN_MOD},
 		     {"value", TXN_VALUE},     {"val", TXN_VALUE}};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-		if (is(word, names[i].name))
+		if (word_equals(word, names[i].name))
 			return names[i].target;
 	return 0;
 }
 
 static uint8_t relation_of(struct span word)
 {
-	return is(word, "=") || is(word, "==") ? TXN_EQUAL
-	       : is(word, "!=")                ? TXN_NOT_EQUAL
-	       : is(word, "<")                 ? TXN_LESS
-	       : is(word, ">")                 ? TXN_GREATER
-					       : 0;
+	if (word_equals(word, "=") || word_equals(word, "=="))
+		return TXN_EQUAL;
+	if (word_equals(word, "!="))
+		return TXN_NOT_EQUAL;
+	if (word_equals(word, "<"))
+		return TXN_LESS;
+	return word_equals(word, ">") ? TXN_GREATER : 0;
 }
 
-static const char *relation(const char *at, const char *end, struct writer *out)
+static const char *parse_relation(const char *at, const char *end, struct writer *out)
 {
 	while (at < end && *at && strchr("=!<>", *at))
 		writer_u8(out, (uint8_t)*at++);
 	return at;
 }
 
-/* TARGET(KEY) RELATION VALUE: blanks may stand between them all. */
+/*
+ * Splits a comparison of the form TARGET(KEY) RELATION VALUE. Blanks are allowed between the parts.
+ */
 static verdict split_compare(const char *at, const char *end, struct span words[4],
 			     struct writer *memory)
 {
 	static const char *const stops[4] = {"(", ")", "", ""};
 	size_t offsets[5] = {0};
 	for (int i = 0; i < 4; i++) {
-		at = blanks(at, end);
-		at = i == 2 ? relation(at, end, memory) : word(at, end, stops[i], memory);
+		at = skip_blanks(at, end);
+		at = i == 2 ? parse_relation(at, end, memory)
+			    : parse_word(at, end, stops[i], memory);
 		if (!at)
 			return "a quote that does not end, or an unknown escape";
 		offsets[i + 1] = memory->size;
-		at = blanks(at, end);
+		at = skip_blanks(at, end);
 		if (i < 2 && (at == end || *at++ != stops[i][0]))
 			return "expected TARGET(\"KEY\") RELATION \"VALUE\"";
 	}
@@ -192,20 +210,23 @@ static verdict compare_parse(const char *at, const char *end, struct txn_compare
 	if (!command_key_valid(c->key))
 		return "not a valid key";
 	c->value = words[3];
-	if (c->target != TXN_VALUE && !number(words[3], 10, &c->number))
+	if (c->target != TXN_VALUE && !parse_txn_number(words[3], 10, &c->number))
 		return "not a number";
 	return NULL;
 }
 
-/* --recursive of a del, --lease ID or --lease=ID of a put, wherever it stands; the other words stay. */
-static verdict take_options(struct line *l, struct txn_op *op)
+/*
+ * Removes the options from the words of a line: --recursive for del, and --lease ID or --lease=ID
+ * for put.
+ */
+static verdict extract_op_options(struct line *l, struct txn_op *op)
 {
 	static const char lease[] = "--lease";
 	int kept = 1;
 	for (int i = 1; i < l->count; i++) {
 		struct span w = l->words[i];
 		bool begins = w.size >= strlen(lease) && memcmp(w.data, lease, strlen(lease)) == 0;
-		if (op->type == TXN_DELETE && is(w, "--recursive")) {
+		if (op->type == TXN_DELETE && word_equals(w, "--recursive")) {
 			op->recursive = true;
 		} else if (op->type == TXN_PUT && begins &&
 			   (w.size == strlen(lease) ||
@@ -215,7 +236,7 @@ static verdict take_options(struct line *l, struct txn_op *op)
 						  w.size - strlen(lease) - 1};
 			else if (++i < l->count)
 				w = l->words[i];
-			if (!number(w, 16, &op->lease) || op->lease == 0)
+			if (!parse_txn_number(w, 16, &op->lease) || op->lease == 0)
 				return "--lease needs the id of a lease";
 		} else {
 			l->words[kept++] = w;
@@ -228,21 +249,23 @@ static verdict take_options(struct line *l, struct txn_op *op)
 static verdict op_parse(const char *at, const char *end, struct txn_op *op, struct writer *memory)
 {
 	struct line l = {.count = 0};
-	verdict wrong = split(at, end, &l, memory);
+	verdict wrong = split_words(at, end, &l, memory);
 	if (wrong)
 		return wrong;
-	op->type = is(l.words[0], "put")   ? TXN_PUT
-		   : is(l.words[0], "del") ? TXN_DELETE
-		   : is(l.words[0], "get") ? TXN_GET
-					   : 0;
-	if (op->type == 0)
+	if (word_equals(l.words[0], "put"))
+		op->type = TXN_PUT;
+	else if (word_equals(l.words[0], "del"))
+		op->type = TXN_DELETE;
+	else if (word_equals(l.words[0], "get"))
+		op->type = TXN_GET;
+	else
 		return "expected put KEY VALUE, del KEY or get KEY";
-	if ((wrong = take_options(&l, op)))
+	if ((wrong = extract_op_options(&l, op)))
 		return wrong;
-	if (l.count != (op->type == TXN_PUT ? 3 : 2))
-		return op->type == TXN_PUT   ? "expected put KEY VALUE [--lease=ID]"
-		       : op->type == TXN_GET ? "expected get KEY"
-					     : "expected del KEY [--recursive]";
+	if (op->type == TXN_PUT && l.count != 3)
+		return "expected put KEY VALUE [--lease=ID]";
+	if (op->type != TXN_PUT && l.count != 2)
+		return op->type == TXN_GET ? "expected get KEY" : "expected del KEY [--recursive]";
 	op->key = l.words[1];
 	op->value = op->type == TXN_PUT ? l.words[2] : (struct span){NULL, 0};
 	if (!command_key_valid(op->key))
@@ -250,9 +273,9 @@ static verdict op_parse(const char *at, const char *end, struct txn_op *op, stru
 	return NULL;
 }
 
-static void *grown(void *items, uint32_t count, size_t item_bytes)
+static void *grow_txn_array(void *items, uint32_t count, size_t item_bytes)
 {
-	/* Powers of two: grown when the count reaches one. */
+	/* The capacity is a power of two, so the array is full when `count` is a power of two. */
 	if (count & (count - 1))
 		return items;
 	items = realloc(items, (count ? 2 * (size_t)count : 1) * item_bytes);
@@ -261,21 +284,21 @@ static void *grown(void *items, uint32_t count, size_t item_bytes)
 	return items;
 }
 
-static struct writer *memory_add(struct txn_text *t)
+static struct writer *memory_add(struct txn_parsed *t)
 {
-	t->memory = grown(t->memory, t->memory_count, sizeof(*t->memory));
+	t->memory = grow_txn_array(t->memory, t->memory_count, sizeof(*t->memory));
 	t->memory[t->memory_count] = (struct writer){0};
 	return &t->memory[t->memory_count++];
 }
 
-static verdict line_parse(struct txn_text *t, enum part part, const char *at, const char *end)
+static verdict line_parse(struct txn_parsed *t, enum part part, const char *at, const char *end)
 {
 	struct txn *x = &t->txn;
 	struct writer *memory = memory_add(t);
 	if (part == PART_COMPARE) {
 		if (x->compares_count == TXN_OPS_MAX)
 			return "too many comparisons";
-		x->compares = grown(x->compares, x->compares_count, sizeof(*x->compares));
+		x->compares = grow_txn_array(x->compares, x->compares_count, sizeof(*x->compares));
 		x->compares[x->compares_count] = (struct txn_compare){0};
 		return compare_parse(at, end, &x->compares[x->compares_count++], memory);
 	}
@@ -285,21 +308,21 @@ static verdict line_parse(struct txn_text *t, enum part part, const char *at, co
 		return "expected nothing after the third part";
 	if (*count == TXN_OPS_MAX)
 		return "too many operations";
-	x->ops[branch] = grown(x->ops[branch], *count, sizeof(struct txn_op));
+	x->ops[branch] = grow_txn_array(x->ops[branch], *count, sizeof(struct txn_op));
 	x->ops[branch][*count] = (struct txn_op){0};
 	return op_parse(at, end, &x->ops[branch][(*count)++], memory);
 }
 
-uint32_t txn_text_parse(struct span text, struct txn_text *out, char *why, size_t why_size)
+uint32_t txn_parse(struct span text, struct txn_parsed *out, char *why, size_t why_size)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
 	enum part part = PART_COMPARE;
-	*out = (struct txn_text){0};
+	*out = (struct txn_parsed){0};
 	for (uint32_t line = 1; at < end; line++) {
 		const char *line_end = memchr(at, '\n', (size_t)(end - at));
 		line_end = line_end ? line_end : end;
-		if (blanks(at, line_end) == line_end) {
+		if (skip_blanks(at, line_end) == line_end) {
 			part = part == PART_END ? PART_END : part + 1;
 		} else {
 			verdict wrong = line_parse(out, part, at, line_end);
@@ -313,11 +336,11 @@ uint32_t txn_text_parse(struct span text, struct txn_text *out, char *why, size_
 	return 0;
 }
 
-void txn_text_done(struct txn_text *t)
+void txn_parse_done(struct txn_parsed *t)
 {
 	for (uint32_t i = 0; i < t->memory_count; i++)
 		writer_free(&t->memory[i]);
 	free(t->memory);
 	txn_done(&t->txn);
-	*t = (struct txn_text){0};
+	*t = (struct txn_parsed){0};
 }

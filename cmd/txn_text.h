@@ -1,22 +1,36 @@
-/* txn_text.h: a transaction as a user writes it: comparisons, then operations, then those of the other branch; a line each, a blank line between.
+/*
+ * txn_text.h: parses a transaction in the syntax of `tallyctl txn`. The text has three parts,
+ * separated by blank lines: comparisons, operations on success, and operations on failure. A
+ * missing part is empty. Each line is one of:
  *
- *   TARGET("KEY") RELATION "VALUE"       TARGET: version or ver, create or c, mod or m, value or val; RELATION: = != < >
- *   put KEY VALUE [--lease=ID]           del KEY [--recursive]        get KEY
+ *   TARGET("KEY") RELATION "VALUE"
+ *   put KEY VALUE [--lease=ID]
+ *   del KEY [--recursive]
+ *   get KEY
  *
- * Words are as in a shell: "..." with \" \\ \n \t \r \xHH, '...' as it is, or bare. Numbers may be quoted. What is left out is empty. */
+ * TARGET is version (ver), create (c), mod (m) or value (val). RELATION is =, !=, < or >. Words are
+ * bare, or quoted as in a shell. Double quotes allow the escapes \" \\ \n \t \r and \xHH. Numbers
+ * may be quoted.
+ */
 #ifndef TALLY_CMD_TXN_TEXT_H
 #define TALLY_CMD_TXN_TEXT_H
 
 #include "store/txn.h"
 
-struct txn_text {
+struct txn_parsed {
 	struct txn txn;
-	struct writer *memory; /* of each line that has words: what their spans lie in */
+	/*
+	 * One buffer for each parsed line. The keys and values in `txn` point into these buffers.
+	 */
+	struct writer *memory;
 	uint32_t memory_count;
 };
 
-/* 0; or the number of the first line that makes no sense, with the reason in `why`. txn_text_done in both cases. */
-uint32_t txn_text_parse(struct span text, struct txn_text *out, char *why, size_t why_size);
-void txn_text_done(struct txn_text *t);
+/*
+ * Returns 0, or the number of the first invalid line with the reason in `why`. Call txn_parse_done
+ * in both cases.
+ */
+uint32_t txn_parse(struct span text, struct txn_parsed *out, char *why, size_t why_size);
+void txn_parse_done(struct txn_parsed *t);
 
 #endif

@@ -1,3 +1,4 @@
+/* Parses endpoint addresses, and turns them into nanomsg URLs. */
 #include "store/client/address.h"
 
 #include <errno.h>
@@ -13,8 +14,9 @@
 #define UNIX_PATH_MAX 107u
 #define HOST_MAX 256
 
-/* A decimal number of 1..max that fills `text` to its end. */
-static bool number_parse(const char *text, size_t size, unsigned long max, unsigned long *out)
+/* Parses all `size` bytes of `text` as a decimal number from 1 to `max`. */
+static bool address_number_parse(const char *text, size_t size, unsigned long max,
+				 unsigned long *out)
 {
 	unsigned long n = 0;
 
@@ -29,13 +31,13 @@ static bool number_parse(const char *text, size_t size, unsigned long max, unsig
 	return n >= 1 && n <= max;
 }
 
-/* HOST:PORT into its parts. */
+/* Splits HOST:PORT into its host and its port. Returns -EINVAL if the text is malformed. */
 static int host_port_split(const char *text, char host[HOST_MAX], char port[8])
 {
 	const char *colon = strrchr(text, ':');
 	unsigned long number;
 
-	if (!colon || !number_parse(colon + 1, strlen(colon + 1), 65535, &number))
+	if (!colon || !address_number_parse(colon + 1, strlen(colon + 1), 65535, &number))
 		return -EINVAL;
 	size_t size = (size_t)(colon - text);
 	if (size == 0 || size >= HOST_MAX || memchr(text, ':', size))
@@ -93,13 +95,13 @@ static bool is_directory(const char *path)
 	return stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-static bool is_local(const char *text)
+static bool names_data_directory(const char *text)
 {
 	return strchr(text, '/') || is_directory(text);
 }
 
-/* Takes *WEIGHT off the end. */
-static int weight_take(char *text, uint32_t *weight)
+/* Parses the suffix *WEIGHT of an endpoint address, and cuts it off. The default weight is 1. */
+static int weight_strip(char *text, uint32_t *weight)
 {
 	char *star = strrchr(text, '*');
 	unsigned long number;
@@ -107,7 +109,7 @@ static int weight_take(char *text, uint32_t *weight)
 	*weight = 1;
 	if (!star || is_directory(text))
 		return 0;
-	if (!number_parse(star + 1, strlen(star + 1), ADDRESS_WEIGHT_MAX, &number))
+	if (!address_number_parse(star + 1, strlen(star + 1), ADDRESS_WEIGHT_MAX, &number))
 		return -EINVAL;
 	*star = '\0';
 	*weight = (uint32_t)number;
@@ -122,9 +124,9 @@ int address_parse(const char *text, size_t size, struct address *out, char *why,
 
 	if (!a.text)
 		abort();
-	int rc = weight_take(a.text, &a.weight);
+	int rc = weight_strip(a.text, &a.weight);
 	if (rc == 0) {
-		a.local = is_local(a.text);
+		a.local = names_data_directory(a.text);
 		if (!a.local)
 			rc = host_port_split(a.text, host, port);
 	}
@@ -148,7 +150,7 @@ void address_done(struct address *a)
 	*a = (struct address){.dir_fd = -1};
 }
 
-int address_barred(const struct address *a)
+int address_check_access(const struct address *a)
 {
 	char socket[4200];
 

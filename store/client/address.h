@@ -1,8 +1,13 @@
-/* address.h: how an endpoint is named, and what nanomsg is told.
+/*
+ * address.h: the addresses of endpoints, and their nanomsg URLs. An address has one of three forms:
  *
- *   HOST:PORT         a node's client= address, IPv4: nanomsg 1.1.5 aborts the process when an IPv6-enabled socket connects a second time
- *   HOST:PORT*WEIGHT  with a weight for balancing, 1 to 1000
- *   DATA              the data directory of a node on this machine: it has a slash in it, or is a directory */
+ *   HOST:PORT         The client= address of a node.
+ *   HOST:PORT*WEIGHT  The same, with a weight from 1 to 1000 for load balancing.
+ *   DATA              The data directory of a local node. It has a slash, or is a directory.
+ *
+ * Only IPv4 is supported: nanomsg 1.1.5 aborts the process when a socket with IPv6 enabled connects
+ * a second time.
+ */
 #ifndef TALLY_STORE_CLIENT_ADDRESS_H
 #define TALLY_STORE_CLIENT_ADDRESS_H
 
@@ -10,29 +15,48 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define ADDRESS_URL_MAX 128 /* NN_SOCKADDR_MAX */
+#define ADDRESS_URL_MAX 128 /* The buffer size for a URL. It equals NN_SOCKADDR_MAX. */
 #define ADDRESS_WEIGHT_MAX 1000u
 
 struct address {
-	char *text; /* as given, without the weight; owned */
+	/* The address as the user wrote it, without the weight. The struct owns this string. */
+	char *text;
 	uint32_t weight;
-	bool local; /* text is a data directory */
-	int dir_fd; /* that directory, if its path is too long for a socket's; else -1 */
+	bool local; /* True if the address is the data directory of a node on this machine. */
+	/*
+	 * A descriptor of the data directory if its path is too long for a unix socket, or else -1.
+	 */
+	int dir_fd;
 };
 
-/* -EINVAL and a line in `why` for what is neither. Looks nothing up. */
+/*
+ * Parses an address without any DNS lookup. If the address is malformed, returns -EINVAL and writes
+ * one line into `why`.
+ */
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size);
 void address_done(struct address *a);
-/* Nothing to wait for: -EACCES, this user may not talk to the local node; -ENOENT, there is no such directory. 0: it may answer. */
-int address_barred(const struct address *a);
-/* What to connect to, into url[ADDRESS_URL_MAX]; the url is good as long as the address lives. May ask the resolver when HOST is a name.
- * -ENOENT: no such directory; -EHOSTUNREACH: no such host. */
+/*
+ * Checks whether connecting to a local node is hopeless. Returns -EACCES if this user may not use
+ * its socket, and -ENOENT if its data directory is missing. Otherwise returns 0.
+ */
+int address_check_access(const struct address *a);
+/*
+ * Writes the URL to connect to into url[ADDRESS_URL_MAX]. The URL is valid as long as the address
+ * lives. A host name causes a DNS lookup. Returns -ENOENT for a missing directory, and
+ * -EHOSTUNREACH for an unknown host.
+ */
 int address_url(struct address *a, char *url);
 
-/* The url of DATA/ctl. A path over the 107 bytes of a unix socket goes through a descriptor of DATA, put into *dir_fd (else -1), which the
- * caller closes when the socket is closed. */
+/*
+ * Writes the URL of the unix socket DATA/ctl. A socket path may have only 107 bytes, so a longer
+ * path is reached through a descriptor of DATA. *dir_fd receives this descriptor, or -1. The caller
+ * closes the descriptor after the socket.
+ */
 int address_ipc_url(const char *data, char *url, int *dir_fd);
-/* The url of HOST:PORT, numeric. `listening`: an address to bind. -EINVAL malformed, -EHOSTUNREACH unknown host. */
+/*
+ * Writes the numeric URL of HOST:PORT. Set `listening` for an address to bind. Returns -EINVAL for
+ * a malformed address, and -EHOSTUNREACH for an unknown host.
+ */
 int address_tcp_url(const char *host_port, bool listening, char *url);
 
 #endif

@@ -1,3 +1,4 @@
+/* The load balancing policies of the client, and the back-off for failed endpoints. */
 #include "store/client/balance.h"
 
 #include <assert.h>
@@ -19,7 +20,7 @@ int balance_policy_parse(const char *text, enum balance_policy *out)
 	return -EINVAL;
 }
 
-/* splitmix64 */
+/* Returns the next pseudo-random number. The generator is splitmix64. */
 static uint64_t random_next(uint64_t *state)
 {
 	uint64_t z = (*state += UINT64_C(0x9e3779b97f4a7c15));
@@ -28,14 +29,14 @@ static uint64_t random_next(uint64_t *state)
 	return z ^ (z >> 31);
 }
 
-static uint64_t bit(unsigned i)
+static uint64_t balance_bit(unsigned i)
 {
 	return UINT64_C(1) << i;
 }
 
-static unsigned pick_in_turn(struct balance *b, uint64_t among)
+static unsigned pick_round_robin(struct balance *b, uint64_t among)
 {
-	while (!(among & bit(b->cursor)))
+	while (!(among & balance_bit(b->cursor)))
 		b->cursor = (b->cursor + 1) % b->count;
 	unsigned picked = b->cursor;
 	b->cursor = (b->cursor + 1) % b->count;
@@ -57,14 +58,14 @@ static unsigned pick_least(struct balance *b, uint64_t among)
 	uint32_t fewest = UINT32_MAX;
 
 	for (unsigned i = 0; i < b->count; i++) {
-		if (!(among & bit(i)) || b->endpoints[i].outstanding > fewest)
+		if (!(among & balance_bit(i)) || b->endpoints[i].outstanding > fewest)
 			continue;
 		if (b->endpoints[i].outstanding < fewest)
 			least = 0;
 		fewest = b->endpoints[i].outstanding;
-		least |= bit(i);
+		least |= balance_bit(i);
 	}
-	return pick_in_turn(b, least);
+	return pick_round_robin(b, least);
 }
 
 static unsigned pick_weighted(struct balance *b, uint64_t among)
@@ -73,7 +74,7 @@ static unsigned pick_weighted(struct balance *b, uint64_t among)
 	int best = -1;
 
 	for (unsigned i = 0; i < b->count; i++) {
-		if (!(among & bit(i)))
+		if (!(among & balance_bit(i)))
 			continue;
 		struct balance_endpoint *e = &b->endpoints[i];
 		e->credit += e->weight;
@@ -99,16 +100,16 @@ static unsigned pick_among(struct balance *b, uint64_t among)
 	case BALANCE_ROUND_ROBIN:
 		break;
 	}
-	return pick_in_turn(b, among);
+	return pick_round_robin(b, among);
 }
 
-/* The one whose back-off ends first; -1 if `among` is empty. */
+/* Returns the endpoint whose back-off ends first, or -1 if the set `among` is empty. */
 static int pick_earliest(const struct balance *b, uint64_t among)
 {
 	int best = -1;
 
 	for (unsigned i = 0; i < b->count; i++) {
-		if ((among & bit(i)) &&
+		if ((among & balance_bit(i)) &&
 		    (best < 0 || b->endpoints[i].until_ns < b->endpoints[best].until_ns))
 			best = (int)i;
 	}
@@ -137,19 +138,19 @@ void balance_init(struct balance *b, enum balance_policy policy, const uint32_t 
 
 unsigned balance_pick(struct balance *b, uint64_t avoid, int64_t now_ns)
 {
-	uint64_t all = b->count == 64 ? UINT64_MAX : bit(b->count) - 1;
-	uint64_t well = 0;
+	uint64_t all = b->count == 64 ? UINT64_MAX : balance_bit(b->count) - 1;
+	uint64_t healthy = 0;
 
 	for (unsigned i = 0; i < b->count; i++) {
 		if (b->endpoints[i].failures == 0 || b->endpoints[i].until_ns <= now_ns)
-			well |= bit(i);
+			healthy |= balance_bit(i);
 	}
-	if (well & ~avoid)
-		return pick_among(b, well & ~avoid);
+	if (healthy & ~avoid)
+		return pick_among(b, healthy & ~avoid);
 	int earliest = pick_earliest(b, all & ~avoid);
 	if (earliest >= 0)
 		return (unsigned)earliest;
-	return well ? pick_among(b, well) : (unsigned)pick_earliest(b, all);
+	return healthy ? pick_among(b, healthy) : (unsigned)pick_earliest(b, all);
 }
 
 static int64_t backoff_ns(uint32_t failures)
@@ -167,7 +168,7 @@ void balance_started(struct balance *b, unsigned i, int64_t now_ns)
 
 	assert(i < b->count);
 	e->outstanding++;
-	/* The trial of a failed endpoint: the others wait for how it ends. */
+	/* This request probes a failed endpoint. Other requests avoid the endpoint meanwhile. */
 	if (e->failures > 0) {
 		e->trial = true;
 		e->until_ns = now_ns + backoff_ns(e->failures);
@@ -185,7 +186,7 @@ void balance_failed(struct balance *b, unsigned i, int64_t now_ns)
 	struct balance_endpoint *e = &b->endpoints[i];
 
 	assert(i < b->count);
-	/* Requests that were out together and fail together are one failure. */
+	/* Concurrent requests that fail together count as one failure of the endpoint. */
 	if (e->failures > 0 && e->until_ns > now_ns && !e->trial)
 		return;
 	e->trial = false;

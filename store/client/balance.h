@@ -1,7 +1,12 @@
-/* balance.h: which endpoint gets the next request. Pure: time is a value, randomness a seed.
+/*
+ * balance.h: chooses the endpoint for the next request. The module is pure: the caller supplies the
+ * time and a random seed.
  *
- * An endpoint that failed is passed over for a back-off (BALANCE_BACKOFF_NS, doubling to BALANCE_BACKOFF_MAX_NS), then tried again
- * with one request at a time until one succeeds. If all are failed, the one whose back-off ends first is picked all the same. */
+ * An endpoint that has failed is skipped during a back-off. The back-off starts at
+ * BALANCE_BACKOFF_NS and doubles up to BALANCE_BACKOFF_MAX_NS. Afterwards the endpoint gets one
+ * request at a time until a request succeeds. If all endpoints have failed, the balancer picks the
+ * endpoint whose back-off ends first.
+ */
 #ifndef TALLY_STORE_CLIENT_BALANCE_H
 #define TALLY_STORE_CLIENT_BALANCE_H
 
@@ -15,39 +20,61 @@
 enum balance_policy {
 	BALANCE_ROUND_ROBIN,
 	BALANCE_RANDOM,
-	BALANCE_LEAST_CONNECTIONS, /* fewest outstanding requests; among equals, in turn */
-	BALANCE_WEIGHTED           /* in turn by weight, evenly spread */
+	/* Picks the endpoint with the fewest requests in flight. Ties are broken by round robin. */
+	BALANCE_LEAST_CONNECTIONS,
+	/* Smooth weighted round robin: each endpoint gets requests in proportion to its weight. */
+	BALANCE_WEIGHTED
 };
 
-/* round_robin, random, least_connections or weighted; else -EINVAL. */
+/*
+ * Parses a policy name: round_robin, random, least_connections or weighted. Returns -EINVAL for any
+ * other text.
+ */
 int balance_policy_parse(const char *text, enum balance_policy *out);
 
 struct balance_endpoint {
 	uint32_t weight;
 	uint32_t outstanding;
-	int64_t credit; /* weighted: grows by weight at each pick, and pays the total when picked */
-	uint32_t failures; /* in a row */
-	int64_t until_ns;  /* passed over until then, if failures > 0 */
-	bool trial;        /* a request is out to see whether it is well again */
+	/*
+	 * The counter of weighted round robin. Each pick adds the endpoint's weight to it. The
+	 * picked endpoint then loses the sum of all weights.
+	 */
+	int64_t credit;
+	uint32_t failures; /* The number of consecutive failures of this endpoint. */
+	/* The balancer skips the endpoint until this time, if `failures` is above 0. */
+	int64_t until_ns;
+	bool trial; /* True while a request probes whether the failed endpoint has recovered. */
 };
 
 struct balance {
 	enum balance_policy policy;
 	unsigned count;
-	unsigned cursor; /* whose turn it is */
+	unsigned cursor; /* The index of the endpoint that round robin tries next. */
 	uint64_t random;
 	struct balance_endpoint endpoints[BALANCE_ENDPOINTS_MAX];
 };
 
-/* 1 <= count <= BALANCE_ENDPOINTS_MAX, weights > 0. The seed says where the first turn begins, and what is random. */
+/*
+ * Initializes a balancer for 1 to BALANCE_ENDPOINTS_MAX endpoints. All weights must be above 0. The
+ * seed chooses the first endpoint of round robin, and feeds the random policy.
+ */
 void balance_init(struct balance *b, enum balance_policy policy, const uint32_t *weights,
 		  unsigned count, uint64_t seed);
-/* The endpoint for the next request. Those in `avoid` (bit i: endpoint i) only if no other is left. */
+/*
+ * Returns the endpoint for the next request. Bit i of `avoid` excludes endpoint i, unless no other
+ * endpoint is left.
+ */
 unsigned balance_pick(struct balance *b, uint64_t avoid, int64_t now_ns);
-/* A request was given to endpoint i, and: it ended, one way or the other. */
+/*
+ * Call balance_started when endpoint i gets a request. Call balance_finished when the request ends,
+ * with any result.
+ */
 void balance_started(struct balance *b, unsigned i, int64_t now_ns);
 void balance_finished(struct balance *b, unsigned i);
-/* The endpoint did not do its work (not: refused a request for a reason), or: it did. */
+/*
+ * Call balance_failed when endpoint i could not serve a request, and balance_ok when it could. A
+ * regular error reply counts as served.
+ */
 void balance_failed(struct balance *b, unsigned i, int64_t now_ns);
 void balance_ok(struct balance *b, unsigned i);
 

@@ -1,3 +1,4 @@
+/* One client connection over a raw nanomsg REQ socket, with the session handshake for TCP. */
 #include "store/client/channel.h"
 
 #include "base/clock.h"
@@ -9,10 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A request's header: its number, big-endian, with the top bit set for the end of the stack (nanomsg, RFC sp-request-reply). */
+/*
+ * The nanomsg header of a request is its ID as a big-endian u32. The top bit marks the end of the
+ * routing stack (nanomsg RFC sp-request-reply).
+ */
 #define HEADER_BYTES 4u
 #define HEADER_END 0x80000000u
-/* A channel connects once; its owner opens another when it must. */
+/* This long interval disables reconnecting. The client opens a new channel instead. */
 #define RECONNECT_MS 86400000
 #define SEALED_KEPT_BYTES (1u << 20)
 
@@ -22,13 +26,13 @@ union header_control {
 	unsigned char bytes[NN_CMSG_SPACE(sizeof(size_t) + HEADER_BYTES)];
 };
 
-static void set_int(int s, int level, int option, int value)
+static void channel_set_option(int s, int level, int option, int value)
 {
-	/* An option that a transport does not have costs speed, not correctness. */
+	/* Errors are ignored: a transport that lacks the socket option is only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
-static int get_fd(int s, int option)
+static int channel_poll_fd(int s, int option)
 {
 	int fd = -1;
 	size_t size = sizeof(fd);
@@ -43,11 +47,11 @@ struct channel *channel_open(const char *url, const struct secret *secret, int *
 		*error = -nn_errno();
 		return NULL;
 	}
-	set_int(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, -1);
-	set_int(s, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
-	set_int(s, NN_TCP, NN_TCP_NODELAY, 1);
-	int send_fd = get_fd(s, NN_SNDFD);
-	int receive_fd = get_fd(s, NN_RCVFD);
+	channel_set_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, -1);
+	channel_set_option(s, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
+	channel_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
+	int send_fd = channel_poll_fd(s, NN_SNDFD);
+	int receive_fd = channel_poll_fd(s, NN_RCVFD);
 	if (send_fd < 0 || receive_fd < 0 || nn_connect(s, url) < 0) {
 		*error = -nn_errno();
 		nn_close(s);
@@ -94,7 +98,10 @@ static int send_bytes(struct channel *c, struct span bytes)
 	return 0;
 }
 
-/* 1: a message that answers the last one sent; 0: none. */
+/*
+ * Returns 1 if the reply to the last sent message has arrived, or else 0. Other replies are
+ * dropped.
+ */
 static int receive_bytes(struct channel *c, void **out, size_t *size)
 {
 	union header_control control = {0};
@@ -129,21 +136,24 @@ static int send_sealed(struct channel *c, enum sealed_kind kind, uint64_t seq, s
 	int rc = send_bytes(c, (struct span){c->sealed.data, c->sealed.size});
 	if (rc == 0)
 		c->used_ns = clock_mono_ns();
-	/* One large request must not keep its memory for ever. */
+	/* Free the buffer after a large request, so that an idle channel holds little memory. */
 	if (c->sealed.capacity > SEALED_KEPT_BYTES)
 		writer_free(&c->sealed);
 	return rc;
 }
 
-static void say_hello(struct channel *c)
+static void send_hello(struct channel *c)
 {
 	memset(c->last.session, 0, sizeof(c->last.session));
 	if (send_sealed(c, SEALED_HELLO, 0, (struct span){NULL, 0}) == 0)
-		c->seal = CHANNEL_GREETED;
+		c->seal = CHANNEL_HELLO_SENT;
 }
 
-/* An answer that does not open is nobody's, or an attacker's; one without a seal is what a node says that cannot open ours. */
-static void hear_hello(struct channel *c)
+/*
+ * Reads the reply to HELLO. A reply that fails authentication may be forged, and is ignored. An
+ * unencrypted reply means that the node could not decrypt the HELLO.
+ */
+static void receive_session(struct channel *c)
 {
 	struct sealed_head head;
 	struct span body;
@@ -163,8 +173,8 @@ static void hear_hello(struct channel *c)
 	nn_freemsg(message);
 }
 
-/* The next piece of what is left, or all of it. */
-static int send_rest(struct channel *c)
+/* Sends the next piece of a large request. The last piece is sent as SEALED_REQUEST. */
+static int send_next_piece(struct channel *c)
 {
 	size_t left = c->rest.size - c->rest_at;
 	size_t size = left < SEALED_PIECE_MAX ? left : SEALED_PIECE_MAX;
@@ -177,14 +187,14 @@ static int send_rest(struct channel *c)
 	return rc;
 }
 
-static int send_request(struct channel *c, struct span bytes)
+static int send_sealed_request(struct channel *c, struct span bytes)
 {
 	writer_free(&c->rest);
 	if (bytes.size <= SEALED_PIECE_MAX)
 		return send_sealed(c, SEALED_REQUEST, c->last.seq + 1, bytes);
 	writer_raw(&c->rest, bytes.data, bytes.size);
 	c->rest_at = 0;
-	return send_rest(c);
+	return send_next_piece(c);
 }
 
 int channel_send(struct channel *c, struct span bytes)
@@ -194,15 +204,15 @@ int channel_send(struct channel *c, struct span bytes)
 	if (c->seal == CHANNEL_OPEN && clock_mono_ns() - c->used_ns > CHANNEL_IDLE_NS)
 		c->seal = CHANNEL_NEW;
 	if (c->seal == CHANNEL_NEW)
-		say_hello(c);
-	else if (c->seal == CHANNEL_GREETED)
-		hear_hello(c);
-	return c->seal == CHANNEL_OPEN ? send_request(c, bytes) : -EAGAIN;
+		send_hello(c);
+	else if (c->seal == CHANNEL_HELLO_SENT)
+		receive_session(c);
+	return c->seal == CHANNEL_OPEN ? send_sealed_request(c, bytes) : -EAGAIN;
 }
 
 int channel_ready_fd(const struct channel *c)
 {
-	return c->seal == CHANNEL_GREETED ? c->receive_fd : c->send_fd;
+	return c->seal == CHANNEL_HELLO_SENT ? c->receive_fd : c->send_fd;
 }
 
 int channel_receive(struct channel *c, void **message, struct span *body)
@@ -221,7 +231,7 @@ int channel_receive(struct channel *c, void **message, struct span *body)
 	int rc = sealed_decode(c->secret, received, size, c->last.nonce, &head, body);
 	if (rc == 0 && head.kind == SEALED_ANSWER && body->size == 0 && c->rest.size > 0) {
 		nn_freemsg(received);
-		return send_rest(c) ? -ECONNRESET : 0;
+		return send_next_piece(c) ? -ECONNRESET : 0;
 	}
 	if (rc == 0 && head.kind == SEALED_ANSWER) {
 		*message = received;
@@ -240,14 +250,9 @@ void channel_message_free(void *message)
 		nn_freemsg(message);
 }
 
-static bool counted(const struct channel *c, int statistic)
+static bool has_statistic(const struct channel *c, int statistic)
 {
 	return nn_get_statistic(c->socket, statistic) > 0;
-}
-
-bool channel_connected(const struct channel *c)
-{
-	return counted(c, NN_STAT_CURRENT_CONNECTIONS);
 }
 
 bool channel_denied(const struct channel *c)
@@ -257,10 +262,12 @@ bool channel_denied(const struct channel *c)
 
 bool channel_refused(const struct channel *c)
 {
-	return !counted(c, NN_STAT_ESTABLISHED_CONNECTIONS) && counted(c, NN_STAT_CONNECT_ERRORS);
+	return !has_statistic(c, NN_STAT_ESTABLISHED_CONNECTIONS) &&
+	       has_statistic(c, NN_STAT_CONNECT_ERRORS);
 }
 
 bool channel_broken(const struct channel *c)
 {
-	return counted(c, NN_STAT_BROKEN_CONNECTIONS) || counted(c, NN_STAT_DROPPED_CONNECTIONS);
+	return has_statistic(c, NN_STAT_BROKEN_CONNECTIONS) ||
+	       has_statistic(c, NN_STAT_DROPPED_CONNECTIONS);
 }

@@ -1,10 +1,17 @@
-/* channel.h: one connection to one endpoint, with at most one request on its way.
+/*
+ * channel.h: one connection to one endpoint, with at most one request in flight. One thread owns a
+ * channel.
  *
- * A raw REQ socket, because a cooked one sends a request again by itself when its connection breaks, and a write must never be sent twice.
- * One request at a time, because an endpoint drops a reply that it cannot put at once onto a connection still busy with another one.
- * With a secret a channel first says HELLO and is given a session; its requests and their answers are sealed in it (sealed.h). Until then it counts as not
- * connected. A request over SEALED_PIECE_MAX goes in pieces, each once the one before it was answered. A session idle for CHANNEL_IDLE_NS is not used again, since the endpoint may have forgotten it: the next request begins with a HELLO.
- * One thread owns a channel. */
+ * The socket is a raw REQ socket. A normal REQ socket resends its request after a reconnect, and a
+ * write must never be sent twice. Requests are not pipelined, because an endpoint drops a reply if
+ * the connection is still busy with another reply.
+ *
+ * With a secret, a channel first sends HELLO and receives an RPC session (sealed.h). Until then the
+ * channel counts as not connected. Requests and replies are encrypted within the session. A request
+ * above SEALED_PIECE_MAX is sent in pieces, and the endpoint acknowledges each piece. After
+ * CHANNEL_IDLE_NS without a request, the channel asks for a new session, because the endpoint may
+ * have evicted the old session.
+ */
 #ifndef TALLY_STORE_CLIENT_CHANNEL_H
 #define TALLY_STORE_CLIENT_CHANNEL_H
 
@@ -17,45 +24,59 @@
 
 enum channel_seal {
 	CHANNEL_PLAIN = 0,
-	CHANNEL_NEW,     /* HELLO is still to be sent */
-	CHANNEL_GREETED, /* HELLO is sent */
-	CHANNEL_OPEN,    /* has a session */
-	CHANNEL_DENIED   /* HELLO was answered by a refusal */
+	CHANNEL_NEW,        /* The channel has no session yet, and must send HELLO. */
+	CHANNEL_HELLO_SENT, /* The channel has sent HELLO, and waits for a session. */
+	CHANNEL_OPEN,       /* The channel has a session, and can send requests. */
+	CHANNEL_DENIED      /* The endpoint has rejected the HELLO of this channel. */
 };
 
 struct channel {
 	int socket;
-	int send_fd; /* readable when a request can be sent */
+	int send_fd; /* This descriptor polls readable when the socket can send a request. */
 	int receive_fd;
-	uint32_t id; /* of the last request */
+	uint32_t id; /* The nanomsg request ID of the last message that was sent. */
 	enum channel_seal seal;
 	const struct secret *secret;
-	struct sealed_head last; /* what was sealed last; its session is the channel's */
+	/* The header of the last encrypted message. It holds the current session of the channel. */
+	struct sealed_head last;
 	struct writer sealed;
-	struct writer rest; /* of a large request: what has not been sent up to rest_at */
+	/* A large request that is sent in pieces. The bytes before `rest_at` have been sent. */
+	struct writer rest;
 	size_t rest_at;
-	int64_t used_ns;      /* when something was sealed last */
-	struct channel *next; /* for the owner */
+	int64_t used_ns;      /* The monotonic time at which the last encrypted message was sent. */
+	struct channel *next; /* The client uses this link for its list of idle channels. */
 };
 
-/* Begins to connect; does not wait. `secret` NULL: nothing is sealed; else borrowed until close. NULL with a negative errno in *error if nanomsg refuses. */
+/*
+ * Starts to connect, and does not wait. `secret` is borrowed until channel_close; NULL disables
+ * encryption. If nanomsg fails, returns NULL and sets *error to a negative errno.
+ */
 struct channel *channel_open(const char *url, const struct secret *secret, int *error);
 void channel_close(struct channel *c);
-/* Hands a request over, copying it. 0; -EAGAIN: not connected (yet), and surely not sent. */
+/*
+ * Sends a copy of the request. Returns -EAGAIN if the channel is not connected: the request was
+ * then certainly not sent.
+ */
 int channel_send(struct channel *c, struct span bytes);
-/* What is readable when a request that could not be sent should be tried again. */
+/* Returns the descriptor to poll after channel_send has failed. When it is readable, try again. */
 int channel_ready_fd(const struct channel *c);
-/* 1: the reply, in memory that channel_message_free ends; 0: none yet; -ECONNRESET: the endpoint does not know the session (any more): whether it carried the
- * request out before is not known, and the channel begins with a HELLO again. */
+/*
+ * Returns 1 with the reply, or 0 if no reply has arrived. Free *message with channel_message_free.
+ * Returns -ECONNRESET if the endpoint does not know the session. The request may then have been
+ * executed or not, and the channel starts again with HELLO.
+ */
 int channel_receive(struct channel *c, void **message, struct span *body);
 void channel_message_free(void *message);
-/* The endpoint does not take what this channel's secret seals; nothing was sent but the HELLO. */
+/*
+ * Returns true if the endpoint has rejected the secret. The channel has then sent only its HELLO.
+ */
 bool channel_denied(const struct channel *c);
-/* It never was connected, and an attempt was refused. */
+/* Returns true if the channel was never connected, and an attempt to connect has failed. */
 bool channel_refused(const struct channel *c);
-/* The connection is gone: what was sent and not answered will not be. (nanomsg may have made a new one meanwhile; close the channel.) */
+/*
+ * Returns true if the connection was lost, so a pending request will get no reply. Close the
+ * channel then, even if nanomsg has reconnected.
+ */
 bool channel_broken(const struct channel *c);
-/* Handshake done. */
-bool channel_connected(const struct channel *c);
 
 #endif

@@ -1,3 +1,4 @@
+/* The client: a state machine for each call, a pool of channels, failover and retries. */
 #include "store/client/client.h"
 
 #include "base/clock.h"
@@ -15,38 +16,46 @@
 
 #define MS INT64_C(1000000)
 #define DENIED "the endpoint did not accept the secret: it has another one, or none"
-/* How often to look for what no descriptor tells: a refused or broken connection. */
-#define LOOK_CONNECTING_NS (2 * MS)
-#define LOOK_SENT_NS (20 * MS)
-/* Between rounds over all endpoints; and before another connection to one that is only crowded. */
+/*
+ * The intervals at which a call checks for a refused or broken connection. No descriptor reports
+ * these events.
+ */
+#define CHECK_CONNECTING_NS (2 * MS)
+#define CHECK_SENT_NS (20 * MS)
+/*
+ * A call pauses for ROUND_PAUSE_NS after all endpoints have failed. It pauses for BACKLOG_PAUSE_NS
+ * if the listen backlog of an endpoint is full.
+ */
 #define ROUND_PAUSE_NS (50 * MS)
-#define CROWDED_PAUSE_NS (5 * MS)
+#define BACKLOG_PAUSE_NS (5 * MS)
 #define TRY_MIN_NS (500 * MS)
 #define CHANNELS_MAX (CLIENT_CALLS_MAX + 32)
 
 enum call_state {
-	CALL_WAITING = 1, /* to be tried at look_ns */
-	CALL_CONNECTING,  /* has a channel that cannot be sent to yet */
+	CALL_WAITING = 1, /* The call has no channel. Its next attempt starts at `check_ns`. */
+	CALL_CONNECTING,  /* The call has a channel, which is not ready to send yet. */
 	CALL_SENT
 };
 
 struct client_endpoint {
 	struct address address;
 	struct channel *idle;
-	unsigned connected; /* channels that have carried a request, idle ones included */
+	/* The number of open channels that have carried a request, including idle channels. */
+	unsigned connected;
 	uint64_t answered;
 	uint64_t failed;
 };
 
 struct client {
 	bool signs;
-	struct writer author; /* made for the first write */
+	/* The encoded user of this process. It is looked up at the first write. */
+	struct writer author;
 	int64_t timeout_ns;
 	const struct secret *secret;
 	struct balance balance;
 	struct client_endpoint *endpoints;
 	unsigned count;
-	unsigned channels; /* open */
+	unsigned channels; /* The number of open channels to all endpoints. */
 	unsigned calls_count;
 	struct client_call *calls;
 	struct client_call *finished;
@@ -116,7 +125,7 @@ void client_close(struct client *c)
 	free(c);
 }
 
-static uint64_t bit(unsigned i)
+static uint64_t endpoint_bit(unsigned i)
 {
 	return UINT64_C(1) << i;
 }
@@ -126,7 +135,7 @@ static int64_t earlier(int64_t a, int64_t b)
 	return a < b ? a : b;
 }
 
-static void call_why(struct client *c, struct client_call *call, const char *why)
+static void call_set_error_text(struct client *c, struct client_call *call, const char *why)
 {
 	snprintf(call->why, sizeof(call->why), "%s: %s", c->endpoints[call->on].address.text, why);
 }
@@ -142,7 +151,7 @@ static void drop_channel(struct client *c, struct client_call *call)
 	c->channels--;
 }
 
-static void keep_channel(struct client *c, struct client_call *call)
+static void release_channel(struct client *c, struct client_call *call)
 {
 	struct client_endpoint *e = &c->endpoints[call->on];
 
@@ -155,8 +164,11 @@ static void keep_channel(struct client *c, struct client_call *call)
 	call->channel = NULL;
 }
 
-/* An idle channel that is well, or a new one, which is connecting. */
-static struct channel *take_channel(struct client *c, struct client_endpoint *e, int *error)
+/*
+ * Returns an idle channel to the endpoint, or else opens a new channel. Broken idle channels are
+ * closed.
+ */
+static struct channel *acquire_channel(struct client *c, struct client_endpoint *e, int *error)
 {
 	char url[ADDRESS_URL_MAX];
 
@@ -191,28 +203,31 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 	c->calls_count--;
 }
 
-/* The try is over without an answer that counts. The call waits for the next one. */
-static void call_again(struct client *c, struct client_call *call, int64_t now, bool other)
+/*
+ * Ends a failed attempt, and schedules the next attempt. With `other`, the call moves to another
+ * endpoint.
+ */
+static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now, bool other)
 {
 	if (call->channel)
 		drop_channel(c, call);
 	balance_finished(&c->balance, call->on);
 	call->state = CALL_WAITING;
-	call->look_ns = now;
+	call->check_ns = now;
 	if (!other) {
-		call->look_ns = now + CROWDED_PAUSE_NS;
+		call->check_ns = now + BACKLOG_PAUSE_NS;
 		return;
 	}
-	call->avoid |= bit(call->on);
+	call->avoid |= endpoint_bit(call->on);
 	if (call->only || __builtin_popcountll(call->avoid) >= (int)c->count) {
 		call->avoid = 0;
-		call->look_ns = now + ROUND_PAUSE_NS;
+		call->check_ns = now + ROUND_PAUSE_NS;
 	}
 }
 
 static void try_failed(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
-	call_why(c, call, why);
+	call_set_error_text(c, call, why);
 	c->endpoints[call->on].failed++;
 	balance_failed(&c->balance, call->on, now);
 	if (call->state == CALL_SENT && request_writes(call->type)) {
@@ -222,18 +237,21 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 		call_finish(c, call, -ETIMEDOUT);
 		return;
 	}
-	call_again(c, call, now, true);
+	call_schedule_retry(c, call, now, true);
 }
 
-/* The endpoint has another secret, or none, or is barred to this user. Others may be well; if none is, there is nothing to wait for. */
+/*
+ * Handles an endpoint that rejects our secret or this user. The call tries the other endpoints, and
+ * fails with -EACCES when all have rejected it.
+ */
 static void try_denied(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
-	call->denied |= bit(call->on);
+	call->denied |= endpoint_bit(call->on);
 	if (!call->only && __builtin_popcountll(call->denied) < (int)c->count) {
 		try_failed(c, call, now, why);
 		return;
 	}
-	call_why(c, call, why);
+	call_set_error_text(c, call, why);
 	c->endpoints[call->on].failed++;
 	drop_channel(c, call);
 	balance_finished(&c->balance, call->on);
@@ -245,7 +263,7 @@ static bool call_send(struct client *c, struct client_call *call, int64_t now)
 	if (channel_send(call->channel, (struct span){call->bytes.data, call->bytes.size}))
 		return false;
 	call->state = CALL_SENT;
-	call->look_ns = now + LOOK_SENT_NS;
+	call->check_ns = now + CHECK_SENT_NS;
 	c->endpoints[call->on].connected++;
 	return true;
 }
@@ -255,18 +273,18 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 	int64_t share = c->timeout_ns / c->count;
 	int error = 0;
 	bool named = call->endpoint != CLIENT_ANY &&
-		     (call->only || !(call->avoid & bit((unsigned)call->endpoint)));
+		     (call->only || !(call->avoid & endpoint_bit((unsigned)call->endpoint)));
 
 	call->on = named ? (unsigned)call->endpoint : balance_pick(&c->balance, call->avoid, now);
 	balance_started(&c->balance, call->on, now);
 	call->state = CALL_CONNECTING;
-	call->look_ns = now + LOOK_CONNECTING_NS;
+	call->check_ns = now + CHECK_CONNECTING_NS;
 	call->ready = false;
 	call->try_deadline_ns = call->only
 					? call->deadline_ns
 					: earlier(call->deadline_ns,
 						  now + (share > TRY_MIN_NS ? share : TRY_MIN_NS));
-	int barred = address_barred(&c->endpoints[call->on].address);
+	int barred = address_check_access(&c->endpoints[call->on].address);
 	if (barred) {
 		try_denied(c, call, now,
 			   barred == -EACCES ? "permission denied: this needs the user who started "
@@ -274,7 +292,7 @@ static void call_try(struct client *c, struct client_call *call, int64_t now)
 					     : "there is no such data directory");
 		return;
 	}
-	call->channel = take_channel(c, &c->endpoints[call->on], &error);
+	call->channel = acquire_channel(c, &c->endpoints[call->on], &error);
 	if (!call->channel)
 		try_failed(c, call, now, strerror(-error));
 	else
@@ -285,15 +303,15 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 {
 	if (call_send(c, call, now))
 		return;
-	call->look_ns = now + LOOK_CONNECTING_NS;
+	call->check_ns = now + CHECK_CONNECTING_NS;
 	if (channel_denied(call->channel)) {
 		try_denied(c, call, now, DENIED);
 	} else if (now >= call->try_deadline_ns) {
 		try_failed(c, call, now, "no connection in time");
 	} else if (channel_refused(call->channel)) {
-		/* Others get through: only the queue for new connections is full. */
+		/* If other channels to this endpoint work, then only its listen backlog is full. */
 		if (c->endpoints[call->on].connected > 0)
-			call_again(c, call, now, false);
+			call_schedule_retry(c, call, now, false);
 		else
 			try_failed(c, call, now, "connection refused");
 	} else if (channel_broken(call->channel)) {
@@ -301,8 +319,8 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 	}
 }
 
-/* Is this answer one to ask another endpoint about? */
-static bool worth_another(const struct client *c, const struct client_call *call, int error)
+/* Returns true if a reply with this error should be retried on another endpoint. */
+static bool should_fail_over(const struct client *c, const struct client_call *call, int error)
 {
 	if (error == -EBUSY)
 		return true;
@@ -311,7 +329,7 @@ static bool worth_another(const struct client *c, const struct client_call *call
 	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO;
 }
 
-/* An endpoint that cannot read a request cannot say its type. */
+/* Checks the type of a reply. An endpoint that cannot decode a request sends an error of type 0. */
 static bool is_answer_to(const struct client_call *call, const struct response *r)
 {
 	return r->type == call->type || (r->type == 0 && r->error);
@@ -328,7 +346,7 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 		try_failed(c, call, now, "malformed answer");
 		return;
 	}
-	if (worth_another(c, call, response.error)) {
+	if (should_fail_over(c, call, response.error)) {
 		snprintf(call->why, sizeof(call->why), "%s: %.*s",
 			 c->endpoints[call->on].address.text, (int)response.text.size,
 			 response.text.data ? (const char *)response.text.data : "");
@@ -336,14 +354,14 @@ static void call_answered(struct client *c, struct client_call *call, int64_t no
 			balance_failed(&c->balance, call->on, now);
 		response_done(&response);
 		channel_message_free(message);
-		keep_channel(c, call);
-		call_again(c, call, now, true);
+		release_channel(c, call);
+		call_schedule_retry(c, call, now, true);
 		return;
 	}
 	c->endpoints[call->on].answered++;
 	balance_ok(&c->balance, call->on);
 	balance_finished(&c->balance, call->on);
-	keep_channel(c, call);
+	release_channel(c, call);
 	call->response = response;
 	call->message = message;
 	call->endpoint = (int)call->on;
@@ -355,12 +373,12 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 	void *message = NULL;
 	struct span body = {NULL, 0};
 
-	/* Before the look for an answer, which may have come just before the end. */
-	bool broken = now >= call->look_ns && channel_broken(call->channel);
-	call->look_ns = now + LOOK_SENT_NS;
+	/* Check the connection first: a reply may have arrived just before the connection broke. */
+	bool broken = now >= call->check_ns && channel_broken(call->channel);
+	call->check_ns = now + CHECK_SENT_NS;
 	size_t sent = call->channel->rest_at;
 	int received = channel_receive(call->channel, &message, &body);
-	/* The endpoint has taken a piece: it is there, and the link may be slow. */
+	/* The endpoint has acknowledged a piece. Extend the deadline, as the link may be slow. */
 	if (received == 0 && call->channel->rest_at != sent)
 		call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
 	if (received > 0)
@@ -379,9 +397,10 @@ static void call_expired(struct client *c, struct client_call *call, int64_t now
 	bool sent = call->state == CALL_SENT;
 
 	if (call->state != CALL_WAITING) {
-		/* What earlier tries met says more than that this one came too late. */
+		/* Keep the error of an earlier attempt: it says more than this timeout. */
 		if (sent || !call->why[0])
-			call_why(c, call, sent ? "no answer in time" : "no connection in time");
+			call_set_error_text(c, call,
+					    sent ? "no answer in time" : "no connection in time");
 		c->endpoints[call->on].failed++;
 		balance_failed(&c->balance, call->on, now);
 		balance_finished(&c->balance, call->on);
@@ -393,19 +412,22 @@ static void call_expired(struct client *c, struct client_call *call, int64_t now
 
 static void call_advance(struct client *c, struct client_call *call, int64_t now)
 {
-	if (call->ready || now >= call->look_ns || now >= call->try_deadline_ns) {
+	if (call->ready || now >= call->check_ns || now >= call->try_deadline_ns) {
 		call->ready = false;
 		if (call->state == CALL_SENT)
 			call_sent(c, call, now);
 		else if (call->state == CALL_CONNECTING)
 			call_connecting(c, call, now);
-		else if (now < call->deadline_ns && now >= call->look_ns)
+		else if (now < call->deadline_ns && now >= call->check_ns)
 			call_try(c, call, now);
 	}
 }
 
-/* Only changes of files ask the user database: it may be on a mount that waits for a change of members. */
-static void client_encode(struct client *c, struct request r, struct writer *out)
+/*
+ * Encodes a request, with the author if the request changes files. Other requests avoid the user
+ * database, which may lie on a mount that is waiting for a membership change.
+ */
+static void client_encode(struct client *c, struct rpc_request r, struct writer *out)
 {
 	if (c->signs && request_changes_files(r.type)) {
 		if (c->author.size == 0) {
@@ -418,7 +440,7 @@ static void client_encode(struct client *c, struct request r, struct writer *out
 	request_encode(out, &r);
 }
 
-int client_submit(struct client *c, struct client_call *call, const struct request *r)
+int client_submit(struct client *c, struct client_call *call, const struct rpc_request *r)
 {
 	int64_t now = clock_mono_ns();
 
@@ -435,7 +457,7 @@ int client_submit(struct client *c, struct client_call *call, const struct reque
 	call->why[0] = '\0';
 	call->avoid = 0;
 	call->denied = 0;
-	call->look_ns = now;
+	call->check_ns = now;
 	call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
 	call->prev = NULL;
 	call->next = c->calls;
@@ -447,7 +469,7 @@ int client_submit(struct client *c, struct client_call *call, const struct reque
 	return 0;
 }
 
-static unsigned run_finished(struct client *c)
+static unsigned complete_finished_calls(struct client *c)
 {
 	unsigned count = 0;
 	struct client_call *call = c->finished;
@@ -465,21 +487,20 @@ static unsigned run_finished(struct client *c)
 	return count;
 }
 
-static void wait_for_news(struct client *c, int64_t now, int64_t until)
+static void poll_channels(struct client *c, int64_t now, int64_t until)
 {
 	struct pollfd fds[CLIENT_CALLS_MAX];
 	struct client_call *of[CLIENT_CALLS_MAX];
 	unsigned count = 0;
 
 	for (struct client_call *call = c->calls; call; call = call->next) {
-		until = earlier(until, earlier(call->look_ns, call->deadline_ns));
+		until = earlier(until, earlier(call->check_ns, call->deadline_ns));
 		if (call->state == CALL_WAITING)
 			continue;
+		int fd = call->state == CALL_SENT ? call->channel->receive_fd
+						  : channel_ready_fd(call->channel);
 		of[count] = call;
-		fds[count++] = (struct pollfd){.fd = call->state == CALL_SENT
-							     ? call->channel->receive_fd
-							     : channel_ready_fd(call->channel),
-					       .events = POLLIN};
+		fds[count++] = (struct pollfd){.fd = fd, .events = POLLIN};
 	}
 	int64_t ns = until > now ? until - now : 0;
 	struct timespec timeout = {.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
@@ -503,15 +524,15 @@ unsigned client_run(struct client *c, int64_t timeout_ns)
 			else
 				call_advance(c, call, now);
 		}
-		unsigned done = run_finished(c);
+		unsigned done = complete_finished_calls(c);
 		if (done > 0 || !c->calls || now >= until)
 			return done;
-		wait_for_news(c, now, until);
+		poll_channels(c, now, until);
 		now = clock_mono_ns();
 	}
 }
 
-int client_call(struct client *c, struct client_call *call, const struct request *r)
+int client_call(struct client *c, struct client_call *call, const struct rpc_request *r)
 {
 	int rc = client_submit(c, call, r);
 

@@ -1,10 +1,13 @@
-/* client.h: requests to a cluster over several endpoints: picks one for each, fails over, retries what may be retried.
+/*
+ * client.h: sends requests to a cluster, with load balancing, failover and retries.
  *
- * A read is retried on another endpoint when one does not answer, until its time is up. A write is sent again only if it surely was not
- * applied: it never left (no connection), or was answered with -EBUSY. A write that was sent and not answered ends with -ETIMEDOUT and
- * may_have_applied.
+ * A read that gets no reply is retried on another endpoint until its timeout. A write is resent
+ * only if it was certainly not applied: it was never sent, or the reply was -EBUSY. A write that
+ * was sent and got no reply ends with -ETIMEDOUT and `may_have_applied`.
  *
- * Asynchronous: many calls may be out at once (CLIENT_CALLS_MAX). One thread owns a struct client, and runs it. */
+ * The interface is asynchronous, with up to CLIENT_CALLS_MAX calls in flight. One thread owns a
+ * client, and drives it with client_run.
+ */
 #ifndef TALLY_STORE_CLIENT_CLIENT_H
 #define TALLY_STORE_CLIENT_CLIENT_H
 
@@ -17,38 +20,64 @@
 #define CLIENT_WHY_MAX 512
 
 struct client_config {
-	const char *endpoints; /* address.h, separated by commas; borrowed for the call */
+	/* Endpoint addresses (address.h), separated by commas. They are copied by client_open. */
+	const char *endpoints;
 	enum balance_policy policy;
-	int64_t timeout_ns; /* of a call, retries included */
-	const struct secret *
-		secret; /* seals what goes to HOST:PORT endpoints; NULL: nothing is sealed. Borrowed until client_close */
-	uint64_t seed; /* balance_init: clients that live for one call should differ in it */
-	bool signs;    /* writes name the user of this process */
+	int64_t timeout_ns; /* The timeout of one call, including all its retries. */
+	/*
+	 * The key that encrypts traffic to TCP endpoints, or NULL for no encryption. It is borrowed
+	 * until client_close.
+	 */
+	const struct secret *secret;
+	/*
+	 * The seed of the load balancer. Short-lived clients need different seeds to spread their
+	 * load.
+	 */
+	uint64_t seed;
+	bool signs; /* If true, each write records the user of this process as its author. */
 };
 
 struct client;
 struct channel;
 
-/* Connects nothing yet. -EINVAL and one line in `why` for a malformed endpoint, none, or too many. */
+/*
+ * Creates a client, but does not connect yet. If the list of endpoints is malformed, empty or too
+ * long, returns -EINVAL and writes one line into `why`.
+ */
 int client_open(const struct client_config *config, struct client **out, char *why,
 		size_t why_size);
-/* No call may be out. NULL is fine. */
+/* Frees the client, which may be NULL. No call may be in flight. */
 void client_close(struct client *c);
 
-/* A call: memory of the caller's, zeroed but for the first part, kept until it is done. */
+/*
+ * One request and its result. The caller zeroes the struct, may set `done`, `endpoint` and `only`,
+ * and keeps the memory until the call has finished.
+ */
 struct client_call {
-	void (*done)(
-		struct client_call *
-			call); /* called from client_run; may submit, this very call too; or NULL */
-	int endpoint;          /* CLIENT_ANY; or which to ask, and after the call: which answered */
-	bool only;             /* ask no other than `endpoint`; else it is a preference */
-	/* the result */
+	/*
+	 * An optional callback that client_run invokes when the call has finished. The callback may
+	 * submit calls, including this call.
+	 */
+	void (*done)(struct client_call *call);
+	/*
+	 * The index of the endpoint to try first, or CLIENT_ANY. Afterwards it names the endpoint
+	 * that replied.
+	 */
+	int endpoint;
+	bool only; /* If true, the call never fails over from `endpoint` to another endpoint. */
+	/* The following fields hold the result of the call. */
 	bool finished;
-	int error; /* 0: there is a response, which may be an error of its own; -ETIMEDOUT: none in time; -EACCES: no endpoint takes our secret, or lets this user in */
-	bool may_have_applied; /* a write, with -ETIMEDOUT */
+	/*
+	 * The transport error of the call. It is 0 if any response has arrived, and -ETIMEDOUT if
+	 * none arrived in time. It is -EACCES if all endpoints reject our secret or this user.
+	 */
+	int error;
+	/* True if a write timed out after it was sent, so its outcome is unknown. */
+	bool may_have_applied;
 	struct response response;
-	char why[CLIENT_WHY_MAX]; /* with an error: the last thing that went wrong, and where */
-	/* private to client.c */
+	/* If the call has failed, this text names the last error and its endpoint. */
+	char why[CLIENT_WHY_MAX];
+	/* The remaining fields are private to client.c. */
 	struct client_call *prev;
 	struct client_call *next;
 	struct writer bytes;
@@ -56,31 +85,38 @@ struct client_call {
 	void *message;
 	unsigned on;
 	uint64_t avoid;
-	uint64_t denied; /* by endpoints of which no answer can come */
+	uint64_t denied; /* A bit for each endpoint that has rejected our secret or this user. */
 	int64_t deadline_ns;
 	int64_t try_deadline_ns;
-	int64_t look_ns;
+	int64_t check_ns;
 	uint8_t type;
 	uint8_t state;
 	bool ready;
 };
 
-/* Sends the request, which is copied. -EBUSY: CLIENT_CALLS_MAX are out. */
-int client_submit(struct client *c, struct client_call *call, const struct request *r);
-/* Works until a call is done, `timeout_ns` has passed or none is out. Returns how many were done. */
+/* Starts a call with a copy of the request. Returns -EBUSY if too many calls are in flight. */
+int client_submit(struct client *c, struct client_call *call, const struct rpc_request *r);
+/*
+ * Runs the client until a call finishes, `timeout_ns` passes, or no call is in flight. Returns the
+ * number of calls that have finished.
+ */
 unsigned client_run(struct client *c, int64_t timeout_ns);
-/* Both, for one call; returns call->error. */
-int client_call(struct client *c, struct client_call *call, const struct request *r);
-/* Gives a call up that is out: it is not done, `done` is not called; a write may have been applied, or still be. */
+/* Submits one call, and runs the client until this call has finished. Returns call->error. */
+int client_call(struct client *c, struct client_call *call, const struct rpc_request *r);
+/*
+ * Abandons a call in flight, without invoking its `done` callback. A cancelled write may still be
+ * applied.
+ */
 void client_cancel(struct client *c, struct client_call *call);
-/* Ends the result of a finished call. The call may then be submitted again. */
+/* Frees the result of a finished call. The call may then be submitted again. */
 void client_call_done(struct client_call *call);
 
 unsigned client_endpoints(const struct client *c);
 struct client_stats {
-	const char *name;  /* as given; the client's */
-	uint64_t answered; /* requests that it answered */
-	uint64_t failed;   /* that it did not, or could not be sent to it */
+	const char *name;  /* The address of the endpoint. The client owns this string. */
+	uint64_t answered; /* The number of requests that the endpoint has answered. */
+	/* The number of attempts on this endpoint that got no answer, or could not be sent. */
+	uint64_t failed;
 	uint32_t outstanding;
 };
 void client_stats(const struct client *c, unsigned endpoint, struct client_stats *out);

@@ -1,3 +1,6 @@
+/*
+ * The thread that serves clients: it receives requests, dispatches them, and sends the responses.
+ */
 #include "store/client/endpoint.h"
 
 #include "base/clock.h"
@@ -28,64 +31,74 @@
 #define POLL_MS 1000
 #define HEALTH_WAIT_NS INT64_C(3000000000)
 
-/* A request that waits for the store. */
-struct waiting {
-	struct store_op op; /* first: done() gets back to the rest */
+/* A client request that waits for the store, or for a watch event. */
+struct pending_request {
+	/* This field must be first: the completion callback casts it to the whole struct. */
+	struct store_op op;
 	struct endpoint *endpoint;
 	struct listener *listener;
 	struct listener_route route;
-	struct request request;
-	struct sealed_head sealed; /* what it came in; kind 0: it was not sealed */
-	void *message;             /* what the request's spans lie in */
-	struct span body;          /* the request in it */
+	struct rpc_request request;
+	/* The header of the encrypted message. Its kind is 0 if the request was not encrypted. */
+	struct sealed_head sealed;
+	void *message;    /* The received message. The spans of `request` point into this buffer. */
+	struct span body; /* The encoded request within `message`. */
 	struct hook_call call;
-	struct watcher watcher;   /* of a WATCH */
-	struct command *deferred; /* a write that passes a barrier first; or NULL */
+	struct long_poll long_poll; /* The state of the long poll, if the request is a WATCH. */
+	/* A write that is submitted once a read barrier has passed, or NULL. */
+	struct command *deferred;
 	bool completed;
-	struct waiting *next_completed;
-	struct waiting *prev;
-	struct waiting *next;
+	struct pending_request *next_completed;
+	struct pending_request *prev;
+	struct pending_request *next;
 };
 
 struct endpoint {
 	struct store *store;
 	struct listener listeners[LISTENERS_MAX];
 	unsigned listeners_count;
-	int dir_fd; /* keeps the local socket's path short; -1 if it is */
+	/* A descriptor of DATA if the path of the local socket is too long, or else -1. */
+	int dir_fd;
 	char socket_path[ADDRESS_URL_MAX];
 	int wake_fd;
 	pthread_t thread;
 	struct hooks hooks;
 	struct hook_limit limit;
 	struct hook_counters counters;
-	struct answer answer; /* the one in the making, and its head's bytes */
+	/* The response that is being built. `head` receives its encoded header. */
+	struct answer answer;
 	struct writer head;
-	struct visitors visitors; /* those over TCP */
-	struct gate *gate;        /* before what comes over TCP */
+	struct visitors visitors; /* Limits the number of inbound TCP connections. */
+	/* Authenticates the requests that arrive over TCP, and rejects replays. */
+	struct replay_guard *replay_guard;
 	struct writer sealed;
-	struct watchers watchers;
+	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void *mount_ctx;
-	_Atomic uint64_t mount_id; /* 0 until the two above are set */
-	struct waiting *
-		waiting; /* all of them, but those that watch; the thread's own, but cancelled under the lock */
-	pthread_mutex_t lock; /* guards what follows, and `completed` above */
-	struct waiting *first_completed;
-	struct waiting **last_completed;
+	/* A random ID of the mount. It is 0 until `mount_present` and `mount_ctx` are set. */
+	_Atomic uint64_t mount_id;
+	/* All requests that wait for the store. Only the endpoint thread uses this list. */
+	struct pending_request *waiting;
+	/* This lock guards the fields below, and the `completed` flag of each pending request. */
+	pthread_mutex_t lock;
+	struct pending_request *first_completed;
+	struct pending_request **last_completed;
 	bool stopping;
 };
 
-static void wake(struct endpoint *e)
+static void endpoint_wake(struct endpoint *e)
 {
 	uint64_t one = 1;
-	/* It cannot fail but by overflow, and then it is readable already. */
+	/*
+	 * A write to an eventfd fails only on overflow, and then the eventfd is already readable.
+	 */
 	(void)!write(e->wake_fd, &one, sizeof(one));
 }
 
-/* Of the store's threads: note it, and no more. */
-static void on_done(struct store_op *op)
+/* Runs on a thread of the store. It only queues the finished request for the endpoint thread. */
+static void pending_completed(struct store_op *op)
 {
-	struct waiting *w = (struct waiting *)op;
+	struct pending_request *w = (struct pending_request *)op;
 	struct endpoint *e = w->endpoint;
 
 	pthread_mutex_lock(&e->lock);
@@ -94,47 +107,48 @@ static void on_done(struct store_op *op)
 	w->next_completed = NULL;
 	*e->last_completed = w;
 	e->last_completed = &w->next_completed;
-	/* With the lock held: once it is let go, the endpoint may be gone. */
+	/* Wake the thread before unlocking. After the unlock, the endpoint may have been freed. */
 	if (first)
-		wake(e);
+		endpoint_wake(e);
 	pthread_mutex_unlock(&e->lock);
 }
 
-static void reply(struct endpoint *e, struct waiting *asked)
+static void send_response(struct endpoint *e, struct pending_request *incoming)
 {
 	const struct span none = {NULL, 0};
-	struct hook_call *call = &asked->call;
+	struct hook_call *call = &incoming->call;
 	struct answer *a = &e->answer;
 
 	a->head.type = call->type;
 	writer_clear(&e->head);
 	response_encode_head(&e->head, &a->head);
 	struct span head = {e->head.data, e->head.size}, kvs = {a->kvs.data, a->kvs.size};
-	/* Before it is sent: whoever has the answer finds it counted. */
+	/* Update the counters before sending, so that a client with a response sees it counted. */
 	call->error = a->head.error;
 	call->response_bytes = e->head.size + a->kvs.size;
 	call->ended_ns = clock_mono_ns();
 	hooks_after(&e->hooks, call);
-	if (gate_seal(e->gate, &asked->sealed, head, kvs, &e->sealed))
-		listener_reply(asked->listener, &asked->route,
+	if (replay_guard_seal(e->replay_guard, &incoming->sealed, head, kvs, &e->sealed))
+		listener_reply(incoming->listener, &incoming->route,
 			       (struct span){e->sealed.data, e->sealed.size}, none);
 	else
-		listener_reply(asked->listener, &asked->route, head, kvs);
-	/* One large answer must not keep its memory for ever. */
+		listener_reply(incoming->listener, &incoming->route, head, kvs);
+	/* Free the buffers after a large response, so that an idle endpoint holds little memory. */
 	if (a->kvs.capacity > 2 * PROTOCOL_PAGE_BYTES)
 		writer_free(&a->kvs);
 	if (e->sealed.capacity > 2 * PROTOCOL_PAGE_BYTES)
 		writer_free(&e->sealed);
 }
 
-static struct waiting *waiting_add(struct endpoint *e, const struct waiting *from)
+static struct pending_request *pending_request_add(struct endpoint *e,
+						   const struct pending_request *from)
 {
-	struct waiting *w = malloc(sizeof(*w));
+	struct pending_request *w = malloc(sizeof(*w));
 
 	if (!w)
 		abort();
 	*w = *from;
-	w->op.done = on_done;
+	w->op.done = pending_completed;
 	w->endpoint = e;
 	w->prev = NULL;
 	w->next = e->waiting;
@@ -144,7 +158,7 @@ static struct waiting *waiting_add(struct endpoint *e, const struct waiting *fro
 	return w;
 }
 
-static void waiting_remove(struct endpoint *e, struct waiting *w)
+static void pending_request_remove(struct endpoint *e, struct pending_request *w)
 {
 	if (w->prev)
 		w->prev->next = w->next;
@@ -158,52 +172,59 @@ static void waiting_remove(struct endpoint *e, struct waiting *w)
 	free(w);
 }
 
-/* True if the request waits for something to happen; else the answer is made. */
-static bool watch(struct endpoint *e, struct waiting *asked)
+/*
+ * Starts a WATCH request. Returns true if it must wait for an event, and false if its response is
+ * ready.
+ */
+static bool start_long_poll(struct endpoint *e, struct pending_request *incoming)
 {
-	struct watchers *ws = &e->watchers;
-	struct watcher w;
-	int64_t now_ns = asked->call.began_ns;
+	struct long_polls *ws = &e->long_polls;
+	struct long_poll w;
+	int64_t now_ns = incoming->call.began_ns;
 
-	if (handler_hides(e->store, &asked->request, &e->answer) ||
-	    !watcher_begin(ws, &w, &asked->request, now_ns, &e->answer))
+	if (handler_read_blocked(e->store, &incoming->request, &e->answer) ||
+	    !long_poll_begin(ws, &w, &incoming->request, now_ns, &e->answer))
 		return false;
-	if (watcher_answer(ws, &w, now_ns, &e->answer)) {
-		watcher_end(ws, &w);
+	if (long_poll_answer(ws, &w, now_ns, &e->answer)) {
+		long_poll_end(ws, &w);
 		return false;
 	}
-	struct waiting *waits = malloc(sizeof(*waits));
-	if (!waits)
+	struct pending_request *parked = malloc(sizeof(*parked));
+	if (!parked)
 		abort();
-	*waits = *asked;
-	waits->watcher = w;
-	watcher_wait(ws, &waits->watcher);
+	*parked = *incoming;
+	parked->long_poll = w;
+	long_poll_wait(ws, &parked->long_poll);
 	return true;
 }
 
-static void watch_answered(void *ctx, struct watcher *w)
+static void watch_answered(void *ctx, struct long_poll *w)
 {
 	struct endpoint *e = ctx;
-	struct waiting *waits = (struct waiting *)((char *)w - offsetof(struct waiting, watcher));
+	struct pending_request *parked =
+		(struct pending_request *)((char *)w - offsetof(struct pending_request, long_poll));
 
-	reply(e, waits);
-	watcher_end(&e->watchers, w);
-	listener_message_free(waits->message);
-	free(waits);
+	send_response(e, parked);
+	long_poll_end(&e->long_polls, w);
+	listener_message_free(parked->message);
+	free(parked);
 }
 
-static bool submit_change(struct endpoint *e, struct waiting *asked)
+static bool submit_member_change(struct endpoint *e, struct pending_request *incoming)
 {
 	struct member_request q;
 
-	if (handler_member_request(&asked->request, identity_draw(), &q, &e->answer))
+	if (handler_member_request(&incoming->request, identity_draw(), &q, &e->answer))
 		return false;
-	store_member_request(e->store, &q, &waiting_add(e, asked)->op);
+	store_member_request(e->store, &q, &pending_request_add(e, incoming)->op);
 	return true;
 }
 
-/* So that the answer comes before tallyctl gives up. By then the node knows what is wrong. */
-static void limit_wait(struct endpoint *e, struct waiting *w)
+/*
+ * Bounds the read barrier of a health check, so that the node can report its problem before
+ * tallyctl times out.
+ */
+static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 {
 	pthread_mutex_lock(&e->lock);
 	if (!w->completed)
@@ -211,8 +232,11 @@ static void limit_wait(struct endpoint *e, struct waiting *w)
 	pthread_mutex_unlock(&e->lock);
 }
 
-/* A new node learns from the leader which format its commands may have. */
-static void submit_write(struct endpoint *e, struct waiting *w, const struct command *c)
+/*
+ * Submits a write. A new node first passes a read barrier, to learn which command format the
+ * cluster accepts.
+ */
+static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
 {
 	if (store_format(e->store) == MVCC_FORMAT_CHECKS || store_complete(e->store)) {
 		store_submit(e->store, c, &w->op);
@@ -225,48 +249,56 @@ static void submit_write(struct endpoint *e, struct waiting *w, const struct com
 	store_barrier(e->store, &w->op);
 }
 
-static void submit_deferred(struct endpoint *e, struct waiting *w)
+static void submit_deferred(struct endpoint *e, struct pending_request *w)
 {
-	w->op = (struct store_op){.done = on_done};
+	w->op = (struct store_op){.done = pending_completed};
 	w->completed = false;
 	store_submit(e->store, w->deferred, &w->op);
 	free(w->deferred);
 	w->deferred = NULL;
 }
 
-/* Gives the request to the store. False: it was refused, with the answer made. */
-static bool submit(struct endpoint *e, struct waiting *asked)
+/*
+ * Submits a request to the store. Returns false if the request ends at once, with its response in
+ * e->answer.
+ */
+static bool submit_to_store(struct endpoint *e, struct pending_request *incoming)
 {
 	struct command c;
 
-	/* What is wrong already is told at once: the barrier would wait for a majority, or for the copy. */
-	if (asked->request.type == REQUEST_HEALTH) {
-		handler_read(e->store, &asked->request, &e->answer);
+	/*
+	 * Report a known health problem at once. The read barrier would wait for a quorum, or for
+	 * the node to catch up.
+	 */
+	if (incoming->request.type == REQUEST_HEALTH) {
+		handler_read(e->store, &incoming->request, &e->answer);
 		if (e->answer.head.error || !store_complete(e->store))
 			return false;
 	}
-	if (handler_needs_barrier(&asked->request)) {
-		struct waiting *w = waiting_add(e, asked);
+	if (handler_needs_barrier(&incoming->request)) {
+		struct pending_request *w = pending_request_add(e, incoming);
 		store_barrier(e->store, &w->op);
-		if (asked->request.type == REQUEST_HEALTH)
-			limit_wait(e, w);
+		if (incoming->request.type == REQUEST_HEALTH)
+			limit_health_wait(e, w);
 		return true;
 	}
-	if (handler_changes_members(asked->request.type))
-		return submit_change(e, asked);
-	if (handler_command(e->store, &asked->request, &c, &e->answer))
+	if (handler_changes_members(incoming->request.type))
+		return submit_member_change(e, incoming);
+	if (handler_command(e->store, &incoming->request, &c, &e->answer))
 		return false;
-	submit_write(e, waiting_add(e, asked), &c);
+	submit_write(e, pending_request_add(e, incoming), &c);
 	return true;
 }
 
-/* True if the message now belongs to a waiting request. */
-static bool handle(struct endpoint *e, struct waiting *asked, bool stopping)
+/*
+ * Handles one request. Returns true if the request is now pending, and so owns the message buffer.
+ */
+static bool dispatch_request(struct endpoint *e, struct pending_request *incoming, bool stopping)
 {
-	struct hook_call *call = &asked->call;
-	int malformed = request_decode(asked->body, &asked->request);
+	struct hook_call *call = &incoming->call;
+	int malformed = request_decode(incoming->body, &incoming->request);
 
-	call->type = malformed ? 0 : asked->request.type;
+	call->type = malformed ? 0 : incoming->request.type;
 	int rc = hooks_before(&e->hooks, call);
 	if (rc == 0 && stopping)
 		rc = -EBUSY;
@@ -277,71 +309,74 @@ static bool handle(struct endpoint *e, struct waiting *asked, bool stopping)
 	else if (malformed)
 		answer_refuse(&e->answer, malformed,
 			      "malformed request, or one of another version of tallyfs");
-	else if (handler_needs_barrier(&asked->request) || request_writes(asked->request.type)) {
-		if (submit(e, asked))
+	else if (handler_needs_barrier(&incoming->request) ||
+		 request_writes(incoming->request.type)) {
+		if (submit_to_store(e, incoming))
 			return true;
-	} else if (asked->request.type == REQUEST_WATCH) {
-		if (watch(e, asked))
+	} else if (incoming->request.type == REQUEST_WATCH) {
+		if (start_long_poll(e, incoming))
 			return true;
 	} else {
-		handler_read(e->store, &asked->request, &e->answer);
-		if (asked->request.type == REQUEST_STATUS && asked->request.limit == 1)
+		handler_read(e->store, &incoming->request, &e->answer);
+		if (incoming->request.type == REQUEST_STATUS && incoming->request.limit == 1)
 			e->answer.head.count = e->mount_id && e->mount_present(e->mount_ctx)
 						       ? e->mount_id
 						       : PROTOCOL_UNMOUNTED;
 	}
-	reply(e, asked);
+	send_response(e, incoming);
 	return false;
 }
 
-/* A large request came in pieces. */
-static void join_parts(struct endpoint *e, struct waiting *asked)
+/* Reassembles a large request that the client has sent in several pieces. */
+static void join_parts(struct endpoint *e, struct pending_request *incoming)
 {
-	struct writer parts = gate_take_parts(e->gate, &asked->sealed);
+	struct writer parts = replay_guard_take_parts(e->replay_guard, &incoming->sealed);
 
 	if (parts.size > 0) {
-		void *whole =
-			listener_message_join((struct span){parts.data, parts.size}, asked->body);
-		asked->body = (struct span){whole, parts.size + asked->body.size};
-		asked->call.request_bytes += parts.size;
-		listener_message_free(asked->message);
-		asked->message = whole;
+		void *whole = listener_message_join((struct span){parts.data, parts.size},
+						    incoming->body);
+		incoming->body = (struct span){whole, parts.size + incoming->body.size};
+		incoming->call.request_bytes += parts.size;
+		listener_message_free(incoming->message);
+		incoming->message = whole;
 	}
 	writer_free(&parts);
 }
 
-/* True if there is a request to handle. */
-static bool admit(struct endpoint *e, struct waiting *asked, size_t size)
+/* Decrypts and checks a message from TCP. Returns true if the message holds a request to handle. */
+static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
 {
-	asked->body = (struct span){asked->message, size};
-	/* The first listener is the local one. */
-	if (asked->listener == &e->listeners[0])
+	incoming->body = (struct span){incoming->message, size};
+	/* The first listener is the unix socket. Its file mode is the only access check. */
+	if (incoming->listener == &e->listeners[0])
 		return true;
-	enum gate_verdict verdict =
-		gate_pass(e->gate, asked->message, size, &asked->sealed, &asked->body, &e->sealed);
-	/* Whoever is told finds it counted. */
-	if (verdict == GATE_REFUSED || verdict == GATE_REPLAYED)
-		store_count_refused(e->store, verdict == GATE_REPLAYED);
-	if (verdict == GATE_REPLY || verdict == GATE_REFUSED)
-		listener_reply(asked->listener, &asked->route,
+	enum replay_guard_verdict verdict =
+		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
+				   &incoming->body, &e->sealed);
+	/* Count the refusal before replying, so that the client sees it in the metrics. */
+	if (verdict == REPLAY_GUARD_REFUSED || verdict == REPLAY_GUARD_REPLAYED)
+		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED);
+	if (verdict == REPLAY_GUARD_REPLY || verdict == REPLAY_GUARD_REFUSED)
+		listener_reply(incoming->listener, &incoming->route,
 			       (struct span){e->sealed.data, e->sealed.size},
 			       (struct span){NULL, 0});
-	if (verdict == GATE_PASS)
-		join_parts(e, asked);
-	return verdict == GATE_PASS;
+	if (verdict == REPLAY_GUARD_PASS)
+		join_parts(e, incoming);
+	return verdict == REPLAY_GUARD_PASS;
 }
 
-static void receive(struct endpoint *e, struct listener *l, bool stopping)
+static void receive_requests(struct endpoint *e, struct listener *l, bool stopping)
 {
 	for (int i = 0; i < RECEIVE_BATCH; i++) {
-		struct waiting asked = {.listener = l};
+		struct pending_request incoming = {.listener = l};
 		size_t size = 0;
-		if (listener_receive(l, &asked.route, &asked.message, &size) != 1)
+		if (listener_receive(l, &incoming.route, &incoming.message, &size) != 1)
 			return;
-		asked.call.request_bytes = size;
-		asked.call.began_ns = clock_mono_ns();
-		if (!admit(e, &asked, size) || !handle(e, &asked, stopping))
-			listener_message_free(asked.message);
+		incoming.call.request_bytes = size;
+		incoming.call.began_ns = clock_mono_ns();
+		if (!authenticate_request(e, &incoming, size) ||
+		    !dispatch_request(e, &incoming, stopping))
+			listener_message_free(incoming.message);
 	}
 }
 
@@ -351,12 +386,12 @@ static void answer_completed(struct endpoint *e)
 
 	(void)!read(e->wake_fd, &count, sizeof(count));
 	pthread_mutex_lock(&e->lock);
-	struct waiting *w = e->first_completed;
+	struct pending_request *w = e->first_completed;
 	e->first_completed = NULL;
 	e->last_completed = &e->first_completed;
 	pthread_mutex_unlock(&e->lock);
 	while (w) {
-		struct waiting *next = w->next_completed;
+		struct pending_request *next = w->next_completed;
 		int error = w->op.result.error;
 		if (w->deferred && !error) {
 			submit_deferred(e, w);
@@ -375,23 +410,23 @@ static void answer_completed(struct endpoint *e)
 			handler_unreadable(e->store, &w->request, error, &e->answer);
 		else
 			handler_read(e->store, &w->request, &e->answer);
-		reply(e, w);
-		waiting_remove(e, w);
+		send_response(e, w);
+		pending_request_remove(e, w);
 		w = next;
 	}
 }
 
-static void cancel_all(struct endpoint *e)
+static void cancel_pending(struct endpoint *e)
 {
 	pthread_mutex_lock(&e->lock);
-	for (struct waiting *w = e->waiting; w; w = w->next) {
+	for (struct pending_request *w = e->waiting; w; w = w->next) {
 		if (!w->completed)
 			store_cancel(e->store, &w->op);
 	}
 	pthread_mutex_unlock(&e->lock);
 }
 
-static bool is_stopping(struct endpoint *e)
+static bool endpoint_is_stopping(struct endpoint *e)
 {
 	pthread_mutex_lock(&e->lock);
 	bool stopping = e->stopping;
@@ -399,9 +434,9 @@ static bool is_stopping(struct endpoint *e)
 	return stopping;
 }
 
-static int poll_ms(const struct endpoint *e)
+static int endpoint_poll_ms(const struct endpoint *e)
 {
-	int64_t left_ns = watchers_deadline_ns(&e->watchers) - clock_mono_ns();
+	int64_t left_ns = long_polls_deadline_ns(&e->long_polls) - clock_mono_ns();
 
 	if (left_ns <= 0)
 		return 0;
@@ -418,25 +453,25 @@ static void *endpoint_run(void *ctx)
 		for (unsigned i = 0; i < e->listeners_count; i++)
 			fds[1 + i] =
 				(struct pollfd){.fd = e->listeners[i].receive_fd, .events = POLLIN};
-		if (poll(fds, 1 + e->listeners_count, poll_ms(e)) < 0)
+		if (poll(fds, 1 + e->listeners_count, endpoint_poll_ms(e)) < 0)
 			continue;
-		if (!stopping && is_stopping(e)) {
+		if (!stopping && endpoint_is_stopping(e)) {
 			stopping = true;
-			cancel_all(e);
-			watchers_stop(&e->watchers, -ESHUTDOWN, "the node is stopping", &e->answer,
-				      watch_answered, e);
+			cancel_pending(e);
+			long_polls_stop(&e->long_polls, -ESHUTDOWN, "the node is stopping",
+					&e->answer, watch_answered, e);
 		}
 		if (fds[0].revents)
 			answer_completed(e);
 		for (unsigned i = 0; i < e->listeners_count; i++) {
 			if (fds[1 + i].revents)
-				receive(e, &e->listeners[i], stopping);
+				receive_requests(e, &e->listeners[i], stopping);
 		}
 		if (store_readable(e->store))
-			watchers_stop(&e->watchers, -EIO,
-				      "watch: this node has diverged from the others", &e->answer,
-				      watch_answered, e);
-		watchers_serve(&e->watchers, clock_mono_ns(), &e->answer, watch_answered, e);
+			long_polls_stop(&e->long_polls, -EIO,
+					"watch: this node has diverged from the others", &e->answer,
+					watch_answered, e);
+		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
 		visitors_look(&e->visitors, clock_mono_ns());
 	}
 	return NULL;
@@ -495,18 +530,18 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 
 static void endpoint_free(struct endpoint *e)
 {
-	watchers_close(&e->watchers);
+	long_polls_close(&e->long_polls);
 	for (unsigned i = 0; i < e->listeners_count; i++)
 		listener_close(&e->listeners[i]);
 	if (e->socket_path[0])
 		unlink(e->socket_path);
-	/* After the listeners: nanomsg removes the socket through it. */
+	/* Close DATA after the listeners: nanomsg unlinks the socket through this descriptor. */
 	if (e->dir_fd >= 0)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
 		close(e->wake_fd);
 	visitors_close(&e->visitors);
-	gate_free(e->gate);
+	replay_guard_free(e->replay_guard);
 	answer_free(&e->answer);
 	writer_free(&e->sealed);
 	writer_free(&e->head);
@@ -521,16 +556,18 @@ static struct endpoint *endpoint_new(struct store *s)
 	if (!e)
 		abort();
 	e->store = s;
-	e->gate = gate_new(store_settings(s)->secret);
+	e->replay_guard = replay_guard_new(store_settings(s)->secret);
 	e->dir_fd = -1;
 	e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	e->last_completed = &e->first_completed;
 	pthread_mutex_init(&e->lock, NULL);
-	watchers_open(&e->watchers, store_watch(s), e->wake_fd);
+	long_polls_open(&e->long_polls, store_watch(s), e->wake_fd);
 	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,
 				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
 				       .watches_max = ENDPOINT_WATCHES_MAX};
-	/* Count and trace go around limit, so that they see what it refuses. */
+	/*
+	 * The limit hook comes last, so that the other hooks also see the requests that it rejects.
+	 */
 	hooks_add(&e->hooks, hook_count(&e->counters));
 	hooks_add(&e->hooks, hook_trace());
 	hooks_add(&e->hooks, hook_limit(&e->limit));
@@ -568,7 +605,7 @@ void endpoint_stop(struct endpoint *e)
 		return;
 	pthread_mutex_lock(&e->lock);
 	e->stopping = true;
-	wake(e);
+	endpoint_wake(e);
 	pthread_mutex_unlock(&e->lock);
 	pthread_join(e->thread, NULL);
 	endpoint_free(e);

@@ -1,12 +1,17 @@
-/* endpoint.h: what serves clients of this node: tallyctl, benches, client-only mounts.
+/*
+ * endpoint.h: serves the clients of this node, such as tallyctl and the benchmarks.
  *
- * One thread: it takes requests from the local socket DATA/ctl (mode 0600) and, if asked to, from TCP, runs each through one chain of hooks
- * (limit, trace, count), and answers: serial reads at once, the others when the store is done with their barrier or command. The store's
- * threads only note that it is, so a long listing never holds them up.
+ * One thread receives requests from the unix socket DATA/ctl and, optionally, from TCP. Each
+ * request passes a chain of hooks (count, trace, limit). The thread answers serial reads at once,
+ * and other requests when the store has finished their barrier or command. The threads of the store
+ * only signal completion, so a long listing never delays them.
  *
- * With a secret (store_settings) requests over TCP are sealed (gate.h), and those that are not are refused; the local socket is guarded by its mode.
+ * Requests over TCP must be encrypted with the secret of the cluster (gate.h). The unix socket is
+ * protected by its mode 0600.
  *
- * A request over the limits, or one that comes while the endpoint stops, is answered with -EBUSY: it surely was not applied. */
+ * A request gets -EBUSY if it exceeds a limit, or arrives during shutdown. Such a request was
+ * certainly not applied.
+ */
 #ifndef TALLY_STORE_CLIENT_ENDPOINT_H
 #define TALLY_STORE_CLIENT_ENDPOINT_H
 
@@ -15,24 +20,37 @@
 #include "store/store.h"
 
 #define ENDPOINT_IN_FLIGHT_MAX 1024u
-#define ENDPOINT_WATCHES_MAX 4096u /* not counted among those above: they only wait */
+/* The limit on waiting WATCH requests. They do not count towards ENDPOINT_IN_FLIGHT_MAX. */
+#define ENDPOINT_WATCHES_MAX 4096u
 #define ENDPOINT_IN_FLIGHT_BYTES_MAX (256u << 20)
-#define ENDPOINT_CONNECTIONS_MAX                                                                   \
-	4096u /* over TCP; what happens beyond them is in base/visitors.h */
+/*
+ * The limit on TCP connections. base/visitors.h describes which connections are closed beyond it.
+ */
+#define ENDPOINT_CONNECTIONS_MAX 4096u
 
 struct endpoint;
 
-/* Binds DATA/ctl and, unless client_address is NULL, that HOST:PORT, and starts. DATA must be locked by the caller (a socket left over in it is
- * removed). Strings are borrowed for the call. On failure a negative errno (-EADDRINUSE: the port is taken) and one line in `why`. */
+/*
+ * Binds DATA/ctl and, unless it is NULL, `client_address` (HOST:PORT). Then starts the thread. The
+ * caller must hold the lock on DATA, because a stale socket is removed. The strings are borrowed
+ * for the call. On failure, returns a negative errno and writes one line into `why`. -EADDRINUSE
+ * means that the port is taken.
+ */
 int endpoint_start(struct store *s, const char *data_dir, const char *client_address,
 		   struct endpoint **out, char *why, size_t why_size);
-/* Ends what is under way (the store must still be open), at the latest when the store's timeout has passed; removes the socket. NULL is fine. */
+/*
+ * Cancels the requests in flight, removes the socket, and frees the endpoint, which may be NULL.
+ * The store must still be open. The call waits at most for the timeout of the store.
+ */
 void endpoint_stop(struct endpoint *e);
-/* The node has started. From now on the endpoint's thread asks `present` whether the mount is still there. Call it once, from any thread. */
+/*
+ * Announces that the node has started. From now on, the endpoint thread calls `present` to check
+ * whether the mount still exists. Call this function once, from any thread.
+ */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx);
-/* Live while the endpoint is. */
+/* Returns the request counters. They are updated in place, and are valid until endpoint_stop. */
 const struct hook_counters *endpoint_counters(const struct endpoint *e);
-/* The same as figures: what was asked of it, by type of request. */
+/* The metrics of the endpoint for one type of request. */
 struct endpoint_figures {
 	const char *type;
 	uint64_t requests;
@@ -41,7 +59,10 @@ struct endpoint_figures {
 	uint64_t response_bytes;
 	struct histogram_figures durations;
 };
-/* False: there is no type of this number (they begin at 0, malformed ones). Any thread, until endpoint_stop. */
+/*
+ * Reads the metrics of one request type, or returns false if `type` is too large. Type 0 counts
+ * malformed requests. Any thread may call this until endpoint_stop.
+ */
 bool endpoint_figures(const struct endpoint *e, unsigned type, struct endpoint_figures *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* The table of RPC sessions, with which an endpoint rejects forged and replayed requests. */
 #include "store/client/gate.h"
 
 #include "store/client/protocol.h"
@@ -6,24 +7,26 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A session's name begins with its place in the table. */
-struct gate_session {
+/* An RPC session. The first four bytes of its name are its index in the session table. */
+struct rpc_session {
 	uint8_t name[SEALED_SESSION_BYTES];
-	uint64_t seq;  /* of its last request */
-	uint64_t used; /* when, in messages that came; 0: never given out */
+	/* The sequence number of the last request that was accepted in this session. */
+	uint64_t seq;
+	/* The value of the message counter at the last use of the session. 0 marks a free slot. */
+	uint64_t used;
 	struct writer parts;
 };
 
-struct gate {
+struct replay_guard {
 	const struct secret *secret;
 	uint64_t messages;
-	size_t parts_bytes; /* in all sessions */
-	struct gate_session sessions[GATE_SESSIONS];
+	size_t parts_bytes; /* The total size of the partial requests in all sessions. */
+	struct rpc_session sessions[REPLAY_GUARD_SESSIONS];
 };
 
-struct gate *gate_new(const struct secret *secret)
+struct replay_guard *replay_guard_new(const struct secret *secret)
 {
-	struct gate *g = calloc(1, sizeof(*g));
+	struct replay_guard *g = calloc(1, sizeof(*g));
 
 	if (!g)
 		abort();
@@ -31,115 +34,123 @@ struct gate *gate_new(const struct secret *secret)
 	return g;
 }
 
-static void forget(struct gate *g, struct gate_session *s)
+static void evict_session(struct replay_guard *g, struct rpc_session *s)
 {
 	g->parts_bytes -= s->parts.size;
 	writer_free(&s->parts);
-	*s = (struct gate_session){0};
+	*s = (struct rpc_session){0};
 }
 
-void gate_free(struct gate *g)
+void replay_guard_free(struct replay_guard *g)
 {
-	for (uint32_t i = 0; g && i < GATE_SESSIONS; i++)
-		forget(g, &g->sessions[i]);
+	for (uint32_t i = 0; g && i < REPLAY_GUARD_SESSIONS; i++)
+		evict_session(g, &g->sessions[i]);
 	free(g);
 }
 
-static struct gate_session *find_session(struct gate *g, const uint8_t *name)
+static struct rpc_session *find_rpc_session(struct replay_guard *g, const uint8_t *name)
 {
-	uint32_t place;
+	uint32_t slot;
 
-	memcpy(&place, name, sizeof(place));
-	if (place >= GATE_SESSIONS)
+	memcpy(&slot, name, sizeof(slot));
+	if (slot >= REPLAY_GUARD_SESSIONS)
 		return NULL;
-	struct gate_session *s = &g->sessions[place];
+	struct rpc_session *s = &g->sessions[slot];
 	return s->used > 0 && secret_equal(s->name, name, SEALED_SESSION_BYTES) ? s : NULL;
 }
 
-static struct gate_session *new_session(struct gate *g)
+static struct rpc_session *new_rpc_session(struct replay_guard *g)
 {
 	uint32_t oldest = 0;
 
-	for (uint32_t i = 1; i < GATE_SESSIONS && g->sessions[oldest].used > 0; i++)
+	for (uint32_t i = 1; i < REPLAY_GUARD_SESSIONS && g->sessions[oldest].used > 0; i++)
 		if (g->sessions[i].used < g->sessions[oldest].used)
 			oldest = i;
-	struct gate_session *s = &g->sessions[oldest];
-	forget(g, s);
+	struct rpc_session *s = &g->sessions[oldest];
+	evict_session(g, s);
 	s->used = g->messages;
 	secret_random(s->name, sizeof(s->name));
 	memcpy(s->name, &oldest, sizeof(oldest));
 	return s;
 }
 
-/* Unsealed, since whoever gets it could not open it otherwise; a client believes it before its first request only (channel.h). */
-static enum gate_verdict refuse(struct writer *reply, const char *text)
+/*
+ * Builds a rejection. It is not encrypted, because the client lacks the key. A client trusts such a
+ * reply only during the handshake (channel.h).
+ */
+static enum replay_guard_verdict reject_unsealed(struct writer *reply, const char *text)
 {
 	writer_clear(reply);
 	response_encode_head(reply,
 			     &(struct response){.error = -EACCES, .text = {text, strlen(text)}});
-	return GATE_REFUSED;
+	return REPLAY_GUARD_REFUSED;
 }
 
-static enum gate_verdict give_session(struct gate *g, const struct sealed_head *asked,
-				      struct writer *reply)
+static enum replay_guard_verdict
+reply_new_session(struct replay_guard *g, const struct sealed_head *received, struct writer *reply)
 {
 	struct sealed_head h = {.kind = SEALED_SESSION};
 
-	memcpy(h.session, new_session(g)->name, sizeof(h.session));
-	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0},
-		      reply);
-	return GATE_REPLY;
+	memcpy(h.session, new_rpc_session(g)->name, sizeof(h.session));
+	sealed_encode(g->secret, &h, received->nonce, (struct span){NULL, 0},
+		      (struct span){NULL, 0}, reply);
+	return REPLAY_GUARD_REPLY;
 }
 
-/* The session with pieces that was not used for the longest time. */
-static struct gate_session *stalest(struct gate *g)
+/* Returns the least recently used session that holds a partial request. */
+static struct rpc_session *oldest_session_with_parts(struct replay_guard *g)
 {
-	struct gate_session *s = NULL;
+	struct rpc_session *s = NULL;
 
-	for (uint32_t i = 0; i < GATE_SESSIONS; i++)
+	for (uint32_t i = 0; i < REPLAY_GUARD_SESSIONS; i++)
 		if (g->sessions[i].parts.size > 0 && (!s || g->sessions[i].used < s->used))
 			s = &g->sessions[i];
 	return s;
 }
 
-/* A request of which a piece was forgotten must not pass: so its session is forgotten, too. */
-static enum gate_verdict take_part(struct gate *g, struct gate_session *s,
-				   const struct sealed_head *asked, struct span piece,
-				   struct writer *reply)
+/*
+ * Stores a piece of a large request. If memory runs out, a whole session is evicted, so that a
+ * request with a missing piece is never executed.
+ */
+static enum replay_guard_verdict accept_part(struct replay_guard *g, struct rpc_session *s,
+					     const struct sealed_head *received, struct span piece,
+					     struct writer *reply)
 {
-	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = asked->seq};
+	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = received->seq};
 
 	if (s->parts.size + piece.size > PROTOCOL_MESSAGE_MAX) {
-		forget(g, s);
-		return give_session(g, asked, reply);
+		evict_session(g, s);
+		return reply_new_session(g, received, reply);
 	}
 	writer_raw(&s->parts, piece.data, piece.size);
 	g->parts_bytes += piece.size;
-	while (g->parts_bytes > GATE_PARTS_BYTES_MAX)
-		forget(g, stalest(g));
-	memcpy(h.session, asked->session, sizeof(h.session));
-	sealed_encode(g->secret, &h, asked->nonce, (struct span){NULL, 0}, (struct span){NULL, 0},
-		      reply);
-	return GATE_REPLY;
+	while (g->parts_bytes > REPLAY_GUARD_PARTS_BYTES_MAX)
+		evict_session(g, oldest_session_with_parts(g));
+	memcpy(h.session, received->session, sizeof(h.session));
+	sealed_encode(g->secret, &h, received->nonce, (struct span){NULL, 0},
+		      (struct span){NULL, 0}, reply);
+	return REPLAY_GUARD_REPLY;
 }
 
-static enum gate_verdict take_request(struct gate *g, const struct sealed_head *asked,
-				      struct span body, struct writer *reply)
+static enum replay_guard_verdict accept_request(struct replay_guard *g,
+						const struct sealed_head *received,
+						struct span body, struct writer *reply)
 {
-	struct gate_session *s = find_session(g, asked->session);
+	struct rpc_session *s = find_rpc_session(g, received->session);
 
 	if (!s)
-		return give_session(g, asked, reply);
-	if (asked->seq <= s->seq)
-		return GATE_REPLAYED;
-	s->seq = asked->seq;
+		return reply_new_session(g, received, reply);
+	if (received->seq <= s->seq)
+		return REPLAY_GUARD_REPLAYED;
+	s->seq = received->seq;
 	s->used = g->messages;
-	return asked->kind == SEALED_PART ? take_part(g, s, asked, body, reply) : GATE_PASS;
+	return received->kind == SEALED_PART ? accept_part(g, s, received, body, reply)
+					     : REPLAY_GUARD_PASS;
 }
 
-struct writer gate_take_parts(struct gate *g, const struct sealed_head *asked)
+struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received)
 {
-	struct gate_session *s = find_session(g, asked->session);
+	struct rpc_session *s = find_rpc_session(g, received->session);
 	struct writer parts = s ? s->parts : (struct writer){0};
 
 	if (s)
@@ -148,28 +159,31 @@ struct writer gate_take_parts(struct gate *g, const struct sealed_head *asked)
 	return parts;
 }
 
-enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size,
-			    struct sealed_head *asked, struct span *body, struct writer *reply)
+enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *message, size_t size,
+					     struct sealed_head *received, struct span *body,
+					     struct writer *reply)
 {
-	*asked = (struct sealed_head){0};
+	*received = (struct sealed_head){0};
 	if (!sealed_is((struct span){message, size}))
-		return refuse(reply, "this node answers only requests that are sealed with the "
-				     "cluster's secret (--secret FILE)");
+		return reject_unsealed(reply,
+				       "this node answers only requests that are sealed with the "
+				       "cluster's secret (--secret FILE)");
 	g->messages++;
-	if (sealed_decode(g->secret, message, size, NULL, asked, body))
-		return refuse(reply, "the request is sealed with another secret, or was altered");
-	return asked->kind == SEALED_HELLO ? give_session(g, asked, reply)
-					   : take_request(g, asked, *body, reply);
+	if (sealed_decode(g->secret, message, size, NULL, received, body))
+		return reject_unsealed(reply,
+				       "the request is sealed with another secret, or was altered");
+	return received->kind == SEALED_HELLO ? reply_new_session(g, received, reply)
+					      : accept_request(g, received, *body, reply);
 }
 
-bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head,
-	       struct span rest, struct writer *out)
+bool replay_guard_seal(const struct replay_guard *g, const struct sealed_head *received,
+		       struct span head, struct span rest, struct writer *out)
 {
-	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = asked->seq};
+	struct sealed_head h = {.kind = SEALED_ANSWER, .seq = received->seq};
 
-	if (asked->kind == 0)
+	if (received->kind == 0)
 		return false;
-	memcpy(h.session, asked->session, sizeof(h.session));
-	sealed_encode(g->secret, &h, asked->nonce, head, rest, out);
+	memcpy(h.session, received->session, sizeof(h.session));
+	sealed_encode(g->secret, &h, received->nonce, head, rest, out);
 	return true;
 }

@@ -1,39 +1,59 @@
-/* gate.h: who may ask over TCP: those who have the secret, each request once.
+/*
+ * gate.h: admits a request over TCP only if the client has the secret, and at most once.
  *
- * Against repetition each client has a session with a number that only rises. Sessions are remembered up to GATE_SESSIONS, then the one longest unused is
- * forgotten; a request of a session that is not known (forgotten, or of an earlier boot) is never carried out. So neither time nor
- * memory decides what is taken twice: nothing is.
+ * Each client has an RPC session, in which its sequence numbers must increase. The endpoint
+ * remembers up to REPLAY_GUARD_SESSIONS sessions, and evicts the least recently used. A request
+ * from an unknown session is never executed. So a replay fails even after an eviction or a
+ * restart, and no clock is needed.
  *
- * The pieces of a large request wait in its session. All sessions together keep at most GATE_PARTS_BYTES_MAX; then the one longest unused is forgotten.
- * One thread owns a gate. */
+ * The pieces of a large request wait in its session. If all pieces together exceed
+ * REPLAY_GUARD_PARTS_BYTES_MAX, the least recently used session with pieces is evicted.
+ *
+ * One thread owns the table of sessions.
+ */
 #ifndef TALLY_STORE_CLIENT_GATE_H
 #define TALLY_STORE_CLIENT_GATE_H
 
 #include "store/client/sealed.h"
 
-#define GATE_SESSIONS 4096u
-#define GATE_PARTS_BYTES_MAX (256u << 20)
+#define REPLAY_GUARD_SESSIONS 4096u
+#define REPLAY_GUARD_PARTS_BYTES_MAX (256u << 20)
 
-struct gate;
+struct replay_guard;
 
-/* `secret` is borrowed until gate_free. NULL: nobody asks over TCP, and gate_pass must not be called. */
-struct gate *gate_new(const struct secret *secret);
-void gate_free(struct gate *g);
+/*
+ * Creates an empty session table. `secret` is borrowed until replay_guard_free. It is NULL if the
+ * node has no TCP port; replay_guard_check must then not be called.
+ */
+struct replay_guard *replay_guard_new(const struct secret *secret);
+void replay_guard_free(struct replay_guard *g);
 
-enum gate_verdict {
-	GATE_PASS,    /* *body is the request; its answer goes through gate_seal with *asked */
-	GATE_REPLY,   /* not a request: `reply` is to be sent back */
-	GATE_REFUSED, /* counts as refused, and `reply` says so, unsealed */
-	GATE_REPLAYED /* seen before: counted, not answered */
+enum replay_guard_verdict {
+	/* The request in *body is accepted. Encrypt its response with replay_guard_seal. */
+	REPLAY_GUARD_PASS,
+	/* The message was a handshake, a piece, or from an unknown session. Send `reply` back. */
+	REPLAY_GUARD_REPLY,
+	/*
+	 * The message failed authentication. Count it, and send the unencrypted error in `reply`.
+	 */
+	REPLAY_GUARD_REFUSED,
+	REPLAY_GUARD_REPLAYED /* The message is a replay. Count it, and send no reply. */
 };
 
-/* Looks at a message, and opens it where it lies. */
-enum gate_verdict gate_pass(struct gate *g, uint8_t *message, size_t size,
-			    struct sealed_head *asked, struct span *body, struct writer *reply);
-/* The pieces that came before the one that passed; empty for most requests. The caller frees it. */
-struct writer gate_take_parts(struct gate *g, const struct sealed_head *asked);
-/* The answer to what passed, as it is to be sent, in `out`. False: it is to be sent as it is. */
-bool gate_seal(const struct gate *g, const struct sealed_head *asked, struct span head,
-	       struct span rest, struct writer *out);
+/* Decrypts a message in place, and checks its session and sequence number. */
+enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *message, size_t size,
+					     struct sealed_head *received, struct span *body,
+					     struct writer *reply);
+/*
+ * Returns the earlier pieces of an accepted request. Most requests have none. The caller frees the
+ * buffer.
+ */
+struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received);
+/*
+ * Encrypts the response to an accepted request into `out`. Returns false if the request was not
+ * encrypted: send the response as it is.
+ */
+bool replay_guard_seal(const struct replay_guard *g, const struct sealed_head *received,
+		       struct span head, struct span rest, struct writer *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* DRAFT (handler.h). */
+/* Handles DRAFT requests, which are the steps of `tallyctl publish` and `tallyctl rollback`. */
 #include "store/client/handler.h"
 
 #include "store/draft.h"
@@ -23,7 +23,7 @@ static int draft_check_sizes(struct store *s, struct span entries, struct answer
 	return out->head.error;
 }
 
-int handler_draft_command(struct store *s, const struct request *r, struct command *c,
+int handler_draft_command(struct store *s, const struct rpc_request *r, struct command *c,
 			  struct answer *out)
 {
 	struct draft_step step;
@@ -86,7 +86,7 @@ static void draft_refuse_unconfirmed(struct store *s, struct span path, struct a
 	drafts_done(&drafts);
 }
 
-void handler_draft_written(struct store *s, const struct request *r,
+void handler_draft_written(struct store *s, const struct rpc_request *r,
 			   const struct command_result *result, struct answer *out)
 {
 	struct draft_step step = {0};

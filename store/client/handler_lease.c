@@ -1,4 +1,4 @@
-/* LEASE_GRANT, LEASE_REVOKE, LEASE_KEEPALIVE, LEASE_TTL and LEASE_LIST (handler.h). */
+/* Handles the requests that grant, revoke, renew, inspect and list leases. */
 #include "store/client/handler.h"
 
 #include "base/clock.h"
@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/random.h>
 
-/* Chosen by who proposes: nobody else knows a lease before it is granted. */
-static uint64_t fresh_id(void)
+/* The proposing node picks the random lease ID, so that apply stays deterministic. */
+static uint64_t random_lease_id(void)
 {
 	uint64_t id = 0;
 	while (id == 0)
@@ -18,12 +18,12 @@ static uint64_t fresh_id(void)
 	return id;
 }
 
-int handler_lease_command(const struct request *r, struct command *c, struct answer *out)
+int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out)
 {
 	c->lease = r->rev;
 	if (r->type == REQUEST_LEASE_GRANT) {
 		c->type = COMMAND_LEASE_GRANT;
-		c->lease = r->rev ? r->rev : fresh_id();
+		c->lease = r->rev ? r->rev : random_lease_id();
 		c->ttl_s = r->limit <= LEASE_TTL_S_MAX ? (uint32_t)r->limit : 0;
 		if (c->ttl_s == 0) {
 			answer_refuse(out, -EINVAL, "a lease lives 1 s to %u s", LEASE_TTL_S_MAX);
@@ -39,7 +39,7 @@ int handler_lease_command(const struct request *r, struct command *c, struct ans
 	return 0;
 }
 
-static void refuse(struct answer *out, int error, uint64_t id)
+static void refuse_lease(struct answer *out, int error, uint64_t id)
 {
 	if (error == -ENOENT)
 		answer_refuse(out, error,
@@ -53,15 +53,15 @@ static void refuse(struct answer *out, int error, uint64_t id)
 		answer_refuse(out, error, "lease: %s", handler_error_text(error));
 }
 
-void handler_lease_written(const struct request *r, int error, const struct command_result *result,
-			   struct answer *out)
+void handler_lease_written(const struct rpc_request *r, int error,
+			   const struct command_result *result, struct answer *out)
 {
 	if (error == -ENOSPC && r->type == REQUEST_LEASE_REVOKE)
 		answer_refuse(out, error,
 			      "the undo of this publish does not fit the disk of a member: make "
 			      "room, or confirm the publish");
 	else if (error)
-		refuse(out, error, r->rev);
+		refuse_lease(out, error, r->rev);
 	else if (result->abandoned)
 		answer_refuse(out, -ENOTDIR,
 			      "the lease has ended, but revision %llu cannot be undone: a file is "
@@ -76,7 +76,7 @@ void handler_lease_written(const struct request *r, int error, const struct comm
 	out->head.text = (struct span){out->text.data, out->text.size};
 }
 
-static void look(struct store *s, const struct request *r, struct answer *out)
+static void answer_lease_ttl(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	uint32_t ttl_s;
 	int64_t remaining_ns;
@@ -85,7 +85,7 @@ static void look(struct store *s, const struct request *r, struct answer *out)
 	int rc = leases_look(store_leases(s), r->rev, clock_mono_ns(), &ttl_s, &remaining_ns,
 			     r->flags & REQUEST_KEYS_ONLY ? &out->text : NULL);
 	if (rc) {
-		refuse(out, rc, r->rev);
+		refuse_lease(out, rc, r->rev);
 		return;
 	}
 	if (out->text.size > PROTOCOL_PAGE_BYTES) {
@@ -98,11 +98,11 @@ static void look(struct store *s, const struct request *r, struct answer *out)
 	out->head.count = ttl_s;
 }
 
-void handler_lease_read(struct store *s, const struct request *r, struct answer *out)
+void handler_lease_read(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	out->head.revision = mvcc_revision(store_mvcc(s));
 	if (r->type == REQUEST_LEASE_TTL) {
-		look(s, r, out);
+		answer_lease_ttl(s, r, out);
 		return;
 	}
 	leases_list(store_leases(s), &out->text);

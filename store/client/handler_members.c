@@ -1,4 +1,4 @@
-/* MEMBER_ADD, MEMBER_PROMOTE, MEMBER_REMOVE and MOVE_LEADER (handler.h). */
+/* Handles the requests that add, promote or remove a member, or transfer leadership. */
 #include "store/client/handler.h"
 #include "store/member_request.h"
 
@@ -20,7 +20,7 @@ static bool copy_text(struct span from, char *to, size_t to_size)
 	return true;
 }
 
-int handler_member_request(const struct request *r, uint64_t fresh_id, struct member_request *q,
+int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struct member_request *q,
 			   struct answer *out)
 {
 	static const uint8_t types[] = {MEMBER_ADD, MEMBER_PROMOTE, MEMBER_REMOVE,
@@ -43,7 +43,8 @@ int handler_member_request(const struct request *r, uint64_t fresh_id, struct me
 	return -EINVAL;
 }
 
-void handler_member_done(const struct request *r, struct command_result *result, struct answer *out)
+void handler_member_done(const struct rpc_request *r, struct command_result *result,
+			 struct answer *out)
 {
 	answer_clear(out);
 	if (result->error) {

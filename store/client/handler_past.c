@@ -1,4 +1,4 @@
-/* LOG, TREE and REVISION (handler.h). */
+/* Handles the requests that read history: LOG, TREE and REVISION. */
 #include "store/client/handler.h"
 
 #include "store/tree.h"
@@ -8,14 +8,17 @@
 #include <sodium.h>
 #include <string.h>
 
-/* Most revisions have a few records, and mvcc_events would read on into the next ones. */
+/*
+ * The first batch of a revision is small. Most revisions have few records, and a large batch would
+ * read on into later revisions.
+ */
 #define LOG_FIRST_RECORDS 4u
 #define LOG_MORE_RECORDS 256u
-/* The work for one page. */
+/* These limits bound the work for one page of a response. */
 #define LOG_RECORDS_MAX 32768u
 #define TREE_HASHED_BYTES_MAX (16u << 20)
 
-/* --- LOG --- */
+/* --- LOG requests --- */
 
 struct log_page {
 	struct span path;
@@ -24,7 +27,7 @@ struct log_page {
 	struct answer *out;
 };
 
-static void past_log_event(void *ctx, const struct mvcc_event *e)
+static void history_log_event(void *ctx, const struct mvcc_event *e)
 {
 	struct log_page *p = ctx;
 	struct writer value = {0};
@@ -32,11 +35,10 @@ static void past_log_event(void *ctx, const struct mvcc_event *e)
 	if (e->rev.main != p->revision ||
 	    !(tree_has(p->path, e->key) || (renamed && tree_has(p->path, e->to))))
 		return;
+	uint8_t deleted = e->type == MVCC_EVENT_DELETE ? KV_DELETED : 0;
 	const struct kv kv = {.key = e->key,
 			      .mod_revision = e->rev.main,
-			      .flags = renamed                        ? KV_RENAMED
-				       : e->type == MVCC_EVENT_DELETE ? KV_DELETED
-								      : 0,
+			      .flags = renamed ? KV_RENAMED : deleted,
 			      .mtime_ns = p->commit.time_ns};
 	writer_bytes(&value, e->to.data, e->to.size);
 	writer_raw(&value, p->commit.author, p->commit.author_size);
@@ -45,7 +47,7 @@ static void past_log_event(void *ctx, const struct mvcc_event *e)
 	writer_free(&value);
 }
 
-static int past_log(struct mvcc *m, const struct request *r, struct answer *out)
+static int history_log(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
 	struct log_page p = {.path = r->key, .out = out};
@@ -62,7 +64,7 @@ static int past_log(struct mvcc *m, const struct request *r, struct answer *out)
 		int error = mvcc_commit_of(m, at.main, &p.commit);
 		if (!error && p.commit.time_ns < since_ns)
 			return 0;
-		if (error || (error = mvcc_events(m, &at, batch, past_log_event, &p)))
+		if (error || (error = mvcc_events(m, &at, batch, history_log_event, &p)))
 			return error == -ENODATA ? 0 : error;
 		if (at.main != p.revision)
 			at = (struct rev){p.revision - 1, 0};
@@ -74,18 +76,19 @@ static int past_log(struct mvcc *m, const struct request *r, struct answer *out)
 	return 0;
 }
 
-/* --- TREE --- */
+/* --- TREE requests --- */
 
 struct tree_page {
 	struct mvcc *m;
-	uint64_t other; /* the revision whose records are left out; 0: none */
+	/* Records that are unchanged at this revision are omitted. 0 omits nothing. */
+	uint64_t other;
 	uint32_t seen;
 	uint64_t hashed_bytes;
 	int error;
 	struct answer *out;
 };
 
-static int past_tree_add(struct tree_page *p, const struct record *r)
+static int history_tree_add(struct tree_page *p, const struct record *r)
 {
 	uint8_t block[MVCC_BLOCK_BYTES], digests[2 * TREE_DIGEST_BYTES];
 	struct tree_entry e = tree_entry_of(r);
@@ -108,18 +111,18 @@ static int past_tree_add(struct tree_page *p, const struct record *r)
 	return 0;
 }
 
-static int past_tree_record(void *ctx, const struct record *r)
+static int history_tree_record(void *ctx, const struct record *r)
 {
 	struct tree_page *p = ctx;
 	struct answer *out = p->out;
 	struct record other = {0};
-	/* All names of a file with hard links are listed, so that the client sees which belong together. */
+	/* Hard links are never omitted, so that the client sees which names share a file. */
 	int error = p->other && tree_entry_of(r).file == 0
 			    ? mvcc_get(p->m, r->key, p->other, &other)
 			    : -ENOENT;
 	bool differs = error == -ENOENT || (!error && other.stored.main != r->stored.main);
 	record_done(&other);
-	p->error = differs ? past_tree_add(p, r) : error;
+	p->error = differs ? history_tree_add(p, r) : error;
 	out->head.count++;
 	if (++p->seen < PROTOCOL_PAGE_KEYS && p->hashed_bytes < TREE_HASHED_BYTES_MAX &&
 	    out->text.size < PROTOCOL_PAGE_BYTES / 2)
@@ -130,18 +133,18 @@ static int past_tree_record(void *ctx, const struct record *r)
 	return 1;
 }
 
-static int past_tree(struct mvcc *m, const struct request *r, struct answer *out)
+static int history_tree(struct mvcc *m, const struct rpc_request *r, struct answer *out)
 {
 	struct tree_page p = {.m = m, .other = r->limit, .out = out};
 	int error = sodium_init() < 0 ? -EIO
 				      : tree_each(m, r->key, r->from, out->head.revision,
-						  past_tree_record, &p);
+						  history_tree_record, &p);
 	return error ? error : p.error;
 }
 
-/* --- REVISION --- */
+/* --- REVISION requests --- */
 
-static void past_revision_at(struct mvcc *m, int64_t time_ns, struct answer *out)
+static void history_revision_at(struct mvcc *m, int64_t time_ns, struct answer *out)
 {
 	int error = mvcc_revision_at(m, time_ns, &out->head.revision);
 	if (error == -ENODATA)
@@ -156,7 +159,7 @@ static void past_revision_at(struct mvcc *m, int64_t time_ns, struct answer *out
 					       : strerror(-error));
 }
 
-void handler_past(struct store *s, const struct request *r, struct answer *out)
+void handler_history(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	uint64_t revision = out->head.revision = r->rev ? r->rev : mvcc_revision(m);
@@ -166,11 +169,11 @@ void handler_past(struct store *s, const struct request *r, struct answer *out)
 	else if (revision > mvcc_revision(m))
 		error = -ENOENT;
 	else if (r->type == REQUEST_LOG)
-		error = past_log(m, r, out);
+		error = history_log(m, r, out);
 	else if (r->type == REQUEST_TREE)
-		error = past_tree(m, r, out);
+		error = history_tree(m, r, out);
 	else if (r->limit != 0)
-		past_revision_at(m, (int64_t)r->limit, out);
+		history_revision_at(m, (int64_t)r->limit, out);
 	else if (r->rev && revision < mvcc_compact_revision(m))
 		error = -ENODATA;
 	if (error)

@@ -1,4 +1,4 @@
-/* GET, HISTORY, STATUS, HEALTH and HASH (handler.h). */
+/* Dispatches read requests, and handles GET, HISTORY, STATUS, HEALTH and HASH. */
 #include "store/client/handler.h"
 #include "store/survey.h"
 
@@ -58,8 +58,12 @@ void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int err
 		answer_refuse(out, error, "%.*s: %s", size, name, strerror(-error));
 }
 
-/* What a GET gives: a file's content, a link's target; nothing for a fifo, socket or device. */
-static int put_value(struct mvcc *m, const struct record *r, const struct kv *kv, struct writer *w)
+/*
+ * Encodes the value for a GET: the content of a file, or the target of a symlink. Other file types
+ * have an empty value.
+ */
+static int encode_value(struct mvcc *m, const struct record *r, const struct kv *kv,
+			struct writer *w)
 {
 	if (S_ISLNK(r->mode)) {
 		memcpy(kv_encode(w, kv, (uint32_t)r->data.size), r->data.data, r->data.size);
@@ -81,7 +85,7 @@ static int put_value(struct mvcc *m, const struct record *r, const struct kv *kv
 	return 0;
 }
 
-static int put_record(struct mvcc *m, const struct record *r, bool keys_only, struct answer *out)
+static int encode_record(struct mvcc *m, const struct record *r, bool keys_only, struct answer *out)
 {
 	struct kv kv = {.key = r->key,
 			.create_revision = r->created.main,
@@ -96,7 +100,7 @@ static int put_record(struct mvcc *m, const struct record *r, bool keys_only, st
 	if (keys_only)
 		kv_encode(&out->kvs, &kv, 0);
 	else
-		rc = put_value(m, r, &kv, &out->kvs);
+		rc = encode_value(m, r, &kv, &out->kvs);
 	if (rc) {
 		out->kvs.size = before;
 		return rc;
@@ -105,7 +109,7 @@ static int put_record(struct mvcc *m, const struct record *r, bool keys_only, st
 	return 0;
 }
 
-static void get_one(struct store *s, const struct request *r, struct answer *out)
+static void answer_get_key(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	struct record found = {0};
@@ -120,7 +124,7 @@ static void get_one(struct store *s, const struct request *r, struct answer *out
 		return;
 	}
 	if (rc == 0 && !(r->flags & REQUEST_COUNT_ONLY))
-		rc = put_record(m, &found, r->flags & REQUEST_KEYS_ONLY, out);
+		rc = encode_record(m, &found, r->flags & REQUEST_KEYS_ONLY, out);
 	record_done(&found);
 	if (rc == -ENOENT && (r->flags & REQUEST_COUNT_ONLY) && r->rev <= revision) {
 		out->head.revision = revision;
@@ -136,19 +140,20 @@ static void get_one(struct store *s, const struct request *r, struct answer *out
 
 struct page {
 	struct mvcc *m;
-	const struct request *request;
+	const struct rpc_request *request;
 	struct answer *out;
 	uint64_t seen;
-	size_t last_size; /* of the last key seen, in out->next */
-	bool full;        /* nothing more goes in: look only whether there is more */
+	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
+	/* True if the page is full. The scan then only checks whether more keys follow. */
+	bool full;
 	bool more;
 	int error;
 };
 
-static int page_add(void *ctx, const struct record *r)
+static int prefix_page_add(void *ctx, const struct record *r)
 {
 	struct page *p = ctx;
-	const struct request *q = p->request;
+	const struct rpc_request *q = p->request;
 
 	p->seen++;
 	if (p->full) {
@@ -157,11 +162,11 @@ static int page_add(void *ctx, const struct record *r)
 	}
 	memcpy(p->out->next, r->key.data, r->key.size);
 	p->last_size = r->key.size;
-	/* Directories are not keys of a user's own. */
+	/* A prefix listing omits directories. */
 	if (S_ISDIR(r->mode))
 		return 0;
 	if (!(q->flags & REQUEST_COUNT_ONLY))
-		p->error = put_record(p->m, r, q->flags & REQUEST_KEYS_ONLY, p->out);
+		p->error = encode_record(p->m, r, q->flags & REQUEST_KEYS_ONLY, p->out);
 	if (p->error)
 		return 1;
 	p->out->head.count++;
@@ -170,7 +175,7 @@ static int page_add(void *ctx, const struct record *r)
 	return 0;
 }
 
-static void get_prefix(struct store *s, const struct request *r, struct answer *out)
+static void answer_get_prefix(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	char end[PROTOCOL_KEY_MAX];
 	struct mvcc *m = store_mvcc(s);
@@ -178,9 +183,9 @@ static void get_prefix(struct store *s, const struct request *r, struct answer *
 	struct span start = r->from.size > 0 ? r->from : r->key;
 	struct span stop = {end, prefix_end(r->key, end)};
 
-	/* Pinned, so that all pages show the same revision. */
+	/* Fix the revision, so that all pages of the listing are consistent. */
 	uint64_t revision = r->rev ? r->rev : mvcc_revision(m);
-	int rc = mvcc_range(m, start, stop, revision, PROTOCOL_PAGE_KEYS, page_add, &page);
+	int rc = mvcc_range(m, start, stop, revision, PROTOCOL_PAGE_KEYS, prefix_page_add, &page);
 	if (rc == 0)
 		rc = page.error;
 	if (rc) {
@@ -189,22 +194,24 @@ static void get_prefix(struct store *s, const struct request *r, struct answer *
 	}
 	out->head.revision = revision;
 	if (page.more || page.seen >= PROTOCOL_PAGE_KEYS) {
-		/* The successor of the last key. */
+		/*
+		 * The next page starts at the successor of the last key: that key plus a NUL byte.
+		 */
 		out->next[page.last_size] = '\0';
 		out->head.next = (struct span){out->next, page.last_size + 1};
 		out->head.flags |= PROTOCOL_MORE;
 	}
 }
 
-static void history_add(struct mvcc *m, const struct request *r, const struct mvcc_version *v,
-			struct answer *out)
+static void history_page_add(struct mvcc *m, const struct rpc_request *r,
+			     const struct mvcc_version *v, struct answer *out)
 {
 	struct record at = {0};
 	struct kv kv = {
 		.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
 
 	if (!v->tombstone) {
-		/* Compacted since it was listed: it is gone. */
+		/* Skip a version that was compacted after it was listed. */
 		if (mvcc_get(m, r->key, v->rev.main, &at))
 			return;
 		kv.create_revision = at.created.main;
@@ -219,7 +226,7 @@ static void history_add(struct mvcc *m, const struct request *r, const struct mv
 	out->head.count++;
 }
 
-static void history(struct store *s, const struct request *r, struct answer *out)
+static void answer_history(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct mvcc *m = store_mvcc(s);
 	struct mvcc_version *versions = NULL;
@@ -247,13 +254,13 @@ static void history(struct store *s, const struct request *r, struct answer *out
 			out->head.flags |= PROTOCOL_MORE;
 			break;
 		}
-		history_add(m, r, &versions[i], out);
+		history_page_add(m, r, &versions[i], out);
 	}
 	free(versions);
 	out->head.revision = revision;
 }
 
-static void health(struct store *s, struct answer *out)
+static void answer_health(struct store *s, struct answer *out)
 {
 	struct store_status status = {0};
 
@@ -270,8 +277,11 @@ static void health(struct store *s, struct answer *out)
 	out->head.revision = status.revision;
 }
 
-/* The hash is first, so that lines of several nodes stand under one another. */
-static void hash(struct store *s, struct answer *out)
+/*
+ * Answers HASH. The hash is the first field, so that the lines of several nodes are easy to
+ * compare.
+ */
+static void answer_hash(struct store *s, struct answer *out)
 {
 	struct mvcc_hash now;
 	char line[LINE_MAX];
@@ -283,7 +293,7 @@ static void hash(struct store *s, struct answer *out)
 	out->head.revision = now.revision;
 }
 
-static bool shows_the_store(uint8_t type)
+static bool reads_replicated_data(uint8_t type)
 {
 	switch (type) {
 	case REQUEST_GET:
@@ -294,16 +304,16 @@ static bool shows_the_store(uint8_t type)
 	case REQUEST_LEASE_LIST:
 		return true;
 	default:
-		return handler_is_past(type);
+		return handler_is_history(type);
 	}
 }
 
-bool handler_hides(struct store *s, const struct request *r, struct answer *out)
+bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct store_status status;
 
 	bool lacks = (r->flags & REQUEST_SERIAL) && !store_complete(s);
-	if (!shows_the_store(r->type) || (!lacks && !store_readable(s)))
+	if (!reads_replicated_data(r->type) || (!lacks && !store_readable(s)))
 		return false;
 	store_status(s, &status);
 	answer_refuse(out, lacks ? -ETIMEDOUT : -EIO, "%s: %s", request_type_name(r->type),
@@ -311,14 +321,14 @@ bool handler_hides(struct store *s, const struct request *r, struct answer *out)
 	return true;
 }
 
-bool handler_needs_barrier(const struct request *r)
+bool handler_needs_barrier(const struct rpc_request *r)
 {
 	if (r->type == REQUEST_HEALTH)
 		return true;
 	if (r->type == REQUEST_SNAPSHOT)
 		return r->rev == 0 && !(r->flags & REQUEST_SERIAL);
 	if (r->type == REQUEST_LEASE_TTL || r->type == REQUEST_LEASE_LIST ||
-	    handler_is_past(r->type))
+	    handler_is_history(r->type))
 		return !(r->flags & REQUEST_SERIAL);
 	return (r->type == REQUEST_GET || r->type == REQUEST_HISTORY) &&
 	       !(r->flags & REQUEST_SERIAL);
@@ -333,15 +343,15 @@ static void handler_survey(struct store *s, struct answer *out)
 	out->head.count = survey.count;
 }
 
-void handler_read(struct store *s, const struct request *r, struct answer *out)
+void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	bool prefix = r->flags & REQUEST_PREFIX;
 
 	answer_clear(out);
-	if (handler_hides(s, r, out))
+	if (handler_read_blocked(s, r, out))
 		return;
 	if (r->type == REQUEST_HASH) {
-		hash(s, out);
+		answer_hash(s, out);
 	} else if (r->type == REQUEST_STATUS) {
 		store_status_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
@@ -351,11 +361,11 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 	} else if (r->type == REQUEST_HEALTH) {
-		health(s, out);
+		answer_health(s, out);
 	} else if (handler_is_lease(r->type)) {
 		handler_lease_read(s, r, out);
-	} else if (handler_is_past(r->type)) {
-		handler_past(s, r, out);
+	} else if (handler_is_history(r->type)) {
+		handler_history(s, r, out);
 	} else if (r->type == REQUEST_SNAPSHOT) {
 		handler_snapshot(s, r, out);
 	} else if (prefix && r->type == REQUEST_GET ? !prefix_valid(r->key)
@@ -364,16 +374,16 @@ void handler_read(struct store *s, const struct request *r, struct answer *out)
 			      (int)(r->key.size < 200 ? r->key.size : 200),
 			      r->key.data ? (const char *)r->key.data : "");
 	} else if (r->type == REQUEST_HISTORY) {
-		history(s, r, out);
+		answer_history(s, r, out);
 	} else if (prefix) {
-		get_prefix(s, r, out);
+		answer_get_prefix(s, r, out);
 	} else {
-		get_one(s, r, out);
+		answer_get_key(s, r, out);
 	}
 	out->head.text = (struct span){out->text.data, out->text.size};
 }
 
-void handler_unreadable(struct store *s, const struct request *r, int error, struct answer *out)
+void handler_unreadable(struct store *s, const struct rpc_request *r, int error, struct answer *out)
 {
 	struct store_status status = {0};
 

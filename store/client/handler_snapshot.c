@@ -1,4 +1,4 @@
-/* SNAPSHOT (handler.h): a picture of the store, page by page. */
+/* Handles SNAPSHOT requests, with which a client downloads a snapshot page by page. */
 #include "base/clock.h"
 #include "store/client/handler.h"
 #include "store/dumps.h"
@@ -10,7 +10,7 @@ _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 		       DUMP_POSITION_BYTES_MAX <= PROTOCOL_KEY_MAX,
 	       "a page is a response");
 
-static void begin(struct store *s, struct answer *out)
+static void answer_snapshot_begin(struct store *s, struct answer *out)
 {
 	uint64_t id = 0;
 	int rc = dumps_begin(store_dumps(s), clock_mono_ns(), &id, &out->text);
@@ -30,7 +30,7 @@ static void begin(struct store *s, struct answer *out)
 	out->head.revision = mvcc_revision(store_mvcc(s));
 }
 
-static void refuse_damaged(struct store *s, struct answer *out)
+static void refuse_damaged_store(struct store *s, struct answer *out)
 {
 	struct store_status status;
 	store_note_damage(s);
@@ -41,7 +41,7 @@ static void refuse_damaged(struct store *s, struct answer *out)
 		status.name);
 }
 
-static void page(struct store *s, const struct request *r, struct answer *out)
+static void answer_snapshot_page(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	struct dump_position at = {0};
 	struct writer next = {0};
@@ -53,7 +53,7 @@ static void page(struct store *s, const struct request *r, struct answer *out)
 				    &out->text, &sum)
 		       : -EINVAL;
 	if (rc == -EIO) {
-		refuse_damaged(s, out);
+		refuse_damaged_store(s, out);
 		return;
 	}
 	if (rc < 0) {
@@ -71,12 +71,12 @@ static void page(struct store *s, const struct request *r, struct answer *out)
 	out->head.flags = rc ? PROTOCOL_MORE : 0;
 }
 
-void handler_snapshot(struct store *s, const struct request *r, struct answer *out)
+void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out)
 {
 	if (r->rev == 0)
-		begin(s, out);
+		answer_snapshot_begin(s, out);
 	else if (r->flags & REQUEST_COUNT_ONLY)
 		dumps_end(store_dumps(s), r->rev);
 	else
-		page(s, r, out);
+		answer_snapshot_page(s, r, out);
 }

@@ -1,4 +1,4 @@
-/* PUT, DELETE, LOAD, TXN and COMPACT (handler.h). */
+/* Handles the write requests PUT, DELETE, LOAD, TXN and COMPACT. */
 #include "store/client/handler.h"
 
 #include "store/txn.h"
@@ -8,29 +8,29 @@
 #include <stdio.h>
 #include <string.h>
 
-static int key_shown(struct span key)
+static int key_print_size(struct span key)
 {
 	return (int)(key.size < 200 ? key.size : 200);
 }
 
-static int refuse(struct answer *out, int error, struct span key, const char *why)
+static int refuse_key(struct answer *out, int error, struct span key, const char *why)
 {
-	answer_refuse(out, error, "%.*s: %s", key_shown(key),
+	answer_refuse(out, error, "%.*s: %s", key_print_size(key),
 		      key.data ? (const char *)key.data : "", why);
 	return error;
 }
 
-static int put_command(struct store *s, const struct request *r, struct command *c,
+static int put_command(struct store *s, const struct rpc_request *r, struct command *c,
 		       struct answer *out)
 {
 	if (!command_key_valid(r->key))
-		return refuse(out, -EINVAL, r->key, "not a valid key");
+		return refuse_key(out, -EINVAL, r->key, "not a valid key");
 	if (r->value.size > store_settings(s)->max_file)
-		return refuse(out, -EFBIG, r->key, "larger than max_file=");
+		return refuse_key(out, -EFBIG, r->key, "larger than max_file=");
 	int rc = store_admit_value(s, r->key, r->value.size, 0);
 	if (rc)
-		return refuse(out, rc, r->key,
-			      "no room: the store is at its quota= (deleting still works)");
+		return refuse_key(out, rc, r->key,
+				  "no room: the store is at its quota= (deleting still works)");
 	c->type = COMMAND_PUT;
 	c->lease = r->rev;
 	c->write_flags = r->rev ? WRITE_LEASED : 0;
@@ -39,37 +39,38 @@ static int put_command(struct store *s, const struct request *r, struct command 
 	return 0;
 }
 
-static int delete_command(const struct request *r, struct command *c, struct answer *out)
+static int delete_command(const struct rpc_request *r, struct command *c, struct answer *out)
 {
-	/* An older tallyctl asks so. */
+	/* Older versions of tallyctl send a delete with the prefix flag. */
 	if (r->flags & REQUEST_PREFIX)
-		return refuse(out, -EINVAL, r->key, "a prefix can't be deleted: use --recursive");
+		return refuse_key(out, -EINVAL, r->key,
+				  "a prefix can't be deleted: use --recursive");
 	if (!command_key_valid(r->key))
-		return refuse(out, -EINVAL, r->key, "not a valid key");
+		return refuse_key(out, -EINVAL, r->key, "not a valid key");
 	c->type = COMMAND_DELETE;
 	c->key = r->key;
 	c->recursive = r->flags & REQUEST_RECURSIVE;
 	return 0;
 }
 
-static int load_command(struct store *s, const struct request *r, struct command *c,
+static int load_command(struct store *s, const struct rpc_request *r, struct command *c,
 			struct answer *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
 
 	if (r->value.size > PROTOCOL_LOAD_MAX)
-		return refuse(out, -EMSGSIZE, r->key, "load: too large a batch");
+		return refuse_key(out, -EMSGSIZE, r->key, "load: too large a batch");
 	while (reader_left(&in) > 0) {
 		struct span key = reader_bytes(&in, PROTOCOL_KEY_MAX);
 		(void)reader_bytes(&in, PROTOCOL_LOAD_MAX);
 		if (!in.failed && !command_key_valid(key))
-			return refuse(out, -EINVAL, key, "not a valid key");
+			return refuse_key(out, -EINVAL, key, "not a valid key");
 	}
 	if (!reader_done(&in))
-		return refuse(out, -EBADMSG, r->key, "load: malformed batch");
+		return refuse_key(out, -EBADMSG, r->key, "load: malformed batch");
 	int rc = store_admit(s, r->value.size, 0);
 	if (rc)
-		return refuse(out, rc, r->key, "load: no room: the store is at its quota=");
+		return refuse_key(out, rc, r->key, "load: no room: the store is at its quota=");
 	c->type = COMMAND_LOAD;
 	c->value = r->value;
 	return 0;
@@ -101,7 +102,7 @@ static int check_puts(struct store *s, const struct txn *t, struct answer *out)
 		for (uint32_t i = 0; i < t->ops_count[branch]; i++) {
 			const struct txn_op *op = &t->ops[branch][i];
 			if (op->type == TXN_PUT && op->value.size > store_settings(s)->max_file)
-				return refuse(out, -EFBIG, op->key, "larger than max_file=");
+				return refuse_key(out, -EFBIG, op->key, "larger than max_file=");
 			bytes += op->type == TXN_PUT ? op->value.size + op->key.size : 0;
 		}
 	}
@@ -112,7 +113,7 @@ static int check_puts(struct store *s, const struct txn *t, struct answer *out)
 	return rc;
 }
 
-static int txn_command(struct store *s, const struct request *r, struct command *c,
+static int txn_command(struct store *s, const struct rpc_request *r, struct command *c,
 		       struct answer *out)
 {
 	struct txn t = {0};
@@ -133,7 +134,7 @@ static int txn_command(struct store *s, const struct request *r, struct command 
 	return rc;
 }
 
-static int compact_command(const struct request *r, struct command *c, struct answer *out)
+static int compact_command(const struct rpc_request *r, struct command *c, struct answer *out)
 {
 	if (r->rev == 0) {
 		answer_refuse(out, -EINVAL, "compact: there is no revision 0");
@@ -144,7 +145,8 @@ static int compact_command(const struct request *r, struct command *c, struct an
 	return 0;
 }
 
-int handler_command(struct store *s, const struct request *r, struct command *c, struct answer *out)
+int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
+		    struct answer *out)
 {
 	struct reader user = reader_over(r->from.data, r->from.size);
 
@@ -209,12 +211,12 @@ static void txn_answer(const struct command_result *result, struct answer *out)
 			memcpy(room, one.value.data, one.value.size);
 		out->head.kvs_count++;
 	}
-	/* They are this node's own. */
+	/* This node has encoded the results itself, so they cannot be malformed. */
 	assert(reader_done(&in));
 }
 
-static void refuse_compact(const struct request *r, const struct command_result *result, int error,
-			   struct answer *out)
+static void refuse_compact(const struct rpc_request *r, const struct command_result *result,
+			   int error, struct answer *out)
 {
 	unsigned long long rev = (unsigned long long)r->rev;
 
@@ -233,8 +235,8 @@ static void refuse_compact(const struct request *r, const struct command_result 
 		answer_refuse(out, error, "compact: %s", handler_error_text(error));
 }
 
-static void refuse_write(const struct request *r, const struct command_result *result, int error,
-			 struct answer *out)
+static void refuse_write(const struct rpc_request *r, const struct command_result *result,
+			 int error, struct answer *out)
 {
 	const char *txn = r->type == REQUEST_TXN ? txn_error_text(error) : NULL;
 
@@ -247,13 +249,13 @@ static void refuse_write(const struct request *r, const struct command_result *r
 			      "there is no lease %016llx (it may have expired, or been revoked)",
 			      (unsigned long long)r->rev);
 	else
-		refuse(out, error, r->key, handler_error_text(error));
+		refuse_key(out, error, r->key, handler_error_text(error));
 }
 
-void handler_written(const struct request *r, const struct command_result *result,
+void handler_written(const struct rpc_request *r, const struct command_result *result,
 		     struct answer *out)
 {
-	/* Interrupted by the end of the endpoint, the only one to cancel. */
+	/* -EINTR means shutdown here: the endpoint cancels a write only when it stops. */
 	int error = result->error == -EINTR ? -ESHUTDOWN : result->error;
 
 	answer_clear(out);

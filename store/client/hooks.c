@@ -1,3 +1,4 @@
+/* The chain of request hooks, and the three hooks: limit, trace and count. */
 #include "store/client/hooks.h"
 
 #include "base/log.h"
@@ -43,7 +44,10 @@ static int limit_before(void *ctx, struct hook_call *call)
 	}
 	if (l->in_flight >= l->in_flight_max)
 		return -EBUSY;
-	/* One request may always pass, however large: what is too large in itself is the handler's to say. */
+	/*
+	 * A single request passes the byte limit at any size. Its handler rejects oversized
+	 * requests.
+	 */
 	if (l->in_flight > 0 && l->bytes + call->request_bytes > l->bytes_max)
 		return -EBUSY;
 	l->in_flight++;
@@ -83,7 +87,7 @@ struct hook hook_trace(void)
 	return (struct hook){.after = trace_after};
 }
 
-static void add(_Atomic uint64_t *counter, uint64_t n)
+static void counter_add(_Atomic uint64_t *counter, uint64_t n)
 {
 	atomic_fetch_add_explicit(counter, n, memory_order_relaxed);
 }
@@ -95,13 +99,13 @@ static void count_after(void *ctx, const struct hook_call *call)
 	uint64_t us = (uint64_t)(call->ended_ns - call->began_ns) / 1000;
 	unsigned bucket = us ? 64u - (unsigned)__builtin_clzll(us) : 0;
 
-	add(&c->requests, 1);
+	counter_add(&c->requests, 1);
 	if (call->error)
-		add(&c->errors, 1);
-	add(&c->request_bytes, call->request_bytes);
-	add(&c->response_bytes, call->response_bytes);
-	add(&c->latency_us_sum, us);
-	add(&c->latency[bucket < HOOK_LATENCIES ? bucket : HOOK_LATENCIES - 1], 1);
+		counter_add(&c->errors, 1);
+	counter_add(&c->request_bytes, call->request_bytes);
+	counter_add(&c->response_bytes, call->response_bytes);
+	counter_add(&c->latency_us_sum, us);
+	counter_add(&c->latency[bucket < HOOK_LATENCIES ? bucket : HOOK_LATENCIES - 1], 1);
 }
 
 struct hook hook_count(struct hook_counters *counters)

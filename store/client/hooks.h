@@ -1,7 +1,12 @@
-/* hooks.h: what happens around every request, before and after its handler, in one chain.
+/*
+ * hooks.h: a chain of interceptors that runs before and after each client request.
  *
- * before() of each hook in order: one that refuses ends it there, and the request is answered with its error. after() of those whose
- * before() let the request pass, in reverse order, once it is answered. One thread runs a chain; counters may be read by any. */
+ * The before() callbacks run in order. If a callback returns an error, the chain stops and the
+ * client gets this error. When the response is ready, the after() callbacks run in reverse order,
+ * but only for the hooks that let the request pass.
+ *
+ * One thread runs a chain. Any thread may read the counters.
+ */
 #ifndef TALLY_STORE_CLIENT_HOOKS_H
 #define TALLY_STORE_CLIENT_HOOKS_H
 
@@ -10,19 +15,23 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* A request on its way through the chain. */
+/* The facts about one request that the hooks can see. */
 struct hook_call {
-	uint8_t type; /* enum request_type; 0: malformed */
+	uint8_t type; /* An enum request_type, or 0 if the request is malformed. */
 	size_t request_bytes;
-	size_t response_bytes; /* known in after() */
-	int64_t began_ns;      /* clock_mono_ns */
-	int64_t ended_ns;      /* known in after() */
-	int error;             /* what it is answered with; known in after() */
-	unsigned passed;       /* hooks that let it pass */
+	size_t response_bytes; /* The size of the response. It is valid only in after(). */
+	int64_t began_ns;      /* The monotonic time at which the request arrived. */
+	int64_t ended_ns; /* The monotonic time of the response. It is valid only in after(). */
+	int error;        /* The error in the response, or 0. It is valid only in after(). */
+	unsigned passed;  /* The number of hooks whose before() has let the request pass. */
 };
 
 struct hook {
-	int (*before)(void *ctx, struct hook_call *call); /* 0 or a negative errno; NULL: passes */
+	/*
+	 * Returns 0 to let the request pass, or a negative errno. A NULL callback lets all requests
+	 * pass.
+	 */
+	int (*before)(void *ctx, struct hook_call *call);
 	void (*after)(void *ctx, const struct hook_call *call);
 	void *ctx;
 };
@@ -35,24 +44,32 @@ struct hooks {
 
 void hooks_add(struct hooks *h, struct hook hook);
 int hooks_before(const struct hooks *h, struct hook_call *call);
-/* Fill in error, ended_ns and response_bytes first. */
+/*
+ * Runs the after() callbacks. The caller must first set `error`, `ended_ns` and `response_bytes`.
+ */
 void hooks_after(const struct hooks *h, struct hook_call *call);
 
-/* limit: at most so many requests, and so many of their bytes, on their way at once: -EBUSY, surely not applied. */
+/*
+ * The limit hook bounds the number and total size of the requests in flight. It rejects further
+ * requests with -EBUSY.
+ */
 struct hook_limit {
 	unsigned in_flight_max;
 	size_t bytes_max;
-	unsigned watches_max; /* WATCH, which only waits, is not counted among the others */
+	unsigned watches_max; /* WATCH requests only wait, so they have this separate limit. */
 	unsigned watches;
 	unsigned in_flight;
 	size_t bytes;
 };
 struct hook hook_limit(struct hook_limit *l);
 
-/* trace: a line of the debug log for each request. */
+/* The trace hook writes a line into the debug log for each request. */
 struct hook hook_trace(void);
 
-/* count: per type of request. latency[i]: took less than 2^i microseconds (and at least half of it); the last one: or more. */
+/*
+ * The count hook keeps counters for each request type. latency[i] counts the requests that took
+ * from 2^(i-1) up to 2^i microseconds. The last bucket also counts all slower requests.
+ */
 #define HOOK_LATENCIES 24
 struct hook_counter {
 	_Atomic uint64_t requests;

@@ -1,3 +1,4 @@
+/* Receives requests and sends replies on a raw nanomsg REP socket. */
 #include "store/client/listener.h"
 
 #include <errno.h>
@@ -15,9 +16,9 @@ union route_control {
 	unsigned char bytes[NN_CMSG_SPACE(sizeof(size_t) + LISTENER_ROUTE_MAX)];
 };
 
-static void set_int(int s, int level, int option, int value)
+static void listener_set_option(int s, int level, int option, int value)
 {
-	/* An option that a transport does not have costs speed, not correctness. */
+	/* Errors are ignored: a transport that lacks the socket option is only slower. */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -29,9 +30,10 @@ int listener_open(const char *url, size_t message_max, struct listener *out)
 
 	if (s < 0)
 		return -nn_errno();
-	set_int(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, (int)(message_max + LISTENER_ROUTE_MAX));
-	set_int(s, NN_SOL_SOCKET, NN_SNDBUF, SEND_BUFFER_BYTES);
-	set_int(s, NN_TCP, NN_TCP_NODELAY, 1);
+	listener_set_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE,
+			    (int)(message_max + LISTENER_ROUTE_MAX));
+	listener_set_option(s, NN_SOL_SOCKET, NN_SNDBUF, SEND_BUFFER_BYTES);
+	listener_set_option(s, NN_TCP, NN_TCP_NODELAY, 1);
 	if (nn_getsockopt(s, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0 || nn_bind(s, url) < 0) {
 		int error = nn_errno();
 		nn_close(s);
@@ -62,7 +64,10 @@ int listener_receive(struct listener *l, struct listener_route *route, void **bo
 	if (rc < 0)
 		return 0;
 	memcpy(&route->size, control.bytes + sizeof(struct nn_cmsghdr), sizeof(route->size));
-	/* nanomsg leaves the control data empty when the header does not fit: then nobody can be answered, and a route of size 0 is dropped. */
+	/*
+	 * nanomsg leaves the control data empty if the routing header does not fit. The route then
+	 * has size 0, and nanomsg drops the reply.
+	 */
 	if (route->size > LISTENER_ROUTE_MAX)
 		route->size = 0;
 	memcpy(route->bytes, control.bytes + sizeof(struct nn_cmsghdr) + sizeof(size_t),

@@ -1,4 +1,4 @@
-/* Prefixes of keys (protocol.h). */
+/* Validates key prefixes, and computes the key range of a prefix (protocol.h). */
 #include "store/client/protocol.h"
 
 #include <string.h>

@@ -1,4 +1,6 @@
-/* Request (little-endian; bytes: a u32 length, then so many bytes)
+/* Encodes and decodes the messages of the client protocol.
+ *
+ * Request (integers are little-endian; "bytes" is a u32 length followed by that many bytes)
  *
  *   u16    format   PROTOCOL_FORMAT
  *   u8     type     enum request_type
@@ -30,7 +32,8 @@
  *     u64    mtime_ns
  *     bytes  value  <= PROTOCOL_VALUE_MAX
  *
- * Valid: a known format, type and flags, lengths within the bounds, a status of 0 or -4095..-1, and no byte left over. */
+ * A message is valid if its format, type and flags are known, all lengths are within the bounds,
+ * the status is 0 or -4095..-1, and no byte is left over. */
 #include "store/client/protocol.h"
 
 #include <assert.h>
@@ -78,7 +81,7 @@ const char *request_type_name(uint8_t type)
 	return type < REQUEST_TYPES && names[type] ? names[type] : names[0];
 }
 
-static bool is_known(uint8_t type)
+static bool request_type_known(uint8_t type)
 {
 	return request_type_name(type) != request_type_name(0);
 }
@@ -96,7 +99,7 @@ bool request_writes(uint8_t type)
 	       (type >= REQUEST_MEMBER_ADD && type <= REQUEST_MOVE_LEADER);
 }
 
-void request_encode(struct writer *w, const struct request *r)
+void request_encode(struct writer *w, const struct rpc_request *r)
 {
 	writer_u16(w, PROTOCOL_FORMAT);
 	writer_u8(w, r->type);
@@ -108,15 +111,15 @@ void request_encode(struct writer *w, const struct request *r)
 	writer_bytes(w, r->value.data, r->value.size);
 }
 
-int request_decode(struct span bytes, struct request *out)
+int request_decode(struct span bytes, struct rpc_request *out)
 {
 	struct reader in = reader_over(bytes.data, bytes.size);
-	struct request r = {0};
+	struct rpc_request r = {0};
 
 	if (reader_u16(&in) != PROTOCOL_FORMAT)
 		reader_fail(&in);
 	r.type = reader_u8(&in);
-	if (!is_known(r.type))
+	if (!request_type_known(r.type))
 		reader_fail(&in);
 	r.flags = reader_u8(&in);
 	if (r.flags & ~REQUEST_FLAGS_ALL)
@@ -175,12 +178,12 @@ static void kv_decode(struct reader *in, struct kv *kv)
 	kv->value = reader_bytes(in, PROTOCOL_VALUE_MAX);
 }
 
-static void head_decode(struct reader *in, struct response *r)
+static void response_head_decode(struct reader *in, struct response *r)
 {
 	if (reader_u16(in) != PROTOCOL_FORMAT)
 		reader_fail(in);
 	r->type = reader_u8(in);
-	if (r->type != 0 && !is_known(r->type))
+	if (r->type != 0 && !request_type_known(r->type))
 		reader_fail(in);
 	r->flags = reader_u8(in);
 	if (r->flags & ~PROTOCOL_MORE)
@@ -193,7 +196,9 @@ static void head_decode(struct reader *in, struct response *r)
 	r->text = reader_bytes(in, PROTOCOL_PAGE_BYTES);
 	r->next = reader_bytes(in, PROTOCOL_KEY_MAX);
 	r->kvs_count = reader_u32(in);
-	/* So that what is allocated is bounded by what was received. */
+	/*
+	 * Check the count against the message size, so that a forged count cannot exhaust memory.
+	 */
 	if (r->kvs_count > reader_left(in) / KV_BYTES_MIN)
 		reader_fail(in);
 }
@@ -203,7 +208,7 @@ int response_decode(struct span bytes, struct response *out)
 	struct reader in = reader_over(bytes.data, bytes.size);
 	struct response r = {0};
 
-	head_decode(&in, &r);
+	response_head_decode(&in, &r);
 	if (in.failed)
 		return -EBADMSG;
 	if (r.kvs_count > 0) {

@@ -1,22 +1,30 @@
-/* A sealed message, as a client and an endpoint exchange them over TCP; integers are little-endian.
+/*
+ * Encrypts and authenticates ("seals") the messages between a client and an endpoint over TCP.
+ * Integers are little-endian.
  *
- *    0 u32 magic "tlyS"     4 u8 format (1)     5 u8 kind (enum sealed_kind)     6 u16 zero
- *    8 nonce, 24 bytes: random
- *   32 session, 16 bytes: zeros in a HELLO; the new one in a SESSION; else the one it belongs to
- *   48 u64 seq: of a REQUEST or PART, 1 and up, and of its ANSWER; else 0
- *   56 body: a request or response (protocol.c), encrypted; empty in a HELLO and a SESSION
- *   .. tag, 16 bytes: over the body and the whole header, and in a SESSION or ANSWER also over the nonce of the message that it answers
+ *    0  u32 magic    "tlyS"
+ *    4  u8  format   1
+ *    5  u8  kind     enum sealed_kind
+ *    6  u16 zero
+ *    8  nonce        24 random bytes
+ *   32  session      16 bytes: zeros in a HELLO, the new session in a SESSION
+ *   48  u64 seq      from 1 in a REQUEST or PART, repeated in its ANSWER; else 0
+ *   56  body         an encrypted request or response (protocol.c); empty in HELLO and SESSION
+ *   ..  tag          16 bytes
  *
- * HELLO, REQUEST and PART are sealed with the key for requests, the others with the one for answers (base/secret.h). */
+ * The tag covers the header and the body. In a SESSION or ANSWER, it also covers the nonce of the
+ * client's message. Messages from the client use the request key, and messages from the endpoint
+ * use the answer key (base/secret.h).
+ */
 #include "store/client/sealed.h"
 
 #include <errno.h>
 #include <string.h>
 
-#define MAGIC 0x53796c74u /* "tlyS" */
+#define MAGIC 0x53796c74u /* The bytes "tlyS" as a little-endian integer. */
 #define FORMAT 1u
 
-struct image {
+struct sealed_wire_header {
 	uint32_t magic;
 	uint8_t format;
 	uint8_t kind;
@@ -25,28 +33,29 @@ struct image {
 	uint8_t session[SEALED_SESSION_BYTES];
 	uint64_t seq;
 };
-_Static_assert(sizeof(struct image) == SEALED_HEAD_BYTES,
+_Static_assert(sizeof(struct sealed_wire_header) == SEALED_HEAD_BYTES,
 	       "the header is sent as it lies in memory");
 
-/* What the tag covers besides the body. */
-struct covered {
+/* The associated data of a message: the bytes that are authenticated, but not encrypted. */
+struct associated_data {
 	uint8_t bytes[SEALED_HEAD_BYTES + SECRET_NONCE_BYTES];
 	size_t size;
 };
 
-static struct covered cover(const struct image *i, const uint8_t *asked)
+static struct associated_data associated_data_of(const struct sealed_wire_header *i,
+						 const uint8_t *request_nonce)
 {
-	struct covered c = {.size = sizeof(*i)};
+	struct associated_data c = {.size = sizeof(*i)};
 
 	memcpy(c.bytes, i, sizeof(*i));
-	if (asked) {
-		memcpy(c.bytes + c.size, asked, SECRET_NONCE_BYTES);
+	if (request_nonce) {
+		memcpy(c.bytes + c.size, request_nonce, SECRET_NONCE_BYTES);
 		c.size += SECRET_NONCE_BYTES;
 	}
 	return c;
 }
 
-static bool is_of_client(uint8_t kind)
+static bool is_sent_by_client(uint8_t kind)
 {
 	return kind == SEALED_HELLO || kind == SEALED_REQUEST || kind == SEALED_PART;
 }
@@ -61,10 +70,11 @@ bool sealed_is(struct span message)
 	return magic == MAGIC;
 }
 
-void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked,
+void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *request_nonce,
 		   struct span body, struct span rest, struct writer *out)
 {
-	struct image i = {.magic = MAGIC, .format = FORMAT, .kind = h->kind, .seq = h->seq};
+	struct sealed_wire_header i = {
+		.magic = MAGIC, .format = FORMAT, .kind = h->kind, .seq = h->seq};
 
 	secret_random(h->nonce, sizeof(h->nonce));
 	memcpy(i.nonce, h->nonce, sizeof(i.nonce));
@@ -74,26 +84,26 @@ void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t 
 	writer_raw(out, body.data, body.size);
 	writer_raw(out, rest.data, rest.size);
 	writer_reserve(out, SECRET_TAG_BYTES);
-	const struct covered c = cover(&i, asked);
-	secret_seal(s, is_of_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, i.nonce,
+	const struct associated_data c = associated_data_of(&i, request_nonce);
+	secret_seal(s, is_sent_by_client(h->kind) ? SECRET_REQUEST : SECRET_ANSWER, i.nonce,
 		    (struct span){c.bytes, c.size}, out->data + sizeof(i), body.size + rest.size);
 }
 
-int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked,
-		  struct sealed_head *out, struct span *body)
+int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
+		  const uint8_t *request_nonce, struct sealed_head *out, struct span *body)
 {
-	struct image i;
+	struct sealed_wire_header i;
 
 	if (!sealed_is((struct span){message, size}))
 		return -EBADMSG;
 	memcpy(&i, message, sizeof(i));
 	if (i.format != FORMAT || i.kind < SEALED_HELLO || i.kind > SEALED_PART ||
-	    i.reserved != 0 || is_of_client(i.kind) != (asked == NULL))
+	    i.reserved != 0 || is_sent_by_client(i.kind) != (request_nonce == NULL))
 		return -EBADMSG;
 	uint8_t *text = message + sizeof(i);
 	size_t text_size = size - SEALED_OVERHEAD_BYTES;
-	const struct covered c = cover(&i, asked);
-	if (!secret_open(s, asked ? SECRET_ANSWER : SECRET_REQUEST, i.nonce,
+	const struct associated_data c = associated_data_of(&i, request_nonce);
+	if (!secret_open(s, request_nonce ? SECRET_ANSWER : SECRET_REQUEST, i.nonce,
 			 (struct span){c.bytes, c.size}, text, text_size))
 		return -EACCES;
 	out->kind = i.kind;

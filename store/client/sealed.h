@@ -1,8 +1,12 @@
-/* sealed.h: requests and answers over TCP when the cluster has a secret: encrypted, authenticated, and taken at most once.
+/*
+ * sealed.h: the encrypted and authenticated messages of the client protocol over TCP. sealed.c
+ * describes the wire format.
  *
- * A client first says HELLO and is given a session, 16 random bytes of the endpoint's. Each REQUEST names its session and has a higher number than the one
- * before it, and the endpoint takes no number twice (gate.h). An answer is sealed together with the nonce of what it answers, so it can answer nothing else.
- * The table stands in sealed.c. */
+ * A client first sends HELLO, and the endpoint gives it an RPC session with a random name. Each
+ * request carries this name and an increasing sequence number. The endpoint accepts no number twice
+ * (gate.h). The tag of a response covers the nonce of its request, so a response cannot be replayed
+ * for another request.
+ */
 #ifndef TALLY_STORE_CLIENT_SEALED_H
 #define TALLY_STORE_CLIENT_SEALED_H
 
@@ -11,18 +15,26 @@
 #define SEALED_HEAD_BYTES 56u
 #define SEALED_SESSION_BYTES 16u
 #define SEALED_OVERHEAD_BYTES (SEALED_HEAD_BYTES + SECRET_TAG_BYTES)
-/* The most that a client puts into one message. nanomsg receives a whole message before anybody can look at its seal, so this bounds what strangers can make an
- * endpoint keep. */
+/*
+ * The largest body that a client puts into one message. nanomsg buffers a whole message before the
+ * endpoint can authenticate it. So this limit bounds the memory that an attacker can occupy.
+ */
 #define SEALED_PIECE_MAX (64u << 10)
 
 enum sealed_kind {
-	SEALED_HELLO = 1,   /* of a client: give me a session */
-	SEALED_REQUEST = 2, /* of a client */
-	SEALED_SESSION =
-		3, /* of an endpoint: here is a new session; if it answers a REQUEST, that one's session is not known */
-	SEALED_ANSWER = 4, /* of an endpoint */
-	SEALED_PART =
-		5 /* of a client: a piece of a large request, whose last piece is a REQUEST; each is answered by an empty ANSWER */
+	SEALED_HELLO = 1,   /* The client asks for a new session. */
+	SEALED_REQUEST = 2, /* The client sends a request, or the last piece of a large request. */
+	/*
+	 * The endpoint gives out a new session. In reply to a request, this means that the session
+	 * of the request is unknown.
+	 */
+	SEALED_SESSION = 3,
+	SEALED_ANSWER = 4, /* The endpoint sends the response to a request. */
+	/*
+	 * The client sends a piece of a large request. The endpoint acknowledges each piece with an
+	 * empty SEALED_ANSWER.
+	 */
+	SEALED_PART = 5
 };
 
 struct sealed_head {
@@ -32,13 +44,20 @@ struct sealed_head {
 	uint64_t seq;
 };
 
-/* Does it look like a sealed message? */
+/* Returns true if the message has the magic number and minimum size of an encrypted message. */
 bool sealed_is(struct span message);
-/* Makes a message of the pieces, which are copied; it replaces what `out` holds. Draws h->nonce. `asked`: the nonce of what an answer answers; NULL in a request. */
-void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *asked,
+/*
+ * Encrypts `body` followed by `rest` into `out`, and replaces the old content of `out`. Sets
+ * h->nonce to a new random value. An endpoint passes the nonce of the request that it answers as
+ * `request_nonce`. A client passes NULL.
+ */
+void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *request_nonce,
 		   struct span body, struct span rest, struct writer *out);
-/* Opens a message where it lies. -EBADMSG: malformed; -EACCES: another secret, altered, or no answer to `asked`. */
-int sealed_decode(const struct secret *s, uint8_t *message, size_t size, const uint8_t *asked,
-		  struct sealed_head *out, struct span *body);
+/*
+ * Decrypts a message in place. Returns -EBADMSG if it is malformed. Returns -EACCES if it has
+ * another secret, was altered, or does not answer the request with the nonce `request_nonce`.
+ */
+int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
+		  const uint8_t *request_nonce, struct sealed_head *out, struct span *body);
 
 #endif

@@ -1,3 +1,4 @@
+/* Serves WATCH requests as long polls on the watch hub. */
 #include "store/client/watchers.h"
 
 #include <assert.h>
@@ -5,28 +6,30 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Only a revision with more than this is told in several answers. */
+/* The events of one revision are split over several responses only if they exceed this size. */
 #define REVISION_BYTES_MAX (64u << 20)
 
-static void on_moved(struct watch_listener *l)
+static void long_polls_wake(struct watch_listener *l)
 {
-	struct watchers *ws = (struct watchers *)l;
+	struct long_polls *ws = (struct long_polls *)l;
 	uint64_t one = 1;
-	/* It cannot fail but by overflow, and then it is readable already. */
-	if (atomic_load(&ws->count) > 0 && !atomic_exchange(&ws->news, true))
+	/*
+	 * A write to an eventfd fails only on overflow, and then the eventfd is already readable.
+	 */
+	if (atomic_load(&ws->count) > 0 && !atomic_exchange(&ws->wake_pending, true))
 		(void)!write(ws->wake_fd, &one, sizeof(one));
 }
 
-void watchers_open(struct watchers *ws, struct watch_hub *hub, int wake_fd)
+void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd)
 {
-	*ws = (struct watchers){.listener.wake = on_moved,
-				.hub = hub,
-				.wake_fd = wake_fd,
-				.deadline_ns = INT64_MAX};
+	*ws = (struct long_polls){.listener.wake = long_polls_wake,
+				  .hub = hub,
+				  .wake_fd = wake_fd,
+				  .deadline_ns = INT64_MAX};
 	watch_listen(hub, &ws->listener);
 }
 
-void watchers_close(struct watchers *ws)
+void long_polls_close(struct long_polls *ws)
 {
 	assert(!ws->all);
 	if (ws->hub)
@@ -34,8 +37,11 @@ void watchers_close(struct watchers *ws)
 	ws->hub = NULL;
 }
 
-/* The sub-revision to go on from. */
-static bool sub_of(const struct request *r, uint32_t *out)
+/*
+ * Decodes the offset within a revision at which a WATCH continues. Returns false if it is
+ * malformed.
+ */
+static bool decode_sub_revision(const struct rpc_request *r, uint32_t *out)
 {
 	struct reader in = reader_over(r->value.data, r->value.size);
 	*out = 0;
@@ -45,7 +51,7 @@ static bool sub_of(const struct request *r, uint32_t *out)
 	return reader_done(&in) && r->rev > 0;
 }
 
-static void refuse_compacted(struct watchers *ws, uint64_t asked, struct answer *out)
+static void refuse_compacted_watch(struct long_polls *ws, uint64_t asked, struct answer *out)
 {
 	uint64_t oldest = watch_oldest(ws->hub);
 	answer_refuse(
@@ -55,34 +61,38 @@ static void refuse_compacted(struct watchers *ws, uint64_t asked, struct answer 
 	out->head.revision = oldest;
 }
 
-bool watcher_begin(struct watchers *ws, struct watcher *w, const struct request *r, int64_t now_ns,
-		   struct answer *out)
+bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rpc_request *r,
+		     int64_t now_ns, struct answer *out)
 {
 	uint32_t sub;
 	bool prefix = r->flags & REQUEST_PREFIX;
-	uint64_t wait_ms = r->limit < WATCHER_WAIT_MS_MAX ? r->limit : WATCHER_WAIT_MS_MAX;
-	if (!sub_of(r, &sub) || !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
+	uint64_t wait_ms = r->limit < LONG_POLL_WAIT_MS_MAX ? r->limit : LONG_POLL_WAIT_MS_MAX;
+	if (!decode_sub_revision(r, &sub) ||
+	    !(prefix ? prefix_valid(r->key) : command_key_valid(r->key))) {
 		answer_refuse(out, -EINVAL, "%.*s: not a valid %s",
 			      (int)(r->key.size < 200 ? r->key.size : 200),
 			      r->key.data ? (const char *)r->key.data : "",
 			      prefix ? "prefix" : "key");
 		return false;
 	}
-	/* Who is on the way may read on in what this node remembers; who begins is told the same by every node, whatever it remembers. */
+	/*
+	 * A running watch may continue from compacted events that are still in memory. A new watch
+	 * may not, so that all nodes give it the same answer.
+	 */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
 	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {
-		refuse_compacted(ws, first, out);
+		refuse_compacted_watch(ws, first, out);
 		return false;
 	}
-	/* Counted before it is looked for, so that nothing that happens in between is missed. */
+	/* Count the long poll before reading events, so that no wakeup is lost in between. */
 	atomic_fetch_add(&ws->count, 1);
-	*w = (struct watcher){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
+	*w = (struct long_poll){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
 	watch_begin(ws->hub, &w->watch, r->key, prefix, r->rev);
 	w->watch.next.sub = sub;
 	return true;
 }
 
-void watcher_end(struct watchers *ws, struct watcher *w)
+void long_poll_end(struct long_polls *ws, struct long_poll *w)
 {
 	watch_end(&w->watch);
 	atomic_fetch_sub(&ws->count, 1);
@@ -91,23 +101,26 @@ void watcher_end(struct watchers *ws, struct watcher *w)
 static void format_kv(struct writer *out, const struct mvcc_event *e)
 {
 	struct kv kv = {.key = e->key, .mod_revision = e->rev.main};
-	kv.flags = e->type == MVCC_EVENT_DELETE   ? KV_DELETED
-		   : e->type == MVCC_EVENT_RENAME ? KV_RENAMED
-						  : 0;
+	if (e->type == MVCC_EVENT_DELETE)
+		kv.flags = KV_DELETED;
+	else if (e->type == MVCC_EVENT_RENAME)
+		kv.flags = KV_RENAMED;
 	void *room = kv_encode(out, &kv, (uint32_t)e->to.size);
 	if (e->to.size > 0)
 		memcpy(room, e->to.data, e->to.size);
 }
 
-static void refuse(struct watchers *ws, struct watcher *w, int error, struct answer *out)
+static void refuse_long_poll(struct long_polls *ws, struct long_poll *w, int error,
+			     struct answer *out)
 {
 	if (error == -ENODATA)
-		refuse_compacted(ws, w->watch.next.main, out);
+		refuse_compacted_watch(ws, w->watch.next.main, out);
 	else
 		answer_refuse(out, error, "watch: %s", strerror(-error));
 }
 
-bool watcher_answer(struct watchers *ws, struct watcher *w, int64_t now_ns, struct answer *out)
+bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns,
+		      struct answer *out)
 {
 	answer_clear(out);
 	struct watch_batch b = {.format = format_kv,
@@ -118,37 +131,40 @@ bool watcher_answer(struct watchers *ws, struct watcher *w, int64_t now_ns, stru
 	int error = watch_read(ws->hub, &w->watch, &b);
 	out->kvs = b.out;
 	if (error) {
-		refuse(ws, w, error, out);
+		refuse_long_poll(ws, w, error, out);
 		return true;
 	}
 	out->head.revision = w->watch.next.main;
 	out->head.count = w->watch.next.sub;
 	out->head.kvs_count = b.events;
-	/* Who has a long way to go is told how far it came, so that it need not begin anew on another node. */
+	/*
+	 * While a watch catches up, report its position even without events. The client can then
+	 * continue from there on another node.
+	 */
 	bool moved = before.main != w->watch.next.main || before.sub != w->watch.next.sub;
 	return b.events > 0 || now_ns >= w->deadline_ns ||
 	       (moved && watch_ready(ws->hub, &w->watch));
 }
 
-static void note_deadline(struct watchers *ws, const struct watcher *w)
+static void update_next_deadline(struct long_polls *ws, const struct long_poll *w)
 {
 	if (w->deadline_ns < ws->deadline_ns)
 		ws->deadline_ns = w->deadline_ns;
 }
 
-void watcher_wait(struct watchers *ws, struct watcher *w)
+void long_poll_wait(struct long_polls *ws, struct long_poll *w)
 {
 	w->prev = NULL;
 	w->next = ws->all;
 	if (w->next)
 		w->next->prev = w;
 	ws->all = w;
-	note_deadline(ws, w);
+	update_next_deadline(ws, w);
 	if (watch_ready(ws->hub, &w->watch))
-		atomic_store(&ws->news, true);
+		atomic_store(&ws->wake_pending, true);
 }
 
-static void take_out(struct watchers *ws, struct watcher *w)
+static void long_poll_unlink(struct long_polls *ws, struct long_poll *w)
 {
 	if (w->prev)
 		w->prev->next = w->next;
@@ -158,39 +174,39 @@ static void take_out(struct watchers *ws, struct watcher *w)
 		w->next->prev = w->prev;
 }
 
-void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out,
-		    void (*answered)(void *ctx, struct watcher *w), void *ctx)
+void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
+		      void (*answered)(void *ctx, struct long_poll *w), void *ctx)
 {
-	struct watcher *next;
-	if (!atomic_exchange(&ws->news, false) && now_ns < ws->deadline_ns)
+	struct long_poll *next;
+	if (!atomic_exchange(&ws->wake_pending, false) && now_ns < ws->deadline_ns)
 		return;
 	ws->deadline_ns = INT64_MAX;
-	for (struct watcher *w = ws->all; w; w = next) {
+	for (struct long_poll *w = ws->all; w; w = next) {
 		next = w->next;
 		if ((now_ns >= w->deadline_ns || watch_ready(ws->hub, &w->watch)) &&
-		    watcher_answer(ws, w, now_ns, out)) {
-			take_out(ws, w);
+		    long_poll_answer(ws, w, now_ns, out)) {
+			long_poll_unlink(ws, w);
 			answered(ctx, w);
 			continue;
 		}
-		note_deadline(ws, w);
+		update_next_deadline(ws, w);
 		if (watch_ready(ws->hub, &w->watch))
-			atomic_store(&ws->news, true);
+			atomic_store(&ws->wake_pending, true);
 	}
 }
 
-void watchers_stop(struct watchers *ws, int error, const char *why, struct answer *out,
-		   void (*answered)(void *ctx, struct watcher *w), void *ctx)
+void long_polls_stop(struct long_polls *ws, int error, const char *why, struct answer *out,
+		     void (*answered)(void *ctx, struct long_poll *w), void *ctx)
 {
 	while (ws->all) {
-		struct watcher *w = ws->all;
-		take_out(ws, w);
+		struct long_poll *w = ws->all;
+		long_poll_unlink(ws, w);
 		answer_refuse(out, error, "%s", why);
 		answered(ctx, w);
 	}
 }
 
-int64_t watchers_deadline_ns(const struct watchers *ws)
+int64_t long_polls_deadline_ns(const struct long_polls *ws)
 {
-	return atomic_load(&ws->news) ? 0 : ws->deadline_ns;
+	return atomic_load(&ws->wake_pending) ? 0 : ws->deadline_ns;
 }

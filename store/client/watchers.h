@@ -1,4 +1,4 @@
-/* watchers.h: WATCH requests that wait for something to happen. One thread, that of the endpoint, owns them. */
+/* watchers.h: WATCH requests that wait for an event (long polls). The endpoint thread owns them. */
 #ifndef TALLY_STORE_CLIENT_WATCHERS_H
 #define TALLY_STORE_CLIENT_WATCHERS_H
 
@@ -7,45 +7,54 @@
 
 #include <stdatomic.h>
 
-/* However long a client says that it would wait. */
-#define WATCHER_WAIT_MS_MAX 60000u
+/* The longest time that a long poll waits, even if the client asks for more. */
+#define LONG_POLL_WAIT_MS_MAX 60000u
 
-struct watcher {
+struct long_poll {
 	struct watch watch;
 	int64_t deadline_ns;
-	struct watcher *prev;
-	struct watcher *next;
+	struct long_poll *prev;
+	struct long_poll *next;
 };
 
-struct watchers {
-	struct watch_listener listener; /* first: wake gets back to the rest */
+struct long_polls {
+	/* This field must be first: the wake callback casts it to the whole struct. */
+	struct watch_listener listener;
 	struct watch_hub *hub;
-	int wake_fd; /* an eventfd of the owner's, written to when some may be ready */
-	struct watcher *all;
-	int64_t deadline_ns; /* none is due before */
-	atomic_uint count;   /* begun and not ended */
-	atomic_bool news;
+	/* The eventfd of the endpoint thread. It is signalled when a long poll may have events. */
+	int wake_fd;
+	struct long_poll *all;
+	int64_t deadline_ns; /* No waiting long poll times out before this monotonic time. */
+	atomic_uint count;   /* The number of long polls that have begun and not yet ended. */
+	atomic_bool wake_pending;
 };
 
-void watchers_open(struct watchers *ws, struct watch_hub *hub, int wake_fd);
-/* None may be left. */
-void watchers_close(struct watchers *ws);
+void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd);
+/* Detaches from the watch hub. No long poll may still be waiting. */
+void long_polls_close(struct long_polls *ws);
 
-/* Takes up a request; copies what it needs of it. False: refused, with the answer made. */
-bool watcher_begin(struct watchers *ws, struct watcher *w, const struct request *r, int64_t now_ns,
-		   struct answer *out);
-void watcher_end(struct watchers *ws, struct watcher *w);
-/* True: there is something to tell, and the answer is made. */
-bool watcher_answer(struct watchers *ws, struct watcher *w, int64_t now_ns, struct answer *out);
-/* It waits from now on, until watchers_serve hands it out. */
-void watcher_wait(struct watchers *ws, struct watcher *w);
-/* Makes the answers of those that have one, in `out`, and hands each to `answered`, which ends it. */
-void watchers_serve(struct watchers *ws, int64_t now_ns, struct answer *out,
-		    void (*answered)(void *ctx, struct watcher *w), void *ctx);
-/* Hands out all of them, refused with this. */
-void watchers_stop(struct watchers *ws, int error, const char *why, struct answer *out,
-		   void (*answered)(void *ctx, struct watcher *w), void *ctx);
-/* When watchers_serve should be called, if nothing else happens. */
-int64_t watchers_deadline_ns(const struct watchers *ws);
+/*
+ * Starts a long poll, and copies what it needs from the request. Returns false if the request is
+ * rejected; `out` then holds the error.
+ */
+bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rpc_request *r,
+		     int64_t now_ns, struct answer *out);
+void long_poll_end(struct long_polls *ws, struct long_poll *w);
+/* Reads the new events of a long poll into `out`. Returns true if the response is ready to send. */
+bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns,
+		      struct answer *out);
+/* Adds a long poll to the waiting list, where it stays until long_polls_serve answers it. */
+void long_poll_wait(struct long_polls *ws, struct long_poll *w);
+/*
+ * Answers each long poll that has events or has timed out. For each, builds the response in `out`
+ * and calls `answered`, which must end the long poll.
+ */
+void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
+		      void (*answered)(void *ctx, struct long_poll *w), void *ctx);
+/* Fails all waiting long polls with `error` and the text `why`, and calls `answered` for each. */
+void long_polls_stop(struct long_polls *ws, int error, const char *why, struct answer *out,
+		     void (*answered)(void *ctx, struct long_poll *w), void *ctx);
+/* Returns the monotonic time by which long_polls_serve must run, even without an event. */
+int64_t long_polls_deadline_ns(const struct long_polls *ws);
 
 #endif

@@ -60,7 +60,7 @@ static struct client *client_of(const struct cluster *c, enum balance_policy pol
 /* What the calls of one test share: each that ends makes room for the next. */
 static struct {
 	struct client *client;
-	struct request request;
+	struct rpc_request request;
 	int to_submit;
 	int ended;
 	int failed;
@@ -99,7 +99,7 @@ static void read_all(struct client *client, int flags, int outstanding, void (*a
 	static struct client_call calls[OUTSTANDING];
 	memset(&reads, 0, sizeof(reads));
 	reads.client = client;
-	reads.request = (struct request){.type = REQUEST_GET, .flags = (uint8_t)flags, .key = {"k", 1}};
+	reads.request = (struct rpc_request){.type = REQUEST_GET, .flags = (uint8_t)flags, .key = {"k", 1}};
 	reads.to_submit = READS;
 	for (int i = 0; i < outstanding; i++)
 		submit_next(&calls[i]);

@@ -67,7 +67,7 @@ static struct store *the_node(void)
 	return node;
 }
 
-static void check_answer(const struct request *r, const struct answer *a)
+static void check_answer(const struct rpc_request *r, const struct answer *a)
 {
 	struct writer w = {0};
 	struct response out;
@@ -83,7 +83,7 @@ static void check_answer(const struct request *r, const struct answer *a)
 }
 
 /* What a request is for, the endpoint decides; snapshots and watches keep something there, and are left to it. */
-static bool reads_at_once(const struct request *r)
+static bool reads_at_once(const struct rpc_request *r)
 {
 	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
 	       handler_is_past(r->type);
@@ -92,7 +92,7 @@ static bool reads_at_once(const struct request *r)
 static void handle(struct span bytes)
 {
 	static struct answer a;
-	struct request r;
+	struct rpc_request r;
 	struct command c;
 	struct writer w = {0};
 
@@ -120,7 +120,7 @@ static void handle(struct span bytes)
 
 static void gate(struct reader in)
 {
-	struct gate *g = gate_new(secret());
+	struct replay_guard *g = replay_guard_new(secret());
 	struct writer reply = {0}, made = {0};
 	uint8_t session[SEALED_SESSION_BYTES] = {0};
 	uint64_t last = 0;
@@ -134,18 +134,18 @@ static void gate(struct reader in)
 		if (reader_u8(&in) % 4 == 0) {
 			/* As it comes: nobody passes a gate by chance. */
 			memcpy(copy, text.data ? text.data : "", text.size);
-			FUZZ_CHECK(gate_pass(g, copy, text.size, &asked, &body, &reply) == GATE_REFUSED);
+			FUZZ_CHECK(replay_guard_check(g, copy, text.size, &asked, &body, &reply) == REPLAY_GUARD_REFUSED);
 			continue;
 		}
 		sealed_encode(secret(), &h, NULL, text, (struct span){NULL, 0}, &made);
 		memcpy(copy, made.data, made.size);
-		enum gate_verdict verdict = gate_pass(g, copy, made.size, &asked, &body, &reply);
-		FUZZ_CHECK((verdict == GATE_PASS) == (h.kind == SEALED_REQUEST && known && h.seq > last));
-		if (verdict == GATE_PASS) {
+		enum replay_guard_verdict verdict = replay_guard_check(g, copy, made.size, &asked, &body, &reply);
+		FUZZ_CHECK((verdict == REPLAY_GUARD_PASS) == (h.kind == SEALED_REQUEST && known && h.seq > last));
+		if (verdict == REPLAY_GUARD_PASS) {
 			FUZZ_CHECK(body.size == text.size && (text.size == 0 || memcmp(body.data, text.data, text.size) == 0));
 			last = h.seq;
 		}
-		if (verdict == GATE_REPLY) {
+		if (verdict == REPLAY_GUARD_REPLY) {
 			FUZZ_CHECK(sealed_decode(secret(), reply.data, reply.size, h.nonce, &got, &body) == 0 &&
 				   got.kind == SEALED_SESSION);
 			memcpy(session, got.session, sizeof(session));
@@ -153,7 +153,7 @@ static void gate(struct reader in)
 			last = 0;
 		}
 	}
-	gate_free(g);
+	replay_guard_free(g);
 	writer_free(&reply);
 	writer_free(&made);
 }

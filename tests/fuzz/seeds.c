@@ -224,7 +224,7 @@ static void draft(void)
 		writer_clear(&value);
 		draft_step_encode(&value, &steps[i]);
 		const struct span step = {value.data, value.size};
-		request_encode(&w, &(struct request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
+		request_encode(&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
 		seed_writer("client", 0, &w);
 		command_encode(&w,
 			       &(struct command){.type = COMMAND_DRAFT, .lease = 1, .value = step, .room = 1u << 20, .author.known = true});
@@ -244,7 +244,7 @@ static void client(void)
 	struct writer w = {0}, t = {0};
 	transaction(&t);
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
-		struct request r = {.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
+		struct rpc_request r = {.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
 		if (type == REQUEST_TXN)
 			r.value = (struct span){t.data, t.size};
 		request_encode(&w, &r);

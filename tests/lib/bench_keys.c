@@ -73,7 +73,7 @@ static int load_batch(int socket, struct writer *pairs, struct writer *message, 
 {
 	encode_batch(pairs, first, count);
 	writer_clear(message);
-	request_encode(message, &(struct request){.type = REQUEST_LOAD, .value = {pairs->data, pairs->size}});
+	request_encode(message, &(struct rpc_request){.type = REQUEST_LOAD, .value = {pairs->data, pairs->size}});
 	if (nn_send(socket, message->data, message->size, 0) < 0)
 		return -nn_errno();
 	return take_reply(socket, count);

@@ -66,7 +66,7 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 	int prefix_size = snprintf(prefix, sizeof(prefix), "r%d/", round);
 	while (more) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
-		const struct request r = {.type = REQUEST_GET,
+		const struct rpc_request r = {.type = REQUEST_GET,
 					  .flags = REQUEST_SERIAL | REQUEST_PREFIX,
 					  .key = {prefix, (size_t)prefix_size},
 					  .from = {from, from_size}};
@@ -99,7 +99,7 @@ static bool ask_hash(const struct cluster *c, int node, char out[128])
 	char why[256];
 	struct client *client;
 	const struct client_config config = {.endpoints = c->nodes[node].data, .timeout_ns = ASK_TIMEOUT_NS};
-	const struct request r = {.type = REQUEST_HASH, .flags = REQUEST_SERIAL};
+	const struct rpc_request r = {.type = REQUEST_HASH, .flags = REQUEST_SERIAL};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (client_open(&config, &client, why, sizeof(why)) != 0)

@@ -363,7 +363,7 @@ static void read_serially(struct actor *a)
 		return;
 	name_of(name, 'c', (uint32_t)a->number, a->generation);
 	int size = snprintf(key, sizeof(key), "r%d/%s", a->load->round, name);
-	const struct request r = {.type = REQUEST_GET, .flags = REQUEST_SERIAL, .key = {key, (size_t)size}};
+	const struct rpc_request r = {.type = REQUEST_GET, .flags = REQUEST_SERIAL, .key = {key, (size_t)size}};
 	int rc = client_call(a->client, &call, &r);
 	bool same_boot = boot == a->boot && boot == atomic_load(&a->load->boots[a->node]);
 	if (!same_boot) {

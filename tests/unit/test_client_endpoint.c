@@ -118,7 +118,7 @@ static struct span span_of(const char *text)
 }
 
 /* The answer is in *call. */
-static int ask(struct client_call *call, const struct request *r)
+static int ask(struct client_call *call, const struct rpc_request *r)
 {
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
 	int rc = client_call(client, call, r);
@@ -132,7 +132,7 @@ static uint64_t put(const char *key, const char *value)
 {
 	struct client_call call;
 
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of(value)}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of(value)}), 0);
 	uint64_t revision = call.response.revision;
 	client_call_done(&call);
 	return revision;
@@ -142,14 +142,14 @@ static void assert_value(const char *key, uint64_t rev, uint8_t flags, const cha
 {
 	struct client_call call;
 
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_GET, .flags = flags, .rev = rev, .key = span_of(key)}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = flags, .rev = rev, .key = span_of(key)}), 0);
 	assert_int_equal(call.response.kvs_count, 1);
 	assert_int_equal(call.response.kvs[0].value.size, strlen(value));
 	assert_memory_equal(call.response.kvs[0].value.data, value, strlen(value));
 	client_call_done(&call);
 }
 
-static int error_of(const struct request *r, const char *says)
+static int error_of(const struct rpc_request *r, const char *says)
 {
 	struct client_call call;
 	int error = ask(&call, r);
@@ -182,22 +182,22 @@ static void each_refusal_says_what_is_wrong(void **state)
 	(void)state;
 	uint64_t revision = put("dir/file", "x");
 
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_GET, .key = span_of("nothing")}, "nothing: no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_GET, .key = span_of("dir")}, "--prefix dir/"), -EISDIR);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_GET, .key = span_of("dir/file"), .rev = revision + 9}, "still to come"),
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("nothing")}, "nothing: no such key"), -ENOENT);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir")}, "--prefix dir/"), -EISDIR);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir/file"), .rev = revision + 9}, "still to come"),
 			 -ENOENT);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_GET, .key = span_of("/etc")}, "not a valid key"), -EINVAL);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_PUT, .key = span_of("a/../b")}, "not a valid key"), -EINVAL);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_PUT, .key = span_of("dir")}, "directory"), -EISDIR);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_PUT, .key = span_of("dir/file/x")}, "file"), -ENOTDIR);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_DELETE, .key = span_of("gone")}, "no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_DELETE, .key = span_of("dir")}, "use --recursive"), -ENOTEMPTY);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE}, "not a valid key"), -EINVAL);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")}, "not a valid key"), -EINVAL);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("a/../b")}, "not a valid key"), -EINVAL);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir")}, "directory"), -EISDIR);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir/file/x")}, "file"), -ENOTDIR);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("gone")}, "no such key"), -ENOENT);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("dir")}, "use --recursive"), -ENOTEMPTY);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE}, "not a valid key"), -EINVAL);
 	assert_int_equal(
-		error_of(&(struct request){.type = REQUEST_DELETE, .flags = REQUEST_PREFIX, .key = span_of("dir")}, "use --recursive"),
+		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_PREFIX, .key = span_of("dir")}, "use --recursive"),
 		-EINVAL);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_HISTORY, .key = span_of("never")}, "no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_LOAD, .value = span_of("junk")}, "malformed"), -EBADMSG);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("never")}, "no such key"), -ENOENT);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_LOAD, .value = span_of("junk")}, "malformed"), -EBADMSG);
 }
 
 static void a_prefix_lists_files_and_no_directories(void **state)
@@ -208,7 +208,7 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 	put("a/b/c", "1");
 	put("a/d", "22");
 	put("ab", "3");
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("a/")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("a/")}), 0);
 	assert_int_equal(call.response.kvs_count, 2);
 	assert_int_equal(call.response.count, 2);
 	assert_memory_equal(call.response.kvs[0].key.data, "a/b/c", 5);
@@ -217,13 +217,13 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 	assert_int_equal(call.response.flags, 0);
 	client_call_done(&call);
 	assert_int_equal(
-		ask(&call, &(struct request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_COUNT_ONLY, .key = span_of("a")}), 0);
+		ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_COUNT_ONLY, .key = span_of("a")}), 0);
 	assert_int_equal(call.response.kvs_count, 0);
 	assert_int_equal(call.response.count, 3);
 	client_call_done(&call);
 	assert_int_equal(
 		ask(&call,
-		    &(struct request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .limit = 2, .key = span_of("")}),
+		    &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .limit = 2, .key = span_of("")}),
 		0);
 	assert_int_equal(call.response.kvs_count, 2);
 	assert_int_equal(call.response.flags, PROTOCOL_MORE);
@@ -246,7 +246,7 @@ static void load_pages(void)
 		writer_bytes(&pairs, value, sizeof(value));
 		if (i % 30 < 29)
 			continue;
-		assert_int_equal(ask(&call, &(struct request){.type = REQUEST_LOAD, .value = {pairs.data, pairs.size}}), 0);
+		assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_LOAD, .value = {pairs.data, pairs.size}}), 0);
 		assert_int_equal(call.response.count, 30);
 		client_call_done(&call);
 		writer_clear(&pairs);
@@ -257,7 +257,7 @@ static void load_pages(void)
 static void a_long_listing_comes_in_pages_of_one_revision(void **state)
 {
 	(void)state;
-	struct request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("page/")};
+	struct rpc_request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("page/")};
 	char from[PROTOCOL_KEY_MAX];
 	unsigned pages = 0, keys = 0;
 	bool more = true;
@@ -298,9 +298,9 @@ static void a_value_over_the_default_message_size_passes_both_ways(void **state)
 	assert_non_null(value);
 	for (size_t i = 0; i < size; i++)
 		value[i] = (char)(i * 31 + (i >> 12));
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_PUT, .key = span_of("large"), .value = {value, size}}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("large"), .value = {value, size}}), 0);
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_GET, .key = span_of("large")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .key = span_of("large")}), 0);
 	assert_int_equal(call.response.kvs[0].value.size, size);
 	assert_memory_equal(call.response.kvs[0].value.data, value, size);
 	client_call_done(&call);
@@ -314,7 +314,7 @@ static void a_value_over_max_file_is_refused(void **state)
 	char *value = calloc(1, size);
 
 	assert_non_null(value);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_PUT, .key = span_of("huge"), .value = {value, size}}, "max_file"),
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("huge"), .value = {value, size}}, "max_file"),
 			 -EFBIG);
 	free(value);
 }
@@ -327,11 +327,11 @@ static void history_and_delete_tell_what_happened(void **state)
 
 	put("k", "three");
 	put("l", "x");
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_DELETE, .key = span_of("k")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.count, 1);
 	uint64_t deleted = call.response.revision;
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_HISTORY, .key = span_of("k")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.kvs_count, 3);
 	assert_true(call.response.kvs[0].mod_revision == first);
 	assert_int_equal(call.response.kvs[0].size, 3);
@@ -340,7 +340,7 @@ static void history_and_delete_tell_what_happened(void **state)
 	assert_int_equal(call.response.kvs[2].flags, KV_DELETED);
 	assert_true(call.response.kvs[2].mod_revision == deleted);
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_HISTORY, .limit = 1, .rev = first, .key = span_of("k")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .limit = 1, .rev = first, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.kvs_count, 1);
 	assert_int_equal(call.response.kvs[0].size, 5);
 	assert_int_equal(call.response.flags, PROTOCOL_MORE);
@@ -352,10 +352,10 @@ static void status_and_health_answer(void **state)
 	(void)state;
 	struct client_call call;
 
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_HEALTH}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HEALTH}), 0);
 	assert_memory_equal(call.response.text.data, "ok", 2);
 	client_call_done(&call);
-	assert_int_equal(error_of(&(struct request){.type = REQUEST_STATUS}, "name: n1"), 0);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_STATUS}, "name: n1"), 0);
 }
 
 static void many_requests_at_once_are_all_answered(void **state)
@@ -369,7 +369,7 @@ static void many_requests_at_once_are_all_answered(void **state)
 		snprintf(key, sizeof(key), "many/%u", i);
 		calls[i] = (struct client_call){.endpoint = CLIENT_ANY};
 		assert_int_equal(client_submit(client, &calls[i],
-					       &(struct request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of("v")}),
+					       &(struct rpc_request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of("v")}),
 				 0);
 	}
 	while (done < 64)
@@ -455,7 +455,7 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	for (unsigned i = 0; i < 32; i++) {
 		calls[i] = (struct client_call){.endpoint = CLIENT_ANY};
 		assert_int_equal(client_submit(client, &calls[i],
-					       &(struct request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")}),
+					       &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")}),
 				 0);
 	}
 	done += client_run(client, SECOND);
@@ -485,9 +485,9 @@ static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 	atomic_store(&store->diverged, 7);
 	for (unsigned i = 0; i < sizeof(shows); i++)
 		assert_int_equal(
-			error_of(&(struct request){.type = shows[i], .flags = REQUEST_SERIAL, .key = span_of("k")}, "diverged at index 7"),
+			error_of(&(struct rpc_request){.type = shows[i], .flags = REQUEST_SERIAL, .key = span_of("k")}, "diverged at index 7"),
 			-EIO);
-	assert_int_equal(ask(&call, &(struct request){.type = REQUEST_STATUS}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_STATUS}), 0);
 	client_call_done(&call);
 }
 

@@ -75,7 +75,7 @@ static void server_answer_due(struct server *s, int64_t now)
 static bool server_take(struct server *s, int64_t now)
 {
 	struct held *h = &s->held[s->held_count];
-	struct request r;
+	struct rpc_request r;
 	void *body;
 	size_t size;
 
@@ -188,8 +188,8 @@ static struct client *open_client(unsigned count, enum balance_policy policy, in
 	return c;
 }
 
-static const struct request a_get = {.type = REQUEST_GET, .key = {"k", 1}};
-static const struct request a_put = {.type = REQUEST_PUT, .key = {"k", 1}, .value = {"v", 1}};
+static const struct rpc_request a_get = {.type = REQUEST_GET, .key = {"k", 1}};
+static const struct rpc_request a_put = {.type = REQUEST_PUT, .key = {"k", 1}, .value = {"v", 1}};
 
 static struct client_call any_call(void)
 {
@@ -474,7 +474,7 @@ static int call_barred(const char *words)
 
 	if (client_open(&config, &c, why, sizeof(why)))
 		return 0;
-	int error = client_call(c, &call, &(struct request){.type = REQUEST_STATUS});
+	int error = client_call(c, &call, &(struct rpc_request){.type = REQUEST_STATUS});
 	bool said = strstr(call.why, words) != NULL;
 	client_call_done(&call);
 	client_close(c);

@@ -27,7 +27,7 @@ static void assert_span(struct span s, const char *text)
 
 static void sample_request(struct writer *w)
 {
-	request_encode(w, &(struct request){.type = REQUEST_GET,
+	request_encode(w, &(struct rpc_request){.type = REQUEST_GET,
 					    .flags = REQUEST_PREFIX | REQUEST_SERIAL,
 					    .rev = 120,
 					    .limit = UINT64_MAX,
@@ -66,7 +66,7 @@ static void a_request_comes_back_as_it_was(void **state)
 {
 	(void)state;
 	struct writer w = {0};
-	struct request r;
+	struct rpc_request r;
 
 	sample_request(&w);
 	assert_int_equal(request_decode(bytes_of(&w), &r), 0);
@@ -111,7 +111,7 @@ static void a_response_comes_back_as_it_was(void **state)
 /* From a copy of exactly that size, so that a sanitizer sees a read past its end. */
 static int decode_cut(const struct writer *w, size_t size, bool response)
 {
-	struct request q;
+	struct rpc_request q;
 	struct response r = {0};
 	void *copy = malloc(size ? size : 1);
 

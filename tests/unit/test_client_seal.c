@@ -42,7 +42,7 @@ static struct secret *made(const char *content)
 struct scene {
 	struct secret *ours;
 	struct secret *theirs;
-	struct gate *gate;
+	struct replay_guard *gate;
 	struct writer message; /* of the client */
 	struct writer reply;
 	struct sealed_head sent;
@@ -55,7 +55,7 @@ static int setup(void **state)
 	struct scene *s = calloc(1, sizeof(*s));
 	s->ours = made("this is our secret");
 	s->theirs = made("this is their secret");
-	s->gate = gate_new(s->ours);
+	s->gate = replay_guard_new(s->ours);
 	*state = s;
 	return 0;
 }
@@ -63,7 +63,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	struct scene *s = *state;
-	gate_free(s->gate);
+	replay_guard_free(s->gate);
 	secret_free(s->ours);
 	secret_free(s->theirs);
 	writer_free(&s->message);
@@ -73,14 +73,14 @@ static int teardown(void **state)
 }
 
 /* The gate opens a message where it lies, so it gets a copy. */
-static enum gate_verdict pass(struct scene *s, const void *bytes, size_t size)
+static enum replay_guard_verdict pass(struct scene *s, const void *bytes, size_t size)
 {
 	static uint8_t copy[4096];
 	memcpy(copy, bytes, size);
-	return gate_pass(s->gate, copy, size, &s->asked, &s->passed, &s->reply);
+	return replay_guard_check(s->gate, copy, size, &s->asked, &s->passed, &s->reply);
 }
 
-static enum gate_verdict pass_message(struct scene *s)
+static enum replay_guard_verdict pass_message(struct scene *s)
 {
 	return pass(s, s->message.data, s->message.size);
 }
@@ -92,7 +92,7 @@ static void greet(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_HELLO};
 	sealed_encode(s->ours, &s->sent, NULL, none, none, &s->message);
-	assert_int_equal(pass_message(s), GATE_REPLY);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
 	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
 	assert_int_equal(got.kind, SEALED_SESSION);
 	assert_int_equal(text.size, 0);
@@ -115,10 +115,10 @@ static void a_request_passes_in_its_session_and_its_answer_opens(void **state)
 	greet(s, session);
 	make_request(s, s->ours, session, 1);
 	assert_null(memmem(s->message.data, s->message.size, BODY, 5));
-	assert_int_equal(pass_message(s), GATE_PASS);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 	assert_int_equal(s->passed.size, sizeof(BODY));
 	assert_memory_equal(s->passed.data, BODY, sizeof(BODY));
-	assert_true(gate_seal(s->gate, &s->asked, (struct span){"do", 2}, (struct span){"ne", 2}, &s->reply));
+	assert_true(replay_guard_seal(s->gate, &s->asked, (struct span){"do", 2}, (struct span){"ne", 2}, &s->reply));
 	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 4);
@@ -134,15 +134,15 @@ static void an_answer_opens_for_its_own_request_alone(void **state)
 	struct writer copy = {0};
 	greet(s, session);
 	make_request(s, s->ours, session, 1);
-	assert_int_equal(pass_message(s), GATE_PASS);
-	gate_seal(s->gate, &s->asked, body, none, &s->reply);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	replay_guard_seal(s->gate, &s->asked, body, none, &s->reply);
 	/* Recorded, and given as the answer to the next request, or as a request. */
 	make_request(s, s->ours, session, 2);
 	writer_raw(&copy, s->reply.data, s->reply.size);
 	assert_int_equal(sealed_decode(s->ours, copy.data, copy.size, s->sent.nonce, &got, &text), -EACCES);
 	writer_clear(&copy);
 	writer_raw(&copy, s->reply.data, s->reply.size);
-	assert_int_equal(pass(s, copy.data, copy.size), GATE_REFUSED);
+	assert_int_equal(pass(s, copy.data, copy.size), REPLAY_GUARD_REFUSED);
 	/* A request is no answer either. */
 	assert_int_equal(sealed_decode(s->ours, s->message.data, s->message.size, s->sent.nonce, &got, &text), -EBADMSG);
 	writer_free(&copy);
@@ -158,11 +158,11 @@ static void every_bit_of_a_request_is_covered(void **state)
 	for (size_t bit = 0; bit < s->message.size * 8; bit++) {
 		memcpy(bad, s->message.data, s->message.size);
 		bad[bit / 8] ^= (uint8_t)(1u << bit % 8);
-		assert_int_equal(pass(s, bad, s->message.size), GATE_REFUSED);
+		assert_int_equal(pass(s, bad, s->message.size), REPLAY_GUARD_REFUSED);
 	}
 	for (size_t size = 0; size < s->message.size; size++)
-		assert_int_equal(pass(s, s->message.data, size), GATE_REFUSED);
-	assert_int_equal(pass_message(s), GATE_PASS);
+		assert_int_equal(pass(s, s->message.data, size), REPLAY_GUARD_REFUSED);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 }
 
 static void another_secret_or_none_is_refused_in_the_open(void **state)
@@ -172,8 +172,8 @@ static void another_secret_or_none_is_refused_in_the_open(void **state)
 	struct response r;
 	greet(s, session);
 	make_request(s, s->theirs, session, 1);
-	assert_int_equal(pass_message(s), GATE_REFUSED);
-	assert_int_equal(pass(s, BODY, sizeof(BODY)), GATE_REFUSED);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_REFUSED);
+	assert_int_equal(pass(s, BODY, sizeof(BODY)), REPLAY_GUARD_REFUSED);
 	assert_int_equal(response_decode((struct span){s->reply.data, s->reply.size}, &r), 0);
 	assert_int_equal(r.error, -EACCES);
 	assert_non_null(memmem(r.text.data, r.text.size, "--secret", 8));
@@ -187,15 +187,15 @@ static void a_request_passes_once(void **state)
 	make_request(s, s->ours, session, 1);
 	size_t old_size = s->message.size;
 	memcpy(old, s->message.data, old_size);
-	assert_int_equal(pass(s, old, old_size), GATE_PASS);
-	assert_int_equal(pass(s, old, old_size), GATE_REPLAYED);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_PASS);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
 	make_request(s, s->ours, session, 5);
-	assert_int_equal(pass_message(s), GATE_PASS);
-	assert_int_equal(pass(s, old, old_size), GATE_REPLAYED);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
 	make_request(s, s->ours, session, 4);
-	assert_int_equal(pass_message(s), GATE_REPLAYED);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLAYED);
 	make_request(s, s->ours, session, 6);
-	assert_int_equal(pass_message(s), GATE_PASS);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 }
 
 /* Whatever the gate forgets, it does not take again: a name that it no longer knows gets a new session and nothing else. */
@@ -207,17 +207,17 @@ static void a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes(voi
 	make_request(s, s->ours, session, 1);
 	size_t old_size = s->message.size;
 	memcpy(old, s->message.data, old_size);
-	assert_int_equal(pass(s, old, old_size), GATE_PASS);
-	for (unsigned i = 0; i < GATE_SESSIONS - 1; i++)
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_PASS);
+	for (unsigned i = 0; i < REPLAY_GUARD_SESSIONS - 1; i++)
 		greet(s, other);
-	assert_int_equal(pass(s, old, old_size), GATE_REPLAYED);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLAYED);
 	greet(s, other);
-	assert_int_equal(pass(s, old, old_size), GATE_REPLY);
-	gate_free(s->gate);
-	s->gate = gate_new(s->ours);
-	assert_int_equal(pass(s, old, old_size), GATE_REPLY);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLY);
+	replay_guard_free(s->gate);
+	s->gate = replay_guard_new(s->ours);
+	assert_int_equal(pass(s, old, old_size), REPLAY_GUARD_REPLY);
 	make_request(s, s->ours, other, 1);
-	assert_int_equal(pass_message(s), GATE_REPLY);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
 }
 
 static void a_session_in_use_outlives_those_that_are_not(void **state)
@@ -225,11 +225,11 @@ static void a_session_in_use_outlives_those_that_are_not(void **state)
 	struct scene *s = *state;
 	uint8_t session[SEALED_SESSION_BYTES], other[SEALED_SESSION_BYTES];
 	greet(s, session);
-	for (unsigned i = 0; i < 2 * GATE_SESSIONS; i++) {
+	for (unsigned i = 0; i < 2 * REPLAY_GUARD_SESSIONS; i++) {
 		greet(s, other);
 		if (i % 1000 == 0) {
 			make_request(s, s->ours, session, i + 1);
-			assert_int_equal(pass_message(s), GATE_PASS);
+			assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 		}
 	}
 }
@@ -242,7 +242,7 @@ static void pass_part(struct scene *s, const uint8_t session[SEALED_SESSION_BYTE
 	s->sent = (struct sealed_head){.kind = SEALED_PART, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
 	sealed_encode(s->ours, &s->sent, NULL, (struct span){piece, strlen(piece)}, none, &s->message);
-	assert_int_equal(pass_message(s), GATE_REPLY);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
 	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 0);
@@ -258,15 +258,15 @@ static void the_pieces_of_a_request_wait_in_its_session(void **state)
 	pass_part(s, other, 1, "something else");
 	pass_part(s, session, 2, "two ");
 	make_request(s, s->ours, session, 3);
-	assert_int_equal(pass_message(s), GATE_PASS);
-	struct writer parts = gate_take_parts(s->gate, &s->asked);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	struct writer parts = replay_guard_take_parts(s->gate, &s->asked);
 	assert_int_equal(parts.size, 8);
 	assert_memory_equal(parts.data, "one two ", 8);
 	writer_free(&parts);
 	/* The next request has none. */
 	make_request(s, s->ours, session, 4);
-	assert_int_equal(pass_message(s), GATE_PASS);
-	assert_int_equal(gate_take_parts(s->gate, &s->asked).size, 0);
+	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
+	assert_int_equal(replay_guard_take_parts(s->gate, &s->asked).size, 0);
 }
 
 /* --- the whole path: client, endpoint and store of one node --- */
@@ -335,7 +335,7 @@ static int node_teardown(void **state)
 }
 
 /* Asks over these endpoints with this secret; returns the call's error, or that of the response. */
-static int ask(struct node *n, const char *endpoints, const struct secret *secret, const struct request *r, struct client_call *call)
+static int ask(struct node *n, const char *endpoints, const struct secret *secret, const struct rpc_request *r, struct client_call *call)
 {
 	const struct client_config config = {.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
 	client_close(n->client);
@@ -365,12 +365,12 @@ static void a_client_with_the_secret_reads_and_writes(void **state)
 	size_t size = 5u << 20;
 	char *big = malloc(size);
 	memset(big, 'b', size);
-	assert_int_equal(ask(n, n->tcp, n->ours, &(struct request){.type = REQUEST_PUT, .key = span_of("k"), .value = {big, size}}, &call),
+	assert_int_equal(ask(n, n->tcp, n->ours, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = {big, size}}, &call),
 			 0);
 	client_call_done(&call);
 	/* Over and over in one session, with answers large and small. */
 	for (int i = 0; i < 20; i++) {
-		const struct request r = {.type = REQUEST_GET, .key = span_of(i % 2 ? "k" : "none")};
+		const struct rpc_request r = {.type = REQUEST_GET, .key = span_of(i % 2 ? "k" : "none")};
 		assert_int_equal(client_call(n->client, &call, &r), 0);
 		assert_int_equal(call.response.kvs_count, i % 2);
 		if (i % 2) {
@@ -387,7 +387,7 @@ static void a_client_without_it_or_with_another_is_refused_and_counted(void **st
 {
 	struct node *n = *state;
 	struct client_call call;
-	const struct request r = {.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
+	const struct rpc_request r = {.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
 	node_open(n, n->ours);
 	assert_int_equal(ask(n, n->tcp, NULL, &r, &call), -EACCES);
 	assert_non_null(memmem(call.response.text.data, call.response.text.size, "--secret", 8));
@@ -418,7 +418,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	snprintf(url, sizeof(url), "tcp://%s", n->tcp);
 	struct channel *c = channel_open(url, n->ours, &error), *attacker = channel_open(url, NULL, &error);
 	assert_true(c && attacker);
-	request_encode(&request, &(struct request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")});
+	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")});
 	const struct span bytes = {request.data, request.size};
 	void *message = NULL;
 	struct span got;
@@ -459,7 +459,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	channel_message_free(message);
 	channel_close(attacker);
 	struct client_call call;
-	assert_int_equal(ask(n, n->tcp, n->ours, &(struct request){.type = REQUEST_GET, .key = span_of("k")}, &call), 0);
+	assert_int_equal(ask(n, n->tcp, n->ours, &(struct rpc_request){.type = REQUEST_GET, .key = span_of("k")}, &call), 0);
 	assert_int_equal(call.response.kvs[0].version, 1);
 	client_call_done(&call);
 	writer_free(&request);
@@ -510,11 +510,11 @@ static void *answer_slowly(void *arg)
 	struct slow *slow = arg;
 	struct scene *s = slow->scene;
 	const struct timespec while_away = {.tv_nsec = 100000000};
-	enum gate_verdict verdict = GATE_REPLY;
+	enum replay_guard_verdict verdict = REPLAY_GUARD_REPLY;
 	struct writer head = {0};
 
 	response_encode_head(&head, &(struct response){.type = REQUEST_PUT});
-	while (verdict == GATE_REPLY) {
+	while (verdict == REPLAY_GUARD_REPLY) {
 		struct pollfd ready = {.fd = slow->listener.receive_fd, .events = POLLIN};
 		struct listener_route route;
 		void *message = NULL;
@@ -524,9 +524,9 @@ static void *answer_slowly(void *arg)
 		if (listener_receive(&slow->listener, &route, &message, &size) != 1)
 			continue;
 		nanosleep(&while_away, NULL);
-		verdict = gate_pass(s->gate, message, size, &s->asked, &s->passed, &s->reply);
-		if (verdict == GATE_PASS)
-			gate_seal(s->gate, &s->asked, (struct span){head.data, head.size}, none, &s->reply);
+		verdict = replay_guard_check(s->gate, message, size, &s->asked, &s->passed, &s->reply);
+		if (verdict == REPLAY_GUARD_PASS)
+			replay_guard_seal(s->gate, &s->asked, (struct span){head.data, head.size}, none, &s->reply);
 		listener_reply(&slow->listener, &route, (struct span){s->reply.data, s->reply.size}, none);
 		listener_message_free(message);
 	}
@@ -549,7 +549,7 @@ static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void
 	assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &slow), 0);
 	const struct client_config config = {.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->ours};
 	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
-	const struct request put = {.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
+	const struct rpc_request put = {.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
 	int error = client_call(client, &call, &put);
 	client_call_done(&call);
 	client_close(client);

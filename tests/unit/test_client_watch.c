@@ -71,7 +71,7 @@ static struct span text(const char *s)
 static uint64_t put(const char *key)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	assert_int_equal(client_call(client, &call, &(struct request){.type = REQUEST_PUT, .key = text(key), .value = text("v")}), 0);
+	assert_int_equal(client_call(client, &call, &(struct rpc_request){.type = REQUEST_PUT, .key = text(key), .value = text("v")}), 0);
 	assert_int_equal(call.response.error, 0);
 	uint64_t revision = call.response.revision;
 	client_call_done(&call);
@@ -81,7 +81,7 @@ static uint64_t put(const char *key)
 static void ask(struct client_call *call, const char *key, uint8_t flags, uint64_t rev, uint64_t wait_ms)
 {
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
-	const struct request r = {.type = REQUEST_WATCH, .flags = flags, .rev = rev, .limit = wait_ms, .key = text(key)};
+	const struct rpc_request r = {.type = REQUEST_WATCH, .flags = flags, .rev = rev, .limit = wait_ms, .key = text(key)};
 	assert_int_equal(client_submit(client, call, &r), 0);
 }
 
@@ -171,7 +171,7 @@ static void what_was_compacted_is_refused_to_who_begins_though_it_is_remembered(
 	client_call_done(&call);
 	uint64_t last = put("k");
 	call = (struct client_call){.endpoint = CLIENT_ANY};
-	assert_int_equal(client_call(client, &call, &(struct request){.type = REQUEST_COMPACT, .rev = last}), 0);
+	assert_int_equal(client_call(client, &call, &(struct rpc_request){.type = REQUEST_COMPACT, .rev = last}), 0);
 	assert_int_equal(call.response.error, 0);
 	client_call_done(&call);
 	ask(&call, "k", 0, first, 0);

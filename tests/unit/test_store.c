@@ -666,7 +666,7 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 static int fetch_snapshot(struct store *s)
 {
 	static char from[PROTOCOL_KEY_MAX];
-	struct request r = {.type = REQUEST_SNAPSHOT, .flags = REQUEST_SERIAL};
+	struct rpc_request r = {.type = REQUEST_SNAPSHOT, .flags = REQUEST_SERIAL};
 	struct answer a = {0};
 	handler_read(s, &r, &a);
 	assert_int_equal(a.head.error, 0);

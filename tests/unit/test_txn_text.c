@@ -6,13 +6,13 @@
 #include <cmocka.h>
 #include <string.h>
 
-static struct txn_text parsed;
+static struct txn_parsed parsed;
 static char why[128];
 
 static uint32_t parse(const char *text)
 {
-	txn_text_done(&parsed);
-	return txn_text_parse((struct span){text, strlen(text)}, &parsed, why, sizeof(why));
+	txn_parse_done(&parsed);
+	return txn_parse((struct span){text, strlen(text)}, &parsed, why, sizeof(why));
 }
 
 static void assert_span(struct span s, const char *text)
@@ -24,7 +24,7 @@ static void assert_span(struct span s, const char *text)
 static int done(void **state)
 {
 	(void)state;
-	txn_text_done(&parsed);
+	txn_parse_done(&parsed);
 	return 0;
 }
 
