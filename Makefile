@@ -24,9 +24,11 @@ ZSHDIR  ?= $(PREFIX)/share/zsh/site-functions
 PKGS    := fuse3 lmdb nanomsg libsodium libmicrohttpd
 OPT     ?= -O2
 SAN     ?=
+# Only tallyctl links these libraries.
+CTL_PKGS := jansson
 
 # Asked for late, and once: `make check` may install these packages on its way.
-PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS)))$(PKG_CFLAGS)
+PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)
 PKG_LIBS   = $(eval PKG_LIBS := $(shell pkg-config --libs $(PKGS)))$(PKG_LIBS)
 
 DEBUG_INFO ?= -g
@@ -82,6 +84,7 @@ $(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
+$(BUILD)/tallyctl: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
 $(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)

@@ -2,6 +2,7 @@
 #ifndef TALLY_CMD_CTL_H
 #define TALLY_CMD_CTL_H
 
+#include "cmd/ctl_json.h"
 #include "store/client/client.h"
 #include "store/restore.h"
 
@@ -156,7 +157,7 @@ int ctl_read_stdin(struct writer *w, size_t bytes_max);
  * Returns a JSON object with the key and attributes of a file. With `value`, it also has the
  * content.
  */
-void ctl_kv_json(const struct kv *kv, bool value);
+json_t *ctl_kv_json(const struct kv *kv, bool value);
 /* Parses a decimal number. Signs, blanks and suffixes are rejected. */
 bool ctl_number_parse(const char *text, uint64_t *out);
 /* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */

@@ -163,9 +163,11 @@ static int perf_report(const struct ctl *ctl, const struct perf_load *l)
 	pass &= perf_print_check(ctl, f.stddev_s <= STDDEV_S_MAX, "Stddev is %.6fs", f.stddev_s);
 	pass &= perf_print_check(ctl, l->failed == 0, "%.0f requests failed", l->failed);
 	if (ctl->options->json)
-		printf("{\"pass\":%s,\"throughput\":%.1f,\"slowest_s\":%.6f,\"stddev_s\":%.6f,"
-		       "\"failed\":%u}\n",
-		       pass ? "true" : "false", f.throughput, f.slowest_s, f.stddev_s, l->failed);
+		ctl_json_print_line(json_pack("{s:b, s:f, s:f, s:f, s:o}", "pass", pass,
+					      "throughput", round(f.throughput * 10) / 10,
+					      "slowest_s", round(f.slowest_s * 1e6) / 1e6,
+					      "stddev_s", round(f.stddev_s * 1e6) / 1e6, "failed",
+					      ctl_json_u64(l->failed)));
 	else
 		printf("%s\n", pass ? "PASS" : "FAIL");
 	if (!pass)

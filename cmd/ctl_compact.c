@@ -15,8 +15,9 @@ int ctl_compact(struct ctl *ctl)
 	}
 	int rc = ctl_call(ctl, &call, &r);
 	if (rc == CTL_DONE && ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"compact_revision\":%" PRIu64 "}\n",
-		       call.response.revision, r.rev);
+		ctl_json_print_line(json_pack("{s:o, s:o}", "revision",
+					      ctl_json_u64(call.response.revision),
+					      "compact_revision", ctl_json_u64(r.rev)));
 	else if (rc == CTL_DONE)
 		printf("compacted revision %" PRIu64 "\n", r.rev);
 	client_call_done(&call);

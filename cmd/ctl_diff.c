@@ -1,6 +1,5 @@
 /* tallyctl diff, and the list of changes that --dry-run prints. diff(1) finds the changed lines. */
 #include "base/escape.h"
-#include "cmd/ctl_json.h"
 #include "cmd/ctl_when.h"
 #include "cmd/listing.h"
 #include "cmd/table.h"
@@ -215,32 +214,43 @@ static void diff_print_text(const struct difference *d)
 	puts(d->aspects ? ")" : "");
 }
 
-static void diff_print_side(const char *name, const struct listing_item *item)
+static const char *diff_type_name(uint32_t mode)
 {
-	printf(",\"%s\":%s", name, item ? "" : "null");
+	if (S_ISREG(mode))
+		return "file";
+	if (S_ISDIR(mode))
+		return "directory";
+	return S_ISLNK(mode) ? "symlink" : "special";
+}
+
+static json_t *diff_side_json(const struct listing_item *item)
+{
 	if (!item)
-		return;
+		return json_null();
 	const struct tree_entry *e = &item->entry;
-	const char *type = S_ISREG(e->mode)   ? "file"
-			   : S_ISDIR(e->mode) ? "directory"
-			   : S_ISLNK(e->mode) ? "symlink"
-					      : "special";
-	printf("{\"type\":\"%s\",\"mode\":\"%04o\",\"uid\":%u,\"gid\":%u,\"size\":%" PRIu64 "}",
-	       type, e->mode & 07777, e->uid, e->gid, e->size);
+	json_t *side = json_pack("{s:s}", "type", diff_type_name(e->mode));
+	json_object_set_new(side, "mode", json_sprintf("%04o", e->mode & 07777));
+	json_object_set_new(side, "uid", json_integer(e->uid));
+	json_object_set_new(side, "gid", json_integer(e->gid));
+	json_object_set_new(side, "size", ctl_json_u64(e->size));
+	return side;
 }
 
 static void diff_print_json(const struct difference *d, bool first)
 {
-	printf("%s{\"what\":\"%s\",", first ? "" : ",", d->what);
-	json_bytes("key", d->key);
-	printf(",\"differs\":[");
+	json_t *change = json_pack("{s:s}", "what", d->what);
+	json_t *differs = json_array();
+
 	for (unsigned i = 0; d->aspects >> i; i++)
 		if (d->aspects >> i & 1)
-			printf("\"%s\"%s", aspects[i], d->aspects >> i > 1 ? "," : "");
-	putchar(']');
-	diff_print_side("old", d->item[OLD]);
-	diff_print_side("new", d->item[NEW]);
-	putchar('}');
+			json_array_append_new(differs, json_string(aspects[i]));
+	ctl_json_set_bytes(change, "key", d->key);
+	json_object_set_new(change, "differs", differs);
+	json_object_set_new(change, "old", diff_side_json(d->item[OLD]));
+	json_object_set_new(change, "new", diff_side_json(d->item[NEW]));
+	if (!first)
+		putchar(',');
+	ctl_json_print(change);
 }
 
 int listing_print_changes(struct ctl *ctl, const struct listing *from, const struct listing *to,

@@ -1,6 +1,5 @@
 /* tallyctl endpoint status, health and hash: these commands query all endpoints in parallel. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/table.h"
 
 #include <errno.h>
@@ -69,12 +68,19 @@ static bool is_string_field(struct span key)
 	return false;
 }
 
+static json_t *status_value_json(struct span key, struct span value)
+{
+	if (is_json_integer(value) && !is_string_field(key))
+		return json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL);
+	return ctl_json_string(value);
+}
+
 /* Converts the "key: value" lines of @status into a JSON object. */
-static void status_json(struct span text)
+static json_t *status_text_json(struct span text)
 {
 	const char *at = text.data;
 	const char *end = at + text.size;
-	bool first = true;
+	json_t *status = json_object();
 
 	while (at < end) {
 		const char *line_end = memchr(at, '\n', (size_t)(end - at));
@@ -84,18 +90,12 @@ static void status_json(struct span text)
 			const char *value =
 				colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
 			struct span v = {value, (size_t)(line_end - value)};
-			printf("%s", first ? "" : ",");
 			struct span key = {at, (size_t)(colon - at)};
-			json_string(key);
-			putchar(':');
-			if (is_json_integer(v) && !is_string_field(key))
-				fwrite(v.data, 1, v.size, stdout);
-			else
-				json_string(v);
-			first = false;
+			json_object_setn_new(status, key.data, key.size, status_value_json(key, v));
 		}
 		at = line_end + 1;
 	}
+	return status;
 }
 
 /*
@@ -104,15 +104,13 @@ static void status_json(struct span text)
 struct endpoint_query {
 	const char *name;
 	uint8_t type;
-	void (*json)(struct span text);
+	void (*json)(json_t *object, struct span text);
 	void (*plain)(struct span name, struct span text, bool first);
 };
 
-static void status_members(struct span text)
+static void status_add_json(json_t *object, struct span text)
 {
-	printf(",\"status\":{");
-	status_json(text);
-	putchar('}');
+	json_object_set_new(object, "status", status_text_json(text));
 }
 
 static void status_plain(struct span name, struct span text, bool first)
@@ -128,15 +126,13 @@ static struct span silent_members(struct span text)
 			     : (struct span){"", 0};
 }
 
-static void health_members(struct span text)
+static void health_add_json(json_t *object, struct span text)
 {
 	struct span silent = silent_members(text);
 
-	printf(",\"healthy\":true");
-	if (silent.size > 0) {
-		printf(",\"silent\":");
-		json_string(silent);
-	}
+	json_object_set_new(object, "healthy", json_true());
+	if (silent.size > 0)
+		json_object_set_new(object, "silent", ctl_json_string(silent));
 }
 
 static void health_plain(struct span name, struct span text, bool first)
@@ -153,7 +149,7 @@ static void health_plain(struct span name, struct span text, bool first)
  * Adds the fields of "HASH REVISION INDEX" to a JSON object. The hash is a string, because most
  * JSON parsers cannot hold 64-bit numbers.
  */
-static void hash_members(struct span text)
+static void hash_add_json(json_t *object, struct span text)
 {
 	char hash[17];
 	uint64_t revision, index;
@@ -161,9 +157,11 @@ static void hash_members(struct span text)
 
 	snprintf(line, sizeof(line), "%.*s", (int)text.size,
 		 text.data ? (const char *)text.data : "");
-	if (sscanf(line, "%16[0-9a-f] %" SCNu64 " %" SCNu64, hash, &revision, &index) == 3)
-		printf(",\"hash\":\"%s\",\"revision\":%" PRIu64 ",\"applied_index\":%" PRIu64, hash,
-		       revision, index);
+	if (sscanf(line, "%16[0-9a-f] %" SCNu64 " %" SCNu64, hash, &revision, &index) != 3)
+		return;
+	json_object_set_new(object, "hash", json_string(hash));
+	json_object_set_new(object, "revision", ctl_json_u64(revision));
+	json_object_set_new(object, "applied_index", ctl_json_u64(index));
 }
 
 static void hash_plain(struct span name, struct span text, bool first)
@@ -173,18 +171,20 @@ static void hash_plain(struct span name, struct span text, bool first)
 	       text.data ? (const char *)text.data : "");
 }
 
-static void print_json(const struct endpoint_query *q, const struct client_call *call,
-		       struct span name, bool first)
+static void endpoint_print_json(const struct endpoint_query *q, const struct client_call *call,
+				struct span name, bool first)
 {
-	printf("%s\n{\"endpoint\":", first ? "" : ",");
-	json_string(name);
+	json_t *object = json_pack("{s:o}", "endpoint", ctl_json_string(name));
+
 	if (!call->error && !call->response.error) {
-		q->json(call->response.text);
+		q->json(object, call->response.text);
 	} else {
-		printf("%s,\"error\":", q->type == REQUEST_HEALTH ? ",\"healthy\":false" : "");
-		json_string(endpoint_error_text(call, name));
+		if (q->type == REQUEST_HEALTH)
+			json_object_set_new(object, "healthy", json_false());
+		json_object_set_new(object, "error",
+				    ctl_json_string(endpoint_error_text(call, name)));
 	}
-	putchar('}');
+	ctl_json_list_item(object, first);
 }
 
 static void endpoint_print_text(const struct endpoint_query *q, const struct client_call *call,
@@ -206,9 +206,9 @@ static void endpoint_print_text(const struct endpoint_query *q, const struct cli
 static const struct endpoint_query *endpoint_query_find(const char *name)
 {
 	static const struct endpoint_query queries[] = {
-		{"status", REQUEST_STATUS, status_members, status_plain},
-		{"health", REQUEST_HEALTH, health_members, health_plain},
-		{"hash", REQUEST_HASH, hash_members, hash_plain}};
+		{"status", REQUEST_STATUS, status_add_json, status_plain},
+		{"health", REQUEST_HEALTH, health_add_json, health_plain},
+		{"hash", REQUEST_HASH, hash_add_json, hash_plain}};
 
 	for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
 		if (strcmp(queries[i].name, name) == 0)
@@ -230,11 +230,11 @@ int ctl_endpoint(struct ctl *ctl)
 	bool health = query->type == REQUEST_HEALTH;
 	call_all_endpoints(ctl, calls, query->type);
 	if (ctl->options->json)
-		putchar('[');
+		ctl_json_list_begin(NULL, NULL);
 	for (unsigned i = 0; i < client_endpoints(ctl->client); i++) {
 		struct span name = endpoint_name(ctl, i);
-		(ctl->options->json ? print_json : endpoint_print_text)(query, &calls[i], name,
-									first);
+		(ctl->options->json ? endpoint_print_json : endpoint_print_text)(query, &calls[i],
+										 name, first);
 		if (calls[i].error || calls[i].response.error)
 			status = calls[i].error && calls[i].error != -EACCES && !health
 					 ? CTL_NO_ANSWER
@@ -243,7 +243,7 @@ int ctl_endpoint(struct ctl *ctl)
 		client_call_done(&calls[i]);
 	}
 	if (ctl->options->json)
-		printf("]\n");
+		ctl_json_list_end(NULL);
 	if (health && status && ctl->options->json)
 		ctl_message("an endpoint is unhealthy");
 	return status;

@@ -1,6 +1,5 @@
 /* tallyctl get and history: these commands read files, and list the versions of a file. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/table.h"
 
 #include <inttypes.h>
@@ -17,19 +16,20 @@ struct get_output {
 	bool begun;
 };
 
-void ctl_kv_json(const struct kv *kv, bool value)
+json_t *ctl_kv_json(const struct kv *kv, bool value)
 {
-	putchar('{');
-	json_bytes("key", kv->key);
-	printf(",\"create_revision\":%" PRIu64 ",\"mod_revision\":%" PRIu64 ",\"version\":%" PRIu32
-	       ",\"size\":%" PRIu64 ",\"mode\":\"%06o\",\"mtime_ns\":%" PRId64,
-	       kv->create_revision, kv->mod_revision, kv->version, kv->size, kv->mode,
-	       kv->mtime_ns);
-	if (value) {
-		putchar(',');
-		json_bytes("value", kv->value);
-	}
-	putchar('}');
+	json_t *object = json_object();
+
+	ctl_json_set_bytes(object, "key", kv->key);
+	json_object_set_new(object, "create_revision", ctl_json_u64(kv->create_revision));
+	json_object_set_new(object, "mod_revision", ctl_json_u64(kv->mod_revision));
+	json_object_set_new(object, "version", json_integer(kv->version));
+	json_object_set_new(object, "size", ctl_json_u64(kv->size));
+	json_object_set_new(object, "mode", json_sprintf("%06o", kv->mode));
+	json_object_set_new(object, "mtime_ns", json_integer(kv->mtime_ns));
+	if (value)
+		ctl_json_set_bytes(object, "value", kv->value);
+	return object;
 }
 
 /* Prints a key on its own line. A pipe gets the exact bytes, and a terminal gets them escaped. */
@@ -65,12 +65,11 @@ static void page_print(struct get_output *l, const struct response *r)
 	const struct ctl_options *o = l->options;
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
-		if (o->json) {
-			printf("%s\n", l->begun ? "," : "");
-			ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY));
-		} else {
+		if (o->json)
+			ctl_json_list_item(ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY)),
+					   !l->begun);
+		else
 			kv_text(o, &r->kvs[i]);
-		}
 		l->begun = true;
 	}
 }
@@ -79,14 +78,14 @@ static void get_output_begin(struct get_output *l, uint64_t revision)
 {
 	l->revision = revision;
 	if (l->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"kvs\":[", revision);
+		ctl_json_list_begin(json_pack("{s:o}", "revision", ctl_json_u64(revision)), "kvs");
 }
 
 static void get_output_end(struct get_output *l)
 {
 	if (l->options->json)
-		printf("],\"count\":%" PRIu64 ",\"more\":%s}\n", l->count,
-		       l->more ? "true" : "false");
+		ctl_json_list_end(
+			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
 	else if (l->options->given & GIVEN_COUNT_ONLY)
 		printf("%" PRIu64 "\n", l->count);
 }
@@ -139,6 +138,17 @@ int ctl_get(struct ctl *ctl)
 	return CTL_DONE;
 }
 
+static json_t *version_json(const struct kv *kv)
+{
+	json_t *revision = ctl_json_u64(kv->mod_revision);
+
+	if (kv->flags & KV_DELETED)
+		return json_pack("{s:o, s:s}", "revision", revision, "event", "delete");
+	return json_pack("{s:o, s:s, s:o, s:o, s:o}", "revision", revision, "event", "put",
+			 "version", json_integer(kv->version), "size", ctl_json_u64(kv->size),
+			 "mtime_ns", json_integer(kv->mtime_ns));
+}
+
 static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv,
 			  bool first)
 {
@@ -148,13 +158,7 @@ static void version_print(const struct ctl_options *o, struct table *t, const st
 	time_t seconds = (time_t)(kv->mtime_ns / 1000000000);
 
 	if (o->json) {
-		printf("%s\n{\"revision\":%" PRIu64 ",\"event\":\"%s\"", first ? "" : ",",
-		       kv->mod_revision, deleted ? "delete" : "put");
-		if (!deleted)
-			printf(",\"version\":%" PRIu32 ",\"size\":%" PRIu64
-			       ",\"mtime_ns\":%" PRId64,
-			       kv->version, kv->size, kv->mtime_ns);
-		putchar('}');
+		ctl_json_list_item(version_json(kv), first);
 		return;
 	}
 	table_cell(t, COLOUR_YELLOW, "%" PRIu64, kv->mod_revision);
@@ -185,9 +189,10 @@ int ctl_history(struct ctl *ctl)
 			return rc;
 		}
 		if (first && o->json) {
-			printf("{\"revision\":%" PRIu64 ",", call.response.revision);
-			json_bytes("key", r.key);
-			printf(",\"versions\":[");
+			json_t *head = json_pack("{s:o}", "revision",
+						 ctl_json_u64(call.response.revision));
+			ctl_json_set_bytes(head, "key", r.key);
+			ctl_json_list_begin(head, "versions");
 		}
 		for (uint32_t i = 0; i < call.response.kvs_count; i++, first = false) {
 			version_print(o, &t, &call.response.kvs[i], first);
@@ -198,6 +203,6 @@ int ctl_history(struct ctl *ctl)
 	}
 	table_end(&t);
 	if (o->json)
-		printf("]}\n");
+		ctl_json_list_end(json_object());
 	return CTL_DONE;
 }

@@ -1,6 +1,5 @@
 /* tallyctl lease: grants, revokes, renews, inspects and lists leases. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
 #include "cmd/table.h"
 #include "store/lease.h"
@@ -58,6 +57,11 @@ int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id)
 	return status;
 }
 
+static json_t *lease_json(uint64_t id, uint64_t ttl_s)
+{
+	return json_pack("{s:o, s:o}", "id", ctl_json_hex(id), "ttl", ctl_json_u64(ttl_s));
+}
+
 static int lease_grant_command(struct ctl *ctl)
 {
 	uint64_t ttl_s;
@@ -74,7 +78,7 @@ static int lease_grant_command(struct ctl *ctl)
 	if (status != CTL_DONE)
 		return status;
 	if (ctl->options->json)
-		printf("{\"id\":\"%016" PRIx64 "\",\"ttl\":%" PRIu64 "}\n", id, ttl_s);
+		ctl_json_print_line(lease_json(id, ttl_s));
 	else
 		printf("lease %016" PRIx64 " granted with TTL(%" PRIu64 "s)\n", id, ttl_s);
 	return CTL_DONE;
@@ -87,9 +91,9 @@ static int lease_revoke_command(struct ctl *ctl, uint64_t id)
 			      &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = id});
 
 	if (status == CTL_DONE && ctl->options->json)
-		printf("{\"id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64 ",\"deleted\":%" PRIu64
-		       "}\n",
-		       id, call.response.revision, call.response.count);
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o}", "id", ctl_json_hex(id), "revision",
+					      ctl_json_u64(call.response.revision), "deleted",
+					      ctl_json_u64(call.response.count)));
 	else if (status == CTL_DONE)
 		printf("lease %016" PRIx64 " revoked\n", id);
 	client_call_done(&call);
@@ -99,7 +103,7 @@ static int lease_revoke_command(struct ctl *ctl, uint64_t id)
 static void keepalive_print(const struct ctl *ctl, uint64_t id, uint64_t ttl_s)
 {
 	if (ctl->options->json)
-		printf("{\"id\":\"%016" PRIx64 "\",\"ttl\":%" PRIu64 "}\n", id, ttl_s);
+		ctl_json_print_line(lease_json(id, ttl_s));
 	else
 		printf("lease %016" PRIx64 " keepalived with TTL(%" PRIu64 ")\n", id, ttl_s);
 	fflush(stdout);
@@ -140,20 +144,43 @@ static int lease_keepalive_command(struct ctl *ctl, uint64_t id)
 	return status;
 }
 
-static void keys_print(const struct ctl *ctl, struct reader *in)
+static void lease_print_keys(struct reader *in)
 {
-	bool json = ctl->options->json;
-
-	printf("%s", json ? ",\"keys\":[" : ", attached keys([");
+	printf(", attached keys([");
 	for (bool first = true; reader_left(in) > 0 && !in->failed; first = false) {
-		struct span key = reader_bytes(in, PROTOCOL_KEY_MAX);
-		printf("%s", first ? "" : json ? "," : " ");
-		if (json)
-			json_string(key);
-		else
-			terminal_print_name(key);
+		printf("%s", first ? "" : " ");
+		terminal_print_name(reader_bytes(in, PROTOCOL_KEY_MAX));
 	}
-	printf("%s", json ? "]" : "])");
+	printf("])");
+}
+
+static json_t *lease_keys_json(struct reader *in)
+{
+	json_t *keys = json_array();
+
+	while (reader_left(in) > 0 && !in->failed)
+		json_array_append_new(keys, ctl_json_string(reader_bytes(in, PROTOCOL_KEY_MAX)));
+	return keys;
+}
+
+static void lease_print_ttl(const struct ctl *ctl, uint64_t id, const struct response *r)
+{
+	bool keys = ctl->options->given & GIVEN_KEYS;
+	struct reader in = reader_over(r->text.data, r->text.size);
+	uint64_t remaining_s = (reader_u64(&in) + 999) / 1000;
+
+	if (ctl->options->json) {
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o*}", "id", ctl_json_hex(id),
+					      "granted_ttl", ctl_json_u64(r->count), "ttl",
+					      ctl_json_u64(remaining_s), "keys",
+					      keys ? lease_keys_json(&in) : NULL));
+		return;
+	}
+	printf("lease %016" PRIx64 " granted with TTL(%" PRIu64 "s), remaining(%" PRIu64 "s)", id,
+	       r->count, remaining_s);
+	if (keys)
+		lease_print_keys(&in);
+	putchar('\n');
 }
 
 static int lease_ttl_command(struct ctl *ctl, uint64_t id)
@@ -164,21 +191,8 @@ static int lease_ttl_command(struct ctl *ctl, uint64_t id)
 		.type = REQUEST_LEASE_TTL, .flags = keys ? REQUEST_KEYS_ONLY : 0, .rev = id};
 	int status = ctl_call(ctl, &call, &r);
 
-	if (status == CTL_DONE) {
-		struct reader in = reader_over(call.response.text.data, call.response.text.size);
-		uint64_t remaining_s = (reader_u64(&in) + 999) / 1000;
-		if (ctl->options->json)
-			printf("{\"id\":\"%016" PRIx64 "\",\"granted_ttl\":%" PRIu64
-			       ",\"ttl\":%" PRIu64,
-			       id, call.response.count, remaining_s);
-		else
-			printf("lease %016" PRIx64 " granted with TTL(%" PRIu64
-			       "s), remaining(%" PRIu64 "s)",
-			       id, call.response.count, remaining_s);
-		if (keys)
-			keys_print(ctl, &in);
-		printf("%s\n", ctl->options->json ? "}" : "");
-	}
+	if (status == CTL_DONE)
+		lease_print_ttl(ctl, id, &call.response);
 	client_call_done(&call);
 	return status;
 }
@@ -189,16 +203,16 @@ static int lease_list_command(struct ctl *ctl)
 	int status = ctl_call(ctl, &call, &(struct rpc_request){.type = REQUEST_LEASE_LIST});
 	struct reader ids = reader_over(call.response.text.data, call.response.text.size);
 
-	if (status == CTL_DONE && ctl->options->json)
-		printf("{\"leases\":[");
-	else if (status == CTL_DONE)
+	if (status == CTL_DONE && ctl->options->json) {
+		json_t *leases = json_array();
+		while (reader_left(&ids) > 0 && !ids.failed)
+			json_array_append_new(leases, ctl_json_hex(reader_u64(&ids)));
+		ctl_json_print_line(json_pack("{s:o}", "leases", leases));
+	} else if (status == CTL_DONE) {
 		printf("found %" PRIu64 " leases\n", call.response.count);
-	for (bool first = true; status == CTL_DONE && reader_left(&ids) > 0 && !ids.failed;
-	     first = false)
-		printf(ctl->options->json ? "%s\"%016" PRIx64 "\"" : "%s%016" PRIx64 "\n",
-		       first || !ctl->options->json ? "" : ",", reader_u64(&ids));
-	if (status == CTL_DONE && ctl->options->json)
-		printf("]}\n");
+		while (reader_left(&ids) > 0 && !ids.failed)
+			printf("%016" PRIx64 "\n", reader_u64(&ids));
+	}
 	client_call_done(&call);
 	return status;
 }

@@ -1,7 +1,6 @@
 /* tallyctl lock and elect: both commands acquire a distributed mutex, and hold it. */
 #include "cmd/claim.h"
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -87,14 +86,11 @@ static int run_locked_command(struct ctl *ctl, struct ctl_mutex *c)
 static void print_lock_owner(const struct ctl *ctl, const struct ctl_mutex *c, const char *value)
 {
 	if (ctl->options->json) {
-		printf("{\"key\":");
-		json_string((struct span){c->key, strlen(c->key)});
-		printf(",\"revision\":%" PRIu64, c->revision);
-		if (value) {
-			putchar(',');
-			json_bytes("value", (struct span){value, strlen(value)});
-		}
-		printf("}\n");
+		json_t *owner = json_pack("{s:o, s:o}", "key", ctl_json_string_or_null(c->key),
+					  "revision", ctl_json_u64(c->revision));
+		if (value)
+			ctl_json_set_bytes(owner, "value", (struct span){value, strlen(value)});
+		ctl_json_print_line(owner);
 	} else {
 		printf("%s\n", c->key);
 		if (value)

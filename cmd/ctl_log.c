@@ -1,6 +1,5 @@
 /* tallyctl log: lists the changes below a path, with their time, node and user. */
 #include "base/clock.h"
-#include "cmd/ctl_json.h"
 #include "cmd/ctl_when.h"
 #include "cmd/table.h"
 #include "store/author.h"
@@ -26,32 +25,23 @@ struct log_output {
 	struct author looked_up; /* Caches the last lookup of a user name by its uid. */
 };
 
-static void log_json_name(const char *field, const char *name)
-{
-	printf(",\"%s\":", field);
-	if (name[0])
-		json_string((struct span){name, strlen(name)});
-	else
-		printf("null");
-}
-
 static void log_print_json(const struct log_line *l)
 {
-	printf("{\"revision\":%" PRIu64 ",\"time\":\"%s.%09" PRId64 "Z\"", l->kv->mod_revision,
-	       l->time, l->kv->mtime_ns % 1000000000);
-	log_json_name("node", l->author.node);
-	log_json_name("user", l->author.user);
-	if (l->author.uid == AUTHOR_NOBODY)
-		printf(",\"uid\":null");
-	else
-		printf(",\"uid\":%" PRIu32, l->author.uid);
-	printf(",\"what\":\"%s\",", l->what);
-	json_bytes("key", l->kv->key);
-	if (l->to.size > 0) {
-		putchar(',');
-		json_bytes("to", l->to);
-	}
-	putchar('}');
+	json_t *change = json_object();
+	int64_t fraction_ns = l->kv->mtime_ns % 1000000000;
+	bool has_uid = l->author.uid != AUTHOR_NOBODY;
+
+	json_object_set_new(change, "revision", ctl_json_u64(l->kv->mod_revision));
+	json_object_set_new(change, "time",
+			    json_sprintf("%s.%09" PRId64 "Z", l->time, fraction_ns));
+	json_object_set_new(change, "node", ctl_json_string_or_null(l->author.node));
+	json_object_set_new(change, "user", ctl_json_string_or_null(l->author.user));
+	json_object_set_new(change, "uid", has_uid ? json_integer(l->author.uid) : json_null());
+	json_object_set_new(change, "what", json_string(l->what));
+	ctl_json_set_bytes(change, "key", l->kv->key);
+	if (l->to.size > 0)
+		ctl_json_set_bytes(change, "to", l->to);
+	ctl_json_print(change);
 }
 
 static void log_name_cell(struct table *t, const char *name)

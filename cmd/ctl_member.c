@@ -1,7 +1,6 @@
 /* tallyctl member and move-leader: these commands list and change the members of the cluster. */
 #include "cmd/cluster_option.h"
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
 #include "cmd/table.h"
 
@@ -12,23 +11,23 @@
 #define NUMBERS_FROM 4
 
 /* Converts a line of @members to JSON. The line is: ID NAME ADDRESS voter|learner HEARD [MATCH]. */
-static void member_json(const char *line, size_t size, bool first)
+static json_t *member_json(const char *line, size_t size)
 {
 	static const char *const names[FIELDS_MAX] = {"id",   "name",  "address",
 						      "role", "heard", "match"};
 	const char *end = line + size;
-	printf("%s\n{", first ? "" : ",");
+	json_t *member = json_object();
+
 	for (int i = 0; i < FIELDS_MAX && line < end; i++) {
 		const char *blank = memchr(line, ' ', (size_t)(end - line));
 		struct span field = {line, (size_t)((blank ? blank : end) - line)};
-		printf("%s\"%s\":", i ? "," : "", names[i]);
-		if (i >= NUMBERS_FROM)
-			fwrite(field.data, 1, field.size, stdout);
-		else
-			json_string(field);
+		json_t *value = i >= NUMBERS_FROM
+					? json_loadb(field.data, field.size, JSON_DECODE_ANY, NULL)
+					: ctl_json_string(field);
+		json_object_set_new(member, names[i], value);
 		line = blank ? blank + 1 : end;
 	}
-	putchar('}');
+	return member;
 }
 
 static void member_list_table(const char *at, const char *end)
@@ -56,14 +55,14 @@ static void member_list_print(const struct ctl *ctl, struct span text)
 		member_list_table(at, end);
 		return;
 	}
-	putchar('[');
+	ctl_json_list_begin(NULL, NULL);
 	for (bool first = true; at < end; first = false) {
 		const char *line_end = memchr(at, '\n', (size_t)(end - at));
 		line_end = line_end ? line_end : end;
-		member_json(at, (size_t)(line_end - at), first);
+		ctl_json_list_item(member_json(at, (size_t)(line_end - at)), first);
 		at = line_end + 1;
 	}
-	printf("]\n");
+	ctl_json_list_end(NULL);
 }
 
 static int member_list_command(struct ctl *ctl)
@@ -87,9 +86,9 @@ static int request_member_change(struct ctl *ctl, const struct rpc_request *r, c
 	if (rc != CTL_DONE)
 		return rc;
 	if (ctl->options->json) {
-		printf("{");
-		json_bytes(done, r->key);
-		printf("}\n");
+		json_t *object = json_object();
+		ctl_json_set_bytes(object, done, r->key);
+		ctl_json_print_line(object);
 	} else {
 		printf("%s %.*s\n", done, (int)r->key.size, (const char *)r->key.data);
 	}

@@ -203,8 +203,9 @@ static void on_change_report(const struct on_change *w, bool ran, int status)
 {
 	const char *name = w->ctl->args[1];
 	if (w->ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",\"status\":%d}\n", w->changed,
-		       ran ? "ran" : "test_failed", status);
+		ctl_json_print_line(json_pack("{s:o, s:s, s:i}", "revision",
+					      ctl_json_u64(w->changed), "event",
+					      ran ? "ran" : "test_failed", "status", status));
 	else if (!ran)
 		ctl_message("on-change: revision %" PRIu64
 			    ": the test failed with status %d, so %s does not run",

@@ -80,9 +80,13 @@ static void upload_print(const struct upload *u, uint32_t confirm_s)
 	bool changed = o->added + o->changed + o->deleted > 0;
 
 	if (u->ctl->options->json) {
-		printf("{\"revision\":%" PRIu64 ",\"added\":%" PRIu64 ",\"changed\":%" PRIu64
-		       ",\"deleted\":%" PRIu64 ",\"confirm_seconds\":%u}\n",
-		       u->revision, o->added, o->changed, o->deleted, changed ? confirm_s : 0);
+		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(u->revision));
+		json_object_set_new(result, "added", ctl_json_u64(o->added));
+		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
+		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
+		json_object_set_new(result, "confirm_seconds",
+				    json_integer(changed ? confirm_s : 0));
+		ctl_json_print_line(result);
 		return;
 	}
 	printf("revision %" PRIu64 "\n", u->revision);
@@ -275,10 +279,11 @@ static int publish_confirm(struct ctl *ctl)
 		return CTL_USAGE;
 	}
 	int status = upload_step(&(struct upload){.ctl = ctl}, step);
-	if (status == CTL_DONE)
-		printf(ctl->options->json ? "{\"revision\":%" PRIu64 ",\"confirmed\":true}\n"
-					  : "confirmed revision %" PRIu64 "\n",
-		       step.revision);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:b}", "revision", ctl_json_u64(step.revision),
+					      "confirmed", true));
+	else if (status == CTL_DONE)
+		printf("confirmed revision %" PRIu64 "\n", step.revision);
 	return status;
 }
 

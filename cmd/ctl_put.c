@@ -25,8 +25,8 @@ int ctl_read_stdin(struct writer *w, size_t bytes_max)
 static void written_print(const struct ctl *ctl, const char *verb, const struct response *r)
 {
 	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"%s\":%" PRIu64 "}\n", r->revision, verb,
-		       r->count);
+		ctl_json_print_line(json_pack("{s:o, s:o}", "revision", ctl_json_u64(r->revision),
+					      verb, ctl_json_u64(r->count)));
 	else if (strcmp(verb, "deleted") == 0)
 		printf("deleted %" PRIu64 " revision %" PRIu64 "\n", r->count, r->revision);
 	else

@@ -28,9 +28,10 @@ static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_
 {
 	progress_finish();
 	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"keys\":%" PRIu64 ",\"size\":%" PRIu64
-		       ",\"hash\":\"%016" PRIx64 "\",\"checksum\":\"ok\"}\n",
-		       d->revision, d->keys, d->size, d->hash);
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
+					      ctl_json_u64(d->revision), "keys",
+					      ctl_json_u64(d->keys), "size", ctl_json_u64(d->size),
+					      "hash", ctl_json_hex(d->hash), "checksum", "ok"));
 	else
 		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
 		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
@@ -180,9 +181,9 @@ static int snapshot_status_command(struct ctl *ctl, const char *path)
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
 {
 	if (ctl->options->json)
-		printf("{\"cluster_id\":\"%016" PRIx64 "\",\"revision\":%" PRIu64
-		       ",\"keys\":%" PRIu64 "}\n",
-		       r->cluster_id, r->revision, r->keys);
+		ctl_json_print_line(json_pack(
+			"{s:o, s:o, s:o}", "cluster_id", ctl_json_hex(r->cluster_id), "revision",
+			ctl_json_u64(r->revision), "keys", ctl_json_u64(r->keys)));
 	else
 		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n",
 		       r->cluster_id, r->revision, r->keys);

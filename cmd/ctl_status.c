@@ -1,6 +1,5 @@
 /* tallyctl status: shows all members in one table, as one node sees them. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/quantity.h"
 #include "cmd/table.h"
 #include "store/survey.h"
@@ -101,64 +100,58 @@ static void status_table(const struct survey *v)
 
 /* --- JSON output: every field is always present, and null if its value is unknown --- */
 
-static void status_json_text(const char *name, const char *text)
+static void status_set_text(json_t *object, const char *name, const char *text)
 {
-	printf(",\"%s\":", name);
-	if (*text)
-		json_string((struct span){text, strlen(text)});
-	else
-		printf("null");
+	json_object_set_new(object, name, ctl_json_string_or_null(text));
 }
 
-static void status_json_number(const char *name, int64_t number, int64_t unit)
+static void status_set_number(json_t *object, const char *name, int64_t number, int64_t unit)
 {
-	if (number == SURVEY_UNKNOWN)
-		printf(",\"%s\":null", name);
-	else
-		printf(",\"%s\":%" PRId64, name, number / unit);
+	json_object_set_new(object, name,
+			    number == SURVEY_UNKNOWN ? json_null() : json_integer(number / unit));
 }
 
-static void status_json_member(const struct survey *v, const struct survey_member *m)
+static json_t *status_member_json(const struct survey *v, const struct survey_member *m)
 {
 	const struct survey_report *r = &m->report;
+	json_t *object = json_pack("{s:o}", "id", ctl_json_hex(m->id));
 
-	printf("{\"id\":\"%016" PRIx64 "\"", m->id);
-	status_json_text("name", m->who.name);
-	status_json_text("address", m->who.address);
-	status_json_text("state", survey_is_up(m) ? "up" : "down");
-	status_json_text("role", survey_role(v, m));
-	status_json_text("health", status_health(m));
-	status_json_number("revision", r->version[0] ? (int64_t)r->revision : SURVEY_UNKNOWN, 1);
-	status_json_number("lag", survey_lag(v, m), 1);
-	status_json_number("catch_up_percent", survey_catch_up_percent(v, m), 1);
-	status_json_number("clock_offset_ms", m->clock_ahead_ns, 1000000);
-	status_json_text("version", r->version);
-	status_json_number("data_bytes", r->version[0] ? (int64_t)r->data_bytes : SURVEY_UNKNOWN,
-			   1);
-	status_json_number("disk_free_bytes",
-			   r->disk_bytes ? (int64_t)r->disk_free_bytes : SURVEY_UNKNOWN, 1);
-	status_json_number("disk_bytes", r->disk_bytes ? (int64_t)r->disk_bytes : SURVEY_UNKNOWN,
-			   1);
-	status_json_number("heard_ms", m->heard_ns, 1000000);
-	putchar('}');
+	status_set_text(object, "name", m->who.name);
+	status_set_text(object, "address", m->who.address);
+	status_set_text(object, "state", survey_is_up(m) ? "up" : "down");
+	status_set_text(object, "role", survey_role(v, m));
+	status_set_text(object, "health", status_health(m));
+	status_set_number(object, "revision", r->version[0] ? (int64_t)r->revision : SURVEY_UNKNOWN,
+			  1);
+	status_set_number(object, "lag", survey_lag(v, m), 1);
+	status_set_number(object, "catch_up_percent", survey_catch_up_percent(v, m), 1);
+	status_set_number(object, "clock_offset_ms", m->clock_ahead_ns, 1000000);
+	status_set_text(object, "version", r->version);
+	status_set_number(object, "data_bytes",
+			  r->version[0] ? (int64_t)r->data_bytes : SURVEY_UNKNOWN, 1);
+	status_set_number(object, "disk_free_bytes",
+			  r->disk_bytes ? (int64_t)r->disk_free_bytes : SURVEY_UNKNOWN, 1);
+	status_set_number(object, "disk_bytes",
+			  r->disk_bytes ? (int64_t)r->disk_bytes : SURVEY_UNKNOWN, 1);
+	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
+	return object;
 }
 
 static void status_json(const struct survey *v)
 {
 	const char *leader = "";
+	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
+	json_t *members = json_array();
 
 	for (unsigned i = 0; i < v->count; i++)
 		if (v->members[i].id == v->leader)
 			leader = v->members[i].who.name;
-	printf("{\"cluster_id\":\"%016" PRIx64 "\"", v->cluster_id);
-	status_json_text("node", v->node);
-	status_json_text("leader", leader);
-	printf(",\"members\":[");
-	for (unsigned i = 0; i < v->count; i++) {
-		printf("%s", i > 0 ? "," : "");
-		status_json_member(v, &v->members[i]);
-	}
-	printf("]}\n");
+	status_set_text(object, "node", v->node);
+	status_set_text(object, "leader", leader);
+	for (unsigned i = 0; i < v->count; i++)
+		json_array_append_new(members, status_member_json(v, &v->members[i]));
+	json_object_set_new(object, "members", members);
+	ctl_json_print_line(object);
 }
 
 /* --- fetching the status --- */

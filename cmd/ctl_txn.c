@@ -1,6 +1,5 @@
 /* tallyctl txn: reads a transaction from stdin, runs it, and prints the results. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/table.h"
 #include "cmd/txn_text.h"
 
@@ -29,21 +28,18 @@ static void result_text(const struct txn_op *op, const struct kv *kv)
 	}
 }
 
-static void result_json(const struct txn_op *op, const struct kv *kv)
+static json_t *result_json(const struct txn_op *op, const struct kv *kv)
 {
-	if (op->type == TXN_PUT) {
-		printf("{\"put\":{}}");
-	} else if (op->type == TXN_DELETE) {
-		printf("{\"delete\":{\"deleted\":%" PRIu64 "}}", kv->size);
-	} else if (kv->flags & KV_DELETED) {
-		printf("{\"get\":{\"kvs\":[],\"count\":0}}");
-	} else {
-		struct kv named = *kv;
-		named.key = op->key;
-		printf("{\"get\":{\"kvs\":[");
-		ctl_kv_json(&named, true);
-		printf("],\"count\":1}}");
-	}
+	struct kv named = *kv;
+
+	if (op->type == TXN_PUT)
+		return json_pack("{s:{}}", "put");
+	if (op->type == TXN_DELETE)
+		return json_pack("{s:{s:o}}", "delete", "deleted", ctl_json_u64(kv->size));
+	if (kv->flags & KV_DELETED)
+		return json_pack("{s:{s:[], s:i}}", "get", "kvs", "count", 0);
+	named.key = op->key;
+	return json_pack("{s:{s:[o], s:i}}", "get", "kvs", ctl_kv_json(&named, true), "count", 1);
 }
 
 static int results_print(const struct ctl *ctl, const struct txn *t, const struct response *r)
@@ -55,21 +51,18 @@ static int results_print(const struct ctl *ctl, const struct txn *t, const struc
 			    r->kvs_count, t->ops_count[branch]);
 		return CTL_REFUSED;
 	}
-	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"succeeded\":%s,\"responses\":[", r->revision,
-		       r->count ? "true" : "false");
-	else
+	if (ctl->options->json) {
+		json_t *head = json_pack("{s:o, s:b}", "revision", ctl_json_u64(r->revision),
+					 "succeeded", r->count != 0);
+		ctl_json_list_begin(head, "responses");
+		for (uint32_t i = 0; i < r->kvs_count; i++)
+			ctl_json_list_item(result_json(&t->ops[branch][i], &r->kvs[i]), i == 0);
+		ctl_json_list_end(json_object());
+	} else {
 		printf("%s\n", r->count ? "SUCCESS" : "FAILURE");
-	for (uint32_t i = 0; i < r->kvs_count; i++) {
-		if (ctl->options->json) {
-			printf("%s\n", i ? "," : "");
-			result_json(&t->ops[branch][i], &r->kvs[i]);
-		} else {
+		for (uint32_t i = 0; i < r->kvs_count; i++)
 			result_text(&t->ops[branch][i], &r->kvs[i]);
-		}
 	}
-	if (ctl->options->json)
-		printf("]}\n");
 	return CTL_DONE;
 }
 

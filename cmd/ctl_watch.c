@@ -1,6 +1,5 @@
 /* tallyctl watch: prints a line for each change as it happens, until the user interrupts it. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "store/watch.h"
 
 #include <errno.h>
@@ -29,14 +28,13 @@ static void event_json(const struct mvcc_event *e)
 	static const char *const names[] = {[MVCC_EVENT_PUT] = "put",
 					    [MVCC_EVENT_DELETE] = "delete",
 					    [MVCC_EVENT_RENAME] = "rename"};
+	json_t *event = json_pack("{s:o, s:s}", "revision", ctl_json_u64(e->rev.main), "event",
+				  names[e->type]);
 
-	printf("{\"revision\":%" PRIu64 ",\"event\":\"%s\",", e->rev.main, names[e->type]);
-	json_bytes("key", e->key);
-	if (e->type == MVCC_EVENT_RENAME) {
-		putchar(',');
-		json_bytes("to", e->to);
-	}
-	printf("}\n");
+	ctl_json_set_bytes(event, "key", e->key);
+	if (e->type == MVCC_EVENT_RENAME)
+		ctl_json_set_bytes(event, "to", e->to);
+	ctl_json_print_line(event);
 }
 
 /* Prints all events of a response, and flushes them. Returns false if stdout cannot be written. */

@@ -68,6 +68,7 @@ int main(int argc, char **argv)
 {
 	struct ctl_options o;
 
+	ctl_json_init();
 	ctl_options_parse(argc, argv, &o);
 	if (o.help)
 		return print_requested_help(&o);
