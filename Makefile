@@ -25,7 +25,7 @@ PKGS    := fuse3 lmdb nanomsg libsodium libmicrohttpd
 OPT     ?= -O2
 SAN     ?=
 # Only tallyctl links these libraries.
-CTL_PKGS := jansson
+CTL_PKGS := jansson smartcols
 
 # Asked for late, and once: `make check` may install these packages on its way.
 PKG_CFLAGS = $(eval PKG_CFLAGS := $(shell pkg-config --cflags $(PKGS) $(CTL_PKGS)))$(PKG_CFLAGS)

@@ -1,19 +1,20 @@
-/* A cell waits in `cells` as: u8 colour, u32 width, u32 length, escaped text. ROW_END follows the last cell of a row. */
+/* Terminal output of tallyctl: colours, escaping, and tables, which libsmartcols aligns. */
 #include "cmd/table.h"
 #include "base/escape.h"
 
 #include <assert.h>
+#include <libsmartcols.h>
 #include <locale.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <wchar.h>
 
-#define ROW_END 0xff
-#define GAP 2
-#define WAITING_BYTES_MAX (1u << 20)
+/* An aligned table is printed in parts, each time it has buffered this many bytes. */
+#define PART_BYTES (1u << 20)
+/* The weight of a cell in a part, besides its text. It bounds the number of cells. */
+#define CELL_BYTES 9u
 
 bool terminal_capable(int fd)
 {
@@ -61,86 +62,75 @@ void terminal_print_content(struct span content)
 	terminal_print(content, escape_content);
 }
 
-/* The columns that UTF-8 text takes on a terminal. */
-static unsigned table_width(const char *text, size_t size)
+static void table_add_aligned(struct table *t, enum colour colour, const char *text)
+{
+	if (t->column == scols_table_get_ncols(t->columns))
+		scols_table_new_column(t->columns, "", 0, 0);
+	if (t->column == 0)
+		t->row = scols_table_new_line(t->columns, NULL);
+	if (!t->row || scols_line_set_data(t->row, t->column, text) != 0)
+		abort();
+	if (colour)
+		scols_cell_set_color(scols_line_get_cell(t->row, t->column), colour_code(colour));
+	t->part_bytes += strlen(text) + CELL_BYTES;
+}
+
+/*
+ * Creates the columns. libsmartcols must neither truncate nor escape a cell. The heading is an
+ * ordinary row, because the library would pad its own heading up to the last, unnamed column.
+ */
+static void table_create_columns(struct table *t)
+{
+	char name[32];
+
+	t->columns = scols_new_table();
+	if (!t->columns)
+		abort();
+	scols_table_set_termforce(t->columns, SCOLS_TERMFORCE_NEVER);
+	scols_table_set_column_separator(t->columns, "  ");
+	scols_table_enable_noencoding(t->columns, true);
+	scols_table_enable_noheadings(t->columns, true);
+	scols_table_enable_minout(t->columns, true);
+	scols_table_enable_colors(t->columns, *colour_code(COLOUR_NONE) != '\0');
+	for (const char *at = t->heading; *at; at += strspn(at, " ")) {
+		bool right = *at == '>';
+		int size = (int)strcspn(at, " ");
+		snprintf(name, sizeof(name), "%.*s", size - right, at + right);
+		scols_table_new_column(t->columns, name, 0, right ? SCOLS_FL_RIGHT : 0);
+		table_add_aligned(t, COLOUR_BOLD, name);
+		t->column++;
+		at += size;
+	}
+	t->column = 0;
+}
+
+/* Adds a cell with the escaped `text`, and frees `text`. Without alignment, it prints the cell. */
+static void table_add(struct table *t, enum colour colour, struct writer *text)
+{
+	writer_u8(text, '\0');
+	if (t->aligned && t->heading && !t->columns)
+		table_create_columns(t);
+	if (t->columns)
+		table_add_aligned(t, colour, (const char *)text->data);
+	else
+		printf("%s%s%s%s", t->column > 0 ? " " : "", colour ? colour_code(colour) : "",
+		       (const char *)text->data, colour ? colour_code(COLOUR_NONE) : "");
+	t->column++;
+	writer_free(text);
+}
+
+/* Prints the buffered rows. Cells are UTF-8 in any locale, so they are measured as UTF-8. */
+static void table_print_part(struct table *t)
 {
 	static locale_t utf8;
-	unsigned width = 0;
 
 	if (!utf8)
 		utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
 	locale_t before = uselocale(utf8);
-	for (size_t at = 0; at < size;) {
-		wchar_t c;
-		int n = mbtowc(&c, text + at, size - at);
-		width += n > 0 && wcwidth(c) >= 0 ? (unsigned)wcwidth(c) : 1;
-		at += n > 0 ? (size_t)n : 1;
-	}
+	scols_print_table(t->columns);
 	uselocale(before);
-	return width;
-}
-
-static void table_keep(struct table *t, enum colour colour, const void *text, size_t size)
-{
-	unsigned width = t->aligned ? table_width(text, size) : 0;
-
-	assert(t->column < TABLE_COLUMNS_MAX);
-	writer_u8(&t->cells, (uint8_t)colour);
-	writer_u32(&t->cells, width);
-	writer_bytes(&t->cells, text, size);
-	if (width > t->widths[t->column])
-		t->widths[t->column] = width;
-	t->column++;
-}
-
-static void table_keep_heading(struct table *t)
-{
-	for (const char *at = t->heading; *at; at += strspn(at, " ")) {
-		bool right = *at == '>';
-		size_t size = strcspn(at, " ");
-		table_keep(t, COLOUR_BOLD, at + right, size - right);
-		t->right[t->column - 1] = right;
-		at += size;
-	}
-	t->heading = NULL;
-	table_row(t);
-}
-
-/* Frees `text`. */
-static void table_add(struct table *t, enum colour colour, struct writer *text)
-{
-	if (t->aligned && t->heading)
-		table_keep_heading(t);
-	table_keep(t, colour, text->data, text->size);
-	writer_free(text);
-}
-
-static void table_print_row(const struct table *t, struct reader *in)
-{
-	unsigned blanks = 0; /* printed only if text follows */
-	uint8_t colour;
-
-	for (unsigned i = 0; (colour = reader_u8(in)) != ROW_END; i++) {
-		unsigned spare = t->widths[i] - reader_u32(in);
-		struct span text = reader_bytes(in, UINT32_MAX);
-		blanks += t->right[i] ? spare : 0;
-		if (text.size > 0) {
-			printf("%*s%s%.*s%s", (int)blanks, "", colour ? colour_code(colour) : "",
-			       (int)text.size, (const char *)text.data,
-			       colour ? colour_code(COLOUR_NONE) : "");
-			blanks = 0;
-		}
-		blanks += (t->right[i] ? 0 : spare) + (t->aligned ? GAP : 1);
-	}
-	putchar('\n');
-}
-
-static void table_print(struct table *t)
-{
-	assert(t->column == 0);
-	for (struct reader in = reader_over(t->cells.data, t->cells.size); reader_left(&in) > 0;)
-		table_print_row(t, &in);
-	writer_clear(&t->cells);
+	scols_table_remove_lines(t->columns);
+	t->part_bytes = 0;
 }
 
 struct table table_begin(const char *heading)
@@ -176,14 +166,18 @@ void table_name(struct table *t, enum colour colour, struct span name)
 
 void table_row(struct table *t)
 {
-	writer_u8(&t->cells, ROW_END);
 	t->column = 0;
-	if (!t->aligned || t->cells.size > WAITING_BYTES_MAX)
-		table_print(t);
+	if (!t->columns)
+		putchar('\n');
+	else if (t->part_bytes > PART_BYTES)
+		table_print_part(t);
 }
 
 void table_end(struct table *t)
 {
-	table_print(t);
-	writer_free(&t->cells);
+	assert(t->column == 0);
+	if (t->part_bytes > 0)
+		table_print_part(t);
+	scols_unref_table(t->columns);
+	t->columns = NULL;
 }

@@ -12,8 +12,6 @@
 
 #include <stdbool.h>
 
-#define TABLE_COLUMNS_MAX 12
-
 enum colour {
 	COLOUR_NONE,
 	COLOUR_BOLD,
@@ -47,15 +45,15 @@ struct table {
 	bool aligned;
 	/* The remaining fields are private to table.c. */
 	const char *heading;
-	struct writer cells;
-	unsigned column;
-	unsigned widths[TABLE_COLUMNS_MAX];
-	bool right[TABLE_COLUMNS_MAX];
+	struct libscols_table *columns; /* The buffered rows, or NULL if none was aligned yet. */
+	struct libscols_line *row;      /* The row that receives the next cell. */
+	size_t column;                  /* The index of the next cell in its row. */
+	size_t part_bytes;              /* The size of the buffered rows. */
 };
 
 /*
  * Starts a table. `heading` is borrowed, and names the columns, as in ">REV WHAT KEY". A ">" aligns
- * its column to the right. With NULL, the table has one column and no heading.
+ * its column to the right. With NULL, the table has no heading, and is not aligned.
  */
 struct table table_begin(const char *heading);
 /* Adds a formatted cell to the current row, truncated to 511 bytes. Blanks are not escaped. */
