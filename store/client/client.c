@@ -57,8 +57,8 @@ struct client {
 	unsigned count;
 	unsigned channels; /* The number of open channels to all endpoints. */
 	unsigned calls_count;
-	struct client_call *calls;
-	struct client_call *finished;
+	LIST_HEAD(, client_call) calls;    /* The calls in flight. */
+	LIST_HEAD(, client_call) finished; /* The calls whose callback is still to run. */
 };
 
 static int add_endpoint(struct client *c, const char *text, size_t size, uint32_t *weights,
@@ -192,14 +192,8 @@ static struct channel *acquire_channel(struct client *c, struct client_endpoint 
 static void call_finish(struct client *c, struct client_call *call, int error)
 {
 	call->error = error;
-	if (call->prev)
-		call->prev->next = call->next;
-	else
-		c->calls = call->next;
-	if (call->next)
-		call->next->prev = call->prev;
-	call->next = c->finished;
-	c->finished = call;
+	LIST_REMOVE(call, link);
+	LIST_INSERT_HEAD(&c->finished, call, link);
 	c->calls_count--;
 }
 
@@ -459,11 +453,7 @@ int client_submit(struct client *c, struct client_call *call, const struct rpc_r
 	call->denied = 0;
 	call->check_ns = now;
 	call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
-	call->prev = NULL;
-	call->next = c->calls;
-	if (call->next)
-		call->next->prev = call;
-	c->calls = call;
+	LIST_INSERT_HEAD(&c->calls, call, link);
 	c->calls_count++;
 	call_try(c, call, now);
 	return 0;
@@ -472,12 +462,11 @@ int client_submit(struct client *c, struct client_call *call, const struct rpc_r
 static unsigned complete_finished_calls(struct client *c)
 {
 	unsigned count = 0;
-	struct client_call *call = c->finished;
+	struct client_call *call = LIST_FIRST(&c->finished);
 
-	c->finished = NULL;
+	LIST_INIT(&c->finished);
 	while (call) {
-		struct client_call *next = call->next;
-		call->next = NULL;
+		struct client_call *next = LIST_NEXT(call, link);
 		call->finished = true;
 		count++;
 		if (call->done)
@@ -493,7 +482,7 @@ static void poll_channels(struct client *c, int64_t now, int64_t until)
 	struct client_call *of[CLIENT_CALLS_MAX];
 	unsigned count = 0;
 
-	for (struct client_call *call = c->calls; call; call = call->next) {
+	for (struct client_call *call = LIST_FIRST(&c->calls); call; call = LIST_NEXT(call, link)) {
 		until = earlier(until, earlier(call->check_ns, call->deadline_ns));
 		if (call->state == CALL_WAITING)
 			continue;
@@ -517,15 +506,15 @@ unsigned client_run(struct client *c, int64_t timeout_ns)
 
 	for (;;) {
 		struct client_call *next;
-		for (struct client_call *call = c->calls; call; call = next) {
-			next = call->next;
+		for (struct client_call *call = LIST_FIRST(&c->calls); call; call = next) {
+			next = LIST_NEXT(call, link);
 			if (now >= call->deadline_ns && !call->ready)
 				call_expired(c, call, now);
 			else
 				call_advance(c, call, now);
 		}
 		unsigned done = complete_finished_calls(c);
-		if (done > 0 || !c->calls || now >= until)
+		if (done > 0 || LIST_EMPTY(&c->calls) || now >= until)
 			return done;
 		poll_channels(c, now, until);
 		now = clock_mono_ns();
@@ -545,15 +534,12 @@ int client_call(struct client *c, struct client_call *call, const struct rpc_req
 
 void client_cancel(struct client *c, struct client_call *call)
 {
-	struct client_call *kept = c->finished;
-
 	assert(!call->finished);
 	if (call->state != CALL_WAITING)
 		balance_finished(&c->balance, call->on);
 	drop_channel(c, call);
-	c->finished = NULL;
 	call_finish(c, call, -EINTR);
-	c->finished = kept;
+	LIST_REMOVE(call, link);
 }
 
 void client_call_done(struct client_call *call)

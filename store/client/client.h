@@ -11,6 +11,8 @@
 #ifndef TALLY_STORE_CLIENT_CLIENT_H
 #define TALLY_STORE_CLIENT_CLIENT_H
 
+#include <sys/queue.h>
+
 #include "base/secret.h"
 #include "store/client/balance.h"
 #include "store/client/protocol.h"
@@ -78,8 +80,7 @@ struct client_call {
 	/* If the call has failed, this text names the last error and its endpoint. */
 	char why[CLIENT_WHY_MAX];
 	/* The remaining fields are private to client.c. */
-	struct client_call *prev;
-	struct client_call *next;
+	LIST_ENTRY(client_call) link;
 	struct writer bytes;
 	struct channel *channel;
 	void *message;

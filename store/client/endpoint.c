@@ -23,6 +23,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/queue.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -48,9 +49,8 @@ struct pending_request {
 	/* A write that is submitted once a read barrier has passed, or NULL. */
 	struct command *deferred;
 	bool completed;
-	struct pending_request *next_completed;
-	struct pending_request *prev;
-	struct pending_request *next;
+	STAILQ_ENTRY(pending_request) completed_link;
+	LIST_ENTRY(pending_request) link;
 };
 
 struct endpoint {
@@ -78,11 +78,10 @@ struct endpoint {
 	/* A random ID of the mount. It is 0 until `mount_present` and `mount_ctx` are set. */
 	_Atomic uint64_t mount_id;
 	/* All requests that wait for the store. Only the endpoint thread uses this list. */
-	struct pending_request *waiting;
+	LIST_HEAD(, pending_request) pending;
 	/* This lock guards the fields below, and the `completed` flag of each pending request. */
 	pthread_mutex_t lock;
-	struct pending_request *first_completed;
-	struct pending_request **last_completed;
+	STAILQ_HEAD(, pending_request) completed;
 	bool stopping;
 };
 
@@ -102,11 +101,9 @@ static void pending_completed(struct store_op *op)
 	struct endpoint *e = w->endpoint;
 
 	pthread_mutex_lock(&e->lock);
-	bool first = !e->first_completed;
+	bool first = STAILQ_EMPTY(&e->completed);
 	w->completed = true;
-	w->next_completed = NULL;
-	*e->last_completed = w;
-	e->last_completed = &w->next_completed;
+	STAILQ_INSERT_TAIL(&e->completed, w, completed_link);
 	/* Wake the thread before unlocking. After the unlock, the endpoint may have been freed. */
 	if (first)
 		endpoint_wake(e);
@@ -150,22 +147,13 @@ static struct pending_request *pending_request_add(struct endpoint *e,
 	*w = *from;
 	w->op.done = pending_completed;
 	w->endpoint = e;
-	w->prev = NULL;
-	w->next = e->waiting;
-	if (w->next)
-		w->next->prev = w;
-	e->waiting = w;
+	LIST_INSERT_HEAD(&e->pending, w, link);
 	return w;
 }
 
-static void pending_request_remove(struct endpoint *e, struct pending_request *w)
+static void pending_request_remove(struct pending_request *w)
 {
-	if (w->prev)
-		w->prev->next = w->next;
-	else
-		e->waiting = w->next;
-	if (w->next)
-		w->next->prev = w->prev;
+	LIST_REMOVE(w, link);
 	listener_message_free(w->message);
 	writer_free(&w->op.result.reply);
 	free(w->deferred);
@@ -386,12 +374,11 @@ static void answer_completed(struct endpoint *e)
 
 	(void)!read(e->wake_fd, &count, sizeof(count));
 	pthread_mutex_lock(&e->lock);
-	struct pending_request *w = e->first_completed;
-	e->first_completed = NULL;
-	e->last_completed = &e->first_completed;
+	struct pending_request *w = STAILQ_FIRST(&e->completed);
+	STAILQ_INIT(&e->completed);
 	pthread_mutex_unlock(&e->lock);
 	while (w) {
-		struct pending_request *next = w->next_completed;
+		struct pending_request *next = STAILQ_NEXT(w, completed_link);
 		int error = w->op.result.error;
 		if (w->deferred && !error) {
 			submit_deferred(e, w);
@@ -411,7 +398,7 @@ static void answer_completed(struct endpoint *e)
 		else
 			handler_read(e->store, &w->request, &e->answer);
 		send_response(e, w);
-		pending_request_remove(e, w);
+		pending_request_remove(w);
 		w = next;
 	}
 }
@@ -419,7 +406,7 @@ static void answer_completed(struct endpoint *e)
 static void cancel_pending(struct endpoint *e)
 {
 	pthread_mutex_lock(&e->lock);
-	for (struct pending_request *w = e->waiting; w; w = w->next) {
+	for (struct pending_request *w = LIST_FIRST(&e->pending); w; w = LIST_NEXT(w, link)) {
 		if (!w->completed)
 			store_cancel(e->store, &w->op);
 	}
@@ -448,7 +435,7 @@ static void *endpoint_run(void *ctx)
 	struct endpoint *e = ctx;
 	bool stopping = false;
 
-	while (!stopping || e->waiting) {
+	while (!stopping || !LIST_EMPTY(&e->pending)) {
 		struct pollfd fds[1 + LISTENERS_MAX] = {{.fd = e->wake_fd, .events = POLLIN}};
 		for (unsigned i = 0; i < e->listeners_count; i++)
 			fds[1 + i] =
@@ -559,7 +546,7 @@ static struct endpoint *endpoint_new(struct store *s)
 	e->replay_guard = replay_guard_new(store_settings(s)->secret);
 	e->dir_fd = -1;
 	e->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	e->last_completed = &e->first_completed;
+	STAILQ_INIT(&e->completed);
 	pthread_mutex_init(&e->lock, NULL);
 	long_polls_open(&e->long_polls, store_watch(s), e->wake_fd);
 	e->limit = (struct hook_limit){.in_flight_max = ENDPOINT_IN_FLIGHT_MAX,

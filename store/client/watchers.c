@@ -31,7 +31,7 @@ void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd)
 
 void long_polls_close(struct long_polls *ws)
 {
-	assert(!ws->all);
+	assert(LIST_EMPTY(&ws->waiting));
 	if (ws->hub)
 		watch_unlisten(ws->hub, &ws->listener);
 	ws->hub = NULL;
@@ -154,24 +154,10 @@ static void update_next_deadline(struct long_polls *ws, const struct long_poll *
 
 void long_poll_wait(struct long_polls *ws, struct long_poll *w)
 {
-	w->prev = NULL;
-	w->next = ws->all;
-	if (w->next)
-		w->next->prev = w;
-	ws->all = w;
+	LIST_INSERT_HEAD(&ws->waiting, w, link);
 	update_next_deadline(ws, w);
 	if (watch_ready(ws->hub, &w->watch))
 		atomic_store(&ws->wake_pending, true);
-}
-
-static void long_poll_unlink(struct long_polls *ws, struct long_poll *w)
-{
-	if (w->prev)
-		w->prev->next = w->next;
-	else
-		ws->all = w->next;
-	if (w->next)
-		w->next->prev = w->prev;
 }
 
 void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
@@ -181,11 +167,11 @@ void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
 	if (!atomic_exchange(&ws->wake_pending, false) && now_ns < ws->deadline_ns)
 		return;
 	ws->deadline_ns = INT64_MAX;
-	for (struct long_poll *w = ws->all; w; w = next) {
-		next = w->next;
+	for (struct long_poll *w = LIST_FIRST(&ws->waiting); w; w = next) {
+		next = LIST_NEXT(w, link);
 		if ((now_ns >= w->deadline_ns || watch_ready(ws->hub, &w->watch)) &&
 		    long_poll_answer(ws, w, now_ns, out)) {
-			long_poll_unlink(ws, w);
+			LIST_REMOVE(w, link);
 			answered(ctx, w);
 			continue;
 		}
@@ -198,9 +184,9 @@ void long_polls_serve(struct long_polls *ws, int64_t now_ns, struct answer *out,
 void long_polls_stop(struct long_polls *ws, int error, const char *why, struct answer *out,
 		     void (*answered)(void *ctx, struct long_poll *w), void *ctx)
 {
-	while (ws->all) {
-		struct long_poll *w = ws->all;
-		long_poll_unlink(ws, w);
+	while (!LIST_EMPTY(&ws->waiting)) {
+		struct long_poll *w = LIST_FIRST(&ws->waiting);
+		LIST_REMOVE(w, link);
 		answer_refuse(out, error, "%s", why);
 		answered(ctx, w);
 	}

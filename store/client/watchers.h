@@ -6,6 +6,7 @@
 #include "store/watch.h"
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 /* The longest time that a long poll waits, even if the client asks for more. */
 #define LONG_POLL_WAIT_MS_MAX 60000u
@@ -13,8 +14,7 @@
 struct long_poll {
 	struct watch watch;
 	int64_t deadline_ns;
-	struct long_poll *prev;
-	struct long_poll *next;
+	LIST_ENTRY(long_poll) link;
 };
 
 struct long_polls {
@@ -23,7 +23,7 @@ struct long_polls {
 	struct watch_hub *hub;
 	/* The eventfd of the endpoint thread. It is signalled when a long poll may have events. */
 	int wake_fd;
-	struct long_poll *all;
+	LIST_HEAD(, long_poll) waiting;
 	int64_t deadline_ns; /* No waiting long poll times out before this monotonic time. */
 	atomic_uint count;   /* The number of long polls that have begun and not yet ended. */
 	atomic_bool wake_pending;
