@@ -86,7 +86,7 @@ static void check_answer(const struct rpc_request *r, const struct answer *a)
 static bool reads_at_once(const struct rpc_request *r)
 {
 	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
-	       handler_is_past(r->type);
+	       handler_is_history(r->type);
 }
 
 static void handle(struct span bytes)
