@@ -1,6 +1,5 @@
-/* tallyctl get and history. */
+/* tallyctl get and history: these commands read files, and list the versions of a file. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/table.h"
 
 #include <inttypes.h>
@@ -8,8 +7,8 @@
 #include <string.h>
 #include <time.h>
 
-/* What a listing of several pages has come to. */
-struct listing {
+/* The state of the output of `get`, which may span several pages. */
+struct get_output {
 	const struct ctl_options *options;
 	uint64_t revision;
 	uint64_t count;
@@ -17,21 +16,23 @@ struct listing {
 	bool begun;
 };
 
-void ctl_kv_json(const struct kv *kv, bool value)
+json_t *ctl_kv_json(const struct kv *kv, bool value)
 {
-	putchar('{');
-	json_bytes("key", kv->key);
-	printf(",\"create_revision\":%" PRIu64 ",\"mod_revision\":%" PRIu64 ",\"version\":%" PRIu32 ",\"size\":%" PRIu64
-	       ",\"mode\":\"%06o\",\"mtime_ns\":%" PRId64,
-	       kv->create_revision, kv->mod_revision, kv->version, kv->size, kv->mode, kv->mtime_ns);
-	if (value) {
-		putchar(',');
-		json_bytes("value", kv->value);
-	}
-	putchar('}');
+	json_t *object = json_object();
+
+	ctl_json_set_bytes(object, "key", kv->key);
+	json_object_set_new(object, "create_revision", ctl_json_u64(kv->create_revision));
+	json_object_set_new(object, "mod_revision", ctl_json_u64(kv->mod_revision));
+	json_object_set_new(object, "version", json_integer(kv->version));
+	json_object_set_new(object, "size", ctl_json_u64(kv->size));
+	json_object_set_new(object, "mode", json_sprintf("%06o", kv->mode));
+	json_object_set_new(object, "mtime_ns", json_integer(kv->mtime_ns));
+	if (value)
+		ctl_json_set_bytes(object, "value", kv->value);
+	return object;
 }
 
-/* A script gets the key as it is. A terminal must not get its control characters. */
+/* Prints a key on its own line. A pipe gets the exact bytes, and a terminal gets them escaped. */
 static void key_print(struct span key, enum colour colour)
 {
 	struct table line = table_begin(NULL);
@@ -49,7 +50,7 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 {
 	bool keys_only = o->given & GIVEN_KEYS_ONLY;
 
-	/* A single key gives only its value, without a newline after it. */
+	/* A get of a single key prints only the value, without a newline. */
 	if (keys_only || (o->given & GIVEN_PREFIX))
 		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
 	if (keys_only)
@@ -59,76 +60,97 @@ static void kv_text(const struct ctl_options *o, const struct kv *kv)
 		putchar('\n');
 }
 
-static void page_print(struct listing *l, const struct response *r)
+static void page_print(struct get_output *l, const struct response *r)
 {
 	const struct ctl_options *o = l->options;
 
 	for (uint32_t i = 0; i < r->kvs_count; i++) {
-		if (o->json) {
-			printf("%s\n", l->begun ? "," : "");
-			ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY));
-		} else {
+		if (o->json)
+			ctl_json_list_item(ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY)),
+					   !l->begun);
+		else
 			kv_text(o, &r->kvs[i]);
-		}
 		l->begun = true;
 	}
 }
 
-static void listing_begin(struct listing *l, uint64_t revision)
+static void get_output_begin(struct get_output *l, uint64_t revision)
 {
 	l->revision = revision;
 	if (l->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"kvs\":[", revision);
+		ctl_json_list_begin(json_pack("{s:o}", "revision", ctl_json_u64(revision)), "kvs");
 }
 
-static void listing_end(struct listing *l)
+static void get_output_end(struct get_output *l)
 {
 	if (l->options->json)
-		printf("],\"count\":%" PRIu64 ",\"more\":%s}\n", l->count, l->more ? "true" : "false");
+		ctl_json_list_end(
+			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
 	else if (l->options->given & GIVEN_COUNT_ONLY)
 		printf("%" PRIu64 "\n", l->count);
 }
 
 static uint8_t get_flags(const struct ctl_options *o)
 {
-	return (uint8_t)((o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0) | (o->serial ? REQUEST_SERIAL : 0) |
-			 (o->given & GIVEN_KEYS_ONLY ? REQUEST_KEYS_ONLY : 0) | (o->given & GIVEN_COUNT_ONLY ? REQUEST_COUNT_ONLY : 0));
+	return (uint8_t)((o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0) |
+			 (o->serial ? REQUEST_SERIAL : 0) |
+			 (o->given & GIVEN_KEYS_ONLY ? REQUEST_KEYS_ONLY : 0) |
+			 (o->given & GIVEN_COUNT_ONLY ? REQUEST_COUNT_ONLY : 0));
 }
 
 int ctl_get(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
-	struct listing l = {.options = o};
+	struct get_output l = {.options = o};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char from[PROTOCOL_KEY_MAX];
-	struct request r = {
-		.type = REQUEST_GET, .flags = get_flags(o), .rev = o->rev, .limit = o->limit, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_GET,
+				.flags = get_flags(o),
+				.rev = o->rev,
+				.limit = o->limit,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 
 	for (bool first = true;; first = false) {
-		int rc = ctl_ask(ctl, &call, &r);
+		int rc = ctl_call(ctl, &call, &r);
 		if (rc) {
 			client_call_done(&call);
 			return rc;
 		}
 		if (first)
-			listing_begin(&l, call.response.revision);
+			get_output_begin(&l, call.response.revision);
 		page_print(&l, &call.response);
 		l.count += call.response.count;
 		l.more = call.response.flags & PROTOCOL_MORE;
-		/* The rest of the listing at the same revision, which the node that answered is sure to have. */
+		/*
+		 * Read the next page at the same revision, from the same node, which surely has
+		 * this revision.
+		 */
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;
 		r.from = (struct span){from, call.response.next.size};
-		memcpy(from, call.response.next.data ? call.response.next.data : "", call.response.next.size);
+		memcpy(from, call.response.next.data ? call.response.next.data : "",
+		       call.response.next.size);
 		client_call_done(&call);
 		if (!l.more || (o->limit && l.count >= o->limit))
 			break;
 	}
-	listing_end(&l);
+	get_output_end(&l);
 	return CTL_DONE;
 }
 
-static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv, bool first)
+static json_t *version_json(const struct kv *kv)
+{
+	json_t *revision = ctl_json_u64(kv->mod_revision);
+
+	if (kv->flags & KV_DELETED)
+		return json_pack("{s:o, s:s}", "revision", revision, "event", "delete");
+	return json_pack("{s:o, s:s, s:o, s:o, s:o}", "revision", revision, "event", "put",
+			 "version", json_integer(kv->version), "size", ctl_json_u64(kv->size),
+			 "mtime_ns", json_integer(kv->mtime_ns));
+}
+
+static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv,
+			  bool first)
 {
 	bool deleted = kv->flags & KV_DELETED;
 	char when[40] = "";
@@ -136,10 +158,7 @@ static void version_print(const struct ctl_options *o, struct table *t, const st
 	time_t seconds = (time_t)(kv->mtime_ns / 1000000000);
 
 	if (o->json) {
-		printf("%s\n{\"revision\":%" PRIu64 ",\"event\":\"%s\"", first ? "" : ",", kv->mod_revision, deleted ? "delete" : "put");
-		if (!deleted)
-			printf(",\"version\":%" PRIu32 ",\"size\":%" PRIu64 ",\"mtime_ns\":%" PRId64, kv->version, kv->size, kv->mtime_ns);
-		putchar('}');
+		ctl_json_list_item(version_json(kv), first);
 		return;
 	}
 	table_cell(t, COLOUR_YELLOW, "%" PRIu64, kv->mod_revision);
@@ -157,21 +176,23 @@ int ctl_history(struct ctl *ctl)
 {
 	const struct ctl_options *o = ctl->options;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct request r = {.type = REQUEST_HISTORY, .key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct rpc_request r = {.type = REQUEST_HISTORY,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
 	struct table t = table_begin(">REV WHAT >SIZE MODIFIED");
 	bool more = true;
 
 	for (bool first = true; more;) {
-		int rc = ctl_ask(ctl, &call, &r);
+		int rc = ctl_call(ctl, &call, &r);
 		if (rc) {
 			client_call_done(&call);
 			table_end(&t);
 			return rc;
 		}
 		if (first && o->json) {
-			printf("{\"revision\":%" PRIu64 ",", call.response.revision);
-			json_bytes("key", r.key);
-			printf(",\"versions\":[");
+			json_t *head = json_pack("{s:o}", "revision",
+						 ctl_json_u64(call.response.revision));
+			ctl_json_set_bytes(head, "key", r.key);
+			ctl_json_list_begin(head, "versions");
 		}
 		for (uint32_t i = 0; i < call.response.kvs_count; i++, first = false) {
 			version_print(o, &t, &call.response.kvs[i], first);
@@ -182,6 +203,6 @@ int ctl_history(struct ctl *ctl)
 	}
 	table_end(&t);
 	if (o->json)
-		printf("]}\n");
+		ctl_json_list_end(json_object());
 	return CTL_DONE;
 }

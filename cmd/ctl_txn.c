@@ -1,6 +1,5 @@
-/* tallyctl txn: a transaction from stdin. */
+/* tallyctl txn: reads a transaction from stdin, runs it, and prints the results. */
 #include "cmd/ctl.h"
-#include "cmd/ctl_json.h"
 #include "cmd/table.h"
 #include "cmd/txn_text.h"
 
@@ -9,7 +8,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Quotes and escapes take more room than what they stand for. */
+/*
+ * The limit on the input. It exceeds the limit on a transaction, as quotes and escapes take space.
+ */
 #define TEXT_BYTES_MAX (8u << 20)
 
 static void result_text(const struct txn_op *op, const struct kv *kv)
@@ -27,21 +28,18 @@ static void result_text(const struct txn_op *op, const struct kv *kv)
 	}
 }
 
-static void result_json(const struct txn_op *op, const struct kv *kv)
+static json_t *result_json(const struct txn_op *op, const struct kv *kv)
 {
-	if (op->type == TXN_PUT) {
-		printf("{\"put\":{}}");
-	} else if (op->type == TXN_DELETE) {
-		printf("{\"delete\":{\"deleted\":%" PRIu64 "}}", kv->size);
-	} else if (kv->flags & KV_DELETED) {
-		printf("{\"get\":{\"kvs\":[],\"count\":0}}");
-	} else {
-		struct kv named = *kv;
-		named.key = op->key;
-		printf("{\"get\":{\"kvs\":[");
-		ctl_kv_json(&named, true);
-		printf("],\"count\":1}}");
-	}
+	struct kv named = *kv;
+
+	if (op->type == TXN_PUT)
+		return json_pack("{s:{}}", "put");
+	if (op->type == TXN_DELETE)
+		return json_pack("{s:{s:o}}", "delete", "deleted", ctl_json_u64(kv->size));
+	if (kv->flags & KV_DELETED)
+		return json_pack("{s:{s:[], s:i}}", "get", "kvs", "count", 0);
+	named.key = op->key;
+	return json_pack("{s:{s:[o], s:i}}", "get", "kvs", ctl_kv_json(&named, true), "count", 1);
 }
 
 static int results_print(const struct ctl *ctl, const struct txn *t, const struct response *r)
@@ -49,23 +47,22 @@ static int results_print(const struct ctl *ctl, const struct txn *t, const struc
 	int branch = r->count ? TXN_THEN : TXN_ELSE;
 
 	if (r->kvs_count != t->ops_count[branch]) {
-		ctl_say("malformed answer: %" PRIu32 " results of %" PRIu32 " operations", r->kvs_count, t->ops_count[branch]);
+		ctl_message("malformed answer: %" PRIu32 " results of %" PRIu32 " operations",
+			    r->kvs_count, t->ops_count[branch]);
 		return CTL_REFUSED;
 	}
-	if (ctl->options->json)
-		printf("{\"revision\":%" PRIu64 ",\"succeeded\":%s,\"responses\":[", r->revision, r->count ? "true" : "false");
-	else
+	if (ctl->options->json) {
+		json_t *head = json_pack("{s:o, s:b}", "revision", ctl_json_u64(r->revision),
+					 "succeeded", r->count != 0);
+		ctl_json_list_begin(head, "responses");
+		for (uint32_t i = 0; i < r->kvs_count; i++)
+			ctl_json_list_item(result_json(&t->ops[branch][i], &r->kvs[i]), i == 0);
+		ctl_json_list_end(json_object());
+	} else {
 		printf("%s\n", r->count ? "SUCCESS" : "FAILURE");
-	for (uint32_t i = 0; i < r->kvs_count; i++) {
-		if (ctl->options->json) {
-			printf("%s\n", i ? "," : "");
-			result_json(&t->ops[branch][i], &r->kvs[i]);
-		} else {
+		for (uint32_t i = 0; i < r->kvs_count; i++)
 			result_text(&t->ops[branch][i], &r->kvs[i]);
-		}
 	}
-	if (ctl->options->json)
-		printf("]}\n");
 	return CTL_DONE;
 }
 
@@ -76,14 +73,15 @@ static bool puts_reserved(const struct txn *t)
 			const struct txn_op *op = &t->ops[branch][i];
 			if (op->type != TXN_PUT || !ctl_key_reserved(op->key))
 				continue;
-			ctl_say("%.*s: a name reserved for revision and control paths", (int)op->key.size, (const char *)op->key.data);
+			ctl_message("%.*s: a name reserved for revision and control paths",
+				    (int)op->key.size, (const char *)op->key.data);
 			return true;
 		}
 	}
 	return false;
 }
 
-static int txn_ask(struct ctl *ctl, const struct txn *t)
+static int txn_send(struct ctl *ctl, const struct txn *t)
 {
 	struct writer bytes = {0};
 	struct client_call call = {.endpoint = CLIENT_ANY};
@@ -91,8 +89,8 @@ static int txn_ask(struct ctl *ctl, const struct txn *t)
 	if (puts_reserved(t))
 		return CTL_REFUSED;
 	txn_encode(&bytes, t);
-	struct request r = {.type = REQUEST_TXN, .value = {bytes.data, bytes.size}};
-	int status = ctl_ask(ctl, &call, &r);
+	struct rpc_request r = {.type = REQUEST_TXN, .value = {bytes.data, bytes.size}};
+	int status = ctl_call(ctl, &call, &r);
 	if (status == CTL_DONE)
 		status = results_print(ctl, t, &call.response);
 	client_call_done(&call);
@@ -103,22 +101,22 @@ static int txn_ask(struct ctl *ctl, const struct txn *t)
 int ctl_txn(struct ctl *ctl)
 {
 	struct writer text = {0};
-	struct txn_text parsed;
+	struct txn_parsed parsed;
 	char why[128];
 
 	int rc = ctl_read_stdin(&text, TEXT_BYTES_MAX);
 	if (rc) {
-		ctl_say("standard input: %s", strerror(-rc));
+		ctl_message("standard input: %s", strerror(-rc));
 		writer_free(&text);
 		return CTL_REFUSED;
 	}
-	uint32_t line = txn_text_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
+	uint32_t line = txn_parse((struct span){text.data, text.size}, &parsed, why, sizeof(why));
 	int status = CTL_USAGE;
 	if (line)
-		ctl_say("line %" PRIu32 ": %s", line, why);
+		ctl_message("line %" PRIu32 ": %s", line, why);
 	else
-		status = txn_ask(ctl, &parsed.txn);
-	txn_text_done(&parsed);
+		status = txn_send(ctl, &parsed.txn);
+	txn_parse_done(&parsed);
 	writer_free(&text);
 	return status;
 }

@@ -1,4 +1,7 @@
-/* listing_local.c: reads a local directory. No symbolic link in it is followed, even if one replaces a directory meanwhile. */
+/*
+ * Scans a local directory for `tallyctl publish`. The scan follows no symlink, even if a symlink
+ * replaces a directory meanwhile.
+ */
 #include "cmd/listing.h"
 
 #include "store/acl.h"
@@ -20,7 +23,10 @@ struct scan {
 	char key[MVCC_KEY_MAX + NAME_MAX + 2];
 };
 
-/* The content of one file, on its way to a digest and to `fn`, unless that is NULL. */
+/*
+ * The state of reading one local file. Its content is hashed, and also passed to `fn` if that is
+ * set.
+ */
 struct reading {
 	const struct local_tree *tree;
 	const struct tree_entry *entry;
@@ -29,7 +35,7 @@ struct reading {
 	uint8_t digests[2 * TREE_DIGEST_BYTES];
 };
 
-/* The path of a key within the directory. */
+/* Converts a key into a path relative to the local directory. */
 static void local_path(const struct local_tree *tree, struct span key, char out[PATH_MAX])
 {
 	size_t skip = tree->path.size + (tree->path.size > 0 && key.size > tree->path.size);
@@ -42,7 +48,7 @@ static int local_refuse(const struct local_tree *tree, struct span key, const ch
 	char path[PATH_MAX];
 
 	local_path(tree, key, path);
-	ctl_say("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
+	ctl_message("%.200s/%.300s: %s; nothing was published", tree->name, path, why);
 	return CTL_REFUSED;
 }
 
@@ -51,7 +57,7 @@ static int local_changed(const struct reading *r)
 	return local_refuse(r->tree, r->entry->key, "it changed while it was read");
 }
 
-/* Short only at the end of the file. */
+/* Reads `size` bytes, and returns fewer only at the end of the file. */
 static ssize_t local_read_block(int fd, char *block, size_t size)
 {
 	size_t have = 0;
@@ -72,14 +78,17 @@ static int local_read(struct reading *r, int dir, const char *name)
 	crypto_generichash_state state;
 	int status = CTL_DONE, fd = -1;
 
-	if (S_ISREG(e->mode) && (fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0)
+	if (S_ISREG(e->mode) &&
+	    (fd = openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)) < 0)
 		return local_refuse(r->tree, e->key, strerror(errno));
 	crypto_generichash_init(&state, NULL, 0, TREE_DIGEST_BYTES);
 	for (uint64_t at = 0; at < e->size && status == CTL_DONE; at += sizeof(block)) {
 		size_t size = e->size - at < sizeof(block) ? e->size - at : sizeof(block);
-		ssize_t got = fd < 0 ? readlinkat(dir, name, block, sizeof(block)) : local_read_block(fd, block, sizeof(block));
+		ssize_t got = fd < 0 ? readlinkat(dir, name, block, sizeof(block))
+				     : local_read_block(fd, block, sizeof(block));
 		if (got != (ssize_t)size) {
-			status = got < 0 ? local_refuse(r->tree, e->key, strerror(errno)) : local_changed(r);
+			status = got < 0 ? local_refuse(r->tree, e->key, strerror(errno))
+					 : local_changed(r);
 			break;
 		}
 		crypto_generichash_update(&state, (const uint8_t *)block, size);
@@ -92,24 +101,34 @@ static int local_read(struct reading *r, int dir, const char *name)
 	return status;
 }
 
-int listing_read(const struct local_tree *tree, const struct tree_entry *e, int (*fn)(void *ctx, struct span block), void *ctx)
+int listing_read(const struct local_tree *tree, const struct tree_entry *e,
+		 int (*fn)(void *ctx, struct span block), void *ctx)
 {
 	struct reading r = {.tree = tree, .entry = e, .fn = fn, .ctx = ctx};
 	char path[PATH_MAX];
 
 	local_path(tree, e->key, path);
 	int status = local_read(&r, tree->fd, path);
-	return status == CTL_DONE && memcmp(r.digests, e->data.data, TREE_DIGEST_BYTES) != 0 ? local_changed(&r) : status;
+	return status == CTL_DONE && memcmp(r.digests, e->data.data, TREE_DIGEST_BYTES) != 0
+		       ? local_changed(&r)
+		       : status;
 }
 
-/* Device and inode number, in 64 bits. On one device, no two files get the same. */
+/*
+ * Returns an ID that all hard links to a file share, or 0 for a file with one link. The ID mixes
+ * device and inode number, and is unique within one device.
+ */
 static uint64_t local_file_number(const struct stat *st)
 {
-	return st->st_nlink > 1 && !S_ISDIR(st->st_mode) ? st->st_ino ^ (st->st_dev + 1) * UINT64_C(0x9e3779b97f4a7c15) : 0;
+	return st->st_nlink > 1 && !S_ISDIR(st->st_mode)
+		       ? st->st_ino ^ (st->st_dev + 1) * UINT64_C(0x9e3779b97f4a7c15)
+		       : 0;
 }
 
-/* ACLs are not copied. The group bits of a file with an ACL are its mask, which may allow far more
- * than the group has. */
+/*
+ * Returns the mode to publish for a file, whose ACL is not copied. With an ACL, the group bits are
+ * the ACL mask, which may allow far more than the group has. So the mode is narrowed.
+ */
 static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 {
 	char file[NAME_MAX + 32], acl[ACL_BYTES_MAX];
@@ -121,22 +140,30 @@ static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 	return acl_narrow((struct span){acl, size < 0 ? 0 : (size_t)size}, st->st_mode);
 }
 
-/* Not inlined: its buffers must not be in each level of the recursion. */
-static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir, const char *name, const struct stat *st)
+/*
+ * Adds one file to the listing. It is not inlined, so that its large buffers stay out of the
+ * recursive stack frames.
+ */
+static __attribute__((noinline)) int local_add(struct scan *s, struct span key, int dir,
+					       const char *name, const struct stat *st)
 {
-	struct tree_entry e = {.key = key,
-			       .mode = local_mode(dir, name, st),
-			       .uid = st->st_uid,
-			       .gid = st->st_gid,
-			       .source = TREE_DIGESTS,
-			       .file = local_file_number(st),
-			       .rdev = S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode) ? st->st_rdev : 0,
-			       .size = S_ISREG(st->st_mode) || S_ISLNK(st->st_mode) ? (uint64_t)st->st_size : 0,
-			       .mtime_ns = (int64_t)((uint64_t)st->st_mtim.tv_sec * 1000000000 + (uint64_t)st->st_mtim.tv_nsec)};
+	struct tree_entry e = {
+		.key = key,
+		.mode = local_mode(dir, name, st),
+		.uid = st->st_uid,
+		.gid = st->st_gid,
+		.source = TREE_DIGESTS,
+		.file = local_file_number(st),
+		.rdev = S_ISCHR(st->st_mode) || S_ISBLK(st->st_mode) ? st->st_rdev : 0,
+		.size = S_ISREG(st->st_mode) || S_ISLNK(st->st_mode) ? (uint64_t)st->st_size : 0,
+		.mtime_ns = (int64_t)((uint64_t)st->st_mtim.tv_sec * 1000000000 +
+				      (uint64_t)st->st_mtim.tv_nsec)};
 	struct reading r = {.tree = s->tree, .entry = &e};
 
 	if (ctl_key_reserved(key))
-		return local_refuse(s->tree, key, "a name reserved for revision and control paths: rename it, or use --exclude");
+		return local_refuse(s->tree, key,
+				    "a name reserved for revision and control paths: rename it, or "
+				    "use --exclude");
 	int status = local_read(&r, dir, name);
 	e.data = (struct span){r.digests, sizeof(r.digests)};
 	tree_entry_encode(&s->out->bytes, &e);
@@ -164,9 +191,11 @@ static int local_scan_names(struct scan *s, struct span key, DIR *dir)
 			return errno ? local_refuse(s->tree, key, strerror(errno)) : CTL_DONE;
 		if (local_is_left_out(s->tree, d->d_name))
 			continue;
-		size_t size = key.size + (size_t)snprintf(s->key + key.size, NAME_MAX + 2, "%s%s", key.size ? "/" : "", d->d_name);
+		size_t size = key.size + (size_t)snprintf(s->key + key.size, NAME_MAX + 2, "%s%s",
+							  key.size ? "/" : "", d->d_name);
 		if (size > MVCC_KEY_MAX)
-			return local_refuse(s->tree, key, "a path in it would be longer than 4095 bytes");
+			return local_refuse(s->tree, key,
+					    "a path in it would be longer than 4095 bytes");
 		status = local_scan(s, size, dirfd(dir), d->d_name);
 	}
 	return status;
@@ -184,7 +213,8 @@ static int local_scan(struct scan *s, size_t key_size, int dir, const char *name
 		return status;
 	int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	DIR *names = fd < 0 ? NULL : fdopendir(fd);
-	status = names ? local_scan_names(s, key, names) : local_refuse(s->tree, key, strerror(errno));
+	status = names ? local_scan_names(s, key, names)
+		       : local_refuse(s->tree, key, strerror(errno));
 	if (names)
 		closedir(names);
 	else if (fd >= 0)

@@ -1,3 +1,4 @@
+/* A thread that reports the readiness of the node to systemd. */
 #include "cmd/notify.h"
 
 #include "base/log.h"
@@ -12,9 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LOOK_NS 50000000
+#define CHECK_NS 50000000
 
-/* A name that begins with @ is in the abstract namespace. */
+/* Sends one datagram to systemd. A socket name that begins with @ is in the abstract namespace. */
 static int notify_send(const char *name, const char *text)
 {
 	struct sockaddr_un to = {.sun_family = AF_UNIX};
@@ -29,25 +30,29 @@ static int notify_send(const char *name, const char *text)
 	if (fd < 0)
 		return -errno;
 	size += offsetof(struct sockaddr_un, sun_path);
-	int error = sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)size) < 0 ? -errno : 0;
+	int error = sendto(fd, text, strlen(text), 0, (struct sockaddr *)&to, (socklen_t)size) < 0
+			    ? -errno
+			    : 0;
 	close(fd);
 	return error;
 }
 
 static void *notify_run(void *ctx)
 {
-	const struct timespec pause = {.tv_nsec = LOOK_NS};
+	const struct timespec pause = {.tv_nsec = CHECK_NS};
 	char why[STORE_HEALTH_BYTES], text[STORE_HEALTH_BYTES + 32] = "", sent[sizeof(text)] = "";
 	struct notify *n = ctx;
 
 	for (; !n->over; nanosleep(&pause, NULL)) {
 		bool ready = readiness_check(n->readiness, why);
-		snprintf(text, sizeof(text), "%sSTATUS=%s\n", ready ? "READY=1\n" : "", ready ? "" : why);
+		snprintf(text, sizeof(text), "%sSTATUS=%s\n", ready ? "READY=1\n" : "",
+			 ready ? "" : why);
 		int error = strcmp(text, sent) != 0 ? notify_send(n->socket_name, text) : 0;
 		if (error == -EAGAIN)
 			continue;
 		if (error)
-			log_error("cannot notify systemd at %s: %s", n->socket_name, strerror(-error));
+			log_error("cannot notify systemd at %s: %s", n->socket_name,
+				  strerror(-error));
 		if (error || ready)
 			break;
 		memcpy(sent, text, sizeof(sent));

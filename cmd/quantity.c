@@ -1,3 +1,4 @@
+/* Parses durations, sizes and addresses, and formats sizes. */
 #include "cmd/quantity.h"
 
 #include <errno.h>
@@ -6,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Digits, then a unit out of `units` (name and factor), of which "" may be one. */
+/* A unit suffix and its factor. The empty name stands for a number without a suffix. */
 struct unit {
 	const char *name;
 	uint64_t factor;
@@ -35,8 +36,9 @@ static int number_with_unit(const char *text, const struct unit *units, uint64_t
 
 int quantity_duration(const char *text, int64_t *ns)
 {
-	static const struct unit units[] = {{"ms", 1000000},      {"s", 1000000000},     {"", 1000000000}, {"m", 60000000000},
-					    {"h", 3600000000000}, {"d", 86400000000000}, {NULL, 0}};
+	static const struct unit units[] = {
+		{"ms", 1000000},      {"s", 1000000000},     {"", 1000000000}, {"m", 60000000000},
+		{"h", 3600000000000}, {"d", 86400000000000}, {NULL, 0}};
 	uint64_t value;
 	int error = number_with_unit(text, units, INT64_MAX, &value);
 
@@ -47,7 +49,8 @@ int quantity_duration(const char *text, int64_t *ns)
 
 int quantity_size(const char *text, uint64_t *bytes)
 {
-	static const struct unit units[] = {{"", 1}, {"K", 1u << 10}, {"M", 1u << 20}, {"G", 1u << 30}, {NULL, 0}};
+	static const struct unit units[] = {
+		{"", 1}, {"K", 1u << 10}, {"M", 1u << 20}, {"G", 1u << 30}, {NULL, 0}};
 
 	return number_with_unit(text, units, INT64_MAX, bytes);
 }

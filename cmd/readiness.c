@@ -1,3 +1,4 @@
+/* Probes whether the node can serve reads. */
 #include "cmd/readiness.h"
 
 #include "base/clock.h"
@@ -6,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PATIENCE_NS INT64_C(1000000000)
+#define PROBE_TIMEOUT_NS INT64_C(1000000000)
 
 struct probe {
 	struct store_op op;
@@ -26,7 +27,7 @@ static bool readiness_read(struct store *s)
 		return store_settings(s)->degraded_serial;
 	sem_init(&p.done, 0, 0);
 	store_read(s, &p.op);
-	store_interrupt(s, &p.op, clock_mono_ns() + PATIENCE_NS);
+	store_interrupt(s, &p.op, clock_mono_ns() + PROBE_TIMEOUT_NS);
 	while (sem_wait(&p.done) != 0)
 		;
 	sem_destroy(&p.done);
@@ -38,10 +39,12 @@ bool readiness_check(struct readiness *r, char why[STORE_HEALTH_BYTES])
 	struct store_status status;
 	bool started = r->serves && store_complete(r->store);
 
-	if (started && store_readable(r->store) == 0 && (!r->needs_quorum || readiness_read(r->store)))
+	if (started && store_readable(r->store) == 0 &&
+	    (!r->needs_quorum || readiness_read(r->store)))
 		return true;
 	store_status(r->store, &status);
 	const char *otherwise = started ? "the cluster did not confirm a read in time" : "starting";
-	snprintf(why, STORE_HEALTH_BYTES, "%s", strcmp(status.health, "ok") != 0 ? status.health : otherwise);
+	snprintf(why, STORE_HEALTH_BYTES, "%s",
+		 strcmp(status.health, "ok") != 0 ? status.health : otherwise);
 	return false;
 }

@@ -1,4 +1,6 @@
-/* tallyfs: one process: a node of the store, and the file system that shows it. */
+/*
+ * The main function of the daemon. One process runs a node of the store and its FUSE file system.
+ */
 #include "base/descriptors.h"
 #include "base/log.h"
 #include "base/users.h"
@@ -30,53 +32,64 @@
 /* The daemon sends itself this signal to stop, and to start again in the same process. */
 #define SIGNAL_AGAIN SIGUSR2
 
-static const char usage[] = "usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
-			    "       tallyfs DATA -o nomount[,OPTION...]\n"
-			    "\n"
-			    "DATA is the directory for the data of this node. It is created if it is missing.\n"
-			    "Without options, the node is a cluster of its own and uses no network.\n"
-			    "\n"
-			    "  -f  stay in the foreground      -d  the same, and print each request\n"
-			    "  -V  print the version           -h  print this help\n"
-			    "\n"
-			    "options (times take ms, s, m, h, d; sizes take K, M, G):\n"
-			    "  consistency=linearizable|leased|serial\n"
-			    "                                    how this mount reads (linearizable)\n"
-			    "  degraded=fail|serial              what reads do without a majority: fail, or answer from own state (fail)\n"
-			    "  name=NAME                         the name of this node in the cluster (the host name)\n"
-			    "  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when DATA is new\n"
-			    "  listen=HOST:PORT                  accept connections of nodes here (the address in cluster=)\n"
-			    "  client=HOST:PORT                  accept connections of tallyctl here; needs secret= (none)\n"
-			    "  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here (none)\n"
-			    "  secret=FILE                       the key of the cluster; required for client=, and beyond loopback\n"
-			    "  timeout=T                         how long an operation waits for the cluster (5s)\n"
-			    "  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
-			    "  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
-			    "  publish_idle=T                    publish an open file after this time without a write (1s; 0: never)\n"
-			    "  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
-			    "  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
-			    "  rev_mark=C                        the character that marks revision paths and control files (@)\n"
-			    "  inotify                           changes of other machines raise inotify events here\n"
-			    "  nomount                           run a node without a file system\n"
-			    "  noacl                             ignore POSIX ACLs on this mount\n"
-			    "  allow_suid, allow_dev             lift the default nosuid, nodev\n"
-			    "  max_threads=N                     threads that take requests (4)\n"
-			    "  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
+static const char usage[] =
+	"usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
+	"       tallyfs DATA -o nomount[,OPTION...]\n"
+	"\n"
+	"DATA is the directory for the data of this node. It is created if it is missing.\n"
+	"Without options, the node is a cluster of its own and uses no network.\n"
+	"\n"
+	"  -f  stay in the foreground      -d  the same, and print each request\n"
+	"  -V  print the version           -h  print this help\n"
+	"\n"
+	"options (times take ms, s, m, h, d; sizes take K, M, G):\n"
+	"  consistency=linearizable|leased|serial\n"
+	"                                    how this mount reads (linearizable)\n"
+	"  degraded=fail|serial              what reads do without a majority: fail, or answer "
+	"from own state (fail)\n"
+	"  name=NAME                         the name of this node in the cluster (the host name)\n"
+	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
+	"DATA is new\n"
+	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
+	"cluster=)\n"
+	"  client=HOST:PORT                  accept connections of tallyctl here; needs secret= "
+	"(none)\n"
+	"  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here "
+	"(none)\n"
+	"  secret=FILE                       the key of the cluster; required for client=, and "
+	"beyond loopback\n"
+	"  timeout=T                         how long an operation waits for the cluster (5s)\n"
+	"  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
+	"  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
+	"  publish_idle=T                    publish an open file after this time without a write "
+	"(1s; 0: never)\n"
+	"  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
+	"  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
+	"  rev_mark=C                        the character that marks revision paths and control "
+	"files (@)\n"
+	"  inotify                           changes of other machines raise inotify events here\n"
+	"  nomount                           run a node without a file system\n"
+	"  noacl                             ignore POSIX ACLs on this mount\n"
+	"  allow_suid, allow_dev             lift the default nosuid, nodev\n"
+	"  max_threads=N                     threads that take requests (4)\n"
+	"  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
 
 struct daemon {
 	struct options options;
-	char mountpoint[PATH_MAX];  /* absolute */
-	char data[PATH_MAX];        /* absolute */
-	char secret_file[PATH_MAX]; /* absolute; empty: none */
+	char mountpoint[PATH_MAX]; /* The absolute path of the mount point. */
+	char data[PATH_MAX];       /* The absolute path of the data directory. */
+	/* The absolute path of the secret file, or an empty string for none. */
+	char secret_file[PATH_MAX];
 	char mount_words[OPTIONS_WORDS_MAX];
 	struct secret *secret;
 	struct rekey rekey;
 	struct daemonize background;
-	struct guard guard;
+	struct abort_helper abort_helper;
 	struct store *store;
 	struct endpoint *endpoint;
 	struct fs *fs;
-	dev_t device; /* of the mount; 0: none, or unknown */
+	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
+	dev_t device;
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
@@ -86,7 +99,7 @@ struct daemon {
 	char why[WHY_SIZE];
 };
 
-/* DATA exists, is a directory, can be written to. */
+/* Creates DATA if it is missing, and checks that it is a writable directory. */
 static int prepare_data(struct daemon *d)
 {
 	const char *path = d->options.data;
@@ -111,8 +124,11 @@ static int prepare_data(struct daemon *d)
 	return 0;
 }
 
-/* Read after the fork, as locked memory is not inherited; but here the working directory is still the user's. Symbolic links stay in the name: by the time the
- * key is read again they may lead to another file. */
+/*
+ * Makes the path of the secret file absolute, before the daemon changes its directory. The file is
+ * read after the fork, because a child does not inherit memory locks. Symlinks are not resolved,
+ * since a key rotation may redirect them.
+ */
 static int prepare_secret(struct daemon *d)
 {
 	const char *file = d->options.secret;
@@ -120,32 +136,42 @@ static int prepare_secret(struct daemon *d)
 
 	if (!file[0])
 		return 0;
-	int error = access(file, F_OK) != 0 || (file[0] != '/' && !getcwd(here, sizeof(here))) ? -errno : 0;
-	if (!error && snprintf(d->secret_file, PATH_MAX, "%s%s%s", here, here[0] ? "/" : "", file) >= PATH_MAX)
+	int error = access(file, F_OK) != 0 || (file[0] != '/' && !getcwd(here, sizeof(here)))
+			    ? -errno
+			    : 0;
+	if (!error && snprintf(d->secret_file, PATH_MAX, "%s%s%s", here, here[0] ? "/" : "",
+			       file) >= PATH_MAX)
 		error = -ENAMETOOLONG;
 	if (error)
 		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
 	return error;
 }
 
-static bool below(const char *path, const char *top)
+static bool path_is_within(const char *path, const char *top)
 {
 	size_t size = strlen(top);
 
 	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
 }
 
-/* The daemon finds its own files by their names. */
-static bool covers_files(const struct daemon *d)
+/*
+ * Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
+ * path.
+ */
+static bool mount_hides_data(const struct daemon *d)
 {
 	size_t size = strlen(d->data);
 	const char *inside = d->mountpoint + size + 1;
 
-	return below(d->mountpoint, d->data) && d->mountpoint[size] && (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
+	return path_is_within(d->mountpoint, d->data) && d->mountpoint[size] &&
+	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
 }
 
-/* The arguments were swapped. */
-static bool is_data(const char *mountpoint)
+/*
+ * Returns true if the mount point holds the data of a node. The user has then swapped the
+ * arguments.
+ */
+static bool is_data_directory(const char *mountpoint)
 {
 	char node[PATH_MAX + 8], wal[PATH_MAX + 8];
 
@@ -158,23 +184,29 @@ static int prepare_mountpoint(struct daemon *d)
 {
 	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, d->why, WHY_SIZE);
 
-	if (!error && is_data(d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE, "the mount point %s holds the data of a node; write: tallyfs DATA MOUNTPOINT", d->mountpoint);
+	if (!error && is_data_directory(d->mountpoint)) {
+		snprintf(d->why, WHY_SIZE,
+			 "the mount point %s holds the data of a node; write: tallyfs DATA "
+			 "MOUNTPOINT",
+			 d->mountpoint);
 		error = -EINVAL;
 	}
-	if (!error && covers_files(d)) {
-		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA", d->mountpoint);
+	if (!error && mount_hides_data(d)) {
+		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA",
+			 d->mountpoint);
 		error = -EINVAL;
 	}
-	if (!error && below(d->data, d->mountpoint)) {
-		snprintf(d->why, WHY_SIZE, "DATA %s is below the mount point %s, which would hide it", d->data, d->mountpoint);
+	if (!error && path_is_within(d->data, d->mountpoint)) {
+		snprintf(d->why, WHY_SIZE,
+			 "DATA %s is below the mount point %s, which would hide it", d->data,
+			 d->mountpoint);
 		error = -EINVAL;
 	}
 	return error;
 }
 
-/* All that can be told before the fork. */
-static int prepare(struct daemon *d)
+/* Runs all checks of the paths that are possible before the fork. */
+static int check_paths(struct daemon *d)
 {
 	int error = prepare_secret(d);
 
@@ -182,11 +214,14 @@ static int prepare(struct daemon *d)
 		error = prepare_data(d);
 	if (!error && !d->options.nomount)
 		error = prepare_mountpoint(d);
-	return error ? error : foreign_check(d->data, d->mountpoint, d->why, WHY_SIZE);
+	return error ? error : datadir_check_unused(d->data, d->mountpoint, d->why, WHY_SIZE);
 }
 
-/* For sigwait: the threads made later inherit it. `ends`: those that end the daemon. SIGHUP is one of them unless there is a key to read again. nohup(1) is
- * heeded: what is ignored never comes, unless it is blocked. */
+/*
+ * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
+ * the daemon. With a secret, SIGHUP reloads the key instead. Otherwise a SIGHUP that nohup(1)
+ * ignores is left unblocked, so that it stays ignored.
+ */
 static void block_signals(bool has_secret, sigset_t *ends)
 {
 	struct sigaction hangup;
@@ -205,7 +240,7 @@ static void block_signals(bool has_secret, sigset_t *ends)
 	signal(SIGPIPE, SIG_IGN);
 }
 
-static void ready(void *ctx)
+static void daemon_ready(void *ctx)
 {
 	struct daemon *d = ctx;
 
@@ -236,7 +271,7 @@ static int replace_mount(struct daemon *d, const struct fs_config *config)
 	return error;
 }
 
-static int mount_it(struct daemon *d)
+static int daemon_mount(struct daemon *d)
 {
 	const struct options *o = &d->options;
 	struct fs_config config = {
@@ -254,7 +289,7 @@ static int mount_it(struct daemon *d)
 		.publish_idle_ns = o->publish_idle_ns,
 		.max_read = o->max_read,
 		.rev_mark = o->rev_mark,
-		.ready = ready,
+		.ready = daemon_ready,
 		.ready_ctx = d,
 	};
 
@@ -263,29 +298,32 @@ static int mount_it(struct daemon *d)
 	int error = replace_mount(d, &config);
 	if (!error) {
 		d->device = fs_device(d->fs);
-		guard_watch(&d->guard, d->device);
-		holder_note(d->data, d->device);
-		catch_up_tell_mounted(d->store, d->mountpoint);
+		abort_helper_watch(&d->abort_helper, d->device);
+		pidfile_write(d->data, d->device);
+		catch_up_warn_if_behind(d->store, d->mountpoint);
 	}
 	return error;
 }
 
-/* -EBUSY: another daemon has DATA, and keeps it. */
-static int open_store(struct daemon *d, const struct store_config *config)
+/* Opens the store. Returns -EBUSY if another daemon still holds DATA after a short wait. */
+static int daemon_open_store(struct daemon *d, const struct store_config *config)
 {
 	int tries = 0;
 	int error = store_open(config, &d->store, d->why, WHY_SIZE);
 
-	while (error == -EBUSY && holder_may_end(&tries))
+	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
 		error = store_open(config, &d->store, d->why, WHY_SIZE);
 	if (!error)
-		holder_note(d->data, 0);
+		pidfile_write(d->data, 0);
 	else if (error == -EBUSY)
-		holder_tell(d->data, d->why, WHY_SIZE);
+		pidfile_describe_owner(d->data, d->why, WHY_SIZE);
 	return error;
 }
 
-/* Tells systemd and the port of metrics= how the node is, also while it catches up. */
+/*
+ * Starts the HTTP server and the systemd notifications. Both already work while the node catches
+ * up.
+ */
 static int start_reporting(struct daemon *d)
 {
 	const struct options *o = &d->options;
@@ -309,7 +347,7 @@ static void went_back(void *ctx)
 	kill(getpid(), SIGNAL_AGAIN);
 }
 
-static int start(struct daemon *d, const sigset_t *signals)
+static int daemon_start(struct daemon *d, const sigset_t *signals)
 {
 	struct store_config config = d->options.store;
 	const char *client = d->options.client[0] ? d->options.client : NULL;
@@ -322,10 +360,10 @@ static int start(struct daemon *d, const sigset_t *signals)
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
 	if (!error)
-		error = open_store(d, &config);
+		error = daemon_open_store(d, &config);
 	if (!error)
 		store_settle(d->store);
-	/* Before the mount: tallyctl tells how far it is. */
+	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
 	if (!error)
 		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
 	if (!error)
@@ -333,14 +371,14 @@ static int start(struct daemon *d, const sigset_t *signals)
 	if (!error && !d->options.nomount)
 		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
 	if (!error && !d->options.nomount)
-		error = mount_it(d);
+		error = daemon_mount(d);
 	if (!error && d->fs)
 		fs_show_clients(d->fs, d->endpoint);
 	d->http.fs = d->fs;
 	return error;
 }
 
-/* After an unmount, the endpoint answers for as long as the daemon lives. */
+/* Tells the endpoint whether the mount still exists. The endpoint outlives an unmount. */
 static bool mount_present(void *ctx)
 {
 	const struct daemon *d = ctx;
@@ -348,7 +386,7 @@ static bool mount_present(void *ctx)
 	return !d->device || mountpoint_shows(d->device);
 }
 
-static int serve(struct daemon *d, const sigset_t *ends)
+static int daemon_serve(struct daemon *d, const sigset_t *ends)
 {
 	int number;
 
@@ -359,14 +397,14 @@ static int serve(struct daemon *d, const sigset_t *ends)
 			snprintf(d->why, WHY_SIZE, "the file system stopped: %s", strerror(-error));
 		return error;
 	}
-	ready(d);
+	daemon_ready(d);
 	while (sigwait(ends, &number) != 0)
 		;
 	log_info("signal %d: ending", number);
 	return 0;
 }
 
-static void stop(struct daemon *d)
+static void daemon_stop(struct daemon *d)
 {
 	notify_stop(&d->notify);
 	http_stop(&d->http);
@@ -381,7 +419,10 @@ static void stop(struct daemon *d)
 	secret_free(d->secret);
 }
 
-/* A descriptor of the store's must never be taken for a standard stream that the caller had closed. */
+/*
+ * Opens /dev/null on any closed standard stream. Otherwise a file of the store could get descriptor
+ * 1 or 2, and receive log output.
+ */
 static void hold_standard_streams(void)
 {
 	int fd = open("/dev/null", O_RDWR);
@@ -391,18 +432,26 @@ static void hold_standard_streams(void)
 		close(fd);
 }
 
-/* The kernel looks up a name that it does not know with the directory locked, and whoever makes a file there keeps it locked for as long as he waits for the cluster.
- * So it is to know the control files before that, which are to be read above all without a majority. Not by a process that has the connection to the kernel open:
- * killed while it waits for itself, it could not end. A user's mount may wait on the way. */
-static void know_controls(const void *ctx)
+/*
+ * Looks up the control files once, so that the kernel caches their dentries. An uncached lookup
+ * needs the directory lock, which a blocked create can hold while there is no quorum. The control
+ * files must be readable especially then.
+ *
+ * This runs in the parent process. A process that holds the FUSE connection could not be killed
+ * while it waits for its own mount. Only root does the lookup, because a user's mount on the path
+ * may block.
+ */
+static void cache_control_dentries(const void *ctx)
 {
 	static const char *const names[] = {"status", "members", "metrics"};
 	const struct daemon *d = ctx;
 	char path[PATH_MAX + 16];
 	struct stat st;
 
-	for (size_t i = 0; i < sizeof(names) / sizeof(*names) && !d->options.nomount && geteuid() == 0; i++) {
-		snprintf(path, sizeof(path), "%s/%c%s", d->mountpoint, d->options.rev_mark, names[i]);
+	for (size_t i = 0;
+	     i < sizeof(names) / sizeof(*names) && !d->options.nomount && geteuid() == 0; i++) {
+		snprintf(path, sizeof(path), "%s/%c%s", d->mountpoint, d->options.rev_mark,
+			 names[i]);
 		if (lstat(path, &st) != 0)
 			return;
 	}
@@ -416,8 +465,8 @@ static bool starts_again(const struct daemon *d)
 	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_AGAIN);
 }
 
-/* Forgets all that start() and serve() have left, after stop(). */
-static void reset(struct daemon *d)
+/* Clears the state that daemon_stop has freed, so that the daemon can start again. */
+static void daemon_reset(struct daemon *d)
 {
 	d->secret = NULL;
 	d->store = NULL;
@@ -431,27 +480,27 @@ static void reset(struct daemon *d)
 	memset(&d->http, 0, sizeof(d->http));
 }
 
-static int run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
+static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
 {
 	for (;;) {
-		int error = start(d, ends);
+		int error = daemon_start(d, ends);
 		if (!error)
-			error = serve(d, ends);
+			error = daemon_serve(d, ends);
 		bool again = starts_again(d);
 		if (again && d->fs) {
 			fs_keep_mountpoint(d->fs);
 			d->dead_mount = true;
 		}
-		stop(d);
-		guard_end(&d->guard);
+		daemon_stop(d);
+		abort_helper_stop(&d->abort_helper);
 		if (!again) {
 			clear_dead_mount(d, NULL, 0);
 			return error;
 		}
 		log_info("starting again");
-		reset(d);
+		daemon_reset(d);
 		if (!d->options.nomount)
-			guard_start(&d->guard, argc, argv);
+			abort_helper_start(&d->abort_helper, argc, argv);
 	}
 }
 
@@ -474,21 +523,22 @@ int main(int argc, char **argv)
 	if (changes)
 		error = remount(&d.options, argc, argv, d.why, WHY_SIZE);
 	else if (!error)
-		error = prepare(&d);
+		error = check_paths(&d);
 	if (!error && changes)
 		return 0;
 	if (error) {
 		fprintf(stderr, "tallyfs: %s\n", d.why);
 		return 1;
 	}
-	daemonize_start(&d.background, d.options.foreground, know_controls, &d);
+	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
 	if (!d.options.nomount)
-		guard_start(&d.guard, argc, argv);
-	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO, !d.options.foreground);
+		abort_helper_start(&d.abort_helper, argc, argv);
+	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
+		  !d.options.foreground);
 	descriptors_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
 	users_start();
-	error = run(&d, &ends, argc, argv);
+	error = daemon_run(&d, &ends, argc, argv);
 	if (error)
 		daemonize_failed(&d.background, d.why);
 	return error && error != -EINTR ? 1 : 0;

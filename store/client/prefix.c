@@ -1,4 +1,4 @@
-/* Prefixes of keys (protocol.h). */
+/* Validates key prefixes, and computes the key range of a prefix (protocol.h). */
 #include "store/client/protocol.h"
 
 #include <string.h>
@@ -8,7 +8,8 @@
 
 static bool segment_valid(const char *s, size_t size)
 {
-	return size > 0 && size <= SEGMENT_MAX && !(size == 1 && s[0] == '.') && !(size == 2 && s[0] == '.' && s[1] == '.');
+	return size > 0 && size <= SEGMENT_MAX && !(size == 1 && s[0] == '.') &&
+	       !(size == 2 && s[0] == '.' && s[1] == '.');
 }
 
 bool prefix_valid(struct span prefix)
