@@ -37,19 +37,23 @@ ALL_CFLAGS = -std=c11 -D_GNU_SOURCE -DFUSE_USE_VERSION=314 -I. -Wall -Wextra -We
 	-Wstrict-prototypes -Wmissing-prototypes -Wvla -fno-strict-aliasing -pthread $(SAN) $(PKG_CFLAGS) $(CPPFLAGS) $(CFLAGS)
 LIBS     = $(PKG_LIBS) -pthread -lm
 
-LIB_SRC   := $(wildcard base/*.c raft/*.c raft/core/*.c store/*.c store/mvcc/*.c store/client/*.c fs/*.c)
+objects        = $(patsubst %.c,$(BUILD)/%.o,$1)
+cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
+
+LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
 LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o)
-CMD_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out cmd/tallyfs.c cmd/tallyctl.c,$(wildcard cmd/*.c)))
-TESTLIB_OBJ := $(patsubst %.c,$(BUILD)/%.o,$(wildcard tests/lib/*.c))
-UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/test_*.c))
-CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/test_*.c))
+CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c)))
+TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
+UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
+CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))
 FAULTS_PROGRAM := $(BUILD)/tests/faults/faults
 POWER     := $(BUILD)/tests/power/test_power
 # They take longest, so they start first.
-SLOWEST   := $(POWER) $(patsubst %,$(BUILD)/tests/cluster/test_%,operations programs replication posix_nodes catchup kill members faults)
+SLOWEST   := $(POWER) $(call cluster_tests,operations programs replication posix_nodes catchup kill members faults)
 # What repeats something in rounds takes a quarter of them in `make check`, and all in `make check-long`.
-LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*.c))
-BENCH     := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/bench/*.c))
+LONG      := $(patsubst %.c,$(BUILD)/%,$(shell grep -lw rounds tests/cluster/*/*.c))
+BENCH     := $(addprefix $(BUILD)/tests/bench/,bench emptyfs load_main)
+BENCH_OBJ := $(filter-out $(BENCH:=.o),$(call objects,$(wildcard tests/bench/*.c)))
 
 SIM       := $(BUILD)/tests/sim/sim $(BUILD)/tests/sim/test_sim
 SIM_OBJ   := $(patsubst %.c,$(BUILD)/%.o,$(filter-out tests/sim/sim.c tests/sim/test_sim.c,$(wildcard tests/sim/*.c)) \
@@ -73,19 +77,19 @@ $(BUILD)/%.o: %.c
 $(BUILD)/libtally.a: $(LIB_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@ar rcs $@ $^
+	@ar qcs $@ $^
 
 $(BUILD)/libcmd.a: $(CMD_OBJ)
 	@rm -f $@
 	@echo "  AR   $@"
-	@ar rcs $@ $^
+	@ar qcs $@ $^
 
-$(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
+$(BUILD)/tallyfs: $(BUILD)/cmd/tallyfs/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
 $(BUILD)/tallyctl: private LIBS += $(shell pkg-config --libs $(CTL_PKGS))
-$(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
+$(BUILD)/tallyctl: $(BUILD)/cmd/tallyctl/main.o $(BUILD)/libcmd.a $(BUILD)/libtally.a
 	@echo "  LD   $@"
 	@$(CC) $(SAN) $(LDFLAGS) -o $@ $^ $(LIBS)
 
@@ -95,15 +99,15 @@ $(BUILD)/tests/%: $(BUILD)/tests/%.o $(TESTLIB_OBJ) $(BUILD)/libcmd.a $(BUILD)/l
 
 # $(call fixture,HEADER,OBJECTS) links these objects of tests/unit/fixtures into each unit test that
 # includes the header. They are no library, because several fixtures define the same names.
-fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l '[/"]$1"' tests/unit/test_*.c)): \
+fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l 'fixtures/$1"' tests/unit/*/test_*.c)): \
 	$(2:%=$(BUILD)/tests/unit/fixtures/%.o)
 $(call fixture,lincheck_object.h,lincheck_object)
-$(call fixture,test_apply_store.h,apply_store)
-$(call fixture,test_compact.h,compact mvcc)
-$(call fixture,test_mvcc.h,mvcc)
-$(call fixture,test_raft_net.h,raft_net raft_net_view)
-$(call fixture,test_raft_net_members.h,raft_net_members raft_net raft_net_view)
-$(call fixture,wal_fixture.h,wal)
+$(call fixture,apply_store.h,apply_store)
+$(call fixture,tests/unit/fixtures/compact.h,compact mvcc)
+$(call fixture,tests/unit/fixtures/mvcc.h,mvcc)
+$(call fixture,raft_net.h,raft_net raft_net_view)
+$(call fixture,raft_net_members.h,raft_net_members raft_net raft_net_view)
+$(call fixture,tests/unit/fixtures/wal.h,wal)
 
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a
@@ -126,32 +130,32 @@ $(BUILD)/%.so: %.c
 $(POWER): $(patsubst %,$(BUILD)/tests/power/%.o,journal disk gate load verify trial) $(BUILD)/tests/power/record.so
 
 deps:
-	@CC="$(CC)" tests/deps.sh
+	@CC="$(CC)" tests/scripts/deps.sh
 
 # Installs nothing and needs no root.
 test:
-	@CC="$(CC)" tests/deps.sh build
+	@CC="$(CC)" tests/scripts/deps.sh build
 	@$(MAKE) --no-print-directory -j$$(nproc) test-programs
-	@tests/run.sh $(BUILD)/tests/sim/test_sim $(UNIT)
+	@tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(UNIT)
 
 test-programs: $(UNIT) $(BUILD)/tests/sim/test_sim
 	@:
 
 unit: $(UNIT)
-	@tests/run.sh $(UNIT)
+	@tests/scripts/run.sh $(UNIT)
 
-$(patsubst %,$(BUILD)/tests/cluster/test_%,clocks faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
+$(call cluster_tests,clocks faults status) $(FAULTS_PROGRAM): | $(BUILD)/tests/cluster/wrong_clock.so
 
 cluster: all $(CLUSTER)
-	@tests/run.sh $(CLUSTER)
+	@tests/scripts/run.sh $(CLUSTER)
 
 check: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_SCALE=4 POWER_CUTS=60 tests/run.sh $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
+	@TEST_SCALE=4 POWER_CUTS=60 tests/scripts/run.sh $(SLOWEST) $(filter-out $(SLOWEST),$(CLUSTER) $(BUILD)/tests/sim/test_sim $(UNIT))
 
 check-long: deps previous
 	@$(MAKE) --no-print-directory -j$$(nproc) tests
-	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
+	@TEST_TIMEOUT=$${TEST_TIMEOUT:-900} SIM_SEEDS=200 tests/scripts/run.sh $(BUILD)/tests/sim/test_sim $(POWER) $(LONG)
 
 # The programs of the last release, for the rolling upgrade. Without that commit, its test skips.
 PREVIOUS_COMMIT := c9b2c27
@@ -170,7 +174,7 @@ $(BUILD)/previous/tallyfs: | deps
 # Longer still: the power is cut some thousand times.
 power: all $(POWER)
 	@NOTES=1 POWER_CUTS=$${POWER_CUTS:-3000} POWER_IMAGES=$${POWER_IMAGES:-3} POWER_OPS=$${POWER_OPS:-150} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} \
-		tests/run.sh $(POWER)
+		tests/scripts/run.sh $(POWER)
 
 # Planted bugs, one by one: each has to be noticed. MUTANTS="a b" plants these.
 mutants: tests
@@ -178,25 +182,25 @@ mutants: tests
 
 demo: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all
-	@BUILD="$(BUILD)" tests/demo.sh
+	@BUILD="$(BUILD)" tests/scripts/demo.sh
 
 # The unit tests, and the cluster tests with a tenth of the rounds. No warnings (-w): instrumented code raises false ones.
 asan: asan-programs
-	@tests/sanitize.sh address build-asan
+	@tests/scripts/sanitize.sh address build-asan
 
 asan-programs:
 	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-asan OPT=-O1 \
 		SAN="-fsanitize=address,undefined -fno-sanitize-recover=undefined -fno-omit-frame-pointer -w" tests
 
 tsan: tsan-programs
-	@tests/sanitize.sh thread build-tsan
+	@tests/scripts/sanitize.sh thread build-tsan
 
 tsan-programs:
 	@$(MAKE) --no-print-directory -j$$(nproc) BUILD=build-tsan OPT=-O1 SAN="-fsanitize=thread -w" tests
 
 lint:
-	@tests/deps.sh lint
-	@tests/lint.sh
+	@tests/scripts/deps.sh lint
+	@tests/scripts/lint.sh
 
 # Each target of tests/fuzz for FUZZ_SECONDS (60), in a build of its own by clang. FUZZ_SAN is what the targets are linked with besides.
 FUZZ_SAN := -fsanitize=address,undefined
@@ -206,7 +210,7 @@ fuzz: fuzz-programs
 	@tests/fuzz/run.sh build-fuzz
 
 fuzz-programs:
-	@tests/deps.sh fuzz
+	@tests/scripts/deps.sh fuzz
 	@$(MAKE) --no-print-directory -j$$(nproc) CC=clang BUILD=build-fuzz OPT=-O1 \
 		SAN="$(FUZZ_SAN) -fno-sanitize-recover=undefined -fsanitize=fuzzer-no-link -fno-omit-frame-pointer -w" fuzz-targets
 
@@ -227,26 +231,28 @@ faults: deps
 	@$(FAULTS_PROGRAM)
 
 # The holder of a lock is killed a hundred times, and cut off eleven times: LOCK_ROUNDS=n.
-locks: all $(BUILD)/tests/cluster/test_locks $(BUILD)/tests/cluster/test_lock_partition
-	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} tests/run.sh $(BUILD)/tests/cluster/test_locks \
-		$(BUILD)/tests/cluster/test_lock_partition
+locks: all $(BUILD)/tests/cluster/fs/test_locks $(BUILD)/tests/cluster/fs/test_lock_partition
+	@NOTES=1 LOCK_ROUNDS=$${LOCK_ROUNDS:-100} TEST_TIMEOUT=$${TEST_TIMEOUT:-3600} tests/scripts/run.sh $(BUILD)/tests/cluster/fs/test_locks \
+		$(BUILD)/tests/cluster/fs/test_lock_partition
 
 # stress-ng's file-system stressors, fio across mounts, dbench.
 stress: deps
-	@tests/deps.sh stress
+	@tests/scripts/deps.sh stress
 	@$(MAKE) --no-print-directory -j$$(nproc) all
 	@BUILD="$(BUILD)" tests/stress/run.sh
+
+$(BUILD)/tests/bench/bench $(BUILD)/tests/bench/load_main: $(BENCH_OBJ)
 
 bench: all $(BENCH)
 	@BUILD="$(BUILD)" tests/bench/run.sh
 
 # Side by side with Debian's etcd, and with BASE=COMMIT of tallyfs. Needs root.
 bench-peers:
-	@tests/deps.sh peers
-	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/peers/etcd_load $(BUILD)/tests/peers/mount_load
-	@BUILD="$(BUILD)" tests/peers/run.sh
+	@tests/scripts/deps.sh peers
+	@$(MAKE) --no-print-directory -j$$(nproc) all $(BUILD)/tests/bench/peers/etcd_load $(BUILD)/tests/bench/peers/mount_load
+	@BUILD="$(BUILD)" tests/bench/peers/run.sh
 
-$(BUILD)/tests/peers/etcd_load: private LIBS += -lnghttp2
+$(BUILD)/tests/bench/peers/etcd_load: private LIBS += -lnghttp2
 
 # Two minutes, or SOAK_MINUTES=30: memory and disk under overwrites.
 bench-soak: all $(BENCH)
@@ -255,8 +261,8 @@ bench-soak: all $(BENCH)
 format:
 	@find base raft store fs cmd tests -name '*.[ch]' -exec clang-format -i {} +
 
-# $(call configured,MODE,FILE,DIRECTORY) installs a file of system/, with PREFIX filled in.
-configured = sed 's|@PREFIX@|$(PREFIX)|' system/$2 | install -D -m $1 /dev/stdin $(DESTDIR)$3/$2
+# $(call configured,MODE,FILE,DIRECTORY) installs a file of cmd/packaging/system/, with PREFIX filled in.
+configured = sed 's|@PREFIX@|$(PREFIX)|' cmd/packaging/system/$2 | install -D -m $1 /dev/stdin $(DESTDIR)$3/$2
 
 install: all
 	install -D -m 755 $(BUILD)/tallyfs $(DESTDIR)$(PREFIX)/bin/tallyfs
@@ -266,27 +272,27 @@ install: all
 	$(call configured,644,tallyfs@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.service,$(UNITDIR))
 	$(call configured,644,tallyfs-snapshot@.timer,$(UNITDIR))
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 man/*.1
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 man/*.8
-	install -D -m 644 completion/tallyfs.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
-	install -D -m 644 completion/tallyctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
-	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) completion/_*
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man1 docs/man/*.1
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/man/man8 docs/man/*.8
+	install -D -m 644 cmd/packaging/completion/tallyfs.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyfs
+	install -D -m 644 cmd/packaging/completion/tallyctl.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/tallyctl
+	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) cmd/packaging/completion/_*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/internals docs/internals/*
 
 # In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
 deb:
-	@CC="$(CC)" tests/deps.sh deb
+	@CC="$(CC)" tests/scripts/deps.sh deb
 	@rm -rf $(BUILD)/deb $(BUILD)/tallyfs*.deb
 	@mkdir -p $(BUILD)/deb/tallyfs
-	@cp -R Makefile README.md base raft store fs cmd docs man completion system tests debian $(BUILD)/deb/tallyfs
+	@cp -R Makefile README.md base raft store fs cmd docs tests cmd/packaging/debian $(BUILD)/deb/tallyfs
 	cd $(BUILD)/deb/tallyfs && env -u MAKEFLAGS -u BUILD CC="$(CC)" dpkg-buildpackage --build=binary --no-sign
 	lintian --fail-on error $(BUILD)/deb/*.changes
 	@mv -v $(BUILD)/deb/*.deb $(BUILD)
 
 check-deb: deb
-	@tests/deps.sh check-deb
+	@tests/scripts/deps.sh check-deb
 	@tests/system/check-deb.sh $(BUILD)/tallyfs_*.deb
 
 clean:

@@ -1,30 +1,30 @@
 #include "fs/fs.h"
 
 #include "base/log.h"
-#include "fs/changes.h"
-#include "fs/connection.h"
-#include "fs/directory.h"
-#include "fs/fence.h"
-#include "fs/follow.h"
-#include "fs/fusermount.h"
-#include "fs/counted.h"
-#include "fs/handle.h"
-#include "fs/holder.h"
-#include "fs/inotify.h"
-#include "fs/lock_owners.h"
-#include "fs/lock_session.h"
-#include "fs/locks.h"
-#include "fs/metrics.h"
-#include "fs/mountpoint.h"
-#include "fs/names.h"
-#include "fs/offload.h"
-#include "fs/ops.h"
-#include "fs/own_revisions.h"
-#include "fs/page_inval.h"
-#include "fs/publish.h"
-#include "fs/request.h"
-#include "fs/stream.h"
-#include "fs/workers.h"
+#include "fs/cache/dentry_inval.h"
+#include "fs/cache/event_thread.h"
+#include "fs/cache/page_inval.h"
+#include "fs/fuse/connection.h"
+#include "fs/fuse/fusermount.h"
+#include "fs/fuse/handle.h"
+#include "fs/fuse/metrics.h"
+#include "fs/fuse/metrics_ops.h"
+#include "fs/fuse/mountpoint.h"
+#include "fs/fuse/offload.h"
+#include "fs/fuse/own_revisions.h"
+#include "fs/fuse/request.h"
+#include "fs/fuse/workers.h"
+#include "fs/inotify/inotify.h"
+#include "fs/ops/directory.h"
+#include "fs/ops/ops.h"
+#include "fs/sync/fence.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/lock_lease.h"
+#include "fs/sync/lock_owners.h"
+#include "fs/sync/locks.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/writeback.h"
+#include "fs/virtual/watch_stream.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -102,7 +102,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
-	/* Beyond this limit the kernel would keep RELEASE back, and holder.c relies on its place in the queue. */
+	/* Beyond this limit the kernel would keep RELEASE back, and held_save.c relies on its place in the queue. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
 	/* An inode stands for one version, so the kernel may keep pages and targets of links for as long as it knows the inode. */
@@ -262,6 +262,7 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->lock_session = lock_session_new(fs, lock_waits_lost);
 	fs->lock_owners = lock_owners_new(fs);
 	fs->fences = fences_new();
+	fs->file_closed = publish_file_closed;
 	uint64_t unpublished_max = fs->settings->max_file * UNPUBLISHED_FILES;
 	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max : UNPUBLISHED_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);

@@ -29,7 +29,7 @@
 /* Distinct ids in one configuration, voters, outgoing and learners together. */
 #define RAFT_MEMBERS_MAX 16
 #define RAFT_CONTEXT_BYTES_MAX 8192u
-/* An entry's data, and the entries of one append together: under the transport's limit (raft/peer.h). */
+/* An entry's data, and the entries of one append together: under the transport's limit (raft/transport/peer.h). */
 #define RAFT_ENTRY_BYTES_MAX (448u << 10)
 #define RAFT_APPEND_ENTRIES_MAX 4096u
 /* The leader sends a follower no further append while so many bytes are not acknowledged. More

@@ -9,45 +9,10 @@
 #ifndef TALLY_STORE_STORE_H
 #define TALLY_STORE_STORE_H
 
-#include "base/secret.h"
-#include "store/command.h"
+#include "store/command/command.h"
+#include "store/command/op.h"
+#include "store/config.h"
 #include "store/mvcc/mvcc.h"
-
-#define STORE_MEMBERS_MAX 16
-#define STORE_HOLDS_MAX 1024u /* held saves in the cluster */
-#define STORE_DEFER_NS INT64_C(10000000)
-#define STORE_NAME_MAX 64
-#define STORE_HEALTH_BYTES 320
-
-struct store_member {
-	char name[STORE_NAME_MAX];
-	char address[128]; /* HOST:PORT; empty in a cluster of one without a network */
-};
-
-struct store_config {
-	const char *data; /* DATA; strings are borrowed for the call */
-	const char *name; /* this node */
-	/* From cluster=; count 0: this node alone. Used when DATA is new, else what DATA says holds. */
-	struct store_member members[STORE_MEMBERS_MAX];
-	uint32_t members_count;
-	const char *listen; /* NULL: this node's address among the members */
-	int64_t timeout_ns; /* of every operation */
-	uint32_t heartbeat_ms;
-	uint32_t election_ms;
-	uint64_t max_file;
-	uint64_t quota;
-	int64_t retain_ns;           /* history is kept for so long; 0: as retain_revisions says */
-	uint64_t retain_revisions;   /* so many revisions are kept; 0: as retain_ns says, or for ever */
-	const struct secret *secret; /* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
-	bool serial;                 /* for the status only: the mount reads without store_read */
-	bool leased;                 /* this node holds a lease, under which store_read needs no other node */
-	bool degraded_serial;        /* store_read goes on without a quorum */
-	/* The node has found that its data is older than it was, and takes no more part. The caller
-	 * closes the store, which sets the data aside, and opens it again. Called once, on a
-	 * thread of the store; it must not wait. NULL is fine. */
-	void (*went_back)(void *ctx);
-	void *went_back_ctx;
-};
 
 struct store;
 struct leases;
@@ -64,53 +29,6 @@ void store_settle(struct store *s);
 void store_stop(struct store *s);
 /* store_stop, if it was not called; then syncs and closes. Nothing that was read may be left. */
 void store_close(struct store *s);
-
-/* What a mount reads after a barrier: the file `ino`, or if that is 0, the key and the names in it. */
-struct store_scope {
-	uint64_t ino;
-	size_t key_size;
-	char key[MVCC_KEY_MAX + 1];
-};
-
-/* An operation on its way: memory of the caller's, kept until done is called. */
-struct store_op {
-	void (*done)(struct store_op *op); /* set by the caller */
-	struct command_result
-		result;    /* its reply is done's to free. result.error: 0, -ETIMEDOUT, -EINTR, -EIO, -ESHUTDOWN, or what apply said */
-	uint64_t sequence; /* of a command that is done: its id.sequence; 0 if it was never proposed */
-	/* private to the store */
-	struct store_op *next;
-	struct store_op *prev;
-	int64_t deadline_ns;
-	int64_t resend_ns;
-	int64_t expires_ns; /* An heir's command is not sent from this time on; 0 means no limit. */
-	bool withdrawn;     /* The command has expired, and `bytes` holds its withdrawal. */
-	uint64_t ticket;
-	uint32_t reserve; /* sequences for its parts */
-	void *staging;
-	uint8_t kind;
-	uint8_t state;
-	bool interrupted;
-	struct writer bytes;
-	bool lenient;
-	bool blocked;
-	uint64_t settle_index;
-	uint64_t settle_ticket;
-	/* Set by a mount before a barrier, or NULL. The barrier then waits only for the held saves in
-	 * the scope, and not for those that the mount shows itself. It returns false for all saves. A
-	 * thread of the store may call it several times, and only while saves are held. */
-	bool (*scope)(struct store_op *op, struct store_scope *out);
-	/* set by the store */
-	bool unconfirmed; /* of a store_read that went on without a quorum: others may know more */
-	/* Set by the caller of store_submit, or NULL: waits on for a command whose caller is let go with -ETIMEDOUT or -EINTR though it may still take effect. The
-	 * command keeps its id, and heir->done is called once its outcome is known, or with -ESHUTDOWN. It may be called before `done` of the caller's. */
-	struct store_op *heir;
-	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it shares a
-	 * round and a sync with the next one. */
-	bool deferred;
-	bool inherited; /* told to done: the heir waits on */
-	bool decided;   /* told to done with -ETIMEDOUT: the command was applied or refused, and this node cannot know which */
-};
 
 /* done(op) once reads here include all that had completed in the cluster when this was called. -ETIMEDOUT without a quorum. Any thread. */
 void store_barrier(struct store *s, struct store_op *op);
@@ -146,7 +64,7 @@ void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
-/* The reads of mvcc.h on this node's store: mvcc_get(store_mvcc(s), ...). */
+/* The reads of store/mvcc/mvcc.h on this node's store: mvcc_get(store_mvcc(s), ...). */
 struct mvcc *store_mvcc(struct store *s);
 /* Pictures of it for clients. */
 struct dumps *store_dumps(struct store *s);
@@ -160,7 +78,7 @@ const struct store_config *store_settings(const struct store *s); /* as in force
 /* quota=, or less if the disk of a member has no room for that much; 0: none. Root may use a part of what is held back on the disks. Any thread. */
 uint64_t store_quota(const struct store *s, uint32_t uid);
 /* -ENOSPC if this node's live data would pass store_quota with `bytes` more; or with a value of this size under the key, in place of what is there. Users other than
- * root must leave the reserve, and keep to their share (base/share.h). */
+ * root must leave the reserve, and keep to their share (store/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 #define STORE_RESERVE 20u /* the twentieth part of store_quota is for root alone, as on ext4 */

@@ -15,7 +15,7 @@
 #ifndef TALLY_STORE_CLIENT_CHANNEL_H
 #define TALLY_STORE_CLIENT_CHANNEL_H
 
-#include "store/client/sealed.h"
+#include "store/rpc/sealed.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -2,9 +2,9 @@
 #include "store/client/client.h"
 
 #include "base/clock.h"
-#include "store/author.h"
-#include "store/client/address.h"
 #include "store/client/channel.h"
+#include "store/command/author.h"
+#include "store/rpc/address.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -15,14 +15,14 @@
 
 #include "base/secret.h"
 #include "store/client/balance.h"
-#include "store/client/protocol.h"
+#include "store/rpc/protocol.h"
 
 #define CLIENT_CALLS_MAX 128u
 #define CLIENT_ANY (-1)
 #define CLIENT_WHY_MAX 512
 
 struct client_config {
-	/* Endpoint addresses (address.h), separated by commas. They are copied by client_open. */
+	/* Endpoint addresses (store/rpc/address.h), separated by commas. They are copied by client_open. */
 	const char *endpoints;
 	enum balance_policy policy;
 	int64_t timeout_ns; /* The timeout of one call, including all its retries. */

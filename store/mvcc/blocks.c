@@ -1,6 +1,6 @@
 /* Stores and reads the content of files. A small file is stored in its record. A large file is
  * stored in blocks, each under the revision that changed it. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -3,8 +3,8 @@
  * After each compaction step, the thread pauses compaction for twice the step's duration. This
  * leaves disk bandwidth for other work. */
 #include "base/clock.h"
-#include "base/descriptors.h"
-#include "store/mvcc/inside.h"
+#include "base/fd_limit.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 

@@ -8,7 +8,7 @@
  *        for each such file: u64 ino, u64 bound (struct prune) */
 #include "store/mvcc/compact.h"
 
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -13,7 +13,7 @@
  * Deleting a record of a large file also deletes blocks. If the file still exists, each block
  * retains its newest version at or below the compact revision. If the file was deleted, all its
  * blocks are deleted. A file counts as deleted if its key gets a tombstone or another inode, and
- * the same command stores no other record of the file. Pinned versions (holds.h) retain their
+ * the same command stores no other record of the file. Pinned versions (pins.h) retain their
  * blocks, and are revisited when they are unpinned.
  *
  * Each step does a bounded amount of work. Blocks are deleted first, in separate transactions.

@@ -1,7 +1,7 @@
 /* Computes the space that records and blocks take in LMDB, from a fixed model of its pages. */
 #include "store/mvcc/cost.h"
 
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <string.h>
 #include <sys/param.h>

@@ -1,6 +1,6 @@
 /* Produces a snapshot stream, chunk by chunk, from one LMDB read transaction. */
-#include "store/mvcc/chunk.h"
-#include "store/mvcc/inside.h"
+#include "store/mvcc/dump_chunk.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
  * resume after a crash. It validates every entry, and the whole stream at the end.
  *
  * One thread at a time may use a dump. Only the thread that opened a load may use it. Errors are as
- * in mvcc.h, and -EBADMSG means a malformed stream. chunk.c describes the formats. */
+ * in mvcc.h, and -EBADMSG means a malformed stream. dump_chunk.c describes the formats. */
 #ifndef TALLY_STORE_MVCC_DUMP_H
 #define TALLY_STORE_MVCC_DUMP_H
 

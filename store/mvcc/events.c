@@ -2,9 +2,9 @@
  * of the write buffers yields the changes in order.
  *
  * A rename stores the old key's tombstone directly before the new key's record, with the same inode
- * number (apply_plan.c). Unlinking a hard link gives a similar pair, but there the second key is
+ * number (plan.c). Unlinking a hard link gives a similar pair, but there the second key is
  * not newly created. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

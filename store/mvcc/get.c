@@ -1,6 +1,6 @@
 /* Reads single records by key, by inode number or by revision. */
 #include "base/escape.h"
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdio.h>

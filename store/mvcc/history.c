@@ -1,5 +1,5 @@
 /* Lists the retained versions of a key from the in-memory index. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

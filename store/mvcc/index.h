@@ -10,7 +10,7 @@
 #define TALLY_STORE_MVCC_INDEX_H
 
 #include "store/mvcc/cost.h"
-#include "store/mvcc/inodes.h"
+#include "store/mvcc/ino_index.h"
 #include "store/mvcc/mvcc.h"
 #include "store/mvcc/pool.h"
 #include "store/mvcc/record.h"

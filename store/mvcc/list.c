@@ -1,5 +1,5 @@
 /* Lists the children of a directory and the hard links of an inode. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

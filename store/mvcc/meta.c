@@ -1,5 +1,5 @@
 /* Stores and reads the small named metadata values, which have no history. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Implements the store's write path, from mvcc_begin to mvcc_end, and its counters and
  * statistics. */
 #include "base/crc32c.h"
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>

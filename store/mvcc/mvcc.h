@@ -24,8 +24,8 @@
  *   -ENOENT   The key does not exist at that revision, or the revision is in the future.
  *   -ENODATA  The revision was compacted.
  *   -EIO      The disk failed, or the data is corrupt. */
-#ifndef TALLY_STORE_MVCC_H
-#define TALLY_STORE_MVCC_H
+#ifndef TALLY_STORE_MVCC_MVCC_H
+#define TALLY_STORE_MVCC_MVCC_H
 
 #include "base/codec.h"
 #include "base/histogram.h"
@@ -145,7 +145,7 @@ struct mvcc_salvage_events {
 int mvcc_salvage(const struct mvcc_config *config, const struct mvcc_salvage_events *events,
 		 char *why, size_t why_size);
 /* Sets the store's cluster id, which the next commit persists. Use it for a store that was opened
- * before its cluster was known, or that founds a new cluster (survivor.h). */
+ * before its cluster was known, or that founds a new cluster (force_new_cluster.h). */
 void mvcc_adopt(struct mvcc *m, uint64_t cluster_id);
 /* Returns the id of the store's cluster. Any thread may call this function. */
 uint64_t mvcc_cluster_id(struct mvcc *m);

@@ -1,6 +1,6 @@
 /* Opens and closes the store. Opening rebuilds the in-memory index from LMDB. */
 #include "base/crc32c.h"
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* Reads and counts ranges of keys. A scan works in chunks, so that it never holds the store's lock
  * for long. All chunks read the same revision, so the result is consistent. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <string.h>
 

@@ -29,7 +29,7 @@
  * a meaning. */
 #include "store/mvcc/record.h"
 
-#include "store/mvcc/holds.h"
+#include "store/mvcc/pins.h"
 
 #include <assert.h>
 #include <endian.h>

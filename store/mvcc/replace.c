@@ -1,6 +1,6 @@
 /* Replaces the content of a running store with a loaded snapshot. The struct mvcc and its lock stay
  * in place, so the pointers that other threads hold remain valid. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

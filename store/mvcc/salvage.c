@@ -1,7 +1,7 @@
 /* Repairs a corrupt store by deleting the entries that fail their checksums, so that the store
  * opens again. */
 #include "base/escape.h"
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <inttypes.h>

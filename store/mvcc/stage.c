@@ -1,6 +1,6 @@
 /* Stores the chunks of staged writes, which are large writes that span several log entries. A list
  * in memory tracks these writes, so a drop costs nothing if there are none. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <assert.h>
 #include <errno.h>

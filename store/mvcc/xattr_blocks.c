@@ -3,7 +3,7 @@
  * A record is stored again for each hard link, each rename, and each change in a directory. A block
  * is stored only when it changes, which saves space. Attributes use the highest block numbers,
  * which file content never reaches. Compaction and snapshots treat these blocks like content. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,16 +5,16 @@
  * met|MISSED`. A floor that is missed is a result, not a failure: the exit status is 0 when everything could be measured.
  * BENCH_SECONDS is the time of each case (2), BENCH_KEYS the number of keys (1000000), BENCH_VERSIONS that of versions (1000000), SOAK_MINUTES the
  * length of the long run (2), BENCH_SNAPSHOT_MIB the size of a snapshot (1024). */
-#include "tests/lib/bench_cache.h"
-#include "tests/lib/bench_cases.h"
-#include "tests/lib/bench_compaction.h"
-#include "tests/lib/bench_failover.h"
-#include "tests/lib/bench_guard.h"
-#include "tests/lib/bench_inotify.h"
-#include "tests/lib/bench_keys.h"
-#include "tests/lib/bench_publish.h"
-#include "tests/lib/bench_report.h"
-#include "tests/lib/bench_snapshot.h"
+#include "tests/bench/cache.h"
+#include "tests/bench/cases.h"
+#include "tests/bench/compaction.h"
+#include "tests/bench/failover.h"
+#include "tests/bench/guard.h"
+#include "tests/bench/inotify.h"
+#include "tests/bench/keys.h"
+#include "tests/bench/publish.h"
+#include "tests/bench/report.h"
+#include "tests/bench/snapshot.h"
 #include "tests/lib/intern.h"
 
 #include <limits.h>

@@ -1,8 +1,8 @@
 /* What clients and endpoints say: requests decoded, handled by a node of one, and answered, the answer decoded again; responses; sealed messages, at the gate and at the client. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/client/gate.h"
-#include "store/client/handler.h"
+#include "store/api/handler.h"
+#include "store/api/replay_guard.h"
 
 #include <errno.h>
 #include <poll.h>

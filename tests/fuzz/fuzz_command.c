@@ -2,10 +2,10 @@
  * never fails but by the command's own error, and both stores end with the same hash. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/acl.h"
-#include "store/apply.h"
-#include "store/draft.h"
-#include "store/txn.h"
+#include "store/apply/apply.h"
+#include "store/command/acl.h"
+#include "store/command/txn.h"
+#include "store/state/draft.h"
 
 #include <errno.h>
 #include <sys/stat.h>

@@ -1,10 +1,10 @@
 /* What log entries hold besides commands: transactions and configurations; and what users type: cluster=, transactions as text. */
 #include "tests/fuzz/fuzz.h"
 
-#include "cmd/cluster_option.h"
-#include "cmd/quantity.h"
+#include "cmd/lib/cluster_option.h"
+#include "cmd/lib/quantity.h"
 #include "raft/raft.h"
-#include "store/txn.h"
+#include "store/command/txn.h"
 
 static void transaction(struct span bytes)
 {

@@ -2,13 +2,13 @@
  * said about snapshots and a node that takes one; and what the store keeps of sessions, and names with marks. */
 #include "tests/fuzz/fuzz.h"
 
-#include "fs/path.h"
-#include "store/clocks.h"
-#include "store/join.h"
-#include "store/member_request.h"
-#include "store/replica.h"
-#include "store/session.h"
-#include "store/sink.h"
+#include "fs/inode/path.h"
+#include "store/cluster/bootstrap.h"
+#include "store/cluster/member_request.h"
+#include "store/monitor/clock_skew.h"
+#include "store/server/replica.h"
+#include "store/snapshot/receive.h"
+#include "store/state/dedup.h"
 
 static void same(const struct writer *w, struct span bytes)
 {

@@ -2,9 +2,9 @@
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
-#include "raft/peer.h"
-#include "raft/peer_frame.h"
-#include "raft/peer_window.h"
+#include "raft/transport/frame.h"
+#include "raft/transport/peer.h"
+#include "raft/transport/replay_window.h"
 
 static struct secret *secret(void)
 {

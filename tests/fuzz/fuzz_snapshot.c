@@ -2,8 +2,8 @@
  * in half of the inputs, so that what lies behind them is reached. */
 #include "tests/fuzz/fuzz.h"
 
-#include "store/snapshot_file.h"
-#include "store/transfer.h"
+#include "store/snapshot/file.h"
+#include "store/snapshot/protocol.h"
 
 #include <errno.h>
 

@@ -2,8 +2,8 @@
  * what the frame at its very end held. With weak checksums, which forgive any change, it must only not crash; nor may the decoder of records. */
 #include "tests/fuzz/fuzz.h"
 
-#include "raft/wal.h"
-#include "raft/wal_record.h"
+#include "raft/wal/record.h"
+#include "raft/wal/wal.h"
 
 #include <dirent.h>
 #include <fcntl.h>

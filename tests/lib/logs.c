@@ -1,5 +1,5 @@
-#include "tests/lib/logs.h"
 #include "tests/lib/files.h"
+#include "tests/lib/logs.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
 

@@ -15,7 +15,7 @@
 #define TALLYCTL_ARGS_MAX 24
 #define TALLYCTL_LIMIT_MS 30000
 
-/* $variable, or `name` three folders above the test program: BUILD/tests/cluster/test_x -> BUILD/name. */
+/* Returns $variable, or BUILD/name for a test program below BUILD/tests. */
 static const char *find_program(const char *variable, const char *name)
 {
 	char out[PATH_MAX];
@@ -26,10 +26,10 @@ static const char *find_program(const char *variable, const char *name)
 	if (length < 0)
 		abort();
 	out[length] = '\0';
-	for (int up = 0; up < 3; up++) {
-		char *slash = strrchr(out, '/');
-		if (slash)
-			*slash = '\0';
+	for (char *slash; (slash = strrchr(out, '/')) != NULL;) {
+		*slash = '\0';
+		if (strcmp(slash + 1, "tests") == 0)
+			break;
 	}
 	return path("%s/%s", out, name);
 }

@@ -1,5 +1,5 @@
-#include "tests/lib/run.h"
 #include "base/clock.h"
+#include "tests/lib/run.h"
 
 #include <errno.h>
 #include <fcntl.h>

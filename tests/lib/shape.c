@@ -1,6 +1,6 @@
-#include "tests/lib/shape.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
+#include "tests/lib/shape.h"
 
 #include <stdio.h>
 #include <stdlib.h>

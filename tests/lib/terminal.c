@@ -1,6 +1,6 @@
-#include "tests/lib/terminal.h"
 #include "base/clock.h"
 #include "tests/lib/run.h"
+#include "tests/lib/terminal.h"
 
 #include <errno.h>
 #include <fcntl.h>

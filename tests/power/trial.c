@@ -1,5 +1,5 @@
-#include "tests/power/trial.h"
 #include "base/log.h"
+#include "tests/power/trial.h"
 
 #include <ftw.h>
 #include <inttypes.h>

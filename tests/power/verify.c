@@ -1,5 +1,5 @@
-#include "tests/power/verify.h"
 #include "store/store.h"
+#include "tests/power/verify.h"
 
 #include <errno.h>
 #include <pthread.h>

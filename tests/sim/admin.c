@@ -1,9 +1,9 @@
+#include "store/cluster/member_request.h"
+#include "store/cluster/membership.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
-#include "store/member_request.h"
-#include "store/membership.h"
 
 #include <errno.h>
 #include <stdio.h>

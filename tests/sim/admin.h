@@ -1,6 +1,6 @@
 /* admin.h: who belongs to the cluster changes while it runs: machines lose their disks and come back, are added and removed; leadership is moved. */
-#ifndef TALLY_SIM_ADMIN_H
-#define TALLY_SIM_ADMIN_H
+#ifndef TALLY_TESTS_SIM_ADMIN_H
+#define TALLY_TESTS_SIM_ADMIN_H
 
 #include "tests/sim/machine.h"
 

@@ -1,6 +1,6 @@
 /* campaign.h: many runs, in a process for each processor, and the sum of what they exercised. */
-#ifndef TALLY_SIM_CAMPAIGN_H
-#define TALLY_SIM_CAMPAIGN_H
+#ifndef TALLY_TESTS_SIM_CAMPAIGN_H
+#define TALLY_TESTS_SIM_CAMPAIGN_H
 
 #include "tests/sim/world.h"
 

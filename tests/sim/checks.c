@@ -1,6 +1,6 @@
 /* What the checks know, and the last of them: that all come to hold the same. */
-#include "tests/sim/checks.h"
 #include "tests/sim/admin.h"
+#include "tests/sim/checks.h"
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"

@@ -1,5 +1,5 @@
 /* State machine safety: what each entry puts is the same on all machines, and nothing is applied that is not committed. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 
 uint64_t __real_mvcc_end(struct mvcc *m, int64_t time_ns);

@@ -1,5 +1,5 @@
 /* One wrong clock: revisions are dated rightly, history stays for as long as retain= says, and the others go on writing. */
-#include "store/mvcc/inside.h"
+#include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 
 /* Clocks that are right differ by up to 4 s, and a machine may stand still for as long between dating a command and logging it. */

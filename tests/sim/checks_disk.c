@@ -1,6 +1,6 @@
 /* What was made durable stays so; and the limits within which raft and its log are run here. */
-#include "raft/wal_log.h"
-#include "store/trim.h"
+#include "raft/wal/internal.h"
+#include "store/server/log_trim.h"
 #include "tests/sim/checks_view.h"
 
 int __real_wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);

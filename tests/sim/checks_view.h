@@ -1,6 +1,6 @@
 /* checks_view.h: what the checks know, and what they share. Private to tests/sim/checks*.c. */
-#ifndef TALLY_SIM_CHECKS_VIEW_H
-#define TALLY_SIM_CHECKS_VIEW_H
+#ifndef TALLY_TESTS_SIM_CHECKS_VIEW_H
+#define TALLY_TESTS_SIM_CHECKS_VIEW_H
 
 #include "tests/sim/checks.h"
 

@@ -1,6 +1,6 @@
 /* clients.h: callers of the store on every machine: what they do, what they were told, and whether that can be explained. */
-#ifndef TALLY_SIM_CLIENTS_H
-#define TALLY_SIM_CLIENTS_H
+#ifndef TALLY_TESTS_SIM_CLIENTS_H
+#define TALLY_TESTS_SIM_CLIENTS_H
 
 #include "tests/sim/machine.h"
 

@@ -1,6 +1,6 @@
-#include "tests/sim/copies.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
+#include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/network.h"
 

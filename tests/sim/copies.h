@@ -3,8 +3,8 @@
  * A rollback is safe only if the other voters answer the node's first hellos (boots.md).
  * So a rollback waits until the other faults have ended, and no new one begins until the node has
  * caught up. A clone may run during any fault. */
-#ifndef TALLY_SIM_COPIES_H
-#define TALLY_SIM_COPIES_H
+#ifndef TALLY_TESTS_SIM_COPIES_H
+#define TALLY_TESTS_SIM_COPIES_H
 
 #include "tests/sim/machine.h"
 

@@ -1,7 +1,7 @@
-/* disk.h: a machine's disk: the files of its log (raft/wal_segment.h) and its store (store/mvcc/backend.h), each as the daemon sees it and as a power
+/* disk.h: a machine's disk: the files of its log (raft/wal/segment.h) and its store (store/mvcc/backend/backend.h), each as the daemon sees it and as a power
  * cut would leave it. */
-#ifndef TALLY_SIM_DISK_H
-#define TALLY_SIM_DISK_H
+#ifndef TALLY_TESTS_SIM_DISK_H
+#define TALLY_TESTS_SIM_DISK_H
 
 #include "tests/sim/machine.h"
 

@@ -1,6 +1,6 @@
 /* faults.h: what goes wrong, and when. Each run draws which kinds of faults it has, so that some are seen alone and some together. */
-#ifndef TALLY_SIM_FAULTS_H
-#define TALLY_SIM_FAULTS_H
+#ifndef TALLY_TESTS_SIM_FAULTS_H
+#define TALLY_TESTS_SIM_FAULTS_H
 
 #include <stdint.h>
 

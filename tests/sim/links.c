@@ -1,5 +1,5 @@
-#include "tests/sim/links.h"
 #include "tests/sim/checks.h"
+#include "tests/sim/links.h"
 #include "tests/sim/network.h"
 
 #define FIRST_CUT_AT (8 * SECOND)

@@ -1,6 +1,6 @@
 /* links.h: single links that break, one way or both. */
-#ifndef TALLY_SIM_LINKS_H
-#define TALLY_SIM_LINKS_H
+#ifndef TALLY_TESTS_SIM_LINKS_H
+#define TALLY_TESTS_SIM_LINKS_H
 
 #include "tests/sim/machine.h"
 

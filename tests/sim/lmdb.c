@@ -69,7 +69,7 @@ void mdb_env_close(MDB_env *env)
 int mdb_env_get_fd(MDB_env *env, mdb_filehandle_t *fd)
 {
 	(void)env;
-	*fd = -1; /* backend_open.c looks at its length: see __wrap_fstat */
+	*fd = -1; /* store/mvcc/backend/open.c looks at its length: see __wrap_fstat */
 	return 0;
 }
 

@@ -1,6 +1,6 @@
 /* As with MDB_NOMETASYNC, a power cut may undo the last commit unless it was synced, and never the one before. */
-#include "tests/sim/lmdb_file.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/lmdb_file.h"
 
 #include <stdio.h>
 #include <stdlib.h>

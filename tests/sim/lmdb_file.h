@@ -1,6 +1,6 @@
 /* lmdb_file.h: what the simulated LMDB (lmdb.c) keeps on a disk: ordered maps whose keys have versions by transaction. Private to tests/sim/lmdb*.c. */
-#ifndef TALLY_SIM_LMDB_FILE_H
-#define TALLY_SIM_LMDB_FILE_H
+#ifndef TALLY_TESTS_SIM_LMDB_FILE_H
+#define TALLY_TESTS_SIM_LMDB_FILE_H
 
 #include "tests/sim/disk.h"
 

@@ -1,4 +1,4 @@
-/* raft/wal_segment.h on the files of log_files.h. */
+/* raft/wal/segment.h on the files of log_files.h. */
 #include "tests/sim/log_files.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* Every sector that was written and not synced keeps what it held before: a power cut brings back any of them. Names change in order, and a power cut
  * undoes the last changes of those that were not synced. */
-#include "tests/sim/log_files.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/log_files.h"
 
 #include <stdio.h>
 #include <stdlib.h>

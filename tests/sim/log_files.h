@@ -1,8 +1,8 @@
 /* log_files.h: the files of a simulated log, as the daemon sees them and as a power cut would leave them. Private to log_files.c and log_disk.c. */
-#ifndef TALLY_SIM_LOG_FILES_H
-#define TALLY_SIM_LOG_FILES_H
+#ifndef TALLY_TESTS_SIM_LOG_FILES_H
+#define TALLY_TESTS_SIM_LOG_FILES_H
 
-#include "raft/wal_segment.h"
+#include "raft/wal/segment.h"
 #include "tests/sim/disk.h"
 
 #define SECTOR 512u

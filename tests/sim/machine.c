@@ -1,9 +1,9 @@
-#include "tests/sim/machine.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/machine.h"
 #include "tests/sim/network.h"
 
 #include <errno.h>

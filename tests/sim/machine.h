@@ -1,8 +1,8 @@
 /* machine.h: one machine: its clock, its power, the daemon's store that runs on it. Disks and the network are next door. */
-#ifndef TALLY_SIM_MACHINE_H
-#define TALLY_SIM_MACHINE_H
+#ifndef TALLY_TESTS_SIM_MACHINE_H
+#define TALLY_TESTS_SIM_MACHINE_H
 
-#include "store/node.h"
+#include "store/server/internal.h"
 #include "tests/sim/fiber.h"
 
 #define MACHINES_MAX 8u

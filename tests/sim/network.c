@@ -1,4 +1,4 @@
-#include "raft/peer.h"
+#include "raft/transport/peer.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"
 

@@ -1,4 +1,3 @@
-#include "tests/sim/simulation.h"
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
@@ -9,6 +8,7 @@
 #include "tests/sim/links.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
+#include "tests/sim/simulation.h"
 #include "tests/sim/trees.h"
 #include "tests/sim/uses.h"
 

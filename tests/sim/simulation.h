@@ -1,6 +1,6 @@
 /* simulation.h: one run of the simulator: a cluster, a minute, a seed. */
-#ifndef TALLY_SIM_SIMULATION_H
-#define TALLY_SIM_SIMULATION_H
+#ifndef TALLY_TESTS_SIM_SIMULATION_H
+#define TALLY_TESTS_SIM_SIMULATION_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,7 +1,7 @@
-#include "tests/sim/trees.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/tree_versions.h"
+#include "tests/sim/trees.h"
 
 #include <errno.h>
 #include <string.h>

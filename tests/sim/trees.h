@@ -3,8 +3,8 @@
  * Each revision must show one whole version of the tree, and the same one on all machines. Each
  * change of that version must have exactly one cause: a publish, a rollback, or an undo that was
  * neither confirmed nor cancelled. */
-#ifndef TALLY_SIM_TREES_H
-#define TALLY_SIM_TREES_H
+#ifndef TALLY_TESTS_SIM_TREES_H
+#define TALLY_TESTS_SIM_TREES_H
 
 #include "tests/sim/machine.h"
 

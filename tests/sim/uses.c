@@ -1,11 +1,11 @@
 /* A pair of keys is always put by one transaction, with the same value: nobody may ever see two values. All names of a file with hard links must show the
  * same, at every revision. What watchers are told of a revision must be the same for all of them, in order, and nothing may be left out. */
-#include "tests/sim/uses.h"
-#include "store/txn.h"
-#include "store/watch.h"
+#include "store/command/txn.h"
+#include "store/watch/watch.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/trees.h"
+#include "tests/sim/uses.h"
 
 #include <errno.h>
 #include <stdio.h>

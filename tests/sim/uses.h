@@ -1,6 +1,6 @@
 /* uses.h: what else is done with a store, besides reading and writing files: transactions, hard links, leases, compaction, old revisions, watching. */
-#ifndef TALLY_SIM_USES_H
-#define TALLY_SIM_USES_H
+#ifndef TALLY_TESTS_SIM_USES_H
+#define TALLY_TESTS_SIM_USES_H
 
 #include "tests/sim/machine.h"
 

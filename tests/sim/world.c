@@ -1,6 +1,6 @@
-#include "tests/sim/world.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/world.h"
 
 #include <stdarg.h>
 #include <stdio.h>

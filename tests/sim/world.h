@@ -1,8 +1,8 @@
 /* world.h: simulated time, chance, and the record of what happened. One world at a time in a process; all of it follows from its seed.
  *
  * Time stands still while anything runs, and jumps to the next event when nothing does. */
-#ifndef TALLY_SIM_WORLD_H
-#define TALLY_SIM_WORLD_H
+#ifndef TALLY_TESTS_SIM_WORLD_H
+#define TALLY_TESTS_SIM_WORLD_H
 
 #include <stdbool.h>
 #include <stdint.h>

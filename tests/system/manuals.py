@@ -46,7 +46,7 @@ def long_options(text):
 
 def man_entries(page, section):
     """The tagged paragraphs of a section, as {tag: text}."""
-    text = re.sub(r"\\f[BIR]", "", read("man/" + page)).replace("\\-", "-")
+    text = re.sub(r"\\f[BIR]", "", read("docs/man/" + page)).replace("\\-", "-")
     text = text.split(f"\n.SH {section}\n")[1].split("\n.SH ")[0]
     return dict(entry.split("\n", 1) for entry in text.split(".TP\n")[1:])
 
@@ -61,9 +61,9 @@ HELP = run("tallyctl", "--help").stdout
 COMMON = long_options(HELP)
 COMMANDS = {name: run("tallyctl", name, "--help").stdout for name in find(r"^  ([a-z][a-z-]*) ", HELP)}
 USAGE = {name: text.split("\n")[0].split(" ", 3)[3] for name, text in COMMANDS.items()}
-PARSED = {"--" + name for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/ctl_options.c"))}
+PARSED = {"--" + name for name in find(r'\{"([a-z-]+)", \w+_argument', read("cmd/tallyctl/options.c"))}
 MOUNT_HELP = run("tallyfs", "-h").stdout
-MOUNT_OPTIONS = find(r'\{"(\w+)", on_\w+\}', read("cmd/options.c"))
+MOUNT_OPTIONS = find(r'\{"(\w+)", on_\w+\}', read("cmd/tallyfs/options.c"))
 CHOICES = {name: set(values.split("|")) for name, values in find(r"^  (\w+)=(\w+\|\S+)", MOUNT_HELP)}
 
 
@@ -119,11 +119,11 @@ def check_mount_options():
 
 
 def check_pages():
-    for page in glob.glob("man/*"):
+    for page in glob.glob("docs/man/*"):
         shown = run("man", "--warnings=w", "-E", "UTF-8", "-l", page)
         same(f"man {page}", (shown.returncode, shown.stderr, "SEE ALSO" in shown.stdout), (0, "", True))
-    for page, source, pattern in (("tallyfs.8", "cmd/options.c", r'getopt_long\(argc, argv, "(.*?)"'),
-                                  ("mount.tallyfs.8", "system/mount.tallyfs", r"getopts (\S+)")):
+    for page, source, pattern in (("tallyfs.8", "cmd/tallyfs/options.c", r'getopt_long\(argc, argv, "(.*?)"'),
+                                  ("mount.tallyfs.8", "cmd/packaging/system/mount.tallyfs", r"getopts (\S+)")):
         letters = find(r"\w", re.search(pattern, read(source))[1]) | {"h"}
         same(page, find(r"-(\w)\b", " ".join(man_entries(page, "OPTIONS"))), letters)
 
@@ -131,11 +131,11 @@ def check_pages():
 # In both shells Ctrl-A inserts all matches, and Ctrl-T prints the line and clears it.
 SETUP = {
     "bash --norc": r"""
-        for file in "$ROOT"/completion/*.bash; do . "$file"; done
+        for file in "$ROOT"/cmd/packaging/completion/*.bash; do . "$file"; done
         show() { printf '<<%s>>\n' "$READLINE_LINE"; READLINE_LINE=; }
         bind '"\C-a": insert-completions'; bind -x '"\C-t": show'""",
     "zsh -f": r"""
-        fpath=("$ROOT/completion" $fpath); autoload compinit; compinit -u -D
+        fpath=("$ROOT/cmd/packaging/completion" $fpath); autoload compinit; compinit -u -D
         show() { printf '<<%s>>\n' "$BUFFER"; BUFFER=; }; zle -N show
         zle -C all complete-word _generic
         zstyle ':completion:all:*' completer _all_matches _complete; zstyle ':completion:all:*' insert true

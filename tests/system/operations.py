@@ -219,7 +219,7 @@ def replace_a_machine():
 
 
 def purge_spares_shared_files():
-    purge = "set -- purge\n" + (HERE.parents[1] / "debian/postrm").read_text()
+    purge = "set -- purge\n" + (HERE.parents[1] / "cmd/packaging/debian/postrm").read_text()
     n[5].run("touch /etc/shared/app.conf; " + purge + "[ ! -e /etc/tallyfs ]")
     for way in "ln -s", "rm /etc/tallyfs; mkdir /etc/tallyfs; mount --bind":
         n[5].run(f"{way} /etc/shared /etc/tallyfs; {purge}[ -e /etc/shared/app.conf ]")

@@ -1,0 +1,127 @@
+/* Finds the inbound TCP connections of a port through /proc/self/fd, and closes the excess. */
+#include "base/conn_limit.h"
+
+#include "base/fd_limit.h"
+
+#include <linux/tcp.h>
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+
+/* The size of the protocol header that nanomsg sends at the start of each connection. */
+#define GREETING_BYTES 8u
+/* This is the value of TCP_ESTABLISHED, whose header conflicts with <linux/tcp.h>. */
+#define ESTABLISHED 1
+
+struct inbound {
+	int fd;
+	uint32_t host;
+	uint32_t idle_ms;
+	/* The rank of this connection among those from the same host. The connection that has been
+	 * idle longest has the highest rank. */
+	unsigned rank;
+};
+
+void visitors_open(struct visitors *v, const char *address, unsigned max)
+{
+	const char *colon = strrchr(address, ':');
+
+	*v = (struct visitors){.max = max,
+			       .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
+	v->descriptors = opendir("/proc/self/fd");
+}
+
+void visitors_close(struct visitors *v)
+{
+	if (v->descriptors)
+		closedir(v->descriptors);
+	v->descriptors = NULL;
+}
+
+/* Returns true and fills `out` if `fd` is an established inbound TCP connection to the port. */
+static bool inbound_from_fd(const struct visitors *v, int fd, struct inbound *out)
+{
+	struct sockaddr_in here = {0}, there = {0};
+	struct tcp_info info = {0};
+	socklen_t here_size = sizeof(here), there_size = sizeof(there), info_size = sizeof(info);
+
+	if (getsockname(fd, (struct sockaddr *)&here, &here_size) != 0 ||
+	    here.sin_family != AF_INET || ntohs(here.sin_port) != v->port)
+		return false;
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &info_size) != 0 ||
+	    info.tcpi_state != ESTABLISHED ||
+	    getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
+		return false;
+	bool only_greeted = info.tcpi_bytes_received <= GREETING_BYTES;
+	uint32_t idle_ms = only_greeted ? UINT32_MAX : info.tcpi_last_data_recv;
+	*out = (struct inbound){.fd = fd, .host = there.sin_addr.s_addr, .idle_ms = idle_ms};
+	return true;
+}
+
+static struct inbound *inbound_list(struct visitors *v, unsigned *count)
+{
+	unsigned capacity = 0;
+	struct inbound *list = NULL, one;
+
+	*count = 0;
+	rewinddir(v->descriptors);
+	for (struct dirent *e; (e = readdir(v->descriptors));) {
+		if (e->d_name[0] == '.' ||
+		    !inbound_from_fd(v, (int)strtol(e->d_name, NULL, 10), &one))
+			continue;
+		if (*count == capacity) {
+			capacity = capacity ? 2 * capacity : 64;
+			list = reallocarray(list, capacity, sizeof(*list));
+			if (!list)
+				abort();
+		}
+		list[(*count)++] = one;
+	}
+	return list;
+}
+
+static int by_host(const void *a, const void *b)
+{
+	const struct inbound *x = a, *y = b;
+	if (x->host != y->host)
+		return x->host < y->host ? -1 : 1;
+	return (x->idle_ms > y->idle_ms) - (x->idle_ms < y->idle_ms);
+}
+
+static int highest_rank_first(const void *a, const void *b)
+{
+	const struct inbound *x = a, *y = b;
+	if (x->rank != y->rank)
+		return x->rank > y->rank ? -1 : 1;
+	return (x->idle_ms < y->idle_ms) - (x->idle_ms > y->idle_ms);
+}
+
+/* Sorts the connections so that those to be closed come first. */
+static void inbound_sort(struct inbound *list, unsigned count)
+{
+	qsort(list, count, sizeof(*list), by_host);
+	for (unsigned i = 1; i < count; i++)
+		list[i].rank = list[i].host == list[i - 1].host ? list[i - 1].rank + 1 : 0;
+	qsort(list, count, sizeof(*list), highest_rank_first);
+}
+
+unsigned visitors_look(struct visitors *v, int64_t now_ns)
+{
+	unsigned count;
+
+	if (!v->descriptors || now_ns < v->due_ns)
+		return 0;
+	v->due_ns = now_ns + VISITORS_PAUSE_NS;
+	unsigned quarter = descriptors_limit() / 4, max = v->max < quarter ? v->max : quarter;
+	struct inbound *list = inbound_list(v, &count);
+	unsigned closed = count > max ? count - max : 0;
+	if (closed > 0)
+		inbound_sort(list, count);
+	/* Only shut the socket down. nanomsg notices the EOF and closes its descriptor itself. */
+	for (unsigned i = 0; i < closed; i++)
+		shutdown(list[i].fd, SHUT_RDWR);
+	free(list);
+	return closed;
+}

@@ -1,0 +1,35 @@
+/* Syncs directories, so that the file names in them survive a power cut. */
+#include "base/dir_sync.h"
+
+#include "base/fd_limit.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+int durable_names(const char *folder)
+{
+	unsigned waits = 0;
+	int fd;
+
+	do
+		fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	while (fd < 0 && descriptors_wait(errno, &waits));
+	int rc = fd < 0 || fsync(fd) != 0 ? -errno : 0;
+	if (fd >= 0)
+		close(fd);
+	return rc;
+}
+
+int durable_name(const char *path)
+{
+	char *copy = strdup(path); /* dirname(3) modifies its argument. */
+	if (!copy)
+		abort();
+	int rc = durable_names(dirname(copy));
+	free(copy);
+	return rc;
+}

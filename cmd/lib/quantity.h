@@ -1,0 +1,20 @@
+/* quantity.h: parses the durations, sizes and addresses in command-line options. */
+#ifndef TALLY_CMD_LIB_QUANTITY_H
+#define TALLY_CMD_LIB_QUANTITY_H
+
+#include <stdint.h>
+
+/*
+ * Parses a duration such as 50ms, 5s, 2m, 1h or 7d into nanoseconds. A bare number means seconds.
+ * Returns -EINVAL if it is malformed, and -ERANGE beyond 292 years.
+ */
+int quantity_duration(const char *text, int64_t *ns);
+/* Parses a size such as 64M, where K, M and G are powers of 1024. Returns 0, -EINVAL or -ERANGE. */
+int quantity_size(const char *text, uint64_t *bytes);
+/* quantity_size_text formats a size for people, such as 512B, 1.5M or 64G, and returns `text`. */
+#define QUANTITY_TEXT_BYTES 16
+const char *quantity_size_text(uint64_t bytes, char text[QUANTITY_TEXT_BYTES]);
+/* Returns 0 if the text has the form HOST:PORT, or else -EINVAL. An IPv6 host needs brackets. */
+int quantity_address(const char *text);
+
+#endif

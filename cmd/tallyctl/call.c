@@ -1,0 +1,71 @@
+/* Connects tallyctl to the cluster, sends requests, and prints their errors. */
+#include "base/escape.h"
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/progress.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+void ctl_message(const char *format, ...)
+{
+	char text[CLIENT_WHY_MAX + 256];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	escape_message(text);
+	progress_break();
+	fprintf(stderr, "tallyctl: %s\n", text);
+}
+
+int ctl_report_failure(struct ctl *ctl, const struct client_call *call)
+{
+	if (call->error == -EACCES) {
+		ctl_message("%s", call->why);
+		return CTL_REFUSED;
+	}
+	if (call->error) {
+		ctl_message("no answer within %.3g s: %s%s", (double)ctl->options->timeout_ns / 1e9,
+			    call->why,
+			    call->may_have_applied && !strstr(call->why, "may have been")
+				    ? "; the write may have been applied"
+				    : "");
+		return CTL_NO_ANSWER;
+	}
+	ctl_message("%.*s", (int)call->response.text.size,
+		    call->response.text.data ? (const char *)call->response.text.data : "");
+	return call->response.error == -ETIMEDOUT || call->response.error == -ESHUTDOWN
+		       ? CTL_NO_ANSWER
+		       : CTL_REFUSED;
+}
+
+int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
+{
+	int rc = client_call(ctl->client, call, r);
+
+	return rc == 0 && call->response.error == 0 ? CTL_DONE : ctl_report_failure(ctl, call);
+}
+
+int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	/*
+	 * Each process gets its own seed. Otherwise all calls from a script would go to the first
+	 * endpoint.
+	 */
+	const struct client_config config = {.endpoints = ctl->options->endpoints,
+					     .policy = ctl->options->policy,
+					     .timeout_ns = ctl->options->timeout_ns,
+					     .seed = (uint64_t)now.tv_nsec / 64 * 2654435761u +
+						     (uint64_t)getpid(),
+					     .signs = true,
+					     .secret = ctl->secret};
+	return client_open(&config, out, why, why_size);
+}

@@ -1,0 +1,58 @@
+/* Runs the child commands of `tallyctl on-change`. */
+#include "base/clock.h"
+#include "cmd/tallyctl/child.h"
+#include "cmd/tallyctl/ctl.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define CHECK_MS 10
+#define NOT_FOUND 127
+#define BY_SIGNAL 128
+
+static int child_spawn(char *const argv[], bool to_stderr, pid_t *pid)
+{
+	posix_spawn_file_actions_t files;
+	posix_spawnattr_t attributes;
+
+	/* If SIGCHLD is ignored, the kernel discards the exit status of the child. */
+	signal(SIGCHLD, SIG_DFL);
+	posix_spawn_file_actions_init(&files);
+	posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+	if (to_stderr)
+		posix_spawn_file_actions_adddup2(&files, STDERR_FILENO, STDOUT_FILENO);
+	posix_spawnattr_init(&attributes);
+	posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID);
+	int rc = -posix_spawnp(pid, argv[0], &files, &attributes, argv, environ);
+	posix_spawnattr_destroy(&attributes);
+	posix_spawn_file_actions_destroy(&files);
+	return rc;
+}
+
+int child_run(char *const argv[], bool to_stderr, int64_t grace_ns)
+{
+	int64_t kill_ns = INT64_MAX;
+	int status = 0;
+	pid_t pid;
+	int rc = child_spawn(argv, to_stderr, &pid);
+
+	if (rc < 0) {
+		ctl_message("%s: %s", argv[0], strerror(-rc));
+		return NOT_FOUND;
+	}
+	while (waitpid(pid, &status, WNOHANG) == 0) {
+		if (ctl_interrupted() && kill_ns == INT64_MAX) {
+			kill(-pid, ctl_interrupted());
+			kill_ns = clock_mono_ns() + grace_ns;
+		}
+		if (clock_mono_ns() > kill_ns)
+			kill(-pid, SIGKILL);
+		poll(NULL, 0, CHECK_MS);
+	}
+	return WIFSIGNALED(status) ? BY_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+}

@@ -1,0 +1,15 @@
+/* child.h: runs a child process of tallyctl unattended, without a terminal or input. */
+#ifndef TALLY_CMD_TALLYCTL_CHILD_H
+#define TALLY_CMD_TALLYCTL_CHILD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/*
+ * Runs argv in a new session with stdin from /dev/null, and returns its exit status as a shell
+ * does. With `to_stderr`, the child's stdout goes to stderr. If tallyctl is interrupted, the
+ * child's process group gets the same signal, and SIGKILL after `grace_ns`.
+ */
+int child_run(char *const argv[], bool to_stderr, int64_t grace_ns);
+
+#endif

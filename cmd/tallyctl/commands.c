@@ -1,0 +1,207 @@
+/* The table of all tallyctl commands, with their arguments and help texts. */
+#include "cmd/tallyctl/commands.h"
+
+#include <limits.h>
+#include <string.h>
+
+static const struct ctl_command commands[] = {
+	{"get",
+	 "KEY [--prefix] [--rev N] [--consistency serial|linearizable] [--limit N] [--keys-only] "
+	 "[--count-only]",
+	 1, 1,
+	 GIVEN_PREFIX | GIVEN_REV | GIVEN_CONSISTENCY | GIVEN_LIMIT | GIVEN_KEYS_ONLY |
+		 GIVEN_COUNT_ONLY,
+	 ctl_get, .summary = "print a file, or list files",
+	 .help = "Prints the content of the file KEY: its path below the mount, without a leading\n"
+		 "slash.\n"
+		 "\n"
+		 "  --prefix         all keys that begin with KEY; end a directory with a slash\n"
+		 "  --rev N          as of revision N\n"
+		 "  --consistency C  serial needs no majority, but can return old data\n"
+		 "  --limit N        at most N keys\n"
+		 "  --keys-only      print no content\n"
+		 "  --count-only     print only the number of keys\n",
+	 .example = "  tallyctl get conf/ --prefix --keys-only\n"},
+	{"put", "KEY [VALUE | -] [--lease ID]", 1, 2, GIVEN_LEASE, ctl_put,
+	 .summary = "write a file",
+	 .help = "Writes VALUE to the file KEY, and creates missing directories. Without VALUE,\n"
+		 "or with \"-\", it reads standard input.\n"
+		 "\n"
+		 "  --lease ID  delete the file when this lease ends\n",
+	 .example = "  tallyctl put conf/app colour=green\n"},
+	{"del", "KEY [--recursive]", 1, 1, GIVEN_RECURSIVE | GIVEN_PREFIX, ctl_del,
+	 .summary = "delete a file or a directory",
+	 .help = "Deletes KEY. Its earlier versions stay in the history.\n"
+		 "\n"
+		 "  --recursive  also delete everything below KEY\n",
+	 .example = "  tallyctl del conf --recursive\n"},
+	{"history", "KEY", 1, 1, 0, ctl_history, .summary = "list the versions of a file",
+	 .help = "Lists the revision, size and time of each kept version of KEY, oldest first.\n",
+	 .example = "  tallyctl history conf/app\n"},
+	{"log", "[PATH] [--since T] [--limit N]", 0, 1, GIVEN_SINCE | GIVEN_LIMIT, ctl_log,
+	 .summary = "show who changed what, when and from which node",
+	 .help = "Lists the changes of PATH and of everything below it, newest first:\n"
+		 "REV TIME NODE USER WHAT KEY.\n"
+		 "\n"
+		 "  --since T  from a revision (120), a time (2026-11-22T10:00:00Z), or 10m ago\n"
+		 "  --limit N  at most N changes\n",
+	 .example = "  tallyctl log nginx --since 2h\n"},
+	{"diff", "REV [REV2] [PATH] [--keys-only]", 1, 3, GIVEN_KEYS_ONLY, ctl_diff,
+	 .summary = "show what changed between two revisions or times",
+	 .help = "Shows what was added, changed or deleted from REV to REV2 (default: now). Each\n"
+		 "is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so long ago.\n"
+		 "\n"
+		 "  --keys-only  do not print the changed lines\n",
+	 .example = "  tallyctl diff 120 nginx\n"},
+	{"rollback", "PATH REV [--dry-run]", 2, 2, GIVEN_DRY_RUN, ctl_rollback,
+	 .summary = "bring back an earlier state of a file or directory",
+	 .help = "Makes PATH what it was at REV, as one new revision. It deletes what was added\n"
+		 "since. REV is a revision (120), a time (2026-11-22T10:00:00Z), or 10m for so\n"
+		 "long ago. The PATH / means everything.\n"
+		 "\n"
+		 "  --dry-run  only list what would change\n",
+	 .example = "  tallyctl rollback nginx 120\n"},
+	{"publish", "DIR PATH [--dry-run] [--confirm T] [--exclude NAME] | confirm REV", 2, 2,
+	 GIVEN_DRY_RUN | GIVEN_CONFIRM | GIVEN_EXCLUDE, ctl_publish,
+	 .summary = "replace a shared directory with a local one",
+	 .help = "Makes PATH what the local directory DIR holds, as one revision, with modes,\n"
+		 "owners and links. It deletes from PATH what DIR lacks.\n"
+		 "\n"
+		 "  --dry-run       only list what would change\n"
+		 "  --confirm T     the cluster undoes it after T, unless you confirm its "
+		 "revision\n"
+		 "  --exclude NAME  treat names that match this pattern as absent from DIR\n",
+	 .example = "  tallyctl publish ./checkout nginx --exclude .git --confirm 10m\n"
+		    "  tallyctl publish confirm 121\n"},
+	{"txn",
+	 "(reads comparisons, then, else from stdin: one a line, a blank line between the parts)",
+	 0, 0, 0, ctl_txn, .summary = "compare and write in one step",
+	 .help = "Runs the second part if all comparisons are true, and otherwise the third.\n"
+		 "Comparisons are version, create, mod and value, with =, !=, < or >.\n"
+		 "Operations are put, get and del. All writes become one revision.\n",
+	 .example = "  printf 'create(\"owner\") = \"0\"\\n\\nput owner n1\\n\\nget owner\\n' | "
+		    "tallyctl txn\n"},
+	{"watch", "KEY [--prefix] [--rev N]", 1, 1, GIVEN_PREFIX | GIVEN_REV, ctl_watch,
+	 .summary = "print changes as they happen",
+	 .help = "Prints a line for each change of KEY, until you interrupt it.\n"
+		 "\n"
+		 "  --prefix  all keys that begin with KEY; end a directory with a slash\n"
+		 "  --rev N   begin at revision N\n",
+	 .example = "  tallyctl watch conf/ --prefix\n"},
+	{"on-change", "PATH [--settle T] [--test CMD] -- COMMAND...", 2, INT_MAX,
+	 GIVEN_SETTLE | GIVEN_TEST, ctl_on_change,
+	 .summary = "run a command when changes have settled",
+	 .help = "Runs COMMAND each time that changes of PATH, or below it, have settled. It goes\n"
+		 "on until you interrupt it. A change during COMMAND leads to one more run.\n"
+		 "\n"
+		 "  --settle T  how long nothing must change (1s)\n"
+		 "  --test CMD  run this shell command first, and COMMAND only if it succeeds\n",
+	 .example = "  tallyctl on-change nginx --test 'nginx -t' -- systemctl reload nginx\n"},
+	{"status", "[--watch]", 0, 0, GIVEN_WATCH, ctl_status,
+	 .summary = "show all members in one table",
+	 .help = "Shows each member: up or down, role, lag in log entries, progress of catching\n"
+		 "up, clock offset, version and disk. Any node can answer, even without a leader.\n"
+		 "\n"
+		 "  --watch  show it again every second, until you interrupt it\n",
+	 .example = "  tallyctl status --watch\n"},
+	{"member", "list | add NAME HOST:PORT [--learner] | promote NAME|ID | remove NAME|ID", 1, 3,
+	 GIVEN_LEARNER, ctl_member, .summary = "list, add, promote or remove members",
+	 .help = "Lists or changes the members of the cluster. Start a node after you have added\n"
+		 "it. It copies the data and then becomes a voter.\n"
+		 "\n"
+		 "  --learner  the new member does not vote until you promote it\n",
+	 .example = "  tallyctl member add n4 10.0.0.4:7701\n"},
+	{"move-leader", "NAME|ID", 1, 1, 0, ctl_move_leader,
+	 .summary = "make another member the leader",
+	 .help = "Makes this voter the leader, for example before you stop the present one.\n",
+	 .example = "  tallyctl move-leader n2\n"},
+	{"lease", "grant TTL | revoke ID | keepalive ID [--once] | timetolive ID [--keys] | list",
+	 1, 2, GIVEN_ONCE | GIVEN_KEYS, ctl_lease,
+	 .summary = "manage leases, which delete their keys when they end",
+	 .help = "A lease deletes its keys unless it is renewed within TTL seconds.\n"
+		 "keepalive renews it until you interrupt it. revoke ends it now.\n"
+		 "\n"
+		 "  --once  renew it only once\n"
+		 "  --keys  also list its keys\n",
+	 .example = "  tallyctl lease grant 30\n"},
+	{"lock", "NAME [--ttl SECONDS] [COMMAND...]", 1, INT_MAX, GIVEN_TTL, ctl_lock,
+	 .summary = "run a command on one machine at a time",
+	 .help = "Waits for the lock NAME, runs COMMAND and returns its status. Without COMMAND "
+		 "it\n"
+		 "holds the lock until you interrupt it. COMMAND gets SIGTERM if the lock is "
+		 "lost.\n"
+		 "\n"
+		 "  --ttl SECONDS  how long the lock of a dead holder stays (60)\n",
+	 .example = "  tallyctl lock backup run-backup\n"},
+	{"elect", "NAME VALUE [--ttl SECONDS]", 2, 2, GIVEN_TTL, ctl_elect,
+	 .summary = "become the one owner of a name",
+	 .help = "Waits to become the owner of NAME, and publishes VALUE until you interrupt it.\n"
+		 "\n"
+		 "  --ttl SECONDS  how long a dead owner keeps its place (60)\n",
+	 .example = "  tallyctl elect primary 10.0.0.1\n"},
+	{"check", "perf", 1, 1, 0, ctl_check, .summary = "test whether the cluster is fast enough",
+	 .help = "Writes 150 small files a second for five seconds, and deletes them again.\n"
+		 "Prints PASS or FAIL.\n",
+	 .example = "  tallyctl check perf\n"},
+	{"compact", "REV", 1, 1, 0, ctl_compact, .summary = "delete old history",
+	 .help = "Deletes the history before revision REV on all members. You can't undo this.\n",
+	 .example = "  tallyctl compact 120\n"},
+	{"endpoint", "status | health | hash", 1, 1, 0, ctl_endpoint,
+	 .summary = "ask each endpoint about itself",
+	 .help = "status prints the @status of each endpoint. health tells whether it can serve.\n"
+		 "hash prints a hash of its data, which is the same on all nodes at one "
+		 "revision.\n",
+	 .example = "  tallyctl endpoint health\n"},
+	{"snapshot",
+	 "save FILE [--consistency serial|linearizable] | restore FILE DATA | status FILE", 2, 3,
+	 GIVEN_CONSISTENCY, ctl_snapshot, .summary = "save, check or restore a backup",
+	 .help = "save writes the whole store with its history to FILE. status checks FILE.\n"
+		 "restore makes the data directory DATA of a new cluster of one node from it.\n"
+		 "\n"
+		 "  --consistency C  serial needs no majority, but can save old data\n",
+	 .example = "  tallyctl snapshot save /var/backups/shared.snap\n"},
+	{"recover", "DATA", 1, 1, 0, ctl_recover, .summary = "make a new cluster from one survivor",
+	 .help = "Makes the stopped node in DATA a cluster of its own. Use it only if the "
+		 "majority\n"
+		 "is lost for good. Changes that had not reached this node are lost.\n",
+	 .example = "  tallyctl recover /var/lib/tallyfs\n"},
+};
+
+#define COMMANDS_COUNT (sizeof(commands) / sizeof(commands[0]))
+
+const struct ctl_command *ctl_command_find(const char *name)
+{
+	for (size_t i = 0; i < COMMANDS_COUNT; i++)
+		if (strcmp(name, commands[i].name) == 0)
+			return &commands[i];
+	return NULL;
+}
+
+void ctl_command_help(const struct ctl_command *command)
+{
+	printf("usage: tallyctl %s %s\n\n%s\nExample:\n%s\n", command->name, command->arguments,
+	       command->help, command->example);
+	printf("tallyctl --help lists the options that all commands take.\n");
+}
+
+void ctl_commands_help(FILE *to)
+{
+	fprintf(to, "usage: tallyctl [OPTION...] COMMAND [ARG...]\n\nCommands:\n");
+	for (size_t i = 0; i < COMMANDS_COUNT; i++)
+		fprintf(to, "  %-12s %s\n", commands[i].name, commands[i].summary);
+	fprintf(to,
+		"\n"
+		"Options:\n"
+		"  --endpoints E[,E...]  HOST:PORT, or the DATA directory of a node on this\n"
+		"                        machine (default: TALLYCTL_ENDPOINTS)\n"
+		"  --secret FILE         the key of the cluster, for HOST:PORT\n"
+		"                        (default: TALLYCTL_SECRET)\n"
+		"  --balance POLICY      round_robin, random, least_connections,\n"
+		"                        or weighted (HOST:PORT*WEIGHT)\n"
+		"  --timeout T           how long to wait for an answer (5s)\n"
+		"  --output text|json    json is for programs\n"
+		"  -h, --help            after COMMAND: its arguments, options and an example\n"
+		"  -V, --version         print the version\n"
+		"\n"
+		"Exit status: 0 done; 1 refused or not found; 2 bad usage; 3 no answer in time.\n");
+}

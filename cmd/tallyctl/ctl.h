@@ -1,0 +1,166 @@
+/* ctl.h: the options, commands and shared functions of tallyctl. */
+#ifndef TALLY_CMD_TALLYCTL_CTL_H
+#define TALLY_CMD_TALLYCTL_CTL_H
+
+#include "cmd/tallyctl/json.h"
+#include "store/client/client.h"
+#include "store/recovery/restore.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The exit statuses of tallyctl. */
+enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 };
+
+/* A bit for each option that only some commands accept. */
+enum ctl_given {
+	GIVEN_PREFIX = 1,
+	GIVEN_REV = 2,
+	GIVEN_CONSISTENCY = 4,
+	GIVEN_LIMIT = 8,
+	GIVEN_KEYS_ONLY = 16,
+	GIVEN_COUNT_ONLY = 32,
+	GIVEN_LEARNER = 64,
+	GIVEN_SINCE = 1 << 12,
+	GIVEN_DRY_RUN = 1 << 13,
+	GIVEN_CONFIRM = 1 << 14,
+	GIVEN_EXCLUDE = 1 << 15,
+	GIVEN_LEASE = 1024,
+	GIVEN_WATCH = 1 << 16,
+	GIVEN_SETTLE = 1 << 17,
+	GIVEN_TEST = 1 << 18,
+	GIVEN_ONCE = 128,
+	GIVEN_KEYS = 256,
+	GIVEN_TTL = 512,
+	GIVEN_RECURSIVE = 2048
+};
+
+#define CTL_EXCLUDES_MAX 64
+
+struct ctl_options {
+	const char *endpoints;
+	const char *secret; /* The path of the file with the cluster's key, or NULL. */
+	enum balance_policy policy;
+	int64_t timeout_ns;
+	bool json;
+	bool help;
+	bool version;
+	unsigned given; /* The options that the user has given, as bits of enum ctl_given. */
+	uint64_t rev;
+	uint64_t limit;
+	int64_t settle_ns;
+	const char *test;
+	bool serial;
+	uint64_t lease;
+	uint64_t ttl_s;
+	const char *since;
+	uint32_t confirm_s;
+	/* The patterns of all --exclude options. The array ends with NULL. */
+	const char *excludes[CTL_EXCLUDES_MAX + 1];
+	unsigned excludes_count;
+	char **args; /* The command name and its arguments. The array ends with NULL. */
+	int args_count;
+	char wrong[160]; /* The first error in the command line, or an empty string. */
+};
+
+/*
+ * Parses the command line, and reorders argv. Options may precede or follow the command name. For
+ * `lock` and `on-change`, all words from COMMAND on belong to the child process. Always fills *out,
+ * and reports an error in out->wrong.
+ */
+void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
+
+struct ctl {
+	const struct ctl_options *options;
+	struct client *client;
+	struct secret *secret; /* The key of the cluster, or NULL if none was given. */
+	char **args;           /* The arguments of the command, without the command name. */
+	int args_count;
+};
+
+/* Opens a client for the endpoints in the options. Returns the errors of client_open. */
+int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size);
+
+/* Each function from here to ctl_check runs a command, and returns an enum ctl_exit. */
+int ctl_get(struct ctl *ctl);
+int ctl_put(struct ctl *ctl);
+int ctl_del(struct ctl *ctl);
+int ctl_history(struct ctl *ctl);
+int ctl_log(struct ctl *ctl);
+int ctl_diff(struct ctl *ctl);
+/*
+ * Prints the differences of `path` between two revisions or times, given as the user wrote them.
+ * With `content`, also prints the changed lines.
+ */
+int ctl_diff_between(struct ctl *ctl, const char *path, const char *from, const char *to,
+		     bool content);
+int ctl_rollback(struct ctl *ctl);
+int ctl_publish(struct ctl *ctl);
+int ctl_endpoint(struct ctl *ctl);
+int ctl_compact(struct ctl *ctl);
+int ctl_snapshot(struct ctl *ctl);
+/* Returns true for `snapshot save`. The other snapshot commands work offline on a file. */
+bool ctl_snapshot_needs_node(const struct ctl_options *o);
+/* Prints the ID, revision and key count of a cluster that restore or recover has created. */
+void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
+/* Runs `tallyctl recover`, which works offline on a data directory. */
+int ctl_recover(struct ctl *ctl);
+int ctl_txn(struct ctl *ctl);
+int ctl_member(struct ctl *ctl);
+int ctl_move_leader(struct ctl *ctl);
+int ctl_watch(struct ctl *ctl);
+int ctl_on_change(struct ctl *ctl);
+int ctl_status(struct ctl *ctl);
+int ctl_lease(struct ctl *ctl);
+int ctl_lock(struct ctl *ctl);
+int ctl_elect(struct ctl *ctl);
+int ctl_check(struct ctl *ctl);
+
+/*
+ * Sends a request and waits for the response. Returns CTL_DONE, or prints the error and returns an
+ * exit status. The caller must always call client_call_done.
+ */
+int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
+/* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
+int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
+
+/* Returns how long an endpoint may hold a WATCH request of this client before it must respond. */
+uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
+
+/* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
+bool ctl_lease_parse(const char *text, uint64_t *id);
+/* Grants a lease. Returns CTL_DONE, or prints the error and returns an exit status. */
+int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
+
+/*
+ * Catches SIGINT, SIGTERM and SIGHUP. After such a signal, ctl_interrupted returns its number
+ * instead of 0. Under nohup(1), SIGHUP stays ignored.
+ */
+void ctl_catch_interrupts(void);
+int ctl_interrupted(void);
+/*
+ * Works like client_call, but returns -EINTR after a signal. The request may then have been
+ * executed or not.
+ */
+int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
+/* Sleeps for `ms` milliseconds. A caught signal, past or new, ends the sleep at once. */
+void ctl_pause(int64_t ms);
+
+/*
+ * Returns true if a component of the key looks like a revision path or a control file. A mount
+ * could not reach a file with such a key.
+ */
+bool ctl_key_reserved(struct span key);
+/* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
+int ctl_read_stdin(struct writer *w, size_t bytes_max);
+/*
+ * Returns a JSON object with the key and attributes of a file. With `value`, it also has the
+ * content.
+ */
+json_t *ctl_kv_json(const struct kv *kv, bool value);
+/* Parses a decimal number. Signs, blanks and suffixes are rejected. */
+bool ctl_number_parse(const char *text, uint64_t *out);
+/* Prints one line on stderr, prefixed with "tallyctl: ". Control characters are replaced. */
+void ctl_message(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+#endif

@@ -1,0 +1,250 @@
+/* tallyctl endpoint status, health and hash: these commands query all endpoints in parallel. */
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/table.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+static void call_all_endpoints(struct ctl *ctl, struct client_call *calls, uint8_t type)
+{
+	struct rpc_request r = {.type = type, .flags = ctl->options->serial ? REQUEST_SERIAL : 0};
+	unsigned count = client_endpoints(ctl->client);
+	unsigned done = 0;
+
+	for (unsigned i = 0; i < count; i++) {
+		calls[i] = (struct client_call){.endpoint = (int)i, .only = true};
+		/*
+		 * The submit cannot fail, because there are fewer endpoints than CLIENT_CALLS_MAX.
+		 */
+		client_submit(ctl->client, &calls[i], &r);
+	}
+	while (done < count)
+		done += client_run(ctl->client, ctl->options->timeout_ns);
+}
+
+static struct span endpoint_name(struct ctl *ctl, unsigned i)
+{
+	struct client_stats stats;
+
+	client_stats(ctl->client, i, &stats);
+	return (struct span){stats.name, strlen(stats.name)};
+}
+
+/* Returns the error text of a failed call, without the name of the endpoint in front. */
+static struct span endpoint_error_text(const struct client_call *call, struct span name)
+{
+	const char *why = call->why;
+
+	if (!call->error)
+		return call->response.text;
+	if (strncmp(why, name.data, name.size) == 0 && why[name.size] == ':')
+		why += name.size + 2;
+	return (struct span){why, strlen(why)};
+}
+
+static bool is_json_integer(struct span s)
+{
+	const char *p = s.data;
+
+	for (size_t i = 0; i < s.size; i++) {
+		if (p[i] < '0' || p[i] > '9')
+			return false;
+	}
+	return s.size > 0 && s.size < 16 && (s.size == 1 || p[0] != '0');
+}
+
+/* Returns true for the status fields that are always JSON strings, even with a value like "12". */
+static bool is_string_field(struct span key)
+{
+	static const char *const names[] = {"name",       "leader",  "id",
+					    "cluster_id", "version", "health"};
+
+	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+		if (key.size == strlen(names[i]) && memcmp(key.data, names[i], key.size) == 0)
+			return true;
+	}
+	return false;
+}
+
+static json_t *status_value_json(struct span key, struct span value)
+{
+	if (is_json_integer(value) && !is_string_field(key))
+		return json_loadb(value.data, value.size, JSON_DECODE_ANY, NULL);
+	return ctl_json_string(value);
+}
+
+/* Converts the "key: value" lines of @status into a JSON object. */
+static json_t *status_text_json(struct span text)
+{
+	const char *at = text.data;
+	const char *end = at + text.size;
+	json_t *status = json_object();
+
+	while (at < end) {
+		const char *line_end = memchr(at, '\n', (size_t)(end - at));
+		line_end = line_end ? line_end : end;
+		const char *colon = memchr(at, ':', (size_t)(line_end - at));
+		if (colon) {
+			const char *value =
+				colon + 1 < line_end && colon[1] == ' ' ? colon + 2 : colon + 1;
+			struct span v = {value, (size_t)(line_end - value)};
+			struct span key = {at, (size_t)(colon - at)};
+			json_object_setn_new(status, key.data, key.size, status_value_json(key, v));
+		}
+		at = line_end + 1;
+	}
+	return status;
+}
+
+/*
+ * A subcommand of `tallyctl endpoint`: its request type, and how a successful response is printed.
+ */
+struct endpoint_query {
+	const char *name;
+	uint8_t type;
+	void (*json)(json_t *object, struct span text);
+	void (*plain)(struct span name, struct span text, bool first);
+};
+
+static void status_add_json(json_t *object, struct span text)
+{
+	json_object_set_new(object, "status", status_text_json(text));
+}
+
+static void status_plain(struct span name, struct span text, bool first)
+{
+	printf("%sendpoint: %s\n%.*s", first ? "" : "\n", (const char *)name.data, (int)text.size,
+	       text.data ? (const char *)text.data : "");
+}
+
+/* Returns the names of the silent members, which follow "ok" in a health response. */
+static struct span silent_members(struct span text)
+{
+	return text.size > 3 ? (struct span){(const char *)text.data + 3, text.size - 3}
+			     : (struct span){"", 0};
+}
+
+static void health_add_json(json_t *object, struct span text)
+{
+	struct span silent = silent_members(text);
+
+	json_object_set_new(object, "healthy", json_true());
+	if (silent.size > 0)
+		json_object_set_new(object, "silent", ctl_json_string(silent));
+}
+
+static void health_plain(struct span name, struct span text, bool first)
+{
+	struct span silent = silent_members(text);
+
+	(void)first;
+	printf("%s %shealthy%s%s%.*s\n", (const char *)name.data, colour_code(COLOUR_GREEN),
+	       colour_code(COLOUR_NONE), silent.size > 0 ? ", but does not hear " : "",
+	       (int)silent.size, (const char *)silent.data);
+}
+
+/*
+ * Adds the fields of "HASH REVISION INDEX" to a JSON object. The hash is a string, because most
+ * JSON parsers cannot hold 64-bit numbers.
+ */
+static void hash_add_json(json_t *object, struct span text)
+{
+	char hash[17];
+	uint64_t revision, index;
+	char line[128];
+
+	snprintf(line, sizeof(line), "%.*s", (int)text.size,
+		 text.data ? (const char *)text.data : "");
+	if (sscanf(line, "%16[0-9a-f] %" SCNu64 " %" SCNu64, hash, &revision, &index) != 3)
+		return;
+	json_object_set_new(object, "hash", json_string(hash));
+	json_object_set_new(object, "revision", ctl_json_u64(revision));
+	json_object_set_new(object, "applied_index", ctl_json_u64(index));
+}
+
+static void hash_plain(struct span name, struct span text, bool first)
+{
+	(void)first;
+	printf("%s %.*s\n", (const char *)name.data, (int)text.size,
+	       text.data ? (const char *)text.data : "");
+}
+
+static void endpoint_print_json(const struct endpoint_query *q, const struct client_call *call,
+				struct span name, bool first)
+{
+	json_t *object = json_pack("{s:o}", "endpoint", ctl_json_string(name));
+
+	if (!call->error && !call->response.error) {
+		q->json(object, call->response.text);
+	} else {
+		if (q->type == REQUEST_HEALTH)
+			json_object_set_new(object, "healthy", json_false());
+		json_object_set_new(object, "error",
+				    ctl_json_string(endpoint_error_text(call, name)));
+	}
+	ctl_json_list_item(object, first);
+}
+
+static void endpoint_print_text(const struct endpoint_query *q, const struct client_call *call,
+				struct span name, bool first)
+{
+	struct span why = endpoint_error_text(call, name);
+
+	if (!call->error && !call->response.error)
+		q->plain(name, call->response.text, first);
+	else if (q->type == REQUEST_HEALTH)
+		printf("%s %sunhealthy%s: %.*s\n", (const char *)name.data, colour_code(COLOUR_RED),
+		       colour_code(COLOUR_NONE), (int)why.size,
+		       why.data ? (const char *)why.data : "");
+	else
+		ctl_message("%s: %.*s", (const char *)name.data, (int)why.size,
+			    why.data ? (const char *)why.data : "");
+}
+
+static const struct endpoint_query *endpoint_query_find(const char *name)
+{
+	static const struct endpoint_query queries[] = {
+		{"status", REQUEST_STATUS, status_add_json, status_plain},
+		{"health", REQUEST_HEALTH, health_add_json, health_plain},
+		{"hash", REQUEST_HASH, hash_add_json, hash_plain}};
+
+	for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]); i++)
+		if (strcmp(queries[i].name, name) == 0)
+			return &queries[i];
+	return NULL;
+}
+
+int ctl_endpoint(struct ctl *ctl)
+{
+	static struct client_call calls[BALANCE_ENDPOINTS_MAX];
+	const struct endpoint_query *query = endpoint_query_find(ctl->args[0]);
+	int status = CTL_DONE;
+	bool first = true;
+
+	if (!query) {
+		ctl_message("endpoint %s: expected status, health or hash", ctl->args[0]);
+		return CTL_USAGE;
+	}
+	bool health = query->type == REQUEST_HEALTH;
+	call_all_endpoints(ctl, calls, query->type);
+	if (ctl->options->json)
+		ctl_json_list_begin(NULL, NULL);
+	for (unsigned i = 0; i < client_endpoints(ctl->client); i++) {
+		struct span name = endpoint_name(ctl, i);
+		(ctl->options->json ? endpoint_print_json : endpoint_print_text)(query, &calls[i],
+										 name, first);
+		if (calls[i].error || calls[i].response.error)
+			status = calls[i].error && calls[i].error != -EACCES && !health
+					 ? CTL_NO_ANSWER
+					 : CTL_REFUSED;
+		first = false;
+		client_call_done(&calls[i]);
+	}
+	if (ctl->options->json)
+		ctl_json_list_end(NULL);
+	if (health && status && ctl->options->json)
+		ctl_message("an endpoint is unhealthy");
+	return status;
+}

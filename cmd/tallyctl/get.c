@@ -1,0 +1,208 @@
+/* tallyctl get and history: these commands read files, and list the versions of a file. */
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/table.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+/* The state of the output of `get`, which may span several pages. */
+struct get_output {
+	const struct ctl_options *options;
+	uint64_t revision;
+	uint64_t count;
+	bool more;
+	bool begun;
+};
+
+json_t *ctl_kv_json(const struct kv *kv, bool value)
+{
+	json_t *object = json_object();
+
+	ctl_json_set_bytes(object, "key", kv->key);
+	json_object_set_new(object, "create_revision", ctl_json_u64(kv->create_revision));
+	json_object_set_new(object, "mod_revision", ctl_json_u64(kv->mod_revision));
+	json_object_set_new(object, "version", json_integer(kv->version));
+	json_object_set_new(object, "size", ctl_json_u64(kv->size));
+	json_object_set_new(object, "mode", json_sprintf("%06o", kv->mode));
+	json_object_set_new(object, "mtime_ns", json_integer(kv->mtime_ns));
+	if (value)
+		ctl_json_set_bytes(object, "value", kv->value);
+	return object;
+}
+
+/* Prints a key on its own line. A pipe gets the exact bytes, and a terminal gets them escaped. */
+static void key_print(struct span key, enum colour colour)
+{
+	struct table line = table_begin(NULL);
+
+	if (line.aligned) {
+		table_name(&line, colour, key);
+		table_row(&line);
+	} else {
+		printf("%.*s\n", (int)key.size, (const char *)key.data);
+	}
+	table_end(&line);
+}
+
+static void kv_text(const struct ctl_options *o, const struct kv *kv)
+{
+	bool keys_only = o->given & GIVEN_KEYS_ONLY;
+
+	/* A get of a single key prints only the value, without a newline. */
+	if (keys_only || (o->given & GIVEN_PREFIX))
+		key_print(kv->key, keys_only ? COLOUR_NONE : COLOUR_BOLD);
+	if (keys_only)
+		return;
+	terminal_print_content(kv->value);
+	if (o->given & GIVEN_PREFIX)
+		putchar('\n');
+}
+
+static void page_print(struct get_output *l, const struct response *r)
+{
+	const struct ctl_options *o = l->options;
+
+	for (uint32_t i = 0; i < r->kvs_count; i++) {
+		if (o->json)
+			ctl_json_list_item(ctl_kv_json(&r->kvs[i], !(o->given & GIVEN_KEYS_ONLY)),
+					   !l->begun);
+		else
+			kv_text(o, &r->kvs[i]);
+		l->begun = true;
+	}
+}
+
+static void get_output_begin(struct get_output *l, uint64_t revision)
+{
+	l->revision = revision;
+	if (l->options->json)
+		ctl_json_list_begin(json_pack("{s:o}", "revision", ctl_json_u64(revision)), "kvs");
+}
+
+static void get_output_end(struct get_output *l)
+{
+	if (l->options->json)
+		ctl_json_list_end(
+			json_pack("{s:o, s:b}", "count", ctl_json_u64(l->count), "more", l->more));
+	else if (l->options->given & GIVEN_COUNT_ONLY)
+		printf("%" PRIu64 "\n", l->count);
+}
+
+static uint8_t get_flags(const struct ctl_options *o)
+{
+	return (uint8_t)((o->given & GIVEN_PREFIX ? REQUEST_PREFIX : 0) |
+			 (o->serial ? REQUEST_SERIAL : 0) |
+			 (o->given & GIVEN_KEYS_ONLY ? REQUEST_KEYS_ONLY : 0) |
+			 (o->given & GIVEN_COUNT_ONLY ? REQUEST_COUNT_ONLY : 0));
+}
+
+int ctl_get(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct get_output l = {.options = o};
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	char from[PROTOCOL_KEY_MAX];
+	struct rpc_request r = {.type = REQUEST_GET,
+				.flags = get_flags(o),
+				.rev = o->rev,
+				.limit = o->limit,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
+
+	for (bool first = true;; first = false) {
+		int rc = ctl_call(ctl, &call, &r);
+		if (rc) {
+			client_call_done(&call);
+			return rc;
+		}
+		if (first)
+			get_output_begin(&l, call.response.revision);
+		page_print(&l, &call.response);
+		l.count += call.response.count;
+		l.more = call.response.flags & PROTOCOL_MORE;
+		/*
+		 * Read the next page at the same revision, from the same node, which surely has
+		 * this revision.
+		 */
+		r.rev = l.revision;
+		r.limit = o->limit ? o->limit - l.count : 0;
+		r.from = (struct span){from, call.response.next.size};
+		memcpy(from, call.response.next.data ? call.response.next.data : "",
+		       call.response.next.size);
+		client_call_done(&call);
+		if (!l.more || (o->limit && l.count >= o->limit))
+			break;
+	}
+	get_output_end(&l);
+	return CTL_DONE;
+}
+
+static json_t *version_json(const struct kv *kv)
+{
+	json_t *revision = ctl_json_u64(kv->mod_revision);
+
+	if (kv->flags & KV_DELETED)
+		return json_pack("{s:o, s:s}", "revision", revision, "event", "delete");
+	return json_pack("{s:o, s:s, s:o, s:o, s:o}", "revision", revision, "event", "put",
+			 "version", json_integer(kv->version), "size", ctl_json_u64(kv->size),
+			 "mtime_ns", json_integer(kv->mtime_ns));
+}
+
+static void version_print(const struct ctl_options *o, struct table *t, const struct kv *kv,
+			  bool first)
+{
+	bool deleted = kv->flags & KV_DELETED;
+	char when[40] = "";
+	struct tm tm;
+	time_t seconds = (time_t)(kv->mtime_ns / 1000000000);
+
+	if (o->json) {
+		ctl_json_list_item(version_json(kv), first);
+		return;
+	}
+	table_cell(t, COLOUR_YELLOW, "%" PRIu64, kv->mod_revision);
+	table_cell(t, deleted ? COLOUR_RED : COLOUR_GREEN, deleted ? "delete" : "put");
+	if (!deleted) {
+		if (gmtime_r(&seconds, &tm))
+			strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &tm);
+		table_cell(t, COLOUR_NONE, "%" PRIu64, kv->size);
+		table_cell(t, COLOUR_NONE, "%s", when);
+	}
+	table_row(t);
+}
+
+int ctl_history(struct ctl *ctl)
+{
+	const struct ctl_options *o = ctl->options;
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct rpc_request r = {.type = REQUEST_HISTORY,
+				.key = {ctl->args[0], strlen(ctl->args[0])}};
+	struct table t = table_begin(">REV WHAT >SIZE MODIFIED");
+	bool more = true;
+
+	for (bool first = true; more;) {
+		int rc = ctl_call(ctl, &call, &r);
+		if (rc) {
+			client_call_done(&call);
+			table_end(&t);
+			return rc;
+		}
+		if (first && o->json) {
+			json_t *head = json_pack("{s:o}", "revision",
+						 ctl_json_u64(call.response.revision));
+			ctl_json_set_bytes(head, "key", r.key);
+			ctl_json_list_begin(head, "versions");
+		}
+		for (uint32_t i = 0; i < call.response.kvs_count; i++, first = false) {
+			version_print(o, &t, &call.response.kvs[i], first);
+			r.rev = call.response.kvs[i].mod_revision;
+		}
+		more = (call.response.flags & PROTOCOL_MORE) && call.response.kvs_count > 0;
+		client_call_done(&call);
+	}
+	table_end(&t);
+	if (o->json)
+		ctl_json_list_end(json_object());
+	return CTL_DONE;
+}

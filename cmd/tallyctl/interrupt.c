@@ -1,0 +1,58 @@
+/* Signal handling for the commands that run until the user interrupts them. */
+#include "cmd/tallyctl/ctl.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <string.h>
+
+/* The longest delay before tallyctl notices a signal that arrived just before a wait. */
+#define SLICE_NS INT64_C(50000000)
+
+static volatile sig_atomic_t interrupted;
+
+static void record_interrupt(int number)
+{
+	interrupted = number;
+}
+
+void ctl_catch_interrupts(void)
+{
+	static const int numbers[] = {SIGINT, SIGTERM, SIGHUP};
+	struct sigaction action, hangup;
+
+	memset(&action, 0, sizeof(action));
+	action.sa_handler = record_interrupt;
+	sigemptyset(&action.sa_mask);
+	sigaction(SIGHUP, NULL, &hangup);
+	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
+		if (numbers[i] != SIGHUP || hangup.sa_handler != SIG_IGN)
+			sigaction(numbers[i], &action, NULL);
+}
+
+int ctl_interrupted(void)
+{
+	return interrupted;
+}
+
+int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r)
+{
+	int rc = client_submit(ctl->client, call, r);
+
+	if (rc)
+		return rc;
+	do
+		client_run(ctl->client, SLICE_NS);
+	while (!call->finished && !interrupted);
+	if (call->finished)
+		return call->error;
+	client_cancel(ctl->client, call);
+	return -EINTR;
+}
+
+void ctl_pause(int64_t ms)
+{
+	if (!interrupted)
+		poll(NULL, 0, ms < INT_MAX ? (int)ms : INT_MAX);
+}

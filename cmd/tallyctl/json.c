@@ -1,0 +1,144 @@
+/* Adapts Jansson to tallyctl: names that are not UTF-8, safe output, and streamed arrays. */
+#include "cmd/tallyctl/json.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/escape.h"
+
+static void *allocate_or_abort(size_t size)
+{
+	void *memory = malloc(size);
+
+	if (!memory)
+		abort();
+	return memory;
+}
+
+void ctl_json_init(void)
+{
+	json_set_alloc_funcs(allocate_or_abort, free);
+}
+
+json_t *ctl_json_string(struct span text)
+{
+	const unsigned char *bytes = text.data;
+	struct writer valid = {0};
+
+	for (size_t at = 0; at < text.size;) {
+		size_t size = escape_utf8_size(bytes + at, text.size - at);
+		if (size > 0)
+			writer_raw(&valid, bytes + at, size);
+		else
+			writer_raw(&valid, "\xef\xbf\xbd", 3);
+		at += size > 0 ? size : 1;
+	}
+	json_t *string = json_stringn(valid.size > 0 ? (const char *)valid.data : "", valid.size);
+	writer_free(&valid);
+	return string;
+}
+
+json_t *ctl_json_string_or_null(const char *text)
+{
+	return text[0] ? ctl_json_string((struct span){text, strlen(text)}) : json_null();
+}
+
+json_t *ctl_json_u64(uint64_t number)
+{
+	return number <= INT64_MAX ? json_integer((json_int_t)number) : json_real((double)number);
+}
+
+json_t *ctl_json_hex(uint64_t id)
+{
+	return json_sprintf("%016" PRIx64, id);
+}
+
+void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes)
+{
+	json_t *string = json_stringn(bytes.size > 0 ? bytes.data : "", bytes.size);
+	char field[32];
+
+	if (string) {
+		json_object_set_new(object, name, string);
+		return;
+	}
+	size_t size = sodium_base64_encoded_len(bytes.size, sodium_base64_VARIANT_ORIGINAL);
+	char *base64 = allocate_or_abort(size);
+	sodium_bin2base64(base64, size, bytes.data, bytes.size, sodium_base64_VARIANT_ORIGINAL);
+	snprintf(field, sizeof(field), "%s_base64", name);
+	json_object_set_new(object, field, json_string(base64));
+	free(base64);
+}
+
+/*
+ * Prints a piece of Jansson's output. Jansson escapes only the C0 controls, so this function
+ * escapes DEL and the C1 controls. *ctx is true if the previous byte was 0xc2, and is not printed
+ * yet: in UTF-8, a C1 control is 0xc2 followed by its code.
+ */
+static int print_escaping_controls(const char *text, size_t size, void *ctx)
+{
+	bool *after_c2 = ctx;
+
+	for (size_t at = 0; at < size; at++) {
+		unsigned char c = (unsigned char)text[at];
+		if (c == 0x7f || (*after_c2 && c < 0xa0))
+			printf("\\u%04x", c);
+		else if (*after_c2)
+			printf("\xc2%c", c);
+		else if (c != 0xc2)
+			putchar(c);
+		*after_c2 = c == 0xc2;
+	}
+	return 0;
+}
+
+static void print_with_flags(json_t *value, size_t flags)
+{
+	bool after_c2 = false;
+
+	/* With 15 digits, a rounded number such as 0.1 is printed without binary noise. */
+	flags |= JSON_COMPACT | JSON_REAL_PRECISION(15);
+	if (json_dump_callback(value, print_escaping_controls, &after_c2, flags) != 0)
+		abort();
+	json_decref(value);
+}
+
+void ctl_json_print(json_t *value)
+{
+	print_with_flags(value, 0);
+}
+
+void ctl_json_print_line(json_t *value)
+{
+	ctl_json_print(value);
+	putchar('\n');
+}
+
+void ctl_json_list_begin(json_t *head, const char *name)
+{
+	if (head) {
+		putchar('{');
+		print_with_flags(head, JSON_EMBED);
+		printf(",\"%s\":", name);
+	}
+	putchar('[');
+}
+
+void ctl_json_list_item(json_t *item, bool first)
+{
+	fputs(first ? "\n" : ",\n", stdout);
+	ctl_json_print(item);
+}
+
+void ctl_json_list_end(json_t *tail)
+{
+	fputs(json_object_size(tail) > 0 ? "]," : "]", stdout);
+	if (tail) {
+		print_with_flags(tail, JSON_EMBED);
+		putchar('}');
+	}
+	putchar('\n');
+}

@@ -1,0 +1,43 @@
+/*
+ * json.h: builds JSON values with Jansson, and prints them on stdout.
+ *
+ * Constructors return a new reference. A function that takes a value to print or to store takes
+ * over its reference. The output has no blanks, and fields keep the order in which they were set.
+ * Control characters (C0, DEL and C1) are always escaped, so the output is safe for a terminal.
+ */
+#ifndef TALLY_CMD_TALLYCTL_JSON_H
+#define TALLY_CMD_TALLYCTL_JSON_H
+
+#include <jansson.h>
+
+#include "base/codec.h"
+
+/* Makes Jansson abort when memory runs out, so that no field is dropped. Call this first. */
+void ctl_json_init(void);
+
+/* Returns a JSON string. Each byte that is not valid UTF-8 becomes U+FFFD. */
+json_t *ctl_json_string(struct span text);
+/* Works like ctl_json_string, but returns JSON null for an empty C string. */
+json_t *ctl_json_string_or_null(const char *text);
+/* Returns a JSON number. Jansson's integers are signed, so a value from 2^63 on is rounded. */
+json_t *ctl_json_u64(uint64_t number);
+/* Returns an ID or a hash as a string of 16 hex digits. Most parsers would round a number. */
+json_t *ctl_json_hex(uint64_t id);
+/* Sets the field NAME to `bytes` if they are valid UTF-8, or else NAME_base64 to their base64. */
+void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes);
+
+/* Prints a value without a newline. */
+void ctl_json_print(json_t *value);
+/* Prints a value and a newline. */
+void ctl_json_print_line(json_t *value);
+
+/*
+ * These functions stream an array of any length, with one item on each line. If `head` is not
+ * NULL, the array is the field `name` of an object, after the fields of `head`. Only then `tail`
+ * is not NULL either: it is an object with the fields that follow the array, and may be empty.
+ */
+void ctl_json_list_begin(json_t *head, const char *name);
+void ctl_json_list_item(json_t *item, bool first);
+void ctl_json_list_end(json_t *tail);
+
+#endif

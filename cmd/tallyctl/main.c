@@ -1,0 +1,99 @@
+/*
+ * The main function of tallyctl, the command-line client for keys and for cluster administration.
+ */
+#include "cmd/tallyctl/commands.h"
+#include "store/store.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+/* Looks up the command, and checks its arguments. On a usage error, prints it and returns NULL. */
+static const struct ctl_command *find_command(const struct ctl_options *o)
+{
+	const struct ctl_command *e = ctl_command_find(o->args[0]);
+
+	if (!e) {
+		ctl_message("%s: no such command: try tallyctl --help", o->args[0]);
+		return NULL;
+	}
+	if (!o->help && (o->args_count - 1 < e->arguments_min ||
+			 o->args_count - 1 > e->arguments_max || (o->given & ~e->takes))) {
+		ctl_message("usage: tallyctl %s %s", e->name, e->arguments);
+		return NULL;
+	}
+	return e;
+}
+
+static int print_requested_help(const struct ctl_options *o)
+{
+	if (o->args_count == 0) {
+		ctl_commands_help(stdout);
+		return CTL_DONE;
+	}
+	const struct ctl_command *e = find_command(o);
+	if (!e)
+		return CTL_USAGE;
+	ctl_command_help(e);
+	return CTL_DONE;
+}
+
+static int connect_and_run(const struct ctl_options *o, const struct ctl_command *e)
+{
+	char why[CLIENT_WHY_MAX];
+	struct ctl ctl = {.options = o, .args = o->args + 1, .args_count = o->args_count - 1};
+
+	if (o->secret && secret_load(o->secret, &ctl.secret, why, sizeof(why))) {
+		ctl_message("%s", why);
+		return CTL_USAGE;
+	}
+	if (ctl_connect(&ctl, &ctl.client, why, sizeof(why))) {
+		ctl_message("%s", why);
+		secret_free(ctl.secret);
+		return CTL_USAGE;
+	}
+	int status = e->run(&ctl);
+	client_close(ctl.client);
+	secret_free(ctl.secret);
+	if (fflush(stdout) == EOF || ferror(stdout)) {
+		ctl_message("standard output: %s", strerror(errno));
+		return CTL_REFUSED;
+	}
+	return status;
+}
+
+int main(int argc, char **argv)
+{
+	struct ctl_options o;
+
+	ctl_json_init();
+	ctl_options_parse(argc, argv, &o);
+	if (o.help)
+		return print_requested_help(&o);
+	if (o.version) {
+		printf("tallyctl %s\n", TALLYFS_VERSION);
+		return CTL_DONE;
+	}
+	if (o.wrong[0]) {
+		ctl_message("%s", o.wrong);
+		return CTL_USAGE;
+	}
+	if (o.args_count == 0) {
+		ctl_commands_help(stderr);
+		return CTL_USAGE;
+	}
+	const struct ctl_command *e = find_command(&o);
+	if (!e)
+		return CTL_USAGE;
+	if (e->run == ctl_recover || (e->run == ctl_snapshot && !ctl_snapshot_needs_node(&o)))
+		return e->run(&(struct ctl){
+			.options = &o, .args = o.args + 1, .args_count = o.args_count - 1});
+	if (!o.endpoints) {
+		ctl_message("no endpoint: give a node's data directory, or its client= address, in "
+			    "--endpoints or TALLYCTL_ENDPOINTS");
+		return CTL_USAGE;
+	}
+	return connect_and_run(&o, e);
+}

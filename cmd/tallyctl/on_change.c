@@ -1,0 +1,274 @@
+/*
+ * tallyctl on-change: runs a command when the changes below a path have settled.
+ *
+ * The watch is a position in the history, so no change is lost while a command runs or the cluster
+ * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
+ * read confirms the quiet period before each run.
+ */
+#include "base/clock.h"
+#include "cmd/tallyctl/child.h"
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/revision_arg.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SETTLE_NS INT64_C(1000000000)
+#define RETRY_MS 100
+
+struct on_change {
+	struct ctl *ctl;
+	struct span key; /* The watched path. An empty key means the whole tree. */
+	int64_t settle_ns;
+	struct client_call call;
+	/* The revision at which the watch continues, or 0 before the watch has begun. */
+	uint64_t next;
+	/* The encoded offset within revision `next`, if a large revision was split. */
+	struct writer sub;
+	/* The revision of the last change for which the command has not run yet, or 0. */
+	uint64_t changed;
+	/*
+	 * The revision of the last run, or 0. The run is repeated if the mount has changed during
+	 * it.
+	 */
+	uint64_t ran;
+	uint64_t mount;      /* The ID of the node's mount, as REQUEST_STATUS last reported it. */
+	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
+	int64_t settled_ns;
+	/* True while the cluster does not answer. The user has then been warned. */
+	bool unanswered;
+	int status; /* The exit status. Any value but CTL_DONE ends the main loop. */
+};
+
+static void on_change_note(struct on_change *w, uint64_t revision)
+{
+	w->changed = revision;
+	w->settled_ns = clock_mono_ns() + w->settle_ns;
+}
+
+/*
+ * Skips history that cannot be read. The gap counts as a change, because an extra run is safer than
+ * a missed run.
+ */
+static void on_change_skip_to(struct on_change *w, uint64_t next, const char *why)
+{
+	ctl_message("on-change: %s; that counts as a change", why);
+	w->next = next;
+	writer_clear(&w->sub);
+	on_change_note(w, next - 1);
+}
+
+/*
+ * Sends a request. Returns true if w->call holds a successful response. Otherwise the failure has
+ * already been handled.
+ */
+static bool on_change_call(struct on_change *w, const struct rpc_request *r)
+{
+	client_call_done(&w->call);
+	int rc = ctl_call_interruptible(w->ctl, &w->call, r);
+	if (ctl_interrupted())
+		return false;
+	if (rc == 0 && w->call.response.error == 0)
+		return true;
+	if (rc == 0 && w->call.response.error == -ENODATA) {
+		if (r->type == REQUEST_WATCH)
+			on_change_skip_to(w, w->call.response.revision,
+					  "history was compacted before it was read");
+	} else if (w->next == 0) {
+		w->status = ctl_report_failure(w->ctl, &w->call);
+	} else {
+		/* Retry after any error. Even DATA is missing while a node is being restored. */
+		if (!w->unanswered) {
+			ctl_report_failure(w->ctl, &w->call);
+			ctl_message("on-change: waiting for the cluster");
+		}
+		w->unanswered = true;
+		w->call.endpoint = CLIENT_ANY;
+		ctl_pause(RETRY_MS);
+	}
+	return false;
+}
+
+/*
+ * Returns true if `key` is at or below the watched path. A watch of the prefix "conf" also reports
+ * "config".
+ */
+static bool on_change_covers(const struct on_change *w, struct span key)
+{
+	size_t size = w->key.size;
+	return size == 0 || (key.size >= size && memcmp(key.data, w->key.data, size) == 0 &&
+			     (key.size == size || ((const char *)key.data)[size] == '/'));
+}
+
+/* Reads the next changes from the watch, and waits at most `wait_ms` for them. */
+static bool on_change_read(struct on_change *w, uint64_t wait_ms)
+{
+	const struct rpc_request r = {.type = REQUEST_WATCH,
+				      .flags = REQUEST_PREFIX,
+				      .key = w->key,
+				      .rev = w->next,
+				      .value = {w->sub.data, w->sub.size},
+				      .limit = wait_ms};
+	const struct response *answer = &w->call.response;
+	if (!on_change_call(w, &r))
+		return false;
+	for (uint32_t i = 0; i < answer->kvs_count; i++)
+		if (on_change_covers(w, answer->kvs[i].key) ||
+		    on_change_covers(w, answer->kvs[i].value))
+			on_change_note(w, answer->kvs[i].mod_revision);
+	w->next = answer->revision;
+	writer_clear(&w->sub);
+	if (answer->count > 0)
+		writer_u32(&w->sub, (uint32_t)answer->count);
+	return true;
+}
+
+static uint64_t on_change_cluster_id(struct span status)
+{
+	static const char name[] = "\ncluster_id: ";
+	char digits[17] = "";
+	const char *line =
+		status.size > 16 ? memmem(status.data, status.size - 16, name, strlen(name)) : NULL;
+	if (line)
+		memcpy(digits, line + strlen(name), 16);
+	return strtoull(digits, NULL, 16);
+}
+
+/*
+ * Checks whether the endpoint now has another mount or belongs to another cluster. Returns true if
+ * the endpoint has answered.
+ */
+static bool on_change_check_node(struct on_change *w)
+{
+	const struct response *answer = &w->call.response;
+	if (!on_change_call(w, &(struct rpc_request){.type = REQUEST_STATUS, .limit = 1}))
+		return false;
+	if (answer->count != w->mount) {
+		w->mount = answer->count;
+		on_change_note(w, w->changed ? w->changed : w->ran);
+		if (w->mount == PROTOCOL_UNMOUNTED)
+			ctl_message("on-change: waiting for the mount");
+	}
+	w->ran = 0;
+	uint64_t id = on_change_cluster_id(answer->text);
+	if (id && w->cluster_id && id != w->cluster_id)
+		on_change_skip_to(w, answer->revision + 1, "the cluster was restored or recovered");
+	if (id)
+		w->cluster_id = id;
+	return true;
+}
+
+/*
+ * Catches up with the commit point of the cluster. Returns true if there was no new change, and the
+ * mount exists.
+ */
+static bool on_change_is_quiet(struct on_change *w)
+{
+	const struct rpc_request r = {.type = REQUEST_GET,
+				      .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
+				      .key = w->key,
+				      .limit = 1};
+	int64_t settled_ns = w->settled_ns;
+	if (!on_change_check_node(w) || !on_change_call(w, &r))
+		return false;
+	uint64_t newest = w->call.response.revision;
+	if (w->unanswered) {
+		ctl_message("on-change: the cluster answers again");
+		w->unanswered = false;
+		/* Restart the settle time, because blocked writers may continue now. */
+		on_change_note(w, w->changed);
+	}
+	if (w->next > newest + 1)
+		on_change_skip_to(w, newest + 1, "the cluster was restored to an earlier revision");
+	while (w->next <= newest)
+		if (!on_change_read(w, 1))
+			return false;
+	/* Check the node again, because it may have restarted during these reads. */
+	if (w->changed && !on_change_check_node(w))
+		return false;
+	if (w->mount == PROTOCOL_UNMOUNTED)
+		ctl_pause(RETRY_MS);
+	return w->mount != PROTOCOL_UNMOUNTED && w->settled_ns == settled_ns;
+}
+
+static int on_change_spawn(const struct on_change *w, char *const argv[])
+{
+	return child_run(argv, w->ctl->options->json, w->ctl->options->timeout_ns);
+}
+
+static void on_change_report(const struct on_change *w, bool ran, int status)
+{
+	const char *name = w->ctl->args[1];
+	if (w->ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:s, s:i}", "revision",
+					      ctl_json_u64(w->changed), "event",
+					      ran ? "ran" : "test_failed", "status", status));
+	else if (!ran)
+		ctl_message("on-change: revision %" PRIu64
+			    ": the test failed with status %d, so %s does not run",
+			    w->changed, status, name);
+	else if (status != 0)
+		ctl_message("on-change: revision %" PRIu64 ": %s failed with status %d", w->changed,
+			    name, status);
+	else
+		ctl_message("on-change: revision %" PRIu64 ": ran %s", w->changed, name);
+	fflush(stdout);
+}
+
+static void on_change_act(struct on_change *w)
+{
+	char *const test[] = {"/bin/sh", "-c", (char *)w->ctl->options->test, NULL};
+	int status = test[2] ? on_change_spawn(w, test) : 0;
+	/* Discard the result of --test if files have changed while the test ran. */
+	if (test[2] && !on_change_is_quiet(w))
+		return;
+	bool runs = status == 0;
+	if (runs)
+		status = on_change_spawn(w, w->ctl->args + 1);
+	on_change_report(w, runs, status);
+	w->ran = w->changed;
+	w->changed = 0;
+	on_change_check_node(w);
+}
+
+/* Returns the timeout for the next long poll. It is never 0, which would start a new watch. */
+static uint64_t on_change_wait_ms(const struct on_change *w)
+{
+	uint64_t most_ms = ctl_watch_wait_ms(w->ctl);
+	int64_t left_ns = w->settled_ns - clock_mono_ns();
+	uint64_t left_ms = left_ns > 0 ? (uint64_t)left_ns / 1000000 + 1 : 1;
+	return w->changed && left_ms < most_ms ? left_ms : most_ms;
+}
+
+int ctl_on_change(struct ctl *ctl)
+{
+	const char *path = ctl->args[0];
+	struct on_change w = {.ctl = ctl,
+			      .settle_ns = ctl->options->given & GIVEN_SETTLE
+						   ? ctl->options->settle_ns
+						   : SETTLE_NS,
+			      .call.endpoint = CLIENT_ANY};
+
+	if (ctl_tree_path(path, &w.key) != CTL_DONE)
+		return CTL_REFUSED;
+	ctl_catch_interrupts();
+	if (on_change_check_node(&w) && on_change_read(&w, 0))
+		ctl_message("on-change: watching %s", w.key.size > 0 ? path : "everything");
+	while (w.status == CTL_DONE && !ctl_interrupted()) {
+		if (!on_change_read(&w, on_change_wait_ms(&w)) ||
+		    (w.changed && clock_mono_ns() < w.settled_ns))
+			continue;
+		/*
+		 * Check for a quorum even without changes, to fail over from a partitioned
+		 * endpoint.
+		 */
+		if (on_change_is_quiet(&w) && w.changed)
+			on_change_act(&w);
+	}
+	client_call_done(&w.call);
+	writer_free(&w.sub);
+	return w.status;
+}

@@ -1,0 +1,23 @@
+/*
+ * progress.h: a progress bar on stderr, shown only on a terminal. There is one bar at a time, and
+ * only the main thread may draw it.
+ */
+#ifndef TALLY_CMD_TALLYCTL_PROGRESS_H
+#define TALLY_CMD_TALLYCTL_PROGRESS_H
+
+#include <stdint.h>
+
+/*
+ * Draws the bar, at most ten times a second. `total_bytes` may be an estimate, so the bar stays
+ * below 100%. `label` must outlive the bar.
+ */
+void progress_show(const char *label, uint64_t done_bytes, uint64_t total_bytes);
+/* Draws the bar at 100% and ends its line. Call this when the work has succeeded. */
+void progress_finish(void);
+/*
+ * Ends the line of the progress bar, so that a message can follow. While no bar is shown, this does
+ * nothing, and any thread may call it.
+ */
+void progress_break(void);
+
+#endif

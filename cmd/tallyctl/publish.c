@@ -1,0 +1,315 @@
+/*
+ * tallyctl publish and rollback: both prepare a tree in the cluster as a draft (store/state/draft.h), and
+ * then commit it as one revision.
+ */
+#include "base/clock.h"
+#include "cmd/tallyctl/listing.h"
+#include "cmd/tallyctl/progress.h"
+#include "cmd/tallyctl/revision_arg.h"
+#include "store/cluster/identity.h"
+#include "store/state/draft.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The space that one more block or tree entry can need in a request. */
+#define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
+/* Buffered data is sent at this interval, so that the draft's lease survives a slow local disk. */
+#define SEND_EVERY_NS INT64_C(1000000000)
+
+struct upload {
+	struct ctl *ctl;
+	struct span path;
+	/* The lease ID that identifies the draft. It is 0 until the first request. */
+	uint64_t lease;
+	bool begun;
+	int endpoint; /* The index of the endpoint that answered the last request. */
+	int64_t sent_ns;
+	/* The revision in the last response. `outcome` comes from the same response. */
+	uint64_t revision;
+	struct draft_outcome outcome;
+	/* Only publish uses the remaining fields. */
+	struct local_tree tree;
+	struct listing local;
+	struct listing shared;
+	struct writer data; /* The entries or blocks that are buffered for the next request. */
+	struct draft_block block;
+	/* The progress of the upload. Only file content that is sent in blocks counts. */
+	uint64_t done_bytes;
+	uint64_t total_bytes;
+};
+
+static int upload_step(struct upload *u, struct draft_step step)
+{
+	struct client_call call = {.endpoint = u->lease ? u->endpoint : CLIENT_ANY};
+	struct writer value = {0};
+
+	if (u->lease == 0) {
+		u->lease = identity_draw();
+		ctl_catch_interrupts();
+	}
+	if (ctl_interrupted()) {
+		ctl_message("interrupted: nothing has changed");
+		return CTL_REFUSED;
+	}
+	step.path = u->path;
+	draft_step_encode(&value, &step);
+	int status = ctl_call(u->ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_DRAFT,
+						    .rev = u->lease,
+						    .value = {value.data, value.size}});
+	struct reader reply = reader_over(call.response.text.data, call.response.text.size);
+	draft_outcome_decode(&reply, &u->outcome);
+	u->begun |= status == CTL_DONE;
+	u->revision = call.response.revision;
+	u->endpoint = call.endpoint;
+	u->sent_ns = clock_mono_ns();
+	client_call_done(&call);
+	writer_free(&value);
+	return status;
+}
+
+static void upload_print(const struct upload *u, uint32_t confirm_s)
+{
+	const struct draft_outcome *o = &u->outcome;
+	bool changed = o->added + o->changed + o->deleted > 0;
+
+	if (u->ctl->options->json) {
+		json_t *result = json_pack("{s:o}", "revision", ctl_json_u64(u->revision));
+		json_object_set_new(result, "added", ctl_json_u64(o->added));
+		json_object_set_new(result, "changed", ctl_json_u64(o->changed));
+		json_object_set_new(result, "deleted", ctl_json_u64(o->deleted));
+		json_object_set_new(result, "confirm_seconds",
+				    json_integer(changed ? confirm_s : 0));
+		ctl_json_print_line(result);
+		return;
+	}
+	printf("revision %" PRIu64 "\n", u->revision);
+	if (changed)
+		printf("%" PRIu64 " added, %" PRIu64 " changed, %" PRIu64 " deleted\n", o->added,
+		       o->changed, o->deleted);
+	else
+		printf("nothing to change\n");
+	if (changed && confirm_s > 0)
+		printf("the cluster undoes this in %u s, unless you run: tallyctl publish confirm "
+		       "%" PRIu64 "\n",
+		       confirm_s, u->revision);
+}
+
+static int upload_commit(struct upload *u)
+{
+	const struct draft_step step = {.verb = DRAFT_COMMIT,
+					.confirm_s = u->ctl->options->confirm_s};
+	uint64_t total_bytes = 0;
+	int status;
+
+	while ((status = upload_step(u, step)) == CTL_DONE && u->outcome.left_bytes > 0) {
+		if (total_bytes < u->outcome.left_bytes)
+			total_bytes = u->outcome.left_bytes;
+		progress_show("copying", total_bytes - u->outcome.left_bytes, total_bytes);
+	}
+	if (status == CTL_DONE) {
+		progress_finish();
+		upload_print(u, step.confirm_s);
+	}
+	return status;
+}
+
+/*
+ * Frees the upload. After an error, the draft is revoked at once. If the cluster is unreachable,
+ * the lease of the draft expires instead.
+ */
+static int upload_end(struct upload *u, int status)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+
+	if (u->begun && status == CTL_REFUSED) {
+		client_call(u->ctl->client, &call,
+			    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = u->lease});
+		client_call_done(&call);
+	}
+	listing_free(&u->local);
+	listing_free(&u->shared);
+	writer_free(&u->data);
+	return status;
+}
+
+/*
+ * Parses the target path, and rejects ".". A user in a subdirectory of the mount would not expect
+ * "." to replace the whole tree.
+ */
+static int upload_path(struct upload *u, const char *text)
+{
+	int status = ctl_tree_path(text, &u->path);
+
+	if (status != CTL_DONE || u->path.size > 0 || text[0] == '/')
+		return status;
+	ctl_message(
+		"\"%.300s\": paths do not start at the current directory: give the path below the "
+		"mount point, or / for everything",
+		text);
+	return CTL_REFUSED;
+}
+
+int ctl_rollback(struct ctl *ctl)
+{
+	struct upload u = {.ctl = ctl};
+	struct draft_step begin = {.verb = DRAFT_ROLLBACK};
+	int status = upload_path(&u, ctl->args[0]);
+
+	if (status == CTL_DONE && (ctl->options->given & GIVEN_DRY_RUN))
+		return ctl_diff_between(ctl, ctl->args[0], "now", ctl->args[1], false);
+	if (status == CTL_DONE)
+		status = revision_arg_resolve(ctl, ctl->args[1], &begin.revision);
+	if (status == CTL_DONE)
+		status = upload_step(&u, begin);
+	return upload_end(&u, status == CTL_DONE ? upload_commit(&u) : status);
+}
+
+/* --- tallyctl publish --- */
+
+/*
+ * Sends the buffered data if the buffer is nearly full, if SEND_EVERY_NS has passed, or if `all` is
+ * set.
+ */
+static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
+{
+	bool due = all || u->data.size > DRAFT_DATA_MAX - ITEM_BYTES_MAX ||
+		   clock_mono_ns() - u->sent_ns > SEND_EVERY_NS;
+
+	if (!due || u->data.size == 0)
+		return CTL_DONE;
+	int status = upload_step(
+		u, (struct draft_step){.verb = verb, .data = {u->data.data, u->data.size}});
+	writer_clear(&u->data);
+	return status;
+}
+
+/*
+ * Decides how the content of a file reaches the cluster. Unchanged content is not uploaded, and a
+ * file with hard links is uploaded only once.
+ */
+static enum tree_source publish_source(const struct upload *u, const struct listing_item *item)
+{
+	const struct listing_item *there = listing_find(&u->shared, item->entry.key);
+
+	if (item != item->first || (there && listing_same_content(there, item)))
+		return TREE_PAST;
+	return item->entry.size > MVCC_INLINE_MAX ? TREE_BLOCKS : TREE_INLINE;
+}
+
+static int publish_keep_inline(void *ctx, struct span content)
+{
+	memcpy(ctx, content.data, content.size);
+	return CTL_DONE;
+}
+
+static int publish_entry(struct upload *u, const struct listing_item *item)
+{
+	char content[MVCC_INLINE_MAX];
+	struct tree_entry e = item->entry;
+
+	e.source = publish_source(u, item);
+	e.data = (struct span){content, e.source == TREE_INLINE ? e.size : 0};
+	u->total_bytes += e.source == TREE_BLOCKS ? e.size : 0;
+	int status = e.data.size > 0
+			     ? listing_read(&u->tree, &item->entry, publish_keep_inline, content)
+			     : CTL_DONE;
+	if (status != CTL_DONE)
+		return status;
+	tree_entry_encode(&u->data, &e);
+	return publish_flush(u, DRAFT_ENTRIES, item + 1 == u->local.items + u->local.count);
+}
+
+static int publish_block(void *ctx, struct span content)
+{
+	struct upload *u = ctx;
+
+	u->block.data = content;
+	draft_block_encode(&u->data, &u->block);
+	u->block.number++;
+	u->done_bytes += content.size;
+	if (u->total_bytes > DRAFT_DATA_MAX)
+		progress_show("sending", u->done_bytes, u->total_bytes);
+	return publish_flush(u, DRAFT_BLOCKS, u->done_bytes == u->total_bytes);
+}
+
+static uint64_t publish_live_bytes(const struct listing *l)
+{
+	uint64_t bytes = 0;
+
+	for (const struct listing_item *item = l->items; item < l->items + l->count; item++)
+		bytes += MVCC_KEY_COST +
+			 (item == item->first && S_ISREG(item->entry.mode) ? item->entry.size : 0);
+	return bytes;
+}
+
+static int publish_send(struct upload *u)
+{
+	uint64_t before = publish_live_bytes(&u->shared), after = publish_live_bytes(&u->local);
+	const struct draft_step begin = {.verb = DRAFT_PUBLISH,
+					 .count = (uint32_t)u->local.count,
+					 .revision = u->shared.revision,
+					 .growth = after > before ? after - before : 0};
+	int status = upload_step(u, begin);
+
+	for (uint32_t i = 0; i < begin.count && status == CTL_DONE; i++)
+		status = publish_entry(u, &u->local.items[i]);
+	for (uint32_t i = 0; i < begin.count && status == CTL_DONE; i++) {
+		u->block = (struct draft_block){.entry = i};
+		if (publish_source(u, &u->local.items[i]) == TREE_BLOCKS)
+			status = listing_read(&u->tree, &u->local.items[i].entry, publish_block, u);
+	}
+	return status == CTL_DONE ? upload_commit(u) : status;
+}
+
+static int publish_confirm(struct ctl *ctl)
+{
+	struct draft_step step = {.verb = DRAFT_CONFIRM};
+
+	if (ctl->options->given || !ctl_number_parse(ctl->args[1], &step.revision)) {
+		ctl_message(
+			"usage: tallyctl publish confirm REV; write ./confirm for a directory of "
+			"that name");
+		return CTL_USAGE;
+	}
+	int status = upload_step(&(struct upload){.ctl = ctl}, step);
+	if (status == CTL_DONE && ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:b}", "revision", ctl_json_u64(step.revision),
+					      "confirmed", true));
+	else if (status == CTL_DONE)
+		printf("confirmed revision %" PRIu64 "\n", step.revision);
+	return status;
+}
+
+int ctl_publish(struct ctl *ctl)
+{
+	struct upload u = {.ctl = ctl,
+			   .tree = {.name = ctl->args[0], .excludes = ctl->options->excludes}};
+
+	if (strcmp(ctl->args[0], "confirm") == 0)
+		return publish_confirm(ctl);
+	int status = upload_path(&u, ctl->args[1]);
+	if (status != CTL_DONE)
+		return status;
+	u.tree.path = u.path;
+	u.tree.fd = open(u.tree.name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (u.tree.fd < 0) {
+		ctl_message("%s: %s", u.tree.name, strerror(errno));
+		return CTL_REFUSED;
+	}
+	status = listing_scan(&u.tree, &u.local);
+	if (status == CTL_DONE)
+		status = listing_fetch(ctl, u.path, 0, 0, &u.shared);
+	if (status == CTL_DONE)
+		status = ctl->options->given & GIVEN_DRY_RUN
+				 ? listing_print_changes(ctl, &u.shared, &u.local, false)
+				 : publish_send(&u);
+	close(u.tree.fd);
+	return upload_end(&u, status);
+}

@@ -1,0 +1,53 @@
+/*
+ * tallyctl recover: makes a new cluster from the data of one node, after the quorum is lost for
+ * good.
+ */
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyctl/ctl.h"
+#include "store/recovery/force_new_cluster.h"
+#include "store/recovery/salvage.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#define WHY_BYTES 4608
+
+static void print_lost_record(void *ctx, const char *line)
+{
+	(void)ctx;
+	ctl_message("damaged and lost: %s", line);
+}
+
+int ctl_recover(struct ctl *ctl)
+{
+	const char *data = ctl->args[0];
+	char why[WHY_BYTES];
+	struct restored got;
+	const struct mvcc_salvage_events events = {NULL, print_lost_record};
+	int tries = 0;
+	int rc = store_salvage(data, &events, why, sizeof(why));
+	while (rc == -EBUSY && pidfile_wait_for_exit(&tries))
+		rc = store_salvage(data, &events, why, sizeof(why));
+	if (rc == 0)
+		rc = store_recover(data, &got, why, sizeof(why));
+	if (rc == -EBUSY)
+		pidfile_describe_owner(data, why, sizeof(why));
+	if (rc < 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	ctl_print_restored(ctl, &got);
+	fprintf(stderr,
+		"WARNING: This node is now a cluster of its own. Changes that had not reached it "
+		"are lost.\n"
+		"Never start another old member with its old data: it could serve the old files.\n"
+		"Next: start this node. Then, for each other machine:\n"
+		"  1. Remove its data directory.\n"
+		"  2. Here, run: tallyctl --endpoints %s member add NAME HOST:PORT\n"
+		"  3. Change its cluster=: it must name that machine and this node, for example\n"
+		"     cluster=n1=10.0.0.1:7701/n4=10.0.0.4:7701 if this node is n4.\n"
+		"     Otherwise the added machines can begin an empty cluster.\n"
+		"  4. Start it.\n",
+		data);
+	return CTL_DONE;
+}

@@ -1,0 +1,84 @@
+/* Parses the revisions, times and paths in the arguments of tallyctl. */
+#include "cmd/tallyctl/revision_arg.h"
+
+#include "base/clock.h"
+#include "cmd/lib/quantity.h"
+#include "fs/inode/path.h"
+#include "store/command/command.h"
+
+#include <stdio.h>
+#include <string.h>
+
+bool revision_arg_parse(const char *text, struct revision_arg *out)
+{
+	char name[64];
+	int64_t ago_ns;
+
+	*out = (struct revision_arg){0};
+	if (strcmp(text, "now") == 0)
+		return true;
+	if (ctl_number_parse(text, &out->revision))
+		return out->revision > 0;
+	snprintf(name, sizeof(name), "%c%s%s", PATH_MARK, text,
+		 strchr(text, 'T') ? "" : "T00:00:00Z");
+	const struct path_name p = path_parse(name, false, PATH_MARK);
+	if (p.shape == PATH_TIME && p.base_len == 0 && !p.no_date)
+		out->time_ns = p.time_ns;
+	else if (quantity_duration(text, &ago_ns) == 0)
+		out->time_ns = clock_wall_ns() - ago_ns;
+	else
+		return false;
+	if (out->time_ns < 1)
+		out->time_ns = 1;
+	return true;
+}
+
+int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
+{
+	struct client_call call = {.endpoint = CLIENT_ANY};
+	struct revision_arg w;
+
+	if (!revision_arg_parse(text, &w)) {
+		ctl_message(
+			"%s: not a revision or a time: write 120, 2026-11-22T10:00:00Z, or 10m for "
+			"ten minutes ago",
+			text);
+		return CTL_USAGE;
+	}
+	/*
+	 * A time in the future is probably a local time instead of UTC. One second is allowed for
+	 * rounding.
+	 */
+	if (w.time_ns > clock_wall_ns() + 1000000000) {
+		ctl_message("%s is still to come: times are in UTC", text);
+		return CTL_REFUSED;
+	}
+	int status = ctl_call(ctl, &call,
+			      &(struct rpc_request){.type = REQUEST_REVISION,
+						    .rev = w.revision,
+						    .limit = (uint64_t)w.time_ns});
+	*revision = call.response.revision;
+	client_call_done(&call);
+	return status;
+}
+
+int ctl_tree_path(const char *text, struct span *out)
+{
+	const char *key = text + (strcmp(text, ".") == 0 || strncmp(text, "./", 2) == 0);
+	size_t slashes = strspn(key, "/"), size = strlen(key + slashes);
+
+	while (size > 0 && key[slashes + size - 1] == '/')
+		size--;
+	*out = (struct span){key + slashes, size};
+	/*
+	 * Reject an empty path, which is probably an unset shell variable. Also reject an absolute
+	 * path, which probably includes the mount point.
+	 */
+	if (size == 0 ? text[0] != '\0'
+		      : text[0] != '/' && command_key_valid(*out) && !ctl_key_reserved(*out))
+		return CTL_DONE;
+	ctl_message("\"%.300s\": not a valid key: give the path below the mount point, or / for "
+		    "everything",
+		    text);
+	return CTL_REFUSED;
+}

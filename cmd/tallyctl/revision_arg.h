@@ -1,0 +1,28 @@
+/*
+ * revision_arg.h: parses the arguments of commands that read history: revisions, times and paths. A
+ * function that returns an int returns an enum ctl_exit, and has printed any error.
+ */
+#ifndef TALLY_CMD_TALLYCTL_REVISION_ARG_H
+#define TALLY_CMD_TALLYCTL_REVISION_ARG_H
+
+#include "cmd/tallyctl/ctl.h"
+
+struct revision_arg {
+	uint64_t revision; /* The revision that the user gave, or 0 for a time or "now". */
+	int64_t time_ns; /* The wall-clock time that the user gave, or 0 for a revision or "now". */
+};
+
+/*
+ * Parses a revision ("120"), a time ("2026-11-22T10:00:00Z"), a date at 00:00 UTC ("2026-11-22"),
+ * an age ("10m"), or "now".
+ */
+bool revision_arg_parse(const char *text, struct revision_arg *out);
+/* Asks the cluster which revision an argument names. Fails if this revision cannot be read. */
+int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision);
+/*
+ * Turns a path argument into a key, which points into `text`. A leading "./" and trailing slashes
+ * are dropped. "/" and "." give the empty key of the root.
+ */
+int ctl_tree_path(const char *text, struct span *out);
+
+#endif

@@ -1,0 +1,226 @@
+/*
+ * tallyctl snapshot: saves the store of a running node into a file, and checks or restores such a
+ * file offline.
+ */
+#include "cmd/tallyctl/ctl.h"
+#include "cmd/tallyctl/progress.h"
+#include "store/recovery/restore.h"
+#include "store/snapshot/file.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#define WHY_BYTES 4608
+#define PAGE_ATTEMPTS 5
+
+/* The facts that `snapshot save` and `snapshot status` print. */
+struct snapshot_summary {
+	uint64_t revision;
+	uint64_t keys;
+	uint64_t size;
+	uint64_t hash; /* The hash of all applied changes, as `tallyctl endpoint hash` prints it. */
+};
+
+static void print_snapshot_summary(const struct ctl *ctl, const struct snapshot_summary *d)
+{
+	progress_finish();
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack("{s:o, s:o, s:o, s:o, s:s}", "revision",
+					      ctl_json_u64(d->revision), "keys",
+					      ctl_json_u64(d->keys), "size", ctl_json_u64(d->size),
+					      "hash", ctl_json_hex(d->hash), "checksum", "ok"));
+	else
+		printf("revision: %" PRIu64 "\nkeys: %" PRIu64 "\nsize: %" PRIu64
+		       "\nhash: %016" PRIx64 "\nchecksum: ok\n",
+		       d->revision, d->keys, d->size, d->hash);
+}
+
+/* A snapshot download in progress. All pages must come from the node that took the snapshot. */
+struct download {
+	struct ctl *ctl;
+	struct client_call call;
+	struct rpc_request request;
+	struct snapshot_file *file;
+	struct dump_count *count;
+	struct snapshot_summary got;
+	uint8_t from[DUMP_POSITION_BYTES_MAX];
+	char why[WHY_BYTES];
+};
+
+static int download_failed(struct download *f)
+{
+	ctl_message("snapshot save: %s", f->why);
+	return CTL_REFUSED;
+}
+
+/*
+ * Sends the current request. A page request is retried after a timeout, since the node can send its
+ * last page again.
+ */
+static int download_call(struct download *f)
+{
+	for (int attempt = 1;; attempt++) {
+		client_call_done(&f->call);
+		if (attempt == PAGE_ATTEMPTS || f->request.rev == 0)
+			return ctl_call(f->ctl, &f->call, &f->request);
+		if (client_call(f->ctl->client, &f->call, &f->request) == 0 &&
+		    f->call.response.error == 0)
+			return CTL_DONE;
+		if (f->call.error == 0 && f->call.response.error != -EBUSY)
+			return ctl_call(f->ctl, &f->call, &f->request);
+	}
+}
+
+static int download_begin(struct download *f, const char *path)
+{
+	f->request = (struct rpc_request){.type = REQUEST_SNAPSHOT,
+					  .flags = f->ctl->options->serial ? REQUEST_SERIAL : 0};
+	int status = download_call(f);
+	if (status)
+		return status;
+	const struct response *r = &f->call.response;
+	if (snapshot_file_create(path, r->text, &f->file, f->why, sizeof(f->why)))
+		return download_failed(f);
+	f->request.flags = 0;
+	f->request.rev = r->count;
+	f->request.from = (struct span){f->from, 0};
+	f->call.only = true;
+	return CTL_DONE;
+}
+
+/* Appends the received page to the file, and prepares the request for the next page. */
+static int download_store_page(struct download *f, bool *more)
+{
+	const struct response *r = &f->call.response;
+	if (r->text.size > 0 && snapshot_file_add(f->file, r->text, f->why, sizeof(f->why)))
+		return download_failed(f);
+	if (snapshot_file_progress(f->file)->sum != r->count || r->next.size > sizeof(f->from)) {
+		snprintf(f->why, sizeof(f->why), "what was received is damaged");
+		return download_failed(f);
+	}
+	dump_count_add(f->count, r->text);
+	progress_show("saving", snapshot_file_progress(f->file)->bytes,
+		      snapshot_file_manifest(f->file)->bytes);
+	memcpy(f->from, r->next.data ? r->next.data : "", r->next.size);
+	f->request.from.size = r->next.size;
+	f->request.limit++;
+	*more = r->flags & PROTOCOL_MORE;
+	return CTL_DONE;
+}
+
+static int download_pages(struct download *f)
+{
+	bool more = true;
+	while (more) {
+		int status = download_call(f);
+		if (status == CTL_DONE)
+			status = download_store_page(f, &more);
+		if (status)
+			return status;
+	}
+	/* Release the snapshot. If this request fails, the node releases it after a minute. */
+	f->request.flags = REQUEST_COUNT_ONLY;
+	client_call_done(&f->call);
+	client_call(f->ctl->client, &f->call, &f->request);
+	return CTL_DONE;
+}
+
+static int snapshot_save_command(struct ctl *ctl, const char *path)
+{
+	struct download f = {
+		.ctl = ctl, .call = {.endpoint = CLIENT_ANY}, .count = dump_count_new()};
+	int status = download_begin(&f, path);
+	if (status == CTL_DONE)
+		status = download_pages(&f);
+	if (status == CTL_DONE) {
+		const struct load_progress *p = snapshot_file_progress(f.file);
+		f.got = (struct snapshot_summary){snapshot_file_manifest(f.file)->revision,
+						  dump_count_keys(f.count), p->bytes,
+						  snapshot_file_manifest(f.file)->hash};
+		if (snapshot_file_finish(f.file, f.why, sizeof(f.why)))
+			status = download_failed(&f);
+		f.file = NULL;
+	}
+	snapshot_file_abandon(f.file);
+	client_call_done(&f.call);
+	dump_count_free(f.count);
+	if (status == CTL_DONE)
+		print_snapshot_summary(ctl, &f.got);
+	return status;
+}
+
+static int snapshot_status_command(struct ctl *ctl, const char *path)
+{
+	char why[WHY_BYTES];
+	struct snapshot_file *file;
+	struct span chunk;
+	int rc = snapshot_file_open(path, &file, why, sizeof(why));
+	if (rc < 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	struct dump_count *count = dump_count_new();
+	while ((rc = snapshot_file_next(file, &chunk, why, sizeof(why))) == 1)
+		dump_count_add(count, chunk);
+	const struct load_progress *p = snapshot_file_progress(file);
+	struct snapshot_summary d = {snapshot_file_manifest(file)->revision, dump_count_keys(count),
+				     p->bytes, snapshot_file_manifest(file)->hash};
+	dump_count_free(count);
+	snapshot_file_close(file);
+	if (rc < 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	print_snapshot_summary(ctl, &d);
+	return CTL_DONE;
+}
+
+void ctl_print_restored(const struct ctl *ctl, const struct restored *r)
+{
+	if (ctl->options->json)
+		ctl_json_print_line(json_pack(
+			"{s:o, s:o, s:o}", "cluster_id", ctl_json_hex(r->cluster_id), "revision",
+			ctl_json_u64(r->revision), "keys", ctl_json_u64(r->keys)));
+	else
+		printf("cluster_id: %016" PRIx64 "\nrevision: %" PRIu64 "\nkeys: %" PRIu64 "\n",
+		       r->cluster_id, r->revision, r->keys);
+}
+
+static void show_restoring(uint64_t done_bytes, uint64_t total_bytes)
+{
+	progress_show("restoring", done_bytes, total_bytes);
+}
+
+static int snapshot_restore_command(struct ctl *ctl, const char *path, const char *data)
+{
+	char why[WHY_BYTES];
+	struct restored got;
+	if (store_restore(path, data, show_restoring, &got, why, sizeof(why)) < 0) {
+		ctl_message("%s", why);
+		return CTL_REFUSED;
+	}
+	progress_finish();
+	ctl_print_restored(ctl, &got);
+	return CTL_DONE;
+}
+
+bool ctl_snapshot_needs_node(const struct ctl_options *o)
+{
+	return o->args_count < 2 || strcmp(o->args[1], "save") == 0;
+}
+
+int ctl_snapshot(struct ctl *ctl)
+{
+	char **a = ctl->args;
+	if (strcmp(a[0], "save") == 0 && ctl->args_count == 2)
+		return snapshot_save_command(ctl, a[1]);
+	if (strcmp(a[0], "status") == 0 && ctl->args_count == 2)
+		return snapshot_status_command(ctl, a[1]);
+	if (strcmp(a[0], "restore") == 0 && ctl->args_count == 3)
+		return snapshot_restore_command(ctl, a[1], a[2]);
+	ctl_message("usage: tallyctl snapshot save FILE | restore FILE DATA | status FILE");
+	return CTL_USAGE;
+}

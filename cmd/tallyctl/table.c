@@ -1,0 +1,183 @@
+/* Terminal output of tallyctl: colours, escaping, and tables, which libsmartcols aligns. */
+#include "base/escape.h"
+#include "cmd/tallyctl/table.h"
+
+#include <assert.h>
+#include <libsmartcols.h>
+#include <locale.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* An aligned table is printed in parts, each time it has buffered this many bytes. */
+#define PART_BYTES (1u << 20)
+/* The weight of a cell in a part, besides its text. It bounds the number of cells. */
+#define CELL_BYTES 9u
+
+bool terminal_capable(int fd)
+{
+	const char *term = getenv("TERM");
+
+	return isatty(fd) && !(term && strcmp(term, "dumb") == 0);
+}
+
+const char *colour_code(enum colour colour)
+{
+	static const char *const codes[] = {"\033[0m",  "\033[1m",  "\033[2m", "\033[31m",
+					    "\033[32m", "\033[33m", "\033[36m"};
+	static int coloured = -1;
+
+	if (coloured < 0) {
+		const char *no = getenv("NO_COLOR");
+		coloured = terminal_capable(STDOUT_FILENO) && !(no && *no);
+	}
+	return coloured ? codes[colour] : "";
+}
+
+static void terminal_print(struct span text, void (*escape)(struct writer *, struct span))
+{
+	static int terminal = -1;
+	struct writer escaped = {0};
+
+	if (terminal < 0)
+		terminal = isatty(STDOUT_FILENO);
+	if (terminal) {
+		escape(&escaped, text);
+		text = (struct span){escaped.data, escaped.size};
+	}
+	if (text.size > 0)
+		fwrite(text.data, 1, text.size, stdout);
+	writer_free(&escaped);
+}
+
+void terminal_print_name(struct span name)
+{
+	terminal_print(name, escape_name);
+}
+
+void terminal_print_content(struct span content)
+{
+	terminal_print(content, escape_content);
+}
+
+static void table_add_aligned(struct table *t, enum colour colour, const char *text)
+{
+	if (t->column == scols_table_get_ncols(t->columns))
+		scols_table_new_column(t->columns, "", 0, 0);
+	if (t->column == 0)
+		t->row = scols_table_new_line(t->columns, NULL);
+	if (!t->row || scols_line_set_data(t->row, t->column, text) != 0)
+		abort();
+	if (colour)
+		scols_cell_set_color(scols_line_get_cell(t->row, t->column), colour_code(colour));
+	t->part_bytes += strlen(text) + CELL_BYTES;
+}
+
+/*
+ * Creates the columns. libsmartcols must neither truncate nor escape a cell. The heading is an
+ * ordinary row, because the library would pad its own heading up to the last, unnamed column.
+ */
+static void table_create_columns(struct table *t)
+{
+	char name[32];
+
+	t->columns = scols_new_table();
+	if (!t->columns)
+		abort();
+	scols_table_set_termforce(t->columns, SCOLS_TERMFORCE_NEVER);
+	scols_table_set_column_separator(t->columns, "  ");
+	scols_table_enable_noencoding(t->columns, true);
+	scols_table_enable_noheadings(t->columns, true);
+	scols_table_enable_minout(t->columns, true);
+	scols_table_enable_colors(t->columns, *colour_code(COLOUR_NONE) != '\0');
+	for (const char *at = t->heading; *at; at += strspn(at, " ")) {
+		bool right = *at == '>';
+		int size = (int)strcspn(at, " ");
+		snprintf(name, sizeof(name), "%.*s", size - right, at + right);
+		scols_table_new_column(t->columns, name, 0, right ? SCOLS_FL_RIGHT : 0);
+		table_add_aligned(t, COLOUR_BOLD, name);
+		t->column++;
+		at += size;
+	}
+	t->column = 0;
+}
+
+/* Adds a cell with the escaped `text`, and frees `text`. Without alignment, it prints the cell. */
+static void table_add(struct table *t, enum colour colour, struct writer *text)
+{
+	writer_u8(text, '\0');
+	if (t->aligned && t->heading && !t->columns)
+		table_create_columns(t);
+	if (t->columns)
+		table_add_aligned(t, colour, (const char *)text->data);
+	else
+		printf("%s%s%s%s", t->column > 0 ? " " : "", colour ? colour_code(colour) : "",
+		       (const char *)text->data, colour ? colour_code(COLOUR_NONE) : "");
+	t->column++;
+	writer_free(text);
+}
+
+/* Prints the buffered rows. Cells are UTF-8 in any locale, so they are measured as UTF-8. */
+static void table_print_part(struct table *t)
+{
+	static locale_t utf8;
+
+	if (!utf8)
+		utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
+	locale_t before = uselocale(utf8);
+	scols_print_table(t->columns);
+	uselocale(before);
+	scols_table_remove_lines(t->columns);
+	t->part_bytes = 0;
+}
+
+struct table table_begin(const char *heading)
+{
+	return (struct table){.aligned = isatty(STDOUT_FILENO), .heading = heading};
+}
+
+void table_cell(struct table *t, enum colour colour, const char *format, ...)
+{
+	struct writer escaped = {0};
+	char text[512];
+	va_list args;
+
+	va_start(args, format);
+	vsnprintf(text, sizeof(text), format, args);
+	va_end(args);
+	for (char *rest = text; rest;) {
+		const char *word = strsep(&rest, " ");
+		escape_name(&escaped, (struct span){word, strlen(word)});
+		if (rest)
+			writer_u8(&escaped, ' ');
+	}
+	table_add(t, colour, &escaped);
+}
+
+void table_name(struct table *t, enum colour colour, struct span name)
+{
+	struct writer escaped = {0};
+
+	escape_name(&escaped, name);
+	table_add(t, colour, &escaped);
+}
+
+void table_row(struct table *t)
+{
+	t->column = 0;
+	if (!t->columns)
+		putchar('\n');
+	else if (t->part_bytes > PART_BYTES)
+		table_print_part(t);
+}
+
+void table_end(struct table *t)
+{
+	assert(t->column == 0);
+	if (t->part_bytes > 0)
+		table_print_part(t);
+	scols_unref_table(t->columns);
+	t->columns = NULL;
+}

@@ -1,0 +1,142 @@
+/* The helper process that aborts the FUSE connection when the daemon is killed. */
+#include "cmd/tallyfs/abort_helper.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/sysmacros.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define NAME "tally-guard"
+
+/* Returns the signal that the helper gets when the daemon dies. No other process sends it. */
+static int parent_death_signal(void)
+{
+	return SIGRTMAX;
+}
+
+/*
+ * Returns a descriptor of a detached fusectl mount, which has the abort files. Only root can do
+ * this.
+ */
+static int mount_fusectl(void)
+{
+	int fs = fsopen("fusectl", FSOPEN_CLOEXEC);
+
+	if (fs < 0)
+		return -1;
+	int mounted = fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0
+			      ? fsmount(fs, FSMOUNT_CLOEXEC, 0)
+			      : -1;
+	close(fs);
+	return mounted;
+}
+
+/*
+ * Opens the abort file of the FUSE connection, and closes `fusectl`. The open file keeps referring
+ * to this connection, even if its device number is reused.
+ */
+static int open_abort_file(int fusectl, dev_t device)
+{
+	char name[32];
+
+	if (fusectl < 0)
+		return -1;
+	snprintf(name, sizeof(name), "%u/abort", minor(device));
+	int fd = openat(fusectl, name, O_WRONLY | O_CLOEXEC);
+	close(fusectl);
+	return fd;
+}
+
+/*
+ * Changes the name that ps(1) shows. The arguments are contiguous in memory, but getopt(3) may have
+ * reordered argv.
+ */
+static void rename_process(int argc, char **argv)
+{
+	char *end = argv[0];
+
+	for (int i = 0; i < argc; i++) {
+		char *after = argv[i] + strlen(argv[i]);
+		end = after > end ? after : end;
+	}
+	prctl(PR_SET_NAME, NAME);
+	memset(argv[0], 0, (size_t)(end - argv[0]));
+	snprintf(argv[0], (size_t)(end - argv[0]) + 1, "%s", NAME);
+}
+
+static _Noreturn void abort_helper_main(int daemon)
+{
+	sigset_t signals;
+	dev_t device;
+
+	/*
+	 * Block all signals, so that the helper survives a signal to the whole terminal or service.
+	 */
+	sigfillset(&signals);
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+	prctl(PR_SET_PDEATHSIG, parent_death_signal());
+	dup2(daemon, STDIN_FILENO);
+	if (close_range(STDIN_FILENO + 1, ~0u, 0) != 0 || chdir("/") != 0)
+		_exit(0);
+	if (write(STDIN_FILENO, "", 1) != 1 ||
+	    read(STDIN_FILENO, &device, sizeof(device)) != sizeof(device))
+		_exit(0);
+	int fd = open_abort_file(mount_fusectl(), device);
+	if (fd < 0)
+		fd = open_abort_file(open("/sys/fs/fuse/connections", O_PATH | O_CLOEXEC), device);
+	sigemptyset(&signals);
+	sigaddset(&signals, parent_death_signal());
+	while (sigwaitinfo(&signals, NULL) < 0 && errno == EINTR)
+		;
+	if (fd >= 0 && write(fd, "1", 1) != 1)
+		_exit(1);
+	_exit(0);
+}
+
+void abort_helper_start(struct abort_helper *g, int argc, char **argv)
+{
+	int ends[2];
+	char ready;
+
+	*g = (struct abort_helper){0};
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0)
+		return;
+	pid_t child = fork();
+	if (child == 0) {
+		rename_process(argc, argv);
+		abort_helper_main(ends[1]);
+	}
+	close(ends[1]);
+	if (child < 0) {
+		close(ends[0]);
+		return;
+	}
+	*g = (struct abort_helper){.pid = child, .socket = ends[0]};
+	/* Wait until the helper has set its parent-death signal. It would miss an earlier death. */
+	if (read(g->socket, &ready, 1) != 1)
+		abort_helper_stop(g);
+}
+
+void abort_helper_watch(struct abort_helper *g, dev_t device)
+{
+	if (g->pid && write(g->socket, &device, sizeof(device)) != sizeof(device))
+		abort_helper_stop(g);
+}
+
+void abort_helper_stop(struct abort_helper *g)
+{
+	if (!g->pid)
+		return;
+	close(g->socket);
+	kill(g->pid, SIGKILL);
+	while (waitpid(g->pid, NULL, 0) < 0 && errno == EINTR)
+		;
+	g->pid = 0;
+}

@@ -1,0 +1,34 @@
+/*
+ * abort_helper.h: a helper process that aborts the FUSE connection when the daemon is killed.
+ *
+ * The kernel aborts a connection when its last descriptor is closed. But a daemon thread that
+ * invalidates a dentry can wait in the kernel for a directory lock. The process that holds this
+ * lock may in turn wait for a FUSE reply. A daemon that is killed in this state could never exit.
+ * Its callers would hang, and DATA would stay locked.
+ *
+ * The helper holds only the abort file of the connection in fusectl. It writes to this file when
+ * the kernel signals that the daemon's main thread has died. Its process name is tally-guard, so
+ * that `killall tallyfs` does not kill it.
+ */
+#ifndef TALLY_CMD_TALLYFS_ABORT_HELPER_H
+#define TALLY_CMD_TALLYFS_ABORT_HELPER_H
+
+#include <sys/types.h>
+
+struct abort_helper {
+	pid_t pid;  /* The process ID of the helper, or 0 if no helper runs. */
+	int socket; /* The daemon's end of a socket pair to the helper. */
+};
+
+/*
+ * Forks the helper, and waits until it is ready. Call this from the main thread, before other
+ * threads exist. The helper overwrites its copy of argv with its name. If the fork fails, the
+ * daemon runs without a helper.
+ */
+void abort_helper_start(struct abort_helper *g, int argc, char **argv);
+/* Tells the helper the device number of the mount to abort. Call this once. */
+void abort_helper_watch(struct abort_helper *g, dev_t device);
+/* Kills and reaps the helper, when the daemon exits normally. */
+void abort_helper_stop(struct abort_helper *g);
+
+#endif

@@ -1,0 +1,72 @@
+/* Waits at startup until the node has caught up, and prints its progress. */
+#include "cmd/tallyfs/catch_up.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <time.h>
+
+#define CHECK_NS 20000000
+#define FIRST_MESSAGE_NS INT64_C(1000000000)
+#define MESSAGE_INTERVAL_NS INT64_C(3000000000)
+
+static bool startup_cancelled(const struct daemonize *background, const sigset_t *signals)
+{
+	const struct timespec pause = {.tv_nsec = CHECK_NS};
+
+	return sigtimedwait(signals, NULL, &pause) > 0 || !daemonize_parent_waits(background);
+}
+
+/*
+ * Returns how long the start waits without progress. The initial members of a new cluster wait only
+ * two election timeouts, as they have no data to fetch.
+ */
+static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
+{
+	const struct store_config *config = store_settings(s);
+
+	return p->begins ? INT64_C(2000000) * config->election_ms : config->timeout_ns;
+}
+
+int catch_up(struct store *s, const struct daemonize *background, const sigset_t *signals,
+	     char *why, size_t why_size)
+{
+	struct store_progress p;
+	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
+	uint64_t moved = 0;
+
+	for (store_progress(s, &p); (!p.complete || p.unchecked) && now - moved_ns < stall_timeout_ns(s, &p);
+	     store_progress(s, &p)) {
+		if (p.heard && now >= message_ns) {
+			fprintf(stderr, "tallyfs: %s\n",
+				p.elects ? "waiting for the members to elect a leader" : p.health);
+			message_ns = now + MESSAGE_INTERVAL_NS;
+		}
+		if (startup_cancelled(background, signals)) {
+			snprintf(why, why_size, "ended before it had anything to show: %s",
+				 p.health);
+			return -EINTR;
+		}
+		now = clock_mono_ns();
+		if (p.moved != moved)
+			moved_ns = now;
+		moved = p.moved;
+	}
+	if (p.complete || p.heard || !p.joins)
+		return 0;
+	snprintf(why, why_size,
+		 "nobody answers, and this node has no data yet: start another member, or name one "
+		 "that runs in cluster=");
+	return -ETIMEDOUT;
+}
+
+void catch_up_warn_if_behind(struct store *s, const char *mountpoint)
+{
+	struct store_progress p;
+
+	store_progress(s, &p);
+	if (!p.complete)
+		fprintf(stderr, "tallyfs: %s is mounted, and waits for the cluster (%s)\n",
+			mountpoint, p.health);
+}

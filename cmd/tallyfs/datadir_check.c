@@ -1,0 +1,56 @@
+/* Checks that a new data directory holds no unrelated files. */
+#include "cmd/tallyfs/datadir_check.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/*
+ * Returns true for the names that a new disk or an interrupted first start leaves in DATA. The
+ * store itself rejects a log or database without a node file.
+ */
+static bool is_datadir_entry(const char *name)
+{
+	static const char *const names[] = {".",   "..",  "lost+found", "lock", "node.new",
+					    "ctl", "wal", "store",      NULL};
+
+	for (size_t i = 0; names[i]; i++) {
+		if (strcmp(name, names[i]) == 0)
+			return true;
+	}
+	return strncmp(name, "store.", strlen("store.")) == 0;
+}
+
+static bool contains_mountpoint(const char *path, const char *mountpoint)
+{
+	size_t size = strlen(path);
+
+	return strncmp(mountpoint, path, size) == 0 &&
+	       (mountpoint[size] == '\0' || mountpoint[size] == '/');
+}
+
+int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size)
+{
+	char path[PATH_MAX + NAME_MAX + 2];
+	int error = 0;
+
+	snprintf(path, sizeof(path), "%s/node", data);
+	DIR *folder = access(path, F_OK) == 0 ? NULL : opendir(data);
+	if (!folder)
+		return 0;
+	for (struct dirent *e; !error && (e = readdir(folder));) {
+		snprintf(path, sizeof(path), "%s/%s", data, e->d_name);
+		if (is_datadir_entry(e->d_name) || contains_mountpoint(path, mountpoint))
+			continue;
+		snprintf(why, why_size,
+			 "DATA %s holds other files, such as %s: give an empty or a new directory",
+			 data, e->d_name);
+		error = -ENOTEMPTY;
+	}
+	closedir(folder);
+	return error;
+}

@@ -1,0 +1,14 @@
+/* datadir_check.h: rejects a DATA directory that was named by mistake, such as a home directory. */
+#ifndef TALLY_CMD_TALLYFS_DATADIR_CHECK_H
+#define TALLY_CMD_TALLYFS_DATADIR_CHECK_H
+
+#include <stddef.h>
+
+/*
+ * Returns -ENOTEMPTY and writes one line into `why` if DATA belongs to no node yet, but holds
+ * unrelated files. lost+found and a directory that leads to the mount point are allowed. Both paths
+ * are absolute, and `mountpoint` may be empty.
+ */
+int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size);
+
+#endif

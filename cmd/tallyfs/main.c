@@ -1,0 +1,545 @@
+/*
+ * The main function of the daemon. One process runs a node of the store and its FUSE file system.
+ */
+#include "base/fd_limit.h"
+#include "base/log.h"
+#include "cmd/lib/pidfile.h"
+#include "cmd/tallyfs/abort_helper.h"
+#include "cmd/tallyfs/catch_up.h"
+#include "cmd/tallyfs/daemonize.h"
+#include "cmd/tallyfs/datadir_check.h"
+#include "cmd/tallyfs/http.h"
+#include "cmd/tallyfs/immutable.h"
+#include "cmd/tallyfs/notify.h"
+#include "cmd/tallyfs/options.h"
+#include "cmd/tallyfs/rekey.h"
+#include "cmd/tallyfs/remount.h"
+#include "fs/fs.h"
+#include "store/api/endpoint.h"
+#include "store/command/users.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define WHY_SIZE (3 * PATH_MAX)
+/* The daemon sends itself this signal to stop, and to start again in the same process. */
+#define SIGNAL_AGAIN SIGUSR2
+
+static const char usage[] =
+	"usage: tallyfs DATA MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d] [-V] [-h]\n"
+	"       tallyfs DATA -o nomount[,OPTION...]\n"
+	"\n"
+	"DATA is the directory for the data of this node. It is created if it is missing.\n"
+	"Without options, the node is a cluster of its own and uses no network.\n"
+	"\n"
+	"  -f  stay in the foreground      -d  the same, and print each request\n"
+	"  -V  print the version           -h  print this help\n"
+	"\n"
+	"options (times take ms, s, m, h, d; sizes take K, M, G):\n"
+	"  consistency=linearizable|leased|serial\n"
+	"                                    how this mount reads (linearizable)\n"
+	"  degraded=fail|serial              what reads do without a majority: fail, or answer "
+	"from own state (fail)\n"
+	"  name=NAME                         the name of this node in the cluster (the host name)\n"
+	"  cluster=NAME=HOST:PORT/...        the first members, the same on each; read only when "
+	"DATA is new\n"
+	"  listen=HOST:PORT                  accept connections of nodes here (the address in "
+	"cluster=)\n"
+	"  client=HOST:PORT                  accept connections of tallyctl here; needs secret= "
+	"(none)\n"
+	"  metrics=HOST:PORT                 serve /metrics, /livez and /readyz over HTTP here "
+	"(none)\n"
+	"  secret=FILE                       the key of the cluster; required for client=, and "
+	"beyond loopback\n"
+	"  timeout=T                         how long an operation waits for the cluster (5s)\n"
+	"  heartbeat=T, election=T           the timers of Raft (50ms, 500ms)\n"
+	"  lock_ttl=T                        how long the locks of a dead node stay (10s)\n"
+	"  publish_idle=T                    publish an open file after this time without a write "
+	"(1s; 0: never)\n"
+	"  max_file=SIZE, quota=SIZE         the largest file, the largest store (64M, 8G)\n"
+	"  retain=T or N                     how long history is kept, or how many revisions (7d)\n"
+	"  rev_mark=C                        the character that marks revision paths and control "
+	"files (@)\n"
+	"  inotify                           changes of other machines raise inotify events here\n"
+	"  nomount                           run a node without a file system\n"
+	"  noacl                             ignore POSIX ACLs on this mount\n"
+	"  allow_suid, allow_dev             lift the default nosuid, nodev\n"
+	"  max_threads=N                     threads that take requests (4)\n"
+	"  ro, allow_other, fsname=NAME, max_read=N, and options of mount(8)\n";
+
+struct daemon {
+	struct options options;
+	char mountpoint[PATH_MAX]; /* The absolute path of the mount point. */
+	char data[PATH_MAX];       /* The absolute path of the data directory. */
+	/* The absolute path of the secret file, or an empty string for none. */
+	char secret_file[PATH_MAX];
+	char mount_words[OPTIONS_WORDS_MAX];
+	struct secret *secret;
+	struct rekey rekey;
+	struct daemonize background;
+	struct abort_helper abort_helper;
+	struct store *store;
+	struct endpoint *endpoint;
+	struct fs *fs;
+	/* The device number of the mount. It is 0 without a mount, or if it is unknown. */
+	dev_t device;
+	struct readiness readiness;
+	struct notify notify;
+	struct http http;
+	atomic_bool went_back; /* The store has asked to be opened again. */
+	bool dead_mount;       /* The mount of the run before still covers the mount point. */
+	int below_fd;          /* This is the directory below the mount, or -1. */
+	char why[WHY_SIZE];
+};
+
+/* Creates DATA if it is missing, and checks that it is a writable directory. */
+static int prepare_data(struct daemon *d)
+{
+	const char *path = d->options.data;
+	struct stat st;
+
+	if (mkdir(path, 0700) != 0 && errno != EEXIST) {
+		snprintf(d->why, WHY_SIZE, "cannot make DATA %s: %s", path, strerror(errno));
+		return -errno;
+	}
+	if (stat(path, &st) != 0 || !realpath(path, d->data)) {
+		snprintf(d->why, WHY_SIZE, "DATA %s: %s", path, strerror(errno));
+		return -errno;
+	}
+	if (!S_ISDIR(st.st_mode)) {
+		snprintf(d->why, WHY_SIZE, "DATA %s is not a directory", path);
+		return -ENOTDIR;
+	}
+	if (access(path, R_OK | W_OK | X_OK) != 0) {
+		snprintf(d->why, WHY_SIZE, "DATA %s is not writable: %s", path, strerror(errno));
+		return -errno;
+	}
+	return 0;
+}
+
+/*
+ * Makes the path of the secret file absolute, before the daemon changes its directory. The file is
+ * read after the fork, because a child does not inherit memory locks. Symlinks are not resolved,
+ * since a key rotation may redirect them.
+ */
+static int prepare_secret(struct daemon *d)
+{
+	const char *file = d->options.secret;
+	char here[PATH_MAX] = "";
+
+	if (!file[0])
+		return 0;
+	int error = access(file, F_OK) != 0 || (file[0] != '/' && !getcwd(here, sizeof(here)))
+			    ? -errno
+			    : 0;
+	if (!error && snprintf(d->secret_file, PATH_MAX, "%s%s%s", here, here[0] ? "/" : "",
+			       file) >= PATH_MAX)
+		error = -ENAMETOOLONG;
+	if (error)
+		snprintf(d->why, WHY_SIZE, "secret=%s: %s", file, strerror(-error));
+	return error;
+}
+
+static bool path_is_within(const char *path, const char *top)
+{
+	size_t size = strlen(top);
+
+	return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
+}
+
+/*
+ * Returns true if the mount would hide the log or the database in DATA, which the daemon opens by
+ * path.
+ */
+static bool mount_hides_data(const struct daemon *d)
+{
+	size_t size = strlen(d->data);
+	const char *inside = d->mountpoint + size + 1;
+
+	return path_is_within(d->mountpoint, d->data) && d->mountpoint[size] &&
+	       (strncmp(inside, "wal", 3) == 0 || strncmp(inside, "store", 5) == 0);
+}
+
+/*
+ * Returns true if the mount point holds the data of a node. The user has then swapped the
+ * arguments.
+ */
+static bool is_data_directory(const char *mountpoint)
+{
+	char node[PATH_MAX + 8], wal[PATH_MAX + 8];
+
+	snprintf(node, sizeof(node), "%s/node", mountpoint);
+	snprintf(wal, sizeof(wal), "%s/wal", mountpoint);
+	return access(node, F_OK) == 0 && access(wal, F_OK) == 0;
+}
+
+static int prepare_mountpoint(struct daemon *d)
+{
+	int error = mountpoint_check(d->options.mountpoint, d->mountpoint, d->why, WHY_SIZE);
+
+	if (!error && is_data_directory(d->mountpoint)) {
+		snprintf(d->why, WHY_SIZE,
+			 "the mount point %s holds the data of a node; write: tallyfs DATA "
+			 "MOUNTPOINT",
+			 d->mountpoint);
+		error = -EINVAL;
+	}
+	if (!error && mount_hides_data(d)) {
+		snprintf(d->why, WHY_SIZE, "the mount point %s would hide what is in DATA",
+			 d->mountpoint);
+		error = -EINVAL;
+	}
+	if (!error && path_is_within(d->data, d->mountpoint)) {
+		snprintf(d->why, WHY_SIZE,
+			 "DATA %s is below the mount point %s, which would hide it", d->data,
+			 d->mountpoint);
+		error = -EINVAL;
+	}
+	return error;
+}
+
+/* Runs all checks of the paths that are possible before the fork. */
+static int check_paths(struct daemon *d)
+{
+	int error = prepare_secret(d);
+
+	if (!error)
+		error = prepare_data(d);
+	if (!error && !d->options.nomount)
+		error = prepare_mountpoint(d);
+	return error ? error : datadir_check_unused(d->data, d->mountpoint, d->why, WHY_SIZE);
+}
+
+/*
+ * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
+ * the daemon. With a secret, SIGHUP reloads the key instead. Otherwise a SIGHUP that nohup(1)
+ * ignores is left unblocked, so that it stays ignored.
+ */
+static void block_signals(bool has_secret, sigset_t *ends)
+{
+	struct sigaction hangup;
+	sigset_t blocked;
+
+	sigemptyset(ends);
+	sigaddset(ends, SIGTERM);
+	sigaddset(ends, SIGINT);
+	sigaddset(ends, SIGNAL_AGAIN);
+	if (!has_secret && (sigaction(SIGHUP, NULL, &hangup) != 0 || hangup.sa_handler != SIG_IGN))
+		sigaddset(ends, SIGHUP);
+	blocked = *ends;
+	if (has_secret)
+		sigaddset(&blocked, SIGHUP);
+	pthread_sigmask(SIG_BLOCK, &blocked, NULL);
+	signal(SIGPIPE, SIG_IGN);
+}
+
+static void daemon_ready(void *ctx)
+{
+	struct daemon *d = ctx;
+
+	d->readiness.serves = true;
+	daemonize_ready(&d->background);
+}
+
+static int clear_dead_mount(struct daemon *d, char *why, size_t why_size)
+{
+	char real[PATH_MAX];
+	bool dead = d->dead_mount;
+
+	d->dead_mount = false;
+	return dead ? mountpoint_check(d->mountpoint, real, why, why_size) : 0;
+}
+
+static int replace_mount(struct daemon *d, const struct fs_config *config)
+{
+	if (!d->dead_mount)
+		d->below_fd = open(d->mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	bool protected = d->dead_mount && immutable_set(d->below_fd, true);
+	int error = clear_dead_mount(d, d->why, WHY_SIZE);
+
+	if (!error)
+		error = fs_mount(d->store, config, &d->fs, d->why, WHY_SIZE);
+	if (protected)
+		immutable_set(d->below_fd, false);
+	return error;
+}
+
+static int daemon_mount(struct daemon *d)
+{
+	const struct options *o = &d->options;
+	struct fs_config config = {
+		.mountpoint = d->mountpoint,
+		.fsname = o->fsname[0] ? o->fsname : d->data,
+		.mount_options = d->mount_words,
+		.linearizable = !o->store.serial,
+		.read_only = o->read_only,
+		.allow_other = o->allow_other,
+		.acl = o->acl,
+		.inotify = o->inotify,
+		.debug = o->debug,
+		.max_threads = o->max_threads,
+		.lock_ttl_s = o->lock_ttl_s,
+		.publish_idle_ns = o->publish_idle_ns,
+		.max_read = o->max_read,
+		.rev_mark = o->rev_mark,
+		.ready = daemon_ready,
+		.ready_ctx = d,
+	};
+
+	options_warn_ignored(o);
+	options_mount_words(o, d->mount_words);
+	int error = replace_mount(d, &config);
+	if (!error) {
+		d->device = fs_device(d->fs);
+		abort_helper_watch(&d->abort_helper, d->device);
+		pidfile_write(d->data, d->device);
+		catch_up_warn_if_behind(d->store, d->mountpoint);
+	}
+	return error;
+}
+
+/* Opens the store. Returns -EBUSY if another daemon still holds DATA after a short wait. */
+static int daemon_open_store(struct daemon *d, const struct store_config *config)
+{
+	int tries = 0;
+	int error = store_open(config, &d->store, d->why, WHY_SIZE);
+
+	while (error == -EBUSY && pidfile_wait_for_exit(&tries))
+		error = store_open(config, &d->store, d->why, WHY_SIZE);
+	if (!error)
+		pidfile_write(d->data, 0);
+	else if (error == -EBUSY)
+		pidfile_describe_owner(d->data, d->why, WHY_SIZE);
+	return error;
+}
+
+/*
+ * Starts the HTTP server and the systemd notifications. Both already work while the node catches
+ * up.
+ */
+static int start_reporting(struct daemon *d)
+{
+	const struct options *o = &d->options;
+
+	d->readiness.store = d->store;
+	d->readiness.needs_quorum = !o->store.serial;
+	d->http.readiness = &d->readiness;
+	d->http.clients = d->endpoint;
+	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
+	/* In the background, NOTIFY_SOCKET belongs to the service that ran mount(8). */
+	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
+		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	return error;
+}
+
+static void went_back(void *ctx)
+{
+	struct daemon *d = ctx;
+
+	d->went_back = true;
+	kill(getpid(), SIGNAL_AGAIN);
+}
+
+static int daemon_start(struct daemon *d, const sigset_t *signals)
+{
+	struct store_config config = d->options.store;
+	const char *client = d->options.client[0] ? d->options.client : NULL;
+
+	config.data = d->data;
+	config.went_back = went_back;
+	config.went_back_ctx = d;
+	int error = d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
+	config.secret = d->secret;
+	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
+		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
+	if (!error)
+		error = daemon_open_store(d, &config);
+	if (!error)
+		store_settle(d->store);
+	/* Serve clients before the mount, so that tallyctl can show the progress of catching up. */
+	if (!error)
+		error = endpoint_start(d->store, d->data, client, &d->endpoint, d->why, WHY_SIZE);
+	if (!error)
+		error = start_reporting(d);
+	if (!error && !d->options.nomount)
+		error = catch_up(d->store, &d->background, signals, d->why, WHY_SIZE);
+	if (!error && !d->options.nomount)
+		error = daemon_mount(d);
+	if (!error && d->fs)
+		fs_show_clients(d->fs, d->endpoint);
+	d->http.fs = d->fs;
+	return error;
+}
+
+/* Tells the endpoint whether the mount still exists. The endpoint outlives an unmount. */
+static bool mount_present(void *ctx)
+{
+	const struct daemon *d = ctx;
+
+	return !d->device || mountpoint_shows(d->device);
+}
+
+static int daemon_serve(struct daemon *d, const sigset_t *ends)
+{
+	int number;
+
+	endpoint_show_mount(d->endpoint, mount_present, d);
+	if (d->fs) {
+		int error = fs_serve(d->fs, ends);
+		if (error)
+			snprintf(d->why, WHY_SIZE, "the file system stopped: %s", strerror(-error));
+		return error;
+	}
+	daemon_ready(d);
+	while (sigwait(ends, &number) != 0)
+		;
+	log_info("signal %d: ending", number);
+	return 0;
+}
+
+static void daemon_stop(struct daemon *d)
+{
+	notify_stop(&d->notify);
+	http_stop(&d->http);
+	if (d->fs)
+		fs_unmount(d->fs);
+	endpoint_stop(d->endpoint);
+	if (d->store)
+		store_stop(d->store);
+	fs_free(d->fs);
+	store_close(d->store);
+	rekey_stop(&d->rekey);
+	secret_free(d->secret);
+}
+
+/*
+ * Opens /dev/null on any closed standard stream. Otherwise a file of the store could get descriptor
+ * 1 or 2, and receive log output.
+ */
+static void hold_standard_streams(void)
+{
+	int fd = open("/dev/null", O_RDWR);
+	while (fd >= 0 && fd <= STDERR_FILENO)
+		fd = open("/dev/null", O_RDWR);
+	if (fd >= 0)
+		close(fd);
+}
+
+/*
+ * Looks up the control files once, so that the kernel caches their dentries. An uncached lookup
+ * needs the directory lock, which a blocked create can hold while there is no quorum. The control
+ * files must be readable especially then.
+ *
+ * This runs in the parent process. A process that holds the FUSE connection could not be killed
+ * while it waits for its own mount. Only root does the lookup, because a user's mount on the path
+ * may block.
+ */
+static void cache_control_dentries(const void *ctx)
+{
+	static const char *const names[] = {"status", "members", "metrics"};
+	const struct daemon *d = ctx;
+	char path[PATH_MAX + 16];
+	struct stat st;
+
+	for (size_t i = 0;
+	     i < sizeof(names) / sizeof(*names) && !d->options.nomount && geteuid() == 0; i++) {
+		snprintf(path, sizeof(path), "%s/%c%s", d->mountpoint, d->options.rev_mark,
+			 names[i]);
+		if (lstat(path, &st) != 0)
+			return;
+	}
+}
+
+/* If the signal is still pending, something else has ended the daemon, and that holds. */
+static bool starts_again(const struct daemon *d)
+{
+	sigset_t pending;
+
+	return d->went_back && sigpending(&pending) == 0 && !sigismember(&pending, SIGNAL_AGAIN);
+}
+
+/* Clears the state that daemon_stop has freed, so that the daemon can start again. */
+static void daemon_reset(struct daemon *d)
+{
+	d->secret = NULL;
+	d->store = NULL;
+	d->endpoint = NULL;
+	d->fs = NULL;
+	d->device = 0;
+	d->went_back = false;
+	memset(&d->rekey, 0, sizeof(d->rekey));
+	memset(&d->readiness, 0, sizeof(d->readiness));
+	memset(&d->notify, 0, sizeof(d->notify));
+	memset(&d->http, 0, sizeof(d->http));
+}
+
+static int daemon_run(struct daemon *d, const sigset_t *ends, int argc, char **argv)
+{
+	for (;;) {
+		int error = daemon_start(d, ends);
+		if (!error)
+			error = daemon_serve(d, ends);
+		bool again = starts_again(d);
+		if (again && d->fs) {
+			fs_keep_mountpoint(d->fs);
+			d->dead_mount = true;
+		}
+		daemon_stop(d);
+		abort_helper_stop(&d->abort_helper);
+		if (!again) {
+			clear_dead_mount(d, NULL, 0);
+			return error;
+		}
+		log_info("starting again");
+		daemon_reset(d);
+		if (!d->options.nomount)
+			abort_helper_start(&d->abort_helper, argc, argv);
+	}
+}
+
+int main(int argc, char **argv)
+{
+	static struct daemon d;
+	sigset_t ends;
+	hold_standard_streams();
+	int error = options_parse(argc, argv, &d.options, d.why, WHY_SIZE);
+
+	if (!error && d.options.help) {
+		fputs(usage, stdout);
+		return 0;
+	}
+	if (!error && d.options.version) {
+		puts("tallyfs " TALLYFS_VERSION);
+		return 0;
+	}
+	bool changes = !error && d.options.remount;
+	if (changes)
+		error = remount(&d.options, argc, argv, d.why, WHY_SIZE);
+	else if (!error)
+		error = check_paths(&d);
+	if (!error && changes)
+		return 0;
+	if (error) {
+		fprintf(stderr, "tallyfs: %s\n", d.why);
+		return 1;
+	}
+	daemonize_start(&d.background, d.options.foreground, cache_control_dentries, &d);
+	if (!d.options.nomount)
+		abort_helper_start(&d.abort_helper, argc, argv);
+	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
+		  !d.options.foreground);
+	descriptors_raise();
+	block_signals(d.secret_file[0] != '\0', &ends);
+	users_start();
+	error = daemon_run(&d, &ends, argc, argv);
+	if (error)
+		daemonize_failed(&d.background, d.why);
+	return error && error != -EINTR ? 1 : 0;
+}

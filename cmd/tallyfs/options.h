@@ -1,0 +1,84 @@
+/*
+ * options.h: the parsed and checked command line of the daemon. An error names the unknown or
+ * malformed option. docs/guide.md lists the options.
+ */
+#ifndef TALLY_CMD_TALLYFS_OPTIONS_H
+#define TALLY_CMD_TALLYFS_OPTIONS_H
+
+#include "store/store.h"
+
+#include <limits.h>
+
+#define OPTIONS_TEXT_MAX 1024
+
+struct options {
+	bool foreground;
+	bool debug;
+	bool help;
+	bool version;
+	bool nomount;
+	/*
+	 * True for `mount -o remount`. Only ro, rw and the generic mount options then take effect.
+	 */
+	bool remount;
+	bool read_only;
+	bool allow_other;
+	bool allow_suid;
+	bool allow_dev;
+	/* True if rw or ro was given, which indicates that mount(8) has started the daemon. */
+	bool by_mount;
+	bool ignored_suid; /* True if the option suid was given, but is ignored. */
+	bool ignored_dev;  /* True if the option dev was given, but is ignored. */
+	bool acl;
+	uint32_t max_threads;
+	uint32_t lock_ttl_s;
+	/* An open file is written back after this time without a write. 0 disables this. */
+	int64_t publish_idle_ns;
+	uint32_t max_read; /* The size limit for a FUSE read request, or 0 for no limit. */
+	char rev_mark;
+	bool inotify;
+	char data[PATH_MAX];
+	char mountpoint[PATH_MAX]; /* The mount point. It is empty with the option nomount. */
+	/* The source name in the mount table. If it is empty, the path of DATA is used. */
+	char fsname[PATH_MAX];
+	/* The generic mount options for the kernel, such as noexec, separated by commas. */
+	char mount_words[OPTIONS_TEXT_MAX];
+	char name[STORE_NAME_MAX];
+	/* The address for peer connections. If it is empty, the address in cluster= is used. */
+	char listen[128];
+	char client[128];  /* The TCP address for clients, or an empty string for none. */
+	char metrics[128]; /* The address of the HTTP server, or an empty string for none. */
+	/* The path of the file with the cluster's key, or an empty string for none. */
+	char secret[PATH_MAX];
+	/*
+	 * The configuration of the store, without `data` and `secret`. Its strings point into this
+	 * struct, so a copy still points into the original.
+	 */
+	struct store_config store;
+};
+
+/*
+ * Parses the command line. On an error, returns -EINVAL and writes one line into `why`. With -h or
+ * -V, the paths and the combination of options are not checked. The function uses getopt, so it may
+ * reorder argv and is not thread-safe.
+ */
+int options_parse(int argc, char **argv, struct options *out, char *why, size_t why_size);
+/*
+ * Compares the command line of a remount, which options_parse has accepted, with the options of the
+ * running daemon. Returns -EINVAL if it changes an option that needs a new mount. `why` then names
+ * this option.
+ */
+int options_check_remount(int argc, char **argv, const struct options *running, char *why,
+			  size_t why_size);
+
+#define OPTIONS_WORDS_MAX (OPTIONS_TEXT_MAX + 16)
+
+/*
+ * Writes the mount options for the kernel into `out`, separated by commas. They contain nosuid and
+ * nodev, unless allow_suid and allow_dev are set. An explicit nosuid or nodev always stays.
+ */
+void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX]);
+/* Logs a warning if the option suid or dev was given and has no effect. */
+void options_warn_ignored(const struct options *o);
+
+#endif

@@ -1,0 +1,56 @@
+/* A thread that reloads the secret file on SIGHUP. */
+#include "cmd/tallyfs/rekey.h"
+
+#include "base/log.h"
+#include "base/thread.h"
+
+#include <signal.h>
+
+static void reload_secret_file(struct rekey *r)
+{
+	char why[512];
+	int count = secret_reload(r->secret, r->file, why, sizeof(why));
+
+	if (count < 0)
+		log_error("%s; the keys stay as they were", why);
+	else
+		log_info("secret=%s: read again, %s", r->file,
+			 count == 2 ? "two keys: the first one is used to send" : "one key");
+}
+
+static void *rekey_run(void *arg)
+{
+	struct rekey *r = arg;
+	sigset_t hangup;
+	int number;
+
+	sigemptyset(&hangup);
+	sigaddset(&hangup, SIGHUP);
+	for (;;) {
+		if (sigwait(&hangup, &number) != 0)
+			continue;
+		if (atomic_load(&r->over))
+			return NULL;
+		reload_secret_file(r);
+	}
+}
+
+int rekey_start(struct rekey *r, struct secret *secret, const char *file)
+{
+	r->secret = secret;
+	r->file = file;
+	int error = thread_start(&r->thread, "rekey", rekey_run, r);
+
+	r->runs = error == 0;
+	return error;
+}
+
+void rekey_stop(struct rekey *r)
+{
+	if (!r->runs)
+		return;
+	atomic_store(&r->over, true);
+	pthread_kill(r->thread, SIGHUP);
+	pthread_join(r->thread, NULL);
+	r->runs = false;
+}

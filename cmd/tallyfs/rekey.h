@@ -1,0 +1,27 @@
+/* rekey.h: reloads the file of secret= on SIGHUP, so that a running cluster can rotate its key. */
+#ifndef TALLY_CMD_TALLYFS_REKEY_H
+#define TALLY_CMD_TALLYFS_REKEY_H
+
+#include "base/secret.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+struct rekey {
+	pthread_t thread;
+	bool runs;
+	atomic_bool over;
+	struct secret *secret;
+	const char *file;
+};
+
+/*
+ * Starts the thread that waits for SIGHUP. All threads must block SIGHUP, and no other thread may
+ * wait for it. `secret` and `file` are borrowed until rekey_stop. Returns 0 or a negative errno.
+ */
+int rekey_start(struct rekey *r, struct secret *secret, const char *file);
+/* Stops the thread. A zeroed struct, whose thread never started, is allowed. */
+void rekey_stop(struct rekey *r);
+
+#endif

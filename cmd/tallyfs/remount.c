@@ -1,0 +1,57 @@
+/* Implements `mount -o remount` for a running tallyfs mount. */
+#include "cmd/tallyfs/remount.h"
+
+#include "base/log.h"
+#include "cmd/lib/pidfile.h"
+#include "fs/fs.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define ARGUMENTS_MAX 64
+#define COMMAND_LINE_MAX (64u << 10)
+
+/*
+ * Reads the options of the daemon that uses DATA from /proc. Returns false if no daemon is found,
+ * for example if `data` is only the fsname= of the mount.
+ */
+static bool read_running_options(const char *data, struct options *out)
+{
+	static char line[COMMAND_LINE_MAX];
+	char path[64], why[256];
+	char *argv[ARGUMENTS_MAX + 1] = {NULL};
+	int argc = 0, pid = pidfile_read_pid(data);
+
+	snprintf(path, sizeof(path), "/proc/%d/cmdline", pid);
+	FILE *f = pid > 0 ? fopen(path, "re") : NULL;
+	size_t size = f ? fread(line, 1, sizeof(line) - 1, f) : 0;
+	if (f)
+		fclose(f);
+	for (char *at = line; at < line + size && argc < ARGUMENTS_MAX; at += strlen(at) + 1)
+		argv[argc++] = at;
+	return argc > 0 && options_parse(argc, argv, out, why, sizeof(why)) == 0;
+}
+
+int remount(const struct options *o, int argc, char **argv, char *why, size_t why_size)
+{
+	static struct options running;
+	struct options wanted = *o;
+	char words[OPTIONS_WORDS_MAX];
+
+	if (read_running_options(o->data, &running)) {
+		int error = options_check_remount(argc, argv, &running, why, why_size);
+		if (error)
+			return error;
+		/*
+		 * Keep these options of the daemon. Without an fstab line, mount(8) passes only the
+		 * options that the kernel knows.
+		 */
+		wanted.allow_suid = running.allow_suid;
+		wanted.allow_dev = running.allow_dev;
+	}
+	log_setup(o->name, LOG_LEVEL_WARN, true);
+	options_warn_ignored(&wanted);
+	options_mount_words(&wanted, words);
+	return mountpoint_remount(o->mountpoint, o->read_only, words, why, why_size);
+}

@@ -1,0 +1,183 @@
+#include "fs/cache/dentry_inval.h"
+
+#include "base/thread.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* One revision can change a whole tree. A name that finds no room here expires by its time. */
+#define QUEUE_BYTES_MAX (64u << 20)
+
+struct expiry {
+	struct expiry *next;
+	struct inode *parent; /* held */
+	char name[];
+};
+
+struct names {
+	struct fs *fs;
+	pthread_t thread;
+	pthread_mutex_t lock; /* over what follows */
+	pthread_cond_t more;
+	struct expiry *first;
+	struct expiry *last;
+	size_t count;
+	size_t bytes;
+	bool ending;
+};
+
+static void expire(struct fs *fs, const struct expiry *x)
+{
+	uint64_t id = inode_id(&fs->inodes, x->parent);
+	size_t size = strlen(x->name);
+
+	/* Kernels before 6.2 can only forget it. */
+	if (fuse_lowlevel_notify_expire_entry(fs->session, id, x->name, size, FUSE_LL_EXPIRE_ONLY) == -ENOSYS)
+		fuse_lowlevel_notify_inval_entry(fs->session, id, x->name, size);
+}
+
+static void drop(struct fs *fs, struct expiry *x)
+{
+	inode_put(&fs->inodes, x->parent);
+	free(x);
+}
+
+/* With what malloc(3) adds. */
+static size_t expiry_bytes(const struct expiry *x)
+{
+	return 2 * sizeof(*x) + strlen(x->name);
+}
+
+/* Takes over the reference. */
+static void queue(struct names *q, struct inode *parent, const char *name)
+{
+	struct expiry *x = calloc(1, sizeof(*x) + strlen(name) + 1);
+
+	if (!x)
+		abort();
+	x->parent = parent;
+	memcpy(x->name, name, strlen(name));
+	pthread_mutex_lock(&q->lock);
+	bool room = q->bytes < QUEUE_BYTES_MAX;
+	if (room) {
+		*(q->first ? &q->last->next : &q->first) = x;
+		q->last = x;
+		q->count++;
+		q->bytes += expiry_bytes(x);
+	}
+	pthread_cond_signal(&q->more);
+	pthread_mutex_unlock(&q->lock);
+	if (!room)
+		drop(q->fs, x);
+}
+
+/* Does the kernel have an inode of the file, and none that is older than this revision? Then the change was made here, and the kernel knows. */
+static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, ino, &found);
+	bool current = count > 0;
+
+	for (size_t i = 0; i < count; i++) {
+		current = current && found[i]->file.version >= revision;
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+	return current;
+}
+
+/* Linearizable mounts keep names of directories alone. */
+static bool leads_elsewhere(struct fs *fs, struct inode *parent, const char *name, const struct mvcc_event *e)
+{
+	struct inode *dir = inode_at(&fs->inodes, parent, name);
+	bool is_dir = dir && dir->kind == INODE_DIR, same = is_dir && dir->ino == e->ino && e->type != MVCC_EVENT_DELETE;
+
+	inode_put(&fs->inodes, dir);
+	if (is_dir || fs->config.linearizable)
+		return is_dir && !same;
+	return e->type == MVCC_EVENT_DELETE || !is_current(fs, e->ino, e->rev.main);
+}
+
+void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e)
+{
+	const char *slash = memrchr(key.data, '/', key.size);
+	size_t above = slash ? (size_t)(slash - (const char *)key.data) : 0, from = slash ? above + 1 : 0;
+	struct inode *parent = inode_walk(&fs->inodes, key.data, above);
+	char name[NAME_MAX + 1];
+
+	if (!parent || key.size == from || key.size - from > NAME_MAX) {
+		inode_put(&fs->inodes, parent);
+		return;
+	}
+	memcpy(name, (const char *)key.data + from, key.size - from);
+	name[key.size - from] = '\0';
+	if (leads_elsewhere(fs, parent, name, e))
+		queue(fs->names, parent, name);
+	else
+		inode_put(&fs->inodes, parent);
+}
+
+static bool take_next(struct names *q, struct expiry **x)
+{
+	pthread_mutex_lock(&q->lock);
+	while (!q->count && !q->ending)
+		pthread_cond_wait(&q->more, &q->lock);
+	bool there = q->count > 0;
+	if (there) {
+		*x = q->first;
+		q->first = q->first->next;
+		q->count--;
+		q->bytes -= expiry_bytes(*x);
+	}
+	pthread_mutex_unlock(&q->lock);
+	return there;
+}
+
+static void *run(void *arg)
+{
+	struct names *q = arg;
+	struct expiry *x;
+
+	while (take_next(q, &x)) {
+		expire(q->fs, x);
+		drop(q->fs, x);
+	}
+	return NULL;
+}
+
+int names_start(struct fs *fs)
+{
+	struct names *q = calloc(1, sizeof(*q));
+
+	if (!q)
+		abort();
+	q->fs = fs;
+	pthread_mutex_init(&q->lock, NULL);
+	pthread_cond_init(&q->more, NULL);
+	int error = thread_start(&q->thread, "names", run, q);
+	if (error) {
+		free(q);
+		return error;
+	}
+	fs->names = q;
+	return 0;
+}
+
+void names_end(struct fs *fs)
+{
+	struct names *q = fs->names;
+
+	if (!q)
+		return;
+	pthread_mutex_lock(&q->lock);
+	q->ending = true;
+	pthread_cond_signal(&q->more);
+	pthread_mutex_unlock(&q->lock);
+	pthread_join(q->thread, NULL);
+	pthread_cond_destroy(&q->more);
+	pthread_mutex_destroy(&q->lock);
+	free(q);
+	fs->names = NULL;
+}

@@ -1,0 +1,119 @@
+#include "fs/cache/entry.h"
+
+#include "base/clock.h"
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
+#include "fs/cache/prune.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <string.h>
+
+struct path_name entry_parse(const struct fs *fs, const struct inode *parent, const char *name)
+{
+	return path_parse(name, parent == &fs->inodes.root, fs->config.rev_mark);
+}
+
+int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name)
+{
+	if (parent->kind != INODE_DIR)
+		return -EROFS;
+	if (strlen(name) > NAME_MAX)
+		return -ENAMETOOLONG;
+	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
+}
+
+struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st, double name_seconds, double attr_seconds)
+{
+	if (name_seconds > 0)
+		n->named_ns = clock_mono_ns();
+	if (n->kind == INODE_FILE && st->st_nlink > 1)
+		n->named_linked = true;
+	return (struct fuse_entry_param){.ino = inode_id(&fs->inodes, n),
+					 .generation = fs->inodes.ids.generation,
+					 .attr = *st,
+					 .entry_timeout = name_seconds,
+					 .attr_timeout = attr_seconds};
+}
+
+void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds, double attr_seconds)
+{
+	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
+
+	prune_charge(rq, n);
+	request_answers(rq, 0);
+	/* The kernel gave up on the request, so it won't forget the inode either. */
+	if (fuse_reply_entry(rq->req, &e) == -ENOENT)
+		inode_forget(&rq->fs->inodes, n, 1);
+	request_end(rq);
+}
+
+/* A file that is not in the store yet may lose its name without an event that dentry_inval.c could follow. */
+bool entry_is_kept(const struct inode *n)
+{
+	return n->named_ns && clock_mono_ns() - n->named_ns < (int64_t)(ENTRY_NAME_SECONDS / 2 * 1e9);
+}
+
+double entry_name_seconds(const struct fs *fs, const struct inode *n)
+{
+	bool cached = n->kind == INODE_DIR ? permission_may_cache_name(n) : !fs->config.linearizable && n->file.version;
+
+	return cached ? ENTRY_NAME_SECONDS : 0;
+}
+
+double entry_attr_seconds(const struct inode *n)
+{
+	return n->kind == INODE_DIR ? ENTRY_DIR_ATTR_SECONDS : ATTR_DAY_SECONDS;
+}
+
+void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
+{
+	int64_t names_ns = n->names_ns;
+
+	attr_from_record(r, 0, st);
+	n->mode = r->mode;
+	n->uid = r->uid;
+	n->gid = r->gid;
+	/* What this machine's clock said while it was ahead does not count. */
+	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
+		st->st_mtim = st->st_ctim = attr_time(names_ns);
+}
+
+struct inode *entry_live(struct request *rq, const char *name, const struct record *r, struct stat *st)
+{
+	struct inodes *t = &rq->fs->inodes;
+
+	if (S_ISDIR(r->mode)) {
+		struct inode *n = inode_dir(t, rq->inode, name, r->ino);
+		permission_shown(rq->fs, n, r);
+		entry_stat_dir(n, r, st);
+		return n;
+	}
+	attr_from_record(r, 0, st);
+	/* On a linearizable mount this is a version that was there when the barrier was passed, and what was published here until then is settled. */
+	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
+	return inode_file(t, r, !settled);
+}
+
+/* A name that is kept below a stale directory would be open to all who hold that directory. */
+static void reply_live(struct request *rq, struct inode *n)
+{
+	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n), entry_attr_seconds(n));
+}
+
+static void reply_file(struct request *rq, int error)
+{
+	(void)error;
+	reply_live(rq, rq->held);
+}
+
+void entry_reply_live(struct request *rq, struct inode *n)
+{
+	if (n->kind == INODE_DIR) {
+		reply_live(rq, n);
+		return;
+	}
+	rq->held = n;
+	inode_hold(&rq->fs->inodes, n);
+	page_inval_await(rq, n, reply_file);
+}

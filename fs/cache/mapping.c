@@ -1,0 +1,171 @@
+#include "fs/cache/mapping.h"
+
+#include "fs/fuse/handle.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The kernel's page size is a multiple of this. */
+#define PAGE_BYTES 4096u
+#define COMPARE_BYTES (16 * PAGE_BYTES)
+/* A write buffer with more ranges takes whole pages, which join. One command has room for four
+ * times as many. */
+#define EXACT_RANGES_MAX (COMMAND_RANGES_MAX / 4)
+
+bool mapping_possible(const struct inode *n)
+{
+	const struct handle *h = n->writing;
+
+	while (h && !h->mappable)
+		h = h->writing_next;
+	return h != NULL;
+}
+
+/* Reads the file as a mapping shows it, with zeros after the end. */
+static int mapping_read(struct fs *fs, const struct inode *n, uint64_t offset, uint8_t *buffer, size_t size)
+{
+	memset(buffer, 0, size);
+	ssize_t got = file_read_at(&n->file, fs->mvcc, offset, buffer, size);
+
+	return got < 0 ? (int)got : 0;
+}
+
+static uint8_t *mapping_base(const struct mapping *m, uint64_t offset)
+{
+	return offset / PAGE_BYTES < m->bases_count ? m->bases[offset / PAGE_BYTES] : NULL;
+}
+
+/* Returns the number of bytes from `offset` to the end of its page, or `size` if that is less. */
+static size_t mapping_piece(uint64_t offset, size_t size)
+{
+	size_t left = PAGE_BYTES - offset % PAGE_BYTES;
+
+	return size < left ? size : left;
+}
+
+static void mapping_grow(struct mapping *m, size_t count)
+{
+	if (count <= m->bases_count)
+		return;
+	m->bases = realloc(m->bases, count * sizeof(*m->bases));
+	if (!m->bases)
+		abort();
+	memset(m->bases + m->bases_count, 0, (count - m->bases_count) * sizeof(*m->bases));
+	m->bases_count = count;
+}
+
+/* A base from an earlier move stays, because the kernel has not read the page since. */
+static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *page)
+{
+	struct mapping *m = &n->mapping;
+	uint32_t uid = n->writing->uid;
+
+	if (mapping_base(m, offset))
+		return 0;
+	if (!budget_allows(n->file.unpublished, uid, PAGE_BYTES))
+		return -ENOSPC;
+	budget_count(n->file.unpublished, &m->part, uid, m->part.bytes + PAGE_BYTES);
+	uint8_t *base = malloc(PAGE_BYTES);
+	if (!base)
+		abort();
+	m->bases[offset / PAGE_BYTES] = memcpy(base, page, PAGE_BYTES);
+	return 0;
+}
+
+void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer, bool locked)
+{
+	uint64_t size = file_size(&n->file);
+	int error = 0;
+
+	n->mapping.grown = n->mapping.grown || newer->size > size;
+	/* Pages are written back before the first lock, and no program changes them until then. */
+	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
+		return;
+	uint8_t *old = malloc(2 * COMPARE_BYTES);
+	if (!old)
+		abort();
+	uint8_t *new = old + COMPARE_BYTES;
+	mapping_grow(&n->mapping, (size_t)((size + PAGE_BYTES - 1) / PAGE_BYTES));
+	for (uint64_t at = 0; at < size && !error; at += COMPARE_BYTES) {
+		memset(new, 0, COMPARE_BYTES);
+		ssize_t got = mvcc_read(fs->mvcc, newer, at, new, COMPARE_BYTES);
+		error = got < 0 ? (int)got : mapping_read(fs, n, at, old, COMPARE_BYTES);
+		for (size_t i = 0; i < COMPARE_BYTES && at + i < size && !error; i += PAGE_BYTES)
+			if (memcmp(old + i, new + i, PAGE_BYTES) != 0)
+				error = mapping_save_page(n, at + i, old + i);
+	}
+	free(old);
+	if (error)
+		n->mapping.error = error;
+}
+
+void mapping_drop_bases(struct inode *n)
+{
+	struct mapping *m = &n->mapping;
+
+	m->error = 0;
+	if (!m->bases)
+		return;
+	for (size_t i = 0; i < m->bases_count; i++)
+		free(m->bases[i]);
+	free(m->bases);
+	m->bases = NULL;
+	m->bases_count = 0;
+	budget_count(n->file.unpublished, &m->part, m->part.uid, 0);
+}
+
+void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size)
+{
+	for (size_t done = 0, piece; n->mapping.bases && done < size; done += piece) {
+		uint8_t *base = mapping_base(&n->mapping, offset + done);
+		piece = mapping_piece(offset + done, size - done);
+		if (base)
+			memcpy(base + (offset + done) % PAGE_BYTES, (const uint8_t *)data + done, piece);
+	}
+}
+
+/* Writes each run of bytes in which `data` differs from `base`. */
+static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data, const uint8_t *base, size_t size)
+{
+	int error = 0;
+
+	for (size_t start = 0, end; start < size && !error; start = end + 1) {
+		uint64_t at = offset + start;
+		for (end = start; end < size && data[end] != base[end];)
+			end++;
+		if (end > start)
+			error = file_write_at(f, data + start, end - start, &at, false, 0);
+	}
+	return error;
+}
+
+/* The bytes lie within one page. */
+static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data, size_t size)
+{
+	const uint8_t *saved = mapping_base(&n->mapping, offset);
+	uint8_t now[PAGE_BYTES];
+	const uint8_t *base = saved ? saved + offset % PAGE_BYTES : now;
+	int error = mapping_read(fs, n, offset, now, size);
+
+	if (error || memcmp(data, base, size) == 0)
+		return error;
+	if (n->file.written.count < EXACT_RANGES_MAX)
+		return mapping_write_runs(&n->file, offset, data, base, size);
+	for (size_t i = 0; i < size; i++)
+		if (data[i] != base[i])
+			now[i] = data[i];
+	return file_write_at(&n->file, now, size, &offset, false, 0);
+}
+
+int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size)
+{
+	int error = n->mapping.error;
+
+	n->mapping.writebacks++;
+	for (size_t done = 0, piece; done < size && !error; done += piece) {
+		piece = mapping_piece(offset + done, size - done);
+		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done, piece);
+	}
+	return error;
+}

@@ -1,0 +1,178 @@
+#include "fs/cache/page_inval.h"
+
+#include "fs/cache/mapping.h"
+
+#include "base/thread.h"
+
+#include <stdlib.h>
+
+struct page_inval {
+	struct fs *fs;
+	pthread_t thread;
+	pthread_mutex_t lock; /* over what follows */
+	pthread_cond_t more;
+	struct inode *first; /* held */
+	struct inode **last;
+	bool ending;
+};
+
+void page_inval_attr(struct fs *fs, struct inode *n)
+{
+	fuse_lowlevel_notify_inval_inode(fs->session, inode_id(&fs->inodes, n), -1, 0);
+}
+
+void page_inval(struct fs *fs, struct inode *n)
+{
+	struct page_inval *p = fs->page_inval;
+
+	/* Handles that are left are closed after the mount has ended. */
+	if (!p)
+		return;
+	n->dropping = true;
+	pthread_mutex_lock(&p->lock);
+	if (!n->drop_queued) {
+		n->drop_queued = true;
+		inode_hold(&fs->inodes, n);
+		n->drop_next = NULL;
+		*p->last = n;
+		p->last = &n->drop_next;
+		pthread_cond_signal(&p->more);
+	}
+	pthread_mutex_unlock(&p->lock);
+}
+
+void page_inval_await(struct request *rq, struct inode *n, request_step *next)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool waits = n->dropping;
+	if (waits) {
+		rq->after = next;
+		rq->queued = n->answers;
+		n->answers = rq;
+	} else {
+		/* If the inode moves on from here, the kernel takes no answer to a question from before that. */
+		file_stat(&n->file, &rq->attr);
+	}
+	pthread_mutex_unlock(&n->file.lock);
+	if (!waits)
+		next(rq, 0);
+}
+
+/* NULL: it is to end. */
+static struct inode *take_next(struct page_inval *p)
+{
+	pthread_mutex_lock(&p->lock);
+	while (!p->first && !p->ending)
+		pthread_cond_wait(&p->more, &p->lock);
+	struct inode *n = p->first;
+	if (n) {
+		p->first = n->drop_next;
+		if (!p->first)
+			p->last = &p->first;
+		n->drop_queued = false;
+	}
+	pthread_mutex_unlock(&p->lock);
+	return n;
+}
+
+/* The kernel ignores the attributes in an answer that it had asked for before it dropped the pages: fstat(2) would say more than can be read or mapped. So it
+ * gets the size first, with the last byte. Where programs on this mount write to the file, the size that the kernel has is theirs. */
+static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last, bool grown)
+{
+	struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
+	uint64_t id = inode_id(&p->fs->inodes, n);
+
+	pthread_mutex_lock(&n->file.lock);
+	/* A mapping would get SIGBUS in bytes that another machine added. They are not dirty. */
+	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) && file_size(&n->file) >= size;
+	pthread_mutex_unlock(&n->file.lock);
+	if (!holds)
+		return;
+	data.buf[0].mem = &last;
+	fuse_lowlevel_notify_store(p->fs->session, id, (off_t)size - 1, &data, 0);
+	fuse_lowlevel_notify_inval_inode(p->fs->session, id, (off_t)size - 1, 1);
+}
+
+static void drop_pages(struct page_inval *p, struct inode *n)
+{
+	struct request *answers = NULL;
+	uint8_t last = 0;
+
+	pthread_mutex_lock(&n->file.lock);
+	uint64_t size = file_size(&n->file);
+	bool grown = n->mapping.grown;
+	n->mapping.grown = false;
+	if (size > 0)
+		file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1);
+	pthread_mutex_unlock(&n->file.lock);
+	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
+	tell_size(p, n, size, last, grown);
+	pthread_mutex_lock(&n->file.lock);
+	/* execve(2) reads the program first and its set-ID bits later. Its caller can make it wait
+	 * in between. */
+	if (n->executors)
+		n->apart = n->file.changed_while_run = true;
+	pthread_mutex_lock(&p->lock);
+	if (!n->drop_queued) {
+		n->dropping = false;
+		mapping_drop_bases(n);
+		answers = n->answers;
+		n->answers = NULL;
+		for (struct request *rq = answers; rq; rq = rq->queued)
+			file_stat(&n->file, &rq->attr);
+	}
+	pthread_mutex_unlock(&p->lock);
+	pthread_mutex_unlock(&n->file.lock);
+	while (answers) {
+		struct request *rq = answers;
+		answers = rq->queued;
+		rq->queued = NULL;
+		rq->after(rq, 0);
+	}
+	inode_put(&p->fs->inodes, n);
+}
+
+static void *run(void *arg)
+{
+	struct page_inval *p = arg;
+
+	for (struct inode *n = take_next(p); n; n = take_next(p))
+		drop_pages(p, n);
+	return NULL;
+}
+
+int page_inval_start(struct fs *fs)
+{
+	struct page_inval *p = calloc(1, sizeof(*p));
+
+	if (!p)
+		abort();
+	p->fs = fs;
+	p->last = &p->first;
+	pthread_mutex_init(&p->lock, NULL);
+	pthread_cond_init(&p->more, NULL);
+	int error = thread_start(&p->thread, "page_inval", run, p);
+	if (error) {
+		free(p);
+		return error;
+	}
+	fs->page_inval = p;
+	return 0;
+}
+
+void page_inval_end(struct fs *fs)
+{
+	struct page_inval *p = fs->page_inval;
+
+	if (!p)
+		return;
+	pthread_mutex_lock(&p->lock);
+	p->ending = true;
+	pthread_cond_signal(&p->more);
+	pthread_mutex_unlock(&p->lock);
+	pthread_join(p->thread, NULL);
+	pthread_cond_destroy(&p->more);
+	pthread_mutex_destroy(&p->lock);
+	free(p);
+	fs->page_inval = NULL;
+}

@@ -1,0 +1,386 @@
+#include "fs/cache/permission.h"
+
+#include "base/clock.h"
+#include "fs/cache/page_inval.h"
+#include "fs/fuse/caller.h"
+#include "store/command/acl.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+/* --- what the kernel has cached --- */
+
+static bool permission_is_recent(int64_t changed_ns, int64_t at_ns)
+{
+	return changed_ns != 0 && at_ns - changed_ns < PERMISSION_SETTLE_NS;
+}
+
+/* Returns whether the inode had other permissions. */
+static bool permission_note(struct fs *fs, struct inode *n, const struct record *r)
+{
+	const struct permissions p = permissions_of(r);
+	const struct cached_permissions before = inode_permissions(&fs->inodes, n);
+
+	if (permissions_equal(&before.permissions, &p))
+		return false;
+	bool first = before.permissions.ino == 0 && before.changed_ns == 0;
+	struct cached_permissions cached = {p, first ? 0 : clock_mono_ns()};
+	if (n->kind == INODE_DIR && !first)
+		fs->directories_changed_ns = cached.changed_ns;
+	/* The kernel sees the attributes that a user has pending, and apply may refuse them. */
+	if (n->kind == INODE_FILE && n->file.attr.setter)
+		cached.permissions = (struct permissions){0};
+	inode_set_permissions(&fs->inodes, n, &cached);
+	return true;
+}
+
+void permission_shown(struct fs *fs, struct inode *n, const struct record *r)
+{
+	permission_note(fs, n, r);
+}
+
+void permission_set_here(struct fs *fs, struct inode *n, const struct record *r)
+{
+	struct cached_permissions cached = inode_permissions(&fs->inodes, n);
+	struct record whole = {0};
+
+	if (mvcc_get_stored(fs->mvcc, r->stored, &whole) != 0) {
+		permission_forget(fs, n);
+		return;
+	}
+	cached.permissions = permissions_of(&whole);
+	inode_set_permissions(&fs->inodes, n, &cached);
+	record_done(&whole);
+}
+
+void permission_forget(struct fs *fs, struct inode *n)
+{
+	inode_set_permissions(&fs->inodes, n, &(struct cached_permissions){.changed_ns = clock_mono_ns()});
+}
+
+void permission_follow(struct fs *fs, struct inode *n, const struct record *r)
+{
+	if (permission_note(fs, n, r))
+		page_inval_attr(fs, n);
+}
+
+struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t since_ns)
+{
+	const struct cached_permissions cached = inode_permissions(&fs->inodes, n);
+
+	return permission_is_recent(cached.changed_ns, since_ns) ? (struct permissions){0} : cached.permissions;
+}
+
+static bool permission_is_settled(const struct request *rq, struct inode *n)
+{
+	return permission_cached(rq->fs, n, rq->arrived_ns).ino != 0;
+}
+
+/* --- checks --- */
+
+int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want)
+{
+	int error = credentials_permit(c, r, want);
+
+	if (error != -ESTALE)
+		return error;
+	caller_complete(c, rq->pid);
+	return credentials_permit(c, r, want);
+}
+
+static bool permission_stands(const struct request *rq, struct inode *n, const struct record *r)
+{
+	const struct permissions cached = permission_cached(rq->fs, n, rq->arrived_ns), now = permissions_of(r);
+
+	return permissions_equal(&cached, &now);
+}
+
+int permission_check(const struct request *rq, struct inode *n, const struct record *r, unsigned want)
+{
+	struct credentials caller;
+
+	if (rq->uid == 0 || permission_stands(rq, n, r))
+		return 0;
+	caller_init(&caller, rq->fs, rq->uid, rq->gid);
+	return permission_decide(rq, &caller, r, want);
+}
+
+/* Reads the newest record of a file, unless the kernel's decision stands without it (-ENOENT).
+ * It does not stand if the permissions have changed since `since_ns`. */
+static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns, struct record *r)
+{
+	struct rev stored;
+
+	if (rq->uid == 0 || !n->file.version)
+		return -ENOENT;
+	uint64_t version = n->file.version;
+	bool settled = permission_cached(rq->fs, n, since_ns).ino != 0;
+	uint64_t revision = mvcc_revision(rq->fs->mvcc);
+	if (settled && n->checked == revision)
+		return -ENOENT;
+	if (settled && mvcc_look_inode(rq->fs->mvcc, n->ino, &stored) == 0 && stored.main == version) {
+		n->checked = revision;
+		return -ENOENT;
+	}
+	int error = file_newest_record(rq->fs->mvcc, n->ino, r);
+	if (error != -ENOENT)
+		return error;
+	/* The file is deleted. The inode has its last permissions only if it has missed no
+	 * version. */
+	if (n->superseded)
+		return -ESTALE;
+	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
+}
+
+/* The kernel may show new permissions with old content, which those of its own time still guard. */
+static int permission_check_version(const struct request *rq, struct inode *n, unsigned want)
+{
+	struct record r = {0};
+	int error = file_record(&n->file, rq->fs->mvcc, &r);
+
+	if (!error)
+		error = permission_check(rq, n, &r, want & ~(unsigned)W_OK);
+	record_done(&r);
+	return error;
+}
+
+int permission_check_file(const struct request *rq, struct inode *n, unsigned want)
+{
+	struct record r = {0};
+	int error = permission_newest(rq, n, rq->arrived_ns, &r);
+
+	if (!error)
+		error = permission_check(rq, n, &r, want);
+	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
+		error = permission_check_version(rq, n, want);
+	/* The kernel would run the program with the set-ID bits and the owner that it has
+	 * cached, and with content that may have been mended since. */
+	bool old = r.rewritten > n->file.version;
+	if (!error && want & X_OK && (old || !permission_stands(rq, n, &r))) {
+		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
+		bool same = !old && cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
+		if (!same && cached.ino && cached.mode != mode_without_privileges(cached.mode))
+			error = -ESTALE;
+	}
+	record_done(&r);
+	return error == -ENOENT ? 0 : error;
+}
+
+int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a)
+{
+	struct record r = {0};
+	int error = permission_newest(rq, n, PERMISSION_EVER_NS, &r);
+	const struct permissions now = permissions_of(&r);
+
+	if (!error && !permissions_equal(&a->cached, &now)) {
+		struct command c = request_command(rq, COMMAND_SETATTR);
+		caller_init(&c.rights.caller, rq->fs, rq->uid, rq->gid);
+		caller_complete(&c.rights.caller, rq->pid);
+		attr_change_command(a, &c);
+		error = rights_check_setattr(&c, &r);
+	}
+	record_done(&r);
+	return error == -ENOENT ? 0 : error;
+}
+
+bool permission_is_public(const struct record *r)
+{
+	return (r->mode & (S_ISUID | S_ISGID | 044)) == 044 && acl_access(r->xattrs).size == 0;
+}
+
+/* --- directories --- */
+
+static struct span permission_parent_key(struct span key)
+{
+	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
+
+	return (struct span){key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
+}
+
+/* Checks one directory. The record is read only if the directory may have changed. */
+static int permission_check_at(const struct request *rq, struct inode *n, struct span key, uint64_t revision, unsigned want)
+{
+	struct fs *fs = rq->fs;
+	struct record r = {0};
+	struct rev stored;
+	uint64_t ino, followed = fs->followed;
+
+	if (mvcc_look(fs->mvcc, key, &ino, &stored) != 0)
+		return -ESTALE;
+	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
+	if (ino == n->ino && stored.main <= revision && (rq->uid == 0 || (known && permission_is_settled(rq, n))))
+		return 0;
+	int error = mvcc_get(fs->mvcc, key, 0, &r);
+	if (!error)
+		permission_follow(fs, n, &r);
+	/* A directory that was moved away and back has a new `created`. */
+	if (error == -ENOENT || (!error && (r.ino != n->ino || r.created.main > revision)))
+		error = -ESTALE;
+	if (!error)
+		error = permission_check(rq, n, &r, want);
+	record_done(&r);
+	return error;
+}
+
+/* The kernel may have passed the directories above `n` by their old permissions. */
+static int permission_check_above(const struct request *rq, struct inode *n, struct span key)
+{
+	struct fs *fs = rq->fs;
+	uint64_t followed = fs->followed;
+	bool behind = mvcc_directories_revision(fs->mvcc) > followed;
+	int error = 0;
+
+	if (!behind && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns))
+		return 0;
+	for (n = inode_parent(&fs->inodes, n); n;) {
+		key = permission_parent_key(key);
+		if (behind || !permission_is_settled(rq, n))
+			error = permission_check_at(rq, n, key, UINT64_MAX, X_OK);
+		struct inode *above = error ? NULL : inode_parent(&fs->inodes, n);
+		inode_put(&fs->inodes, n);
+		n = above;
+	}
+	return error;
+}
+
+int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision, unsigned want)
+{
+	char text[INODE_KEY_SIZE];
+
+	if (rq->uid == 0 && n == &rq->fs->inodes.root)
+		return 0;
+	int size = inode_key(&rq->fs->inodes, n, NULL, text, NULL);
+	if (size < 0)
+		return size;
+	if (inode_is_replaced(&rq->fs->inodes, n))
+		return -ESTALE;
+	const struct span key = {text, (size_t)size};
+	int error = permission_check_at(rq, n, key, revision, want);
+	return error || rq->uid == 0 ? error : permission_check_above(rq, n, key);
+}
+
+int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision)
+{
+	struct fs *fs = rq->fs;
+	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
+
+	/* The 1 keeps a new inode from passing in a store without directories. */
+	if (n->checked == directories + 1)
+		return 0;
+	bool quiet = directories <= followed && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
+	int error = permission_check_dir(rq, n, revision, X_OK);
+	if (!error && quiet && permission_is_settled(rq, n))
+		n->checked = directories + 1;
+	return error;
+}
+
+static int permission_recheck(const struct request *rq, struct inode *n)
+{
+	int error = n ? permission_check_dir(rq, n, UINT64_MAX, 0) : 0;
+
+	/* Apply refuses the command if the directory has been removed. */
+	return error == -ENOENT || (error == -ESTALE && permission_has_rewalked(rq, n)) ? 0 : error;
+}
+
+static void permission_revalidated(struct request *rq, int error)
+{
+	if (!error)
+		error = permission_recheck(rq, rq->inode);
+	if (!error)
+		error = permission_recheck(rq, rq->inode2);
+	if (error != -ESTALE)
+		permission_end_walk(rq);
+	rq->after(rq, error);
+}
+
+void permission_revalidate(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	if (rq->inode == &rq->fs->inodes.root && !rq->inode2)
+		next(rq, 0);
+	else if (rq->fs->config.linearizable)
+		request_read(rq, permission_revalidated);
+	else
+		request_barrier(rq, permission_revalidated);
+}
+
+bool permission_has_rewalked(const struct request *rq, const struct inode *n)
+{
+	int64_t sent_ns = rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL);
+
+	if (sent_ns != 0 && n->rewalked_ns > sent_ns)
+		return true;
+	rewalk_begin(&rq->fs->rewalks, rq->pid, n->number);
+	return false;
+}
+
+void permission_note_walk(const struct request *rq, struct inode *n)
+{
+	if (rewalk_since(&rq->fs->rewalks, rq->pid, PERMISSION_SETTLE_NS, NULL) != 0)
+		n->rewalked_ns = clock_mono_ns();
+}
+
+bool permission_may_cache_name(const struct inode *n)
+{
+	int64_t rewalked_ns = n->rewalked_ns;
+
+	return rewalked_ns == 0 || !permission_is_recent(rewalked_ns, clock_mono_ns());
+}
+
+void permission_end_walk(const struct request *rq)
+{
+	rewalk_end(&rq->fs->rewalks, rq->pid);
+}
+
+/* --- commands --- */
+
+static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns, struct command *c)
+{
+	struct rights *rights = &c->rights;
+
+	if (rq->uid == 0)
+		return;
+	if (rights->caller.uid == 0)
+		caller_init(&rights->caller, rq->fs, rq->uid, rq->gid);
+	const struct permissions cached = permission_cached(rq->fs, n, since_ns);
+	assert(rights->cached_count < RIGHTS_CACHED_MAX);
+	if (cached.ino != 0)
+		rights->cached[rights->cached_count++] = cached;
+	if (cached.ino == 0 || n->superseded || c->set_mask & SET_GID || c->mode & S_ISGID)
+		caller_complete(&rights->caller, rq->pid);
+}
+
+void permission_attach(const struct request *rq, struct inode *n, struct command *c)
+{
+	permission_attach_since(rq, n, rq->arrived_ns, c);
+}
+
+void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
+{
+	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
+	/* The kernel repeats no call through a descriptor, so ESTALE would reach the caller. */
+	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
+		caller_complete(&c->rights.caller, rq->pid);
+}
+
+void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller)
+{
+	struct record r = {0};
+	struct stat st;
+
+	if (caller->uid == 0)
+		return;
+	file_stat(&n->file, &st);
+	bool outsider = st.st_mode & S_ISGID && !caller_in_group(caller, st.st_gid);
+	/* The write lands in the newest version. */
+	if (n->superseded && file_newest_record(fs->mvcc, n->ino, &r) == 0)
+		outsider = outsider || (r.mode & S_ISGID && !caller_in_group(caller, r.gid));
+	record_done(&r);
+	if (outsider)
+		file_drop_setgid(&n->file);
+	/* After a write, the kernel asks again only for size and times. */
+	if (outsider || st.st_mode != mode_without_privileges(st.st_mode))
+		page_inval_attr(fs, n);
+}

@@ -1,0 +1,79 @@
+#include "fs/cache/prune.h"
+
+#include "fs/fuse/connection.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Inodes differ in size, and some are in use. So several are pruned for each new one. */
+#define PRUNE_PER_INODE 8u
+#define PRUNE_BATCH 256u
+/* Memory that is freed in one arena of malloc(3) is of no use to the threads of another. So it goes
+ * back to the system each time that so many inodes have been pruned. */
+#define PRUNE_TRIM 2048u
+
+static bool kernel_knows(struct inodes *t, uint64_t ino)
+{
+	struct inode **found;
+	size_t count = inodes_of(t, ino, &found);
+
+	for (size_t i = 0; i < count; i++)
+		inode_put(t, found[i]);
+	free(found);
+	return count > 0;
+}
+
+/* The kernel drops a directory with its last child (findings/fuse-prune-takes-ancestors.sh). So one file of each directory is spared.
+ * That file may have moved away. Events would then be lost with the directory, so nothing is pruned with -o inotify. */
+void prune_superseded(struct fs *fs, struct inode *n, struct span key)
+{
+	if (fs->config.inotify)
+		return;
+	const char *path = (const char *)key.data, *slash = memrchr(path, '/', key.size);
+	struct inode *dir = inode_walk(&fs->inodes, path, slash ? (size_t)(slash - path) : 0);
+	if (!dir)
+		return;
+	if (!dir->spared_ino || !kernel_knows(&fs->inodes, dir->spared_ino))
+		dir->spared_ino = n->ino;
+	if (n->ino != dir->spared_ino)
+		connection_prune(fs, inode_id(&fs->inodes, n));
+	inode_put(&fs->inodes, dir);
+}
+
+void prune_charge(struct request *rq, struct inode *n)
+{
+	bool live = n->kind == INODE_DIR || n->kind == INODE_FILE;
+
+	if (rq->fs->prunes && !(live && rq->fs->config.inotify))
+		inode_charge(&rq->fs->inodes, n, rq->uid);
+}
+
+/* Returns how many it has asked for: at most PRUNE_BATCH. */
+static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
+{
+	uint64_t ids[PRUNE_BATCH];
+	size_t found = inodes_sweep(&fs->inodes, uid, ids, count < PRUNE_BATCH ? count : PRUNE_BATCH);
+
+	for (size_t i = 0; i < found; i++)
+		connection_prune(fs, ids[i]);
+	if (atomic_fetch_add(&fs->pruned, found) % PRUNE_TRIM + found >= PRUNE_TRIM)
+		malloc_trim(0);
+	return found;
+}
+
+int prune_admit(struct request *rq, size_t count)
+{
+	struct inodes *t = &rq->fs->inodes;
+
+	if (rq->uid && !budget_allows(&t->budget, rq->uid, 1)) {
+		prune_some(rq->fs, rq->uid, PRUNE_BATCH);
+		return -ENOMEM;
+	}
+	for (size_t left = count * PRUNE_PER_INODE; left && t->bytes > PRUNE_BYTES;) {
+		size_t pruned = prune_some(rq->fs, 0, left);
+		left = pruned ? left - pruned : 0;
+	}
+	return 0;
+}

@@ -1,0 +1,166 @@
+#include "fs/cache/stale_dir.h"
+
+#include "fs/cache/permission.h"
+#include "fs/fuse/caller.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+/* A walk reads at most this many records. The longest path without links has half as many. */
+#define STEPS_MAX 4096
+#define LINKS_MAX 8
+/* A directory can move between the look at its key and the look at its record. */
+#define LOOKS_MAX 8
+
+/* A walk of a path in the store, at one revision. */
+struct walk {
+	const struct request *rq;
+	struct credentials caller;
+	uint64_t revision;
+	char key[INODE_KEY_SIZE]; /* The walk has reached this key. */
+	size_t size;
+	struct record at; /* This is the record of `key`. */
+	int steps;
+	int links; /* The walk has met this many symbolic links. */
+};
+
+static int walk_read(struct walk *w)
+{
+	record_done(&w->at);
+	w->at = (struct record){0};
+	int error = mvcc_get(w->rq->fs->mvcc, (struct span){w->key, w->size}, w->revision, &w->at);
+	return error && error != -ENOENT ? -ESTALE : error;
+}
+
+/* Goes from the directory that the walk has reached to a name in it, without following a link. */
+static int walk_step(struct walk *w, const char *name, size_t size)
+{
+	size_t from = w->size + (w->size > 0);
+
+	if (!S_ISDIR(w->at.mode))
+		return -ENOTDIR;
+	if (w->rq->uid && permission_decide(w->rq, &w->caller, &w->at, X_OK) != 0)
+		return -ESTALE;
+	if (from + size > MVCC_KEY_MAX || ++w->steps > STEPS_MAX)
+		return -ESTALE;
+	w->key[w->size] = '/';
+	memcpy(w->key + from, name, size);
+	w->size = from + size;
+	return walk_read(w);
+}
+
+static int walk_path(struct walk *w, struct span path);
+
+/* Follows the link that the walk has reached, from the directory whose key has `dir_size` bytes.
+ * Only the kernel knows where a link leads that is absolute or goes upwards: the caller may be
+ * below a bind mount. A revision path is no key. */
+static int walk_link(struct walk *w, size_t dir_size)
+{
+	struct record link = w->at;
+	const char *target = link.data.data;
+	size_t size = link.data.size;
+	bool plain = size > 0 && target[0] != '/' && !memmem(target, size, "..", 2) && !memchr(target, w->rq->fs->config.rev_mark, size);
+
+	w->at = (struct record){0};
+	w->size = dir_size;
+	int error = ++w->links <= LINKS_MAX && plain ? walk_read(w) : -ESTALE;
+	if (!error)
+		error = walk_path(w, link.data);
+	record_done(&link);
+	return error;
+}
+
+static int walk_path(struct walk *w, struct span path)
+{
+	const char *text = path.data;
+	int error = 0;
+
+	for (size_t from = 0, size; from < path.size && !error; from += size + 1) {
+		const char *slash = memchr(text + from, '/', path.size - from);
+		size_t dir_size = w->size;
+		size = slash ? (size_t)(slash - text) - from : path.size - from;
+		if (size == 0 || (size == 1 && text[from] == '.'))
+			continue;
+		error = walk_step(w, text + from, size);
+		if (!error && S_ISLNK(w->at.mode))
+			error = walk_link(w, dir_size);
+	}
+	return error;
+}
+
+/* Walks the path of rq->inode as it is now. The caller ends w->at. */
+static int walk_to_dir(struct walk *w, const struct request *rq)
+{
+	char path[INODE_KEY_SIZE];
+	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, path, NULL);
+
+	*w = (struct walk){.rq = rq, .revision = mvcc_revision(rq->fs->mvcc)};
+	caller_init(&w->caller, rq->fs, rq->uid, rq->gid);
+	int error = size < 0 ? -ESTALE : walk_read(w);
+	return error ? error : walk_path(w, (struct span){path, (size_t)size});
+}
+
+/* Goes to the directory rq->inode itself, wherever it is now. A caller that has just found it may
+ * use it there, as on a local disk. */
+static int walk_to_moved(struct walk *w)
+{
+	struct mvcc *m = w->rq->fs->mvcc;
+	uint64_t ino = w->rq->inode->ino;
+
+	for (int looks = 0; looks < LOOKS_MAX; looks++) {
+		w->revision = mvcc_revision(m);
+		int size = mvcc_key_of(m, ino, w->key);
+		if (size < 0)
+			break;
+		w->size = (size_t)size;
+		if (walk_read(w) == 0 && w->at.ino == ino)
+			return 0;
+	}
+	return -ESTALE;
+}
+
+/* Hands the record that the walk has reached to the caller, unless there is an error. */
+static int walk_end(struct walk *w, int error, struct record *out)
+{
+	if (error)
+		record_done(&w->at);
+	else
+		*out = w->at;
+	return error;
+}
+
+/* The daemon follows a link only to learn that a name is missing. What lies behind a link is never
+ * shown, because the kernel has rules of its own for following one. */
+int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
+{
+	struct walk w;
+	int error = walk_to_dir(&w, rq);
+
+	if (rewalked && w.links > 0)
+		error = walk_to_moved(&w);
+	if (!error)
+		error = walk_step(&w, rq->name, strlen(rq->name));
+	return walk_end(&w, !error && !rewalked ? -ESTALE : error, out);
+}
+
+int stale_dir_record(const struct request *rq, struct record *out)
+{
+	struct walk w;
+	int error = walk_to_dir(&w, rq);
+
+	if (w.links > 0)
+		error = walk_to_moved(&w);
+	return walk_end(&w, error || !S_ISDIR(w.at.mode) ? -ESTALE : 0, out);
+}
+
+bool stale_dir_has_plain_path(const struct request *rq)
+{
+	struct walk w;
+	int error = walk_to_dir(&w, rq);
+
+	if (!error && rq->uid)
+		error = permission_decide(rq, &w.caller, &w.at, X_OK);
+	record_done(&w.at);
+	return w.links == 0 && (!error || error == -ENOENT);
+}

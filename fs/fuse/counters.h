@@ -1,0 +1,22 @@
+/* counters.h: what metrics.c counts and metrics_text.c tells. */
+#ifndef TALLY_FS_FUSE_COUNTERS_H
+#define TALLY_FS_FUSE_COUNTERS_H
+
+#include "base/histogram.h"
+#include "fs/fuse/metrics.h"
+
+#include <stdalign.h>
+
+#define METRICS_LINE 64 /* bytes of a line of the processor's cache */
+
+struct metrics_operation_counts {
+	alignas(METRICS_LINE) _Atomic uint64_t requests;
+	_Atomic uint64_t errors;
+	struct histogram durations;
+};
+
+struct metrics {
+	struct metrics_operation_counts operations[METRICS_COUNT];
+};
+
+#endif

@@ -1,0 +1,246 @@
+#include "fs/fuse/handle.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+/* handle_opened_by compares at most this many threads with the caller. */
+#define OPENERS_MAX 256u
+
+struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
+{
+	struct handle *h = calloc(1, sizeof(*h));
+
+	if (!h)
+		abort();
+	h->inode = n;
+	h->opener = opener;
+	inode_hold(&fs->inodes, n);
+	pthread_mutex_lock(&fs->open_lock);
+	h->next = fs->handles;
+	h->at = &fs->handles;
+	if (h->next)
+		h->next->at = &h->next;
+	fs->handles = h;
+	pthread_mutex_unlock(&fs->open_lock);
+	return h;
+}
+
+/* What compaction has removed since it was looked up is not to be opened. */
+static int load_past(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+	int error = mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, &r);
+
+	if (!error)
+		file_keep_record(&n->file, &r);
+	return error;
+}
+
+static void add_writing(struct inode *n, struct handle *h)
+{
+	h->opened_ns = clock_mono_ns();
+	h->writing_next = n->writing;
+	h->writing_at = &n->writing;
+	if (h->writing_next)
+		h->writing_next->writing_at = &h->writing_next;
+	n->writing = h;
+}
+
+static void remove_writing(struct handle *h)
+{
+	if (!h->writing_at)
+		return;
+	*h->writing_at = h->writing_next;
+	if (h->writing_next)
+		h->writing_next->writing_at = h->writing_at;
+}
+
+int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out)
+{
+	pthread_mutex_lock(&n->file.lock);
+	int error = n->kind == INODE_PAST ? load_past(fs, n) : file_load_record(&n->file, fs->mvcc);
+	if (!error)
+		n->handles++;
+	pthread_mutex_unlock(&n->file.lock);
+	if (error)
+		return error;
+	struct handle *h = handle_new(fs, n, opener);
+	pthread_mutex_lock(&n->file.lock);
+	h->writes = (flags & O_ACCMODE) != O_RDONLY || flags & (O_CREAT | O_TRUNC);
+	h->executes = flags & OPEN_EXEC;
+	h->writable = (flags & O_ACCMODE) == O_WRONLY || (flags & O_ACCMODE) == O_RDWR;
+	h->mappable = (flags & O_ACCMODE) == O_RDWR;
+	h->direct = flags & O_DIRECT && n->kind == INODE_FILE;
+	n->direct_handles += h->direct;
+	h->appends = flags & O_APPEND;
+	if (h->writes)
+		add_writing(n, h);
+	n->writers += h->writes;
+	n->executors += h->executes;
+	pthread_mutex_unlock(&n->file.lock);
+	*out = h;
+	return 0;
+}
+
+int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
+{
+	h->uid = uid;
+	if (budget_take(&fs->open_budget, &h->part, uid, HANDLE_COST + h->text.capacity))
+		return 0;
+	handle_close(fs, h);
+	return -ENFILE;
+}
+
+/* n->file.lock is held. */
+static void charge_holder(struct inode *n)
+{
+	const struct handle *user = LIST_FIRST(&n->of_users);
+
+	file_hold_for(&n->file, user && !n->of_root ? user->uid : 0);
+}
+
+void handle_hold(struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	h->holds = true;
+	if (h->uid)
+		LIST_INSERT_HEAD(&n->of_users, h, of_users);
+	else
+		n->of_root++;
+	charge_holder(n);
+	pthread_mutex_unlock(&n->file.lock);
+}
+
+/* The inode's file.lock is held. */
+static void end_hold(struct handle *h)
+{
+	if (!h->holds)
+		return;
+	if (h->uid)
+		LIST_REMOVE(h, of_users);
+	else
+		h->inode->of_root--;
+	/* The last handle gives the version up altogether. */
+	if (h->inode->handles > 1)
+		charge_holder(h->inode);
+}
+
+void handle_close(struct fs *fs, struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	pthread_mutex_lock(&fs->open_lock);
+	*h->at = h->next;
+	if (h->next)
+		h->next->at = h->at;
+	pthread_mutex_unlock(&fs->open_lock);
+	if (n->kind == INODE_FILE || n->kind == INODE_PAST) {
+		pthread_mutex_lock(&n->file.lock);
+		remove_writing(h);
+		end_hold(h);
+		n->writers -= h->writes;
+		n->executors -= h->executes;
+		n->direct_handles -= h->direct;
+		if (!n->writing)
+			n->mapping.shared_memory = false;
+		/* Whoever wrote it has been told. */
+		if (!n->writers)
+			n->lost = 0;
+		if (--n->handles == 0)
+			file_unload(&n->file);
+		if (fs->file_closed)
+			fs->file_closed(fs, n);
+		pthread_mutex_unlock(&n->file.lock);
+	}
+	budget_count(&fs->open_budget, &h->part, h->part.uid, 0);
+	if (h->stream)
+		h->close_stream(h->stream);
+	writer_free(&h->text);
+	inode_put(&fs->inodes, n);
+	free(h);
+}
+
+void handles_drop(struct fs *fs)
+{
+	while (fs->handles)
+		handle_close(fs, fs->handles);
+}
+
+static bool same_process(pid_t thread, pid_t other)
+{
+	char name[64];
+
+	if (thread == other)
+		return true;
+	snprintf(name, sizeof(name), "/proc/%d/task/%d", (int)thread, (int)other);
+	return access(name, F_OK) == 0;
+}
+
+bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
+{
+	pid_t other = -1; /* an opener that is known to be another process */
+
+	for (const struct handle *h = n->writing; h; h = h->writing_next) {
+		/* All processes of another PID namespace have the number 0. */
+		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
+			continue;
+		if (same_process(thread, h->opener))
+			return true;
+		other = h->opener;
+	}
+	return false;
+}
+
+bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread)
+{
+	pid_t openers[OPENERS_MAX];
+	size_t count = 0;
+
+	pthread_mutex_lock(&fs->open_lock);
+	for (const struct handle *h = fs->handles; h && count < OPENERS_MAX; h = h->next)
+		if (h->inode == n && (count == 0 || openers[count - 1] != h->opener))
+			openers[count++] = h->opener;
+	pthread_mutex_unlock(&fs->open_lock);
+	for (size_t i = 0; i < count; i++)
+		if (same_process(thread, openers[i]))
+			return true;
+	return count == OPENERS_MAX;
+}
+
+static bool handle_is_finished(const struct handle *h)
+{
+	return h->may_end_empty && h->inode->file.version && h->wrote <= h->inode->published;
+}
+
+bool handle_others_write(const struct inode *n, const struct handle *but)
+{
+	const struct handle *h = n->writers ? n->writing : NULL;
+
+	while (h && !(h != but && h->writes && !handle_is_finished(h)))
+		h = h->writing_next;
+	return h != NULL;
+}
+
+bool handle_may_publish(const struct handle *h, pid_t thread)
+{
+	const struct inode *n = h->inode;
+
+	return h->writes || !handle_others_write(n, NULL) || (thread > 0 && handle_writes(n, thread, h->uid));
+}
+
+bool handle_closed_by_opener(const struct handle *h, pid_t thread)
+{
+	char name[64];
+
+	if (thread <= 0 || h->opener <= 0 || same_process(thread, h->opener))
+		return true;
+	snprintf(name, sizeof(name), "/proc/%d", (int)h->opener);
+	return access(name, F_OK) != 0 && errno == ENOENT;
+}

@@ -1,0 +1,119 @@
+#include "fs/fuse/offload.h"
+
+#include "base/thread.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+struct offload_queue {
+	struct request *first; /* linked by `queued` */
+	struct request *last;
+};
+
+struct offload {
+	pthread_t thread;
+	pthread_mutex_t lock; /* over what follows */
+	pthread_cond_t more;
+	struct offload_queue queues[OFFLOAD_QUEUES];
+	size_t count;
+	size_t turn; /* the queue that was served last */
+	bool ending;
+};
+
+/* Returns NULL at the end. */
+static struct request *offload_take(struct offload *o)
+{
+	struct request *rq = NULL;
+
+	pthread_mutex_lock(&o->lock);
+	while (!o->count && !o->ending)
+		pthread_cond_wait(&o->more, &o->lock);
+	while (o->count && !rq) {
+		o->turn = (o->turn + 1) % OFFLOAD_QUEUES;
+		rq = o->queues[o->turn].first;
+	}
+	if (rq) {
+		o->queues[o->turn].first = rq->queued;
+		rq->queued = NULL;
+		o->count--;
+	}
+	pthread_mutex_unlock(&o->lock);
+	return rq;
+}
+
+static void *offload_run(void *arg)
+{
+	for (struct request *rq = offload_take(arg); rq; rq = offload_take(arg))
+		rq->after(rq, rq->fs->ending ? -ESHUTDOWN : store_readable(rq->fs->store));
+	return NULL;
+}
+
+static void offload_put(struct request *rq, int error)
+{
+	struct offload *o = rq->fs->offload;
+	struct offload_queue *q = &o->queues[rq->uid % OFFLOAD_QUEUES];
+
+	if (error) {
+		rq->after(rq, error);
+		return;
+	}
+	pthread_mutex_lock(&o->lock);
+	*(q->first ? &q->last->queued : &q->first) = rq;
+	q->last = rq;
+	o->count++;
+	pthread_cond_signal(&o->more);
+	pthread_mutex_unlock(&o->lock);
+}
+
+void offload(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	if (rq->uid)
+		offload_put(rq, 0);
+	else
+		next(rq, store_readable(rq->fs->store));
+}
+
+void offload_read(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	request_read(rq, rq->uid ? offload_put : next);
+}
+
+static void offload_free(struct offload *o)
+{
+	pthread_cond_destroy(&o->more);
+	pthread_mutex_destroy(&o->lock);
+	free(o);
+}
+
+int offload_start(struct fs *fs)
+{
+	struct offload *o = calloc(1, sizeof(*o));
+
+	if (!o)
+		abort();
+	pthread_mutex_init(&o->lock, NULL);
+	pthread_cond_init(&o->more, NULL);
+	int error = thread_start(&o->thread, "offload", offload_run, o);
+	if (error)
+		offload_free(o);
+	else
+		fs->offload = o;
+	return error;
+}
+
+void offload_end(struct fs *fs)
+{
+	struct offload *o = fs->offload;
+
+	if (!o)
+		return;
+	pthread_mutex_lock(&o->lock);
+	o->ending = true;
+	pthread_cond_signal(&o->more);
+	pthread_mutex_unlock(&o->lock);
+	pthread_join(o->thread, NULL);
+	offload_free(o);
+	fs->offload = NULL;
+}

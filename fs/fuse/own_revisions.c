@@ -1,0 +1,59 @@
+#include "fs/fuse/own_revisions.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+
+/* Revisions that were not met yet. */
+#define OWN_MAX 65536u
+
+struct own_revisions {
+	pthread_mutex_t lock;
+	uint64_t missed; /* nothing up to this revision is told apart */
+	size_t first;
+	size_t count;
+	uint64_t ring[OWN_MAX];
+};
+
+struct own_revisions *own_revisions_new(void)
+{
+	struct own_revisions *o = calloc(1, sizeof(*o));
+
+	if (!o)
+		abort();
+	pthread_mutex_init(&o->lock, NULL);
+	return o;
+}
+
+void own_revisions_free(struct own_revisions *o)
+{
+	if (!o)
+		return;
+	pthread_mutex_destroy(&o->lock);
+	free(o);
+}
+
+void own_revisions_add(struct own_revisions *o, uint64_t revision)
+{
+	if (!o)
+		return;
+	pthread_mutex_lock(&o->lock);
+	if (o->count == OWN_MAX) {
+		o->missed = revision;
+		o->count = 0;
+	} else {
+		o->ring[(o->first + o->count++) % OWN_MAX] = revision;
+	}
+	pthread_mutex_unlock(&o->lock);
+}
+
+bool own_revisions_has(struct own_revisions *o, uint64_t revision)
+{
+	pthread_mutex_lock(&o->lock);
+	while (o->count && o->ring[o->first] < revision) {
+		o->first = (o->first + 1) % OWN_MAX;
+		o->count--;
+	}
+	bool own = revision <= o->missed || (o->count && o->ring[o->first] == revision);
+	pthread_mutex_unlock(&o->lock);
+	return own;
+}

@@ -1,0 +1,249 @@
+#include "fs/fuse/request.h"
+
+#include "base/clock.h"
+#include "fs/fuse/interrupt.h"
+#include "fs/fuse/own_revisions.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct request *request_new(struct fs *fs, fuse_req_t req)
+{
+	struct request *rq = calloc(1, sizeof(*rq));
+
+	if (!rq)
+		abort();
+	rq->fs = fs;
+	rq->req = req;
+	rq->refs = 1;
+	pthread_mutex_init(&rq->lock, NULL);
+	if (req) {
+		const struct fuse_ctx *caller = fuse_req_ctx(req);
+		rq->pid = caller->pid;
+		rq->uid = caller->uid;
+		rq->gid = caller->gid;
+		users_expect(rq->uid);
+		rq->call = metrics_take();
+		rq->arrived_ns = clock_mono_ns();
+	}
+	fs->under_way++;
+	return rq;
+}
+
+static void unref(struct request *rq)
+{
+	struct fs *fs = rq->fs;
+
+	if (atomic_fetch_sub(&rq->refs, 1) != 1)
+		return;
+	record_done(&rq->op.result.attr);
+	inode_put(&fs->inodes, rq->held);
+	inode_put(&fs->inodes, rq->held2);
+	writer_free(&rq->value);
+	free(rq->name);
+	free(rq->name2);
+	free(rq->ask);
+	pthread_mutex_destroy(&rq->lock);
+	free(rq);
+	if (atomic_fetch_sub(&fs->under_way, 1) != 1 || !fs->ending)
+		return;
+	pthread_mutex_lock(&fs->idle_lock);
+	pthread_cond_broadcast(&fs->idle);
+	pthread_mutex_unlock(&fs->idle_lock);
+}
+
+void request_name(struct request *rq, struct inode *parent, const char *name)
+{
+	rq->inode = parent;
+	rq->name = strdup(name);
+	if (!rq->name)
+		abort();
+}
+
+/* libfuse calls it with a lock of `req` held, which fuse_req_interrupt_func takes too: so it never runs after done() took it back. */
+static void interrupted(fuse_req_t req, void *data)
+{
+	struct request *rq = data;
+	enum interrupt interrupt = interrupt_of(fuse_req_ctx(req)->pid);
+
+	if (interrupt == INTERRUPT_IGNORED)
+		return;
+	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
+	pthread_mutex_lock(&rq->lock);
+	rq->let_go_ns = clock_mono_ns() + grace_ns;
+	if (rq->in_store)
+		store_interrupt(rq->fs->store, &rq->op, rq->let_go_ns);
+	pthread_mutex_unlock(&rq->lock);
+}
+
+static void done(struct store_op *op)
+{
+	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
+
+	pthread_mutex_lock(&rq->lock);
+	rq->stage++;
+	rq->in_store = false;
+	pthread_mutex_unlock(&rq->lock);
+	if (rq->req)
+		fuse_req_interrupt_func(rq->req, NULL, NULL);
+	if (op->result.changed && !op->result.error)
+		own_revisions_add(rq->fs->own_revisions, op->result.revision);
+	rq->next(rq, op->result.error);
+}
+
+/* Listings, revision paths and their like wait for every held save. */
+static bool request_scope(struct store_op *op, struct store_scope *out)
+{
+	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
+	struct inode *n = rq->inode;
+
+	if (rq->resumes)
+		return false;
+	out->ino = n && n->kind == INODE_FILE ? n->ino : 0;
+	out->key_size = 0;
+	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) || rq->name2)
+		return out->ino != 0;
+	int size = inode_key(&rq->fs->inodes, n, rq->name, out->key, NULL);
+	out->key_size = size < 0 ? 0 : (size_t)size;
+	return size >= 0;
+}
+
+/* Hands rq->op to the store, with a command, or without one to `wait`. It may be done, and the request gone on or ended, before that returns: hence the reference
+ * and the stage. */
+static bool launch(struct request *rq, struct request *heir, const struct command *c, void (*wait)(struct store *s, struct store_op *op),
+		   request_step *next)
+{
+	bool launched = true;
+
+	assert(!rq->in_store);
+	record_done(&rq->op.result.attr);
+	memset(&rq->op, 0, sizeof(rq->op));
+	rq->op.done = done;
+	rq->op.scope = request_scope;
+	rq->op.deferred = rq->deferred;
+	rq->next = next;
+	atomic_fetch_add(&rq->refs, 1);
+	uint32_t stage = rq->stage;
+	if (rq->req)
+		fuse_req_interrupt_func(rq->req, interrupted, rq);
+	if (heir && c) {
+		heir->op.done = done;
+		heir->next = next;
+		rq->op.heir = &heir->op;
+	}
+	if (c)
+		store_submit(rq->fs->store, c, &rq->op);
+	else if (heir)
+		launched = store_join(rq->fs->store, &heir->op, &rq->op);
+	else
+		wait(rq->fs->store, &rq->op);
+	pthread_mutex_lock(&rq->lock);
+	if (launched && rq->stage == stage) {
+		rq->in_store = true;
+		if (rq->let_go_ns)
+			store_interrupt(rq->fs->store, &rq->op, rq->let_go_ns);
+	}
+	pthread_mutex_unlock(&rq->lock);
+	if (!launched && rq->req)
+		fuse_req_interrupt_func(rq->req, NULL, NULL);
+	unref(rq);
+	return launched;
+}
+
+void request_barrier(struct request *rq, request_step *next)
+{
+	launch(rq, NULL, NULL, store_barrier, next);
+}
+
+void request_read(struct request *rq, request_step *next)
+{
+	bool complete = store_complete(rq->fs->store);
+
+	/* What lacks the files of the others must not be shown as if it were all, not even without a quorum. */
+	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->repeater)
+		launch(rq, NULL, NULL, complete ? store_read : store_barrier, next);
+	else
+		next(rq, store_readable(rq->fs->store));
+}
+
+bool request_has_looked(const struct request *rq)
+{
+	return rq->fs->config.linearizable && !store_cut_off(rq->fs->store);
+}
+
+bool request_may_be_behind(const struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	if (rq->uid == 0)
+		return !request_has_looked(rq);
+	pthread_mutex_lock(&n->file.lock);
+	bool held = n->handles && n->file.version;
+	pthread_mutex_unlock(&n->file.lock);
+	return held || !request_has_looked(rq);
+}
+
+void request_submit(struct request *rq, const struct command *c, request_step *next)
+{
+	launch(rq, NULL, c, NULL, next);
+}
+
+void request_submit_kept(struct request *rq, struct request *heir, const struct command *c, request_step *next)
+{
+	launch(rq, heir, c, NULL, next);
+}
+
+bool request_join(struct request *rq, struct request *heir, request_step *next)
+{
+	return launch(rq, heir, NULL, NULL, next);
+}
+
+struct command request_command(const struct request *rq, enum command_type type)
+{
+	return (struct command){.type = (uint8_t)type, .uid = rq->uid, .gid = rq->gid, .truncate_to = COMMAND_NO_TRUNCATE};
+}
+
+void request_answers(struct request *rq, int error)
+{
+	metrics_answer(&rq->call, error);
+}
+
+void request_refuse(fuse_req_t req, int error)
+{
+	metrics_refuse(error);
+	fuse_reply_err(req, -error);
+}
+
+void request_error(struct request *rq, int error)
+{
+	assert(error <= 0);
+	request_answers(rq, error);
+	if (rq->req)
+		fuse_reply_err(rq->req, -error);
+	unref(rq);
+}
+
+void request_attr(struct request *rq, const struct stat *attr, double timeout)
+{
+	request_answers(rq, 0);
+	if (rq->req)
+		fuse_reply_attr(rq->req, attr, timeout);
+	unref(rq);
+}
+
+void request_data(struct request *rq, const void *data, size_t size)
+{
+	request_answers(rq, 0);
+	if (rq->req)
+		fuse_reply_buf(rq->req, data, size);
+	unref(rq);
+}
+
+void request_end(struct request *rq)
+{
+	/* The caller may be in another call by now. */
+	metrics_answer(&rq->call, 0);
+	unref(rq);
+}

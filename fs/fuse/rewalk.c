@@ -1,0 +1,35 @@
+#include "fs/fuse/rewalk.h"
+
+#include "base/clock.h"
+
+static struct rewalk *rewalk_slot(struct rewalks *t, pid_t thread)
+{
+	return &t->slots[(size_t)thread % REWALK_SLOTS];
+}
+
+void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	slot->thread = thread;
+	slot->number = number;
+	slot->sent_ns = clock_mono_ns();
+}
+
+int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+	int64_t sent_ns = slot->sent_ns;
+
+	if (number)
+		*number = slot->number;
+	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns ? sent_ns : 0;
+}
+
+void rewalk_end(struct rewalks *t, pid_t thread)
+{
+	struct rewalk *slot = rewalk_slot(t, thread);
+
+	if (slot->sent_ns != 0 && slot->thread == thread)
+		slot->sent_ns = 0;
+}

@@ -1,0 +1,36 @@
+/* rewalk.h: remembers which threads were answered with ESTALE, so that the kernel walks their paths
+ * again.
+ *
+ * The kernel repeats a call by path once after ESTALE, with a LOOKUP for each name. A second ESTALE
+ * reaches the program. FUSE does not tell which request belongs to the repetition, so the daemon
+ * goes by the calling thread. The table has a fixed size: a thread can lose its slot to another
+ * one, and its repetition then counts as a new call. Any thread may call these functions. */
+#ifndef TALLY_FS_FUSE_REWALK_H
+#define TALLY_FS_FUSE_REWALK_H
+
+#include <stdatomic.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#define REWALK_SLOTS 1024u
+
+struct rewalk {
+	_Atomic pid_t thread;
+	_Atomic int64_t sent_ns; /* ESTALE was sent at this time (clock_mono_ns). 0: the slot is free. */
+	_Atomic uint64_t number; /* The inode with this `number` was stale. */
+};
+
+/* A zeroed table is empty. */
+struct rewalks {
+	struct rewalk slots[REWALK_SLOTS];
+};
+
+/* The thread is about to get ESTALE for the inode with this `number`. */
+void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
+/* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
+ * `number` is NULL, it gets the number of the stale inode. */
+int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
+/* The thread's call has reached its end. */
+void rewalk_end(struct rewalks *t, pid_t thread);
+
+#endif

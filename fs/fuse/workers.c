@@ -1,0 +1,267 @@
+#include "fs/fuse/workers.h"
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <sched.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
+
+/* A worker calls another after so many requests without a pause. */
+#define BACKLOG_REQUESTS 8
+/* The supervisor calls a worker if none has had time to listen between two checks. */
+#define CHECK_NS 2000000
+/* After an answer, the listener spins for so long before it sleeps. */
+#define SPIN_NS 50000
+/* After spins in vain, the listener leaves out 1, 3, 7, ... spins, up to so many. */
+#define BACKOFF_MAX 255
+/* A worker that waits for another one sleeps after so many yields. */
+#define YIELDS_MAX 256
+
+/* The count is odd while its worker reads a request, or serves a RELEASE. */
+struct progress {
+	_Alignas(64) atomic_uint count;
+};
+
+struct workers {
+	const atomic_uint *ordered;
+	struct progress *progress; /* one for each worker */
+	atomic_uint started;
+	struct fuse_session *session;
+	uint32_t count;
+	uint32_t processors;
+	int stop_fd;  /* an eventfd: readable once `stopped` */
+	int check_fd; /* a timerfd: the next check */
+	sem_t calls;  /* resting workers wait here */
+	atomic_uint on_duty;
+	atomic_bool listening;
+	atomic_bool check_due;
+	atomic_bool listened; /* a listener has taken a request since the last check */
+	atomic_bool stopped;
+	atomic_int error;
+	uint32_t backoff; /* the listener owns these two */
+	uint32_t skips;
+};
+
+static _Thread_local bool expects;
+static _Thread_local struct progress *own_progress;
+
+void workers_expect(void)
+{
+	expects = true;
+}
+
+static void workers_stop(struct workers *w, int error)
+{
+	if (atomic_exchange(&w->stopped, true))
+		return;
+	w->error = error;
+	eventfd_write(w->stop_fd, 1);
+	for (uint32_t i = 0; i < w->count; i++)
+		sem_post(&w->calls);
+}
+
+/* Calls a resting worker, unless one listens or `limit` are on duty. */
+static void workers_call(struct workers *w, uint32_t limit)
+{
+	unsigned on_duty = w->on_duty;
+
+	if (on_duty < limit && on_duty < w->count && !w->listening && atomic_compare_exchange_strong(&w->on_duty, &on_duty, on_duty + 1))
+		sem_post(&w->calls);
+}
+
+static void workers_plan_check(struct workers *w)
+{
+	if (!w->check_due && !atomic_exchange(&w->check_due, true))
+		timerfd_settime(w->check_fd, 0, &(struct itimerspec){.it_value.tv_nsec = CHECK_NS}, NULL);
+}
+
+/* A listener plans the next check when it takes a request, so an idle mount needs no timer. */
+static void workers_check(struct workers *w)
+{
+	uint64_t expirations;
+
+	if (read(w->check_fd, &expirations, sizeof(expirations)) < 0)
+		return;
+	w->check_due = false;
+	if (!atomic_exchange(&w->listened, false))
+		workers_call(w, w->count);
+	if (!w->listening)
+		workers_plan_check(w);
+}
+
+static bool is_release(const struct fuse_buf *request)
+{
+	return ((const struct fuse_in_header *)request->mem)->opcode == FUSE_RELEASE;
+}
+
+static void worker_advance(void)
+{
+	own_progress->count++;
+}
+
+/* Another worker may have read a RELEASE before this one read its request. Neither reading nor
+ * RELEASE waits for the cluster. */
+static void worker_await_releases(struct workers *w)
+{
+	for (uint32_t i = 0; i < w->started; i++) {
+		unsigned count = w->progress[i].count;
+		for (uint32_t tries = 0; count % 2 == 1 && w->progress[i].count == count; tries++)
+			tries < YIELDS_MAX ? sched_yield() : poll(NULL, 0, 1);
+	}
+}
+
+/* The size of a request; -EAGAIN: there is none; 0 or another negative errno: the end. */
+static int worker_receive(struct workers *w, struct fuse_buf *request)
+{
+	worker_advance();
+	int size = w->stopped ? 0 : fuse_session_receive_buf(w->session, request);
+	if (size <= 0 || !is_release(request))
+		worker_advance();
+	return size == -EINTR ? -EAGAIN : size;
+}
+
+/* Spins fail if callers are slow, or wait for this processor. */
+static int worker_spin(struct workers *w, struct fuse_buf *request)
+{
+	int size = -EAGAIN;
+
+	if (w->skips > 0) {
+		w->skips--;
+		return size;
+	}
+	for (int64_t end_ns = clock_mono_ns() + SPIN_NS; size == -EAGAIN && clock_mono_ns() < end_ns;)
+		size = worker_receive(w, request);
+	if (size == -EAGAIN) {
+		w->skips = w->backoff;
+		w->backoff = w->backoff < BACKOFF_MAX ? w->backoff * 2 + 1 : BACKOFF_MAX;
+	} else {
+		w->backoff /= 2;
+	}
+	return size;
+}
+
+static int worker_listen(struct workers *w, struct fuse_buf *request)
+{
+	struct pollfd fds[] = {{.fd = fuse_session_fd(w->session), .events = POLLIN}, {.fd = w->stop_fd, .events = POLLIN}};
+	int size = expects && w->processors > 1 ? worker_spin(w, request) : -EAGAIN;
+
+	while (size == -EAGAIN) {
+		poll(fds, 2, -1);
+		size = worker_receive(w, request);
+	}
+	return size;
+}
+
+/* Serves until the end, or until no request waits and another worker listens. */
+static void worker_serve(struct workers *w, struct fuse_buf *request)
+{
+	for (uint32_t in_a_row = 1;; in_a_row++) {
+		int size = worker_receive(w, request);
+		if (size == -EAGAIN) {
+			if (atomic_exchange(&w->listening, true))
+				return;
+			size = worker_listen(w, request);
+			w->listened = true;
+			w->listening = false;
+			in_a_row = 1;
+		}
+		if (size <= 0) {
+			workers_stop(w, size);
+			return;
+		}
+		workers_plan_check(w);
+		if (in_a_row % BACKLOG_REQUESTS == 0)
+			workers_call(w, w->processors);
+		expects = false;
+		bool releases = is_release(request);
+		if (!releases && *w->ordered)
+			worker_await_releases(w);
+		fuse_session_process_buf(w->session, request);
+		if (releases)
+			worker_advance();
+	}
+}
+
+static void *worker_run(void *ctx)
+{
+	struct workers *w = ctx;
+	struct fuse_buf request = {0};
+
+	own_progress = &w->progress[w->started++];
+	while (!w->stopped) {
+		if (sem_wait(&w->calls) != 0)
+			continue;
+		worker_serve(w, &request);
+		w->on_duty--;
+	}
+	free(request.mem);
+	return NULL;
+}
+
+static void workers_supervise(struct workers *w, int end_fd)
+{
+	struct pollfd fds[] = {
+		{.fd = end_fd, .events = POLLIN}, {.fd = w->check_fd, .events = POLLIN}, {.fd = w->stop_fd, .events = POLLIN}};
+
+	workers_call(w, 1);
+	while (!w->stopped && !fds[0].revents)
+		if (poll(fds, 3, -1) > 0 && fds[1].revents)
+			workers_check(w);
+}
+
+static int workers_run(struct workers *w, int end_fd)
+{
+	pthread_t *threads = calloc(w->count, sizeof(*threads));
+	uint32_t started = 0;
+	int error = 0;
+
+	w->progress = aligned_alloc(_Alignof(struct progress), w->count * sizeof(*w->progress));
+	if (!threads || !w->progress)
+		abort();
+	for (uint32_t i = 0; i < w->count; i++)
+		atomic_init(&w->progress[i].count, 0);
+	sem_init(&w->calls, 0, 0);
+	while (started < w->count && (error = thread_start(&threads[started], "worker", worker_run, w)) == 0)
+		started++;
+	if (error)
+		log_warn("only %u of %u workers have started: lower max_threads=, or allow more tasks", started, w->count);
+	w->count = started;
+	if (started > 0)
+		workers_supervise(w, end_fd);
+	workers_stop(w, started > 0 ? 0 : error);
+	while (started > 0)
+		pthread_join(threads[--started], NULL);
+	sem_destroy(&w->calls);
+	free(w->progress);
+	free(threads);
+	return w->error;
+}
+
+int workers_serve(struct fuse_session *session, uint32_t count, int end_fd, const atomic_uint *ordered)
+{
+	cpu_set_t allowed;
+	uint32_t processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? (uint32_t)CPU_COUNT(&allowed) : CPU_SETSIZE;
+	struct workers w = {.ordered = ordered,
+			    .session = session,
+			    .count = count,
+			    .processors = processors,
+			    .stop_fd = eventfd(0, EFD_CLOEXEC),
+			    .check_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
+	int error = w.stop_fd >= 0 && w.check_fd >= 0 ? workers_run(&w, end_fd) : -errno;
+
+	if (w.stop_fd >= 0)
+		close(w.stop_fd);
+	if (w.check_fd >= 0)
+		close(w.check_fd);
+	return error;
+}

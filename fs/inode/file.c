@@ -1,0 +1,508 @@
+#include "fs/inode/file.h"
+
+#include "base/clock.h"
+#include "store/command/acl.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+void file_init(struct file *f, const struct record *r, uint64_t rev)
+{
+	pthread_mutex_init(&f->lock, NULL);
+	write_buffer_init(&f->sent);
+	write_buffer_init(&f->written);
+	f->version = r->modified.main;
+	f->stored = r->stored;
+	attr_from_record(r, rev, &f->st);
+	f->changed_ns = r->ctime_ns;
+	if (!f->version)
+		writer_raw(&f->inherited, r->xattrs.data, r->xattrs.size);
+}
+
+/* After each change of what the buffers hold. */
+static void count_bytes(struct file *f)
+{
+	if (f->unpublished)
+		budget_count(f->unpublished, &f->part, f->part.uid, write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
+}
+
+void file_done(struct file *f)
+{
+	record_done(&f->record);
+	writer_free(&f->inherited);
+	write_buffer_done(&f->sent);
+	write_buffer_done(&f->written);
+	count_bytes(f);
+	pthread_mutex_destroy(&f->lock);
+}
+
+static int get_stored(struct mvcc *m, struct rev stored, struct record *out)
+{
+	int error = mvcc_get_stored(m, stored, out);
+
+	return error == -ENODATA ? -ESTALE : error;
+}
+
+/* f->lock is held. */
+static void record_created(const struct file *f, struct record *out)
+{
+	struct writer xattrs = {0};
+
+	writer_raw(&xattrs, f->inherited.data, f->inherited.size);
+	*out = (struct record){.mode = f->st.st_mode,
+			       .uid = f->st.st_uid,
+			       .gid = f->st.st_gid,
+			       .xattrs = {xattrs.data, xattrs.size},
+			       .memory = xattrs.data};
+}
+
+int file_record(struct file *f, struct mvcc *m, struct record *out)
+{
+	pthread_mutex_lock(&f->lock);
+	bool created = !f->version;
+	struct rev stored = f->stored;
+	if (created)
+		record_created(f, out);
+	pthread_mutex_unlock(&f->lock);
+	return created ? 0 : get_stored(m, stored, out);
+}
+
+void file_keep_record(struct file *f, const struct record *r)
+{
+	const struct span name = {ACL_ACCESS, strlen(ACL_ACCESS)}, acl = acl_access(r->xattrs);
+	struct writer kept = {0};
+
+	record_done(&f->record);
+	f->record = *r;
+	f->loaded = true;
+	if (r->xattrs.size <= ACL_BYTES_MAX)
+		return;
+	writer_raw(&kept, r->key.data, r->key.size);
+	writer_raw(&kept, r->data.data, r->data.size);
+	size_t xattrs_at = kept.size;
+	if (acl.size)
+		xattrs_add(&kept, name, acl);
+	uint8_t *memory = realloc(kept.data, kept.size + 1);
+	if (!memory)
+		abort();
+	free(f->record.memory);
+	f->record.memory = memory;
+	f->record.key.data = memory;
+	f->record.data.data = memory + f->record.key.size;
+	f->record.xattrs = (struct span){memory + xattrs_at, kept.size - xattrs_at};
+}
+
+int file_load_record(struct file *f, struct mvcc *m)
+{
+	struct record r = {0};
+
+	if (f->loaded || !f->version)
+		return 0;
+	int error = get_stored(m, f->stored, &r);
+	if (error)
+		return error;
+	file_keep_record(f, &r);
+	return 0;
+}
+
+void file_hold_for(struct file *f, uint32_t uid)
+{
+	if (uid == f->holder)
+		return;
+	f->holder = uid;
+	record_hold_for(&f->record, uid);
+}
+
+void file_unload(struct file *f)
+{
+	f->holder = 0;
+	record_done(&f->record);
+	f->loaded = false;
+}
+
+static uint64_t size_with_sent(const struct file *f)
+{
+	return write_buffer_size(&f->sent, (uint64_t)f->st.st_size);
+}
+
+uint64_t file_size(const struct file *f)
+{
+	return write_buffer_size(&f->written, size_with_sent(f));
+}
+
+static bool is_changed(const struct file *f)
+{
+	return f->attr.mask || f->sent_attr.mask || !write_buffer_empty(&f->sent) || !write_buffer_empty(&f->written);
+}
+
+void file_stat(const struct file *f, struct stat *st)
+{
+	*st = f->st;
+	if (f->changed_while_run)
+		st->st_mode = mode_without_privileges(st->st_mode);
+	if (!is_changed(f))
+		return;
+	st->st_ctim = attr_time(f->changed_ns);
+	if (!write_buffer_empty(&f->sent) || !write_buffer_empty(&f->written))
+		st->st_mtim = attr_time(f->written_ns);
+	if (f->writer || f->sent_writer)
+		st->st_mode = mode_without_privileges(st->st_mode);
+	if (f->outsider)
+		st->st_mode &= ~(mode_t)S_ISGID;
+	attr_change_show(&f->sent_attr, st);
+	attr_change_show(&f->attr, st);
+	st->st_size = (off_t)file_size(f);
+	st->st_blocks = (blkcnt_t)((st->st_size + 511) / 512);
+}
+
+bool file_pending(const struct file *f)
+{
+	return !f->unlinked && (!f->version || f->attr.mask || write_buffer_pending(&f->written, size_with_sent(f)));
+}
+
+bool file_has_data(const struct file *f)
+{
+	return !f->unlinked && (f->attr.mask & ~(uint32_t)SET_MTIME || f->written.bytes || f->written.extend_to);
+}
+
+bool file_cuts(const struct file *f)
+{
+	return f->written.truncate_to < size_with_sent(f);
+}
+
+static bool buffer_overwrites(const struct write_buffer *b, uint64_t size)
+{
+	return b->truncate_to < size || (b->count > 0 && b->ranges[0].offset < size);
+}
+
+bool file_overwrites(const struct file *f)
+{
+	uint64_t size = (uint64_t)f->st.st_size;
+
+	return buffer_overwrites(&f->sent, size) || buffer_overwrites(&f->written, size);
+}
+
+int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes)
+{
+	uint64_t stored = f->version ? (uint64_t)f->st.st_size : 0;
+	int error = store_writable(s);
+
+	if (error)
+		return error;
+	if (size > store_settings(s)->max_file)
+		return -EFBIG;
+	if (!budget_allows(f->unpublished, uid, bytes))
+		return -ENOSPC;
+	error = size > file_size(f) && size > stored ? store_admit(s, size - stored, uid) : 0;
+	if (!error)
+		budget_count(f->unpublished, &f->part, uid, f->part.bytes);
+	return error;
+}
+
+int file_admit_sent(const struct file *f, struct store *s)
+{
+	uint64_t size = size_with_sent(f), stored = (uint64_t)f->st.st_size;
+
+	return f->part.uid != 0 && size > stored ? store_admit(s, size - stored, f->part.uid) : 0;
+}
+
+ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer, size_t size)
+{
+	uint64_t end = file_size(f), below = (uint64_t)f->st.st_size;
+
+	if (offset >= end)
+		return 0;
+	if (size > end - offset)
+		size = (size_t)(end - offset);
+	if (f->loaded && offset < below) {
+		size_t wanted = below - offset < size ? (size_t)(below - offset) : size;
+		ssize_t got = mvcc_read(m, &f->record, offset, buffer, wanted);
+		if (got < 0)
+			return got;
+	}
+	write_buffer_overlay(&f->sent, below, offset, buffer, size);
+	write_buffer_overlay(&f->written, size_with_sent(f), offset, buffer, size);
+	return (ssize_t)size;
+}
+
+/* A time that was set gives way to that of a later change. */
+static void changed_by(struct file *f, uint32_t uid)
+{
+	f->attr.mask &= ~(uint32_t)SET_MTIME;
+	f->written_ns = f->changed_ns = clock_wall_ns();
+	if (!uid)
+		return;
+	f->writer = uid;
+	f->attr.mode = mode_without_privileges(f->attr.mode);
+}
+
+int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append, uint32_t uid)
+{
+	if (append) {
+		*at = file_size(f);
+		write_buffer_append(&f->written, data, size);
+	} else {
+		int error = write_buffer_write(&f->written, size_with_sent(f), *at, data, size);
+		if (error)
+			return error;
+	}
+	if (append || *at < f->changed_from)
+		f->changed_from = append ? 0 : *at;
+	count_bytes(f);
+	changed_by(f, uid);
+	return 0;
+}
+
+int file_truncate(struct file *f, uint64_t size, uint32_t uid)
+{
+	int error = write_buffer_truncate(&f->written, size_with_sent(f), size);
+
+	if (error)
+		return error;
+	count_bytes(f);
+	changed_by(f, uid);
+	f->changed_from = 0;
+	/* A truncation that leaves the size changes the times nevertheless. */
+	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
+		f->attr.mask |= SET_MTIME;
+		f->attr.mtime_ns = f->written_ns;
+	}
+	return 0;
+}
+
+void file_drop_setgid(struct file *f)
+{
+	f->outsider = true;
+	f->attr.mode &= ~(uint32_t)S_ISGID;
+}
+
+void file_set_attr(struct file *f, const struct attr_change *a)
+{
+	struct attr_change now = *a;
+
+	f->changed_ns = clock_wall_ns();
+	attr_change_resolve(&now, f->changed_ns);
+	attr_change_merge(&f->attr, &now);
+}
+
+void file_heed_attr(struct file *f, const struct attr_change *a)
+{
+	uint32_t pending = f->attr.mask, setter = f->attr.setter;
+
+	if (!is_changed(f))
+		return;
+	file_set_attr(f, a);
+	f->attr.setter = setter;
+	/* Apply may refuse the new permissions, so they must not become pending under another
+	 * name. */
+	pending &= ~(a->mask & SET_PERMISSIONS);
+	/* A user's pending mode ends with that user's ownership. */
+	if (a->mask & SET_UID && setter && a->uid != setter)
+		pending &= ~(uint32_t)SET_MODE;
+	/* A publication of content sets the time of its last write. */
+	if (!write_buffer_empty(&f->written))
+		pending |= SET_MTIME;
+	f->attr.mask &= pending;
+}
+
+void file_keep_ctime(struct file *f, int64_t ctime_ns)
+{
+	pthread_mutex_lock(&f->lock);
+	if (is_changed(f) && f->changed_ns <= ctime_ns)
+		f->changed_ns = ctime_ns + 1;
+	pthread_mutex_unlock(&f->lock);
+}
+
+void file_freeze(struct file *f)
+{
+	f->sent = f->written;
+	f->sent_attr = f->attr;
+	f->sent_writer = f->writer;
+	f->sent_written_ns = f->written_ns ? f->written_ns : attr_time_ns(f->st.st_mtim);
+	write_buffer_init(&f->written);
+	f->attr = (struct attr_change){0};
+	f->writer = 0;
+}
+
+/* The store takes the owner of a new file for whoever wrote to it. If that matters, the file gets the mode that it was shown with. */
+static void keep_privileges(const struct file *f, struct attr_change *attr)
+{
+	struct stat st = f->st;
+
+	if (f->version || st.st_mode == mode_without_privileges(st.st_mode))
+		return;
+	if (f->sent_writer)
+		st.st_mode = mode_without_privileges(st.st_mode);
+	if (f->outsider)
+		st.st_mode &= ~(mode_t)S_ISGID;
+	attr_change_show(&f->sent_attr, &st);
+	attr->mode = st.st_mode & 07777;
+	attr->mask |= SET_MODE;
+}
+
+/* What others have written by now came after an empty file. But a truncation takes set-user-ID away. */
+static bool empties_nothing(const struct file *f)
+{
+	const struct write_buffer *sent = &f->sent;
+	bool empty = f->st.st_size == 0 && sent->count == 0 && !sent->tail.size && !sent->extend_to;
+
+	return empty && (!f->version || f->st.st_mode == mode_without_privileges(f->st.st_mode));
+}
+
+void file_command(const struct file *f, struct command *c)
+{
+	const struct write_buffer *sent = &f->sent;
+	struct command_range *ranges = calloc(sent->count + 1, sizeof(*ranges));
+
+	if (!ranges)
+		abort();
+	for (uint32_t i = 0; i < sent->count; i++)
+		ranges[i] = (struct command_range){sent->ranges[i].offset, {sent->ranges[i].data, sent->ranges[i].size}};
+	c->ranges = ranges;
+	c->ranges_count = sent->count;
+	if (sent->tail.size) {
+		ranges[c->ranges_count++].data = (struct span){sent->tail.data, sent->tail.size};
+		c->write_flags |= WRITE_APPEND;
+	}
+	c->truncate_to = sent->truncate_to;
+	c->extend_to = sent->extend_to;
+	c->base = f->version;
+	c->base_size = (uint64_t)f->st.st_size;
+	c->changed_ns = f->changed_ns;
+	c->outsider = f->outsider;
+	if (empties_nothing(f))
+		c->truncate_to = COMMAND_NO_TRUNCATE;
+	if (!f->version) {
+		c->uid = f->st.st_uid;
+		c->gid = f->st.st_gid;
+		c->mode = f->st.st_mode;
+		c->acl = acl_access((struct span){f->inherited.data, f->inherited.size});
+	} else if (!c->uid) {
+		c->uid = f->sent_writer;
+	}
+	/* Times stay what they were shown as until now: those of the last write, rather than of the commit. */
+	struct attr_change attr = f->sent_attr;
+	struct attr_change own = {.atime_ns = attr_time_ns(f->st.st_atim), .mtime_ns = f->sent_written_ns};
+	own.mask = (f->version ? 0 : SET_ATIME) | (f->version && write_buffer_empty(sent) ? 0 : SET_MTIME);
+	own.mask &= ~attr.mask;
+	attr_change_merge(&attr, &own);
+	keep_privileges(f, &attr);
+	attr_change_command(&attr, c);
+}
+
+void file_thaw_held(struct file *f)
+{
+	struct attr_change attr = f->sent_attr;
+
+	write_buffer_merge(&f->sent, (uint64_t)f->st.st_size, &f->written);
+	f->written = f->sent;
+	write_buffer_init(&f->sent);
+	count_bytes(f);
+	if (f->writer)
+		attr.mode = mode_without_privileges(attr.mode);
+	attr_change_merge(&attr, &f->attr);
+	f->attr = attr;
+	f->sent_attr = (struct attr_change){0};
+	f->writer = f->writer ? f->writer : f->sent_writer;
+	f->sent_writer = 0;
+}
+
+void file_thaw(struct file *f)
+{
+	struct attr_change *attr = &f->sent_attr;
+
+	/* The caller that set these has been told of the failure. They must not land later. */
+	if (f->version)
+		attr->mask &= ~(uint32_t)(attr->before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
+	file_thaw_held(f);
+}
+
+void file_discard(struct file *f)
+{
+	f->changed_from = 0;
+	write_buffer_done(&f->written);
+	count_bytes(f);
+	f->attr = (struct attr_change){0};
+	f->writer = 0;
+	f->outsider = f->outsider && f->sent_writer;
+}
+
+bool file_discard_deleted(struct file *f)
+{
+	struct stat st;
+
+	if (write_buffer_empty(&f->written))
+		return false;
+	file_stat(f, &st);
+	file_discard(f);
+	f->st.st_mode &= st.st_mode;
+	return true;
+}
+
+void file_stand_for(struct file *f, struct record *r)
+{
+	f->version = r->modified.main;
+	f->stored = r->stored;
+	attr_from_record(r, 0, &f->st);
+	writer_free(&f->inherited);
+	record_done(&f->record);
+	if (f->loaded)
+		file_keep_record(f, r);
+	else
+		record_done(r);
+	if (f->holder)
+		record_hold_for(&f->record, f->holder);
+	*r = (struct record){0};
+}
+
+void file_show_attr(struct file *f, const struct record *r)
+{
+	struct stat now;
+
+	attr_from_record(r, 0, &now);
+	/* Set-ID bits were given to other content than this. */
+	now.st_mode = mode_without_privileges(now.st_mode);
+	now.st_size = f->st.st_size;
+	now.st_blocks = f->st.st_blocks;
+	f->st = now;
+}
+
+void file_published(struct file *f, struct record *r)
+{
+	file_stand_for(f, r);
+	write_buffer_done(&f->sent);
+	count_bytes(f);
+	f->sent_attr = (struct attr_change){0};
+	f->sent_writer = 0;
+	f->outsider = f->outsider && f->writer;
+}
+
+int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
+{
+	if (f->written.truncate_to != COMMAND_NO_TRUNCATE)
+		return 0;
+	int extends = mvcc_extends(m, &f->record, newer);
+	if (extends == 1)
+		file_stand_for(f, newer);
+	return extends;
+}
+
+int file_newest_record(struct mvcc *m, uint64_t ino, struct record *r)
+{
+	char key[MVCC_KEY_MAX];
+	int error = -ENOENT;
+
+	/* It may be renamed between the two looks. */
+	for (int looks = 0; error == -ENOENT && looks < 8; looks++) {
+		int size = mvcc_key_of(m, ino, key);
+		if (size < 0)
+			return size;
+		error = mvcc_get(m, (struct span){key, (size_t)size}, 0, r);
+		if (!error && r->ino != ino) {
+			record_done(r);
+			error = -ENOENT;
+		}
+	}
+	return error;
+}

@@ -1,0 +1,728 @@
+#include "fs/inode/inode.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fuse_lowlevel.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define BUCKETS_MIN 1024u
+/* An inode's slot and bucket, and what malloc(3) adds. */
+#define INODE_OVERHEAD 96u
+#define CHAIN_USUAL 16u
+#define CHAIN_COST 256u
+#define SWEEP_SLOTS 64u
+
+void inodes_init(struct inodes *t, uint64_t unpublished_max)
+{
+	*t = (struct inodes){.buckets_count = BUCKETS_MIN};
+	pthread_mutex_init(&t->lock, NULL);
+	node_ids_init(&t->ids);
+	budget_init(&t->budget, INODES_BYTES_MAX);
+	budget_init(&t->unpublished, unpublished_max);
+	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
+	if (!t->buckets)
+		abort();
+	t->root = (struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
+}
+
+struct inode *inode_from_id(struct inodes *t, uint64_t id)
+{
+	if (id == FUSE_ROOT_ID)
+		return &t->root;
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = node_ids_find(&t->ids, id);
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+uint64_t inode_id(const struct inodes *t, const struct inode *n)
+{
+	return n == &t->root ? FUSE_ROOT_ID : n->id;
+}
+
+/* --- with the table's lock, up to the next line like this one --- */
+
+static uint64_t hash_ino(uint64_t ino)
+{
+	uint64_t h = ino * UINT64_C(0x9e3779b97f4a7c15);
+
+	return h ^ h >> 32;
+}
+
+static uint64_t hash_place(const struct inode *parent, const char *name)
+{
+	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ (uint64_t)(uintptr_t)parent;
+
+	for (; *name; name++)
+		h = (h ^ (unsigned char)*name) * UINT64_C(0x100000001b3);
+	return h ^ h >> 32;
+}
+
+static uint64_t hash_past(uint64_t ino, uint64_t rev)
+{
+	return hash_ino(ino ^ rev << 32);
+}
+
+/* Directories are found by their place, files by their number, those of the past by their revision as well, and all others never. */
+static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
+{
+	uint64_t hash = n->found                ? hash_place(n->parent, n->name)
+			: n->kind == INODE_PAST ? hash_past(n->ino, n->rev)
+						: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
+
+	return &t->buckets[hash & (t->buckets_count - 1)];
+}
+
+static void chain(struct inode **bucket, struct inode *n)
+{
+	n->next = *bucket;
+	n->at = bucket;
+	if (n->next)
+		n->next->at = &n->next;
+	*bucket = n;
+}
+
+static void table_grow(struct inodes *t)
+{
+	struct inode **old = t->buckets;
+	size_t count = t->buckets_count;
+
+	t->buckets_count *= 2;
+	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
+	if (!t->buckets)
+		abort();
+	for (size_t i = 0; i < count; i++)
+		for (struct inode *n = old[i], *next; n; n = next) {
+			next = n->next;
+			chain(bucket_of(t, n), n);
+		}
+	free(old);
+}
+
+static void table_add(struct inodes *t, struct inode *n)
+{
+	if (t->count >= t->buckets_count)
+		table_grow(t);
+	chain(bucket_of(t, n), n);
+	t->count++;
+}
+
+static void table_remove(struct inodes *t, struct inode *n)
+{
+	if (!n->at)
+		return;
+	*n->at = n->next;
+	if (n->next)
+		n->next->at = n->at;
+	n->at = NULL;
+	t->count--;
+}
+
+/* Frees an inode that nobody refers to, and then perhaps its directory. */
+static void drop(struct inodes *t, struct inode *n)
+{
+	while (n && !n->lookups && !n->refs) {
+		struct inode *parent = n->parent;
+		assert(!n->changed_at);
+		node_ids_remove(&t->ids, n->id);
+		t->bytes -= n->bytes;
+		budget_count(&t->budget, &n->charged, n->charged.uid, 0);
+		table_remove(t, n);
+		if (n->kind == INODE_FILE || n->kind == INODE_PAST)
+			file_done(&n->file);
+		free(n->name);
+		free(n->key);
+		free(n->creator);
+		free(n);
+		if (parent)
+			parent->refs--;
+		n = parent;
+	}
+}
+
+static struct inode *allocate(struct inodes *t, enum inode_kind kind, mode_t type)
+{
+	struct inode *n = calloc(1, sizeof(*n));
+
+	if (!n)
+		abort();
+	n->kind = kind;
+	n->type = type & S_IFMT;
+	n->id = node_ids_add(&t->ids, n);
+	n->number = ++t->numbered;
+	n->lookups = 1;
+	return n;
+}
+
+static void place(struct inode *n, struct inode *parent, const char *name)
+{
+	char *copy = strdup(name);
+
+	if (!copy)
+		abort();
+	parent->refs++;
+	if (n->parent)
+		n->parent->refs--;
+	free(n->name);
+	n->parent = parent;
+	n->name = copy;
+}
+
+static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)
+{
+	struct inode *n = t->buckets[hash_place(parent, name) & (t->buckets_count - 1)];
+
+	while (n && !(n->found && n->parent == parent && strcmp(n->name, name) == 0))
+		n = n->next;
+	return n;
+}
+
+/* Files that are not published yet are few. */
+static struct inode *created_find(const struct inodes *t, const struct inode *parent, const char *name)
+{
+	struct inode *n = t->changed;
+
+	while (n && !(n->parent == parent && strcmp(n->name, name) == 0))
+		n = n->changed_next;
+	return n;
+}
+
+static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev, uint64_t via)
+{
+	struct inode *n = t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)];
+
+	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via && span_equal((struct span){n->key, n->key_size}, r->key)))
+		n = n->next;
+	return n;
+}
+
+static void set_key(struct inode *n, struct span key, uint64_t rev)
+{
+	n->key = malloc(key.size + 1);
+	if (!n->key)
+		abort();
+	if (key.size)
+		memcpy(n->key, key.data, key.size);
+	n->key[key.size] = '\0';
+	n->key_size = key.size;
+	n->rev = rev;
+}
+
+/* Its path leads to another inode from now on. */
+static void dir_hide(struct inodes *t, struct inode *n)
+{
+	table_remove(t, n);
+	n->found = false;
+	table_add(t, n);
+}
+
+static void leave(struct inodes *t, struct inode *n)
+{
+	if (n->kind == INODE_DIR) {
+		dir_hide(t, n);
+		n->gone = true;
+		return;
+	}
+	struct inode *parent = n->parent;
+	n->parent = NULL;
+	if (parent)
+		parent->refs--;
+	drop(t, parent);
+}
+
+static void move(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
+{
+	struct inode *before = n->parent;
+
+	table_remove(t, n);
+	place(n, parent, name);
+	table_add(t, n);
+	drop(t, before);
+}
+
+static void changed_remove(struct inode *n)
+{
+	*n->changed_at = n->changed_next;
+	if (n->changed_next)
+		n->changed_next->changed_at = n->changed_at;
+	n->changed_at = NULL;
+	n->refs--;
+}
+
+/* The list grows whenever its count is a power of two. */
+static void add_held(struct inode ***list, size_t *count, struct inode *n)
+{
+	if ((*count & (*count - 1)) == 0) {
+		*list = realloc(*list, (*count ? *count * 2 : 1) * sizeof(**list));
+		if (!*list)
+			abort();
+	}
+	n->refs++;
+	(*list)[(*count)++] = n;
+}
+
+/* --- without it --- */
+
+void inodes_done(struct inodes *t)
+{
+	while (t->changed)
+		inode_clear_changed(t, t->changed);
+	for (size_t i = 0; i < t->buckets_count; i++)
+		while (t->buckets[i]) {
+			struct inode *n = t->buckets[i];
+			table_remove(t, n);
+			if (n->kind == INODE_FILE || n->kind == INODE_PAST)
+				file_done(&n->file);
+			free(n->name);
+			free(n->key);
+			free(n->creator);
+			free(n);
+		}
+	free(t->buckets);
+	node_ids_done(&t->ids);
+	budget_done(&t->budget);
+	budget_done(&t->unpublished);
+	pthread_mutex_destroy(&t->lock);
+}
+
+void inode_hold(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	n->refs++;
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_put(struct inodes *t, struct inode *n)
+{
+	if (!n)
+		return;
+	pthread_mutex_lock(&t->lock);
+	n->refs--;
+	drop(t, n);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_remember(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	n->lookups++;
+	pthread_mutex_unlock(&t->lock);
+}
+
+uint64_t inode_lookups(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	uint64_t lookups = n->lookups;
+	pthread_mutex_unlock(&t->lock);
+	return lookups;
+}
+
+/* All versions of a file are in one hash chain, and each change of the file visits them all. So a
+ * long chain costs more, which limits a user to about 1,000 versions. */
+static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
+{
+	uint64_t length = 0;
+
+	for (const struct inode *other = *bucket_of(t, n); other; other = other->next)
+		length++;
+	return length > CHAIN_USUAL ? length * CHAIN_COST : 0;
+}
+
+void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
+{
+	if (n->bytes)
+		return;
+	pthread_mutex_lock(&t->lock);
+	if (!n->bytes) {
+		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->key_size + (n->name ? strlen(n->name) : 0));
+		t->bytes += n->bytes;
+		if (uid)
+			budget_count(&t->budget, &n->charged, uid, n->bytes + chain_cost(t, n));
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count)
+{
+	size_t found = 0;
+
+	pthread_mutex_lock(&t->lock);
+	for (size_t i = 0; i < count * SWEEP_SLOTS && i < t->ids.count && found < count; i++) {
+		t->sweep_slot = (t->sweep_slot + 1) % t->ids.count;
+		const struct inode *n = t->ids.slots[t->sweep_slot].inode;
+		if (n && n->bytes && (uid == 0 || n->charged.uid == uid))
+			ids[found++] = n->id;
+	}
+	pthread_mutex_unlock(&t->lock);
+	return found;
+}
+
+void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
+{
+	if (n == &t->root)
+		return;
+	pthread_mutex_lock(&t->lock);
+	n->lookups -= lookups;
+	drop(t, n);
+	pthread_mutex_unlock(&t->lock);
+}
+
+struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = dir_find(t, parent, name);
+	if (n && n->ino == ino) {
+		n->lookups++;
+	} else {
+		/* A process that holds the old directory gets ESTALE from now on. */
+		if (n)
+			dir_hide(t, n);
+		n = allocate(t, INODE_DIR, S_IFDIR);
+		n->ino = ino;
+		n->found = true;
+		place(n, parent, name);
+		table_add(t, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t version, bool mine)
+{
+	struct inode *best = NULL;
+
+	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next) {
+		bool stands =
+			n->kind == INODE_FILE && n->ino == ino && !n->apart && (n->file.version == version || (mine && n->publishing));
+		if (stands && (!best || n->writers > best->writers))
+			best = n;
+	}
+	if (best) {
+		best->lookups++;
+		best->named_revision = version;
+	}
+	return best;
+}
+
+struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = version_find(t, ino, version, false);
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = version_find(t, r->ino, r->modified.main, mine);
+	if (!n) {
+		n = allocate(t, INODE_FILE, r->mode);
+		n->ino = r->ino;
+		n->named_revision = r->modified.main;
+		n->cached.permissions = permissions_of(r);
+		file_init(&n->file, r, 0);
+		n->file.unpublished = &t->unpublished;
+		table_add(t, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key, uint64_t rev)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = allocate(t, kind, type);
+	set_key(n, key, rev);
+	table_add(t, n);
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r, uint64_t rev)
+{
+	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0;
+
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = past_find(t, r, rev, via);
+	if (n) {
+		n->lookups++;
+	} else {
+		n = allocate(t, INODE_PAST, r->mode);
+		n->ino = r->ino;
+		n->via = via;
+		set_key(n, r->key, rev);
+		file_init(&n->file, r, rev);
+		table_add(t, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name, const struct record *r)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = allocate(t, INODE_FILE, r->mode);
+	n->ino = r->ino;
+	n->cached.permissions = permissions_of(r);
+	file_init(&n->file, r, 0);
+	n->file.unpublished = &t->unpublished;
+	place(n, parent, name);
+	table_add(t, n);
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = created_find(t, parent, name);
+	if (n)
+		n->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = created_find(t, parent, name);
+	if (!n)
+		n = dir_find(t, parent, name);
+	if (n)
+		n->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+struct inode *inode_walk(struct inodes *t, const char *path, size_t size)
+{
+	char name[NAME_MAX + 1];
+
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = &t->root;
+	while (n && size > 0) {
+		const char *slash = memchr(path, '/', size);
+		size_t length = slash ? (size_t)(slash - path) : size;
+		size_t step = slash ? length + 1 : length;
+		if (length > NAME_MAX)
+			n = NULL;
+		if (!n)
+			break;
+		memcpy(name, path, length);
+		name[length] = '\0';
+		n = dir_find(t, n, name);
+		path += step;
+		size -= step;
+	}
+	if (n)
+		n->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return n;
+}
+
+bool inode_is_replaced(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	while (n->found)
+		n = n->parent;
+	pthread_mutex_unlock(&t->lock);
+	return n != &t->root;
+}
+
+struct inode *inode_parent(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *parent = n->parent;
+	if (parent)
+		parent->refs++;
+	pthread_mutex_unlock(&t->lock);
+	return parent;
+}
+
+struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	const struct cached_permissions cached = n->cached;
+	pthread_mutex_unlock(&t->lock);
+	return cached;
+}
+
+void inode_set_permissions(struct inodes *t, struct inode *n, const struct cached_permissions *cached)
+{
+	pthread_mutex_lock(&t->lock);
+	n->cached = *cached;
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino)
+{
+	if (n->ino == ino)
+		return;
+	pthread_mutex_lock(&t->lock);
+	table_remove(t, n);
+	n->ino = ino;
+	table_add(t, n);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void inode_set_apart(struct inode *n, const struct record *newer)
+{
+	const struct stat *st = &n->file.st;
+
+	if (n->writers && (st->st_mode != newer->mode || st->st_uid != newer->uid || st->st_gid != newer->gid))
+		n->apart = true;
+}
+
+void inode_remove(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	leave(t, n);
+	pthread_mutex_unlock(&t->lock);
+}
+
+static struct inode *place_find(const struct inodes *t, const struct inode *parent, const char *name)
+{
+	struct inode *n = created_find(t, parent, name);
+
+	return n ? n : dir_find(t, parent, name);
+}
+
+void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2, const char *name2, bool exchange)
+{
+	pthread_mutex_lock(&t->lock);
+	struct inode *n = place_find(t, parent, name), *other = place_find(t, parent2, name2);
+	if (other && exchange)
+		move(t, other, parent, name);
+	else if (other)
+		leave(t, other);
+	if (n)
+		move(t, n, parent2, name2);
+	pthread_mutex_unlock(&t->lock);
+}
+
+int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE], uint64_t *dir)
+{
+	size_t size = name ? strlen(name) : 0, at = INODE_KEY_SIZE - 1;
+	int result = 0;
+
+	if (size > MVCC_KEY_MAX)
+		return -ENAMETOOLONG;
+	key[at] = '\0';
+	at -= size;
+	memcpy(key + at, name ? name : "", size);
+	pthread_mutex_lock(&t->lock);
+	const struct inode *in = name ? n : n->parent;
+	if (dir)
+		*dir = in ? in->ino : 0;
+	for (; n != &t->root; n = n->parent) {
+		bool slash = at < INODE_KEY_SIZE - 1;
+		size = n->gone || !n->parent ? 0 : strlen(n->name);
+		if (!size) {
+			result = -ENOENT;
+			break;
+		}
+		if (at < size + slash) {
+			result = -ENAMETOOLONG;
+			break;
+		}
+		at -= size + slash;
+		memcpy(key + at, n->name, size);
+		if (slash)
+			key[at + size] = '/';
+	}
+	pthread_mutex_unlock(&t->lock);
+	if (result)
+		return result;
+	memmove(key, key + at, INODE_KEY_SIZE - at);
+	return (int)(INODE_KEY_SIZE - 1 - at);
+}
+
+size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next)
+		if (n->kind == INODE_FILE && n->ino == ino)
+			add_held(out, &count, n);
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
+size_t inodes_changed(struct inodes *t, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	for (struct inode *n = t->changed; n; n = n->changed_next)
+		add_held(out, &count, n);
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
+size_t inodes_live(struct inodes *t, struct inode ***out)
+{
+	size_t count = 0;
+
+	*out = NULL;
+	pthread_mutex_lock(&t->lock);
+	add_held(out, &count, &t->root);
+	for (size_t i = 0; i < t->buckets_count; i++)
+		for (struct inode *n = t->buckets[i]; n; n = n->next)
+			if (n->kind == INODE_DIR || n->kind == INODE_FILE)
+				add_held(out, &count, n);
+	pthread_mutex_unlock(&t->lock);
+	return count;
+}
+
+bool inode_has_created(struct inodes *t, const struct inode *dir)
+{
+	pthread_mutex_lock(&t->lock);
+	const struct inode *n = t->changed;
+	while (n && n->parent != dir)
+		n = n->changed_next;
+	pthread_mutex_unlock(&t->lock);
+	return n != NULL;
+}
+
+void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir, struct writer *out)
+{
+	pthread_mutex_lock(&t->lock);
+	uint64_t ino = n->ino;
+	if (n->parent == dir) {
+		writer_raw(out, &ino, sizeof(ino));
+		writer_raw(out, n->name, strlen(n->name) + 1);
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+bool inode_mark_changed(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	bool first = !t->changed;
+	if (!n->changed_at) {
+		n->refs++;
+		n->changed_next = t->changed;
+		n->changed_at = &t->changed;
+		if (n->changed_next)
+			n->changed_next->changed_at = &n->changed_next;
+		t->changed = n;
+	}
+	pthread_mutex_unlock(&t->lock);
+	return first;
+}
+
+void inode_clear_changed(struct inodes *t, struct inode *n)
+{
+	pthread_mutex_lock(&t->lock);
+	if (n->changed_at) {
+		changed_remove(n);
+		drop(t, n);
+	}
+	pthread_mutex_unlock(&t->lock);
+}

@@ -1,0 +1,66 @@
+#include "fs/inode/node_ids.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+#define SLOTS_MIN 1024u
+
+void node_ids_init(struct node_ids *t)
+{
+	*t = (struct node_ids){0};
+	if (getrandom(&t->generation, sizeof(t->generation), 0) != (ssize_t)sizeof(t->generation))
+		abort();
+}
+
+void node_ids_done(struct node_ids *t)
+{
+	free(t->slots);
+}
+
+static uint32_t node_ids_append(struct node_ids *t)
+{
+	if (t->count == t->capacity) {
+		t->capacity = t->capacity ? t->capacity * 2 : SLOTS_MIN;
+		t->slots = t->capacity ? reallocarray(t->slots, t->capacity, sizeof(*t->slots)) : NULL;
+		if (!t->slots)
+			abort();
+	}
+	t->slots[t->count] = (struct node_slot){0};
+	return t->count++;
+}
+
+uint64_t node_ids_add(struct node_ids *t, struct inode *n)
+{
+	uint32_t index = t->first_free ? t->first_free - 1 : node_ids_append(t);
+	struct node_slot *slot = &t->slots[index];
+
+	t->first_free = slot->next_free;
+	*slot = (struct node_slot){.inode = n, .uses = slot->uses + 1};
+	return (uint64_t)slot->uses << 32 | index;
+}
+
+static struct node_slot *node_ids_slot(const struct node_ids *t, uint64_t id)
+{
+	uint32_t index = (uint32_t)id;
+
+	assert(index < t->count && t->slots[index].inode && t->slots[index].uses == id >> 32);
+	return &t->slots[index];
+}
+
+struct inode *node_ids_find(const struct node_ids *t, uint64_t id)
+{
+	return node_ids_slot(t, id)->inode;
+}
+
+void node_ids_remove(struct node_ids *t, uint64_t id)
+{
+	struct node_slot *slot = node_ids_slot(t, id);
+
+	slot->inode = NULL;
+	/* A slot whose count would repeat is never used again. */
+	if (slot->uses == UINT32_MAX)
+		return;
+	slot->next_free = t->first_free;
+	t->first_free = (uint32_t)id + 1;
+}

@@ -1,0 +1,37 @@
+/* node_ids.h: the numbers by which the kernel knows inodes.
+ *
+ * A file handle (name_to_handle_at(2), NFS) is a node id and a generation, and outlives its inode.
+ * So a mount never gives an id twice. The low half of an id is a slot of a table, and the high half
+ * counts the uses of that slot. The generation is random, and tells this mount from earlier ones.
+ *
+ * The caller locks. The process ends if memory runs out. */
+#ifndef TALLY_FS_INODE_NODE_IDS_H
+#define TALLY_FS_INODE_NODE_IDS_H
+
+#include <stdint.h>
+
+struct inode;
+
+struct node_slot {
+	struct inode *inode; /* NULL: the slot is free */
+	uint32_t uses;
+	uint32_t next_free; /* the next free slot plus 1; 0: none */
+};
+
+struct node_ids {
+	uint32_t generation; /* never changes, so it needs no lock */
+	struct node_slot *slots;
+	uint32_t count;
+	uint32_t capacity;
+	uint32_t first_free; /* a free slot plus 1; 0: none */
+};
+
+void node_ids_init(struct node_ids *t);
+void node_ids_done(struct node_ids *t);
+/* Returns a new id for the inode. It is never 0 or FUSE_ROOT_ID. */
+uint64_t node_ids_add(struct node_ids *t, struct inode *n);
+/* The id must be in use, for both of these. */
+struct inode *node_ids_find(const struct node_ids *t, uint64_t id);
+void node_ids_remove(struct node_ids *t, uint64_t id);
+
+#endif

@@ -1,0 +1,408 @@
+/* The operations, as the thread that repeats remote changes is answered. Its handles are 0, so that they are recognised whoever sends the last words about
+ * them. */
+#include "fs/inotify/internal.h"
+
+#include "fs/cache/entry.h"
+#include "fs/cache/permission.h"
+#include "fs/ops/ops.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* The record of what had this inode number: under this key now, else at that revision. */
+static int find_record(struct fs *fs, const struct scene_name *n, uint64_t rev, uint64_t ino, struct record *r)
+{
+	int error = mvcc_get(fs->mvcc, n->key, 0, r);
+
+	if (!error && r->ino == ino)
+		return 0;
+	record_done(r);
+	error = mvcc_get(fs->mvcc, n->key, rev, r);
+	return !error && r->ino != ino ? -ENOENT : error;
+}
+
+struct found {
+	struct inode *inode; /* with one more lookup */
+	struct stat st;
+};
+
+/* The kernel's own inode of a file, so that a watch on it goes on: of several the one that is open, or that was looked up most. */
+static struct inode *known_file(struct fs *fs, uint64_t ino)
+{
+	struct inode **all, *best = NULL;
+	size_t count = inodes_of(&fs->inodes, ino, &all);
+	uint32_t best_handles = 0;
+	uint64_t best_lookups = 0;
+
+	for (size_t i = 0; i < count; i++) {
+		uint64_t lookups = inode_lookups(&fs->inodes, all[i]);
+		pthread_mutex_lock(&all[i]->file.lock);
+		uint32_t handles = all[i]->handles;
+		pthread_mutex_unlock(&all[i]->file.lock);
+		if (lookups && (handles > best_handles || (handles == best_handles && lookups > best_lookups))) {
+			best = all[i];
+			best_handles = handles;
+			best_lookups = lookups;
+		}
+	}
+	if (best)
+		inode_remember(&fs->inodes, best);
+	for (size_t i = 0; i < count; i++)
+		inode_put(&fs->inodes, all[i]);
+	free(all);
+	return best;
+}
+
+static struct found enter(struct fs *fs, struct inode *parent, const struct scene_name *n, uint64_t rev, uint64_t ino, uint32_t mode)
+{
+	struct record r = {.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
+	struct found f;
+
+	if (find_record(fs, n, rev, ino, &r))
+		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
+	attr_from_record(&r, 0, &f.st);
+	if (S_ISDIR(mode)) {
+		f.inode = inode_dir(&fs->inodes, parent, n->name, ino);
+		permission_shown(fs, f.inode, &r);
+	} else {
+		f.inode = known_file(fs, ino);
+		if (!f.inode)
+			f.inode = inode_file(&fs->inodes, &r, false);
+		pthread_mutex_lock(&f.inode->file.lock);
+		file_stat(&f.inode->file, &f.st);
+		pthread_mutex_unlock(&f.inode->file.lock);
+	}
+	record_done(&r);
+	return f;
+}
+
+static bool is(struct fs *fs, const struct scene_name *n, fuse_ino_t parent, const char *name)
+{
+	return n->name && inode_of(fs, parent)->ino == n->parent && strcmp(n->name, name) == 0;
+}
+
+/* The scene, if it is on, with its lock held; else the request is refused, and NULL. */
+static struct scene *scene_of(fuse_req_t req)
+{
+	struct inotify *i = fs_of(req)->inotify;
+	struct scene *s = inotify_scene(i);
+
+	if (s->on)
+		return s;
+	inotify_scene_done(i);
+	request_refuse(req, -ECANCELED);
+	return NULL;
+}
+
+static void scene_over(fuse_req_t req)
+{
+	inotify_scene_done(fs_of(req)->inotify);
+}
+
+/* A directory that is gone lets the daemon alone in. */
+static void stat_dir(struct fs *fs, struct inode *n, struct stat *st)
+{
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
+
+	*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | 0700, .st_nlink = 2, .st_uid = geteuid(), .st_gid = getegid()};
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && S_ISDIR(r.mode)) {
+		permission_shown(fs, n, &r);
+		attr_from_record(&r, 0, st);
+	} else {
+		permission_forget(fs, n);
+	}
+	record_done(&r);
+}
+
+static void recognise_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+	struct inode *n = inode_of(fs, ino);
+	struct stat st;
+
+	if (!inotify_acts(req) || n->kind != INODE_DIR) {
+		op_getattr(req, ino, file);
+		return;
+	}
+	stat_dir(fs, n, &st);
+	request_attr(request_new(fs, req), &st, 0);
+}
+
+/* The way to a scene leads through directories as the kernel knows them, which may be gone or moved by now. */
+static void walk(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct inode *n = inode_at(&fs->inodes, inode_of(fs, parent), name);
+	struct stat st;
+
+	if (n && n->kind == INODE_DIR) {
+		stat_dir(fs, n, &st);
+		inode_remember(&fs->inodes, n);
+		entry_reply(request_new(fs, req), n, &st, 0, 0);
+	} else {
+		op_lookup(req, parent, name);
+	}
+	inode_put(&fs->inodes, n);
+}
+
+static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+
+	if (!inotify_acts(req)) {
+		op_lookup(req, parent, name);
+		return;
+	}
+	struct scene *s = inotify_scene(fs->inotify);
+	struct scene_name *n = !s->on                            ? NULL
+			       : is(fs, &s->name, parent, name)  ? &s->name
+			       : is(fs, &s->name2, parent, name) ? &s->name2
+								 : NULL;
+	struct found f = {0};
+	if (n) {
+		n->looked_up = true;
+		if (n->ino)
+			f = enter(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode);
+	}
+	inotify_scene_done(fs->inotify);
+	if (!n) {
+		walk(req, parent, name);
+		return;
+	}
+	struct request *rq = request_new(fs, req);
+	if (f.inode)
+		entry_reply(rq, f.inode, &f.st, 0, 0);
+	else
+		request_error(rq, -ENOENT);
+}
+
+/* What the scene makes under this name. node NULL: it makes nothing there, and the request was refused. */
+static struct found make(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct found f = {0};
+	struct scene *s = scene_of(req);
+
+	if (!s)
+		return f;
+	if (is(fs, &s->name, parent, name) && !s->name.ino)
+		f = enter(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode);
+	if (f.inode)
+		s->opened = true;
+	scene_over(req);
+	if (!f.inode)
+		request_refuse(req, -ECANCELED);
+	return f;
+}
+
+static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct found f = make(req, parent, name);
+
+	if (f.inode)
+		entry_reply(request_new(fs_of(req), req), f.inode, &f.st, 0, 0);
+}
+
+static void recognise_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+	inotify_acts(req) ? make_name(req, parent, name) : op_mkdir(req, parent, name, mode);
+}
+
+static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
+{
+	inotify_acts(req) ? make_name(req, parent, name) : op_mknod(req, parent, name, mode, rdev);
+}
+
+static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
+{
+	inotify_acts(req) ? make_name(req, parent, name) : op_symlink(req, target, parent, name);
+}
+
+static void describe(struct fuse_file_info *file)
+{
+	file->fh = 0;
+	file->direct_io = 1;
+	file->noflush = 1;
+}
+
+static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+
+	if (!inotify_acts(req)) {
+		op_create(req, parent, name, mode, file);
+		return;
+	}
+	struct found f = make(req, parent, name);
+	if (!f.inode)
+		return;
+	struct request *rq = request_new(fs, req);
+	struct fuse_entry_param e = entry_param(fs, f.inode, &f.st, 0, 0);
+	describe(file);
+	request_answers(rq, 0);
+	if (fuse_reply_create(req, &e, file) == -ENOENT)
+		inode_forget(&fs->inodes, f.inode, 1);
+	request_end(rq);
+}
+
+static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+
+	if (!inotify_acts(req)) {
+		op_open(req, ino, file);
+		return;
+	}
+	struct scene *s = scene_of(req);
+	if (!s)
+		return;
+	bool right = inode_of(fs, ino)->ino == s->ino;
+	s->opened = right;
+	scene_over(req);
+	struct request *rq = request_new(fs, req);
+	if (!right) {
+		request_error(rq, -ESTALE);
+		return;
+	}
+	describe(file);
+	request_answers(rq, 0);
+	fuse_reply_open(req, file);
+	request_end(rq);
+}
+
+/* The kernel is told the attributes as they are now, for no time at all. */
+static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+	struct stat st;
+
+	if (!inotify_acts(req)) {
+		op_setattr(req, ino, attr, set, file);
+		return;
+	}
+	struct scene *s = scene_of(req);
+	if (!s)
+		return;
+	struct inode *n = inode_of(fs, ino);
+	bool right = n->ino == s->ino;
+	scene_over(req);
+	if (right && n->kind == INODE_DIR) {
+		op_getattr(req, ino, NULL);
+		return;
+	}
+	struct request *rq = request_new(fs, req);
+	if (right) {
+		pthread_mutex_lock(&n->file.lock);
+		file_stat(&n->file, &st);
+		pthread_mutex_unlock(&n->file.lock);
+		request_attr(rq, &st, 0);
+	} else {
+		request_error(rq, -ESTALE);
+	}
+}
+
+static void remove_dir(struct fs *fs, struct inode *parent, const char *name, uint64_t ino)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+
+	if (n && n->kind == INODE_DIR && n->ino == ino)
+		inode_remove(&fs->inodes, n);
+	inode_put(&fs->inodes, n);
+}
+
+static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct scene *s = scene_of(req);
+	int error = -ECANCELED;
+
+	if (!s)
+		return;
+	if (is(fs, &s->name, parent, name))
+		error = s->name.looked_up ? 0 : -ESTALE;
+	if (!error)
+		remove_dir(fs, inode_of(fs, parent), name, s->name.ino);
+	scene_over(req);
+	request_refuse(req, error);
+}
+
+static void recognise_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	inotify_acts(req) ? remove_name(req, parent, name) : op_unlink(req, parent, name);
+}
+
+static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	inotify_acts(req) ? remove_name(req, parent, name) : op_rmdir(req, parent, name);
+}
+
+/* A file has no place, unless it is being made here: then it keeps that. */
+static void move_dir(struct fs *fs, const struct scene *s, fuse_ino_t parent, fuse_ino_t parent2)
+{
+	if (S_ISDIR(s->mode))
+		inode_rename(&fs->inodes, inode_of(fs, parent), s->name.name, inode_of(fs, parent2), s->name2.name, false);
+}
+
+static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2)
+{
+	struct fs *fs = fs_of(req);
+	struct scene *s = scene_of(req);
+	int error = -ECANCELED;
+
+	if (!s)
+		return;
+	if (is(fs, &s->name, parent, name) && is(fs, &s->name2, parent2, name2))
+		error = s->name.looked_up && s->name2.looked_up ? 0 : -ESTALE;
+	if (!error)
+		move_dir(fs, s, parent, parent2);
+	scene_over(req);
+	request_refuse(req, error);
+}
+
+static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
+{
+	inotify_acts(req) ? rename_names(req, parent, name, parent2, name2) : op_rename(req, parent, name, parent2, name2, flags);
+}
+
+static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	file->fh ? op_flush(req, ino, file) : request_refuse(req, 0);
+}
+
+static void recognise_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	if (file->fh)
+		op_release(req, ino, file);
+	else
+		request_refuse(req, 0);
+}
+
+static void recognise_statfs(fuse_req_t req, fuse_ino_t ino)
+{
+	if (inotify_acts(req))
+		inotify_seen(fs_of(req)->inotify);
+	op_statfs(req, ino);
+}
+
+void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to)
+{
+	*to = *from;
+	to->lookup = recognise_lookup;
+	to->getattr = recognise_getattr;
+	to->mkdir = recognise_mkdir;
+	to->mknod = recognise_mknod;
+	to->symlink = recognise_symlink;
+	to->create = recognise_create;
+	to->open = recognise_open;
+	to->setattr = recognise_setattr;
+	to->unlink = recognise_unlink;
+	to->rmdir = recognise_rmdir;
+	to->rename = recognise_rename;
+	to->flush = recognise_flush;
+	to->release = recognise_release;
+	to->statfs = recognise_statfs;
+}

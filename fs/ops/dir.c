@@ -1,0 +1,248 @@
+#include "fs/ops/ops.h"
+
+#include "fs/cache/entry.h"
+#include "fs/cache/permission.h"
+#include "fs/cache/prune.h"
+#include "fs/fuse/offload.h"
+#include "fs/ops/directory.h"
+#include "fs/sync/revalidate.h"
+#include "fs/virtual/history.h"
+#include "fs/virtual/history_access.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* The least that an entry with attributes takes of an answer. */
+#define PLUS_ENTRY_MIN 160u
+
+static void open_reply(struct request *rq)
+{
+	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid);
+
+	if (!d) {
+		request_error(rq, -ENFILE);
+		return;
+	}
+	rq->file.fh = (uint64_t)(uintptr_t)d;
+	/* The past does not change. */
+	rq->file.cache_readdir = rq->file.keep_cache = rq->inode->kind == INODE_PAST;
+	request_answers(rq, 0);
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+		directory_close(rq->fs, d);
+	request_end(rq);
+}
+
+/* The directory has left its path during this call. It is listed wherever it is. */
+static int check_moved(struct request *rq)
+{
+	struct record r = {0};
+	int error = file_newest_record(rq->fs->mvcc, rq->inode->ino, &r);
+
+	if (!error)
+		error = permission_check(rq, rq->inode, &r, R_OK);
+	record_done(&r);
+	return error;
+}
+
+/* The kernel walks the path again if its directory is not there any more. */
+static void opendir_live(struct request *rq, int error)
+{
+	if (!error)
+		error = permission_check_dir(rq, rq->inode, UINT64_MAX, R_OK);
+	if (error == -ESTALE && permission_has_rewalked(rq, rq->inode))
+		error = check_moved(rq);
+	if (error != -ESTALE)
+		permission_end_walk(rq);
+	/* A directory that was removed can be opened, and is empty. */
+	if (error && error != -ENOENT)
+		request_error(rq, error);
+	else
+		open_reply(rq);
+}
+
+/* May the caller list a past directory, or the newest version in NAME@? */
+static int may_list(struct request *rq)
+{
+	const struct inode *n = rq->inode;
+	struct mvcc_version *v = NULL;
+	struct record r = {0};
+	size_t count = 0;
+	uint64_t rev = n->rev;
+
+	if (n->kind == INODE_VERSIONS && revision_list(rq->fs, n, &v, &count) == 0 && count)
+		rev = v[count - 1].rev.main;
+	free(v);
+	int error = rev ? past_get(rq, (struct span){n->key, n->key_size}, rev, R_OK, &r) : 0;
+	record_done(&r);
+	return error;
+}
+
+static void opendir_past(struct request *rq, int error)
+{
+	if (!error)
+		error = may_list(rq);
+	if (error)
+		request_error(rq, error);
+	else
+		open_reply(rq);
+}
+
+void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	rq->inode = inode_of(fs, ino);
+	rq->file = *file;
+	switch (rq->inode->kind) {
+	case INODE_DIR:
+		request_read(rq, opendir_live);
+		break;
+	case INODE_PAST:
+	case INODE_VERSIONS:
+		past_enter(rq, opendir_past);
+		break;
+	case INODE_FILE:
+	case INODE_CONTROL:
+		request_error(rq, -ENOTDIR);
+		break;
+	}
+}
+
+/* Attributes wait until the kernel has dropped stale pages: such a file is listed without. */
+static bool stat_file(struct inode *n, struct stat *st)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool ready = !n->dropping;
+	file_stat(&n->file, st);
+	pthread_mutex_unlock(&n->file.lock);
+	return ready;
+}
+
+/* An entry with the attributes of what it leads to, which counts as a lookup; its size, which is more than `left` if it does not fit. */
+static size_t add_plus(struct request *rq, char *at, size_t left, const char *name, const struct stat *st, off_t next)
+{
+	struct fs *fs = rq->fs;
+	struct fuse_entry_param e = {.attr = *st};
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	struct inode *n = NULL;
+	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+	int size = plain ? -1 : inode_key(&fs->inodes, rq->inode, name, key, NULL);
+
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino) {
+		n = entry_live(rq, name, &r, &e.attr);
+		/* The kernel would forget the ACL of what it knows. */
+		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_file(n, &e.attr))) {
+			prune_charge(rq, n);
+			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n), entry_attr_seconds(n));
+		} else {
+			inode_forget(&fs->inodes, n, 1);
+			n = NULL;
+		}
+	}
+	record_done(&r);
+	size_t used = fuse_add_direntry_plus(rq->req, at, left, name, &e, next);
+	if (n && used > left)
+		inode_forget(&fs->inodes, n, 1);
+	return used;
+}
+
+/* The answer to a READDIR on its way. */
+struct answer {
+	struct request *rq;
+	char *buffer;
+	size_t used;
+};
+
+static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t next)
+{
+	struct answer *a = ctx;
+	struct request *rq = a->rq;
+	char *at = a->buffer + a->used;
+	size_t left = rq->size - a->used;
+	size_t size = rq->flags ? add_plus(rq, at, left, name, st, next) : fuse_add_direntry(rq->req, at, left, name, st, next);
+
+	if (size <= left)
+		a->used += size;
+	return size <= left;
+}
+
+static void readdir_now(struct request *rq, int error)
+{
+	struct directory *d = rq->directory;
+	struct answer a = {.rq = rq, .buffer = malloc(rq->size)};
+
+	if (!a.buffer)
+		abort();
+	pthread_mutex_lock(&d->lock);
+	if (!error && (rq->offset == 0 || !d->filled))
+		error = directory_fill(rq->fs, d);
+	if (!error)
+		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);
+	pthread_mutex_unlock(&d->lock);
+	/* The entries count as lookups, so they must reach the kernel. The next read fails
+	 * again. */
+	if (a.used)
+		error = 0;
+	/* Removed since it was opened: it has no names any more. */
+	if (error == -ENOENT || error == -ENOTDIR)
+		error = 0;
+	if (error)
+		request_error(rq, error);
+	else
+		request_data(rq, a.buffer, a.used);
+	free(a.buffer);
+}
+
+/* NAME@ follows its path, so each listing may show versions of another file. */
+static void readdir_versions(struct request *rq, int error)
+{
+	readdir_now(rq, error ? error : may_list(rq));
+}
+
+static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file, bool plus)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+	struct directory *d = directory_of(file);
+
+	rq->inode = inode_of(fs, ino);
+	rq->directory = d;
+	rq->size = size;
+	rq->offset = offset;
+	rq->flags = plus;
+	rq->names_only = plus && prune_admit(rq, size / PLUS_ENTRY_MIN) != 0;
+	pthread_mutex_lock(&d->lock);
+	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
+	bool seeks = offset != 0 && !directory_is_near(d, offset);
+	pthread_mutex_unlock(&d->lock);
+	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there now. */
+	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))
+		offload_read(rq, readdir_versions);
+	else if (again && rq->inode->kind == INODE_DIR)
+		offload_read(rq, readdir_now);
+	else if (seeks)
+		offload(rq, readdir_now);
+	else
+		readdir_now(rq, 0);
+}
+
+void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+{
+	read_directory(req, ino, size, offset, file, false);
+}
+
+void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+{
+	read_directory(req, ino, size, offset, file, true);
+}
+
+void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	(void)ino;
+	directory_close(fs_of(req), directory_of(file));
+	fuse_reply_err(req, 0);
+}

@@ -1,0 +1,383 @@
+#include "fs/ops/directory.h"
+
+#include "fs/virtual/history.h"
+#include "store/command/tree.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <malloc.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Names that are read from the store at a time. */
+#define PART_NAMES 64u
+/* A directory can be renamed between two looks at it. */
+#define LOOKS_MAX 8
+/* An open directory keeps at most this many listings. */
+#define LISTINGS_MAX 64u
+/* An offset has the number of its listing between the low and the high bits of its index. So it
+ * fits the 31 bits that telldir(3) has in a 32-bit program, up to 16 million names. */
+#define LOW_BITS 24
+#define NUMBER_BITS 7
+#define LOW_MASK ((UINT64_C(1) << LOW_BITS) - 1)
+#define NUMBER_MASK ((1u << NUMBER_BITS) - 1)
+
+struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid)
+{
+	struct directory *d = calloc(1, sizeof(*d));
+
+	if (!d)
+		abort();
+	if (!budget_take(&fs->open_budget, &d->part, uid, DIRECTORY_COST)) {
+		free(d);
+		return NULL;
+	}
+	d->inode = n;
+	d->uid = uid;
+	pthread_mutex_init(&d->lock, NULL);
+	inode_hold(&fs->inodes, n);
+	pthread_mutex_lock(&fs->open_lock);
+	d->next = fs->directories;
+	d->at = &fs->directories;
+	if (d->next)
+		d->next->at = &d->next;
+	fs->directories = d;
+	pthread_mutex_unlock(&fs->open_lock);
+	return d;
+}
+
+/* Frees a listing and all older ones. */
+static void drop_listings(struct directory_listing **from)
+{
+	while (*from) {
+		struct directory_listing *l = *from;
+		*from = l->older;
+		mvcc_list_done(&l->created);
+		writer_free(&l->key);
+		writer_free(&l->start.after);
+		writer_free(&l->end.after);
+		free(l);
+	}
+}
+
+static void empty(struct directory *d)
+{
+	drop_listings(&d->listing);
+	free(d->versions);
+	d->versions = NULL;
+	d->versions_count = 0;
+	d->filled = false;
+}
+
+void directory_close(struct fs *fs, struct directory *d)
+{
+	pthread_mutex_lock(&fs->open_lock);
+	*d->at = d->next;
+	if (d->next)
+		d->next->at = d->at;
+	pthread_mutex_unlock(&fs->open_lock);
+	empty(d);
+	budget_count(&fs->open_budget, &d->part, d->part.uid, 0);
+	inode_put(&fs->inodes, d->inode);
+	pthread_mutex_destroy(&d->lock);
+	free(d);
+}
+
+void directories_drop(struct fs *fs)
+{
+	while (fs->directories)
+		directory_close(fs, fs->directories);
+}
+
+static struct span span_of(const struct writer *w)
+{
+	return (struct span){w->size ? (const void *)w->data : "", w->size};
+}
+
+static void set_text(struct writer *w, const void *data, size_t size)
+{
+	writer_clear(w);
+	writer_raw(w, data, size);
+}
+
+static int by_name(const void *a, const void *b)
+{
+	return strcmp(((const struct mvcc_name *)a)->name, ((const struct mvcc_name *)b)->name);
+}
+
+static bool is_stored(struct fs *fs, struct inode *dir, const char *name)
+{
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&fs->inodes, dir, name, key, NULL);
+	uint64_t ino;
+	struct rev stored;
+
+	return size >= 0 && mvcc_look(fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
+}
+
+/* Lists the files that programs on this mount are making. Call it before the revision is chosen,
+ * so that a file that is published meanwhile is not missed. */
+static void list_created(struct fs *fs, const struct directory *d, struct directory_listing *l)
+{
+	struct inode **changed;
+	struct writer text = {0}, names = {0};
+	size_t count = inodes_changed(&fs->inodes, &changed);
+
+	for (size_t i = 0; i < count; i++) {
+		inode_created_name(&fs->inodes, changed[i], d->inode, &text);
+		inode_put(&fs->inodes, changed[i]);
+	}
+	free(changed);
+	for (size_t at = 0; at < text.size;) {
+		struct mvcc_name n = {.mode = S_IFREG, .name = (const char *)text.data + at + sizeof(n.ino)};
+		memcpy(&n.ino, text.data + at, sizeof(n.ino));
+		at += sizeof(n.ino) + strlen(n.name) + 1;
+		if (!is_stored(fs, d->inode, n.name))
+			writer_raw(&names, &n, sizeof(n));
+	}
+	l->created = (struct mvcc_list){(void *)names.data, names.size / sizeof(struct mvcc_name), text.data};
+	if (l->created.count)
+		qsort(l->created.names, l->created.count, sizeof(struct mvcc_name), by_name);
+	l->created_bytes = text.capacity + names.capacity;
+}
+
+/* Chooses the present revision. The listing is that of the directory which was opened, wherever it
+ * is by now. Another directory in its place may be closed to the reader. */
+static int find_live(struct fs *fs, struct directory *d, struct directory_listing *l)
+{
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&fs->inodes, d->inode, NULL, key, &d->parent_ino);
+
+	for (int looks = 0; size >= 0 && looks < LOOKS_MAX; looks++) {
+		struct record r = {0};
+		uint64_t rev = mvcc_revision(fs->mvcc);
+		int error = mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, rev, &r);
+		bool same = !error && r.ino == d->inode->ino;
+		uint64_t changed = r.stored.main;
+		record_done(&r);
+		if (same) {
+			l->changed = l->rev ? l->changed : changed;
+			l->rev = rev;
+			set_text(&l->key, key, (size_t)size);
+			return 0;
+		}
+		if (error == -EIO)
+			return error;
+		if (size > 0)
+			size = mvcc_key_of(fs->mvcc, d->inode->ino, key);
+	}
+	return size < 0 ? size : -ESTALE;
+}
+
+/* Makes `l` the newest listing. It replaces the one before if both have the same names. */
+static void add_listing(struct directory *d, struct directory_listing *l)
+{
+	struct directory_listing *before = d->listing, **end = &d->listing;
+	bool same = before && before->changed == l->changed && before->created.count == 0 && l->created.count == 0;
+
+	l->number = before ? (before->number + !same) & NUMBER_MASK : 0;
+	l->older = same ? before->older : before;
+	d->listing = l;
+	if (same) {
+		before->older = NULL;
+		drop_listings(&before);
+	}
+	for (uint32_t kept = 0; *end && kept < LISTINGS_MAX; kept++)
+		end = &(*end)->older;
+	drop_listings(end);
+}
+
+static bool charge(struct fs *fs, struct directory *d)
+{
+	size_t bytes = DIRECTORY_COST + (d->versions ? malloc_usable_size(d->versions) : 0);
+
+	for (const struct directory_listing *l = d->listing; l; l = l->older)
+		bytes += (l == d->listing ? 0 : DIRECTORY_COST) + l->key.capacity + l->created_bytes;
+	return budget_take(&fs->open_budget, &d->part, d->uid, bytes);
+}
+
+int directory_fill(struct fs *fs, struct directory *d)
+{
+	struct inode *n = d->inode;
+	struct directory_listing *l = calloc(1, sizeof(*l));
+	int error = 0;
+
+	if (!l)
+		abort();
+	if (n->kind == INODE_VERSIONS) {
+		empty(d);
+		error = revision_list(fs, n, &d->versions, &d->versions_count);
+	} else if (n->kind == INODE_PAST) {
+		l->rev = n->rev;
+		set_text(&l->key, n->key, n->key_size);
+	} else {
+		list_created(fs, d, l);
+		error = find_live(fs, d, l);
+	}
+	add_listing(d, l);
+	if (!error && !charge(fs, d)) {
+		drop_listings(&l->older);
+		error = charge(fs, d) ? 0 : -ENOMEM;
+	}
+	if (error)
+		empty(d);
+	d->filled = !error;
+	return error;
+}
+
+static off_t offset_of(const struct directory_listing *l, uint64_t index)
+{
+	return (off_t)((index & ~LOW_MASK) << NUMBER_BITS | (uint64_t)l->number << LOW_BITS | (index & LOW_MASK));
+}
+
+static size_t index_of(off_t offset)
+{
+	return (size_t)(((uint64_t)offset >> NUMBER_BITS & ~LOW_MASK) | ((uint64_t)offset & LOW_MASK));
+}
+
+/* Offset 0, and an offset whose listing is not kept, mean the newest listing. */
+static struct directory_listing *listing_of(const struct directory *d, off_t offset)
+{
+	struct directory_listing *l = offset ? d->listing : NULL;
+
+	while (l && l->number != ((uint64_t)offset >> LOW_BITS & NUMBER_MASK))
+		l = l->older;
+	return l ? l : d->listing;
+}
+
+/* One directory_read on its way. */
+struct reading {
+	struct directory *d;
+	struct directory_listing *l;
+	size_t index;   /* of the next entry to be given */
+	size_t wanted;  /* The read begins at this place among the names. */
+	size_t created; /* This many of l->created lie before l->end. */
+	directory_take *take;
+	void *ctx;
+	bool full;
+};
+
+static void give(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
+{
+	const struct stat st = {.st_ino = attr_ino(ino, rev), .st_mode = mode};
+
+	r->full = !r->take(r->ctx, name, &st, offset_of(r->l, r->index + 1));
+	r->index += !r->full;
+}
+
+static void give_versions(struct reading *r)
+{
+	const struct directory *d = r->d;
+	char text[32];
+
+	while (!r->full && r->index - 2 < d->versions_count) {
+		uint64_t rev = d->versions[r->index - 2].rev.main;
+		snprintf(text, sizeof(text), "%" PRIu64, rev);
+		give(r, text, d->inode->number, rev, 0); /* whatever type it had then */
+	}
+}
+
+static void set_place(struct directory_place *p, const struct directory_place *to)
+{
+	p->index = to->index;
+	set_text(&p->after, to->after.data, to->after.size);
+}
+
+/* Moves l->end over a name, and gives the name if the read has reached its start. */
+static void pass(struct reading *r, const struct mvcc_name *n)
+{
+	struct directory_listing *l = r->l;
+
+	if (l->end.index == r->wanted)
+		set_place(&l->start, &l->end);
+	if (l->end.index >= r->wanted)
+		give(r, n->name, n->ino, r->d->inode->rev, n->mode);
+	if (r->full)
+		return;
+	l->end.index++;
+	set_text(&l->end.after, n->name, strlen(n->name));
+}
+
+/* Does the next unpublished file have this name, or one that comes before it? */
+static bool created_is_due(const struct reading *r, struct span name)
+{
+	const char *next = r->created < r->l->created.count ? r->l->created.names[r->created].name : NULL;
+
+	return next && tree_order((struct span){next, strlen(next)}, name) <= 0;
+}
+
+static void pass_created(struct reading *r, struct span up_to)
+{
+	while (!r->full && created_is_due(r, up_to))
+		pass(r, &r->l->created.names[r->created++]);
+}
+
+/* A file that was published while the listing began is in both lists, and is given once. */
+static void pass_part(struct reading *r, const struct mvcc_list *part)
+{
+	for (size_t i = 0; i < part->count && !r->full; i++) {
+		const struct span name = {part->names[i].name, strlen(part->names[i].name)};
+		pass_created(r, name);
+		if (!r->full && !span_equal(name, span_of(&r->l->end.after)))
+			pass(r, &part->names[i]);
+	}
+}
+
+static int give_names(struct fs *fs, struct reading *r)
+{
+	struct directory_listing *l = r->l;
+	struct writer last = {0};
+	int error = 0;
+
+	r->wanted = r->index - 2;
+	if (r->wanted < l->end.index)
+		set_place(&l->end, r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
+	while (created_is_due(r, span_of(&l->end.after)))
+		r->created++;
+	for (bool more = true; more && !error && !r->full;) {
+		struct mvcc_list part = {0};
+		writer_clear(&last);
+		error = mvcc_list_part(fs->mvcc, span_of(&l->key), l->rev, span_of(&l->end.after), PART_NAMES, &part, &last);
+		if (error == -ENODATA && r->d->inode->kind == INODE_DIR) {
+			error = find_live(fs, r->d, l);
+		} else if (!error) {
+			pass_part(r, &part);
+			pass_created(r, span_of(&last));
+			more = last.size > 0;
+			if (more && !r->full)
+				set_text(&l->end.after, last.data, last.size);
+		}
+		mvcc_list_done(&part);
+	}
+	while (!error && !r->full && r->created < l->created.count)
+		pass(r, &l->created.names[r->created++]);
+	writer_free(&last);
+	return error;
+}
+
+bool directory_is_near(const struct directory *d, off_t offset)
+{
+	const struct directory_listing *l = listing_of(d, offset);
+	size_t index = index_of(offset);
+
+	if (d->inode->kind == INODE_VERSIONS || index <= 2)
+		return true;
+	return l && index - 2 >= l->start.index && index - 2 <= l->end.index;
+}
+
+int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take, void *ctx)
+{
+	const struct inode *n = d->inode;
+	struct reading r = {.d = d, .l = listing_of(d, offset), .index = index_of(offset), .take = take, .ctx = ctx};
+
+	while (!r.full && r.index < 2) {
+		uint64_t ino = r.index == 1 && d->parent_ino ? d->parent_ino : n->ino;
+		give(&r, r.index ? ".." : ".", ino ? ino : n->number, n->rev, S_IFDIR);
+	}
+	if (n->kind == INODE_VERSIONS) {
+		give_versions(&r);
+		return 0;
+	}
+	return r.full ? 0 : give_names(fs, &r);
+}

@@ -1,0 +1,291 @@
+#include "fs/ops/ops.h"
+
+#include "base/clock.h"
+#include "fs/cache/entry.h"
+#include "fs/cache/permission.h"
+#include "fs/cache/prune.h"
+#include "fs/cache/stale_dir.h"
+#include "fs/fuse/offload.h"
+#include "fs/sync/held_save.h"
+#include "fs/virtual/control.h"
+#include "fs/virtual/history.h"
+#include "fs/virtual/history_access.h"
+#include "fs/virtual/watch_file.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+/* The inode of a file that the kernel knew already needs no look at its record. */
+static struct inode *lookup_known(struct fs *fs, struct span key)
+{
+	uint64_t ino;
+	struct rev stored;
+
+	return mvcc_look(fs->mvcc, key, &ino, &stored) == 0 ? inode_known(&fs->inodes, ino, stored.main) : NULL;
+}
+
+/* What the store has under rq->name; or in *there, with one more lookup, the inode of a file that the kernel knew
+ * already, or that was made on this mount and is not in the store yet. */
+static int find(struct request *rq, struct record *r, struct inode **there)
+{
+	struct inodes *t = &rq->fs->inodes;
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(t, rq->inode, rq->name, key, NULL);
+	const struct span at = {key, size < 0 ? 0 : (size_t)size};
+
+	*there = size < 0 ? NULL : lookup_known(rq->fs, at);
+	if (*there)
+		return 0;
+	int error = size < 0 ? size : mvcc_get(rq->fs->mvcc, at, 0, r);
+	if (error != -ENOENT || size < 0)
+		return error;
+	struct inode *n = inode_created_at(t, rq->inode, rq->name);
+	if (n) {
+		inode_remember(t, n);
+		*there = n;
+	}
+	inode_put(t, n);
+	/* It may have been published between the two looks. */
+	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
+}
+
+/* After a look-up that timed out, the same system call can send another: for the same name, if an older kernel knew it, or
+ * for the next name of its path. The caller has waited for timeout= already. */
+#define AGAIN_NS INT64_C(100000000)
+
+static struct timed_out *last_timeout(struct request *rq)
+{
+	return &rq->fs->timeouts[(size_t)rq->pid % TIMEOUTS];
+}
+
+static uint64_t name_hash(const struct request *rq)
+{
+	uint64_t h = rq->inode->number;
+
+	for (const char *at = rq->name; *at; at++)
+		h = h * 31 + (unsigned char)*at;
+	return h;
+}
+
+static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
+{
+	struct timed_out *last = last_timeout(rq);
+
+	last->name = name;
+	last->dir = dir;
+	last->at_ns = clock_mono_ns();
+}
+
+/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error older kernels would unmount whatever is mounted below. */
+static bool answer_known_dir(struct request *rq)
+{
+	struct inodes *t = &rq->fs->inodes;
+	struct inode *n = inode_at(t, rq->inode, rq->name);
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	int size = n && n->kind == INODE_DIR ? inode_key(t, rq->inode, rq->name, key, NULL) : -ENOENT;
+	bool same = size >= 0 && mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && r.ino == n->ino;
+
+	if (same) {
+		timeout_note(rq, 0, n->number);
+		entry_reply_live(rq, entry_live(rq, rq->name, &r, &rq->attr));
+	}
+	record_done(&r);
+	inode_put(t, n);
+	return same;
+}
+
+static void lookup_timed_out(struct request *rq)
+{
+	if (answer_known_dir(rq))
+		return;
+	if (rq->fs->lookup_repeats)
+		timeout_note(rq, name_hash(rq), 0);
+	request_error(rq, -ETIMEDOUT);
+}
+
+/* True once for each that has timed out. */
+static bool has_waited(struct request *rq)
+{
+	struct timed_out *last = last_timeout(rq);
+
+	return (last->name == name_hash(rq) || (last->dir && last->dir == rq->inode->number)) &&
+	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < AGAIN_NS;
+}
+
+/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? For a stale
+ * directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
+static int lookup_check(struct request *rq, uint64_t revision, int found, struct record *r)
+{
+	int error = found == 0 ? permission_check_found(rq, rq->inode, revision) : permission_check_dir(rq, rq->inode, revision, X_OK);
+
+	if (error != -ESTALE)
+		return error ? error : found;
+	bool rewalked = permission_has_rewalked(rq, rq->inode);
+	if (found == 0 && !rewalked)
+		return -ESTALE;
+	record_done(r);
+	*r = (struct record){0};
+	rq->by_path = true;
+	return stale_dir_lookup(rq, rewalked, r);
+}
+
+/* The thread that follows changes may have passed the directory before it had an inode. */
+static void lookup_follow(struct request *rq, struct inode *n, struct span key)
+{
+	struct record r = {0};
+
+	if (mvcc_get(rq->fs->mvcc, key, 0, &r) == 0)
+		permission_follow(rq->fs, n, &r);
+	record_done(&r);
+}
+
+static void lookup_live(struct request *rq, int error)
+{
+	struct inode *there = NULL;
+	struct record r = {0};
+	uint64_t revision = mvcc_revision(rq->fs->mvcc);
+
+	if (!error && ((error = find(rq, &r, &there)) == 0 || error == -ENOENT))
+		error = lookup_check(rq, revision, error, &r);
+	if (there && (error || rq->by_path)) {
+		inode_forget(&rq->fs->inodes, there, 1);
+		there = NULL;
+	}
+	if (!error && !there) {
+		there = entry_live(rq, rq->name, &r, &rq->attr);
+		if (there->kind == INODE_DIR && mvcc_directories_revision(rq->fs->mvcc) > revision)
+			lookup_follow(rq, there, r.key);
+		if (there->kind == INODE_DIR)
+			permission_note_walk(rq, there);
+	}
+	if (error ? error != -ESTALE : there->kind != INODE_DIR && there->type != S_IFLNK)
+		permission_end_walk(rq);
+	if (error && error != -ESTALE)
+		rewalk_end(&rq->fs->walks, rq->pid);
+	if (error == -ETIMEDOUT)
+		lookup_timed_out(rq);
+	else if (error)
+		request_error(rq, error);
+	else
+		entry_reply_live(rq, there);
+	record_done(&r);
+}
+
+/* Revision paths and @watch check today's permissions themselves, but not that a name exists.
+ * They go by the path of their directory, so root needs no second walk unless a link is on it. */
+static int lookup_check_special(struct request *rq, int error)
+{
+	if (error)
+		return error;
+	error = permission_check_found(rq, rq->inode, UINT64_MAX);
+	if (error != -ESTALE)
+		return rq->uid == 0 ? 0 : error;
+	rq->by_path = (rq->uid == 0 || permission_has_rewalked(rq, rq->inode)) && stale_dir_has_plain_path(rq);
+	return rq->by_path ? 0 : -ESTALE;
+}
+
+static void lookup_revision(struct request *rq, int error)
+{
+	if ((error = lookup_check_special(rq, error)))
+		request_error(rq, error);
+	else
+		revision_lookup(rq, 0);
+}
+
+static void lookup_watch(struct request *rq, int error)
+{
+	watch_file_lookup(rq, lookup_check_special(rq, error));
+}
+
+static void lookup_in_live(struct request *rq)
+{
+	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
+
+	switch (p.shape) {
+	case PATH_PLAIN:
+		if (!has_waited(rq))
+			request_read(rq, lookup_live);
+		else if (!answer_known_dir(rq))
+			request_error(rq, -ETIMEDOUT);
+		break;
+	case PATH_REVISION:
+	case PATH_TIME:
+		/* What others than root may read depends on the permissions of today, and so on the cluster. */
+		if (rq->uid == 0 && revision_reached(rq->fs, &p))
+			revision_lookup(rq, store_readable(rq->fs->store));
+		else
+			offload_read(rq, lookup_revision);
+		break;
+	case PATH_BACK:
+	case PATH_VERSIONS:
+		offload_read(rq, lookup_revision);
+		break;
+	case PATH_STATUS:
+	case PATH_MEMBERS:
+	case PATH_METRICS:
+		control_lookup(rq, p.shape);
+		break;
+	case PATH_WATCH:
+		request_read(rq, lookup_watch);
+		break;
+	}
+}
+
+static void lookup_special(struct request *rq, int error)
+{
+	(void)error;
+	lookup_in_live(rq);
+}
+
+void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	int error = strlen(name) > NAME_MAX ? -ENAMETOOLONG : prune_admit(rq, 1);
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	request_name(rq, inode_of(fs, parent), name);
+	switch (rq->inode->kind) {
+	case INODE_DIR:
+		if (fs->holds && entry_parse(fs, rq->inode, name).shape != PATH_PLAIN)
+			holder_await_closed(rq, lookup_special);
+		else
+			lookup_in_live(rq);
+		break;
+	case INODE_PAST:
+		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)
+			past_enter(rq, watch_file_lookup);
+		else
+			past_enter(rq, revision_lookup_below);
+		break;
+	case INODE_VERSIONS:
+		past_enter(rq, revision_lookup_version);
+		break;
+	case INODE_FILE:
+	case INODE_CONTROL:
+		request_error(rq, -ENOTDIR);
+		break;
+	}
+}
+
+void op_forget(fuse_req_t req, fuse_ino_t ino, uint64_t lookups)
+{
+	struct fs *fs = fs_of(req);
+
+	inode_forget(&fs->inodes, inode_of(fs, ino), lookups);
+	fuse_reply_none(req);
+}
+
+void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
+{
+	struct fs *fs = fs_of(req);
+
+	for (size_t i = 0; i < count; i++)
+		inode_forget(&fs->inodes, inode_of(fs, forgets[i].ino), forgets[i].nlookup);
+	fuse_reply_none(req);
+}

@@ -1,0 +1,477 @@
+#include "fs/ops/ops.h"
+
+#include "base/clock.h"
+#include "fs/cache/entry.h"
+#include "fs/cache/permission.h"
+#include "fs/sync/fence.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/stale_name.h"
+#include "fs/sync/writeback.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	request_name(rq, inode_of(fs, parent), name);
+	return rq;
+}
+
+/* Submits `c` for rq->name in the directory that the kernel means. */
+static void submit_named(struct request *rq, struct command *c, request_step *next)
+{
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c->dir_ino);
+	/* rq->number is the file that an unlink removes. */
+	int error = size < 0 ? size : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number, rq->uid, &c->fence);
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	c->key = (struct span){key, (size_t)size};
+	permission_attach(rq, rq->inode, c);
+	request_submit(rq, c, next);
+}
+
+/* --- making --- */
+
+static void made(struct request *rq, int error)
+{
+	const struct record *attr = &rq->op.result.attr;
+	struct record r = {0};
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	/* The result lacks the ACL, which belongs to the permissions. */
+	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
+	entry_reply_live(rq, entry_live(rq, rq->name, whole ? &r : attr, &rq->attr));
+	record_done(&r);
+}
+
+static void make(struct request *rq, struct command *c)
+{
+	int error = entry_admissible(rq->fs, rq->inode, rq->name);
+
+	if (error)
+		request_error(rq, error);
+	else
+		submit_named(rq, c, made);
+}
+
+void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+	struct request *rq = named_request(req, parent, name);
+	struct command c = request_command(rq, COMMAND_MKDIR);
+
+	c.mode = S_IFDIR | (mode & 07777);
+	c.umask = fuse_req_ctx(req)->umask;
+	make(rq, &c);
+}
+
+void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
+{
+	struct request *rq = named_request(req, parent, name);
+	struct command c = request_command(rq, COMMAND_SYMLINK);
+
+	c.key2 = (struct span){target, strlen(target)};
+	make(rq, &c);
+}
+
+void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
+{
+	struct request *rq = named_request(req, parent, name);
+	struct command c = request_command(rq, COMMAND_MKNOD);
+
+	c.mode = mode & S_IFMT ? mode : mode | S_IFREG;
+	c.umask = fuse_req_ctx(req)->umask;
+	c.rdev = rdev;
+	make(rq, &c);
+}
+
+/* Both names lead to the same inode. */
+static void linked(struct request *rq, int error)
+{
+	if (!error)
+		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
+	made(rq, error);
+}
+
+static void link_submit(struct request *rq, int error)
+{
+	struct command c = request_command(rq, COMMAND_LINK);
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	rq->inode = rq->held2;
+	c.ino = rq->inode2->ino;
+	permission_attach_target(rq, rq->inode2, &c);
+	submit_named(rq, &c, linked);
+}
+
+/* With fs.protected_hardlinks=0 the kernel lets a reader get this far. Apply refuses the link, but
+ * only after the publication. */
+static bool may_link(struct request *rq, struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool trusted = rq->uid == 0 || rq->uid == n->file.st.st_uid || !n->writers;
+	pthread_mutex_unlock(&n->file.lock);
+	return trusted || permission_check_file(rq, n, W_OK) == 0;
+}
+
+static void link_publish(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else if (may_link(rq, rq->inode))
+		publish_start(rq, link_submit);
+	else
+		link_submit(rq, rq->inode->file.version ? 0 : -EPERM);
+}
+
+void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name)
+{
+	struct request *rq = named_request(req, parent, name);
+	struct fs *fs = rq->fs;
+	int error = entry_admissible(fs, rq->inode, name);
+
+	rq->inode2 = inode_of(fs, ino);
+	if (!error && rq->inode2->kind != INODE_FILE)
+		error = -EPERM;
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	/* What is being written is to be read under the new name, too. */
+	rq->held2 = rq->inode;
+	inode_hold(&fs->inodes, rq->held2);
+	rq->inode = rq->inode2;
+	stale_name_check(rq, link_publish);
+}
+
+/* --- removing --- */
+
+/* May a name that exists be removed or moved away? */
+static int removable(const struct fs *fs, const struct inode *parent, const char *name)
+{
+	return parent->kind == INODE_DIR && entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EROFS;
+}
+
+static void dir_removed(struct request *rq, int error)
+{
+	/* What is made there next is another directory. */
+	if (!error && rq->held)
+		inode_remove(&rq->fs->inodes, rq->held);
+	request_error(rq, error);
+}
+
+static void rmdir_submit(struct request *rq, int error)
+{
+	struct command c = request_command(rq, COMMAND_RMDIR);
+
+	if (error)
+		request_error(rq, error);
+	else
+		submit_named(rq, &c, dir_removed);
+}
+
+void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct request *rq = named_request(req, parent, name);
+	int error = removable(rq->fs, rq->inode, name);
+
+	rq->held = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
+	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
+		error = -ENOTEMPTY;
+	if (error || rq->uid == 0)
+		rmdir_submit(rq, error);
+	else
+		permission_revalidate(rq, rmdir_submit);
+}
+
+/* The number of what the store has under a name; 0: nothing. */
+static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
+{
+	char key[INODE_KEY_SIZE];
+	struct record r = {0};
+	int size = inode_key(&fs->inodes, parent, name, key, NULL);
+	uint64_t ino = size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 ? r.ino : 0;
+
+	record_done(&r);
+	return ino;
+}
+
+/* The command of the request has moved or removed a name of the file with this number. */
+static void name_changed(struct request *rq, uint64_t ino)
+{
+	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
+	changes_of_names(rq->fs, ino);
+}
+
+static void unlinked(struct request *rq, int error)
+{
+	if (!error && rq->number)
+		name_changed(rq, rq->number);
+	request_error(rq, error);
+}
+
+static void unlink_submit(struct request *rq)
+{
+	struct command c = request_command(rq, COMMAND_UNLINK);
+
+	rq->number = ino_at(rq->fs, rq->inode, rq->name);
+	submit_named(rq, &c, unlinked);
+}
+
+/* A file that was made on this mount is gone. Another machine may have made one of that name meanwhile. */
+static void unlink_rest(struct request *rq, int error)
+{
+	(void)error;
+	if (ino_at(rq->fs, rq->inode, rq->name))
+		unlink_submit(rq);
+	else
+		request_error(rq, 0);
+}
+
+/* What is being published comes first: it would make the name again. */
+static void unlink_created(struct request *rq, int error)
+{
+	struct command c = request_command(rq, COMMAND_RESERVE);
+	struct inode *n = rq->held;
+
+	rq->inode = rq->inode2;
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	pthread_mutex_lock(&n->file.lock);
+	bool published = n->file.version, publishing = !published && n->publishing;
+	if (!published && !publishing) {
+		if (n->held.number)
+			c = holder_take(rq->fs, n, false);
+		c.reservation = publish_unlink(rq->fs, n);
+		rq->inode->names_ns = clock_wall_ns();
+	}
+	pthread_mutex_unlock(&n->file.lock);
+	if (publishing) {
+		rq->inode = n;
+		publish_await(rq, unlink_created);
+	} else if (published) {
+		unlink_submit(rq);
+	} else if (c.reservation || c.hold.number) {
+		if (c.reservation && c.hold.number)
+			publish_give_back(rq->fs, c.reservation);
+		request_submit(rq, &c, unlink_rest);
+	} else {
+		unlink_rest(rq, 0);
+	}
+}
+
+void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	struct request *rq = named_request(req, parent, name);
+	int error = removable(rq->fs, rq->inode, name);
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
+	if (!n) {
+		unlink_submit(rq);
+		return;
+	}
+	rq->held = n;
+	/* No command follows for a file that is not in the store, so apply checks nothing. */
+	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
+		request_error(rq, error);
+		return;
+	}
+	rq->inode2 = rq->inode;
+	rq->inode = n;
+	publish_await(rq, unlink_created);
+}
+
+/* --- renaming --- */
+
+static void renamed(struct request *rq, int error)
+{
+	struct fs *fs = rq->fs;
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2, rq->flags & RENAME_EXCHANGE);
+	name_changed(rq, ino_at(fs, rq->inode2, rq->name2));
+	if (rq->number)
+		name_changed(rq, rq->number);
+	request_error(rq, 0);
+}
+
+/* A directory that moves to another parent needs a right of its own. */
+static void attach_moved(struct request *rq, struct inode *parent, const char *name, struct command *c)
+{
+	struct inode *n = rq->uid ? inode_at(&rq->fs->inodes, parent, name) : NULL;
+
+	if (n && n->kind == INODE_DIR)
+		permission_attach(rq, n, c);
+	inode_put(&rq->fs->inodes, n);
+}
+
+static void rename_submit(struct request *rq, int error)
+{
+	char key[INODE_KEY_SIZE], key2[INODE_KEY_SIZE];
+	struct command c = request_command(rq, COMMAND_RENAME);
+
+	rq->inode = rq->held2;
+	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
+	int size2 = inode_key(&rq->fs->inodes, rq->inode2, rq->name2, key2, &c.dir2_ino);
+	if (!error && (size < 0 || size2 < 0))
+		error = size < 0 ? size : size2;
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	c.key = (struct span){key, (size_t)size};
+	c.key2 = (struct span){key2, (size_t)size2};
+	c.rename_flags = rq->flags;
+	permission_attach(rq, rq->inode, &c);
+	if (rq->inode2 != rq->inode) {
+		permission_attach(rq, rq->inode2, &c);
+		attach_moved(rq, rq->inode, rq->name, &c);
+		attach_moved(rq, rq->inode2, rq->name2, &c);
+	}
+	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
+	if (fence_any(rq->fs))
+		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid, &c.fence);
+	if (!error)
+		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
+	if (error)
+		request_error(rq, error);
+	else
+		request_submit(rq, &c, renamed);
+}
+
+/* The new file with this name, held; or NULL. If the store has the name too, another user's new
+ * file does not count: the caller has not seen it, and must not fail with it. */
+static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
+{
+	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);
+
+	if (!n)
+		return NULL;
+	uint64_t stored = ino_at(rq->fs, parent, name);
+	pthread_mutex_lock(&n->file.lock);
+	bool hidden = stored && stored != n->ino && n->file.st.st_uid != rq->uid;
+	pthread_mutex_unlock(&n->file.lock);
+	if (hidden)
+		inode_put(&rq->fs->inodes, n);
+	return hidden ? NULL : n;
+}
+
+/* The file with this name that is new or has changes to publish, held; or NULL. */
+static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
+{
+	struct fs *fs = rq->fs;
+	struct inodes *t = &fs->inodes;
+	struct inode *n = created_at(rq, parent, name), **found = NULL;
+
+	if (n)
+		return n;
+	size_t count = inodes_of(t, ino_at(fs, parent, name), &found);
+	n = NULL;
+	for (size_t i = 0; i < count; i++) {
+		pthread_mutex_lock(&found[i]->file.lock);
+		bool marked = found[i]->marked;
+		pthread_mutex_unlock(&found[i]->file.lock);
+		if (!n && marked)
+			n = found[i];
+		else
+			inode_put(t, found[i]);
+	}
+	free(found);
+	return n;
+}
+
+/* Takes over the reference to `n`, which may be NULL. */
+static void rename_publish(struct request *rq, struct inode *n, request_step *next)
+{
+	inode_put(&rq->fs->inodes, rq->held);
+	rq->held = n;
+	if (n) {
+		rq->inode = rq->held;
+		publish_start(rq, next);
+	} else {
+		next(rq, 0);
+	}
+}
+
+/* A file that is to be replaced has to be in the store before: published afterwards, under its name, it would land in the one that has replaced it. */
+static void rename_publish_other(struct request *rq, int error)
+{
+	if (error)
+		rename_submit(rq, error);
+	else if (rq->flags & RENAME_EXCHANGE)
+		rename_publish(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
+	else
+		rename_publish(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
+}
+
+static void rename_begin(struct request *rq, int error)
+{
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	rq->held2 = rq->inode;
+	inode_hold(&rq->fs->inodes, rq->held2);
+	/* What was written is there under the new name from the beginning. */
+	rename_publish(rq, changed_at(rq, rq->inode, rq->name), rename_publish_other);
+}
+
+static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
+{
+	struct inode *n = inode_at(&fs->inodes, parent, name);
+	bool known = n && n->kind == INODE_DIR;
+
+	inode_put(&fs->inodes, n);
+	return known;
+}
+
+void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
+{
+	struct request *rq = named_request(req, parent, name);
+	struct fs *fs = rq->fs;
+	int error = removable(fs, rq->inode, name);
+
+	rq->inode2 = inode_of(fs, parent2);
+	rq->name2 = strdup(name2);
+	if (!rq->name2)
+		abort();
+	rq->flags = flags;
+	if (!error)
+		error = entry_admissible(fs, rq->inode2, name2);
+	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
+		error = -EINVAL;
+	/* The store takes a directory for empty while its files are not published. */
+	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
+	if (replaced && inode_has_created(&fs->inodes, replaced) && replaced->ino == ino_at(fs, rq->inode2, name2))
+		error = -ENOTEMPTY;
+	inode_put(&fs->inodes, replaced);
+	if (!error && rq->uid && (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2)))
+		permission_revalidate(rq, rename_begin);
+	else
+		rename_begin(rq, error);
+}

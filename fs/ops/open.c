@@ -1,0 +1,394 @@
+#include "fs/ops/ops.h"
+
+#include "base/clock.h"
+#include "fs/cache/entry.h"
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
+#include "fs/cache/prune.h"
+#include "fs/fuse/caller.h"
+#include "fs/fuse/ino_alloc.h"
+#include "fs/sync/fence.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/mapping_claim.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/stale_name.h"
+#include "fs/sync/writeback.h"
+#include "fs/virtual/control.h"
+#include "fs/virtual/history_access.h"
+#include "fs/virtual/watch_file.h"
+#include "store/command/acl.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool writing(int flags)
+{
+	return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
+}
+
+/* The rights that open(2) needs with these flags, as for access(2). */
+static unsigned wanted(int flags)
+{
+	if (flags & OPEN_EXEC)
+		return X_OK;
+	return ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | (writing(flags) ? W_OK : 0);
+}
+
+/* An inode stands for one version, so the kernel's pages of it are always right. */
+static void describe(struct fuse_file_info *file, struct handle *h)
+{
+	file->fh = (uint64_t)(uintptr_t)h;
+	file->keep_cache = 1;
+	file->direct_io = h->uncached;
+	file->noflush = !h->writes;
+}
+
+/* Opens what rq->inode stands for. The kernel protects programs that run, but with O_TRUNC it leaves that to the file system.
+ * -EAGAIN: O_TRUNC is to cut what the file is once the publication that is under way has ended.
+ * The same goes for another user's new file, which may merge into a file with other permissions. */
+static int open_file(struct request *rq, struct inode *n, struct handle **out)
+{
+	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
+
+	if (!error)
+		error = handle_open(rq->fs, n, rq->pid, rq->file.flags, out);
+	if (!error)
+		error = handle_charge(rq->fs, *out, rq->uid);
+	if (error)
+		return error;
+	handle_hold(*out);
+	if (n->kind != INODE_FILE)
+		return 0;
+	if (!n->file.version && !publish_note_user(n, rq->uid)) {
+		handle_close(rq->fs, *out);
+		return -EAGAIN;
+	}
+	mapping_claim_check(rq->fs, *out);
+	if ((*out)->direct)
+		page_inval_attr(rq->fs, n);
+	if (!(rq->file.flags & O_TRUNC)) {
+		changes_opened(rq->fs, n);
+		return 0;
+	}
+	pthread_mutex_lock(&n->file.lock);
+	error = n->executors ? -ETXTBSY : n->publishing && !holder_is_publishing(n) ? -EAGAIN : fence_write(rq->fs, n, *out, rq->uid);
+	if (!error) {
+		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
+		error = file_truncate(&n->file, 0, rq->uid);
+	}
+	if (!error) {
+		(*out)->wrote = n->generation + 1;
+		publish_note_emptied(n, rq->file.flags);
+		publish_later(rq->fs, n);
+	}
+	pthread_mutex_unlock(&n->file.lock);
+	if (error)
+		handle_close(rq->fs, *out);
+	return error;
+}
+
+static void open_live(struct request *rq, int error);
+
+static void open_now(struct request *rq, int error)
+{
+	struct handle *h = NULL;
+
+	if (!error && rq->inode->kind == INODE_FILE)
+		error = permission_check_file(rq, rq->inode, wanted(rq->file.flags));
+	if (!error)
+		error = open_file(rq, rq->inode, &h);
+	if (error == -EAGAIN) {
+		publish_await(rq, open_live);
+		return;
+	}
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	describe(&rq->file, h);
+	request_answers(rq, 0);
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+		handle_close(rq->fs, h);
+	request_end(rq);
+}
+
+static void open_live(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		page_inval_await(rq, rq->inode, open_now);
+}
+
+/* Names are kept on a serial mount. The file is to be the one that its name leads to by now, as far as this node knows. */
+static void open_newest(struct request *rq, int error)
+{
+	open_live(rq, error ? error : stale_name_check_open(rq, writing(rq->file.flags)));
+}
+
+static void open_past(struct request *rq, int error)
+{
+	const struct inode *n = rq->inode;
+	struct record r = {0};
+	unsigned want = rq->file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
+
+	if (writing(rq->file.flags))
+		error = -EROFS;
+	if (!error)
+		error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
+	record_done(&r);
+	open_now(rq, error);
+}
+
+/* @status shows the revision, and @watch begins at it. */
+static void open_control(struct request *rq, int error)
+{
+	(void)error;
+	rq->inode->shape == PATH_WATCH ? watch_file_open(rq) : control_open(rq);
+}
+
+void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+	request_step *next = fs->config.linearizable ? open_live : open_newest;
+
+	rq->inode = inode_of(fs, ino);
+	rq->file = *file;
+	switch (rq->inode->kind) {
+	case INODE_CONTROL:
+		holder_await_closed(rq, open_control);
+		break;
+	case INODE_PAST:
+		past_enter(rq, open_past);
+		break;
+	case INODE_FILE:
+		changes_catch_up(fs, rq->inode);
+		/* The LOOKUP of the same call has passed a barrier on a linearizable mount. A writer passes one in any case. */
+		if (writing(file->flags) && request_may_be_behind(rq))
+			request_barrier(rq, next);
+		else
+			next(rq, store_readable(fs->store));
+		break;
+	default:
+		request_error(rq, -EISDIR);
+	}
+}
+
+/* --- creating --- */
+
+static void create_answer(struct request *rq, int error)
+{
+	struct inode *n = rq->handle->inode;
+	struct fuse_entry_param e = entry_param(rq->fs, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
+
+	(void)error;
+	prune_charge(rq, n);
+	describe(&rq->file, rq->handle);
+	request_answers(rq, 0);
+	if (fuse_reply_create(rq->req, &e, &rq->file) == -ENOENT) {
+		inode_forget(&rq->fs->inodes, n, 1);
+		handle_close(rq->fs, rq->handle);
+	}
+	request_end(rq);
+}
+
+/* Opens the file, which has the lookup for the answer already. */
+static void create_reply(struct request *rq, struct inode *n)
+{
+	int error = open_file(rq, n, &rq->handle);
+
+	if (error) {
+		inode_forget(&rq->fs->inodes, n, 1);
+		/* The kernel opens it anew. */
+		request_error(rq, error == -EAGAIN ? -ESTALE : error);
+	} else {
+		page_inval_await(rq, n, create_answer);
+	}
+}
+
+/* The groups of a file's creator are read only if apply asks for them (writeback.c). */
+static struct credentials *creator_of(const struct request *rq)
+{
+	struct credentials *c = malloc(sizeof(*c));
+
+	if (!c)
+		abort();
+	caller_init(c, rq->fs, rq->uid, rq->gid);
+	return c;
+}
+
+/* The file is on this mount alone until it is published, so that no other machine sees it empty. */
+static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
+{
+	bool inherits = dir->mode & S_ISGID;
+	int64_t now = clock_wall_ns();
+	struct record r = {.ino = rq->number,
+			   .mode = S_IFREG | (rq->mode & 07777),
+			   .uid = rq->uid,
+			   .gid = inherits ? dir->gid : rq->gid,
+			   .nlink = 1,
+			   .atime_ns = now,
+			   .mtime_ns = now,
+			   .ctime_ns = now};
+	struct writer xattrs = {0};
+	struct credentials *creator = rq->uid ? creator_of(rq) : NULL;
+
+	/* The kernel may not have known that the file gets the directory's group. */
+	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP && !caller_in_group(fuse_req_ctx(rq->req), r.gid))
+		r.mode &= ~(uint32_t)S_ISGID;
+	acl_inherit(dir->xattrs, fuse_req_ctx(rq->req)->umask, &r.mode, &xattrs);
+	r.xattrs = (struct span){xattrs.data, xattrs.size};
+	struct inode *n = inode_create(&rq->fs->inodes, rq->inode, rq->name, &r);
+	writer_free(&xattrs);
+	rq->inode->names_ns = now;
+	pthread_mutex_lock(&n->file.lock);
+	n->reservation = reservation;
+	n->made_in = permissions_of(dir);
+	n->made_ns = clock_mono_ns();
+	n->creator = creator;
+	n->creator_thread = rq->pid;
+	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
+	if (rq->file.flags & O_TRUNC) {
+		file_truncate(&n->file, 0, 0);
+		publish_note_emptied(n, rq->file.flags);
+	}
+	rq->file.flags &= ~O_TRUNC;
+	publish_later(rq->fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+	create_reply(rq, n);
+}
+
+/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is
+ * to be walked again. -EACCES: the caller may not create a file in it. */
+static int find_directory(struct request *rq, struct record *dir)
+{
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
+	int error = size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, dir);
+
+	if (!error && dir->ino != rq->inode->ino)
+		error = -ESTALE;
+	if (!error)
+		error = permission_check(rq, rq->inode, dir, W_OK | X_OK);
+	return error == -ENOENT && size >= 0 ? -ESTALE : error;
+}
+
+static int find_child(struct request *rq, struct record *r)
+{
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL);
+
+	return size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, r);
+}
+
+/* The name was free when it was looked up. If it is not any more, what is there is opened, as open(2) without O_EXCL asks for. */
+static void create_now(struct request *rq, int error)
+{
+	struct inodes *t = &rq->fs->inodes;
+	struct record dir = {0}, r = {0};
+
+	if (!error)
+		error = find_directory(rq, &dir);
+	if (!error)
+		error = find_child(rq, &r);
+	struct inode *made = error == -ENOENT ? inode_created_at(t, rq->inode, rq->name) : NULL;
+	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
+		create_reply(rq, inode_file(t, &r, false));
+	else if (!error || made)
+		/* The kernel has not judged whether the caller may open this: it looks the name up again. */
+		request_error(rq, -ESTALE);
+	else if (error == -ENOENT)
+		create_new(rq, &dir, 0);
+	else
+		request_error(rq, error);
+	inode_put(t, made);
+	record_done(&dir);
+	record_done(&r);
+}
+
+/* O_EXCL: the cluster decided that this open makes the file. */
+static void create_reserved(struct request *rq, int error)
+{
+	struct record dir = {0};
+	uint64_t reservation = rq->op.sequence;
+
+	if (!error)
+		error = find_directory(rq, &dir);
+	if (!error) {
+		create_new(rq, &dir, reservation);
+	} else {
+		/* The store is past waiting for the operation, so it cannot come into effect behind the one that takes it back. */
+		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
+			publish_give_back(rq->fs, reservation);
+		request_error(rq, error);
+	}
+	record_done(&dir);
+}
+
+static void reserve(struct request *rq)
+{
+	struct command c = request_command(rq, COMMAND_RESERVE);
+	char key[INODE_KEY_SIZE];
+	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
+	struct inode *made = size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
+
+	if (size < 0 || made) {
+		inode_put(&rq->fs->inodes, made);
+		request_error(rq, made ? -EEXIST : size);
+		return;
+	}
+	c.key = (struct span){key, (size_t)size};
+	permission_attach(rq, rq->inode, &c);
+	request_submit(rq, &c, create_reserved);
+}
+
+static void create_numbered(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else if (rq->file.flags & O_EXCL)
+		reserve(rq);
+	else if (request_has_looked(rq))
+		/* The kernel never remembers that a name is missing, so a LOOKUP within this same open(2) has just passed a barrier. */
+		create_now(rq, 0);
+	else
+		request_barrier(rq, create_now);
+}
+
+/* Another machine may have removed a file that was locked here. */
+static int create_fenced(struct request *rq)
+{
+	char key[INODE_KEY_SIZE];
+	uint64_t session;
+	int size = fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
+
+	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &session) : 0;
+}
+
+void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	request_name(rq, inode_of(fs, parent), name);
+	rq->file = *file;
+	rq->mode = mode;
+	int error = entry_admissible(fs, rq->inode, name);
+	if (!error)
+		error = store_writable(fs->store);
+	if (!error)
+		error = create_fenced(rq);
+	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
+		error = -ENFILE;
+	/* Before it takes a number: what is refused over and over would use them up, and new ones come from the log, which may have no room. */
+	if (!error)
+		error = store_admit(fs->store, MVCC_KEY_COST, rq->uid);
+	if (error)
+		request_error(rq, error);
+	else
+		numbers_take(rq, create_numbered);
+}

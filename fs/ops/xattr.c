@@ -1,0 +1,352 @@
+#include "fs/ops/ops.h"
+
+#include "fs/cache/permission.h"
+#include "fs/fuse/caller.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/stale_name.h"
+#include "fs/sync/writeback.h"
+#include "fs/virtual/history_access.h"
+#include "store/command/acl.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define OWN_PREFIX "user.tallyfs."
+
+static bool is_acl(const char *name)
+{
+	return acl_is_name((struct span){name, strlen(name)});
+}
+
+/* The kernel asks for security.* with many calls, and is told at once that there is none. */
+static int name_supported(const struct fs *fs, const char *name)
+{
+	return (strncmp(name, "user.", 5) == 0 && name[5]) || (fs->config.acl && is_acl(name)) ? 0 : -EOPNOTSUPP;
+}
+
+static void reply_sized(struct request *rq, const void *data, size_t size)
+{
+	if (rq->size == 0) {
+		request_answers(rq, 0);
+		fuse_reply_xattr(rq->req, size);
+		request_end(rq);
+	} else if (size > rq->size) {
+		request_error(rq, -ERANGE);
+	} else {
+		request_data(rq, data, size);
+	}
+}
+
+/* user.tallyfs.*: what the store knows about the key. */
+static int own_value(const struct record *r, const char *name, char text[32])
+{
+	uint64_t number;
+
+	if (!r->modified.main)
+		return -ENODATA;
+	if (strcmp(name, OWN_PREFIX "mod_revision") == 0)
+		number = r->modified.main;
+	else if (strcmp(name, OWN_PREFIX "create_revision") == 0)
+		number = r->created.main;
+	else if (strcmp(name, OWN_PREFIX "version") == 0)
+		number = r->version;
+	else
+		return -ENODATA;
+	return snprintf(text, 32, "%" PRIu64, number);
+}
+
+/* Does the store have a record of it? */
+static bool has_record(const struct inode *n)
+{
+	return (n->kind == INODE_DIR && !n->gone) || n->kind == INODE_PAST || (n->kind == INODE_FILE && n->file.version);
+}
+
+/* The record that the inode stands for; an empty one if there is none. In the past, who reads a value needs to be allowed to read the file. */
+static int find_record(struct request *rq, struct record *r)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+	char key[INODE_KEY_SIZE];
+
+	/* The ACL belongs to the attributes, which the LOOKUP has allowed. */
+	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
+		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
+	if (n->kind == INODE_PAST)
+		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name ? R_OK : 0, r);
+	if (n->kind == INODE_FILE)
+		return file_record(&n->file, fs->mvcc, r);
+	if (!has_record(n))
+		return 0;
+	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
+	int error = size < 0 ? size : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, r);
+	return error == -ENOENT ? -ESTALE : error;
+}
+
+/* The kernel fetches access ACLs for its own checks. User attributes need the right to read. */
+static int check_live(struct request *rq, const struct record *r)
+{
+	struct inode *n = rq->inode;
+
+	if (!has_record(n) || n->kind == INODE_PAST || (rq->name && strcmp(rq->name, ACL_ACCESS) == 0))
+		return 0;
+	bool reads = rq->name && !is_acl(rq->name);
+	if (n->kind == INODE_FILE)
+		return reads ? permission_check_file(rq, n, R_OK) : 0;
+	if (r->ino != n->ino)
+		return -ESTALE;
+	return reads ? permission_check(rq, n, r, R_OK) : 0;
+}
+
+static void reply_from_record(struct request *rq, void (*reply)(struct request *rq, const struct record *r))
+{
+	struct record r = {0};
+	int error = has_record(rq->inode) ? store_readable(rq->fs->store) : 0;
+
+	if (!error)
+		error = find_record(rq, &r);
+	if (!error)
+		error = check_live(rq, &r);
+	if (error)
+		request_error(rq, error);
+	else
+		reply(rq, &r);
+	record_done(&r);
+}
+
+/* An ACL agrees with the mode that is shown, which may have been set here and not be published yet. */
+static struct span fit_to_mode(struct request *rq, struct span acl)
+{
+	struct file *f = &rq->inode->file;
+	struct stat st;
+
+	pthread_mutex_lock(&f->lock);
+	file_stat(f, &st);
+	pthread_mutex_unlock(&f->lock);
+	writer_raw(&rq->value, acl.data, acl.size);
+	acl_fit(rq->value.data, rq->value.size, st.st_mode);
+	return (struct span){rq->value.data, rq->value.size};
+}
+
+static void reply_value(struct request *rq, const struct record *r)
+{
+	char text[32];
+	struct span value = {0};
+	int error;
+
+	if (strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0) {
+		int size = own_value(r, rq->name, text);
+		error = size < 0 ? size : 0;
+		value = (struct span){text, size < 0 ? 0 : (size_t)size};
+	} else {
+		error = xattrs_find(r->xattrs, (struct span){rq->name, strlen(rq->name)}, &value);
+		if (!error && rq->inode->kind == INODE_FILE && strcmp(rq->name, ACL_ACCESS) == 0)
+			value = fit_to_mode(rq, value);
+	}
+	if (error)
+		request_error(rq, error);
+	else
+		reply_sized(rq, value.data, value.size);
+}
+
+static void get_value(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		reply_from_record(rq, reply_value);
+}
+
+void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
+{
+	struct fs *fs = fs_of(req);
+	int error = name_supported(fs, name);
+
+	if (error) {
+		request_refuse(req, error);
+		return;
+	}
+	struct request *rq = request_new(fs, req);
+	request_name(rq, inode_of(fs, ino), name);
+	rq->size = size;
+	if (rq->inode->kind == INODE_PAST && !is_acl(name))
+		past_enter(rq, get_value);
+	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
+		holder_await_closed(rq, get_value);
+	else
+		get_value(rq, 0);
+}
+
+static int gather_name(void *ctx, struct span name, struct span value)
+{
+	struct request *rq = ctx;
+
+	(void)value;
+	if (acl_is_name(name) && !rq->fs->config.acl)
+		return 0;
+	writer_raw(&rq->value, name.data, name.size);
+	writer_u8(&rq->value, 0);
+	return 0;
+}
+
+static void reply_names(struct request *rq, const struct record *r)
+{
+	int error = r->xattrs.size ? xattrs_each(r->xattrs, gather_name, rq) : 0;
+
+	if (error)
+		request_error(rq, error == -EBADMSG ? -EIO : error);
+	else
+		reply_sized(rq, rq->value.data, rq->value.size);
+}
+
+static void get_names(struct request *rq, int error)
+{
+	if (error)
+		request_error(rq, error);
+	else
+		reply_from_record(rq, reply_names);
+}
+
+void op_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	rq->inode = inode_of(fs, ino);
+	rq->size = size;
+	if (rq->inode->kind == INODE_PAST)
+		past_enter(rq, get_names);
+	else
+		get_names(rq, 0);
+}
+
+static bool has_cached_owner(const struct request *rq)
+{
+	const struct permissions cached = inode_permissions(&rq->fs->inodes, rq->inode).permissions;
+	const struct record *r = &rq->op.result.attr;
+
+	return cached.uid == r->uid && cached.gid == r->gid && !((cached.mode ^ r->mode) & S_ISVTX);
+}
+
+static void changed(struct request *rq, int error)
+{
+	if (!error && rq->inode->kind == INODE_FILE)
+		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
+	/* The kernel takes no attributes with this answer, so it may still have another owner. */
+	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
+		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
+	/* The file was replaced since this call has looked it up: so it was changed first, and is gone now. */
+	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
+}
+
+static void change_submit(struct request *rq, int error)
+{
+	struct command c = request_command(rq, rq->to_set ? COMMAND_SETXATTR : COMMAND_REMOVEXATTR);
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	c.ino = rq->inode->ino;
+	c.key2 = (struct span){rq->name, strlen(rq->name)};
+	c.value = (struct span){rq->value.data, rq->value.size};
+	c.xattr_flags = rq->flags;
+	permission_attach_target(rq, rq->inode, &c);
+	request_submit(rq, &c, changed);
+}
+
+/* May the change of a file's ACL give a right to some user? Editors mostly set the ACL that is
+ * there. */
+static bool acl_may_grant(const struct request *rq)
+{
+	const struct span name = {rq->name, strlen(rq->name)}, value = {rq->value.data, rq->value.size};
+	struct writer xattrs = {0};
+	struct record now = {0};
+
+	file_newest_record(rq->fs->mvcc, rq->inode->ino, &now);
+	uint32_t mode = now.mode;
+	bool valid = !rq->to_set || acl_set(now.xattrs, name, value, &mode, &xattrs) == 0;
+	bool same = span_equal(acl_access((struct span){xattrs.data, xattrs.size}), acl_access(now.xattrs));
+	bool grants = valid && !permission_is_public(&now) && (!same || mode & ~now.mode);
+	writer_free(&xattrs);
+	record_done(&now);
+	return grants;
+}
+
+/* The cluster can change only what it has. A mode that was set before an ACL counts before it. An
+ * ACL must not open content that has been overwritten here. */
+static bool to_be_published(const struct request *rq)
+{
+	struct file *f = &rq->inode->file;
+
+	if (rq->inode->kind != INODE_FILE)
+		return false;
+	pthread_mutex_lock(&f->lock);
+	bool mode = (f->attr.mask | f->sent_attr.mask) & SET_MODE, created = !f->version;
+	bool overwrites = file_overwrites(f) && strcmp(rq->name, ACL_ACCESS) == 0;
+	pthread_mutex_unlock(&f->lock);
+	return created || (mode && is_acl(rq->name)) || (overwrites && acl_may_grant(rq));
+}
+
+static void change_file(struct request *rq, int error)
+{
+	if (!error && to_be_published(rq))
+		publish_start(rq, change_submit);
+	else
+		change_submit(rq, error);
+}
+
+/* rq->to_set: set it, else remove it. */
+static void change(struct request *rq)
+{
+	const struct inode *n = rq->inode;
+	int error = name_supported(rq->fs, rq->name);
+
+	if (!error && n->kind != INODE_DIR && n->kind != INODE_FILE)
+		error = -EROFS;
+	if (!error && strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
+		error = -EPERM;
+	if (error)
+		request_error(rq, error);
+	else if (n->kind == INODE_DIR)
+		permission_revalidate(rq, change_submit);
+	else
+		stale_name_check_attributes(rq, change_file);
+}
+
+/* Is who asks in the file's group? The kernel checks all else about ACLs. */
+static bool in_group(struct request *rq)
+{
+	struct record r = {0};
+	bool found = find_record(rq, &r) == 0 && caller_in_group(fuse_req_ctx(rq->req), r.gid);
+
+	record_done(&r);
+	return found;
+}
+
+void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	request_name(rq, inode_of(fs, ino), name);
+	writer_raw(&rq->value, value, size);
+	rq->flags = (unsigned)flags;
+	if (strcmp(name, ACL_ACCESS) == 0 && !in_group(rq))
+		rq->flags |= COMMAND_XATTR_OUTSIDER;
+	rq->to_set = 1;
+	change(rq);
+}
+
+void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+{
+	struct fs *fs = fs_of(req);
+	struct request *rq = request_new(fs, req);
+
+	request_name(rq, inode_of(fs, ino), name);
+	change(rq);
+}

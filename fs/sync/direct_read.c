@@ -1,0 +1,92 @@
+#include "fs/sync/direct_read.h"
+
+#include "fs/cache/page_inval.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/writeback.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+
+/* A page fault in a mapping comes with the descriptor's flags too, but without a lock owner. */
+bool direct_read_is(const struct fuse_file_info *file)
+{
+	return file->flags & O_DIRECT && file->lock_owner;
+}
+
+/* A file that is new or deleted has no newer record. The file's lock is held, and no publication is
+ * in flight. */
+static ssize_t direct_read_newest(struct request *rq, void *buffer)
+{
+	struct fs *fs = rq->fs;
+	const struct file *f = &rq->inode->file;
+	uint64_t offset = (uint64_t)rq->offset;
+	struct record r = {0};
+	int error = f->version ? file_newest_record(fs->mvcc, rq->inode->ino, &r) : -ENOENT;
+
+	if (error)
+		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->size) : error;
+	uint64_t end = write_buffer_size(&f->written, r.size), left = offset < end ? end - offset : 0;
+	size_t size = rq->size < left ? rq->size : (size_t)left;
+	ssize_t got = size && offset < r.size ? mvcc_read(fs->mvcc, &r, offset, buffer, size) : 0;
+	if (size && got >= 0)
+		write_buffer_overlay(&f->written, r.size, offset, buffer, size);
+	record_done(&r);
+	return got < 0 ? got : (ssize_t)size;
+}
+
+/* The newest record may or may not contain a publication in flight, so the read waits for it. */
+static void direct_read_now(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	char *buffer = malloc(rq->size);
+	if (!buffer)
+		abort();
+	pthread_mutex_lock(&n->file.lock);
+	bool waits = n->publishing;
+	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);
+	pthread_mutex_unlock(&n->file.lock);
+	if (waits)
+		publish_await(rq, direct_read_now);
+	else if (got < 0)
+		request_error(rq, (int)got);
+	else
+		request_data(rq, buffer, (size_t)got);
+	free(buffer);
+}
+
+/* The kernel continues a short read from its pages, up to the size that it knows. */
+void direct_read(struct request *rq)
+{
+	direct_read_size(rq, direct_read_now);
+}
+
+static void direct_read_resize(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+	struct record r = {0};
+
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	pthread_mutex_lock(&n->file.lock);
+	bool resized = n->file.version && file_newest_record(rq->fs->mvcc, n->ino, &r) == 0 && r.size != (uint64_t)n->file.st.st_size;
+	pthread_mutex_unlock(&n->file.lock);
+	record_done(&r);
+	if (resized && !changes_refresh(rq->fs, n))
+		publish_await(rq, direct_read_resize);
+	else
+		page_inval_await(rq, n, rq->then);
+}
+
+void direct_read_size(struct request *rq, request_step *next)
+{
+	rq->then = next;
+	request_barrier(rq, direct_read_resize);
+}

@@ -1,0 +1,336 @@
+#include "fs/sync/fence.h"
+
+#include "base/log.h"
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
+#include "fs/sync/held_save.h"
+#include "fs/sync/lock_lease.h"
+#include "fs/sync/lock_request.h"
+#include "fs/sync/writeback.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FENCE_BUCKETS 256u
+
+struct fence {
+	TAILQ_ENTRY(fence) by_age;
+	LIST_ENTRY(fence) by_ino;
+	struct handle *handle;
+	struct lock lock; /* This is the first lock. Its owner is 0 if there were several. */
+	bool for_all;     /* The fence applies to all users, not only to lock.uid. */
+	bool logged;      /* The log has named this fence. */
+	size_t key_size;
+	char key[]; /* The file had this name when it was locked. */
+};
+
+struct fences {
+	pthread_mutex_t lock; /* It guards the table, and `fence` in each handle. */
+	atomic_uint count;    /* Writers read the count without the lock. */
+	/* One session is valid at a time, so lost fences come first in this list. */
+	TAILQ_HEAD(, fence) all;
+	LIST_HEAD(fence_bucket, fence) buckets[FENCE_BUCKETS];
+};
+
+struct fences *fences_new(void)
+{
+	struct fences *t = calloc(1, sizeof(*t));
+
+	if (!t)
+		abort();
+	pthread_mutex_init(&t->lock, NULL);
+	TAILQ_INIT(&t->all);
+	return t;
+}
+
+void fences_free(struct fences *t)
+{
+	if (!t)
+		return;
+	for (struct fence *f = TAILQ_FIRST(&t->all), *next; f; f = next) {
+		next = TAILQ_NEXT(f, by_age);
+		free(f);
+	}
+	pthread_mutex_destroy(&t->lock);
+	free(t);
+}
+
+static struct fence_bucket *fence_bucket(struct fences *t, uint64_t ino)
+{
+	return &t->buckets[ino % FENCE_BUCKETS];
+}
+
+static bool fence_is_lost(struct fs *fs, const struct fence *f)
+{
+	return !lock_session_valid(fs->lock_session, f->lock.session);
+}
+
+/* --- adding and removing --- */
+
+/* t->lock is held. */
+static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
+{
+	struct fence *f = calloc(1, sizeof(*f) + key.size);
+
+	if (!f)
+		abort();
+	f->handle = rq->handle;
+	f->lock = rq->ask->lock;
+	f->lock.uid = rq->uid;
+	f->key_size = key.size;
+	memcpy(f->key, key.data, key.size);
+	TAILQ_INSERT_TAIL(&t->all, f, by_age);
+	LIST_INSERT_HEAD(fence_bucket(t, f->lock.ino), f, by_ino);
+	t->count++;
+	return rq->handle->fence = f;
+}
+
+/* t->lock is held. */
+static void fence_delete(struct fences *t, struct fence *f)
+{
+	TAILQ_REMOVE(&t->all, f, by_age);
+	LIST_REMOVE(f, by_ino);
+	t->count--;
+	f->handle->fence = NULL;
+	free(f);
+}
+
+void fence_add(struct request *rq)
+{
+	struct fences *t = rq->fs->fences;
+	const struct lock *lock = &rq->ask->lock;
+	struct handle *h = rq->handle;
+	struct file *file = &h->inode->file;
+	char key[MVCC_KEY_MAX];
+	int size = mvcc_key_of(rq->fs->mvcc, lock->ino, key);
+
+	pthread_mutex_lock(&file->lock);
+	bool may_write = h->writable || rq->uid == 0 || rq->uid == file->st.st_uid;
+	pthread_mutex_unlock(&file->lock);
+	pthread_mutex_lock(&t->lock);
+	struct fence *f = h->fence;
+	if (!f)
+		f = fence_insert(t, rq, (struct span){key, size > 0 ? (size_t)size : 0});
+	if (f->lock.owner != lock->owner)
+		f->lock.owner = 0;
+	f->for_all = f->for_all || (lock->exclusive && may_write);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void fence_remove(struct fs *fs, struct handle *h)
+{
+	struct fences *t = fs->fences;
+
+	if (!t->count)
+		return;
+	pthread_mutex_lock(&t->lock);
+	if (h->fence)
+		fence_delete(t, h->fence);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void fence_remove_lost(struct fs *fs, struct handle *h, uint64_t owner)
+{
+	struct fences *t = fs->fences;
+
+	if (!t->count)
+		return;
+	pthread_mutex_lock(&t->lock);
+	struct fence *f = h->fence;
+	if (f && f->lock.owner == owner && fence_is_lost(fs, f))
+		fence_delete(t, f);
+	pthread_mutex_unlock(&t->lock);
+}
+
+bool fence_any(const struct fs *fs)
+{
+	return fs->fences->count > 0;
+}
+
+bool fence_exists(struct fs *fs, uint64_t ino)
+{
+	struct fences *t = fs->fences;
+
+	pthread_mutex_lock(&t->lock);
+	const struct fence *f = LIST_FIRST(fence_bucket(t, ino));
+	while (f && f->lock.ino != ino)
+		f = LIST_NEXT(f, by_ino);
+	pthread_mutex_unlock(&t->lock);
+	return f != NULL;
+}
+
+bool fence_is_for_all(struct fs *fs, const struct handle *h)
+{
+	pthread_mutex_lock(&fs->fences->lock);
+	bool for_all = h->fence && h->fence->for_all;
+	pthread_mutex_unlock(&fs->fences->lock);
+	return for_all;
+}
+
+/* Frees the pending writes of `n` from the session. Returns whether a publication in flight still
+ * names it. */
+static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
+{
+	pthread_mutex_lock(&n->file.lock);
+	if (n->session == session && !fence_exists(fs, n->ino) && lock_session_valid(fs->lock_session, session))
+		n->session = 0;
+	bool in_flight = n->publishing && n->sent_session == session;
+	pthread_mutex_unlock(&n->file.lock);
+	return in_flight;
+}
+
+static void fence_landed(struct request *rq, int error)
+{
+	(void)error;
+	fence_detach(rq->fs, rq->inode, rq->number);
+	lock_session_use(rq->fs->lock_session, -1);
+	request_end(rq);
+}
+
+/* The mount gives up a session that no handle needs. That must not overtake the publication. Takes
+ * over the reference to `n`. */
+static void fence_keep_session(struct fs *fs, struct inode *n, uint64_t session)
+{
+	struct request *rq = request_new(fs, NULL);
+
+	rq->inode = rq->held = n;
+	rq->number = session;
+	lock_session_use(fs->lock_session, 1);
+	publish_await(rq, fence_landed);
+}
+
+void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
+{
+	struct fences *t = fs->fences;
+	struct inode **inodes = NULL;
+
+	pthread_mutex_lock(&t->lock);
+	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
+		next = LIST_NEXT(f, by_ino);
+		/* The order matters: apply ends a session before it removes its locks. */
+		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 && !fence_is_lost(fs, f))
+			fence_delete(t, f);
+	}
+	pthread_mutex_unlock(&t->lock);
+	size_t count = inodes_of(&fs->inodes, ino, &inodes);
+	for (size_t i = 0; i < count; i++) {
+		if (fence_detach(fs, inodes[i], session))
+			fence_keep_session(fs, inodes[i], session);
+		else
+			inode_put(&fs->inodes, inodes[i]);
+	}
+	free(inodes);
+}
+
+/* --- checking --- */
+
+/* The table's lock is held. */
+static int fence_refuse(struct fence *f)
+{
+	if (!f->logged)
+		log_warn("changes of inode %llu fail with EIO: process %d of user %u has lost its lock on the file; "
+			 "end the programs that share its descriptor",
+			 (unsigned long long)f->lock.ino, (int)f->handle->opener, f->lock.uid);
+	f->logged = true;
+	return -EIO;
+}
+
+static bool fence_applies(const struct fence *f, uint32_t uid)
+{
+	return f->for_all || f->lock.uid == uid;
+}
+
+/* The table's lock is held. */
+static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *session)
+{
+	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f; f = LIST_NEXT(f, by_ino)) {
+		if (f->lock.ino != ino || !fence_applies(f, uid))
+			continue;
+		if (fence_is_lost(fs, f))
+			return fence_refuse(f);
+		*session = f->lock.session;
+	}
+	return 0;
+}
+
+/* The table's lock is held. */
+static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
+{
+	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f); f = TAILQ_NEXT(f, by_age))
+		if (fence_applies(f, uid) && f->key_size == key.size && memcmp(f->key, key.data, key.size) == 0)
+			return fence_refuse(f);
+	return 0;
+}
+
+int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *session)
+{
+	struct fences *t = fs->fences;
+
+	if (!t->count)
+		return 0;
+	pthread_mutex_lock(&t->lock);
+	int error = fence_check_file(fs, ino, uid, session);
+	if (!error)
+		error = fence_check_key(fs, key, uid);
+	pthread_mutex_unlock(&t->lock);
+	return error;
+}
+
+static int fence_check_inode(struct fs *fs, const struct inode *n, const struct handle *h, uint32_t uid, uint64_t *session)
+{
+	struct fences *t = fs->fences;
+	char key[MVCC_KEY_MAX];
+
+	if (!t->count)
+		return 0;
+	pthread_mutex_lock(&t->lock);
+	/* The handle's writes name its own session, and fence_write has checked that. */
+	bool holds = h && h->fence && h->lock_session;
+	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
+	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, session);
+	pthread_mutex_unlock(&t->lock);
+	/* Only a lost lock makes the file's name matter. */
+	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
+	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, session) : error;
+}
+
+void fence_drop_lost_writes(struct fs *fs, struct inode *n)
+{
+	if (!n->session || lock_session_valid(fs->lock_session, n->session))
+		return;
+	n->session = 0;
+	if (!file_pending(&n->file))
+		return;
+	for (struct handle *h = n->writing; h; h = h->writing_next) {
+		if (h->wrote > n->published) {
+			h->fenced = true;
+			h->refused = -EIO;
+		}
+	}
+	if (n->file.attr.mask & SET_PERMISSIONS)
+		permission_forget(fs, n);
+	if (!n->publishing)
+		holder_end(fs, n, false);
+	file_discard(&n->file);
+	page_inval(fs, n);
+}
+
+int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
+{
+	uint64_t session = h ? h->lock_session : 0;
+
+	if (session && !lock_session_is(fs->lock_session, session))
+		return -EIO;
+	int error = fence_check_inode(fs, n, h, uid, &session);
+	if (error)
+		return error;
+	/* More writes under the same session are refused together with the earlier ones. */
+	if (n->session != session)
+		fence_drop_lost_writes(fs, n);
+	if (h && h->fenced)
+		return -EIO;
+	if (session)
+		n->session = session;
+	return 0;
+}

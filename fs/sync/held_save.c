@@ -1,0 +1,310 @@
+#include "fs/sync/held_save.h"
+
+#include "base/clock.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* A larger save takes so long that a second commit does not matter. */
+#define NEXT_BYTES_MAX (64u << 10)
+#define AWAIT_NS INT64_C(1000000000)
+
+/* --- commands --- */
+
+static bool holder_suits(struct fs *fs, const struct inode *n, const struct handle *h)
+{
+	if (store_format(fs->store) < MVCC_FORMAT_CHECKS || h->appends || n->file.written.tail.size)
+		return false;
+	/* The RELEASE of one writer does not tell that another one has finished. */
+	for (const struct handle *other = n->writing; other; other = other->writing_next)
+		if (other != h && other->writes && other->wrote > n->published)
+			return false;
+	return true;
+}
+
+bool holder_is_possible(struct fs *fs, const struct inode *n, const struct handle *h)
+{
+	return (!n->held.number || n->held.by == h) && holder_suits(fs, n, h);
+}
+
+bool holder_is_current(const struct inode *n)
+{
+	return n->held.number && !n->held.changed;
+}
+
+void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by)
+{
+	struct held *held = &n->held;
+
+	held->flags = by ? WRITE_HOLD : holder_is_current(n) ? WRITE_AS_HELD : 0;
+	/* A crash of this machine must not leave an empty file for a program that has not written yet. */
+	if (by && held->parts == 0 && !file_has_data(&n->file))
+		held->flags |= WRITE_MARK;
+	held->from = held->parts > 0 ? n->file.changed_from : 0;
+	held->changed = false;
+	n->file.changed_from = UINT64_MAX;
+	if (by && !held->number) {
+		held->number = ++fs->hold_numbers;
+		fs->holds++;
+	}
+	if (by)
+		held->by = by;
+}
+
+void holder_fill(const struct inode *n, struct command *c)
+{
+	const struct held *held = &n->held;
+	struct command_range *ranges = (struct command_range *)c->ranges;
+	uint32_t count = 0;
+
+	if (!held->number)
+		return;
+	c->write_flags |= WRITE_NAMES_HOLD | held->flags;
+	c->hold.number = held->number;
+	if (held->from == 0)
+		return;
+	c->hold_parts = held->parts;
+	for (uint32_t i = 0; i < c->ranges_count; i++) {
+		const struct command_range r = ranges[i];
+		uint64_t skip = held->from > r.offset ? held->from - r.offset : 0;
+		if (skip < r.data.size)
+			ranges[count++] = (struct command_range){r.offset + skip, {(const char *)r.data.data + skip, r.data.size - skip}};
+	}
+	c->ranges_count = count;
+}
+
+static void holder_forget(struct fs *fs, struct inode *n)
+{
+	if (n->held.number)
+		fs->holds--;
+	n->held = (struct held){.changed = n->held.changed};
+}
+
+void holder_settle(struct fs *fs, struct inode *n, int error)
+{
+	struct held *held = &n->held;
+	uint32_t flags = held->flags;
+
+	held->flags = 0;
+	held->changed = held->changed || (error && held->next);
+	held->next = NULL;
+	if (!error && !(flags & WRITE_HOLD)) {
+		holder_forget(fs, n);
+	} else if (!error && !(flags & WRITE_MARK)) {
+		held->parts = held->from > 0 ? held->parts + 1 : 1;
+	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
+		/* A close has returned for what is held. Apply finds the file even if this mount cannot. */
+		holder_end(fs, n, true);
+	} else if (error) {
+		held->changed = true;
+		n->file.changed_from = 0;
+	}
+}
+
+struct command holder_take(struct fs *fs, struct inode *n, bool publishes)
+{
+	const struct command c = {.type = COMMAND_HOLD_END, .hold.number = n->held.number, .hold_publishes = publishes};
+
+	holder_forget(fs, n);
+	return c;
+}
+
+void holder_end(struct fs *fs, struct inode *n, bool publishes)
+{
+	if (!n->held.number)
+		return;
+	const struct command c = holder_take(fs, n, publishes);
+	request_submit(request_new(fs, NULL), &c, request_error);
+}
+
+bool holder_release(struct inode *n, const struct handle *h)
+{
+	bool held = n->held.by == h;
+
+	if (held)
+		n->held.by = NULL;
+	if (n->held.next && n->held.next->handle == h) {
+		n->held.next = NULL;
+		n->held.changed = true;
+	}
+	return held;
+}
+
+/* --- loops of saves --- */
+
+bool holder_in_loop(struct fs *fs, const struct handle *h)
+{
+	return h->opened_ns - atomic_exchange(&fs->released_ns, clock_mono_ns()) < STORE_DEFER_NS;
+}
+
+bool holder_is_publishing(const struct inode *n)
+{
+	return n->held.flags == WRITE_AS_HELD && !n->held.by && n->file.version;
+}
+
+static void holder_next_done(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+	const struct command drop = {.type = COMMAND_HOLD_END, .hold.number = rq->number};
+
+	pthread_mutex_lock(&n->file.lock);
+	bool adopted = n->heir == rq;
+	if (n->held.next == rq) {
+		n->held.next = NULL;
+		n->held.changed = true;
+	}
+	pthread_mutex_unlock(&n->file.lock);
+	if (adopted)
+		rq->then(rq, error);
+	else
+		request_submit(rq, &drop, request_error);
+}
+
+/* The save replaces all content, so its command does not depend on the version before it. */
+void holder_send_next(struct request *rq, request_step *done)
+{
+	struct fs *fs = rq->fs;
+	struct inode *n = rq->inode;
+	struct file frozen = n->file;
+	const struct write_buffer *w = &n->file.written;
+	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
+
+	if (!holder_is_publishing(n) || n->held.next || !replaces || frozen.attr.mask || n->session || !holder_suits(fs, n, rq->handle))
+		return;
+	struct request *next = n->held.next = request_new(fs, NULL);
+	struct command c = request_command(rq, COMMAND_WRITE);
+	next->inode = next->held = n;
+	inode_hold(&fs->inodes, n);
+	next->handle = rq->handle;
+	next->after = request_error;
+	next->then = done;
+	file_freeze(&frozen);
+	file_command(&frozen, &c);
+	c.ino = n->ino;
+	c.base = c.base_size = 0;
+	c.write_flags |= WRITE_NAMES_HOLD | WRITE_HOLD;
+	c.hold.number = next->number = ++fs->hold_numbers;
+	n->held.changed = false;
+	n->file.changed_from = UINT64_MAX;
+	request_submit(next, &c, holder_next_done);
+	free((struct command_range *)c.ranges);
+}
+
+void holder_adopt_next(struct fs *fs, struct inode *n, struct request *next)
+{
+	n->held = (struct held){.number = next->number, .by = next->handle, .changed = n->held.changed, .flags = WRITE_HOLD};
+	fs->holds++;
+	next->generation = n->generation;
+	n->heir = next;
+	n->publishing = true;
+	n->sent_session = n->session;
+	n->session = 0;
+	file_freeze(&n->file);
+}
+
+/* --- saves that were closed --- */
+
+static bool holder_has_closed(struct fs *fs)
+{
+	struct inode **changed;
+	size_t count = inodes_changed(&fs->inodes, &changed);
+	bool closed = false;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = changed[i];
+		pthread_mutex_lock(&n->file.lock);
+		closed = closed || (n->held.number && !n->held.by);
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&fs->inodes, n);
+	}
+	free(changed);
+	return closed;
+}
+
+static void holder_awaited(struct request *rq, int error)
+{
+	request_step *next = rq->resumes;
+
+	(void)error;
+	rq->resumes = NULL;
+	pthread_mutex_lock(&rq->lock);
+	rq->let_go_ns = 0;
+	pthread_mutex_unlock(&rq->lock);
+	next(rq, 0);
+}
+
+void holder_await_closed(struct request *rq, request_step *next)
+{
+	struct fs *fs = rq->fs;
+
+	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater || !holder_has_closed(fs)) {
+		next(rq, 0);
+		return;
+	}
+	rq->resumes = next;
+	rq->let_go_ns = clock_mono_ns() + AWAIT_NS;
+	store_hurry(fs->store);
+	request_barrier(rq, holder_awaited);
+}
+
+/* --- questions --- */
+
+/* Returns the number of the file's hold if the kernel has not released its handle, or else 0. */
+static uint64_t holder_if_open(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	uint64_t number = n->held.by ? n->held.number : 0;
+	pthread_mutex_unlock(&n->file.lock);
+	return number;
+}
+
+void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset, struct fuse_bufvec *data)
+{
+	struct fs *fs = cookie;
+	struct inode **changed;
+	uint64_t open[STORE_HOLDS_MAX];
+	size_t count = inodes_changed(&fs->inodes, &changed), found = 0;
+
+	(void)ino;
+	(void)offset;
+	(void)data;
+	for (size_t i = 0; i < count; i++) {
+		if (found < STORE_HOLDS_MAX && (open[found] = holder_if_open(changed[i])))
+			found++;
+		inode_put(&fs->inodes, changed[i]);
+	}
+	free(changed);
+	store_answer_holds(fs->store, open, found);
+	fuse_reply_none(req);
+}
+
+/* The kernel queues RELEASE before the last close(2) returns. It answers FUSE_NOTIFY_RETRIEVE with
+ * a request at the end of the same queue. So that request marks the moment at which all earlier
+ * closes are known, however busy other programs keep the queue. */
+static void holder_ask_kernel(void *ctx)
+{
+	struct fs *fs = ctx;
+	struct inode **changed;
+	size_t count = inodes_changed(&fs->inodes, &changed);
+	bool asked = false;
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = changed[i];
+		if (!asked && holder_if_open(n))
+			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n), 0, 0, fs) == 0;
+		inode_put(&fs->inodes, n);
+	}
+	free(changed);
+	if (!asked)
+		store_answer_holds(fs->store, NULL, 0);
+}
+
+void holder_start(struct fs *fs)
+{
+	store_on_hold_question(fs->store, holder_ask_kernel, fs);
+}
+
+void holder_stop(struct fs *fs)
+{
+	store_on_hold_question(fs->store, NULL, NULL);
+}

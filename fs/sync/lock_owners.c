@@ -1,0 +1,320 @@
+#include "fs/sync/lock_owners.h"
+
+#include "base/clock.h"
+#include "base/thread.h"
+#include "fs/sync/fence.h"
+#include "fs/sync/lock_lease.h"
+#include "fs/sync/lock_request.h"
+#include "store/state/lock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#define CHECK_NS INT64_C(50000000)
+/* A caller goes to sleep just after it has sent its request. It gets this many milliseconds. */
+#define ASLEEP_MS_MAX 100
+
+struct lock_owner {
+	LIST_ENTRY(lock_owner) link;
+	struct lock lock;        /* It names the session, file, owner and process. */
+	struct request *release; /* The process has ended, and this request releases its locks. */
+};
+
+struct lock_owners {
+	struct fs *fs;
+	pthread_mutex_t lock; /* It guards all fields below. */
+	pthread_cond_t changed;
+	pthread_t thread; /* It starts with the first lock. */
+	bool runs;
+	bool ending;
+	LIST_HEAD(, lock_owner) owners;
+	struct request *granted;  /* These requests wait for the thread to look at their callers. */
+	struct request *settling; /* These requests wait for a release. */
+};
+
+struct lock_owners *lock_owners_new(struct fs *fs)
+{
+	struct lock_owners *t = calloc(1, sizeof(*t));
+	pthread_condattr_t monotonic;
+
+	if (!t)
+		abort();
+	t->fs = fs;
+	pthread_mutex_init(&t->lock, NULL);
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+	pthread_cond_init(&t->changed, &monotonic);
+	pthread_condattr_destroy(&monotonic);
+	return t;
+}
+
+void lock_owners_end(struct lock_owners *t)
+{
+	pthread_mutex_lock(&t->lock);
+	bool runs = t->runs;
+	t->runs = false;
+	t->ending = true;
+	pthread_cond_signal(&t->changed);
+	pthread_mutex_unlock(&t->lock);
+	if (runs)
+		pthread_join(t->thread, NULL);
+}
+
+void lock_owners_free(struct lock_owners *t)
+{
+	if (!t)
+		return;
+	lock_owners_end(t);
+	for (struct lock_owner *o = LIST_FIRST(&t->owners), *next; o; o = next) {
+		next = LIST_NEXT(o, link);
+		free(o);
+	}
+	pthread_cond_destroy(&t->changed);
+	pthread_mutex_destroy(&t->lock);
+	free(t);
+}
+
+/* --- processes --- */
+
+/* A zombie has ended too. A process that cannot be checked counts as running. */
+static bool process_has_ended(uint32_t pid)
+{
+	struct pollfd p = {.fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0), .events = POLLIN};
+
+	if (p.fd < 0)
+		return errno == ESRCH;
+	bool ended = poll(&p, 1, 0) == 1;
+	close(p.fd);
+	return ended;
+}
+
+/* FUSE sends the same request for a lock of a process and for an open file description lock, which
+ * must outlive the process. Only the caller's system call tells them apart.
+ *
+ * The read waits for an execve(2) of that process which has passed its point of no return. No
+ * execve(2) gets that far while the thread waits for this daemon. */
+static bool thread_locks_for_process(pid_t thread)
+{
+	char name[64], text[256];
+	long call;
+	unsigned long command;
+
+	snprintf(name, sizeof(name), "/proc/%d/syscall", (int)thread);
+	for (int ms = 0; ms < ASLEEP_MS_MAX; ms++) {
+		int fd = open(name, O_RDONLY | O_CLOEXEC);
+		if (fd < 0)
+			return false;
+		ssize_t got = read(fd, text, sizeof(text) - 1);
+		close(fd);
+		text[got > 0 ? got : 0] = '\0';
+		if (strncmp(text, "running", strlen("running")) != 0)
+			return sscanf(text, "%ld %*x %lx", &call, &command) == 2 && call == SYS_fcntl &&
+			       (command == F_SETLK || command == F_SETLKW);
+		poll(NULL, 0, 1);
+	}
+	return false;
+}
+
+/* --- releasing --- */
+
+static void owner_release(struct request *rq);
+
+static void owner_released(struct request *rq, int error)
+{
+	struct lock_owners *t = rq->fs->lock_owners;
+	const struct lock *lock = &rq->ask->lock;
+
+	if (error == -ETIMEDOUT && !rq->fs->ending && lock_session_is(rq->fs->lock_session, lock->session)) {
+		owner_release(rq);
+		return;
+	}
+	if (!error)
+		fence_unlocked(rq->fs, lock->ino, lock->session);
+	pthread_mutex_lock(&t->lock);
+	struct lock_owner *o = LIST_FIRST(&t->owners);
+	while (o->release != rq)
+		o = LIST_NEXT(o, link);
+	LIST_REMOVE(o, link);
+	free(o);
+	struct request *settling = t->settling;
+	t->settling = NULL;
+	pthread_mutex_unlock(&t->lock);
+	for (struct request *next; settling; settling = next) {
+		next = settling->queued;
+		settling->queued = NULL;
+		lock_owners_settle(settling, settling->after);
+	}
+	request_end(rq);
+}
+
+static void owner_release(struct request *rq)
+{
+	struct command c = request_command(rq, COMMAND_UNLOCK);
+
+	c.lock = rq->ask->lock;
+	request_submit(rq, &c, owner_released);
+}
+
+/* Adds the request that releases the owner's locks to a list. t->lock is held. */
+static void owner_end(struct lock_owners *t, struct lock_owner *o, struct request **releases)
+{
+	struct request *rq = request_new(t->fs, NULL);
+
+	rq->ask = calloc(1, sizeof(*rq->ask));
+	if (!rq->ask)
+		abort();
+	rq->ask->lock = o->lock;
+	rq->queued = *releases;
+	o->release = *releases = rq;
+}
+
+static void owners_release(struct request *releases)
+{
+	for (struct request *next; releases; releases = next) {
+		next = releases->queued;
+		releases->queued = NULL;
+		owner_release(releases);
+	}
+}
+
+void lock_owners_settle(struct request *rq, request_step *next)
+{
+	struct lock_owners *t = rq->fs->lock_owners;
+	const struct lock *want = &rq->ask->lock;
+	struct request *releases = NULL;
+	bool waits = false;
+
+	pthread_mutex_lock(&t->lock);
+	for (struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link)) {
+		if (o->lock.ino != rq->inode->ino)
+			continue;
+		/* The kernel reuses an owner number even before the old process is a zombie. */
+		bool reused = o->lock.owner == want->owner && want->pid && o->lock.pid != want->pid;
+		if (!o->release && (reused || process_has_ended(o->lock.pid)))
+			owner_end(t, o, &releases);
+		waits = waits || o->release;
+	}
+	if (waits) {
+		rq->after = next;
+		rq->queued = t->settling;
+		t->settling = rq;
+	}
+	pthread_mutex_unlock(&t->lock);
+	owners_release(releases);
+	if (!waits)
+		next(rq, 0);
+}
+
+/* --- watching --- */
+
+/* Forgets the owners that hold no lock, and releases those that have ended. t->lock is held, and
+ * is given up in between. */
+static void owners_check(struct lock_owners *t)
+{
+	struct request *releases = NULL;
+
+	for (struct lock_owner *o = LIST_FIRST(&t->owners), *next; o; o = next) {
+		next = LIST_NEXT(o, link);
+		if (o->release)
+			continue;
+		if (!locks_owner_has(store_locks(t->fs->store), &o->lock)) {
+			LIST_REMOVE(o, link);
+			free(o);
+		} else if (process_has_ended(o->lock.pid)) {
+			owner_end(t, o, &releases);
+		}
+	}
+	pthread_mutex_unlock(&t->lock);
+	owners_release(releases);
+	pthread_mutex_lock(&t->lock);
+}
+
+/* t->lock is held. */
+static bool owners_have(const struct lock_owners *t, const struct lock *lock)
+{
+	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))
+		if (o->lock.ino == lock->ino && o->lock.owner == lock->owner && o->lock.session == lock->session)
+			return true;
+	return false;
+}
+
+/* Takes one request from t->granted. t->lock is held, and is given up in between. */
+static void owners_add(struct lock_owners *t)
+{
+	struct request *rq = t->granted;
+
+	t->granted = rq->queued;
+	rq->queued = NULL;
+	pthread_mutex_unlock(&t->lock);
+	bool of_process = thread_locks_for_process(rq->pid);
+	pthread_mutex_lock(&t->lock);
+	if (of_process && !owners_have(t, &rq->ask->lock)) {
+		struct lock_owner *o = calloc(1, sizeof(*o));
+		if (!o)
+			abort();
+		o->lock = rq->ask->lock;
+		o->lock.start = 0;
+		o->lock.end = UINT64_MAX;
+		LIST_INSERT_HEAD(&t->owners, o, link);
+	}
+	pthread_mutex_unlock(&t->lock);
+	rq->after(rq, 0);
+	pthread_mutex_lock(&t->lock);
+}
+
+static void *owners_run(void *ctx)
+{
+	struct lock_owners *t = ctx;
+	int64_t check_ns = 0;
+
+	pthread_mutex_lock(&t->lock);
+	while (!t->ending || t->granted) {
+		const struct timespec at = {check_ns / 1000000000, check_ns % 1000000000};
+		if (clock_mono_ns() >= check_ns) {
+			owners_check(t);
+			check_ns = clock_mono_ns() + CHECK_NS;
+		} else if (t->granted) {
+			owners_add(t);
+		} else if (LIST_EMPTY(&t->owners)) {
+			pthread_cond_wait(&t->changed, &t->lock);
+		} else {
+			pthread_cond_timedwait(&t->changed, &t->lock, &at);
+		}
+	}
+	pthread_mutex_unlock(&t->lock);
+	return NULL;
+}
+
+void lock_owners_watch(struct request *rq, request_step *next)
+{
+	struct lock_owners *t = rq->fs->lock_owners;
+	const struct lock *lock = &rq->ask->lock;
+
+	/* A process in another PID namespace may have no number here. */
+	if (lock->kind != LOCK_KIND_POSIX || rq->handle->writing_at || !rq->fs->skips_flush || !lock->pid || rq->pid <= 0) {
+		next(rq, 0);
+		return;
+	}
+	pthread_mutex_lock(&t->lock);
+	if (!t->runs && !t->ending)
+		t->runs = thread_start(&t->thread, "lock_owners", owners_run, t) == 0;
+	bool queues = t->runs && !owners_have(t, lock);
+	if (queues) {
+		struct request **last = &t->granted;
+		while (*last)
+			last = &(*last)->queued;
+		rq->after = next;
+		rq->queued = NULL;
+		*last = rq;
+		pthread_cond_signal(&t->changed);
+	}
+	pthread_mutex_unlock(&t->lock);
+	if (!queues)
+		next(rq, 0);
+}

@@ -1,0 +1,112 @@
+#include "fs/sync/lock_sync.h"
+
+#include "fs/cache/mapping.h"
+#include "fs/cache/page_inval.h"
+#include "fs/sync/lock_request.h"
+#include "fs/sync/revalidate.h"
+#include "fs/sync/writeback.h"
+
+#include <stdlib.h>
+
+/* Visits the remaining inodes. During a visit, rq->inode is the inode that is visited. */
+static void sync_continue(struct request *rq, int error)
+{
+	struct lock_sync *s = &rq->ask->sync;
+
+	while (!error && s->visited < s->count) {
+		rq->inode = s->inodes[s->visited++];
+		if (s->visit(rq))
+			return;
+	}
+	for (size_t i = 0; i < s->count; i++)
+		inode_put(&rq->fs->inodes, s->inodes[i]);
+	free(s->inodes);
+	rq->inode = s->locked;
+	s->next(rq, error);
+}
+
+static void sync_begin(struct request *rq, bool (*visit)(struct request *rq), request_step *next)
+{
+	struct lock_sync *s = &rq->ask->sync;
+
+	*s = (struct lock_sync){.locked = rq->inode, .visit = visit, .next = next};
+	s->count = inodes_of(&rq->fs->inodes, rq->inode->ino, &s->inodes);
+	sync_continue(rq, 0);
+}
+
+/* `dirty` says that mapped pages of the inode were just written back. */
+static bool sync_publish(struct request *rq, bool dirty)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool under_lock = dirty || n->session || (n->publishing && n->sent_session);
+	pthread_mutex_unlock(&n->file.lock);
+	if (!under_lock || !rq->ask->publishes || n == rq->ask->sync.locked)
+		return false;
+	publish_start(rq, sync_continue);
+	return true;
+}
+
+static void sync_written_back(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool dirty = n->mapping.writebacks != rq->ask->sync.writebacks;
+	pthread_mutex_unlock(&n->file.lock);
+	rq->ask->found_dirty = rq->ask->found_dirty || dirty;
+	if (!sync_publish(rq, dirty))
+		sync_continue(rq, error);
+}
+
+/* The kernel writes a dirty page back before it drops the page, and waits for the answer. */
+static bool sync_write_back(struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool possible = mapping_possible(n);
+	rq->ask->sync.writebacks = n->mapping.writebacks;
+	if (possible)
+		page_inval(rq->fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+	if (!possible)
+		return sync_publish(rq, false);
+	page_inval_await(rq, n, sync_written_back);
+	return true;
+}
+
+void lock_sync_write_back(struct request *rq, request_step *next)
+{
+	sync_begin(rq, sync_write_back, next);
+}
+
+static void sync_move_on(struct request *rq, int error)
+{
+	if (error)
+		sync_continue(rq, error);
+	else if (changes_refresh(rq->fs, rq->inode))
+		page_inval_await(rq, rq->inode, sync_continue);
+	else
+		publish_await(rq, sync_move_on);
+}
+
+static bool sync_refresh(struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	if (n == rq->ask->sync.locked)
+		return false;
+	pthread_mutex_lock(&n->file.lock);
+	bool own = mapping_possible(n) && handle_writes(n, rq->pid, rq->uid);
+	pthread_mutex_unlock(&n->file.lock);
+	if (own)
+		sync_move_on(rq, 0);
+	return own;
+}
+
+void lock_sync_refresh(struct request *rq, request_step *next)
+{
+	sync_begin(rq, sync_refresh, next);
+}

@@ -1,0 +1,92 @@
+#include "fs/sync/mapping_claim.h"
+
+#include "base/log.h"
+#include "fs/sync/lock_lease.h"
+#include "fs/sync/lock_request.h"
+
+/* An open looks at this many claims. A claim stops counting shortly before it is released. */
+#define CLAIMS_CHECKED_MAX 16
+
+static bool has_only_read_locks(struct fs *fs, const struct lock *lock)
+{
+	const struct lock reader = {.ino = lock->ino, .end = UINT64_MAX, .kind = LOCK_KIND_POSIX};
+	struct locks *table = store_locks(fs->store);
+	struct lock writer;
+
+	return locks_owner_has(table, lock) && !locks_conflict(table, &reader, &writer);
+}
+
+static void mapping_claimed(struct request *rq, int error)
+{
+	if (error)
+		log_warn("inode %llu is used as shared memory, but could not be claimed for this machine: error %d; "
+			 "do not use it on another machine",
+			 (unsigned long long)rq->inode->ino, -error);
+	rq->after(rq, 0);
+}
+
+void mapping_claim(struct request *rq, request_step *next)
+{
+	const struct lock *lock = &rq->ask->lock;
+	struct handle *h = rq->handle;
+	struct mapping *m = &rq->inode->mapping;
+
+	pthread_mutex_lock(&rq->inode->file.lock);
+	bool eligible = h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_session != lock->session;
+	if (eligible && rq->ask->found_dirty && has_only_read_locks(rq->fs, lock))
+		m->shared_memory = true;
+	bool claims = eligible && m->shared_memory && locks_owner_has(store_locks(rq->fs->store), lock);
+	if (claims)
+		h->claim_session = lock->session;
+	pthread_mutex_unlock(&rq->inode->file.lock);
+	if (!claims) {
+		next(rq, 0);
+		return;
+	}
+	/* All claims of a mount have one owner, and each handle locks a byte of its own. */
+	struct command c = request_command(rq, COMMAND_LOCK);
+	c.lock = (struct lock){.session = lock->session,
+			       .ino = lock->ino | MAPPING_CLAIM_BIT,
+			       .handle = lock->handle,
+			       .start = lock->handle,
+			       .end = lock->handle,
+			       .kind = LOCK_KIND_POSIX};
+	rq->after = next;
+	request_submit(rq, &c, mapping_claimed);
+}
+
+static bool is_claimed_elsewhere(struct fs *fs, uint64_t ino)
+{
+	struct locks *table = store_locks(fs->store);
+	struct lock claim, all = {.session = lock_session_now(fs->lock_session),
+				  .ino = ino | MAPPING_CLAIM_BIT,
+				  .end = UINT64_MAX,
+				  .kind = LOCK_KIND_POSIX,
+				  .exclusive = true};
+
+	for (int i = 0; i < CLAIMS_CHECKED_MAX && locks_conflict(table, &all, &claim); i++) {
+		claim.ino = ino;
+		if (locks_of_handle(table, &claim) > 0)
+			return true;
+		all.start = claim.end + 1;
+	}
+	return false;
+}
+
+void mapping_claim_check(struct fs *fs, struct handle *h)
+{
+	struct inode *n = h->inode;
+
+	if (!h->mappable || !is_claimed_elsewhere(fs, n->ino))
+		return;
+	pthread_mutex_lock(&n->file.lock);
+	bool logged = n->mapping.refusal_logged;
+	n->mapping.refusal_logged = true;
+	h->mappable = false;
+	h->uncached = true;
+	pthread_mutex_unlock(&n->file.lock);
+	if (!logged)
+		log_warn("process %d cannot map inode %llu (ENODEV): another machine uses the file as shared memory; "
+			 "use such a database on one machine at a time",
+			 (int)h->opener, (unsigned long long)n->ino);
+}

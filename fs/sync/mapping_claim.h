@@ -1,0 +1,26 @@
+/* mapping_claim.h: keeps a file that programs use as shared memory to one machine.
+ *
+ * LMDB and SQLite's WAL mode keep mutexes and counters in a mapped file. They hold a read lock on
+ * it for as long as they run, and change it without a write lock. No lock marks a moment at which
+ * pages could be exchanged, so a second machine must not map such a file.
+ *
+ * A mount recognises this use when a handle is left with only read locks after mapped pages were
+ * changed. The handle then claims the file. A claim is an ordinary read lock in the cluster, on an
+ * inode number that no file has. It counts while its handle also holds a lock on the file. */
+#ifndef TALLY_FS_SYNC_MAPPING_CLAIM_H
+#define TALLY_FS_SYNC_MAPPING_CLAIM_H
+
+#include "fs/fuse/handle.h"
+#include "fs/fuse/request.h"
+
+/* A claim locks the file's inode number with this bit set. */
+#define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
+
+/* rq->handle has just got or released the lock in rq->ask. Claims the file if it is used as shared
+ * memory, and goes on with `next`. A claim that fails is logged, and `next` always gets 0. */
+void mapping_claim(struct request *rq, request_step *next);
+/* `h` was just opened. If another machine has claimed the file, this takes h->mappable away, sets
+ * h->uncached and logs the reason. Takes the file's lock. */
+void mapping_claim_check(struct fs *fs, struct handle *h);
+
+#endif

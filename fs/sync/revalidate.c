@@ -1,0 +1,407 @@
+#include "fs/sync/revalidate.h"
+
+#include "base/clock.h"
+#include "fs/cache/dentry_inval.h"
+#include "fs/cache/event_thread.h"
+#include "fs/cache/mapping.h"
+#include "fs/cache/page_inval.h"
+#include "fs/cache/permission.h"
+#include "fs/cache/prune.h"
+#include "fs/sync/fence.h"
+#include "fs/sync/writeback.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* An answer with the old version's attributes may be on its way for so long. */
+#define CATCH_UP_NS INT64_C(1000000000)
+
+bool changes_is_deleted(struct fs *fs, const struct inode *n)
+{
+	struct rev stored;
+
+	return n->kind == INODE_FILE && mvcc_look_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
+}
+
+/* n->file.lock is held. */
+static void move_on(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0 && r.modified.main > n->file.version) {
+		inode_set_apart(n, &r);
+		permission_shown(fs, n, &r);
+		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
+		file_stand_for(&n->file, &r);
+		n->superseded = false;
+		page_inval(fs, n);
+	}
+	record_done(&r);
+}
+
+/* file_take_over, and the kernel is going to be told. n->file.lock is held. */
+static bool take_over(struct fs *fs, struct inode *n, struct record *r)
+{
+	uint64_t size = file_size(&n->file);
+	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
+
+	n->mapping.grown = n->mapping.grown || file_size(&n->file) > size;
+	if (taken)
+		permission_shown(fs, n, &n->file.record);
+	return taken;
+}
+
+/* Only attributes or names differ from what the inode stands for. n->file.lock is held. */
+static bool has_content_of(const struct inode *n, const struct record *r)
+{
+	const struct file *f = &n->file;
+
+	return r->rewritten <= f->version && r->size == (uint64_t)f->st.st_size;
+}
+
+void changes_made_here(struct fs *fs, struct inode *told, const struct record *attr)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, attr->ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = found[i];
+		struct record r = {0};
+		pthread_mutex_lock(&n->file.lock);
+		bool behind = n->file.version && n->file.version < attr->modified.main && !n->publishing;
+		if (behind && has_content_of(n, attr) && mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
+			if (n == told) {
+				permission_set_here(fs, n, &r);
+			} else {
+				inode_set_apart(n, &r);
+				permission_shown(fs, n, &r);
+			}
+			file_stand_for(&n->file, &r);
+			n->superseded = false;
+			if (n != told)
+				page_inval_attr(fs, n);
+		} else if (n == told && n->file.version < attr->modified.main) {
+			permission_forget(fs, n);
+			file_show_attr(&n->file, attr);
+		}
+		pthread_mutex_unlock(&n->file.lock);
+		record_done(&r);
+		inode_put(&fs->inodes, n);
+	}
+	free(found);
+}
+
+void changes_catch_up(struct fs *fs, struct inode *n)
+{
+	if (!n->superseded)
+		return;
+	pthread_mutex_lock(&n->file.lock);
+	if (n->superseded && !n->handles && !n->publishing && !n->marked && clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
+		move_on(fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+}
+
+bool changes_newest(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+	struct record r = {0};
+
+	pthread_mutex_lock(&f->lock);
+	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
+	bool behind = r.modified.main > f->version, busy = n->handles || n->publishing || n->marked;
+	if (behind && !busy)
+		move_on(fs, n);
+	else if (behind && f->loaded && !n->publishing && take_over(fs, n, &r))
+		page_inval(fs, n);
+	bool current = error != -ENOENT && (n->publishing || f->version >= r.modified.main);
+	pthread_mutex_unlock(&f->lock);
+	record_done(&r);
+	return current;
+}
+
+bool changes_refresh(struct fs *fs, struct inode *n)
+{
+	struct file *f = &n->file;
+
+	pthread_mutex_lock(&f->lock);
+	bool ready = !n->publishing;
+	if (ready && f->version && !f->unlinked && f->written.truncate_to == COMMAND_NO_TRUNCATE)
+		move_on(fs, n);
+	pthread_mutex_unlock(&f->lock);
+	return ready;
+}
+
+static void supersede(struct fs *fs, struct inode *n)
+{
+	if (!n->superseded)
+		n->superseded_ns = clock_mono_ns();
+	n->superseded = true;
+	page_inval_attr(fs, n);
+}
+
+/* The kernel opens fifos, sockets and devices without a request, so their inodes take new
+ * attributes at once. If the file is deleted by now, its last permissions are not known, and it
+ * gets none. */
+static void follow_special(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0) {
+		permission_shown(fs, n, &r);
+		file_stand_for(&n->file, &r);
+	} else {
+		n->file.st.st_mode &= S_IFMT;
+		n->superseded = true;
+	}
+	page_inval_attr(fs, n);
+}
+
+static void follow_again(struct request *rq, int error);
+
+/* The file has a newer version than the inode stands for, unless that was made here. What is being published may be on top of that version. */
+static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
+{
+	struct record r = {0};
+	bool taken = false;
+
+	pthread_mutex_lock(&n->file.lock);
+	uint64_t size = (uint64_t)n->file.st.st_size;
+	bool behind = n->file.version && n->file.version < revision;
+	if (behind && n->publishing) {
+		pthread_mutex_unlock(&n->file.lock);
+		struct request *rq = request_new(fs, NULL);
+		rq->inode = rq->held = n;
+		rq->number = revision;
+		inode_hold(&fs->inodes, n);
+		publish_await(rq, follow_again);
+		return;
+	}
+	if (behind && n->handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
+		inode_set_apart(n, &r);
+		taken = take_over(fs, n, &r);
+		n->superseded = n->superseded && !taken;
+	}
+	if (taken && (uint64_t)n->file.st.st_size != size)
+		page_inval(fs, n);
+	else if (taken)
+		page_inval_attr(fs, n);
+	else if (behind && n->type != S_IFREG && n->type != S_IFLNK)
+		follow_special(fs, n);
+	else if (behind)
+		supersede(fs, n);
+	pthread_mutex_unlock(&n->file.lock);
+	record_done(&r);
+}
+
+static void follow_again(struct request *rq, int error)
+{
+	(void)error;
+	follow_file(rq->fs, rq->inode, rq->number);
+	request_end(rq);
+}
+
+static void follow_newest(struct fs *fs, struct inode *n)
+{
+	struct record r = {0};
+
+	if (file_newest_record(fs->mvcc, n->ino, &r) == 0)
+		follow_file(fs, n, r.modified.main);
+	record_done(&r);
+}
+
+/* An event can pass while a LOOKUP makes the inode. So the first open does not rely on `superseded`. */
+void changes_opened(struct fs *fs, struct inode *n)
+{
+	if (!atomic_exchange(&n->opened, true) || n->superseded)
+		follow_newest(fs, n);
+}
+
+/* No name leads to the file any more. Those who have it open see that. */
+static void set_unlinked(struct fs *fs, uint64_t ino)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		struct inode *n = found[i];
+		pthread_mutex_lock(&n->file.lock);
+		if (n->file.version && !n->file.unlinked) {
+			publish_unlink(fs, n);
+			page_inval_attr(fs, n);
+		}
+		pthread_mutex_unlock(&n->file.lock);
+		inode_put(&fs->inodes, n);
+	}
+	free(found);
+}
+
+void changes_of_names(struct fs *fs, uint64_t ino)
+{
+	char key[MVCC_KEY_MAX];
+	struct record r = {0};
+
+	if (mvcc_key_of(fs->mvcc, ino, key) == -ENOENT)
+		set_unlinked(fs, ino);
+	else if (file_newest_record(fs->mvcc, ino, &r) == 0)
+		changes_made_here(fs, NULL, &r);
+	record_done(&r);
+}
+
+static void follow_files(struct fs *fs, const struct mvcc_event *e)
+{
+	struct inode **found;
+	size_t count = inodes_of(&fs->inodes, e->ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		follow_file(fs, found[i], e->rev.main);
+		if (e->type == MVCC_EVENT_PUT && found[i]->superseded)
+			prune_superseded(fs, found[i], e->key);
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+}
+
+/* The kernel asks for the attributes of a directory again. */
+static void follow_directory(struct fs *fs, const char *path, size_t size)
+{
+	struct inode *n = inode_walk(&fs->inodes, path, size);
+
+	if (n)
+		page_inval_attr(fs, n);
+	inode_put(&fs->inodes, n);
+}
+
+/* The key is that of a directory which was made, moved or given attributes in this revision.
+ * A later change has an event of its own, and may be one that this mount has not answered yet. */
+static void follow_permissions(struct fs *fs, struct span key, uint64_t revision)
+{
+	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);
+	struct record r = {0};
+
+	if (n && mvcc_get(fs->mvcc, key, 0, &r) == 0 && r.modified.main <= revision)
+		permission_follow(fs, n, &r);
+	record_done(&r);
+	inode_put(&fs->inodes, n);
+}
+
+static void follow_parent(struct fs *fs, struct span key)
+{
+	const char *slash = memrchr(key.data, '/', key.size);
+
+	follow_directory(fs, key.data, slash ? (size_t)(slash - (const char *)key.data) : 0);
+}
+
+/* What a rename or a new tree has replaced is told of by no event of its own. */
+static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_event *e)
+{
+	struct record r = {0};
+
+	if (mvcc_get(fs->mvcc, key, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
+		changes_of_names(fs, r.ino);
+	record_done(&r);
+}
+
+static void follow_names(struct fs *fs, const struct mvcc_event *e)
+{
+	const struct mvcc_event gone = {.type = MVCC_EVENT_DELETE, .rev = e->rev};
+
+	if (e->type != MVCC_EVENT_RENAME) {
+		names_changed(fs, e->key, e);
+		return;
+	}
+	names_changed(fs, e->key, &gone);
+	names_changed(fs, e->to, e);
+}
+
+static void on_event(void *ctx, const struct mvcc_event *e)
+{
+	struct fs *fs = ctx;
+
+	if (e->type != MVCC_EVENT_PUT)
+		changes_of_names(fs, e->ino);
+	if (e->type != MVCC_EVENT_DELETE)
+		follow_files(fs, e);
+	if (e->type == MVCC_EVENT_RENAME) {
+		follow_replaced(fs, e->to, e);
+		follow_parent(fs, e->to);
+	} else if (e->created) {
+		follow_replaced(fs, e->key, e);
+	}
+	if (e->type != MVCC_EVENT_PUT || e->created)
+		follow_parent(fs, e->key);
+	else if (S_ISDIR(e->mode))
+		follow_directory(fs, e->key.data, e->key.size);
+	if (S_ISDIR(e->mode))
+		follow_permissions(fs, e->type == MVCC_EVENT_RENAME ? e->to : e->key, e->rev.main);
+	follow_names(fs, e);
+}
+
+/* The root directory has no events, so any change of a directory may have been one of the root. */
+static void on_passed(void *ctx, uint64_t revision)
+{
+	struct fs *fs = ctx;
+	struct record r = {0};
+
+	if (mvcc_directories_revision(fs->mvcc) > fs->followed && mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
+		if (r.modified.main <= revision)
+			permission_shown(fs, &fs->inodes.root, &r);
+		if (r.modified.main > fs->followed)
+			page_inval_attr(fs, &fs->inodes.root);
+	}
+	record_done(&r);
+	fs->followed = revision;
+}
+
+static int on_idle(void *ctx)
+{
+	return publish_due(ctx);
+}
+
+static bool is_unlinked(struct inode *n)
+{
+	pthread_mutex_lock(&n->file.lock);
+	bool unlinked = n->file.unlinked;
+	pthread_mutex_unlock(&n->file.lock);
+	return unlinked;
+}
+
+static void look_again(struct fs *fs, struct inode *n)
+{
+	if (n->kind == INODE_DIR) {
+		char key[INODE_KEY_SIZE];
+		int size = inode_key(&fs->inodes, n, NULL, key, NULL);
+		if (size >= 0)
+			follow_permissions(fs, (struct span){key, (size_t)size}, UINT64_MAX);
+		page_inval_attr(fs, n);
+		return;
+	}
+	/* A file that is gone may have had other permissions before. */
+	if (changes_is_deleted(fs, n) && !is_unlinked(n))
+		follow_file(fs, n, UINT64_MAX);
+	changes_of_names(fs, n->ino);
+	follow_newest(fs, n);
+}
+
+/* Changes were missed, so anything that the kernel knows may have changed. */
+static void on_lost(void *ctx, uint64_t revision)
+{
+	struct fs *fs = ctx;
+	struct inode **live;
+	size_t count = inodes_live(&fs->inodes, &live);
+
+	(void)revision;
+	for (size_t i = 0; i < count; i++) {
+		look_again(fs, live[i]);
+		inode_put(&fs->inodes, live[i]);
+	}
+	free(live);
+}
+
+int changes_start(struct fs *fs)
+{
+	const struct follow_events events = {.ctx = fs, .event = on_event, .idle = on_idle, .passed = on_passed, .lost = on_lost};
+
+	fs->followed = mvcc_revision(fs->mvcc);
+	return follow_start(store_watch(fs->store), "changes", &events, &fs->changes);
+}

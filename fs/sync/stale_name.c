@@ -1,0 +1,116 @@
+#include "fs/sync/stale_name.h"
+
+#include "base/clock.h"
+#include "fs/cache/entry.h"
+#include "fs/fuse/handle.h"
+#include "fs/sync/revalidate.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* A request within this time after ESTALE can be the kernel's repetition of the call. */
+#define REPEAT_NS INT64_C(5000000000)
+/* A call that has just used a name can take a while to arrive. */
+#define CACHED_NS ((int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9))
+
+/* Can the kernel have reached the file by a cached name? */
+static bool stale_name_is_cached(const struct request *rq)
+{
+	int64_t named_ns = rq->inode->named_ns;
+
+	return !rq->fs->config.linearizable && named_ns != 0 && rq->arrived_ns - named_ns < CACHED_NS;
+}
+
+/* Can the file have lost a name since the kernel was given one? A name that has moved has a new
+ * `created`. A file with hard links can lose a name with any new version. */
+static bool stale_name_is_lost(const struct request *rq)
+{
+	const struct inode *n = rq->inode;
+	struct record r = {0};
+
+	if (!stale_name_is_cached(rq))
+		return false;
+	int error = file_newest_record(rq->fs->mvcc, n->ino, &r);
+	uint64_t changed = n->named_linked ? r.modified.main : r.created.main;
+	record_done(&r);
+	return error == -ENOENT || changed > n->named_revision;
+}
+
+/* Returns -ESTALE for a stale name, but only once in a call. The repeated call has looked its name
+ * up after the barrier, so whatever has replaced the file since then counts as later. A path such
+ * as /proc/self/fd/3 leads to the same inode again. */
+static int stale_name_refuse(const struct request *rq, bool stale)
+{
+	struct rewalks *walks = &rq->fs->walks;
+	const struct inode *n = rq->inode;
+	uint64_t refused;
+	int64_t sent_ns = rewalk_since(walks, rq->pid, REPEAT_NS, &refused);
+	bool repeated = sent_ns != 0 && (n->named_ns > sent_ns || n->number == refused);
+
+	if (!stale || repeated) {
+		rewalk_end(walks, rq->pid);
+		return 0;
+	}
+	rewalk_begin(walks, rq->pid, n->number);
+	return -ESTALE;
+}
+
+int stale_name_check_open(const struct request *rq, bool writes)
+{
+	return stale_name_refuse(rq, (writes && stale_name_is_lost(rq)) || !changes_newest(rq->fs, rq->inode));
+}
+
+static void stale_name_checked(struct request *rq, int error)
+{
+	rq->after(rq, error ? error : stale_name_check_open(rq, true));
+}
+
+void stale_name_check(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	if (stale_name_is_cached(rq))
+		request_barrier(rq, stale_name_checked);
+	else
+		next(rq, 0);
+}
+
+static void stale_name_attributes_checked(struct request *rq, int error)
+{
+	if (!error)
+		error = stale_name_refuse(rq, stale_name_is_lost(rq) && !handle_opened_by(rq->fs, rq->inode, rq->pid));
+	rq->after(rq, error);
+}
+
+/* A program that sets attributes while it saves a file needs no barrier here. */
+static bool stale_name_is_writer(const struct request *rq)
+{
+	struct inode *n = rq->inode;
+
+	pthread_mutex_lock(&n->file.lock);
+	bool writes = handle_writes(n, rq->pid, rq->uid);
+	pthread_mutex_unlock(&n->file.lock);
+	return writes;
+}
+
+void stale_name_check_attributes(struct request *rq, request_step *next)
+{
+	rq->after = next;
+	if (stale_name_is_cached(rq) && !stale_name_is_writer(rq))
+		request_barrier(rq, stale_name_attributes_checked);
+	else
+		next(rq, 0);
+}
+
+void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
+{
+	struct inode **found = NULL;
+	size_t count = fs->config.linearizable ? 0 : inodes_of(&fs->inodes, ino, &found);
+
+	for (size_t i = 0; i < count; i++) {
+		found[i]->named_revision = revision;
+		if (changes_is_deleted(fs, found[i]))
+			found[i]->named_ns = 0;
+		inode_put(&fs->inodes, found[i]);
+	}
+	free(found);
+}

@@ -1,0 +1,28 @@
+/* stale_name.h: keeps a change by path on a serial mount away from a file that has lost its name.
+ *
+ * The kernel caches the names of files on a serial mount. A call such as chmod(2) can therefore
+ * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a
+ * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
+ * repeats the call (rewalk.h). Any thread may call these functions. */
+#ifndef TALLY_FS_SYNC_STALE_NAME_H
+#define TALLY_FS_SYNC_STALE_NAME_H
+
+#include "fs/fuse/request.h"
+
+/* Checks the file rq->inode for a call that the kernel always repeats after ESTALE, such as
+ * truncate(2) or link(2). The inode must also stand for the newest version. Calls `next` with 0,
+ * -ESTALE, or the error of the barrier. Other mounts than serial ones call `next` at once.
+ * Uses rq->after. */
+void stale_name_check(struct request *rq, request_step *next);
+/* The same for a change of attributes. Its request looks alike by path and through a descriptor,
+ * and the kernel repeats no call through a descriptor. So a process that has opened the file is
+ * taken to mean its descriptor, and gets no ESTALE. */
+void stale_name_check_attributes(struct request *rq, request_step *next);
+/* Checks an OPEN of rq->inode on a serial mount by what this node has now. Returns 0 or -ESTALE. */
+int stale_name_check_open(const struct request *rq, bool writes);
+
+/* This mount has renamed or unlinked the file with this number in `revision`, so the kernel has
+ * corrected its name. */
+void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision);
+
+#endif

@@ -1,0 +1,71 @@
+#include "fs/virtual/control.h"
+
+#include "fs/cache/entry.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#define CONTROL_MODE (S_IFREG | 0444)
+
+void control_stat(const struct inode *n, struct stat *st)
+{
+	attr_synthetic(n->number, CONTROL_MODE, st);
+}
+
+void control_lookup(struct request *rq, enum path_shape shape)
+{
+	struct inode *n = inode_new(&rq->fs->inodes, INODE_CONTROL, CONTROL_MODE, (struct span){0}, 0);
+	struct stat st;
+
+	n->shape = shape;
+	control_stat(n, &st);
+	entry_reply(rq, n, &st, ATTR_FOREVER_SECONDS, ATTR_FOREVER_SECONDS);
+}
+
+static void write_text(struct fs *fs, enum path_shape shape, struct writer *out)
+{
+	switch (shape) {
+	case PATH_MEMBERS:
+		store_members_text(fs->store, out);
+		break;
+	case PATH_METRICS:
+		metrics_text(fs, out);
+		break;
+	default:
+		store_status_text(fs->store, out);
+	}
+}
+
+void control_open(struct request *rq)
+{
+	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC)) {
+		request_error(rq, -EROFS);
+		return;
+	}
+	struct handle *h = handle_new(rq->fs, rq->inode, rq->pid);
+	write_text(rq->fs, rq->inode->shape, &h->text);
+	int error = handle_charge(rq->fs, h, rq->uid);
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	rq->file.fh = (uint64_t)(uintptr_t)h;
+	rq->file.direct_io = 1;
+	rq->file.noflush = 1;
+	request_answers(rq, 0);
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+		handle_close(rq->fs, h);
+	request_end(rq);
+}
+
+void control_read(struct request *rq, const struct handle *h, size_t size, off_t offset)
+{
+	uint64_t at = (uint64_t)offset;
+
+	if (at >= h->text.size)
+		size = 0;
+	else if (size > h->text.size - at)
+		size = (size_t)(h->text.size - at);
+	request_data(rq, size ? (const char *)h->text.data + at : NULL, size);
+}

@@ -1,0 +1,355 @@
+#include "fs/virtual/history_access.h"
+
+#include "fs/fuse/offload.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* So many versions of a key, or events of a revision, cost as much as reading one record. */
+#define VERSIONS_PER_READ 1024u
+#define EVENTS_PER_READ 8u
+#define EVENTS_BATCH 256u
+/* The last place of a deleted file can be in a directory that was moved and deleted later. */
+#define NESTING_MAX 8u
+
+/* One check on its way. */
+struct check {
+	struct past_reader *reader;
+	uint64_t reads_end; /* the check fails once reader->reads has reached this */
+	unsigned nesting;
+	size_t passed_size; /* the reader may pass all directories above this live key: */
+	char passed[MVCC_KEY_MAX];
+};
+
+struct past_reader past_reader_of(const struct request *rq)
+{
+	struct past_reader p = {.m = rq->fs->mvcc, .acl = rq->fs->config.acl, .user = {.uid = rq->uid}};
+	int count = rq->uid ? fuse_req_getgroups(rq->req, 0, NULL) : 0;
+	size_t room = count > 0 ? (size_t)count : 0;
+
+	p.user.groups = calloc(room + 1, sizeof(*p.user.groups));
+	if (!p.user.groups)
+		abort();
+	int got = room ? fuse_req_getgroups(rq->req, count, p.user.groups) : 0;
+	p.user.groups_count = got < 0 ? 0 : (size_t)got < room ? (size_t)got : room;
+	p.user.groups[p.user.groups_count++] = rq->gid;
+	p.user.more_groups = count < 0 || got < 0;
+	return p;
+}
+
+void past_reader_done(struct past_reader *p)
+{
+	free(p->user.groups);
+	*p = (struct past_reader){0};
+}
+
+void past_enter(struct request *rq, request_step *next)
+{
+	if (rq->uid == 0)
+		next(rq, store_readable(rq->fs->store));
+	else
+		offload_read(rq, next);
+}
+
+static bool past_permits(const struct check *c, const struct record *r, unsigned want)
+{
+	const struct past_reader *p = c->reader;
+	struct acl_guard g = {.uid = r->uid, .gid = r->gid, .mode = r->mode};
+
+	if (p->acl)
+		g.acl = acl_access(r->xattrs);
+	return acl_permits(&p->user, &g, want);
+}
+
+/* False if the check has used up its reads. */
+static bool past_spend(struct check *c, size_t reads)
+{
+	c->reader->reads += reads;
+	return c->reader->reads < c->reads_end;
+}
+
+static int past_record(struct check *c, struct span key, uint64_t rev, struct record *out)
+{
+	return past_spend(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
+}
+
+/* --- where an inode went --- */
+
+/* Finds a revision after `rev` at which the inode left the key. */
+static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino, struct mvcc_version *out)
+{
+	struct mvcc_version *v = NULL;
+	size_t low = 0, count = 0;
+	int error = mvcc_history(c->reader->m, key, &v, &count);
+	size_t high = count;
+
+	past_spend(c, 1 + count / VERSIONS_PER_READ);
+	/* The inode was there at `low`, and is gone at `high`. */
+	while (!error && low + 1 < high) {
+		size_t middle = (low + high) / 2;
+		struct record r = {0};
+		if (v[middle].rev.main > rev && !v[middle].tombstone)
+			error = past_record(c, key, v[middle].rev.main, &r);
+		if (v[middle].rev.main <= rev || r.ino == ino)
+			low = middle;
+		else
+			high = middle;
+		record_done(&r);
+	}
+	if (!error && high == count)
+		error = -EACCES;
+	if (!error)
+		*out = v[high];
+	free(v);
+	return error;
+}
+
+/* The search for a key that an inode has after a revision. */
+struct search {
+	uint64_t ino;
+	uint64_t rev;
+	struct writer key; /* empty: none was found */
+};
+
+static void past_search_event(void *ctx, const struct mvcc_event *e)
+{
+	struct search *s = ctx;
+	struct span key = e->type == MVCC_EVENT_RENAME ? e->to : e->key;
+
+	if (e->rev.main == s->rev && e->ino == s->ino && e->type != MVCC_EVENT_DELETE && !s->key.size)
+		writer_raw(&s->key, key.data, key.size);
+}
+
+/* Writes a key that the inode of `last` has after its departure, or nothing if that deleted it.
+ * A rename shows in the two records at the departure. An exchange, or another hard link, can show
+ * anywhere in the revision. */
+static int past_successor(struct check *c, const struct record *last, const struct mvcc_version *departure, struct writer *out)
+{
+	struct search s = {.ino = last->ino, .rev = departure->rev.main};
+	struct rev from = departure->rev;
+	int error = mvcc_events(c->reader->m, &from, 2, past_search_event, &s);
+	bool anywhere = !departure->tombstone || (!S_ISDIR(last->mode) && last->nlink > 1);
+
+	from = (struct rev){s.rev, 0};
+	for (uint32_t batch = EVENTS_PER_READ; !error && anywhere && !s.key.size && from.main == s.rev; batch = EVENTS_BATCH) {
+		bool may = past_spend(c, batch / EVENTS_PER_READ);
+		error = may ? mvcc_events(c->reader->m, &from, batch, past_search_event, &s) : -EACCES;
+	}
+	*out = s.key;
+	return error;
+}
+
+/* Follows a deleted inode through its renames. Gives its last record, and the last revision that
+ * had it. The caller ends *last, also after an error. */
+static int past_last(struct check *c, const struct record *then, uint64_t *rev, struct record *last)
+{
+	struct writer key = {0};
+	int error;
+
+	writer_raw(&key, then->key.data, then->key.size);
+	do {
+		struct span at = {key.data, key.size};
+		struct mvcc_version departure = {0};
+		record_done(last);
+		error = past_departure(c, at, *rev, then->ino, &departure);
+		if (!error)
+			error = past_record(c, at, departure.rev.main - 1, last);
+		writer_free(&key);
+		if (!error)
+			error = past_successor(c, last, &departure, &key);
+		*rev = departure.rev.main;
+	} while (!error && key.size);
+	writer_free(&key);
+	--*rev;
+	return error;
+}
+
+/* --- the rules --- */
+
+static int past_way(struct check *c, struct span key, uint64_t rev);
+
+/* May the reader do that with what is under a live key? The directories that this key shares with
+ * the one before are not read again, so a tree that was moved costs its depth only once. */
+static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned want)
+{
+	const char *at = key.data;
+	struct record r = {0};
+	size_t i = 0;
+	bool may = true;
+
+	while (i < key.size && i < c->passed_size && at[i] == c->passed[i])
+		i++;
+	for (; may && i < key.size; i++) {
+		if (at[i] != '/')
+			continue;
+		may = past_record(c, (struct span){at, i}, 0, &r) == 0 && past_permits(c, &r, X_OK);
+		record_done(&r);
+	}
+	if (!may)
+		return false;
+	memcpy(c->passed, at, key.size);
+	c->passed_size = key.size;
+	may = past_record(c, key, 0, &r) == 0 && r.ino == ino && past_permits(c, &r, want);
+	record_done(&r);
+	return may;
+}
+
+/* Could the reader do that with a deleted inode to the end? Its owner could have changed the
+ * mode. */
+static bool past_deleted(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+{
+	struct record last = {0};
+	bool may = past_last(c, then, &rev, &last) == 0;
+
+	may = may && (last.uid == c->reader->user.uid || past_permits(c, &last, want));
+	if (may && !span_equal(last.key, then->key)) {
+		may = ++c->nesting <= NESTING_MAX && past_way(c, last.key, rev) == 0;
+		c->nesting--;
+	}
+	record_done(&last);
+	return may;
+}
+
+/* May the reader do that with an inode that has left its place? */
+static bool past_elsewhere(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+{
+	struct mvcc_list names = {0};
+	bool may = false;
+
+	if (mvcc_names_of(c->reader->m, then->ino, &names) != 0)
+		return past_deleted(c, then, rev, want);
+	past_spend(c, names.count);
+	for (size_t i = 0; !may && i < names.count; i++)
+		may = past_live(c, (struct span){names.names[i].name, strlen(names.names[i].name)}, then->ino, want);
+	mvcc_list_done(&names);
+	return may;
+}
+
+/* May the reader do that with a directory: as of the revision, and today? */
+static int past_directory(struct check *c, struct span key, uint64_t rev, unsigned want)
+{
+	struct record then = {0}, now = {0};
+	int error = past_record(c, key, rev, &then);
+
+	if (!error && !past_permits(c, &then, want))
+		error = -EACCES;
+	if (!error && (error = past_record(c, key, 0, &now)) == -ENOENT)
+		error = 0;
+	if (!error && S_ISDIR(now.mode) && !past_permits(c, &now, want))
+		error = -EACCES;
+	if (!error && now.ino != then.ino && !past_elsewhere(c, &then, rev, want))
+		error = -EACCES;
+	record_done(&then);
+	record_done(&now);
+	return error;
+}
+
+/* May the reader pass all directories above the key? */
+static int past_way(struct check *c, struct span key, uint64_t rev)
+{
+	const char *at = key.data;
+	int error = key.size ? past_directory(c, (struct span){at, 0}, rev, X_OK) : 0;
+
+	for (size_t i = 0; !error && i < key.size; i++)
+		if (at[i] == '/')
+			error = past_directory(c, (struct span){at, i}, rev, X_OK);
+	return error;
+}
+
+/* May the reader do that with the file today? The table in history_access.h. */
+static bool past_today(struct check *c, const struct record *then, uint64_t rev, unsigned want)
+{
+	struct record now = {0};
+	int error = past_record(c, then->key, 0, &now);
+	bool same = !error && now.ino == then->ino;
+	bool alike = !error && now.uid == then->uid && (now.mode & S_IFMT) == (then->mode & S_IFMT);
+	bool may = same || alike ? past_permits(c, &now, want) : then->uid == c->reader->user.uid;
+
+	record_done(&now);
+	return may && (same || past_elsewhere(c, then, rev, want));
+}
+
+/* The kernel opens a device without a request, by the permissions of then. So a look at a device
+ * needs today all that these allow. */
+static bool past_device(struct check *c, const struct record *r, uint64_t rev)
+{
+	if (!S_ISCHR(r->mode) && !S_ISBLK(r->mode))
+		return true;
+	for (unsigned want = R_OK; want >= W_OK; want >>= 1)
+		if ((c->reader->user.more_groups || past_permits(c, r, want)) && !past_today(c, r, rev, want))
+			return false;
+	return true;
+}
+
+static bool past_allows(struct check *c, const struct record *r, uint64_t rev, unsigned want)
+{
+	/* Who may pass the directories above a directory may look at it, so that the owner of a
+	 * deleted file finds the way. */
+	if (S_ISDIR(r->mode) && !want)
+		return true;
+	/* An old program must not run with rights that were taken from it, or with holes that were
+	 * mended since. */
+	if (want & X_OK && r->mode != mode_without_privileges(r->mode))
+		return false;
+	if (!rev)
+		return past_permits(c, r, want);
+	return past_permits(c, r, want) && past_today(c, r, rev, want) && past_device(c, r, rev);
+}
+
+int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want, struct record *out)
+{
+	struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
+	struct record r = {0};
+	int error = rev ? past_way(&c, key, rev) : 0;
+
+	if (!error)
+		error = past_record(&c, key, rev, &r);
+	if (!error && !past_allows(&c, &r, rev, want))
+		error = -EACCES;
+	if (error)
+		record_done(&r);
+	else
+		*out = r;
+	return error;
+}
+
+int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want, struct record *out)
+{
+	if (rq->uid == 0)
+		return mvcc_get(rq->fs->mvcc, key, rev, out);
+	struct past_reader p = past_reader_of(rq);
+	int error = past_read(&p, key, rev, want, out);
+	past_reader_done(&p);
+	return error;
+}
+
+/* If `rev` is compacted, the directory at the floor stands in, unless it was made later. */
+static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t floor, unsigned want)
+{
+	struct record r = {0};
+	bool may = rev >= floor || (past_record(c, dir, floor, &r) == 0 && r.created.main <= rev);
+
+	record_done(&r);
+	rev = rev > floor ? rev : floor;
+	return may && past_way(c, dir, rev) == 0 && past_directory(c, dir, rev, want) == 0;
+}
+
+bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned want)
+{
+	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
+	struct span dir = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
+	uint64_t floor;
+	bool may;
+
+	/* If compaction has taken away what was to be looked at, it says nothing. */
+	do {
+		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
+		floor = mvcc_compact_revision(p->m);
+		may = past_lists(&c, dir, rev, floor, want);
+		if (!past_spend(&c, 0))
+			break;
+	} while (!may && mvcc_compact_revision(p->m) != floor);
+	return may;
+}

@@ -1,0 +1,166 @@
+#include "fs/virtual/watch_file.h"
+
+#include "fs/cache/entry.h"
+#include "fs/fuse/handle.h"
+#include "fs/fuse/offload.h"
+#include "fs/virtual/history.h"
+#include "fs/virtual/history_access.h"
+#include "fs/virtual/watch_stream.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+/* What is watched has to be there: DIR, or NAME. Anybody who may read it may watch it. The kernel goes by these attributes, which say nothing of today if they
+ * are from the past. Nor do they of an ACL: the kernel lets everybody pass then, as past_get judges in any case. */
+static int watched(const struct request *rq, const struct inode *n, unsigned want, struct stat *st)
+{
+	struct record r = {0};
+	struct span acl;
+	int error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
+
+	if (!error && n->below && !S_ISDIR(r.mode))
+		error = -ENOTDIR;
+	if (!error) {
+		bool has_acl = rq->fs->config.acl && xattrs_find(r.xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)}, &acl) == 0;
+		attr_synthetic(n->number, S_IFREG | (has_acl ? 0444 : r.mode & 0444), st);
+		st->st_uid = r.uid;
+		st->st_gid = r.gid;
+	}
+	record_done(&r);
+	return error;
+}
+
+/* The key of what rq->name watches; returns its length. */
+static int watched_key(struct request *rq, size_t base_len, char key[INODE_KEY_SIZE])
+{
+	char base[NAME_MAX + 1];
+
+	memcpy(base, rq->name, base_len);
+	base[base_len] = '\0';
+	if (rq->inode->kind == INODE_PAST)
+		return revision_key(rq->inode, base_len ? base : NULL, key);
+	return inode_key(&rq->fs->inodes, rq->inode, base_len ? base : NULL, key, NULL);
+}
+
+void watch_file_lookup(struct request *rq, int error)
+{
+	struct fs *fs = rq->fs;
+	char key[INODE_KEY_SIZE];
+	size_t base_len = entry_parse(fs, rq->inode, rq->name).base_len;
+	struct stat st;
+	int size = watched_key(rq, base_len, key);
+
+	if (!error && size < 0)
+		error = size;
+	if (error) {
+		request_error(rq, error);
+		return;
+	}
+	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG, (struct span){key, (size_t)size}, rq->inode->rev);
+	n->shape = PATH_WATCH;
+	n->below = base_len == 0;
+	error = watched(rq, n, 0, &st);
+	if (!error) {
+		entry_reply(rq, n, &st, 0, 0);
+		return;
+	}
+	inode_forget(&fs->inodes, n, 1);
+	request_error(rq, error);
+}
+
+static void getattr_now(struct request *rq, int error)
+{
+	struct stat st;
+
+	if (!error)
+		error = watched(rq, rq->inode, 0, &st);
+	if (error)
+		request_error(rq, error == -ENOENT ? -ESTALE : error);
+	else
+		request_attr(rq, &st, 0);
+}
+
+void watch_file_getattr(struct request *rq)
+{
+	if (rq->inode->rev)
+		past_enter(rq, getattr_now);
+	else
+		getattr_now(rq, 0);
+}
+
+static void open_now(struct request *rq, int error)
+{
+	struct inode *n = rq->inode;
+	struct stream *s = NULL;
+	struct stat st;
+
+	if (!error)
+		error = watched(rq, n, R_OK, &st);
+	if (!error)
+		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below, n->rev ? n->rev + 1 : 0, &s);
+	if (error) {
+		request_error(rq, error == -ENOENT ? -ESTALE : error);
+		return;
+	}
+	struct handle *h = handle_new(rq->fs, n, rq->pid);
+	h->stream = s;
+	h->close_stream = stream_close;
+	h->uid = rq->uid;
+	rq->file.fh = (uint64_t)(uintptr_t)h;
+	rq->file.direct_io = 1;
+	rq->file.nonseekable = 1;
+	rq->file.noflush = 1;
+	request_answers(rq, 0);
+	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
+		handle_close(rq->fs, h);
+	request_end(rq);
+}
+
+void watch_file_open(struct request *rq)
+{
+	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
+		request_error(rq, -EROFS);
+	else if (rq->inode->rev)
+		past_enter(rq, open_now);
+	else
+		offload_read(rq, open_now);
+}
+
+/* The stream knows by itself whether the store can be read. */
+static void read_now(struct request *rq, int error)
+{
+	(void)error;
+	stream_read(rq->handle->stream, rq, rq->size, !(rq->file.flags & O_NONBLOCK));
+}
+
+static void poll_now(struct request *rq, int error)
+{
+	unsigned events = stream_poll(rq->handle->stream, rq->poll);
+
+	(void)error;
+	request_answers(rq, 0);
+	fuse_reply_poll(rq->req, events);
+	request_end(rq);
+}
+
+/* A stream checks permissions for its opener, whoever reads it. The kernel may name no caller. */
+static void in_turn(struct request *rq, request_step *next)
+{
+	rq->uid = rq->handle->uid;
+	offload(rq, next);
+}
+
+void watch_file_read(struct request *rq, size_t size)
+{
+	rq->size = size;
+	in_turn(rq, read_now);
+}
+
+void watch_file_poll(struct request *rq, struct fuse_pollhandle *poll)
+{
+	rq->poll = poll;
+	in_turn(rq, poll_now);
+}

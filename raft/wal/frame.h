@@ -1,0 +1,86 @@
+/* frame.h: encodes and verifies segment headers and frames, and classifies what a crash left at
+ * the end of the log.
+ *
+ * These functions work on memory and do no I/O. They are private to the write-ahead log. wal.c
+ * describes the format. */
+#ifndef TALLY_RAFT_WAL_FRAME_H
+#define TALLY_RAFT_WAL_FRAME_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define WAL_FORMAT 1u
+#define WAL_HEAD_BYTES 4096u
+#define WAL_SECTOR_BYTES 512u
+/* Frames start at multiples of this size, so a frame header never crosses a disk sector. */
+#define WAL_BLOCK_BYTES 64u
+#define WAL_FRAME_HEAD_BYTES 40u
+#define WAL_FRAME_TAIL_BYTES 8u
+
+struct wal_head {
+	/* True if this segment resets the log, which makes all earlier segments obsolete. */
+	bool resets_log;
+	uint32_t number;
+	uint32_t prev; /* The CRC of the last frame of the previous segment. */
+	uint64_t cluster_id;
+	uint64_t node_id;
+	uint64_t bytes;
+	/* The index of the log's next entry at the time this segment was started. */
+	uint64_t first;
+	uint64_t base_term; /* The term of the entry just before the segment's first index. */
+	uint64_t seq;       /* The sequence number of the segment's first frame. */
+	/* The CRC of the segment header. It also seeds the CRCs of the segment's frame headers. */
+	uint32_t crc;
+};
+
+/* Encodes a segment header into the WAL_HEAD_BYTES at `out`, and sets head->crc. */
+void wal_head_encode(struct wal_head *head, uint8_t *out);
+/* Decodes a segment header. Returns -EBADMSG if it is corrupt. Returns -EPROTONOSUPPORT for an
+ * unknown format, and then puts the format number into out->number. */
+int wal_head_decode(const uint8_t *bytes, struct wal_head *out);
+
+struct wal_frame {
+	uint32_t size; /* The size of the frame's payload in bytes. */
+	uint64_t seq;
+	uint64_t mask;
+	uint32_t prev;
+	uint32_t check; /* The CRC of the payload as it is stored on disk, after masking. */
+	/* The CRC of the frame header, seeded with the segment's CRC. It covers the payload through
+	 * `check`, and all earlier frames through `prev`. */
+	uint32_t crc;
+};
+
+/* Returns the size of a frame on disk, including header, padding and end mark. */
+uint64_t wal_frame_extent(uint64_t payload_size);
+
+/* The encoded header and tail of a frame. The payload is written between them. */
+struct wal_sealed {
+	struct wal_frame frame;
+	uint8_t head[WAL_FRAME_HEAD_BYTES];
+	uint8_t tail[WAL_BLOCK_BYTES + WAL_FRAME_TAIL_BYTES];
+	size_t tail_size;
+};
+
+/* Encodes the header and the tail of a frame for `payload`. The payload may get masked in place.
+ * Calling wal_frame_mask with out->frame.mask restores it. */
+void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size,
+		    struct wal_sealed *out);
+/* XORs the payload with the repeated 8-byte mask. A mask of 0 changes nothing. */
+void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask);
+/* Decodes the frame header at `bytes`. Returns false if its magic number or CRC is wrong. */
+bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out);
+/* Returns true if a complete, valid frame starts at `offset` in a segment that was read into
+ * memory. The padding and the end mark are checked too. */
+bool wal_frame_is_valid(uint32_t seed, const uint8_t *segment, uint64_t bytes, uint64_t offset,
+			struct wal_frame *out);
+
+enum wal_tail { WAL_TAIL_CLEAN, WAL_TAIL_TORN, WAL_TAIL_DAMAGED };
+
+/* Classifies the end of the last segment as clean, torn or corrupt. The caller expected the frame
+ * with sequence number `seq` at `offset`, and found no valid frame there. */
+enum wal_tail wal_tail_classify(uint32_t seed, const uint8_t *segment, uint64_t bytes,
+				uint64_t offset, uint64_t seq);
+bool wal_all_zero(const uint8_t *p, uint64_t size);
+
+#endif

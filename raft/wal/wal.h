@@ -1,0 +1,167 @@
+/* wal.h: the write-ahead log, which makes Raft entries and hard state durable before the node
+ * acknowledges them.
+ *
+ * The log is a directory of segment files. Segments are filled with zeros before use, so that a
+ * sync need not write file metadata. Each save is one frame, which costs one write and one
+ * fdatasync. A CRC32C covers each frame and chains it to the previous frame. wal.c describes the
+ * format.
+ *
+ * A crash may tear the last frame of the last segment. That frame was never acknowledged, so
+ * wal_open discards it. Anything else is corruption: a missing segment, a wrong segment size, or a
+ * bad frame that was completely written. wal_open then fails, and reports the file and the offset.
+ *
+ * struct wal is synchronous and belongs to one thread at a time. struct wal_writer runs it on a
+ * background thread. */
+#ifndef TALLY_RAFT_WAL_WAL_H
+#define TALLY_RAFT_WAL_WAL_H
+
+#include "base/histogram.h"
+#include "raft/raft.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+#define WAL_SEGMENT_BYTES (16u << 20)
+
+struct wal;
+
+struct wal_config {
+	/* The log directory, which is created if it is missing. wal_open copies the path. */
+	const char *dir;
+	/* wal_open refuses a log that was written with another cluster id or node id. */
+	uint64_t cluster_id;
+	uint64_t node_id;
+	/* The size of a segment file, or 0 for WAL_SEGMENT_BYTES. A frame that is too large for
+	 * this size gets a larger segment. */
+	uint32_t segment_bytes;
+	/* If true, wal_open truncates a corrupt log at the first damage instead of failing. The
+	 * node may lose acknowledged entries, so it must get a new id afterwards. */
+	bool salvage;
+	/* The low half of the new boot epoch. With 0, the epoch just rises by 1. */
+	uint32_t boot_random;
+};
+
+/* Opens or creates the log, verifies all of it, and discards a torn last frame. On failure, returns
+ * a negative errno, which is -EBADMSG for corruption. `why` then says what is wrong, where, and
+ * what to do. */
+int wal_open(const struct wal_config *config, struct wal **out, char *why, size_t why_size);
+/* Returns 1 if the directory holds a log, 0 if not, or a negative errno. A missing directory is
+ * created. Startup uses this function to tell a lost log from a new one. */
+int wal_exists(const char *dir);
+/* Closes the log without a sync, since every completed save is durable already. `w` may be NULL. */
+void wal_close(struct wal *w);
+
+struct raft_hard_state wal_hard_state(const struct wal *w);
+/* Returns the boot epoch. It rises with each open, and is durable before wal_open returns. Its high
+ * half counts the opens and its low half is boot_random, so two copies of a log get different
+ * epochs. An epoch below 2^32 is a plain count, as version 0.2.0 wrote it. */
+uint64_t wal_epoch(const struct wal *w);
+/* Returns the count of opens that a boot epoch contains. */
+uint64_t wal_epoch_count(uint64_t epoch);
+/* Returns true if the boot epoch `other` is neither `epoch` nor an earlier boot of the same log. */
+bool wal_epoch_conflicts(uint64_t epoch, uint64_t other);
+/* Returns the index of the first entry in the log, or wal_last + 1 if the log is empty. */
+uint64_t wal_first(const struct wal *w);
+/* Returns the index of the last entry, or 0 if the log never had an entry. */
+uint64_t wal_last(const struct wal *w);
+/* Returns the term of the entry just before the first entry in the log. */
+uint64_t wal_base_term(const struct wal *w);
+uint64_t wal_last_term(const struct wal *w);
+/* Returns the disk space that the log's files take. */
+uint64_t wal_bytes(const struct wal *w);
+/* Finds the newest segments that together take at most `bytes`, and returns the index of their
+ * first entry. The last segment always counts, even if it is larger. */
+uint64_t wal_within(const struct wal *w, uint64_t bytes);
+
+/* Appends a hard state, which may be NULL, and entries. They are durable when the call returns 0.
+ * An entry at or below wal_last replaces the log from its index on. After an error such as -EIO or
+ * -ENOSPC, all later saves fail, and the node must acknowledge nothing more. */
+int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raft_entry *entries,
+	     uint32_t count);
+
+typedef int wal_entry_fn(void *ctx, const struct raft_entry *entry);
+/* Calls `fn` for the entries lo..hi-1 in order, until their data would exceed `bytes_max`. At least
+ * one entry is delivered. An entry is valid only during its callback. The checksum of each frame is
+ * verified again.
+ *
+ * Stops at the first nonzero result of `fn`, and returns that result. Returns -ERANGE if entry `lo`
+ * is not in the log. */
+int wal_read(struct wal *w, uint64_t lo, uint64_t hi, size_t bytes_max, wal_entry_fn *fn,
+	     void *ctx);
+/* Removes the oldest segments, as far as they contain only entries below `index`. */
+int wal_trim(struct wal *w, uint64_t index);
+/* Discards all entries after a snapshot was installed. The next entry is index + 1, and entry
+ * `index` has the term `term`. The boot epoch is retained. The hard state is retained unless its
+ * term is lower than `term`.
+ *
+ * The reset is atomic: after a crash, either the old log or the new log opens. -ENOSPC leaves the
+ * old log intact, and the call may be repeated. Other errors are final, as in wal_save. */
+int wal_reset(struct wal *w, uint64_t index, uint64_t term);
+/* Fills another 256 KiB of the next segment file with zeros, ahead of its use. Returns 1 while work
+ * remains, and 0 when the segment is ready. An error is harmless, because the segment is then
+ * created on demand. The writer thread calls this function between saves. */
+int wal_prepare(struct wal *w);
+
+/* The WAL writer thread. It makes saves durable in the order of submission, and batches all queued
+ * saves into one sync. While the disk is full, it retries the saves ten times a second, and still
+ * serves fetches and trims. */
+struct wal_writer;
+
+struct wal_writer_events {
+	void *ctx;
+	/* Reports that all saves up to the id `ticket` are durable. All callbacks run on the writer
+	 * thread. */
+	void (*stored)(void *ctx, uint64_t ticket);
+	/* Delivers the entries that wal_writer_fetch requested. They are valid only during the
+	 * call. `count` is 0 if the entries were trimmed or cannot be read. */
+	void (*fetched)(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count);
+	/* Reports, once, that the disk has failed and that no more saves will complete. A full disk
+	 * does not count as a failure. */
+	void (*failed)(void *ctx, int error);
+	/* Runs before the log is reset. The callback must make the snapshot durable that replaces
+	 * the log up to `index`. An error from it is handled like a disk error. */
+	int (*resetting)(void *ctx, uint64_t index, uint64_t term);
+};
+
+/* Starts the writer thread, which owns the log `w` until wal_writer_stop. */
+int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
+		     struct wal_writer **out);
+/* Copies a save into the writer's queue, and never waits for the disk. `ticket` is the id of the
+ * save, and must increase with each call. Only one thread may submit saves. The queue has no limit
+ * of its own, since Raft limits uncommitted and in-flight entries. */
+void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count);
+/* Queues a wal_reset, which runs after events.resetting and before the next queued save. The caller
+ * must not queue another reset until that save has been reported as stored. */
+void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term);
+/* Requests the entries lo..hi-1, up to `bytes_max`, for the member `to`. events.fetched delivers
+ * them. Queued saves are written first. A new request replaces a pending one for the same member.
+ * It is dropped if requests for RAFT_MEMBERS_MAX other members are pending. */
+void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi,
+		      size_t bytes_max);
+void wal_writer_trim(struct wal_writer *t, uint64_t index);
+/* The metrics of the log, for the virtual files @status and @metrics. */
+struct wal_writer_stats {
+	/* The disk space that the log takes. */
+	uint64_t bytes;
+	uint64_t saves;
+	uint64_t syncs;
+	/* The index of the first entry in the log. */
+	uint64_t first;
+	/* The index of the first entry in the newest WAL_KEEP_SEGMENTS segments. */
+	uint64_t recent;
+	/* The time that each batch of saves took to write and sync. */
+	struct histogram_figures durations;
+	/* True while saves wait for free disk space. */
+	bool full;
+};
+/* The number of newest segments whose entries are retained for absent members. It counts segments
+ * of the configured size. */
+#define WAL_KEEP_SEGMENTS 4u
+/* Reads the log's metrics without blocking. Any thread may call this function. */
+void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out);
+/* Writes the queued saves unless the disk is full, and ends the thread. The caller then owns the
+ * log again. */
+void wal_writer_stop(struct wal_writer *t);
+
+#endif

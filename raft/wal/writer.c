@@ -1,0 +1,365 @@
+/* The WAL writer thread, which makes saves durable with group commit.
+ *
+ * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
+ * and writes all its saves as one frame with one sync. */
+#include "base/clock.h"
+#include "base/thread.h"
+#include "raft/wal/internal.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+/* A batch buffer that has grown beyond this size is freed after use. */
+#define BUFFER_KEEP_BYTES (4u << 20)
+/* The pause before a save is retried while the disk is full. */
+#define FULL_PAUSE_NS 100000000
+
+struct fetch {
+	uint64_t to;
+	uint64_t lo;
+	uint64_t hi;
+	size_t bytes_max;
+};
+
+/* A batch of saves, with at most one log reset, that the writer thread writes together. */
+struct batch {
+	struct writer records;
+	uint64_t saves;
+	uint64_t ticket; /* The id of the last save in the batch. */
+	/* True if the log must be reset after the first `reset_at` bytes of records. */
+	bool reset;
+	size_t reset_at;
+	uint64_t reset_index;
+	uint64_t reset_term;
+	size_t done; /* The number of bytes of the batch's records that are durable already. */
+	/* True once the callback events.resetting has succeeded for this batch. */
+	bool switched;
+};
+
+struct wal_writer {
+	struct wal *wal; /* Only the writer thread uses the log while that thread runs. */
+	struct wal_writer_events events;
+	pthread_t thread;
+
+	/* This mutex guards `pending`, the fetch queue, `trim_below` and `stop`. */
+	pthread_mutex_t lock;
+	pthread_cond_t work;
+	struct batch pending;
+	struct fetch fetches[RAFT_MEMBERS_MAX];
+	uint32_t fetches_count;
+	uint64_t trim_below;
+	bool stop;
+
+	/* The batch that is being written. It still has saves between attempts if the disk is full.
+	 * Only the writer thread uses the fields from here to `failed`. */
+	struct batch taken;
+	/* The monotonic time at which a batch is retried after the disk was full. */
+	int64_t retry_ns;
+	struct raft_entry *entries;
+	uint32_t entries_count;
+	struct writer entries_data;
+	bool failed;
+
+	_Atomic uint64_t bytes;
+	_Atomic uint64_t saves;
+	_Atomic uint64_t syncs;
+	_Atomic uint64_t first;
+	_Atomic uint64_t recent;
+	atomic_bool full;
+	struct histogram durations;
+};
+
+static void update_wal_metrics(struct wal_writer *t)
+{
+	atomic_store_explicit(&t->bytes, wal_bytes(t->wal), memory_order_relaxed);
+	atomic_store_explicit(&t->syncs, t->wal->syncs, memory_order_relaxed);
+	atomic_store_explicit(&t->first, wal_first(t->wal), memory_order_relaxed);
+	atomic_store_explicit(&t->recent,
+			      wal_within(t->wal, WAL_KEEP_SEGMENTS * t->wal->segment_bytes),
+			      memory_order_relaxed);
+}
+
+static void fail_once(struct wal_writer *t, int error)
+{
+	if (t->failed)
+		return;
+	t->failed = true;
+	t->events.failed(t->events.ctx, error);
+}
+
+static int reset_in_batch(struct wal_writer *t, struct batch *b)
+{
+	int rc = wal_append(t->wal, b->records.data, b->reset_at, &b->done);
+	if (rc == 0 && !b->switched) {
+		rc = t->events.resetting(t->events.ctx, b->reset_index, b->reset_term);
+		b->switched = rc == 0;
+	}
+	if (rc == 0)
+		rc = wal_reset(t->wal, b->reset_index, b->reset_term);
+	b->reset = rc != 0;
+	return rc;
+}
+
+/* Writes a batch to the log. After -ENOSPC, the next call resumes where this call stopped. */
+static int append_batch(struct wal_writer *t, struct batch *b)
+{
+	int rc = t->failed ? -EIO : 0;
+	if (rc == 0 && b->reset)
+		rc = reset_in_batch(t, b);
+	return rc == 0 ? wal_append(t->wal, b->records.data, b->records.size, &b->done) : rc;
+}
+
+static void clear_batch(struct batch *b)
+{
+	struct writer records = b->records;
+	writer_clear(&records);
+	if (records.capacity > BUFFER_KEEP_BYTES)
+		writer_free(&records);
+	*b = (struct batch){.records = records};
+}
+
+static void store_batch(struct wal_writer *t)
+{
+	struct batch *b = &t->taken;
+
+	int64_t began_ns = clock_mono_ns();
+	int rc = append_batch(t, b);
+	atomic_store(&t->full, rc == -ENOSPC);
+	if (rc == -ENOSPC) {
+		t->retry_ns = clock_mono_ns() + FULL_PAUSE_NS;
+		return;
+	}
+	if (rc == 0) {
+		histogram_add(&t->durations, clock_mono_ns() - began_ns);
+		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
+		update_wal_metrics(t);
+		t->events.stored(t->events.ctx, b->ticket);
+	} else {
+		fail_once(t, rc);
+	}
+	clear_batch(b);
+	/* Prepare the next segment here too, because under steady load the thread is never idle. */
+	if (wal_prepare_due(t->wal, false))
+		wal_prepare(t->wal);
+}
+
+/* Copies one entry into the result of a fetch. The caller sets the data pointers afterwards,
+ * because the buffer may still move as it grows. */
+static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
+{
+	struct wal_writer *t = ctx;
+
+	t->entries[t->entries_count++] = *entry;
+	writer_raw(&t->entries_data, entry->data, entry->size);
+	return t->entries_count == RAFT_APPEND_ENTRIES_MAX;
+}
+
+static void answer_fetch(struct wal_writer *t, const struct fetch *f)
+{
+	size_t offset = 0;
+
+	t->entries_count = 0;
+	writer_clear(&t->entries_data);
+	int rc = wal_read(t->wal, f->lo, f->hi, f->bytes_max, collect_fetched_entry, t);
+	if (rc < 0 && rc != -ERANGE)
+		fail_once(t, rc);
+	for (uint32_t i = 0; i < t->entries_count; i++) {
+		t->entries[i].data = t->entries_data.data + offset;
+		offset += t->entries[i].size;
+	}
+	t->events.fetched(t->events.ctx, f->to, t->entries, t->entries_count);
+}
+
+static void run_wal_trim(struct wal_writer *t, uint64_t below)
+{
+	int rc = wal_trim(t->wal, below);
+	if (rc != 0)
+		fail_once(t, rc);
+	update_wal_metrics(t);
+	/* The trim may have freed disk space, so retry a blocked batch at once. */
+	t->retry_ns = 0;
+}
+
+/* Returns true if saves should be written now. The caller holds the writer's mutex. */
+static bool has_saves(const struct wal_writer *t)
+{
+	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;
+}
+
+/* Sleeps until a request arrives or a blocked batch is due for a retry. The caller holds the
+ * writer's mutex. */
+static void wal_writer_sleep(struct wal_writer *t)
+{
+	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
+				 .tv_nsec = t->retry_ns % 1000000000};
+	if (t->taken.saves > 0)
+		pthread_cond_timedwait(&t->work, &t->lock, &until);
+	else
+		pthread_cond_wait(&t->work, &t->lock);
+}
+
+/* Waits for a save, fetch or trim, and prepares the next segment meanwhile. Returns false when the
+ * thread should exit. The caller holds the writer's mutex. */
+static bool wal_writer_wait(struct wal_writer *t)
+{
+	while (!has_saves(t) && t->fetches_count == 0 && t->trim_below == 0) {
+		if (t->stop)
+			return false;
+		if (wal_prepare_due(t->wal, true)) {
+			pthread_mutex_unlock(&t->lock);
+			wal_prepare(t->wal);
+			update_wal_metrics(t);
+			pthread_mutex_lock(&t->lock);
+			continue;
+		}
+		wal_writer_sleep(t);
+	}
+	return true;
+}
+
+/* Does one job: a batch of saves if there is one, or else a fetch, or else a trim. The caller holds
+ * the writer's mutex, which is released during the I/O. */
+static void wal_writer_step(struct wal_writer *t)
+{
+	if (has_saves(t)) {
+		if (t->taken.saves == 0) {
+			struct batch empty = t->taken;
+			t->taken = t->pending;
+			t->pending = empty;
+		}
+		pthread_mutex_unlock(&t->lock);
+		store_batch(t);
+	} else if (t->fetches_count > 0) {
+		struct fetch f = t->fetches[0];
+		t->fetches_count--;
+		for (uint32_t i = 0; i < t->fetches_count; i++)
+			t->fetches[i] = t->fetches[i + 1];
+		pthread_mutex_unlock(&t->lock);
+		answer_fetch(t, &f);
+	} else {
+		uint64_t below = t->trim_below;
+		t->trim_below = 0;
+		pthread_mutex_unlock(&t->lock);
+		run_wal_trim(t, below);
+	}
+	pthread_mutex_lock(&t->lock);
+}
+
+static void *writer_main(void *arg)
+{
+	struct wal_writer *t = arg;
+
+	pthread_mutex_lock(&t->lock);
+	while (wal_writer_wait(t))
+		wal_writer_step(t);
+	pthread_mutex_unlock(&t->lock);
+	return NULL;
+}
+
+static void writer_release(struct wal_writer *t)
+{
+	pthread_mutex_destroy(&t->lock);
+	pthread_cond_destroy(&t->work);
+	writer_free(&t->pending.records);
+	writer_free(&t->taken.records);
+	writer_free(&t->entries_data);
+	free(t->entries);
+	free(t);
+}
+
+int wal_writer_start(struct wal *w, const struct wal_writer_events *events, struct wal_writer **out)
+{
+	struct wal_writer *t = calloc(1, sizeof(*t));
+	if (!t)
+		abort();
+	t->wal = w;
+	t->events = *events;
+	t->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*t->entries));
+	if (!t->entries)
+		abort();
+	pthread_condattr_t monotonic;
+	pthread_condattr_init(&monotonic);
+	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+	pthread_mutex_init(&t->lock, NULL);
+	pthread_cond_init(&t->work, &monotonic);
+	pthread_condattr_destroy(&monotonic);
+	update_wal_metrics(t);
+	int rc = thread_start(&t->thread, "wal", writer_main, t);
+	if (rc != 0) {
+		writer_release(t);
+		return rc;
+	}
+	*out = t;
+	return 0;
+}
+
+void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+		     const struct raft_entry *entries, uint32_t count)
+{
+	pthread_mutex_lock(&t->lock);
+	assert(!t->stop);
+	wal_record_save(&t->pending.records, hard, entries, count);
+	t->pending.ticket = ticket;
+	t->pending.saves++;
+	pthread_mutex_unlock(&t->lock);
+	pthread_cond_signal(&t->work);
+}
+
+void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term)
+{
+	pthread_mutex_lock(&t->lock);
+	assert(!t->pending.reset);
+	t->pending.reset = true;
+	t->pending.reset_at = t->pending.records.size;
+	t->pending.reset_index = index;
+	t->pending.reset_term = term;
+	pthread_mutex_unlock(&t->lock);
+}
+
+void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi, size_t bytes_max)
+{
+	uint32_t i = 0;
+
+	pthread_mutex_lock(&t->lock);
+	while (i < t->fetches_count && t->fetches[i].to != to)
+		i++;
+	if (i < RAFT_MEMBERS_MAX) {
+		t->fetches[i] = (struct fetch){to, lo, hi, bytes_max};
+		t->fetches_count += i == t->fetches_count;
+		pthread_cond_signal(&t->work);
+	}
+	pthread_mutex_unlock(&t->lock);
+}
+
+void wal_writer_trim(struct wal_writer *t, uint64_t index)
+{
+	pthread_mutex_lock(&t->lock);
+	if (index > t->trim_below)
+		t->trim_below = index;
+	pthread_cond_signal(&t->work);
+	pthread_mutex_unlock(&t->lock);
+}
+
+void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out)
+{
+	out->bytes = atomic_load_explicit(&t->bytes, memory_order_relaxed);
+	out->saves = atomic_load_explicit(&t->saves, memory_order_relaxed);
+	out->syncs = atomic_load_explicit(&t->syncs, memory_order_relaxed);
+	out->first = atomic_load_explicit(&t->first, memory_order_relaxed);
+	out->recent = atomic_load_explicit(&t->recent, memory_order_relaxed);
+	out->full = atomic_load(&t->full);
+	histogram_read(&t->durations, &out->durations);
+}
+
+void wal_writer_stop(struct wal_writer *t)
+{
+	pthread_mutex_lock(&t->lock);
+	t->stop = true;
+	pthread_cond_signal(&t->work);
+	pthread_mutex_unlock(&t->lock);
+	pthread_join(t->thread, NULL);
+	writer_release(t);
+}

@@ -1,0 +1,91 @@
+/*
+ * handler.h: turns client requests into responses from the applied state of this node, or into
+ * commands for the log. The handlers know nothing of sockets.
+ */
+#ifndef TALLY_STORE_API_HANDLER_H
+#define TALLY_STORE_API_HANDLER_H
+
+#include "store/rpc/protocol.h"
+#include "store/store.h"
+
+/*
+ * A response that is being built. A zeroed struct is empty. answer_clear keeps the buffers for
+ * reuse.
+ */
+struct answer {
+	/* The header of the response. Its spans point into `text` and `next` below. */
+	struct response head;
+	struct writer kvs;
+	struct writer text;
+	char next[PROTOCOL_KEY_MAX];
+};
+
+void answer_clear(struct answer *a);
+void answer_free(struct answer *a);
+/* Replaces the whole response with an error code and one line of text. */
+void answer_refuse(struct answer *a, int error, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* Returns true if the request must pass a read barrier before handler_read. */
+bool handler_needs_barrier(const struct rpc_request *r);
+/*
+ * Returns true if this node must not serve the read, because it has diverged or has not caught up
+ * yet. `out` then holds the error.
+ */
+bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);
+/* Answers any read request except WATCH. The work is bounded: a response holds at most one page. */
+void handler_read(struct store *s, const struct rpc_request *r, struct answer *out);
+/* Answers SNAPSHOT for handler_read. The first page of a snapshot waits for a disk commit. */
+void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out);
+/*
+ * Builds the command for a write request. The spans of the command are borrowed from `r`. On
+ * failure, returns a negative errno and puts the reason into `out`.
+ */
+int handler_command(struct store *s, const struct rpc_request *r, struct command *c,
+		    struct answer *out);
+/*
+ * These functions handle membership changes and leadership transfer. handler_member_request builds
+ * the request for the store, with `fresh_id` as the ID of a new member. On failure it returns a
+ * negative errno and puts the reason into `out`. handler_member_done builds the final response.
+ */
+struct member_request;
+bool handler_changes_members(uint8_t type);
+int handler_member_request(const struct rpc_request *r, uint64_t fresh_id, struct member_request *q,
+			   struct answer *out);
+void handler_member_done(const struct rpc_request *r, struct command_result *result,
+			 struct answer *out);
+/* Builds the response to a write that the store has finished. */
+void handler_written(const struct rpc_request *r, const struct command_result *result,
+		     struct answer *out);
+/* Returns the message for an errno with which the store has rejected a write. */
+const char *handler_error_text(int error);
+/* handler_command, handler_written and handler_read delegate lease requests to these functions. */
+int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out);
+void handler_lease_written(const struct rpc_request *r, int error,
+			   const struct command_result *result, struct answer *out);
+void handler_lease_read(struct store *s, const struct rpc_request *r, struct answer *out);
+static inline bool handler_is_lease(uint8_t type)
+{
+	return type >= REQUEST_LEASE_GRANT && type <= REQUEST_LEASE_LIST;
+}
+/*
+ * These functions handle DRAFT requests. handler_draft_written replaces handler_written for them.
+ */
+int handler_draft_command(struct store *s, const struct rpc_request *r, struct command *c,
+			  struct answer *out);
+void handler_draft_written(struct store *s, const struct rpc_request *r,
+			   const struct command_result *result, struct answer *out);
+/* Answers LOG, TREE and REVISION requests for handler_read. */
+void handler_history(struct store *s, const struct rpc_request *r, struct answer *out);
+static inline bool handler_is_history(uint8_t type)
+{
+	return type >= REQUEST_LOG && type <= REQUEST_REVISION;
+}
+/* Builds the error response for a key or revision that the MVCC store could not read. */
+void handler_refuse_read(struct store *s, struct span key, uint64_t rev, int error,
+			 struct answer *out);
+/* Builds the error response for a read whose read barrier has failed. */
+void handler_unreadable(struct store *s, const struct rpc_request *r, int error,
+			struct answer *out);
+
+#endif

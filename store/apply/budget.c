@@ -1,0 +1,127 @@
+/* budget.c: refuses a plan that costs more than the budget of its command.
+ *
+ * The decision depends on the command, the index and the ledger alone, so all nodes decide alike.
+ * docs/internals/room.md has the rules and their reasons. */
+#include "store/apply/plan.h"
+#include "store/state/draft.h"
+#include "store/state/user_share.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* A deletion may store this much more than the names that it frees: a few hard links. */
+#define DELETION_EXTRA_BYTES (16u << 10)
+/* However much live data there is, the accounts may share this part of the capacity. */
+#define HISTORY_PART_MIN 16u
+
+static uint64_t room_stored(const struct plan_cost *cost)
+{
+	return cost->records + cost->blocks + cost->holes;
+}
+
+/* What it will take to delete the keys that the plan adds. */
+static uint64_t room_tombstones(const struct plan_cost *cost)
+{
+	return (uint64_t)MAX(cost->tombstones, 0);
+}
+
+/* What the plan turns into history. Nothing refuses the deletion of a new key, so the tombstone and
+ * the touch of its directory are charged in advance. */
+static uint64_t room_history_made(const struct plan_cost *cost)
+{
+	int64_t made = (int64_t)room_stored(cost) - cost->growth;
+	return (uint64_t)MAX(made, 0) + 2 * room_tombstones(cost);
+}
+
+/* Deleting is how one makes room, so it needs none. The disks keep room for all tombstones.
+ * Emptying a file counts as deleting. Cutting it shorter does not, as that can be done many
+ * times. */
+static bool room_only_deletes(const struct plan *p)
+{
+	const struct plan_cost *cost = &p->cost;
+	bool ends = cost->freed_names > 0 || (p->target && (p->target->record.size == 0 || p->target->attributes));
+	bool small = cost->records - cost->touches <= cost->freed_names + DELETION_EXTRA_BYTES;
+	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
+}
+
+static bool room_is_within(uint64_t bytes, uint64_t most)
+{
+	return most == 0 || bytes <= most;
+}
+
+static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
+{
+	const struct command_budget *b = p->budget;
+	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0);
+	if (growth == 0)
+		return true;
+	const struct hold_usage held = plan_hold_usage(p, uid);
+	live += held.all.growth;
+	if (!room_is_within(live + growth, b->live_max))
+		return false;
+	return b->shared == 0 || share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live, b->shared, growth);
+}
+
+static uint64_t room_for_accounts(const struct command_budget *b, uint64_t live)
+{
+	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
+}
+
+static bool room_spares_history(struct plan *p, uint32_t uid, uint64_t live)
+{
+	const struct command_budget *b = p->budget;
+	uint64_t floor = mvcc_compact_revision(p->m), room = room_for_accounts(b, live);
+	uint64_t written = p->ledger->written + room_stored(&p->cost) + 2 * room_tombstones(&p->cost);
+	if (b->capacity == 0 || written <= b->written_free)
+		return true;
+	if (!ledger_others_have_history(p->ledger, uid, floor))
+		return true;
+	struct ledger now = *p->ledger;
+	ledger_forgive(&now, p->time_ns, room, floor);
+	return ledger_allows(&now, uid, room_history_made(&p->cost), room);
+}
+
+int plan_room(struct plan *p, const struct command *c)
+{
+	const struct plan_cost *cost = &p->cost;
+	struct mvcc_stats stats;
+	if (!p->budget || plan_is_empty(p))
+		return 0;
+	plan_each_change(p, plan_cost_change);
+	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
+		return 0;
+	if (room_only_deletes(p)) {
+		/* Nobody could end a lease in smaller steps. */
+		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
+		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
+	}
+	uint64_t written = p->ledger->written + room_stored(cost) + room_tombstones(cost);
+	if (!room_is_within(written, p->budget->written_max))
+		return -ENOSPC;
+	if (!room_is_within(cost->records + cost->read, p->budget->revision_max))
+		return -ENOSPC;
+	mvcc_stats(p->m, &stats);
+	if (!room_for_growth(p, command_payer(c), stats.live_bytes))
+		return -ENOSPC;
+	return room_spares_history(p, command_payer(c), stats.live_bytes) ? 0 : -ENOSPC;
+}
+
+void plan_commit_room(struct plan *p, const struct command *c)
+{
+	const struct command_budget *b = p->budget;
+	struct ledger *l = p->ledger;
+	struct mvcc_stats stats;
+	if (!b || room_stored(&p->cost) == 0)
+		return;
+	l->written += room_stored(&p->cost) + room_tombstones(&p->cost);
+	if (p->cost.replaces)
+		ledger_note_replaced(l, command_payer(c), mvcc_next_revision(p->m));
+	if (b->capacity > 0) {
+		mvcc_stats(p->m, &stats);
+		uint64_t room = room_for_accounts(b, stats.live_bytes);
+		ledger_forgive(l, p->time_ns, room, mvcc_compact_revision(p->m));
+		uint64_t made = room_history_made(&p->cost);
+		ledger_charge(l, command_payer(c), made, b->capacity, mvcc_next_revision(p->m));
+	}
+	ledger_save(p->m, l);
+}

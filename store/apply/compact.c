@@ -1,0 +1,17 @@
+/* compact.c: history is given up. The floor rises here, at this entry, on every node; deleting is each node's own affair, later. */
+#include "store/apply/commands.h"
+#include "store/state/draft.h"
+
+#include <errno.h>
+
+int apply_compact(struct plan *p, const struct command *c)
+{
+	if (c->revision > mvcc_revision(p->m))
+		return -ENOENT;
+	if (c->revision <= mvcc_compact_revision(p->m))
+		return -ENODATA;
+	if (c->revision > draft_cache_oldest(p->drafts))
+		return -EALREADY;
+	p->floor = c->revision;
+	return 0;
+}

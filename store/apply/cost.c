@@ -1,0 +1,152 @@
+/* cost.c: sums up what a plan is going to store, and how it changes the live data.
+ *
+ * The plan does not keep the records that it moves, deletes by prefix, or puts under the other
+ * names of a file. So these are counted while they are planned. All others are counted at the end.
+ * Nothing is counted for a command that is not `checked`. */
+#include "store/apply/content.h"
+#include "store/apply/plan.h"
+#include "store/mvcc/cost.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+/* Attributes in blocks are read for each record, though not stored again. This part of them counts
+ * towards the limit of a revision, which then bounds the time of a command too. */
+#define READ_PART 16u
+
+static int64_t cost_live_name(uint64_t record_cost)
+{
+	return (int64_t)MAX(record_cost, MVCC_KEY_COST);
+}
+
+/* The key is deleted, or gets another record. Returns what it counted until now. */
+static struct cost_live cost_leave(struct plan *p, struct span key)
+{
+	const struct cost_live was = cost_at_key(p->m, key);
+	p->cost.growth -= (int64_t)was.name;
+	p->cost.replaces |= was.ino != 0 && !was.directory;
+	return was;
+}
+
+/* The file loses a name. With other names it may live on, so its blocks still count. A draft adds
+ * and removes whole trees, and counts a part of the blocks for each name. */
+static void cost_unlink(struct plan *p, const struct cost_live *was)
+{
+	if (was->names == 1 || (p->drafting && was->names > 0))
+		p->cost.growth -= (int64_t)((was->content + was->xattrs) / was->names);
+}
+
+static void cost_tombstone(struct plan *p, struct span key, const struct cost_live *was)
+{
+	p->cost.records += cost_of_record(key.size);
+	p->cost.tombstones -= (int64_t)cost_of_record(key.size);
+	p->cost.freed_names += was->name;
+}
+
+static void cost_record(struct plan *p, const struct record *r, size_t key_size)
+{
+	uint64_t cost = cost_of_name(r, key_size);
+	p->cost.records += cost;
+	p->cost.growth += cost_live_name(cost);
+	p->cost.read += cost_of_xattrs(r) / READ_PART;
+}
+
+/* A record of an older format has its attributes in it. They go into blocks when it is put anew. */
+static void cost_convert(struct plan *p, const struct record *r, const struct cost_live *was)
+{
+	uint64_t cost = was->xattrs == 0 ? cost_of_xattrs(r) : 0;
+	p->cost.records += cost;
+	p->cost.growth += (int64_t)cost;
+}
+
+static int cost_check(const struct plan *p)
+{
+	uint64_t most = p->budget->revision_max;
+	return most > 0 && p->cost.records + p->cost.read > most ? -ENOSPC : 0;
+}
+
+int plan_cost_move(struct plan *p, const struct record *r, size_t to_size)
+{
+	if (!p->budget)
+		return 0;
+	const struct cost_live was = cost_leave(p, r->key);
+	cost_tombstone(p, r->key, &was);
+	cost_record(p, r, to_size);
+	cost_convert(p, r, &was);
+	p->cost.tombstones += (int64_t)cost_of_record(to_size);
+	p->cost.moves = true;
+	return cost_check(p);
+}
+
+int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
+{
+	if (!p->budget)
+		return 0;
+	cost_leave(p, key);
+	cost_record(p, r, key.size);
+	return cost_check(p);
+}
+
+void plan_cost_doomed(struct plan *p, struct span key)
+{
+	if (!p->budget)
+		return;
+	const struct cost_live was = cost_leave(p, key);
+	cost_tombstone(p, key, &was);
+	cost_unlink(p, &was);
+}
+
+static void cost_content(struct plan *p, const struct change *at)
+{
+	const struct content *c = &at->content;
+	if (!c->changed)
+		return;
+	uint64_t holes = at->stored_blocks - MIN(c->dead_from, at->stored_blocks);
+	p->cost.holes += holes * cost_of_entry(0);
+	for (uint64_t i = 0; i < c->count; i++) {
+		uint64_t size = at->record.size - (c->first + i) * MVCC_BLOCK_BYTES;
+		p->cost.blocks += c->blocks[i].data ? cost_of_entry(MIN(size, MVCC_BLOCK_BYTES)) : 0;
+	}
+}
+
+static void cost_put(struct plan *p, const struct change *at)
+{
+	const struct record *r = &at->record;
+	const struct cost_live was = cost_leave(p, at->key);
+	const struct cost_live file = was.ino == r->ino ? was : cost_at_inode(p->m, r->ino);
+	int64_t names = p->drafting && !change_is_dir(at) ? MAX(r->nlink, 1) : 1;
+	uint64_t xattrs = cost_of_xattrs(r);
+	cost_record(p, r, at->key.size);
+	cost_content(p, at);
+	if (xattrs != file.xattrs || (at->xattrs.size > 0 && !at->created) || p->drafting)
+		p->cost.blocks += xattrs / (uint64_t)names;
+	p->cost.growth += (int64_t)(cost_of_content(r) + xattrs - file.content - file.xattrs) / names;
+	if (was.ino == 0)
+		p->cost.tombstones += (int64_t)cost_of_record(at->key.size);
+	else if (was.ino != r->ino && !p->swap)
+		cost_unlink(p, &was);
+}
+
+static void cost_delete(struct plan *p, const struct change *at)
+{
+	const struct cost_live was = cost_leave(p, at->key);
+	bool renamed = p->target && p->target->action == CHANGE_PUT && p->target->record.ino == was.ino;
+	cost_tombstone(p, at->key, &was);
+	if (!renamed)
+		cost_unlink(p, &was);
+}
+
+void plan_cost_change(struct plan *p, const struct change *at)
+{
+	if (at->action == CHANGE_PUT) {
+		cost_put(p, at);
+	} else if (at->action == CHANGE_DELETE) {
+		cost_delete(p, at);
+	} else if (at->action == CHANGE_TOUCH) {
+		uint64_t before = p->cost.records;
+		const struct cost_live was = cost_leave(p, at->key);
+		cost_record(p, &at->record, at->key.size);
+		cost_convert(p, &at->record, &was);
+		p->cost.touches += p->cost.records - before;
+	}
+}

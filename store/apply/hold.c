@@ -1,0 +1,164 @@
+/* hold.c: the part of held saves (hold.h) in a command.
+ *
+ * A WRITE with WRITE_HOLD is planned like any other, so it fails where its publication would. Then
+ * the plan is dropped, and the command is stored. The room that it needs counts as used from then
+ * on, so the publication of what is held is never refused for room. */
+#include "store/apply/commands.h"
+#include "store/apply/content.h"
+#include "store/state/user_share.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* Holds may take this part of the quota besides the live data. */
+#define QUOTA_PART 4u
+/* A hold with more parts is stored anew, as one part. */
+#define PARTS_MAX 1024u
+
+/* Builds the command that publishes p->hold. Returns false if the file has no place any more. */
+static bool hold_plan_forced(struct plan *p)
+{
+	struct plan_hold *ph = &p->hold;
+	struct command *c = &ph->forced;
+	*c = ph->entry->command;
+	c->write_flags = (c->write_flags & ~(uint32_t)WRITE_HOLD) | WRITE_AS_HELD;
+	c->hold_parts = ph->entry->parts;
+	if (!hold_creates(ph->entry))
+		return true;
+	/* The inode number is in the session of the holder, which this command does not change. */
+	c->ino = 0;
+	int size = hold_key(ph->entry, p->m, p->ino_key);
+	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
+	return size > 0;
+}
+
+const struct command *plan_hold_begin(struct plan *p, const struct command *c)
+{
+	struct plan_hold *ph = &p->hold;
+	struct hold_id id = c->hold;
+	if (id.number == 0)
+		return c;
+	if (id.origin == 0)
+		id = (struct hold_id){c->id.origin, c->id.epoch, id.number};
+	ph->entry = hold_find(p->holds, &id);
+	if (c->type != COMMAND_HOLD_END || !ph->entry)
+		return c;
+	/* The holder has stored another part since it was asked, so it is alive. */
+	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
+		ph->entry = NULL;
+	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
+	return publishes && hold_plan_forced(p) ? &ph->forced : c;
+}
+
+int apply_hold_end(struct plan *p, const struct command *c)
+{
+	(void)p;
+	(void)c;
+	return 0;
+}
+
+bool plan_hold_was_ended(const struct plan *p, const struct command *c)
+{
+	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && !p->hold.entry;
+}
+
+bool plan_hold_was_checked(const struct plan *p, const struct command *c)
+{
+	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && p->hold.entry;
+}
+
+/* Puts the ranges of the hold before those of the edit. */
+static int hold_prepend(struct plan *p, struct edit *e)
+{
+	struct plan_hold *ph = &p->hold;
+	uint32_t count = 0, total = ph->entry->ranges;
+	if (plan_checked(p, hold_read(ph->entry, p->m, &ph->content)) < 0)
+		return -EIO;
+	ph->joined = calloc((size_t)total + e->count + 1, sizeof(*ph->joined));
+	if (!ph->joined)
+		abort();
+	for (struct reader r = reader_over(ph->content.data, ph->content.size); reader_left(&r) > 0;) {
+		struct command_range *part;
+		uint32_t more;
+		if (command_ranges_decode(&r, &part, &more) < 0)
+			return -EIO;
+		for (uint32_t i = 0; i < more && count < total; i++)
+			ph->joined[count++] = part[i];
+		free(part);
+	}
+	for (uint32_t i = 0; i < e->count; i++)
+		ph->joined[count++] = e->ranges[i];
+	e->ranges = ph->joined;
+	e->count = count;
+	return 0;
+}
+
+int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e)
+{
+	struct plan_hold *ph = &p->hold;
+	const struct hold_entry *h = ph->entry;
+	ph->part = (struct hold_part){.command = c, .ranges = e->ranges, .ranges_count = e->count};
+	if (c->hold_parts == 0)
+		return 0;
+	if (!h || h->parts != c->hold_parts || h->ranges + e->count > COMMAND_RANGES_MAX)
+		return -ERANGE;
+	if (c->write_flags & WRITE_HOLD)
+		return h->parts < PARTS_MAX ? 0 : -ERANGE;
+	return hold_prepend(p, e);
+}
+
+struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid)
+{
+	struct hold_usage u = {0};
+	for (uint32_t i = 0; i < p->holds->count; i++) {
+		const struct hold_entry *h = p->holds->entries[i];
+		bool own = command_payer(&h->command) == uid;
+		if (h == p->hold.entry)
+			continue;
+		u.all = (struct hold_sums){u.all.count + 1, u.all.bytes + h->bytes, u.all.growth + h->growth};
+		if (own)
+			u.own = (struct hold_sums){u.own.count + 1, u.own.bytes + h->bytes, u.own.growth + h->growth};
+	}
+	return u;
+}
+
+int plan_hold_admit(struct plan *p, const struct command *c)
+{
+	const struct hold_part *part = &p->hold.part;
+	uint32_t uid = command_payer(c);
+	const struct hold_usage u = plan_hold_usage(p, uid);
+	uint64_t bytes = c->hold_parts > 0 ? p->hold.entry->bytes : 0, most = HOLD_BYTES_MAX;
+	for (uint32_t i = 0; i < part->ranges_count; i++)
+		bytes += part->ranges[i].data.size + 12;
+	if (c->budget.live_max > 0)
+		most = MIN(most, c->budget.live_max / QUOTA_PART);
+	if (!share_allows(uid, u.own.count, u.all.count, STORE_HOLDS_MAX, 1))
+		return -EBUSY;
+	if (share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
+		return 0;
+	/* The parts may overlap, and take less as one. */
+	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
+}
+
+void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index)
+{
+	struct plan_hold *ph = &p->hold;
+	if (command_holds(c) && error == 0) {
+		ph->part.growth = (uint64_t)MAX(p->cost.growth, 0);
+		ph->part.index = index;
+		hold_store(p->holds, p->m, &ph->part);
+	} else if (ph->entry && (error == 0 || c->type == COMMAND_HOLD_END)) {
+		hold_drop(p->holds, p->m, ph->entry);
+	}
+}
+
+void plan_reset_hold(struct plan *p)
+{
+	struct plan_hold *ph = &p->hold;
+	writer_free(&ph->content);
+	free(ph->joined);
+	ph->joined = NULL;
+	ph->entry = NULL;
+}

@@ -1,0 +1,203 @@
+/* link.c: link(2), and what the names of a file with hard links have in common.
+ *
+ * A command is planned as if each name were a file of its own. Where it touches a name of several it notes the file, and plan_links then puts the new
+ * record under all names that are left: content, attributes and the number of names are the same under each, as of the same revision. History,
+ * compaction and watchers rely on that: a file ends only in a revision that has no record of it.
+ *
+ * plan->followers is a row of: u32 place in plan->linked of the name that has the new record, or UINT32_MAX if that stays; u32 nlink; bytes key. */
+#include "store/apply/commands.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void note(struct plan *p, uint64_t ino, struct change *at)
+{
+	if (p->linked_count == p->linked_capacity) {
+		p->linked_capacity = p->linked_capacity ? 2 * p->linked_capacity : 16;
+		p->linked = realloc(p->linked, p->linked_capacity * sizeof(*p->linked));
+		if (!p->linked)
+			abort();
+	}
+	p->linked[p->linked_count] = (struct linked){ino, p->linked_count, at};
+	p->linked_count++;
+}
+
+static bool has_links(const struct record *r)
+{
+	return r->nlink > 1 && !S_ISDIR(r->mode);
+}
+
+void plan_note_link(struct plan *p, const struct record *r, struct change *at)
+{
+	if (has_links(r))
+		note(p, r->ino, at);
+}
+
+const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes)
+{
+	const struct change *file = at;
+	*changes = at->action == CHANGE_PUT;
+	for (size_t i = 0; has_links(&at->record) && i < p->linked_count; i++) {
+		if (p->linked[i].ino != at->record.ino)
+			continue;
+		*changes = true;
+		if (p->linked[i].at)
+			file = p->linked[i].at;
+	}
+	return file;
+}
+
+int apply_link(struct plan *p, const struct command *c)
+{
+	struct change *from;
+	struct change *at;
+	struct change *parent;
+	int err = plan_target(p, c, &from);
+	if (err < 0 || (err = name_free(p, c, &parent, &at)) < 0)
+		return err;
+	if (change_is_dir(from))
+		return -EPERM;
+	if (from->record.nlink >= COMMAND_LINKS_MAX)
+		return -EMLINK;
+	at->record = from->record;
+	at->record.memory = NULL; /* both stay with `from` */
+	at->record.hold = NULL;
+	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
+	at->live = at->created = true;
+	plan_unreserve(p, c->key);
+	plan_put(p, at);
+	if (at->record.nlink == 1)
+		note(p, at->record.ino, at);
+	plan_touch(parent, 0);
+	p->target = at;
+	return 0;
+}
+
+/* One file and its names. */
+struct group {
+	struct plan *p;
+	uint64_t ino;
+	const struct linked *put; /* the name through which the command changes it; NULL: none */
+	struct mvcc_list names;   /* as before the command */
+	uint32_t left;            /* names that it has afterwards */
+};
+
+static bool is_moved(const struct plan *p, struct span key)
+{
+	return (p->moved[0].data && key_is_below(key, p->moved[0])) || (p->moved[1].data && key_is_below(key, p->moved[1]));
+}
+
+/* Does a name that the file had lead to it after the command, too, if under another key? */
+static bool stays(const struct group *g, struct span key)
+{
+	const struct change *at = plan_find(g->p, key);
+	return !plan_is_doomed(g->p, key) && (!at || (at->live && at->record.ino == g->ino));
+}
+
+static struct span key_of(const struct mvcc_name *name)
+{
+	return (struct span){name->name, strlen(name->name)};
+}
+
+/* The names that the command leaves where they are, and does not put itself, are to be put as well. Their records are read here to see that they can
+ * be, and again when they are put, as there may be very many. */
+static int follow(const struct group *g)
+{
+	struct plan *p = g->p;
+	for (size_t i = 0; i < g->names.count; i++) {
+		struct span key = key_of(&g->names.names[i]);
+		const struct change *at = plan_find(p, key);
+		struct record r = {0};
+		if (is_moved(p, key) || !stays(g, key) || (at && at->action == CHANGE_PUT))
+			continue;
+		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
+		if (err == 0)
+			err = plan_cost_follower(p, g->put ? &g->put->at->record : &r, key);
+		record_done(&r);
+		if (err < 0)
+			return err;
+		writer_u32(&p->followers, g->put ? (uint32_t)(g->put - p->linked) : UINT32_MAX);
+		writer_u32(&p->followers, g->left);
+		writer_bytes(&p->followers, key.data, key.size);
+	}
+	return 0;
+}
+
+/* What the command noted of one file: items[0] to items[count - 1]. */
+static int settle(struct plan *p, const struct linked *items, size_t count)
+{
+	struct group g = {.p = p, .ino = items[0].ino};
+	for (size_t i = 0; i < count; i++) {
+		if (items[i].at && g.put)
+			return -EINVAL;
+		if (items[i].at)
+			g.put = &items[i];
+	}
+	int err = plan_checked(p, mvcc_names_of(p->m, g.ino, &g.names));
+	if (err < 0)
+		return err;
+	for (size_t i = 0; i < g.names.count; i++)
+		g.left += stays(&g, key_of(&g.names.names[i]));
+	if (g.put) {
+		g.left += g.put->at->created;
+		g.put->at->record.nlink = g.left;
+	}
+	err = follow(&g);
+	mvcc_list_done(&g.names);
+	return err;
+}
+
+static int by_file(const void *a, const void *b)
+{
+	const struct linked *x = a, *y = b;
+	if (x->ino != y->ino)
+		return x->ino > y->ino ? 1 : -1;
+	return (x->order > y->order) - (x->order < y->order);
+}
+
+int plan_links(struct plan *p)
+{
+	const struct linked *items = p->linked;
+	size_t count = p->linked_count;
+	int err = 0;
+	if (count > 1)
+		qsort(p->linked, count, sizeof(*items), by_file);
+	for (size_t from = 0, to; from < count && err == 0; from = to) {
+		for (to = from + 1; to < count && items[to].ino == items[from].ino;)
+			to++;
+		err = settle(p, &items[from], to - from);
+	}
+	return err;
+}
+
+/* `r` is the name's record as it was. */
+static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink, struct record *r)
+{
+	struct record next = put ? put->record : *r;
+	next.key = r->key;
+	next.created = r->created;
+	next.version = r->version;
+	next.nlink = nlink;
+	if (!put && nlink != r->nlink)
+		next.ctime_ns = plan_ctime(p, r->ctime_ns);
+	plan_commit_record(p, &next, false, !put || put->created || put->attributes);
+	if (put && put->replaced)
+		leases_detach(p->leases, p->m, r->key);
+}
+
+void plan_commit_links(struct plan *p)
+{
+	uint64_t before = mvcc_revision(p->m);
+	struct reader in = reader_over(p->followers.data, p->followers.size);
+	while (reader_left(&in) > 0) {
+		struct record r = {0};
+		uint32_t put = reader_u32(&in);
+		uint32_t nlink = reader_u32(&in);
+		/* As for moves: the disk has failed since, and only a restart from the last commit is safe. */
+		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
+			abort();
+		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);
+		record_done(&r);
+	}
+}

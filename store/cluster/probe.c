@@ -1,0 +1,112 @@
+/* Whom the address of a new member leads to. A node that has an identity keeps it, and would never join: so the leader asks before it adds one, and
+ * afterwards as long as nothing was heard of it. */
+#include "store/cluster/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define NOBODY_NS (500 * MS)
+#define SILENT_NS (1500 * MS)
+#define CLAIM_NS (3 * GOSSIP_NS)
+#define KEEP_CURRENT "keep the one whose files are current (compare revision in @status)"
+
+static struct guest *guest_of(struct membership *m, uint64_t id)
+{
+	struct guest *oldest = &m->guests[0];
+	for (uint32_t i = 0; i < GUESTS_MAX; i++) {
+		if (m->guests[i].id == id)
+			return &m->guests[i];
+		if (m->guests[i].began_ns < oldest->began_ns)
+			oldest = &m->guests[i];
+	}
+	*oldest = (struct guest){.id = id, .began_ns = m->now_ns};
+	return oldest;
+}
+
+static void ask(struct membership *m, struct guest *g, const char *address, bool added)
+{
+	const struct member *self = members_find(&m->now, m->identity->id);
+	struct join_ask a = {.incarnation = g->id, .cluster_id = m->identity->cluster_id, .id = m->identity->id, .wants_place = added};
+	if (!self)
+		return;
+	a.who = self->who;
+	writer_clear(&m->payload);
+	join_ask_encode(&a, &m->payload);
+	g->reached |= m->ports.send_to(m->ports.ctx, address, g->id, (struct span){m->payload.data, m->payload.size}) == 0;
+}
+
+int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
+{
+	struct membership *m = ctx;
+	struct guest *g = guest_of(m, q->id);
+	int64_t waited_ns = m->now_ns - g->began_ns;
+	if (g->answered && g->cluster_id == 0)
+		return 0;
+	if (g->answered) {
+		bool ours = g->cluster_id == m->identity->cluster_id;
+		snprintf(why, MEMBER_WHY_BYTES, "%s at %s has data of %s", q->who.name, q->who.address,
+			 ours ? "an earlier time in this cluster: stop it, move its data directory away, and run this command again"
+			      : "another cluster: " KEEP_CURRENT);
+		return -EEXIST;
+	}
+	if (g->reached && waited_ns >= SILENT_NS) {
+		snprintf(why, MEMBER_WHY_BYTES, "the node at %s does not answer: it needs the same secret= as this cluster",
+			 q->who.address);
+		return -EHOSTUNREACH;
+	}
+	/* It need not run yet. */
+	if (!g->reached && waited_ns >= NOBODY_NS)
+		return 0;
+	ask(m, g, q->who.address, false);
+	return -EINPROGRESS;
+}
+
+bool membership_note_guest(struct membership *m, const struct join_answer *a)
+{
+	for (uint32_t i = 0; i < GUESTS_MAX; i++) {
+		struct guest *g = &m->guests[i];
+		if (g->id != a->asked)
+			continue;
+		g->answered = true;
+		g->cluster_id = a->cluster_id;
+		return true;
+	}
+	return false;
+}
+
+void membership_seek_guests(struct membership *m, const struct raft_status *status)
+{
+	m->stray.name[0] = '\0';
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *p = &status->members[i];
+		const struct member *one = members_find(&m->now, p->id);
+		if (!one || p->id == m->identity->id || p->recent || p->match > 0)
+			continue;
+		struct guest *g = guest_of(m, p->id);
+		ask(m, g, one->who.address, true);
+		if (g->answered && g->cluster_id != 0 && g->cluster_id != m->identity->cluster_id)
+			m->stray = one->who;
+	}
+}
+
+void membership_note_claim(struct membership *m, const struct join_ask *a)
+{
+	if (!a->wants_place || m->identity->id == 0)
+		return;
+	m->claimant = a->who;
+	m->claimed_ns = m->now_ns;
+}
+
+bool membership_is_torn(const struct membership *m)
+{
+	return m->stray.name[0] || (m->claimant.name[0] && m->now_ns - m->claimed_ns < CLAIM_NS);
+}
+
+/* Both sides say the same: either may have the only current files, as after `tallyctl recover`. */
+void membership_guest_health(const struct membership *m, char *out, size_t size)
+{
+	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;
+	if (membership_is_torn(m))
+		snprintf(out, size, "this node and %s at %s belong to different clusters: " KEEP_CURRENT, other->name, other->address);
+}

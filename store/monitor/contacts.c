@@ -1,0 +1,91 @@
+/* contacts.c: the payload of a PEER_CONTACTS frame is u8 1 if the sender hears the receiver, else
+ * 0; then u8 the number of the sender's contacts. */
+#include "store/monitor/contacts.h"
+
+#include <string.h>
+
+static struct contact *contacts_find(struct contacts *c, uint64_t id)
+{
+	for (uint32_t i = 0; id != 0 && i < RAFT_MEMBERS_MAX; i++)
+		if (c->of[i].id == id)
+			return &c->of[i];
+	return NULL;
+}
+
+void contacts_keep(struct contacts *c, const struct raft_status *status)
+{
+	struct contact next[RAFT_MEMBERS_MAX] = {{0}};
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		uint64_t id = status->members[i].id;
+		const struct contact *known = contacts_find(c, id);
+		if (id != status->id)
+			next[i] = known ? *known : (struct contact){.id = id};
+	}
+	memcpy(c->of, next, sizeof(next));
+}
+
+void contacts_hear(struct contacts *c, uint64_t from, int64_t now_ns)
+{
+	struct contact *member = contacts_find(c, from);
+	if (member)
+		member->heard_ns = now_ns;
+}
+
+void contacts_take_note(struct contacts *c, uint64_t from, struct span payload)
+{
+	struct reader r = reader_over(payload.data, payload.size);
+	struct contact *member = contacts_find(c, from);
+	uint8_t hears_us = reader_u8(&r), count = reader_u8(&r);
+	if (!member || !reader_done(&r) || hears_us > 1 || count >= RAFT_MEMBERS_MAX)
+		return;
+	member->hears_us = hears_us;
+	member->count = count;
+}
+
+static bool contact_is_heard(const struct contact *member, int64_t now_ns)
+{
+	return member->heard_ns != 0 && now_ns - member->heard_ns < CONTACTS_SILENCE_NS;
+}
+
+static bool contact_is_mutual(const struct contact *member, int64_t now_ns)
+{
+	return member->hears_us && contact_is_heard(member, now_ns);
+}
+
+static uint8_t contacts_count(const struct contacts *c, int64_t now_ns)
+{
+	uint8_t count = 0;
+	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+		count += contact_is_mutual(&c->of[i], now_ns);
+	return count;
+}
+
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit, int64_t now_ns, struct writer *out)
+{
+	writer_u8(out, contact_is_heard(to, now_ns));
+	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
+}
+
+uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status, int64_t now_ns)
+{
+	const struct contact *best = NULL;
+	uint8_t own = contacts_count(c, now_ns);
+	for (uint32_t i = 0; i < status->members_count; i++) {
+		const struct raft_progress *progress = &status->members[i];
+		struct contact *member = contacts_find(c, progress->id);
+		if (!member)
+			continue;
+		if (status->role != RAFT_LEADER || !progress->voter || !contact_is_mutual(member, now_ns) || member->count <= own) {
+			member->better_ns = 0;
+		} else if (member->better_ns == 0) {
+			member->better_ns = now_ns;
+			member->commit = status->commit;
+		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS && progress->match >= member->commit) {
+			best = best && best->count >= member->count ? best : member;
+		}
+	}
+	if (!best || now_ns < c->attempt_ns)
+		return 0;
+	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
+	return best->id;
+}

@@ -1,0 +1,189 @@
+/* A report (little-endian; text and bytes: a u32 length, then so many bytes):
+ *
+ *	text   version, role, health
+ *	u8     complete
+ *	u64    revision, commit_index, applied_index, snapshot_taken_bytes, snapshot_bytes
+ *	u64    data_bytes, disk_free_bytes, disk_bytes
+ *	u8     matches, then for each: u64 id, index
+ *
+ * A survey:
+ *
+ *	text   node
+ *	u64    cluster_id, leader
+ *	u8     members, then for each:
+ *	  u64    id
+ *	  text   name, address
+ *	  u8     voter
+ *	  i64    heard_ns, clock_ahead_ns
+ *	  bytes  its report
+ *
+ * Valid if texts and counts fit the structs. Bytes after the end are ignored, so a later version can add fields. */
+#include "store/monitor/report.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* A member of a busy cluster is always some entries behind. With more than these it is catching up. */
+#define LAG_USUAL_MAX 1000
+
+void survey_report_encode(struct writer *w, const struct survey_report *r)
+{
+	writer_string(w, r->version);
+	writer_string(w, r->role);
+	writer_string(w, r->health);
+	writer_u8(w, r->complete);
+	writer_u64(w, r->revision);
+	writer_u64(w, r->commit_index);
+	writer_u64(w, r->applied_index);
+	writer_u64(w, r->snapshot_taken_bytes);
+	writer_u64(w, r->snapshot_bytes);
+	writer_u64(w, r->data_bytes);
+	writer_u64(w, r->disk_free_bytes);
+	writer_u64(w, r->disk_bytes);
+	writer_u8(w, r->matches_count);
+	for (unsigned i = 0; i < r->matches_count; i++) {
+		writer_u64(w, r->matches[i].id);
+		writer_u64(w, r->matches[i].index);
+	}
+}
+
+int survey_report_decode(struct span bytes, struct survey_report *out)
+{
+	struct reader in = reader_over(bytes.data, bytes.size);
+	struct survey_report r = {0};
+	reader_text(&in, r.version, sizeof(r.version));
+	reader_text(&in, r.role, sizeof(r.role));
+	reader_text(&in, r.health, sizeof(r.health));
+	r.complete = reader_u8(&in);
+	r.revision = reader_u64(&in);
+	r.commit_index = reader_u64(&in);
+	r.applied_index = reader_u64(&in);
+	r.snapshot_taken_bytes = reader_u64(&in);
+	r.snapshot_bytes = reader_u64(&in);
+	r.data_bytes = reader_u64(&in);
+	r.disk_free_bytes = reader_u64(&in);
+	r.disk_bytes = reader_u64(&in);
+	r.matches_count = reader_u8(&in);
+	if (r.matches_count > STORE_MEMBERS_MAX)
+		return -EBADMSG;
+	for (unsigned i = 0; i < r.matches_count; i++) {
+		r.matches[i].id = reader_u64(&in);
+		r.matches[i].index = reader_u64(&in);
+	}
+	if (in.failed)
+		return -EBADMSG;
+	*out = r;
+	return 0;
+}
+
+void survey_encode(struct writer *w, const struct survey *v)
+{
+	struct writer report = {0};
+	writer_string(w, v->node);
+	writer_u64(w, v->cluster_id);
+	writer_u64(w, v->leader);
+	writer_u8(w, v->count);
+	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
+		writer_u64(w, m->id);
+		writer_string(w, m->who.name);
+		writer_string(w, m->who.address);
+		writer_u8(w, m->voter);
+		writer_u64(w, (uint64_t)m->heard_ns);
+		writer_u64(w, (uint64_t)m->clock_ahead_ns);
+		writer_clear(&report);
+		survey_report_encode(&report, &m->report);
+		writer_bytes(w, report.data, report.size);
+	}
+	writer_free(&report);
+}
+
+int survey_decode(struct span bytes, struct survey *out)
+{
+	struct reader in = reader_over(bytes.data, bytes.size);
+	struct survey v = {0};
+	reader_text(&in, v.node, sizeof(v.node));
+	v.cluster_id = reader_u64(&in);
+	v.leader = reader_u64(&in);
+	v.count = reader_u8(&in);
+	if (v.count > STORE_MEMBERS_MAX + 1)
+		return -EBADMSG;
+	for (struct survey_member *m = v.members; m < v.members + v.count; m++) {
+		m->id = reader_u64(&in);
+		reader_text(&in, m->who.name, sizeof(m->who.name));
+		reader_text(&in, m->who.address, sizeof(m->who.address));
+		m->voter = reader_u8(&in);
+		m->heard_ns = (int64_t)reader_u64(&in);
+		m->clock_ahead_ns = (int64_t)reader_u64(&in);
+		if (survey_report_decode(reader_bytes(&in, bytes.size), &m->report) < 0)
+			reader_fail(&in);
+	}
+	if (in.failed)
+		return -EBADMSG;
+	*out = v;
+	return 0;
+}
+
+bool survey_is_up(const struct survey_member *m)
+{
+	return m->heard_ns != SURVEY_UNKNOWN && m->heard_ns < SURVEY_DOWN_NS;
+}
+
+/* This node's own view comes first: the last report of a former leader still says "leader". */
+const char *survey_role(const struct survey *v, const struct survey_member *m)
+{
+	if (!m->voter)
+		return "learner";
+	if (!survey_is_up(m))
+		return "voter";
+	if (v->leader != 0 && m->id == v->leader)
+		return "leader";
+	return strcmp(m->report.role, "candidate") == 0 ? "candidate" : "follower";
+}
+
+/* What lag is measured against: the leader's report, or else the one that has come furthest. */
+static const struct survey_report *survey_front(const struct survey *v)
+{
+	const struct survey_report *front = &v->members[0].report;
+	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
+		if (m->id == v->leader && m->report.matches_count > 0)
+			return &m->report;
+		if (m->report.commit_index > front->commit_index)
+			front = &m->report;
+	}
+	return front;
+}
+
+static uint64_t survey_excess(uint64_t a, uint64_t b)
+{
+	return a > b ? a - b : 0;
+}
+
+/* Reports differ in age. So the leader's report tells what a member lacks, and the member's own what it has not applied yet. */
+int64_t survey_lag(const struct survey *v, const struct survey_member *m)
+{
+	const struct survey_report *front = survey_front(v);
+	uint64_t stored = m->report.commit_index;
+	for (unsigned i = 0; i < front->matches_count; i++)
+		if (front->matches[i].id == m->id && front->matches[i].index > stored)
+			stored = front->matches[i].index;
+	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
+		return SURVEY_UNKNOWN;
+	return (int64_t)(survey_excess(front->commit_index, stored) + survey_excess(m->report.commit_index, m->report.applied_index));
+}
+
+static int64_t survey_percent(uint64_t done, uint64_t all)
+{
+	return done < all ? (int64_t)(done * 100 / all) : 99;
+}
+
+int64_t survey_catch_up_percent(const struct survey *v, const struct survey_member *m)
+{
+	const struct survey_report *r = &m->report;
+	if (!survey_is_up(m) || !r->version[0])
+		return SURVEY_UNKNOWN;
+	if (r->snapshot_bytes > 0)
+		return survey_percent(r->snapshot_taken_bytes, r->snapshot_bytes);
+	if (survey_lag(v, m) > (r->complete ? LAG_USUAL_MAX : 0))
+		return survey_percent(r->applied_index, survey_front(v)->commit_index);
+	return SURVEY_UNKNOWN;
+}

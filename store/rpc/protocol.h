@@ -1,0 +1,280 @@
+/*
+ * protocol.h: the messages between a client and an endpoint. Each request gets one response.
+ *
+ * protocol.c has both wire formats as tables. Decoded structs point into the message. A malformed
+ * message gives -EBADMSG.
+ *
+ * A long listing comes in pages. A response with PROTOCOL_MORE has the key to continue from in
+ * `next`. The client sends this key as `from`, and the revision of the first page as `rev`. So all
+ * pages show the same revision.
+ */
+#ifndef TALLY_STORE_RPC_PROTOCOL_H
+#define TALLY_STORE_RPC_PROTOCOL_H
+
+#include "base/codec.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define PROTOCOL_FORMAT 1u
+/* The size of the longest key, plus one byte for the successor of a key. */
+#define PROTOCOL_KEY_MAX 4096u
+#define PROTOCOL_VALUE_MAX (72u << 20)
+/* The size of the largest message. It leaves room for the largest value and all headers. */
+#define PROTOCOL_MESSAGE_MAX (80u << 20)
+/*
+ * A page of a listing ends once it exceeds PROTOCOL_PAGE_BYTES, or after PROTOCOL_PAGE_KEYS keys
+ * were scanned.
+ */
+#define PROTOCOL_PAGE_BYTES (512u << 10)
+#define PROTOCOL_PAGE_KEYS 4096u
+/* The limit on the key-value pairs of one LOAD request, which must fit into one log entry. */
+#define PROTOCOL_LOAD_MAX (384u << 10)
+
+/* A STATUS response has this count while the node starts, and after its mount has gone. */
+#define PROTOCOL_UNMOUNTED 1u
+
+enum request_type {
+	/*
+	 * Reads `key`. With REQUEST_PREFIX, reads all files and links whose key begins with `key`.
+	 */
+	REQUEST_GET = 1,
+	/*
+	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease with this
+	 * ID.
+	 */
+	REQUEST_PUT = 2,
+	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
+	REQUEST_DELETE = 3,
+	REQUEST_HISTORY = 4, /* Lists the versions of `key` that are newer than revision `rev`. */
+	/*
+	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
+	 * response's `count` is a random ID of the mount, or PROTOCOL_UNMOUNTED.
+	 */
+	REQUEST_STATUS = 5,
+	/*
+	 * Checks the health of the node. A known problem is returned at once as an error. Otherwise
+	 * a read barrier follows, and `text` is "ok" and the names of any silent members.
+	 */
+	REQUEST_HEALTH = 6,
+	/*
+	 * Writes many keys in one revision. `value` holds pairs of length-prefixed keys and values.
+	 */
+	REQUEST_LOAD = 7,
+	/*
+	 * Runs the transaction in `value` (txn.h). The response's `count` is 1 if all comparisons
+	 * held. Each executed operation yields a kv without a key. For a delete, `size` is the
+	 * number of deleted keys. For a get, the kv holds the file, or has the flag KV_DELETED.
+	 */
+	REQUEST_TXN = 8,
+	/* In lease requests, `rev` holds the lease ID. */
+	/*
+	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the ID. The
+	 * response's `text` is the ID as a u64.
+	 */
+	REQUEST_LEASE_GRANT = 9,
+	/*
+	 * Revokes a lease. The response's `count` is the number of attached keys that were deleted.
+	 */
+	REQUEST_LEASE_REVOKE = 10,
+	/* Renews a lease. The response's `count` is the TTL in seconds. */
+	REQUEST_LEASE_KEEPALIVE = 11,
+	/*
+	 * Inspects a lease. The response's `count` is the TTL in seconds. Its `text` is the
+	 * remaining time on this node, as a u64 in ms. With REQUEST_KEYS_ONLY, the attached keys
+	 * follow, each with a length prefix.
+	 */
+	REQUEST_LEASE_TTL = 12,
+	/*
+	 * Lists all leases. The response has their number in `count`, and their u64 IDs in `text`.
+	 */
+	REQUEST_LEASE_LIST = 13,
+	/*
+	 * A long poll for changes of `key`, or of a prefix, from revision `rev` on. `rev` 0 means
+	 * from now on, and `rev` 1 (the empty store) is treated as 2. The node responds at the
+	 * first change, or after `limit` ms. It needs no quorum.
+	 *
+	 * Each change is a kv with its mod_revision. A delete has KV_DELETED. A rename has
+	 * KV_RENAMED, and the new key as its value.
+	 *
+	 * To continue, send the response's `revision` as `rev`. If the response's `count` is not 0,
+	 * a large revision was split: also send `count` as a u32 in `value`.
+	 *
+	 * -ENODATA means that `rev` was compacted. `revision` is then the oldest that can be
+	 * watched. A new watch has `limit` 0, and gets this error even if the node still has the
+	 * events in memory.
+	 */
+	REQUEST_WATCH = 14,
+	REQUEST_COMPACT = 15, /* Deletes the history before revision `rev`. */
+	/*
+	 * Returns the hash of the applied state (16 hex digits), its revision and its log index in
+	 * `text`. There is no read barrier.
+	 */
+	REQUEST_HASH = 16,
+	/*
+	 * Returns the text of the @members file, without a read barrier. If `limit` is 1, `text` is
+	 * instead a binary report on all members (store/monitor/report.h), and `count` is their number.
+	 * Older versions ignore `limit`, and leave `count` 0.
+	 */
+	REQUEST_MEMBER_LIST = 17,
+	/*
+	 * Adds the member named `key` at the HOST:PORT in `value`. If `limit` is 1, the member
+	 * stays a learner. All membership requests are answered once the change is committed.
+	 */
+	REQUEST_MEMBER_ADD = 18,
+	/* Makes a learner a voter. `key` is the member's name, or its ID in 16 hex digits. */
+	REQUEST_MEMBER_PROMOTE = 19,
+	REQUEST_MEMBER_REMOVE = 20, /* Removes the member whose name or ID is in `key`. */
+	/* Transfers leadership to the member whose name or ID is in `key`. */
+	REQUEST_MOVE_LEADER = 21,
+	/*
+	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
+	 * in `text` and its ID in `count`.
+	 *
+	 * With this ID in `rev`, the node returns page number `limit` (from 0), which starts after
+	 * the position `from` (at first empty). The response has a chunk (store/mvcc/dump.h) in
+	 * `text`, the next position in `next`, and the checksum of all pages so far in `count`.
+	 *
+	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
+	 */
+	REQUEST_SNAPSHOT = 22,
+	/*
+	 * Lists up to `limit` changes at or below `key`, from revision `rev` backwards. An empty
+	 * key is the root. `value` holds a u32 offset within `rev`, the earliest time as an i64,
+	 * and the earliest revision as a u64.
+	 *
+	 * Each change is a kv with the same flags as for WATCH. Its mtime_ns is the time of the
+	 * revision. Its value is the length-prefixed new key of a rename, followed by the author if
+	 * there is one (store/command/author.h).
+	 *
+	 * With PROTOCOL_MORE, continue at the response's `revision`, with `count` as the offset.
+	 */
+	REQUEST_LOG = 24,
+	/*
+	 * Lists the tree `key` at revision `rev` in pages, as entries (store/command/tree.h) in `text`.
+	 * Entries that are the same at revision `limit` may be omitted, but `count` includes them.
+	 */
+	REQUEST_TREE = 25,
+	/*
+	 * Returns the revision that was current at the time `limit`, in ns. If `limit` is 0, checks
+	 * that revision `rev` can be read, and returns it.
+	 */
+	REQUEST_REVISION = 26,
+	/*
+	 * Runs one step of a publish or rollback (store/state/draft.h). `rev` is the lease of the draft,
+	 * and `value` is the step. The response's `text` is the result of the step.
+	 */
+	REQUEST_DRAFT = 27
+};
+/*
+ * The size of tables that are indexed by request type. Type 0 stands for malformed requests, and
+ * some numbers are unassigned.
+ */
+#define REQUEST_TYPES 28
+
+enum request_flag {
+	REQUEST_PREFIX = 1,
+	/* Reads the local state of the node at once. Without this flag, reads are linearizable. */
+	REQUEST_SERIAL = 2,
+	REQUEST_KEYS_ONLY = 4,
+	REQUEST_COUNT_ONLY = 8,
+	REQUEST_RECURSIVE = 16 /* A delete with this flag also deletes all keys below its key. */
+};
+
+struct rpc_request {
+	uint8_t type;
+	uint8_t flags;
+	/*
+	 * The revision to read at, or 0 for the current revision. Some request types put an ID
+	 * here.
+	 */
+	uint64_t rev;
+	/*
+	 * The maximum number of keys to return, or 0 for all. Some request types redefine this
+	 * field.
+	 */
+	uint64_t limit;
+	struct span key;
+	/*
+	 * In a listing, the key at which the page starts; empty for the first page. In a write, the
+	 * encoded author (store/command/author.h).
+	 */
+	struct span from;
+	struct span value;
+};
+
+enum kv_flag { KV_DELETED = 1, KV_RENAMED = 2 };
+
+struct kv {
+	struct span key;
+	uint64_t create_revision;
+	uint64_t mod_revision;
+	uint32_t version;
+	uint32_t mode; /* The file type and permission bits, as in st_mode. */
+	uint8_t flags;
+	uint64_t size;
+	int64_t mtime_ns;
+	/*
+	 * The content of the file. It is empty with REQUEST_KEYS_ONLY, and in a HISTORY response.
+	 */
+	struct span value;
+};
+
+enum response_flag { PROTOCOL_MORE = 1 };
+
+struct response {
+	uint8_t type; /* The type of the request that this response answers. */
+	uint8_t flags;
+	int error; /* The result of the request: 0 or a negative errno. */
+	/* The revision at which a read was served, or the revision that a write has made. */
+	uint64_t revision;
+	/* The number of keys listed, deleted or loaded. Some request types redefine this field. */
+	uint64_t count;
+	/* One line that explains an error. On success, the payload depends on the request type. */
+	struct span text;
+	struct span next;
+	struct kv *kvs; /* The keys and values of the response. response_done frees this array. */
+	uint32_t kvs_count;
+};
+
+/* Returns the name of a request type for logs and metrics. An unknown type is "malformed". */
+const char *request_type_name(uint8_t type);
+/* Returns true if requests of this type change the store, and so must be sent at most once. */
+bool request_writes(uint8_t type);
+/* Returns true if requests of this type can create a new revision. */
+bool request_changes_files(uint8_t type);
+
+void request_encode(struct writer *w, const struct rpc_request *r);
+/* Decodes a request. The spans in *out point into `bytes`. */
+int request_decode(struct span bytes, struct rpc_request *out);
+
+/*
+ * Encodes the header of a response, and ignores r->kvs. The server encodes the r->kvs_count kvs
+ * separately, and sends them after the header in the same message.
+ */
+void response_encode_head(struct writer *w, const struct response *r);
+/*
+ * Encodes a kv, and reserves `value_size` bytes for its value. Returns the place for the value,
+ * which is valid until the next write to `w`.
+ */
+void *kv_encode(struct writer *w, const struct kv *kv, uint32_t value_size);
+/* Decodes a response. Its spans point into `bytes`. Free its array of kvs with response_done. */
+int response_decode(struct span bytes, struct response *out);
+/* Frees a decoded response. A zeroed response is allowed. */
+void response_done(struct response *r);
+
+/* --- key prefixes --- */
+
+/*
+ * Returns true if a valid key could begin with `prefix`. A prefix may be empty, and its last path
+ * component may be incomplete.
+ */
+bool prefix_valid(struct span prefix);
+/*
+ * Writes the first key after all keys with this prefix into `end`, which needs prefix.size bytes.
+ * Returns the length of this key, or 0 if the range has no end.
+ */
+size_t prefix_end(struct span prefix, char *end);
+
+#endif

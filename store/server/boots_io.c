@@ -1,0 +1,169 @@
+/* boots_io.c: connects boots.h to the network and to raft, and acts on its verdict. */
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/datadir.h"
+#include "store/server/internal.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+static void port_send(void *ctx, uint64_t to, const char *address, struct span payload)
+{
+	struct store *s = ctx;
+	if (address)
+		peer_net_send_to(s->net, address, to, PEER_JOIN, payload);
+	else
+		peer_net_send(s->net, to, PEER_JOIN, payload);
+}
+
+static void port_state(void *ctx, struct boots_state *out)
+{
+	struct store *s = ctx;
+	struct raft_status raft;
+	raft_status(s->raft, &raft);
+	*out = (struct boots_state){.term = raft.term,
+				    .applied = mvcc_applied(s->mvcc),
+				    .last = {raft_term_at(s->raft, raft.log_last), raft.log_last},
+				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
+}
+
+static const char *port_address(void *ctx)
+{
+	const struct store *s = ctx;
+	return peer_net_address(s->net);
+}
+
+void loop_boots_open(struct store *s)
+{
+	const struct boots_config config = {.cluster_id = s->identity.cluster_id,
+					    .self = s->identity.id,
+					    .epoch = s->epoch,
+					    .election_ms = s->config.election_ms,
+					    .ctx = s,
+					    .send = port_send,
+					    .state = port_state,
+					    .address = port_address};
+	if (!s->net)
+		return;
+	s->boots = boots_new(&config, clock_mono_ns());
+	atomic_store(&s->boot_unchecked, true);
+}
+
+/* Version 0.2.0 knows no handshake. It can't be a member any more once this node is upgraded. */
+static bool demands_handshake(struct store *s)
+{
+	return s->boots && store_format(s) >= MVCC_FORMAT_CHECKS;
+}
+
+bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades)
+{
+	struct store *s = ctx;
+	if (atomic_load(&s->boot_verdict) != BOOTS_OK)
+		return false;
+	if (!s->boots || (!demands_handshake(s) && MVCC_FORMAT + upgrades < MVCC_FORMAT_CHECKS))
+		return true;
+	return boots_accepts(s->boots, from, epoch);
+}
+
+bool loop_boots_passes(void *ctx, const struct raft_message *m)
+{
+	struct store *s = ctx;
+	if (!demands_handshake(s))
+		return true;
+	if (m->from != s->identity.id)
+		boots_note(s->boots, m);
+	return boots_allows(s->boots, m, clock_mono_ns());
+}
+
+static const char *evidence(enum boots_verdict verdict)
+{
+	switch (verdict) {
+	case BOOTS_REPEATED:
+		return "knows a later start of this node";
+	case BOOTS_REWOUND:
+		return "has messages that this process has not sent yet";
+	default:
+		return "knows that this node had stored more than it has now";
+	}
+}
+
+bool loop_boots_health(struct store *s, char *out, size_t size)
+{
+	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	if (verdict == BOOTS_CLONE)
+		snprintf(out, size,
+			 "refused: this node is a clone of %s, which runs elsewhere; it takes no part: stop it, remove its DATA, and "
+			 "add it under a name of its own",
+			 s->author_node);
+	else if (verdict != BOOTS_OK)
+		snprintf(out, size, "this node went back to older data, as after a rollback to a snapshot; it asks for a new place");
+	return verdict != BOOTS_OK;
+}
+
+void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness)
+{
+	char health[STORE_HEALTH_BYTES];
+	int ok = BOOTS_OK, none = 0;
+	if (!atomic_compare_exchange_strong(&s->boot_verdict, &ok, verdict))
+		return;
+	atomic_compare_exchange_strong(&s->disk_error, &none, -EIO);
+	loop_boots_health(s, health, sizeof(health));
+	if (verdict == BOOTS_CLONE)
+		log_error("%s (%s hears both)", health, witness);
+	else
+		log_error("%s (%s %s)", health, witness, evidence(verdict));
+	watch_hub_stir(s->watch);
+	loop_wake(s);
+	if (verdict != BOOTS_CLONE && s->config.went_back)
+		s->config.went_back(s->config.went_back_ctx);
+}
+
+void loop_boots_run(struct store *s, int64_t now_ns)
+{
+	uint64_t id;
+	if (!s->boots || atomic_load(&s->boot_verdict) != BOOTS_OK)
+		return;
+	boots_tick(s->boots, raft_members_now(s->raft), now_ns);
+	enum boots_verdict verdict = boots_verdict(s->boots, &id);
+	if (verdict != BOOTS_OK) {
+		const struct member *witness = members_find(membership_now(s->membership), id);
+		loop_boots_refuse(s, verdict, witness ? witness->who.name : "another member");
+	} else if (membership_is_replaced(s->membership)) {
+		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
+	} else if (!demands_handshake(s) || boots_is_checked(s->boots)) {
+		atomic_store(&s->boot_unchecked, false);
+	}
+}
+
+/* DATA/node may name only members of the first day, and the store that knows the others goes. */
+static void remember_members(struct store *s)
+{
+	struct identity *me = &s->identity;
+	const struct members *t = &s->shown.members;
+	if (t->count < 2)
+		return;
+	me->peers_count = 0;
+	for (uint32_t i = 0; i < t->count; i++)
+		if (t->table[i].id != me->id && t->table[i].who.address[0])
+			me->peers[me->peers_count++] = (struct identity_peer){t->table[i].id, t->table[i].who};
+	int rc = identity_keep(me, s->config.data);
+	if (rc < 0)
+		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
+}
+
+void loop_boots_close(struct store *s)
+{
+	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	boots_free(s->boots);
+	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
+		return;
+	remember_members(s);
+	int rc = folders_set_aside(s->config.data);
+	if (rc < 0)
+		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by hand", s->config.data, strerror(-rc));
+	else
+		log_warn("the older data is now in %s/" FOLDER_STORE_ASIDE " and " FOLDER_LOG_ASIDE
+			 ", and the other members are asked for a copy",
+			 s->config.data);
+}

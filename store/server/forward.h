@@ -1,0 +1,34 @@
+/* forward.h: the payload of a PEER_PROPOSE frame, in which a follower forwards commands to the
+ * leader.
+ *
+ * A frame can lie in the network for minutes. So each command names the time at which it expires,
+ * by the leader's monotonic clock. The leader writes this clock into its appends and heartbeats. A
+ * follower's estimate of it is never ahead, however late these messages are. The date plays no
+ * part.
+ *
+ * Private to store/. Pure logic; the format stands in forward.c. */
+#ifndef TALLY_STORE_SERVER_FORWARD_H
+#define TALLY_STORE_SERVER_FORWARD_H
+
+#include "raft/raft.h"
+
+/* What a follower knows of the leader's clock. A zeroed one knows nothing. */
+struct forward_clock {
+	uint64_t term;    /* The clock belongs to the leader of this term. */
+	int64_t ahead_ns; /* The leader's clock is at least so far ahead of this node's. */
+};
+
+/* Writes the leader's clock into an append or a heartbeat. Other messages stay as they are. */
+void forward_clock_stamp(struct raft_message *m, int64_t now_ns);
+/* Takes the leader's clock from a message that has just arrived, if the message has one. The
+ * message must not be of a past term. */
+void forward_clock_note(struct forward_clock *clock, const struct raft_message *m, int64_t now_ns);
+
+/* Adds a command to a frame for the leader of `term`. `expires_ns` is by this node's clock. If the
+ * leader has told no clock, it runs version 0.2.0, and the command does not expire. */
+void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term, struct span command, int64_t expires_ns);
+/* The leader of `term` calls `take` for each command of a frame that has not expired, until `take`
+ * returns false. The commands are borrowed from `frame`. */
+void forward_each(struct span frame, uint64_t term, int64_t now_ns, bool (*take)(void *ctx, struct span command), void *ctx);
+
+#endif

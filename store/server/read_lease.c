@@ -1,0 +1,40 @@
+#include "store/server/read_lease.h"
+
+#include "base/clock.h"
+
+#define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
+#define RENEW_NS (LEASE_NS / 5)
+/* Writes wait for a holder even if its leases are over when they arrive. After so many of those in a row, it asks rarely. */
+#define LATE_MAX 3
+#define LATE_RENEW_NS INT64_C(10000000000)
+
+void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, int64_t boot_ns)
+{
+	if (now_ns < l->due_ns)
+		return;
+	l->due_ns = now_ns + RENEW_NS;
+	raft_lease_ask(raft, (uint64_t)(boot_ns + LEASE_NS));
+}
+
+/* Members that shared a round ask together the next time too. */
+static void read_lease_granted(struct read_lease *l)
+{
+	l->late = clock_boot_ns() >= atomic_load(&l->end_ns) ? l->late + 1 : 0;
+	l->due_ns = clock_mono_ns() + (l->late < LATE_MAX ? RENEW_NS : LATE_RENEW_NS);
+}
+
+/* A reader that sees the new end sees the new index. */
+void read_lease_publish(struct read_lease *l, struct raft_lease lease)
+{
+	atomic_store(&l->index, lease.index);
+	if (atomic_exchange(&l->end_ns, (int64_t)lease.stamp) != (int64_t)lease.stamp)
+		read_lease_granted(l);
+}
+
+bool read_lease_holds(const struct read_lease *l, uint64_t *index)
+{
+	if (clock_boot_ns() >= atomic_load(&l->end_ns))
+		return false;
+	*index = atomic_load(&l->index);
+	return true;
+}

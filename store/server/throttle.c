@@ -1,0 +1,85 @@
+/* throttle.c: a write waits while the store is over its capacity and compaction is making room,
+ * or while the log is too long for a small disk.
+ *
+ * Writers are faster than compaction. Without the wait they would overrun the quota, or be refused
+ * for room that is free a moment later. A write gets its budget when the wait is over. */
+#include "base/clock.h"
+#include "store/server/internal.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define WAIT_NS_MAX INT64_C(2000000000)
+/* Between two looks at the disk, the writes of one node may take this part of its free space. */
+#define LOG_PART 8u
+/* A write of root up to this size never waits for the log. */
+#define SMALL_BYTES (128u << 10)
+
+struct throttled {
+	struct throttled *next;
+	struct staging *staging;
+	struct throttle_need need;
+	int64_t until_ns;
+};
+
+static bool throttle_awaits_log(struct store *s, const struct throttle_need *need)
+{
+	uint64_t taken = atomic_load(&s->log_taken), bytes = need->content;
+	if (!atomic_load(&s->room_known) || (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
+		return false;
+	bool too_much = taken + bytes > atomic_load(&s->own_disk_free_bytes) / LOG_PART;
+	return atomic_load(&s->log_is_long) || (taken > SMALL_BYTES && too_much);
+}
+
+bool throttle_passes(struct store *s, const struct throttle_need *need)
+{
+	if (throttle_awaits_log(s, need))
+		return false;
+	/* A draft may keep the history that compaction would have to delete. */
+	if (!need->draft && quota_awaits_compaction(s, need->content + need->records, need->uid))
+		return false;
+	atomic_fetch_add(&s->log_taken, need->content);
+	return true;
+}
+
+static void throttle_push(struct store *s, struct throttled *t)
+{
+	t->next = atomic_load(&s->throttled);
+	while (!atomic_compare_exchange_weak(&s->throttled, &t->next, t))
+		continue;
+}
+
+void throttle_add(struct store *s, struct staging *staging, const struct throttle_need *need)
+{
+	struct throttled *t = malloc(sizeof(*t));
+	if (!t)
+		abort();
+	int64_t until_ns = clock_mono_ns() + MIN(WAIT_NS_MAX, s->config.timeout_ns / 2);
+	*t = (struct throttled){.staging = staging, .need = *need, .until_ns = until_ns};
+	throttle_push(s, t);
+}
+
+/* Takes all that wait, the oldest first. */
+static struct throttled *throttle_take(struct store *s)
+{
+	struct throttled *oldest = NULL;
+	for (struct throttled *t = atomic_exchange(&s->throttled, NULL), *next; t; t = next) {
+		next = t->next;
+		t->next = oldest;
+		oldest = t;
+	}
+	return oldest;
+}
+
+void throttle_run(struct store *s, int64_t now_ns)
+{
+	for (struct throttled *t = throttle_take(s), *next; t; t = next) {
+		next = t->next;
+		if (now_ns < t->until_ns && !throttle_passes(s, &t->need)) {
+			throttle_push(s, t);
+			continue;
+		}
+		stage_resume(t->staging);
+		free(t);
+	}
+}

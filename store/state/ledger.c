@@ -1,0 +1,124 @@
+/* The meta "ledger": u64 written, i64 forgiven_ns, u64 replaced_revision, u32 replaced_uid,
+ * u64 other_revision, u32 count; then count times: u32 uid, u64 bytes, u64 revision.
+ *
+ * It is valid if the count is at most LEDGER_ACCOUNTS_MAX, and no byte is missing or left over. */
+#include "store/state/ledger.h"
+
+#include "store/state/user_share.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define SECOND_NS INT64_C(1000000000)
+
+static const struct span ledger_name = {"ledger", 6};
+
+int ledger_load(struct mvcc *m, struct ledger *out)
+{
+	void *value;
+	size_t size;
+	struct ledger l = {0};
+	int err = mvcc_get_meta(m, ledger_name, &value, &size);
+	if (err == -ENOENT)
+		*out = l;
+	if (err < 0)
+		return err == -ENOENT ? 0 : err;
+	struct reader r = reader_over(value, size);
+	l.written = reader_u64(&r);
+	l.forgiven_ns = (int64_t)reader_u64(&r);
+	l.replaced_revision = reader_u64(&r);
+	l.replaced_uid = reader_u32(&r);
+	l.other_revision = reader_u64(&r);
+	l.count = reader_u32(&r);
+	for (uint32_t i = 0; i < MIN(l.count, LEDGER_ACCOUNTS_MAX); i++) {
+		l.accounts[i].uid = reader_u32(&r);
+		l.accounts[i].bytes = reader_u64(&r);
+		l.accounts[i].revision = reader_u64(&r);
+	}
+	bool valid = reader_done(&r) && l.count <= LEDGER_ACCOUNTS_MAX && l.forgiven_ns >= 0;
+	free(value);
+	if (valid)
+		*out = l;
+	return valid ? 0 : -EBADMSG;
+}
+
+void ledger_save(struct mvcc *m, const struct ledger *l)
+{
+	struct writer w = {0};
+	writer_u64(&w, l->written);
+	writer_u64(&w, (uint64_t)l->forgiven_ns);
+	writer_u64(&w, l->replaced_revision);
+	writer_u32(&w, l->replaced_uid);
+	writer_u64(&w, l->other_revision);
+	writer_u32(&w, l->count);
+	for (uint32_t i = 0; i < l->count; i++) {
+		writer_u32(&w, l->accounts[i].uid);
+		writer_u64(&w, l->accounts[i].bytes);
+		writer_u64(&w, l->accounts[i].revision);
+	}
+	mvcc_put_meta(m, ledger_name, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor)
+{
+	int64_t seconds = now_ns > l->forgiven_ns ? (now_ns - l->forgiven_ns) / SECOND_NS : 0;
+	uint64_t forgiven;
+	uint32_t kept = 0;
+	if (__builtin_mul_overflow(room / 2 / LEDGER_PERIOD_S + 1, (uint64_t)seconds, &forgiven))
+		forgiven = UINT64_MAX;
+	l->forgiven_ns += seconds * SECOND_NS;
+	for (uint32_t i = 0; i < l->count; i++) {
+		struct ledger_account a = l->accounts[i];
+		if (a.bytes <= forgiven || a.revision <= floor)
+			continue;
+		a.bytes -= forgiven;
+		l->accounts[kept++] = a;
+	}
+	l->count = kept;
+}
+
+/* The place of the user's account, or `count` if the user has none yet. */
+static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
+{
+	uint32_t i = 0;
+	while (i < l->count && i < LEDGER_ACCOUNTS_MAX - 1 && l->accounts[i].uid != uid)
+		i++;
+	return i;
+}
+
+/* An account counts against the others only up to its share of what is left. Otherwise one user
+ * who has deleted much would stop all the others. */
+bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room)
+{
+	uint32_t place = ledger_place(l, uid);
+	uint64_t own = place < l->count ? l->accounts[place].bytes : 0, others = 0;
+	for (uint32_t i = 0; i < l->count; i++)
+		others += i == place ? 0 : MIN(l->accounts[i].bytes, (room - others) / 2);
+	return share_allows(uid, own, own + others, room, bytes);
+}
+
+void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most, uint64_t revision)
+{
+	uint32_t place = ledger_place(l, uid);
+	if (bytes == 0)
+		return;
+	if (place == l->count)
+		l->accounts[l->count++] = (struct ledger_account){.uid = uid};
+	l->accounts[place].bytes = MIN(l->accounts[place].bytes + bytes, most);
+	l->accounts[place].revision = revision;
+}
+
+void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision)
+{
+	if (l->replaced_uid != uid)
+		l->other_revision = l->replaced_revision;
+	l->replaced_uid = uid;
+	l->replaced_revision = revision;
+}
+
+bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t floor)
+{
+	return (l->replaced_uid == uid ? l->other_revision : l->replaced_revision) > floor;
+}

@@ -1,0 +1,164 @@
+/* The port of metrics=, and the alert rules and the dashboard that are made for it. */
+#include "cmd/tallyfs/http.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static int ports[CLUSTER_NODES_MAX];
+static char answer[1 << 18];
+
+static struct cluster *prepared(int count)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, NULL);
+	for (int i = 0; i < count; i++) {
+		ports[i] = free_port();
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "metrics=127.0.0.1:%d", ports[i]);
+	}
+	return c;
+}
+
+/* A connection from 127.0.0.HOST; -1 if nobody listens. */
+static int connect_from(unsigned host, int node)
+{
+	struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(0x7f000000 + host)};
+	struct sockaddr_in to = {
+		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK), .sin_port = htons((uint16_t)ports[node])};
+	struct timeval limit = {.tv_sec = CLUSTER_WAIT_MS / 1000};
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&from, sizeof(from)), 0);
+	if (connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0)
+		return fd;
+	close(fd);
+	return -1;
+}
+
+/* Returns the status code, or 0 without an answer. Headers and body are in `answer`. */
+static int ask(int node, const char *request)
+{
+	int fd = connect_from(1, node), code = 0;
+	size_t size = 0;
+
+	if (fd < 0)
+		return 0;
+	dprintf(fd, "%s HTTP/1.0\r\n\r\n", request);
+	for (ssize_t got; (got = read(fd, answer + size, sizeof(answer) - 1 - size)) > 0;)
+		size += (size_t)got;
+	answer[size] = '\0';
+	close(fd);
+	return sscanf(answer, "HTTP/%*s %d", &code) == 1 ? code : 0;
+}
+
+static bool is_ready(void *node)
+{
+	return ask(*(int *)node, "GET /readyz") == 200;
+}
+
+static bool lacks_a_leader(void *node)
+{
+	return ask(*(int *)node, "GET /readyz") == 503 && strstr(answer, "\r\n\r\nno leader");
+}
+
+static void await(bool (*condition)(void *node), int node)
+{
+	if (!wait_until(condition, &node, CLUSTER_WAIT_MS))
+		cluster_fail("n%d answers: %s", node + 1, answer);
+}
+
+static void a_node_is_ready_only_while_it_can_be_read(void **state)
+{
+	(void)state;
+	struct cluster *c = prepared(2);
+	c->nodes[1].nomount = true;
+	node_start(c, 0);
+	assert_int_equal(ask(0, "GET /livez"), 200);
+	assert_int_equal(ask(0, "GET /readyz"), 503);
+
+	node_start(c, 1);
+	await(is_ready, 0);
+	await(is_ready, 1);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
+	assert_int_equal(ask(1, "GET /metrics"), 200);
+	assert_non_null(strstr(answer, "\ntallyfs_raft_members 2\n"));
+	assert_null(strstr(answer, "tallyfs_fuse_"));
+
+	node_kill(c, 1);
+	assert_int_equal(ask(0, "GET /readyz"), 503);
+	await(lacks_a_leader, 0);
+	assert_int_equal(ask(0, "GET /livez"), 200);
+	assert_int_equal(ask(0, "GET /metrics"), 200);
+	assert_non_null(strstr(answer, "\ntallyfs_healthy 0\n"));
+
+	assert_int_equal(node_end(c, 0), 0);
+	snprintf(c->options, sizeof(c->options), "degraded=serial");
+	node_start(c, 0);
+	await(is_ready, 0);
+	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
+}
+
+static void alerts_and_dashboard_fit_the_real_metrics(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = prepared(1);
+	cluster_start(c);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
+	assert_int_equal(ask(0, "GET /metrics"), 200);
+	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
+	const char *file = path("%s/metrics", c->dir);
+	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
+	run_command(&r, (const char *[]){"python3", "tests/system/monitoring.py", file, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
+	if (r.status != 0)
+		cluster_fail("%s%s", r.err, r.out);
+	run_done(&r);
+}
+
+static void silent_connections_keep_nobody_out_and_are_closed(void **state)
+{
+	(void)state;
+	int silent[HTTP_CONNECTIONS_MAX];
+	char byte;
+	struct cluster *c = prepared(1);
+	cluster_start(c);
+	for (unsigned i = 0; i < HTTP_CONNECTIONS_MAX; i++)
+		silent[i] = connect_from(2, 0);
+	assert_int_equal(ask(0, "HEAD /livez"), 200);
+	assert_int_equal(ask(0, "GET /../etc/passwd"), 404);
+	assert_int_equal(ask(0, "POST /metrics"), 405);
+	for (unsigned i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+		assert_int_equal(read(silent[i], &byte, 1), 0);
+		close(silent[i]);
+	}
+}
+
+static void a_port_that_is_taken_is_refused(void **state)
+{
+	(void)state;
+	struct run_result r;
+	struct cluster *c = prepared(1);
+	int port, taken = listen_on_free_port(&port);
+	run_shell(&r, "%s %s %s -f -o metrics=127.0.0.1:%d", tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, port);
+	close(taken);
+	assert_int_equal(r.status, 1);
+	assert_non_null(strstr(r.err, path("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port", port)));
+	assert_false(mount_answers(c->nodes[0].mount));
+	run_done(&r);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_node_is_ready_only_while_it_can_be_read, cluster_teardown),
+		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics, cluster_teardown),
+		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed, cluster_teardown),
+		cmocka_unit_test_teardown(a_port_that_is_taken_is_refused, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,42 @@
+/* The procedures of docs/operations.md. tests/system/operations.py does the work. */
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/netns.h"
+#include "tests/lib/run.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Ends before tests/scripts/run.sh kills this program, so that the output tells how far the procedures got. */
+static int limit_ms(void)
+{
+	const char *seconds = getenv("TEST_TIMEOUT");
+	return (seconds && *seconds ? (int)strtol(seconds, NULL, 10) : 300) * 950;
+}
+
+static void each_procedure_works_as_it_is_written(void **state)
+{
+	(void)state;
+	struct run_result r;
+	cluster_require();
+	const char *missing = netns_missing(), *daemon = tallyfs_binary();
+	if (missing) {
+		printf("# skip: %s\n", missing);
+		skip();
+	}
+	const char *work = cluster_new(1, NULL)->dir, *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
+	run_command(&r, (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build", build, NULL}, NULL, 0, limit_ms());
+	int status = r.status;
+	printf("%s%s", r.out, r.err);
+	run_done(&r);
+	assert_int_equal(status, 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(each_procedure_works_as_it_is_written, cluster_teardown),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

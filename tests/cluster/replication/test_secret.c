@@ -1,0 +1,379 @@
+/* A cluster with a secret: who has it is in, who has not stays out, and the counters tell. */
+#include "base/fd_limit.h"
+#include "tests/lib/cluster.h"
+#include "tests/lib/files.h"
+#include "tests/lib/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <pthread.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A secret's file in the cluster's folder. */
+static const char *write_secret(struct cluster *c, const char *name, const char *content)
+{
+	const char *file = path("%s/%s", c->dir, name);
+	assert_int_equal(file_write(file, content), 0);
+	assert_int_equal(chmod(file, 0600), 0);
+	return file;
+}
+
+static struct cluster *sealed_cluster(int count)
+{
+	cluster_require();
+	struct cluster *c = cluster_new(count, NULL);
+	cluster_secret(c);
+	return c;
+}
+
+struct counted {
+	const struct cluster *c;
+	int node;
+	const char *field;
+	uint64_t at_least;
+};
+
+static bool has_counted(void *ctx)
+{
+	const struct counted *w = ctx;
+	char text[32];
+	return node_field(w->c, w->node, w->field, text, sizeof(text)) && strtoull(text, NULL, 10) >= w->at_least;
+}
+
+static void wait_counted(const struct cluster *c, int node, const char *field)
+{
+	struct counted w = {c, node, field, 3};
+	if (!wait_until(has_counted, &w, CLUSTER_WAIT_MS))
+		cluster_fail("%s of n%d does not rise", field, node + 1);
+}
+
+static void expect_working(struct cluster *c, int writer, int reader, const char *text)
+{
+	assert_int_equal(file_write(path("%s/f", c->nodes[writer].mount), text), 0);
+	assert_true(file_is(path("%s/f", c->nodes[reader].mount), text));
+}
+
+static void members_with_the_same_secret_are_a_cluster(void **state)
+{
+	(void)state;
+	struct cluster *c = sealed_cluster(3);
+	cluster_start(c);
+	for (int i = 0; i < 3; i++)
+		expect_working(c, i, (i + 1) % 3, path("by n%d", i + 1));
+	for (int i = 0; i < 3; i++) {
+		assert_int_equal(node_number(c, i, "frames_unsealed"), 0);
+		assert_int_equal(node_number(c, i, "frames_forged"), 0);
+		assert_int_equal(node_number(c, i, "frames_replayed"), 0);
+	}
+}
+
+struct said {
+	const struct cluster *c;
+	int node;
+	const char *what;
+};
+
+static bool is_said(void *ctx)
+{
+	const struct said *s = ctx;
+	char text[400];
+	return node_field(s->c, s->node, "health", text, sizeof(text)) && strstr(text, s->what);
+}
+
+/* Starts the third one of three with other options, and expects that it has no part in the cluster and that both sides count its frames under `field`. */
+static struct cluster *expect_outsider(const char *options, const char *content, const char *field, const char *health)
+{
+	struct cluster *c = sealed_cluster(3);
+	char ours[128];
+	snprintf(ours, sizeof(ours), "%s/secret", c->dir);
+	c->options[0] = '\0';
+	for (int i = 0; i < 2; i++)
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "secret=%s", ours);
+	if (content)
+		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s,%s", write_secret(c, "other", content), options);
+	else
+		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "%s", options);
+	for (int i = 0; i < 3; i++)
+		node_start(c, i);
+	wait_counted(c, 0, field);
+	wait_counted(c, 1, field);
+	wait_counted(c, 2, field);
+	char leader[64];
+	assert_true(node_field(c, 2, "leader", leader, sizeof(leader)));
+	assert_string_equal(leader, "none");
+	struct said why = {c, 2, health};
+	if (!wait_until(is_said, &why, CLUSTER_WAIT_MS))
+		cluster_fail("the health of n3 does not say: %s", health);
+	expect_working(c, 0, 1, "without it");
+	assert_int_equal(try_open(path("%s/f", c->nodes[2].mount), O_RDONLY), -ETIMEDOUT);
+	/* Once it is given the secret, it is one of them. */
+	assert_int_equal(node_end(c, 2), 0);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s", ours);
+	node_start(c, 2);
+	cluster_leader(c);
+	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
+	return c;
+}
+
+static void a_node_with_another_secret_cannot_join(void **state)
+{
+	(void)state;
+	struct cluster *c = expect_outsider("timeout=1s", "what only one of us knows", "frames_forged",
+					    "other nodes refuse this node's messages: their secret= differs");
+	/* With the wrong one again it is cut off. It can show what it has, and says so. */
+	assert_int_equal(node_end(c, 2), 0);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s/other,degraded=serial", c->dir);
+	node_start(c, 2);
+	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
+	struct said old = {c, 2, "their secret= differs from the one of this node; reads are answered from this node's own state"};
+	if (!wait_until(is_said, &old, CLUSTER_WAIT_MS))
+		cluster_fail("the health of n3 does not say that reads may be old");
+}
+
+static void a_node_without_a_secret_cannot_join(void **state)
+{
+	(void)state;
+	expect_outsider("timeout=1s", NULL, "frames_unsealed", "they have a secret=, and this node has none");
+}
+
+static void expect_ctl(const char *endpoint, const char *secret, int status, const char *out, const char *says)
+{
+	struct run_result r;
+	const char *with[] = {tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "f", NULL};
+	const char *without[] = {tallyctl_binary(), "--endpoints", endpoint, "get", "f", NULL};
+	run_command(&r, secret ? with : without, NULL, 0, CLUSTER_WAIT_MS);
+	if (r.status != status || strcmp(r.out, out) != 0 || !strstr(r.err, says))
+		cluster_fail("tallyctl with %s: status %d, said: %s%s", secret ? secret : "no secret", r.status, r.out, r.err);
+	run_done(&r);
+}
+
+static void tallyctl_needs_the_secret_over_tcp(void **state)
+{
+	(void)state;
+	struct cluster *c = sealed_cluster(1);
+	c->nodes[0].client_port = free_port();
+	cluster_start(c);
+	const char *ours = path("%s/secret", c->dir), *other = write_secret(c, "other", "what only one of us knows");
+	const char *tcp = path("127.0.0.1:%d", c->nodes[0].client_port);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
+	expect_ctl(tcp, ours, 0, "value", "");
+	expect_ctl(tcp, NULL, 1, "", "--secret");
+	expect_ctl(tcp, other, 1, "", "did not accept the secret");
+	assert_int_equal(node_number(c, 0, "requests_refused"), 2);
+	expect_ctl(c->nodes[0].data, NULL, 0, "value", "");
+	/* From the environment, and refused by name when others can read it. */
+	setenv("TALLYCTL_SECRET", ours, 1);
+	expect_ctl(tcp, NULL, 0, "value", "");
+	assert_int_equal(chmod(ours, 0640), 0);
+	expect_ctl(tcp, NULL, 2, "", ours);
+	unsetenv("TALLYCTL_SECRET");
+}
+
+/* --- a key is changed --- */
+
+struct load {
+	const struct cluster *c;
+	pthread_t thread;
+	atomic_bool stop;
+	atomic_int written;
+	int error;
+};
+
+static void *write_on(void *arg)
+{
+	struct load *l = arg;
+	char name[200], text[20];
+	for (int i = 0; !atomic_load(&l->stop) && l->error == 0; i++) {
+		snprintf(name, sizeof(name), "%s/load%d", l->c->nodes[i % 3].mount, i % 10);
+		snprintf(text, sizeof(text), "%d", i);
+		l->error = file_write(name, text);
+		atomic_store(&l->written, i + 1);
+	}
+	return NULL;
+}
+
+struct awaited {
+	const struct cluster *c;
+	int node;
+	int times;
+	struct load *load;
+	int written;
+};
+
+static bool has_read_again(void *ctx)
+{
+	const struct awaited *a = ctx;
+	char *text = file_load(a->c->nodes[a->node].log, &(size_t){0});
+	int times = 0;
+	for (const char *at = text; at && (at = strstr(at, ": read again")); at++)
+		times++;
+	free(text);
+	return times == a->times && atomic_load(&a->load->written) >= a->written;
+}
+
+/* Each node reads the file by itself, and the others still have the keys of the step before. */
+/* The name leads to another file from now on, as where keys are handed out with symbolic links. */
+static void write_key(const struct cluster *c, int step, const char *content)
+{
+	char file[128], link[128];
+	snprintf(file, sizeof(file), "%s.%d", c->secret, step);
+	snprintf(link, sizeof(link), "%s.link", c->secret);
+	assert_int_equal(file_write(file, content), 0);
+	assert_int_equal(chmod(file, 0600), 0);
+	assert_int_equal(symlink(file, link), 0);
+	assert_int_equal(rename(link, c->secret), 0);
+}
+
+static void change_key(struct cluster *c, struct load *l, int step, const char *content)
+{
+	write_key(c, step, content);
+	for (int i = 0; i < c->count; i++) {
+		assert_int_equal(kill(c->nodes[i].pid, SIGHUP), 0);
+		struct awaited a = {c, i, step, l, atomic_load(&l->written) + 20};
+		if (!wait_until(has_read_again, &a, CLUSTER_WAIT_MS))
+			cluster_fail("%s has not read its key again, or writing has stopped: error %d", c->nodes[i].name, l->error);
+		expect_ctl(path("127.0.0.1:%d", c->nodes[0].client_port), c->secret, 0, "value", "");
+	}
+}
+
+static void a_key_is_changed_while_all_go_on(void **state)
+{
+	(void)state;
+	struct cluster *c = sealed_cluster(3);
+	c->nodes[0].client_port = free_port();
+	write_key(c, 0, "what all of us know\n");
+	cluster_start(c);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
+	struct load l = {.c = c};
+	assert_int_equal(pthread_create(&l.thread, NULL, write_on, &l), 0);
+	change_key(c, &l, 1, "what all of us know\nwhat we shall all know\n");
+	change_key(c, &l, 2, "what we shall all know\nwhat all of us know\n");
+	change_key(c, &l, 3, "what we shall all know\n");
+	atomic_store(&l.stop, true);
+	pthread_join(l.thread, NULL);
+	assert_int_equal(l.error, 0);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(node_number(c, i, "frames_forged"), 0);
+	assert_int_equal(node_number(c, 0, "requests_refused"), 0);
+}
+
+/* --- host names --- */
+
+/* Other resolvers than /etc/hosts are not asked: none listens there. */
+static void use_hosts(struct cluster *c, const char *hosts)
+{
+	const char *file = path("%s/hosts", c->dir), *resolver = path("%s/resolv.conf", c->dir);
+	assert_int_equal(file_write(file, hosts), 0);
+	if (access(resolver, F_OK) == 0)
+		return;
+	assert_int_equal(file_write(resolver, "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n"), 0);
+	assert_int_equal(unshare(CLONE_NEWNS), 0);
+	assert_int_equal(mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+	assert_int_equal(mount(file, "/etc/hosts", NULL, MS_BIND, NULL), 0);
+	assert_int_equal(mount(resolver, "/etc/resolv.conf", NULL, MS_BIND, NULL), 0);
+}
+
+static int forget_hosts(void **state)
+{
+	umount2("/etc/hosts", MNT_DETACH);
+	umount2("/etc/resolv.conf", MNT_DETACH);
+	return cluster_teardown(state);
+}
+
+/* nanomsg refuses names with an underscore, which containers often have. */
+static void members_are_found_by_names_and_one_without_address_is_reported(void **state)
+{
+	(void)state;
+	struct cluster *c = sealed_cluster(3);
+	for (int i = 0; i < 3; i++)
+		snprintf(c->nodes[i].host, sizeof(c->nodes[i].host), "app_n%d_1", i + 1);
+	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1\n");
+	node_spawn(c, 0);
+	node_spawn(c, 1);
+	node_wait(c, 0);
+	node_wait(c, 1);
+	expect_working(c, 0, 1, "by name");
+	struct said why = {c, 0, "does not resolve"};
+	if (!wait_until(is_said, &why, CLUSTER_WAIT_MS))
+		cluster_fail("the health of n1 does not tell of the name without an address");
+	/* It gets one, and the others notice. */
+	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1 app_n3_1\n");
+	node_start(c, 2);
+	cluster_leader(c);
+	assert_true(file_is(path("%s/f", c->nodes[2].mount), "by name"));
+	why.what = "ok";
+	assert_true(wait_until(is_said, &why, CLUSTER_WAIT_MS));
+}
+
+#define CROWD 1200
+#define FEW_DESCRIPTORS 1024
+
+/* Connects as nanomsg does, and says nothing more. Fewer may get in, since the node has no more descriptors than that. */
+static int crowd_in(int port, int *fds)
+{
+	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+	static const uint8_t greeting[8] = {0, 'S', 'P', 0, 0, 0x50, 0, 0};
+	at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	for (int i = 0; i < CROWD; i++) {
+		fds[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+		struct pollfd answered = {.fd = fds[i], .events = POLLIN};
+		if (fds[i] < 0 || connect(fds[i], (struct sockaddr *)&at, sizeof(at)) != 0 ||
+		    write(fds[i], greeting, sizeof(greeting)) != sizeof(greeting) || poll(&answered, 1, 2000) != 1)
+			return i + 1;
+	}
+	return CROWD;
+}
+
+/* Both nodes are needed, and need new files for their logs. */
+static void a_crowd_of_strangers_does_not_stop_the_cluster(void **state)
+{
+	(void)state;
+	static int fds[2][CROWD];
+	static char megabyte[1 << 20];
+	int count[2];
+	char health[256];
+	const struct rlimit few = {FEW_DESCRIPTORS, FEW_DESCRIPTORS};
+	struct cluster *c = sealed_cluster(2);
+	cluster_start(c);
+	descriptors_raise();
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(prlimit(c->nodes[i].pid, RLIMIT_NOFILE, &few, NULL), 0);
+	for (int i = 0; i < 2; i++)
+		count[i] = crowd_in(c->nodes[i].port, fds[i]);
+	memset(megabyte, 'm', sizeof(megabyte));
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(file_put(path("%s/f%d", c->nodes[i % 2].mount, i), O_TRUNC, megabyte, sizeof(megabyte)), 0);
+	for (int i = 0; i < 2; i++) {
+		assert_true(node_field(c, i, "health", health, sizeof(health)));
+		assert_string_equal(health, "ok");
+		while (count[i] > 0)
+			close(fds[i][--count[i]]);
+	}
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_teardown(f, cluster_teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(members_with_the_same_secret_are_a_cluster),
+		STORY(a_node_with_another_secret_cannot_join),
+		STORY(a_node_without_a_secret_cannot_join),
+		STORY(tallyctl_needs_the_secret_over_tcp),
+		STORY(a_crowd_of_strangers_does_not_stop_the_cluster),
+		STORY(a_key_is_changed_while_all_go_on),
+		cmocka_unit_test_teardown(members_are_found_by_names_and_one_without_address_is_reported, forget_hosts),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

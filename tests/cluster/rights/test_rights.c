@@ -1,0 +1,978 @@
+/* No user gets what a local disk would refuse, whatever other machines do meanwhile.
+ *
+ * Each test has a directory of its own on a cluster of two. Root acts on the first machine,
+ * "there", and a user on the second, "here". Nothing waits for the change to arrive, unless the
+ * test says so. */
+#include "fs/cache/permission.h"
+#include "tests/lib/files.h"
+#include "tests/lib/posix.h"
+#include "tests/lib/run.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#define ALICE 61001
+#define BOB 61002
+#define STAFF 61000
+#define ACCESS "system.posix_acl_access"
+#define DEFAULT "system.posix_acl_default"
+#define FDS_MAX 256
+
+static struct cluster *cluster;
+static int number; /* of the running test, which names its directory */
+static bool was_open[FDS_MAX];
+
+static const char *there(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[0].mount, number, name);
+}
+
+static const char *here(const char *name)
+{
+	return path("%s/%d/%s", cluster->nodes[1].mount, number, name);
+}
+
+static const char *through(int fd)
+{
+	return path("/proc/self/fd/%d", fd);
+}
+
+/* The mode that the daemon shows, whatever the kernel has cached. */
+static mode_t mode_of(int fd)
+{
+	struct statx st;
+
+	works(statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &st));
+	return st.stx_mode & 07777;
+}
+
+static void as_alice(void)
+{
+	posix_as(ALICE, ALICE, STAFF);
+}
+
+/* Root gives the file this content, owner and mode on the other machine. */
+static void put_there(const char *name, const char *text, uid_t owner, mode_t mode)
+{
+	posix_as_root();
+	equal(file_write(there(name), text), 0);
+	works(chown(there(name), owner, owner));
+	works(chmod(there(name), mode));
+}
+
+static void expect_there(const char *name, const char *text, uid_t owner, mode_t mode)
+{
+	posix_as_root();
+	holds(file_is(there(name), text));
+	equal(posix_stat(there(name)).st_uid, owner);
+	equal(posix_mode(there(name)), mode);
+}
+
+/* An ACL that lets the owner and BOB do everything. */
+static const struct {
+	uint32_t version;
+	struct {
+		uint16_t tag, permissions;
+		uint32_t id;
+	} entries[5];
+} for_bob = {2, {{0x01, 7, ~0u}, {0x02, 7, BOB}, {0x04, 0, ~0u}, {0x10, 7, ~0u}, {0x20, 0, ~0u}}};
+
+/* --- old attributes --- */
+
+static void a_descriptor_gives_no_rights_to_a_file_that_root_took_over(void)
+{
+	const struct timespec times[2] = {{1, 0}, {1, 0}};
+
+	put_there("f", "draft", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "reviewed", 0, 0600);
+	as_alice();
+	refused(EACCES, open(through(fd), O_WRONLY | O_TRUNC));
+	refused(EACCES, open(through(fd), O_RDONLY));
+	refused(EACCES, truncate(through(fd), 0));
+	refused(EPERM, fchmod(fd, 04755));
+	refused(EPERM, fchmod(fd, 0666));
+	refused(EPERM, fchown(fd, ALICE, STAFF));
+	refused(EPERM, futimens(fd, times));
+	refused(EACCES, futimens(fd, NULL));
+	refused(EACCES, fsetxattr(fd, "user.a", "1", 1, 0));
+	refused(EPERM, fsetxattr(fd, ACCESS, &for_bob, sizeof(for_bob), 0));
+	refused(EPERM, linkat(AT_FDCWD, through(fd), AT_FDCWD, here("g"), AT_SYMLINK_FOLLOW));
+	expect_there("f", "reviewed", 0, 0600);
+}
+
+static void a_descriptor_that_was_opened_rightly_goes_on_writing(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "new", 0, 04711);
+	as_alice();
+	works(write(fd, "f", 1));
+	works(close(fd));
+	expect_there("f", "few", 0, 0711);
+}
+
+static void a_pending_mode_does_not_land_on_a_file_that_root_took_over(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "a", 1));
+	works(fchmod(fd, 0666));
+	put_there("f", "new", 0, 0600);
+	as_alice();
+	refused(EPERM, fchmod(fd, 0777));
+	works(fsync(fd));
+	refused(EACCES, open(through(fd), O_RDONLY));
+	expect_there("f", "aew", 0, 0600);
+}
+
+static void a_pending_mode_does_not_undo_a_later_one(void)
+{
+	put_there("f", "old", ALICE, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "n", 1));
+	works(fchmod(fd, 0644));
+	works(fchown(fd, ALICE, ALICE));
+	put_there("f", "secret", 0, 0600);
+	works(close(fd));
+	expect_there("f", "necret", 0, 0600);
+}
+
+static void a_mode_that_changes_nothing_here_closes_the_file_all_the_same(void)
+{
+	put_there("f", "old", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "n", 1));
+	put_there("f", "new", 0, 0666);
+	works(fchmod(fd, 0600));
+	as_alice();
+	equal(try_open(there("f"), O_RDONLY), -EACCES);
+}
+
+static void an_old_owners_pending_mode_costs_root_no_write(void)
+{
+	put_there("f", "old", ALICE, 0600);
+	int roots = (int)works(open(here("f"), O_WRONLY));
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "a", 1));
+	works(fchmod(fd, 0700));
+	put_there("f", "new", 0, 0644);
+	works(fchown(roots, 0, 0));
+	works(pwrite(roots, "r", 1, 1));
+	works(fsync(roots));
+	expect_there("f", "arw", 0, 0644);
+}
+
+static void a_deleted_file_of_root_gets_no_mode_from_a_user(void)
+{
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0666));
+	works(write(fd, "a", 1));
+	put_there("f", "", 0, 0666);
+	as_alice();
+	works(fsync(fd));
+	works(unlink(there("f")));
+	holds(fchmod(fd, 04755) < 0);
+	struct stat st;
+	works(fstat(fd, &st));
+	equal(st.st_mode & S_ISUID, 0);
+}
+
+static void a_deleted_file_gets_no_setgid_for_another_group(void)
+{
+	struct stat st;
+
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT, 0755));
+	works(write(fd, "a", 1));
+	put_there("f", "", ALICE, 0755);
+	works(chown(there("f"), ALICE, BOB));
+	as_alice();
+	works(fsync(fd));
+	works(unlink(there("f")));
+	holds(fchmod(fd, 02755) < 0);
+	works(fstat(fd, &st));
+	equal(st.st_mode & S_ISGID, 0);
+}
+
+/* The kernel would keep the group of a chgrp that is discarded, and allow set-group-ID by it. */
+static void a_writers_chgrp_is_not_discarded_with_its_content(void)
+{
+	put_there("f", "1", ALICE, 0755);
+	works(chown(there("f"), ALICE, BOB));
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY)), other = (int)works(open(here("f"), O_RDONLY));
+	works(write(fd, "2", 1));
+	works(fchown(fd, (uid_t)-1, ALICE));
+	refused(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
+	refused(EFBIG, close(fd));
+	works(fchmod(other, 02755));
+	equal(posix_stat(there("f")).st_gid, ALICE);
+}
+
+static void the_last_mode_of_a_writer_counts(void)
+{
+	put_there("f", "old", 0, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "new", 3));
+	works(fchown(fd, 0, 0));
+	works(fchmod(fd, 0744));
+	works(chmod(there("f"), 0664));
+	works(fchmod(fd, 0700));
+	works(close(fd));
+	expect_there("f", "new", 0, 0700);
+}
+
+static void a_wider_mode_does_not_open_the_content_before_it(void)
+{
+	put_there("f", "secret", 0, 0622);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "public text", 0, 0666);
+	as_alice();
+	works(futimens(fd, NULL));
+	holds(!file_is(through(fd), "secret"));
+}
+
+static bool is_empty(void *ctx)
+{
+	struct statx st;
+
+	works(statx(*(int *)ctx, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st));
+	return st.stx_size == 0;
+}
+
+/* The kernel's pages have what the user wrote, and O_PATH can run them. */
+static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
+{
+	put_there("f", "", 0, 04777);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	posix_as_root();
+	works(unlink(here("f")));
+	as_alice();
+	works(write(fd, "a", 1));
+	works(close(fd));
+	holds(wait_until(is_empty, &held, 30000));
+	equal(mode_of(held), 0777);
+}
+
+static void a_deleted_file_stays_closed_after_its_last_close(void)
+{
+	put_there("f", "", 0, 0644);
+	put_there("g", "", 0, 04755);
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	int program = (int)works(open(here("g"), O_RDONLY)), held_program = (int)works(open(here("g"), O_PATH));
+	works(unlink(here("f")));
+	works(unlink(here("g")));
+	works(fchmod(program, 0755));
+	works(close(program));
+	works(fchmod(fd, 0600));
+	works(write(fd, "secret", 6));
+	works(close(fd));
+	holds(wait_until(is_empty, &held, 30000));
+	equal(mode_of(held), 0600);
+	equal(mode_of(held_program), 0755);
+}
+
+/* Puts sleep(1) there, with `last` as one more byte. */
+static void put_program_there(const char *name, char last, uid_t owner, mode_t mode)
+{
+	size_t size;
+	char *program = file_load("/bin/sleep", &size);
+
+	program[size] = last;
+	equal(file_put(there(name), O_TRUNC, program, size + 1), 0);
+	free(program);
+	works(chown(there(name), owner, owner));
+	works(chmod(there(name), mode));
+}
+
+static bool runs_from_here(void *ctx)
+{
+	char name[4096] = "";
+
+	return readlink(path("/proc/%d/exe", *(int *)ctx), name, sizeof(name) - 1) > 0 && strstr(name, here("sleep"));
+}
+
+/* The daemon can't tell a program that runs from an execve(2) that has yet to read the mode. */
+static void a_program_that_runs_gets_no_setuid_of_later_content(void)
+{
+	int status;
+
+	put_program_there("sleep", 'a', ALICE, 0755);
+	int fd = (int)works(open(here("sleep"), O_RDONLY));
+	int pid = run_spawn((const char *const[]){here("sleep"), "60", NULL}, "/dev/null");
+	holds(wait_until(runs_from_here, &pid, 30000));
+	put_program_there("sleep", 'b', 0, 04755);
+	works(flock(fd, LOCK_SH));
+	mode_t held = mode_of(fd), named = posix_mode(here("sleep"));
+	kill(pid, SIGKILL);
+	holds(run_wait(pid, 30000, &status));
+	equal(held, 0755);
+	equal(named, 04755);
+}
+
+static void a_setuid_program_does_not_run_as_it_was_before(void)
+{
+	put_there("f", "no program", 0, 04755);
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "mended", 0, 04755);
+	works(access(here("f"), F_OK));
+	as_alice();
+	refused(ESTALE, execl(through(fd), "f", (char *)NULL));
+	refused(ENOEXEC, execl(here("f"), "f", (char *)NULL));
+}
+
+static int overwrite_secret(const char *name)
+{
+	put_there(name, "secret", 0, 0600);
+	int fd = (int)works(open(here(name), O_WRONLY | O_TRUNC));
+	works(write(fd, "public", 6));
+	return fd;
+}
+
+static void chmod_and_chown(void)
+{
+	works(chmod(here("mode"), 0644));
+	works(chown(here("owner"), BOB, BOB));
+}
+
+/* cp -p sets the mode by way of an ACL. In a shell, another process than the writer sets it. */
+static void wider_permissions_do_not_open_what_was_overwritten(void)
+{
+	const char *const names[] = {"acl", "mode", "owner"};
+
+	works(fsetxattr(overwrite_secret("acl"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	overwrite_secret("mode");
+	overwrite_secret("owner");
+	posix_in_child(chmod_and_chown);
+	posix_as(BOB, BOB, BOB);
+	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+		posix_about("%s", names[i]);
+		holds(file_is(there(names[i]), "public"));
+		holds(!file_is(path("%s@-1", there(names[i])), "secret"));
+	}
+}
+
+static void a_writers_wider_mode_does_not_open_an_old_version(void)
+{
+	put_there("f", "a secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	put_there("f", "a public", 0, 0600);
+	works(write(fd, "A", 1));
+	works(fchmod(fd, 0644));
+	as_alice();
+	holds(!file_is(through(fd), "A secret"));
+}
+
+static void a_pending_mode_ends_with_a_chown_on_the_same_machine(void)
+{
+	put_there("f", "old", ALICE, 0600);
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY | O_APPEND));
+	works(write(fd, "a", 1));
+	works(fchmod(fd, 0666));
+	posix_as_root();
+	works(chown(here("f"), 0, 0));
+	works(chmod(there("f"), 0600));
+	as_alice();
+	refused(EACCES, open(through(fd), O_RDONLY));
+}
+
+static void the_owner_of_discarded_content_gets_no_older_content(void)
+{
+	put_there("f", "secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
+	works(unlink(here("f")));
+	works(ftruncate(fd, 0));
+	works(fchown(fd, ALICE, ALICE));
+	works(close(fd));
+	/* A write gives the RELEASE time. A look at the file would tell the kernel its owner. */
+	equal(file_write(here("g"), "1"), 0);
+	as_alice();
+	chmod(through(held), 0644);
+	holds(!file_is(through(held), "secret"));
+}
+
+/* The kernel copies a write into its pages first. A refused one takes no set-ID bit away. */
+static void a_refused_write_is_not_read(void)
+{
+	static char page[4096], got[sizeof(page)];
+
+	put_there("f", "", 0, 0666);
+	works(truncate(there("f"), 1 << 20));
+	as_alice();
+	int reader = (int)works(open(here("f"), O_RDONLY)), other = (int)works(open(here("f"), O_WRONLY));
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	/* One publication holds only so many separate ranges. */
+	for (off_t at = 2 * sizeof(page); at < 1 << 20 && pwrite(fd, "", 1, at) == 1;)
+		at += 2;
+	memset(page, 'a', sizeof(page));
+	refused(EFBIG, pwrite(fd, page, sizeof(page), 0));
+	works(fsync(other));
+	mode_of(reader);
+	works(read(reader, got, sizeof(got)));
+	equal(got[0], 0);
+}
+
+static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
+{
+	works(mkdir(there("d"), 0777));
+	put_there("d/f", "1", 0, 0644);
+	works(chown(there("d"), ALICE, ALICE));
+	as_alice();
+	int dir = (int)works(open(here("d"), O_RDONLY));
+	posix_as_root();
+	works(chown(there("d"), 0, 0));
+	works(chmod(there("d"), 0755));
+	as_alice();
+	refused(EPERM, fchmod(dir, 0777));
+	refused(EACCES, mkdirat(dir, "sub", 0755));
+	refused(EACCES, openat(dir, "new", O_WRONLY | O_CREAT, 0644));
+	refused(EACCES, unlinkat(dir, "f", 0));
+	posix_as_root();
+	works(rename(there("d"), there("moved")));
+	as_alice();
+	holds(fchmod(dir, 0777) < 0);
+	holds(fsetxattr(dir, DEFAULT, &for_bob, sizeof(for_bob), 0) < 0);
+	equal(posix_mode(there("moved")), 0755);
+}
+
+/* The kernel's checks for owners use what it has cached, also after it was told to ask again. So
+ * this test lets the time pass during which the daemon checks every call. */
+static void old_owners_have_no_rights_later_either(void)
+{
+	put_there("f", "1", ALICE, 0644);
+	works(mkdir(there("d"), 0755));
+	works(chown(there("d"), ALICE, ALICE));
+	as_alice();
+	const int fds[] = {(int)works(open(here("f"), O_RDONLY)), (int)works(open(here("d"), O_RDONLY))};
+	posix_as_root();
+	works(chown(there("f"), BOB, BOB));
+	works(chown(there("d"), BOB, BOB));
+	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000, .tv_nsec = 500000000}, NULL);
+	as_alice();
+	for (int i = 0; i < 2; i++) {
+		refused(EPERM, fchmod(fds[i], 06777));
+		refused(EPERM, fchown(fds[i], ALICE, ALICE));
+		refused(EPERM, fsetxattr(fds[i], ACCESS, &for_bob, sizeof(for_bob), 0));
+	}
+	expect_there("f", "1", BOB, 0644);
+}
+
+static void what_a_writer_takes_away_is_gone_before_its_close(void)
+{
+	put_there("given", "old", ALICE, 0644);
+	put_there("closed", "old", 0, 0666);
+	int given = (int)works(open(there("given"), O_WRONLY)), closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
+	works(write(given, "new", 3));
+	works(fchown(given, 0, 0));
+	works(fchmod(closed, 0644));
+	as_alice();
+	refused(EPERM, chmod(here("given"), 0666));
+	equal(try_open(here("closed"), O_WRONLY), -EACCES);
+	holds(file_is(here("closed"), "old"));
+}
+
+static bool is_refused(void *ctx)
+{
+	return try_open(ctx, O_RDWR) == -EACCES;
+}
+
+static void a_held_fifo_gets_new_permissions(void)
+{
+	works(mkfifo(there("fifo"), 0666));
+	as_alice();
+	int fd = (int)works(open(here("fifo"), O_PATH));
+	posix_as_root();
+	works(chmod(there("fifo"), 0600));
+	works(unlink(there("fifo")));
+	as_alice();
+	holds(wait_until(is_refused, (void *)through(fd), 5000));
+}
+
+static void a_supplementary_group_counts_right_after_a_change(void)
+{
+	works(mkdir(there("d"), 0777));
+	as_alice();
+	equal(file_write(here("d/f"), "1"), 0);
+	posix_as_root();
+	works(chown(there("d"), 0, STAFF));
+	works(chmod(there("d"), 0770));
+	as_alice();
+	equal(file_write(here("d/g"), "2"), 0);
+	works(mkdir(here("d/sub"), 0755));
+	works(unlink(here("d/f")));
+}
+
+/* --- set-user-ID and set-group-ID --- */
+
+static void a_chown_of_nothing_changes_no_file_of_another_user(void)
+{
+	put_there("program", "1", 0, 06755);
+	put_there("f", "1", 0, 0666);
+	as_alice();
+	refused(EPERM, chown(here("program"), (uid_t)-1, (gid_t)-1));
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "2", 0, 0600);
+	as_alice();
+	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_there("program", "1", 0, 06755);
+	expect_there("f", "2", 0, 0600);
+}
+
+static void a_chown_of_nothing_by_root_puts_no_old_mode_back(void)
+{
+	put_there("f", "1", 0, 0666);
+	int fd = (int)works(open(here("f"), O_RDONLY));
+	put_there("f", "2", 0, 04700);
+	works(fchown(fd, (uid_t)-1, (gid_t)-1));
+	expect_there("f", "2", 0, 0700);
+}
+
+static void an_outsiders_write_takes_setgid_away(void)
+{
+	put_there("outsider", "1", 0, 02666);
+	put_there("member", "1", STAFF, 02666);
+	put_there("program", "1", 0, 04777);
+	as_alice();
+	equal(file_append(here("outsider"), "2"), 0);
+	equal(file_append(here("member"), "2"), 0);
+	int fd = (int)works(open(here("program"), O_WRONLY | O_APPEND));
+	works(write(fd, "2", 1));
+	struct statx cached;
+	works(statx(fd, "", AT_EMPTY_PATH, STATX_MODE, &cached));
+	equal(cached.stx_mode & 07777, 0777);
+	works(close(fd));
+	expect_there("outsider", "12", 0, 0666);
+	expect_there("member", "12", STAFF, 02666);
+	expect_there("program", "12", 0, 0777);
+}
+
+static void a_member_links_a_file_that_its_write_took_setgid_from(void)
+{
+	put_there("f", "1", 0, 0775);
+	works(chown(there("f"), 0, STAFF));
+	works(chmod(there("f"), 02775));
+	as_alice();
+	int fd = (int)works(open(here("f"), O_WRONLY));
+	works(write(fd, "2", 1));
+	works(fsync(fd));
+	works(link(here("f"), here("g")));
+}
+
+/* --- new files --- */
+
+static void a_users_new_file_does_not_merge_into_roots(void)
+{
+	as_alice();
+	int fd = (int)works(open(here("f"), O_RDWR | O_CREAT | O_APPEND, 0644));
+	works(write(fd, "alice", 5));
+	works(fchmod(fd, 0666));
+	put_there("f", "secret", 0, 0600);
+	as_alice();
+	refused(EEXIST, fsync(fd));
+	char text[16] = "";
+	works(pread(fd, text, sizeof(text) - 1, 0));
+	holds(strcmp(text, "alice") == 0);
+	refused(EEXIST, close(fd));
+	expect_there("f", "secret", 0, 0600);
+}
+
+static void roots_new_file_does_not_merge_into_a_users(void)
+{
+	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT, 0600));
+	works(write(fd, "secret", 6));
+	as_alice();
+	equal(file_write(here("f"), "alice"), 0);
+	posix_as_root();
+	refused(EEXIST, close(fd));
+	expect_there("f", "alice", ALICE, 0644);
+}
+
+static void a_new_file_takes_no_reader_of_its_first_mode_into_another(void)
+{
+	put_there("key", "a secret", 0, 0600);
+	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "A", 1));
+	as_alice();
+	works(open(here("f"), O_RDONLY));
+	posix_as_root();
+	works(fchmod(fd, 0600));
+	works(rename(there("key"), there("f")));
+	refused(EEXIST, close(fd));
+	expect_there("f", "a secret", 0, 0600);
+}
+
+static void a_name_that_root_has_won_is_not_for_a_user(void)
+{
+	works(chmod(there(""), 01777));
+	int fd = (int)works(open(there("f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	as_alice();
+	equal(file_write(here("f"), "alice"), -EACCES);
+	equal(file_write(here("g"), "alice"), 0);
+	refused(EPERM, rename(here("g"), here("f")));
+	posix_as_root();
+	works(write(fd, "secret", 6));
+	works(close(fd));
+	expect_there("f", "secret", 0, 0600);
+}
+
+static void an_exclusive_file_never_merges(void)
+{
+	put_there("g", "the renamed file", 0, 0644);
+	int fd = (int)works(open(here("f"), O_WRONLY | O_CREAT | O_EXCL, 0644));
+	works(write(fd, "old", 3));
+	works(rename(there("g"), there("f")));
+	refused(EEXIST, close(fd));
+	expect_there("f", "the renamed file", 0, 0644);
+}
+
+static void two_new_files_of_one_user_merge(void)
+{
+	as_alice();
+	int fd = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0666));
+	works(write(fd, "b", 1));
+	equal(file_append(there("log"), "a"), 0);
+	works(close(fd));
+	holds(file_is(there("log"), "ab"));
+}
+
+static void members_of_a_group_append_to_one_new_file(void)
+{
+	works(chown(there(""), 0, STAFF));
+	works(chmod(there(""), 02770));
+	as_alice();
+	int alice = (int)works(open(here("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	works(write(alice, "a", 1));
+	posix_as(BOB, BOB, STAFF);
+	int bob = (int)works(open(there("log"), O_WRONLY | O_CREAT | O_APPEND, 0660));
+	works(write(bob, "b", 1));
+	works(close(bob));
+	as_alice();
+	works(close(alice));
+	holds(file_is(there("log"), "ba"));
+}
+
+static void a_new_file_does_not_appear_in_a_directory_that_root_took_over(void)
+{
+	works(mkdir(there("d"), 0777));
+	as_alice();
+	int fd = (int)works(open(here("d/job"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "1", 1));
+	posix_as_root();
+	works(chmod(there("d"), 0755));
+	as_alice();
+	refused(EACCES, close(fd));
+	refused(ENOENT, access(there("d/job"), F_OK));
+}
+
+static void a_harmless_change_of_its_directory_keeps_a_new_file(void)
+{
+	works(mkdir(there("d"), 0770));
+	works(chown(there("d"), 0, STAFF));
+	as_alice();
+	int fd = (int)works(open(here("d/f"), O_WRONLY | O_CREAT, 0644));
+	works(write(fd, "1", 1));
+	posix_as_root();
+	works(chmod(there("d"), 0775));
+	as_alice();
+	works(close(fd));
+	expect_there("d/f", "1", ALICE, 0644);
+}
+
+static void a_directory_with_roots_new_file_is_not_empty(void)
+{
+	works(mkdir(there("d"), 0755));
+	int fd = (int)works(open(there("d/f"), O_WRONLY | O_CREAT | O_EXCL, 0600));
+	as_alice();
+	refused(ENOTEMPTY, rmdir(here("d")));
+	works(fsync(fd));
+}
+
+static void a_new_file_has_the_default_acl_of_its_creation(void)
+{
+	int plain = (int)works(open(here("plain"), O_WRONLY | O_CREAT, 0660));
+	works(setxattr(there(""), DEFAULT, &for_bob, sizeof(for_bob), 0));
+	int heir = (int)works(open(here("heir"), O_WRONLY | O_CREAT, 0660));
+	works(fsync(plain));
+	works(removexattr(there(""), DEFAULT));
+	works(fsync(heir));
+	posix_as(BOB, BOB, BOB);
+	equal(try_open(there("plain"), O_RDONLY), -EACCES);
+	equal(try_open(there("heir"), O_RDWR), 0);
+}
+
+/* --- directories --- */
+
+static bool top_is_closed(void *ctx)
+{
+	return posix_mode(ctx) == 0700;
+}
+
+static void a_chmod_of_the_top_directory_arrives(void)
+{
+	put_there("f", "1", 0, 0644);
+	as_alice();
+	holds(file_is(here("f"), "1"));
+	posix_as_root();
+	works(chmod(cluster->nodes[0].mount, 0700));
+	as_alice();
+	equal(try_open(here("f"), O_RDONLY), -EACCES);
+	posix_as_root();
+	holds(wait_until(top_is_closed, cluster->nodes[1].mount, 5000));
+	works(chmod(cluster->nodes[1].mount, 0755));
+	works(chmod(cluster->nodes[0].mount, 0755));
+}
+
+static void a_closed_directory_is_closed_at_once_on_other_machines(void)
+{
+	works(mkdir(there("a"), 0755));
+	works(mkdir(there("a/b"), 0755));
+	put_there("a/b/f", "1", 0, 0644);
+	for (int i = 0; i < rounds(400); i++) {
+		works(chmod(here("a"), 0755));
+		as_alice();
+		equal(try_open(here("a/b/f"), O_RDONLY), 0);
+		posix_as_root();
+		works(chmod(there("a"), 0700));
+		as_alice();
+		equal(try_open(here(i % 2 ? "a/b/f" : "a/b"), O_RDONLY), -EACCES);
+		posix_as_root();
+	}
+}
+
+static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
+{
+	works(mkdir(there("app"), 0755));
+	works(mkdir(there("app/tls"), 0755));
+	works(chdir(here("app/tls")));
+	/* The kernel now keeps the attributes and the ACL, so later calls begin with a LOOKUP. */
+	as_alice();
+	works(statx(AT_FDCWD, ".", AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0}));
+	refused(ENOENT, open("key", O_RDONLY));
+	posix_as_root();
+	works(rename(there("app"), there("old")));
+	works(mkdir(there("app"), 0700));
+	as_alice();
+	refused(ESTALE, open("key", O_RDONLY));
+	posix_as_root();
+	works(mkdir(there("app/tls"), 0755));
+	works(setxattr(there("app/tls"), "user.a", "1", 1, 0));
+	put_there("app/tls/key", "secret", 0, 0644);
+	as_alice();
+	refused(ESTALE, open("key", O_RDONLY));
+	refused(ESTALE, open("no such name", O_RDONLY));
+	refused(ESTALE, open("key@", O_RDONLY));
+	refused(ESTALE, open(".", O_RDONLY));
+	refused(ESTALE, getxattr(".", "user.a", NULL, 0));
+	refused(ESTALE, getxattr(".", DEFAULT, NULL, 0));
+}
+
+/* The daemon tells the kernel of changes by path, and the path leads to another inode by then. */
+static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
+{
+	works(mkdir(there("d"), 0755));
+	works(mkdir(there("other"), 0755));
+	works(chdir(here("d")));
+	for (int i = 0; i < 2; i++) {
+		works(renameat2(AT_FDCWD, there("d"), AT_FDCWD, there("other"), RENAME_EXCHANGE));
+		equal(try_open(here("d"), O_RDONLY), 0);
+	}
+	works(chmod(there("d"), 0700));
+	put_there("d/key", "secret", 0, 0644);
+	as_alice();
+	/* The kernel refuses by itself if it has asked for the attributes meanwhile. */
+	holds(open("key", O_RDONLY) < 0 && (errno == ESTALE || errno == EACCES));
+}
+
+static void a_path_leads_into_a_directory_that_was_just_replaced(void)
+{
+	works(mkdir(there("d"), 0777));
+	for (int i = 0; i < rounds(200); i++) {
+		as_alice();
+		equal(try_open(here("d"), O_RDONLY), 0);
+		posix_as_root();
+		works(rename(there("d"), there(path("old%d", i))));
+		works(mkdir(there("d"), 0777));
+		equal(file_write(there("d/f"), "1"), 0);
+		as_alice();
+		if (i % 3 == 0)
+			holds(file_is(here("d/f"), "1"));
+		else if (i % 3 == 1)
+			works(mkdir(here("d/sub"), 0755));
+		posix_as_root();
+		works(chmod(here("d"), 01777));
+		equal(posix_mode(there(path("old%d", i))) & 01000, i ? 01000 : 0);
+	}
+}
+
+/* --- publish --- */
+
+static void publish(const char *text, mode_t dir_mode, mode_t mode)
+{
+	const char *tree = path("%s/tree%d", cluster->dir, number);
+	struct run_result r;
+
+	posix_as_root();
+	mkdir(tree, 0755);
+	equal(file_write(path("%s/key", tree), text), 0);
+	works(chmod(path("%s/key", tree), mode));
+	works(chmod(tree, dir_mode));
+	tallyctl(cluster, 0, &r, "publish", tree, path("%d/tls", number), NULL);
+	equal(r.status, 0);
+	run_done(&r);
+}
+
+static bool reads_under_lock(int fd, const char *expected)
+{
+	char text[32] = "";
+
+	works(flock(fd, LOCK_SH));
+	works(pread(fd, text, sizeof(text) - 1, 0));
+	works(close(fd));
+	return strcmp(text, expected) == 0;
+}
+
+static int open_placeholder(void)
+{
+	publish("placeholder", 0755, 0644);
+	as_alice();
+	return (int)works(open(there("tls/key"), O_RDONLY));
+}
+
+static void publish_shows_no_secret_to_the_reader_of_a_placeholder(void)
+{
+	int fd = open_placeholder();
+	publish("secret", 0755, 0600);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("placeholder", 0755, 0600);
+	publish("secret", 0755, 0600);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("secret", 0700, 0644);
+	holds(reads_under_lock(fd, "placeholder"));
+
+	fd = open_placeholder();
+	publish("public", 0755, 0644);
+	holds(reads_under_lock(fd, "public"));
+}
+
+static void publish_keeps_no_acl_that_a_user_has_put_in_its_way(void)
+{
+	works(mkdir(there("tls"), 0755));
+	put_there("tls/key", "", BOB, 0600);
+	works(setxattr(there("tls/key"), ACCESS, &for_bob, sizeof(for_bob), 0));
+	publish("secret", 0755, 0640);
+	posix_as(BOB, BOB, BOB);
+	equal(try_open(there("tls/key"), O_RDONLY), -EACCES);
+}
+
+static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
+{
+	const char *key = path("%s/tree%d/key", cluster->dir, number);
+	struct run_result r;
+
+	publish("secret", 0755, 0600);
+	works(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
+	equal(posix_mode(key), 0770);
+	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number), path("%d/tls", number), NULL);
+	run_done(&r);
+	equal(posix_mode(there("tls/key")), 0700);
+}
+
+static void run_on_two(void **state)
+{
+	const struct posix_rule *rule = *state;
+
+	if (!cluster)
+		cluster = cluster_up(2, "allow_other,publish_idle=0,timeout=30s");
+	posix_start();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		was_open[fd] = fcntl(fd, F_GETFD) >= 0;
+	number++;
+	works(chmod(cluster->dir, 0755));
+	works(mkdir(there(""), 0777));
+	rule->check();
+	for (int fd = 0; fd < FDS_MAX; fd++)
+		if (!was_open[fd])
+			close(fd);
+	posix_finish();
+}
+
+#define TEST(body)                                                                                                                         \
+	{                                                                                                                                  \
+		.name = #body, .test_func = run_on_two, .teardown_func = posix_leave,                                                      \
+		.initial_state = &(struct posix_rule)POSIX_RULE(body)                                                                      \
+	}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		TEST(a_descriptor_gives_no_rights_to_a_file_that_root_took_over),
+		TEST(a_descriptor_that_was_opened_rightly_goes_on_writing),
+		TEST(a_pending_mode_does_not_land_on_a_file_that_root_took_over),
+		TEST(a_pending_mode_does_not_undo_a_later_one),
+		TEST(a_mode_that_changes_nothing_here_closes_the_file_all_the_same),
+		TEST(an_old_owners_pending_mode_costs_root_no_write),
+		TEST(a_deleted_file_of_root_gets_no_mode_from_a_user),
+		TEST(a_deleted_file_gets_no_setgid_for_another_group),
+		TEST(a_writers_chgrp_is_not_discarded_with_its_content),
+		TEST(the_last_mode_of_a_writer_counts),
+		TEST(a_wider_mode_does_not_open_the_content_before_it),
+		TEST(a_deleted_file_gets_no_setuid_back_at_its_last_close),
+		TEST(a_deleted_file_stays_closed_after_its_last_close),
+		TEST(a_program_that_runs_gets_no_setuid_of_later_content),
+		TEST(a_setuid_program_does_not_run_as_it_was_before),
+		TEST(wider_permissions_do_not_open_what_was_overwritten),
+		TEST(a_writers_wider_mode_does_not_open_an_old_version),
+		TEST(a_pending_mode_ends_with_a_chown_on_the_same_machine),
+		TEST(the_owner_of_discarded_content_gets_no_older_content),
+		TEST(a_refused_write_is_not_read),
+		TEST(a_held_directory_gives_no_rights_after_root_took_it_over),
+		TEST(old_owners_have_no_rights_later_either),
+		TEST(what_a_writer_takes_away_is_gone_before_its_close),
+		TEST(a_held_fifo_gets_new_permissions),
+		TEST(a_supplementary_group_counts_right_after_a_change),
+		TEST(a_chown_of_nothing_changes_no_file_of_another_user),
+		TEST(a_chown_of_nothing_by_root_puts_no_old_mode_back),
+		TEST(an_outsiders_write_takes_setgid_away),
+		TEST(a_member_links_a_file_that_its_write_took_setgid_from),
+		TEST(a_users_new_file_does_not_merge_into_roots),
+		TEST(roots_new_file_does_not_merge_into_a_users),
+		TEST(a_new_file_takes_no_reader_of_its_first_mode_into_another),
+		TEST(a_name_that_root_has_won_is_not_for_a_user),
+		TEST(an_exclusive_file_never_merges),
+		TEST(two_new_files_of_one_user_merge),
+		TEST(members_of_a_group_append_to_one_new_file),
+		TEST(a_new_file_does_not_appear_in_a_directory_that_root_took_over),
+		TEST(a_harmless_change_of_its_directory_keeps_a_new_file),
+		TEST(a_directory_with_roots_new_file_is_not_empty),
+		TEST(a_new_file_has_the_default_acl_of_its_creation),
+		TEST(a_chmod_of_the_top_directory_arrives),
+		TEST(a_closed_directory_is_closed_at_once_on_other_machines),
+		TEST(a_working_directory_shows_nothing_of_the_tree_in_its_place),
+		TEST(a_directory_that_was_moved_away_and_back_can_be_closed),
+		TEST(a_path_leads_into_a_directory_that_was_just_replaced),
+		TEST(publish_shows_no_secret_to_the_reader_of_a_placeholder),
+		TEST(publish_keeps_no_acl_that_a_user_has_put_in_its_way),
+		TEST(publish_gives_a_group_no_rights_that_an_acl_denies_it),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, cluster_teardown);
+}

@@ -1,0 +1,116 @@
+#!/bin/sh
+# lint.sh: formatting, who includes whom, banned calls, function length, and words that mark unfinished work.
+# Prints file:line: what, for each; fails if there is any.
+set -u
+cd "$(dirname "$0")/../.." || exit 2
+sources=$(find base raft store fs cmd tests -name '*.[ch]' | sort)
+texts=$(find base raft store fs cmd tests docs .ci Makefile README.md -type f ! -name '*.gz' 2>/dev/null | sort)
+bad=0
+
+command -v clang-format >/dev/null || { echo "lint: clang-format is missing: make deps"; exit 2; }
+# shellcheck disable=SC2086
+clang-format --dry-run -Werror --ferror-limit=3 $sources || bad=1
+
+# A folder includes only from itself and from the folders before it in this list. Tests may include
+# anything. docs/architecture.md says what each folder is for.
+order="base raft/core raft/wal raft/transport
+store/mvcc store store/command store/state store/apply store/watch store/cluster store/snapshot
+store/recovery store/monitor store/rpc store/client store/server store/api
+fs/inode fs/fuse fs/cache fs/virtual fs/sync fs/ops fs/inotify fs
+cmd/lib cmd/tallyfs cmd/tallyctl"
+
+# shellcheck disable=SC2086
+awk -v order="$(echo $order)" '
+function layer(path) { return substr(path, 1, index(path, "/") - 1) }
+# The backend counts as a part of store/mvcc.
+function folder(path) { sub(/(\/backend)?\/[^\/]*$/, "", path); return path }
+function rank(path) { return ranks[path in home ? home[path] : folder(path)] }
+function say(what) { printf "%s:%d: %s\n", FILENAME, FNR, what; found = 1 }
+function is_private(header) {
+	if (folder(header) in public) return !index(public[folder(header)], " " header " ")
+	return header ~ /(\/|_)internal\.h$/
+}
+BEGIN {
+	for (i = split(order, folders, " "); i > 0; i--) ranks[folders[i]] = i
+	# The header of a layer ranks with the folder that implements it.
+	home["raft/raft.h"] = "raft/core"
+	home["store/store.h"] = "store/server"
+	home["fs/fs.h"] = "fs/inode"
+	split("assert errno inttypes limits stdbool stddef stdint stdlib string", pure, " ")
+	for (i in pure) allowed[pure[i] ".h"] = 1
+	public["store/mvcc"] = " store/mvcc/mvcc.h store/mvcc/dump.h store/mvcc/cost.h "
+	public["raft/core"] = " "
+}
+layer(FILENAME) == "tests" { next }
+FNR == 1 && !rank(FILENAME) { say("add " folder(FILENAME) " to the order of folders") }
+/^[ \t]*#[ \t]*include[ \t]*"/ {
+	split($0, part, "\""); header = part[2]; here = folder(FILENAME); there = folder(header)
+	if (header !~ /\//)
+		say("include \"" header "\" by its path from the root")
+	else if (!rank(header) || rank(header) > rank(FILENAME))
+		say(here "/ comes before " there "/, so it must not include " header)
+	else if (layer(header) == "raft" && layer(FILENAME) ~ /^(fs|cmd)$/)
+		say(here "/ must not include " header)
+	else if (here == "cmd/tallyctl" && there == "cmd/tallyfs")
+		say("tallyctl must not include " header ": move what both use to cmd/lib")
+	else if (here != there && is_private(header) && !(here ~ /^raft/ && there == "raft/core"))
+		say(header " is private to " there "/")
+	else if (here == "raft/core" && layer(header) != "raft" && header != "base/codec.h")
+		say("raft/core is pure: it must not include " header)
+}
+/^[ \t]*#[ \t]*include[ \t]*</ {
+	header = $0; sub(/^[^<]*</, "", header); sub(/>.*/, "", header); from = layer(FILENAME)
+	if (folder(FILENAME) == "raft/core" && !(header in allowed)) say("raft/core is pure: it must not include <" header ">")
+	if (header ~ /^fuse/ && from != "fs" && from != "cmd") say(from "/ must not see FUSE")
+	if (header == "lmdb.h" && folder(FILENAME) != "store/mvcc") say("only store/mvcc sees LMDB")
+}
+END { exit found }' $sources || bad=1
+
+# Calls in code, not in comments or strings; functions from "{" to "}" in column 0, with the line of the name.
+# shellcheck disable=SC2086
+awk '
+function say(line, what) { printf "%s:%d: %s\n", FILENAME, line, what; found = 1 }
+# The line without strings, character constants and comments; `inside` carries an open comment to the next line.
+function code(line,    out, at) {
+	out = ""
+	while (line != "") {
+		if (inside) {
+			if (!(at = index(line, "*/"))) return out
+			line = substr(line, at + 2); inside = 0
+		} else if (match(line, /^"([^"\\]|\\.)*"/) || match(line, /^\047([^\047\\]|\\.)*\047/)) {
+			out = out "0"; line = substr(line, RLENGTH + 1)
+		} else if (substr(line, 1, 2) == "/*") {
+			inside = 1; line = substr(line, 3)
+		} else if (substr(line, 1, 2) == "//") {
+			return out
+		} else {
+			at = match(line, /["\047\/]/) ? RSTART : length(line) + 1
+			if (at == 1) at = 2
+			out = out substr(line, 1, at - 1); line = substr(line, at)
+		}
+	}
+	return out
+}
+FNR == 1 { inside = 0; begin = 0 }
+{ text = code($0) }
+match(text, /(^|[^A-Za-z0-9_])(strcpy|strcat|sprintf|vsprintf|gets|strtok|atoi|atol|atoll|atof|system|popen|alloca|sleep|usleep)[ \t]*\(/) {
+	call = substr(text, RSTART, RLENGTH); gsub(/[^a-z]/, "", call); say(FNR, call "() is banned")
+}
+text ~ /^[ \t]*typedef[ \t]+(struct|union|enum)[^A-Za-z0-9_]/ { say(FNR, "no typedef of a struct, union or enum") }
+/^\{/ { begin = FNR }
+/^\}/ { if (begin && FNR - begin + 2 > 60) say(begin, "a function of " FNR - begin + 2 " lines; at most 60"); begin = 0 }
+END { exit found }' $sources || bad=1
+
+# shellcheck disable=SC2086
+awk '
+/(^|[^A-Za-z0-9_])(T[O]DO|F[I]XME|X[X]X|H[A]CK)([^A-Za-z0-9_]|$)/ { printf "%s:%d: unfinished work: %s\n", FILENAME, FNR, $0; found = 1 }
+/[ \t]+$/ && FILENAME !~ /\.md$/ { printf "%s:%d: blanks at the end of the line\n", FILENAME, FNR; found = 1 }
+END { exit found }' $texts || bad=1
+
+for folder in $order; do
+	count=$(find "$folder" -maxdepth 1 -name '*.c' | wc -l)
+	[ "$count" -le 40 ] || { echo "$folder: $count .c files; at most 40"; bad=1; }
+done
+
+[ $bad -eq 0 ] && echo "lint: $(echo "$sources" | wc -l) files are clean"
+exit $bad

@@ -1,0 +1,116 @@
+#!/bin/sh
+# run.sh PROGRAM...: runs cmocka programs side by side, in the order given. Prints one line for each when it ends, the output of those that
+# failed, and the sum as the last line. Fails if a test failed, or a program crashed, ran past TEST_TIMEOUT seconds, ran no test, or left
+# something mounted.
+#
+# JOBS        how many run at a time: 3 a processor by default, since they mostly wait
+# NOTES=1     prints also the figures that programs note, which otherwise only those that failed show
+# RUN_PREFIX  goes before each command (setarch -R, for example)
+#
+# Each program has a TMPDIR of its own, and as root a mount namespace: so none keeps a mount of another one busy.
+set -u
+
+# These run alone, at the end: test_metrics counts requests to the digit, and the kernel repeats some when it gets no processor for a while.
+alone=" cluster/daemon/test_metrics "
+
+# Detaches what is mounted below TMPDIR; true if there was something.
+unmount_left() {
+	left=$(awk -v top="$TMPDIR/" 'index($2, top) == 1 { print $2 }' /proc/mounts)
+	[ -n "$left" ] || return 1
+	for m in $left; do umount -l "$m"; done
+}
+
+# Runs one program and reports.
+run() {
+	program=$1 out="$2.out" begin=$(date +%s.%N)
+	# shellcheck disable=SC2086
+	CMOCKA_MESSAGE_OUTPUT=TAP timeout -k 10 "$limit" ${RUN_PREFIX:-} "$program" >"$out" 2>&1 &
+	child=$!
+	wait $child
+	status=$?
+	took=$(echo "$begin $(date +%s.%N)" | awk '{ printf "%.1f", $2 - $1 }')
+	# shellcheck disable=SC2046
+	set -- $(awk '
+		/^(not )?ok [0-9]+ # SKIP/ { skip++; next }
+		/^ok [0-9]+/ { ok++; next }
+		/^not ok [0-9]+/ { bad++; next }
+		/^1\.\.[0-9]+/ { planned += substr($0, 4) }
+		END { print ok + 0, bad + 0, skip + 0, planned + 0 }' "$out")
+	ok=$1 bad=$2 skip=$3 planned=$4 why=
+	if [ $status -eq 124 ] || [ $status -eq 137 ]; then why="ran past $limit s"
+	elif [ $((ok + bad + skip)) -eq 0 ]; then why="ran no test (exit status $status)"
+	elif [ $status -ne 0 ] && [ "$bad" -eq 0 ]; then why="ended with status $status"
+	elif [ $((ok + bad + skip)) -lt "$planned" ]; then why="ran $((ok + bad + skip)) of $planned tests"
+	fi
+	if unmount_left; then why="${why:+$why; }left mounted: $left"; fi
+	[ -z "$why" ] || bad=$((bad + 1))
+	word=PASS
+	[ "$skip" -eq 0 ] || word=SKIP
+	[ "$bad" -eq 0 ] || word=FAIL
+	{
+		printf '%s %-28s %3d passed %d failed %d skipped %7s s%s\n' $word "${program#*/tests/}" "$ok" "$bad" "$skip" "$took" "${why:+  ($why)}"
+		if [ "$bad" -ne 0 ]; then sed 's/^/    /' "$out"
+		else sed -n "${NOTES:+s/^# note: /    /p;}s/^# skip: /    skipped: /p" "$out"
+		fi
+	} >"$out.report"
+	flock "$scratch/sums" sh -c 'cat "$1"; echo "$2" >>"$3"' - "$out.report" "$ok $bad $skip" "$scratch/sums"
+}
+
+# A worker takes programs from the list until none is left. The one that makes a program's directory runs it.
+work() {
+	phase=$1
+	shift
+	child=
+	trap '[ -z "$child" ] || { kill "$child"; wait "$child"; }; exit 143' INT TERM
+	number=0
+	for program in "$@"; do
+		number=$((number + 1)) TMPDIR="$scratch/$number"
+		case $alone in *" ${program#*/tests/} "*) [ "$phase" = alone ] || continue ;; esac
+		mkdir -m 711 "$TMPDIR" 2>/dev/null || continue
+		export TMPDIR
+		run "$program" "$TMPDIR"
+	done
+	exit 0
+}
+
+limit=${TEST_TIMEOUT:-300}
+if [ "${1:-}" = --worker ]; then
+	scratch=$2
+	shift 2
+	work "$@"
+fi
+
+scratch=$(mktemp -d "${TMPDIR:-/tmp}/tally-run.XXXXXX")
+chmod 711 "$scratch" # tests act as other users too
+: >"$scratch/sums"
+workers=
+trap 'for w in $workers; do kill $w 2>/dev/null; done; wait; rm -rf --one-file-system "$scratch"' EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+trap 'exit 141' PIPE
+own_mounts="unshare --mount --propagation private"
+$own_mounts true 2>/dev/null || own_mounts=
+
+# start PHASE JOBS PROGRAM...: runs those of the phase that have not run yet.
+start() {
+	phase=$1 jobs=$2
+	shift 2
+	while [ "$jobs" -gt 0 ]; do
+		# A shell lets what it starts in the background ignore these signals; tests send them.
+		env --default-signal=INT,QUIT $own_mounts sh "$0" --worker "$scratch" "$phase" "$@" &
+		workers="$workers $!" jobs=$((jobs - 1))
+	done
+	wait
+	workers=
+}
+
+begin=$(date +%s)
+start together "${JOBS:-$((3 * $(nproc)))}" "$@"
+start alone 1 "$@"
+echo "took $(($(date +%s) - begin)) s"
+awk -v programs=$# '{ p += $1; f += $2; s += $3 }
+END {
+	if (NR == 0 || NR < programs) { printf "%d of %d programs told how they ended\n", NR, programs; f++ }
+	printf "%d passed, %d failed, %d skipped\n", p, f, s
+	exit f > 0
+}' "$scratch/sums"

@@ -1,0 +1,30 @@
+#!/bin/sh
+# sanitize.sh address|thread BUILD: the unit tests of a sanitized build, and its cluster tests with a tenth of the rounds.
+set -eu
+kind=$1 build=$2
+here=$(cd "$(dirname "$0")" && pwd)
+# Copies that every user may read: some tests start programs as others.
+lib=$(mktemp -d)
+trap 'rm -rf "$lib"' EXIT
+chmod 755 "$lib"
+install -m 644 "$here"/../lib/*.supp "$lib"
+export ASAN_OPTIONS="suppressions=$lib/asan.supp:detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1"
+export LSAN_OPTIONS="suppressions=$lib/lsan.supp:print_suppressions=0"
+export UBSAN_OPTIONS="print_stacktrace=1"
+export TSAN_OPTIONS="suppressions=$lib/tsan.supp:halt_on_error=0:second_deadlock_stack=1"
+export TEST_SCALE=10 TEST_TIMEOUT=600
+# Sanitized programs work more than they wait. More of them side by side would only slow each other down.
+export JOBS="${JOBS:-$((2 * $(nproc)))}"
+
+# Some kernels place memory where this runtime does not expect it: then addresses must not be random.
+first=$(ls "$build"/tests/unit/*/test_* | grep -v '\.[od]$' | head -1)
+RUN_PREFIX=
+if [ "$kind" = thread ] && "$first" 2>&1 | grep -q 'unexpected memory mapping'; then RUN_PREFIX="setarch -R"; fi
+export RUN_PREFIX
+
+# Left out for the thread sanitizer: long tests of what has no threads, and the one that moves some 400 MiB, over the ground of test_transfer and test_snapshot.
+left_out='/test_(raft_random|lincheck_random|membership|wal_power|replica|index|lock|links|manuals|draft|catchup)$'
+[ "$kind" = thread ] || left_out='^$'
+tests() { ls "$build"/tests/"$1"/*/test_* | grep -v '\.[od]$' | grep -Ev "$left_out"; }
+# shellcheck disable=SC2046
+"$here/run.sh" $(tests cluster) $(tests unit)

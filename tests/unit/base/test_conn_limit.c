@@ -1,0 +1,204 @@
+/* How many connections strangers may have, and what happens when descriptors run out. */
+#include "base/clock.h"
+#include "base/conn_limit.h"
+#include "base/dir_sync.h"
+#include "base/fd_limit.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <poll.h>
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#define GUESTS 12
+#define MAX 8u
+#define MESSAGE "more than a greeting"
+
+/* A listening socket with connections to it, of which both ends are here. */
+struct scene {
+	int listener;
+	char address[32];
+	int theirs[GUESTS];
+	int ours[GUESTS];
+	struct visitors visitors;
+};
+
+/* The last `others` come from another host. */
+static void open_scene_with(struct scene *s, int others)
+{
+	struct sockaddr_in other = {.sin_family = AF_INET};
+	struct sockaddr_in at = {.sin_family = AF_INET};
+	socklen_t size = sizeof(at);
+	at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	*s = (struct scene){.listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+	assert_int_equal(bind(s->listener, (struct sockaddr *)&at, sizeof(at)), 0);
+	assert_int_equal(listen(s->listener, GUESTS), 0);
+	assert_int_equal(getsockname(s->listener, (struct sockaddr *)&at, &size), 0);
+	snprintf(s->address, sizeof(s->address), "127.0.0.1:%u", ntohs(at.sin_port));
+	for (int i = 0; i < GUESTS; i++) {
+		s->theirs[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+		other.sin_addr.s_addr = htonl(i < GUESTS - others ? INADDR_LOOPBACK : INADDR_LOOPBACK + 1);
+		assert_int_equal(bind(s->theirs[i], (struct sockaddr *)&other, sizeof(other)), 0);
+		assert_int_equal(connect(s->theirs[i], (struct sockaddr *)&at, sizeof(at)), 0);
+		s->ours[i] = accept(s->listener, NULL, NULL);
+		assert_true(s->ours[i] >= 0);
+	}
+	visitors_open(&s->visitors, s->address, MAX);
+}
+
+static void open_scene(struct scene *s)
+{
+	open_scene_with(s, 0);
+}
+
+static void close_scene(struct scene *s)
+{
+	visitors_close(&s->visitors);
+	for (int i = 0; i < GUESTS; i++) {
+		close(s->theirs[i]);
+		close(s->ours[i]);
+	}
+	close(s->listener);
+}
+
+static void speak(struct scene *s, int i)
+{
+	char heard[sizeof(MESSAGE)];
+	assert_int_equal(write(s->theirs[i], MESSAGE, sizeof(MESSAGE)), sizeof(MESSAGE));
+	assert_int_equal(recv(s->ours[i], heard, sizeof(heard), MSG_WAITALL), sizeof(heard));
+}
+
+static bool stands(const struct scene *s, int i)
+{
+	struct pollfd pfd = {.fd = s->theirs[i], .events = POLLIN};
+	return poll(&pfd, 1, 0) == 0;
+}
+
+static void those_that_say_nothing_go_first(void **state)
+{
+	struct scene s;
+	(void)state;
+	open_scene(&s);
+	/* The oldest ones speak. */
+	for (int i = 0; i < 6; i++)
+		speak(&s, i);
+	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	int left = 0;
+	for (int i = 0; i < GUESTS; i++) {
+		left += stands(&s, i);
+		assert_true(i >= 6 || stands(&s, i));
+	}
+	assert_int_equal(left, MAX);
+	/* Those that were closed are not counted again, and not before it is due. */
+	assert_int_equal(visitors_look(&s.visitors, 1 + VISITORS_PAUSE_NS), 0);
+	close_scene(&s);
+}
+
+static void a_host_that_floods_the_port_takes_nothing_from_others(void **state)
+{
+	struct scene s;
+	(void)state;
+	open_scene_with(&s, 3);
+	for (int i = 0; i < GUESTS - 3; i++)
+		speak(&s, i);
+	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	for (int i = GUESTS - 3; i < GUESTS; i++)
+		assert_true(stands(&s, i));
+	close_scene(&s);
+}
+
+static void other_ports_are_left_alone(void **state)
+{
+	struct scene s, other;
+	(void)state;
+	open_scene(&s);
+	open_scene(&other);
+	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	for (int i = 0; i < GUESTS; i++)
+		assert_true(stands(&other, i));
+	close_scene(&other);
+	close_scene(&s);
+}
+
+struct hog {
+	int first; /* the descriptors from here on are taken */
+	struct rlimit was;
+};
+
+static void take_all(struct hog *h)
+{
+	struct rlimit few;
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &h->was), 0);
+	h->first = dup(0);
+	few = (struct rlimit){(rlim_t)h->first + 1, h->was.rlim_max};
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &few), 0);
+	assert_int_equal(dup(0), -1);
+	assert_int_equal(errno, EMFILE);
+}
+
+static void *give_back(void *arg)
+{
+	struct hog *h = arg;
+	poll(NULL, 0, 50);
+	close(h->first);
+	return NULL;
+}
+
+static void whoever_finds_no_descriptor_waits_for_one(void **state)
+{
+	struct hog h;
+	pthread_t thread;
+	(void)state;
+	take_all(&h);
+	assert_int_equal(pthread_create(&thread, NULL, give_back, &h), 0);
+	int rc = durable_names("/");
+	pthread_join(thread, NULL);
+	setrlimit(RLIMIT_NOFILE, &h.was);
+	assert_int_equal(rc, 0);
+}
+
+static void other_errors_are_not_waited_for(void **state)
+{
+	unsigned waits = 0;
+	(void)state;
+	assert_false(descriptors_wait(EIO, &waits));
+	assert_false(descriptors_wait(ENOSPC, &waits));
+	assert_int_equal(waits, 0);
+	assert_true(descriptors_wait(ENFILE, &waits));
+	assert_true(descriptors_wait(ENOMEM, &waits));
+	assert_int_equal(waits, 2);
+}
+
+static void the_limit_is_raised_and_never_lowered(void **state)
+{
+	struct rlimit was, now;
+	(void)state;
+	assert_int_equal(getrlimit(RLIMIT_NOFILE, &was), 0);
+	now = (struct rlimit){200, was.rlim_max};
+	assert_int_equal(setrlimit(RLIMIT_NOFILE, &now), 0);
+	descriptors_raise();
+	unsigned limit = descriptors_limit();
+	setrlimit(RLIMIT_NOFILE, &was);
+	assert_int_equal(limit, was.rlim_max < DESCRIPTORS_MAX ? was.rlim_max : DESCRIPTORS_MAX);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(those_that_say_nothing_go_first), cmocka_unit_test(a_host_that_floods_the_port_takes_nothing_from_others),
+		cmocka_unit_test(other_ports_are_left_alone),      cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
+		cmocka_unit_test(other_errors_are_not_waited_for), cmocka_unit_test(the_limit_is_raised_and_never_lowered),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,339 @@
+/* One version of a file, what programs write to it, and how that becomes the next version. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "base/clock.h"
+#include "fs/inode/file.h"
+
+#include <stdint.h>
+
+#define USER 1000u
+
+/* The file as a key leads to it, open. */
+static void file_open(struct world *w, struct file *f, const char *key)
+{
+	struct record r = {0};
+	*f = (struct file){0};
+	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	file_init(f, &r, 0);
+	assert_int_equal(file_load_record(f, w->m), 0);
+	record_done(&r);
+}
+
+static void add(struct file *f, uint64_t offset, const char *data)
+{
+	assert_int_equal(file_write_at(f, data, strlen(data), &offset, false, 0), 0);
+}
+
+static void append(struct file *f, const char *data, uint64_t expected_at)
+{
+	uint64_t at = 0;
+	assert_int_equal(file_write_at(f, data, strlen(data), &at, true, 0), 0);
+	assert_int_equal(at, expected_at);
+}
+
+static void assert_shows(struct world *w, const struct file *f, const char *expected)
+{
+	char buffer[64] = "";
+	assert_int_equal(file_read_at(f, w->m, 0, buffer, sizeof(buffer) - 1), strlen(expected));
+	assert_string_equal(buffer, expected);
+	assert_int_equal(file_size(f), strlen(expected));
+}
+
+/* What was frozen reaches the cluster. */
+static void send(struct world *w, const struct file *f)
+{
+	struct command c = {.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
+	file_command(f, &c);
+	assert_int_equal(run(w, c), 0);
+	free((void *)c.ranges);
+}
+
+static void arrive(struct world *w, struct file *f)
+{
+	struct record r = {0};
+	assert_int_equal(mvcc_get_stored(w->m, w->out.result.attr.stored, &r), 0);
+	file_published(f, &r);
+}
+
+static void publish(struct world *w, struct file *f)
+{
+	file_freeze(f);
+	send(w, f);
+	arrive(w, f);
+}
+
+static void what_is_written_is_seen_here_and_published_as_one_version(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "0123456789");
+	file_open(w, &f, "f");
+	assert_false(file_pending(&f));
+	add(&f, 2, "ab");
+	assert_int_equal(file_truncate(&f, 6, 0), 0);
+	append(&f, "end", 6);
+	assert_shows(w, &f, "01ab45end");
+	assert_content(w, "f", "0123456789");
+	assert_true(file_pending(&f));
+	publish(w, &f);
+	assert_false(file_pending(&f));
+	assert_shows(w, &f, "01ab45end");
+	assert_content(w, "f", "01ab45end");
+	assert_int_equal(stat_of(w, "f").version, 2);
+	file_done(&f);
+}
+
+static void what_is_written_during_a_publication_is_the_next_one(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "old");
+	file_open(w, &f, "f");
+	add(&f, 0, "one");
+	file_freeze(&f);
+	add(&f, 2, "two");
+	send(w, &f);
+	assert_shows(w, &f, "ontwo");
+	assert_content(w, "f", "one");
+	arrive(w, &f);
+	assert_shows(w, &f, "ontwo");
+	assert_true(file_pending(&f));
+	publish(w, &f);
+	assert_content(w, "f", "ontwo");
+	file_done(&f);
+}
+
+static void what_was_not_published_stays_below_what_came_after(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	struct attr_change a = {.mask = SET_MODE, .mode = 0600}, b = {.mask = SET_MODE, .mode = 0640};
+	put(w, "f", "old");
+	file_open(w, &f, "f");
+	append(&f, "+one", 3);
+	file_set_attr(&f, &a);
+	file_freeze(&f);
+	append(&f, "+two", 7);
+	file_set_attr(&f, &b);
+	file_thaw(&f);
+	assert_shows(w, &f, "old+one+two");
+	publish(w, &f);
+	assert_content(w, "f", "old+one+two");
+	assert_int_equal(stat_of(w, "f").mode & 07777, 0640);
+	assert_int_equal(stat_of(w, "f").version, 2);
+	file_done(&f);
+}
+
+static void attributes_are_what_they_were_when_others_see_them(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	struct stat here, there;
+	struct attr_change owner = {.mask = SET_UID, .uid = USER};
+	uint64_t at = 0;
+	put(w, "f", "old");
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 04755), 0);
+	file_open(w, &f, "f");
+	assert_int_equal(file_write_at(&f, "new", 3, &at, false, USER), 0);
+	file_set_attr(&f, &owner);
+	file_stat(&f, &here);
+	/* Who writes to a program takes its privileges away. */
+	assert_int_equal(here.st_mode, S_IFREG | 0755);
+	assert_int_equal(here.st_uid, USER);
+	publish(w, &f);
+	file_stat(&f, &there);
+	assert_memory_equal(&here, &there, sizeof(here));
+	file_done(&f);
+}
+
+/* The command names the file by its number, so its name does not matter. */
+static void a_truncation_spares_what_others_append_meanwhile(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "old");
+	file_open(w, &f, "f");
+	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	add(&f, 0, "new");
+	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
+	assert_int_equal(write_at(w, "g", WRITE_APPEND, 0, "line"), 0);
+	publish(w, &f);
+	assert_content(w, "g", "newline");
+	assert_shows(w, &f, "newline");
+	file_done(&f);
+}
+
+/* A new set-user-ID program of `owner`, written by `writer`: the mode that it is shown with, which is the one that it gets. */
+static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, uint32_t writer)
+{
+	const struct record r = {.ino = 77, .mode = S_IFREG | 04755, .uid = owner, .nlink = 1};
+	struct command c = {.type = COMMAND_WRITE, .key = text(key), .write_flags = WRITE_CREATE | WRITE_NUMBERED};
+	struct file f = {0};
+	struct stat st;
+	uint64_t at = 0;
+	file_init(&f, &r, 0);
+	assert_int_equal(file_write_at(&f, "code", 4, &at, false, writer), 0);
+	file_stat(&f, &st);
+	file_freeze(&f);
+	file_command(&f, &c);
+	w->uid = owner;
+	assert_int_equal(run(w, c), 0);
+	free((void *)c.ranges);
+	assert_int_equal(stat_of(w, key).mode, st.st_mode);
+	file_done(&f);
+	return st.st_mode & 07777;
+}
+
+static void a_new_program_keeps_its_privileges_if_root_alone_wrote_it(void **state)
+{
+	assert_int_equal(mode_of_program(*state, "a", 0, 0), 04755);
+	assert_int_equal(mode_of_program(*state, "b", USER, 0), 04755);
+	assert_int_equal(mode_of_program(*state, "c", 0, USER), 0755);
+	assert_int_equal(mode_of_program(*state, "d", USER, USER), 0755);
+}
+
+static void a_truncation_to_the_same_size_is_a_change(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	struct stat before, after;
+	put(w, "f", "");
+	file_open(w, &f, "f");
+	file_stat(&f, &before);
+	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	file_stat(&f, &after);
+	assert_true(attr_time_ns(after.st_mtim) > attr_time_ns(before.st_mtim));
+	assert_true(file_pending(&f));
+	assert_false(file_has_data(&f));
+	file_done(&f);
+}
+
+/* The store has a newer version: does the open file go on to it? */
+static int take_over(struct world *w, struct file *f, const char *key)
+{
+	struct record r = {0};
+	assert_int_equal(mvcc_get(w->m, text(key), 0, &r), 0);
+	int taken = file_take_over(f, w->m, &r);
+	record_done(&r);
+	return taken;
+}
+
+static void an_open_file_goes_on_to_a_version_that_only_adds(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "line\n");
+	file_open(w, &f, "f");
+	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
+	assert_int_equal(take_over(w, &f, "f"), 1);
+	assert_shows(w, &f, "line\nmore\n");
+	assert_int_equal(rename_flags(w, "f", "g", 0), 0);
+	assert_int_equal(take_over(w, &f, "g"), 1);
+	put(w, "g", "another text");
+	assert_int_equal(take_over(w, &f, "g"), 0);
+	assert_shows(w, &f, "line\nmore\n");
+	file_done(&f);
+}
+
+static void what_others_appended_survives_a_truncation_here(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "line\n");
+	file_open(w, &f, "f");
+	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	assert_int_equal(write_at(w, "f", WRITE_APPEND, 0, "more\n"), 0);
+	assert_int_equal(take_over(w, &f, "f"), 0);
+	publish(w, &f);
+	assert_shows(w, &f, "more\n");
+	assert_content(w, "f", "more\n");
+	file_done(&f);
+}
+
+static void emptying_an_empty_file_takes_nothing_from_others(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	put(w, "f", "");
+	file_open(w, &f, "f");
+	assert_int_equal(file_truncate(&f, 0, 0), 0);
+	put(w, "f", "text");
+	publish(w, &f);
+	assert_content(w, "f", "text");
+	file_done(&f);
+}
+
+static void a_version_that_was_compacted_is_not_opened(void **state)
+{
+	struct world *w = *state;
+	struct file f = {0};
+	struct record r = {0};
+	put(w, "f", "old");
+	assert_int_equal(mvcc_get(w->m, text("f"), 0, &r), 0);
+	file_init(&f, &r, 0);
+	record_done(&r);
+	put(w, "f", "new");
+	put(w, "f", "newer");
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_int_equal(file_load_record(&f, w->m), -ESTALE);
+	file_done(&f);
+}
+
+/* 100 bytes for all; root holds none of them. */
+static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void **state)
+{
+	struct world *w = *state;
+	struct file f;
+	struct budget u;
+	struct budget_part other = {0};
+	budget_init(&u, 100);
+	put(w, "f", "");
+	file_open(w, &f, "f");
+	f.unpublished = &u;
+	f.part.uid = USER;
+	assert_true(budget_allows(&u, USER, 50));
+	assert_false(budget_allows(&u, USER, 51));
+	add(&f, 0, "0123456789012345678901234567890123456789");
+	assert_true(budget_allows(&u, USER, 10));
+	assert_false(budget_allows(&u, USER, 11));
+	assert_true(budget_allows(&u, USER + 1, 30));
+	assert_false(budget_allows(&u, USER + 1, 31));
+	assert_true(budget_allows(&u, 0, 60));
+	assert_false(budget_allows(&u, 0, 61));
+	budget_count(&u, &other, USER + 1, 30);
+	/* Others have taken of the user's share since. Whoever needs no more, as to shorten a file, is let. */
+	assert_false(budget_allows(&u, USER, 1));
+	assert_true(budget_allows(&u, USER, 0));
+	/* What is on its way counts, and what has arrived does not. */
+	file_freeze(&f);
+	append(&f, "x", 40);
+	assert_int_equal(u.bytes, 71);
+	send(w, &f);
+	arrive(w, &f);
+	assert_int_equal(u.bytes, 31);
+	file_done(&f);
+	assert_int_equal(u.bytes, 30);
+	budget_count(&u, &other, 0, 0);
+	assert_int_equal(u.count, 0);
+	budget_done(&u);
+}
+
+int main(void)
+{
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(what_is_written_is_seen_here_and_published_as_one_version),
+		STORY(what_is_written_during_a_publication_is_the_next_one),
+		STORY(what_was_not_published_stays_below_what_came_after),
+		STORY(a_truncation_spares_what_others_append_meanwhile),
+		STORY(attributes_are_what_they_were_when_others_see_them),
+		STORY(a_new_program_keeps_its_privileges_if_root_alone_wrote_it),
+		STORY(a_truncation_to_the_same_size_is_a_change),
+		STORY(an_open_file_goes_on_to_a_version_that_only_adds),
+		STORY(what_others_appended_survives_a_truncation_here),
+		STORY(emptying_an_empty_file_takes_nothing_from_others),
+		STORY(a_version_that_was_compacted_is_not_opened),
+		STORY(each_user_has_a_share_of_the_memory_for_what_is_not_published),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

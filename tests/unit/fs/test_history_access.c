@@ -1,0 +1,263 @@
+/* What a reader of the past may know, and what it costs to find that out. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "fs/virtual/history_access.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#define ROUNDS 2000
+
+struct asker {
+	struct past_reader reader;
+	uint64_t revision;
+	atomic_bool over;
+	unsigned refused;
+};
+
+static void *ask(void *arg)
+{
+	struct asker *a = arg;
+
+	while (!atomic_load(&a->over))
+		a->refused += !past_names(&a->reader, text("d/f"), a->revision, R_OK);
+	return NULL;
+}
+
+/* An event of an open @watch would be missing otherwise. */
+static void compaction_hides_no_name(void **state)
+{
+	struct world *w = *state;
+	struct asker a = {.reader = {.m = w->m, .user.uid = 1000}};
+	pthread_t thread;
+
+	put(w, "d/f", "1");
+	a.revision = mvcc_revision(w->m);
+	assert_int_equal(pthread_create(&thread, NULL, ask, &a), 0);
+	for (int i = 0; i < ROUNDS; i++) {
+		put(w, "d/f", "2");
+		assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	}
+	atomic_store(&a.over, true);
+	pthread_join(thread, NULL);
+	assert_int_equal(a.refused, 0);
+}
+
+static void set_mode(struct world *w, const char *key, uint32_t mode)
+{
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, key).ino, .set_mask = SET_MODE, .mode = mode), 0);
+}
+
+static void move(struct world *w, const char *from, const char *to, uint32_t flags)
+{
+	assert_int_equal(rename_flags(w, from, to, flags), 0);
+}
+
+static void take_away(struct world *w, const char *key)
+{
+	bool dir = S_ISDIR(stat_of(w, key).mode);
+	assert_int_equal(RUN(w, .type = dir ? COMMAND_RMDIR : COMMAND_UNLINK, .key = text(key)), 0);
+}
+
+static bool reads(struct past_reader *p, const char *key, uint64_t rev, unsigned want)
+{
+	struct record r = {0};
+	int error = past_read(p, text(key), rev, want, &r);
+	record_done(&r);
+	assert_true(error == 0 || error == -EACCES);
+	return error == 0;
+}
+
+static bool may_read(struct world *w, const char *key, uint64_t rev)
+{
+	return reads(&(struct past_reader){.m = w->m, .user.uid = 1000}, key, rev, R_OK);
+}
+
+/* Makes a file, or another one in its place, and returns the revision. */
+static uint64_t make(struct world *w, const char *key)
+{
+	assert_int_equal(put(w, "new", "text"), 0);
+	move(w, "new", key, 0);
+	return mvcc_revision(w->m);
+}
+
+static void a_directory_that_has_replaced_another_counts(void **state)
+{
+	struct world *w = *state;
+	struct past_reader p = {.m = w->m, .user.uid = 1000};
+	make_dir(w, "tls");
+	uint64_t then = make(w, "tls/key");
+	take_away(w, "tls/key");
+	take_away(w, "tls");
+	put(w, "tls/key", "2");
+	assert_true(may_read(w, "tls/key", then));
+	assert_true(past_names(&p, text("tls/key"), then, R_OK));
+	set_mode(w, "tls", 0700);
+	assert_false(may_read(w, "tls/key", then));
+	assert_false(past_names(&p, text("tls/key"), then, R_OK));
+}
+
+/* Each way takes "d/f" to "d/old" or "old/f", and puts a public file in its place. */
+static void leave_by_rename(struct world *w)
+{
+	move(w, "d/f", "d/between", 0);
+	move(w, "d/between", "d/old", 0);
+	make(w, "d/f");
+}
+
+static void leave_by_exchange(struct world *w)
+{
+	make(w, "d/old");
+	move(w, "d/f", "d/old", RENAME_EXCHANGE);
+}
+
+static void leave_by_link(struct world *w)
+{
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text("d/old")), 0);
+	make(w, "d/f");
+}
+
+static void leave_with_directory(struct world *w)
+{
+	move(w, "d", "old", 0);
+	put(w, "d/f", "2");
+}
+
+static void leave_with_exchanged_directory(struct world *w)
+{
+	put(w, "old/f", "2");
+	move(w, "d", "old", RENAME_EXCHANGE);
+}
+
+static void leave_with_directory_exchanged_for_an_empty_one(struct world *w)
+{
+	make_dir(w, "old");
+	move(w, "d", "old", RENAME_EXCHANGE);
+	put(w, "d/f", "2");
+}
+
+static void what_was_moved_and_deleted_counts_with_its_last_permissions(void **state)
+{
+	static const struct {
+		void (*leave)(struct world *w);
+		const char *file, *closed;
+	} ways[] = {{leave_by_rename, "d/old", "d/old"},
+		    {leave_by_exchange, "d/old", "d/old"},
+		    {leave_by_link, "d/old", "d/old"},
+		    {leave_with_directory, "old/f", "old"},
+		    {leave_with_exchanged_directory, "old/f", "old"},
+		    {leave_with_exchanged_directory, "old/f", "old/f"},
+		    {leave_with_directory_exchanged_for_an_empty_one, "old/f", "old/f"}};
+	struct world *w = *state;
+	make_dir(w, "d");
+	for (size_t i = 0; i < 2 * sizeof(ways) / sizeof(*ways); i++) {
+		bool closes = i % 2;
+		uint64_t then = make(w, "d/f");
+		ways[i / 2].leave(w);
+		if (closes)
+			set_mode(w, ways[i / 2].closed, 0700);
+		take_away(w, ways[i / 2].file);
+		if (is_there(w, "old"))
+			take_away(w, "old");
+		if (may_read(w, "d/f", then) == closes)
+			fail_msg("way %zu, %s", i / 2, closes ? "closed" : "open");
+	}
+}
+
+static void a_private_directory_still_counts_after_the_file_is_deleted(void **state)
+{
+	struct world *w = *state;
+	make_dir(w, "private");
+	set_mode(w, "private", 0700);
+	uint64_t then = make(w, "f");
+	move(w, "f", "private/f", 0);
+	make(w, "f");
+	take_away(w, "private/f");
+	assert_false(may_read(w, "f", then));
+}
+
+static void an_owner_does_not_read_what_root_has_taken_away(void **state)
+{
+	struct world *w = *state;
+	make_dir(w, "private");
+	make(w, "f");
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino, .set_mask = SET_UID, .set_uid = 1000), 0);
+	uint64_t then = mvcc_revision(w->m);
+	move(w, "f", "private/f", 0);
+	assert_true(may_read(w, "f", then));
+	set_mode(w, "private", 0700);
+	assert_false(may_read(w, "f", then));
+}
+
+static void an_old_program_or_device_keeps_no_power(void **state)
+{
+	struct world *w = *state;
+	struct past_reader p = {.m = w->m, .user.uid = 1000};
+	make(w, "su");
+	set_mode(w, "su", 04755);
+	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666), 0);
+	set_mode(w, "disk", 0666);
+	uint64_t then = mvcc_revision(w->m);
+	set_mode(w, "su", 0755);
+	assert_true(reads(&p, "su", then, R_OK));
+	assert_false(reads(&p, "su", then, R_OK | X_OK));
+	assert_true(reads(&p, "su", then + 1, R_OK | X_OK));
+	assert_true(reads(&p, "disk", then, 0));
+	set_mode(w, "disk", 0644);
+	assert_false(reads(&p, "disk", then, 0));
+}
+
+static void a_user_with_unknown_groups_may_be_in_one_that_is_barred(void **state)
+{
+	struct world *w = *state;
+	struct past_reader p = {.m = w->m, .user.uid = 1000, .user.more_groups = true};
+	uint64_t then = make(w, "f");
+	assert_true(reads(&p, "f", then, R_OK));
+	set_mode(w, "f", 0604);
+	assert_false(reads(&p, "f", then, R_OK));
+}
+
+#define DEPTH 300
+
+static void a_check_is_linear_in_the_depth_and_has_a_limit(void **state)
+{
+	struct world *w = *state;
+	struct past_reader p = {.m = w->m, .user.uid = 1000};
+	char key[2 * DEPTH + 2] = "";
+	for (size_t i = 0; i < DEPTH; i++)
+		memcpy(key + 2 * i, "a/f", 4);
+	put(w, key, "1");
+	uint64_t then = mvcc_revision(w->m);
+	move(w, "a", "b", 0);
+	put(w, key, "2");
+	assert_true(reads(&p, key, then, R_OK));
+	assert_in_range(p.reads, DEPTH, 6 * DEPTH);
+	/* Now each directory has a last place to be checked. */
+	key[0] = 'b';
+	for (size_t i = DEPTH + 1; i-- > 0;) {
+		key[2 * i + 1] = '\0';
+		take_away(w, key);
+	}
+	for (size_t i = 0; i < DEPTH; i++)
+		memcpy(key + 2 * i, "a/f", 4);
+	p.reads = 0;
+	assert_false(reads(&p, key, then, R_OK));
+	assert_in_range(p.reads, PAST_READS_MAX, PAST_READS_MAX + 16);
+}
+
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		STORY(compaction_hides_no_name),
+		STORY(a_directory_that_has_replaced_another_counts),
+		STORY(what_was_moved_and_deleted_counts_with_its_last_permissions),
+		STORY(a_private_directory_still_counts_after_the_file_is_deleted),
+		STORY(an_owner_does_not_read_what_root_has_taken_away),
+		STORY(an_old_program_or_device_keeps_no_power),
+		STORY(a_user_with_unknown_groups_may_be_in_one_that_is_barred),
+		STORY(a_check_is_linear_in_the_depth_and_has_a_limit),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

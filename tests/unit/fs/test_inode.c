@@ -1,0 +1,279 @@
+/* What the kernel's node ids stand for, and how paths come of them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "fs/fuse/handle.h"
+#include "fs/inode/inode.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define MANY 5000
+
+static int setup(void **state)
+{
+	struct inodes *t = malloc(sizeof(*t));
+	assert_non_null(t);
+	inodes_init(t, UINT64_MAX);
+	*state = t;
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	inodes_done(*state);
+	free(*state);
+	return 0;
+}
+
+static struct record version_of(uint64_t ino, uint64_t revision)
+{
+	return (struct record){.ino = ino, .mode = S_IFREG | 0644, .nlink = 1, .modified = {.main = revision}};
+}
+
+static struct inode *create(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
+{
+	struct record r = version_of(ino, 0);
+	struct inode *n = inode_create(t, parent, name, &r);
+	inode_mark_changed(t, n);
+	return n;
+}
+
+static void assert_key(struct inodes *t, struct inode *n, const char *name, const char *expected, uint64_t expected_dir)
+{
+	char key[INODE_KEY_SIZE];
+	uint64_t dir = 0;
+	assert_int_equal(inode_key(t, n, name, key, &dir), strlen(expected));
+	assert_string_equal(key, expected);
+	assert_int_equal(dir, expected_dir);
+}
+
+static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
+{
+	struct inodes *t = *state;
+	struct record one = version_of(7, 100), two = version_of(7, 101);
+	struct inode *a = inode_file(t, &one, false), *b = inode_file(t, &two, false), **all;
+	assert_ptr_not_equal(a, b);
+	assert_ptr_equal(inode_file(t, &one, false), a);
+	assert_ptr_equal(inode_from_id(t, inode_id(t, b)), b);
+	assert_int_equal(inodes_of(t, 7, &all), 2);
+	for (int i = 0; i < 2; i++)
+		inode_put(t, all[i]);
+	free(all);
+	assert_int_equal(inodes_of(t, 8, &all), 0);
+	/* Looked up twice, and once. */
+	inode_forget(t, a, 2);
+	assert_int_equal(t->count, 1);
+	inode_hold(t, b);
+	inode_forget(t, b, 1);
+	assert_int_equal(t->count, 1);
+	inode_put(t, b);
+	assert_int_equal(t->count, 0);
+}
+
+static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
+{
+	struct inodes *t = *state;
+	struct record one = version_of(7, 100), other = version_of(7, 100);
+	one.key = (struct span){"a/f", 3};
+	other.key = (struct span){"a/g", 3};
+	struct inode *n = inode_past(t, &t->root, &one, 120);
+	assert_ptr_equal(inode_past(t, &t->root, &one, 120), n);
+	assert_ptr_not_equal(inode_past(t, &t->root, &one, 121), n);
+	/* Two names of one file have different permissions above them. */
+	assert_ptr_not_equal(inode_past(t, &t->root, &other, 120), n);
+	assert_int_equal(t->count, 3);
+	inode_forget(t, n, 2);
+	assert_int_equal(t->count, 2);
+}
+
+static void a_path_follows_the_directories_above(void **state)
+{
+	struct inodes *t = *state;
+	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, a, "b", 3);
+	assert_key(t, &t->root, NULL, "", 0);
+	assert_key(t, &t->root, "f", "f", t->root.ino);
+	assert_key(t, b, NULL, "a/b", 2);
+	assert_key(t, b, "f", "a/b/f", 3);
+	inode_rename(t, &t->root, "a", &t->root, "c", false);
+	assert_key(t, b, "f", "c/b/f", 3);
+	struct inode *found = inode_walk(t, "c/b", 3);
+	assert_ptr_equal(found, b);
+	inode_put(t, found);
+	assert_null(inode_walk(t, "a/b", 3));
+	/* The directories stay as long as what is in them. */
+	inode_forget(t, a, 1);
+	assert_key(t, b, NULL, "c/b", 2);
+	inode_forget(t, b, 1);
+	assert_int_equal(t->count, 0);
+}
+
+static void two_directories_change_places(void **state)
+{
+	struct inodes *t = *state;
+	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, &t->root, "b", 3), *in = inode_dir(t, a, "in", 4);
+	inode_rename(t, &t->root, "a", &t->root, "b", true);
+	assert_key(t, a, NULL, "b", t->root.ino);
+	assert_key(t, b, NULL, "a", t->root.ino);
+	assert_key(t, in, NULL, "b/in", 2);
+}
+
+static void a_directory_that_was_replaced_elsewhere_keeps_its_path(void **state)
+{
+	struct inodes *t = *state;
+	struct inode *old = inode_dir(t, &t->root, "d", 2), *new = inode_dir(t, &t->root, "d", 3);
+	assert_ptr_not_equal(old, new);
+	assert_ptr_equal(inode_dir(t, &t->root, "d", 3), new);
+	/* Commands from within the old one name it, and so make nothing in the new one. */
+	assert_key(t, old, "f", "d/f", 2);
+	assert_key(t, new, "f", "d/f", 3);
+}
+
+static void a_directory_that_was_removed_here_has_no_path(void **state)
+{
+	struct inodes *t = *state;
+	char key[INODE_KEY_SIZE];
+	struct inode *d = inode_dir(t, &t->root, "d", 2), *in = inode_dir(t, d, "in", 3);
+	inode_remove(t, d);
+	assert_int_equal(inode_key(t, d, NULL, key, NULL), -ENOENT);
+	assert_int_equal(inode_key(t, in, "f", key, NULL), -ENOENT);
+	assert_null(inode_at(t, &t->root, "d"));
+	assert_ptr_not_equal(inode_dir(t, &t->root, "d", 2), d);
+}
+
+static void a_file_has_a_place_until_it_is_published(void **state)
+{
+	struct inodes *t = *state;
+	struct writer names = {0};
+	struct inode *d = inode_dir(t, &t->root, "d", 2), *f = create(t, d, "f", 9);
+	assert_key(t, f, NULL, "d/f", 2);
+	struct inode *found = inode_at(t, d, "f");
+	assert_ptr_equal(found, f);
+	inode_put(t, found);
+	assert_true(inode_has_created(t, d));
+	assert_false(inode_has_created(t, &t->root));
+	inode_created_name(t, f, d, &names);
+	assert_int_equal(names.size, 8 + 2);
+	assert_string_equal((const char *)names.data + 8, "f");
+	writer_free(&names);
+	inode_rename(t, d, "f", &t->root, "g", false);
+	assert_key(t, f, NULL, "g", t->root.ino);
+	/* Published, and with another number than it was to have. */
+	inode_set_ino(t, f, 10);
+	inode_remove(t, f);
+	inode_clear_changed(t, f);
+	assert_null(inode_at(t, &t->root, "g"));
+	struct record r = version_of(10, 0);
+	assert_ptr_equal(inode_file(t, &r, false), f);
+}
+
+/* Who looks it up while it is published is to share it with who writes to it. */
+static void a_file_that_is_being_published_may_be_the_newest_version(void **state)
+{
+	struct inodes *t = *state;
+	struct record before = version_of(9, 5), after = version_of(9, 6);
+	struct inode *n = inode_file(t, &before, true);
+	n->publishing = true;
+	assert_ptr_equal(inode_file(t, &after, true), n);
+	assert_ptr_not_equal(inode_file(t, &after, false), n);
+}
+
+static void a_path_has_a_longest_length(void **state)
+{
+	struct inodes *t = *state;
+	char key[INODE_KEY_SIZE], name[NAME_MAX + 1];
+	struct inode *n = &t->root;
+	memset(name, 'n', NAME_MAX);
+	name[NAME_MAX] = '\0';
+	for (uint64_t i = 0; i < (MVCC_KEY_MAX + 1) / (NAME_MAX + 1); i++)
+		n = inode_dir(t, n, name, 2 + i);
+	assert_int_equal(inode_key(t, n, NULL, key, NULL), MVCC_KEY_MAX);
+	assert_int_equal(strlen(key), MVCC_KEY_MAX);
+	assert_int_equal(inode_key(t, n, "f", key, NULL), -ENAMETOOLONG);
+}
+
+static void many_are_found(void **state)
+{
+	struct inodes *t = *state;
+	struct inode **all = calloc(MANY, sizeof(*all));
+	for (uint64_t i = 0; i < MANY; i++) {
+		struct record r = version_of(i + 2, 5);
+		all[i] = inode_file(t, &r, false);
+	}
+	for (uint64_t i = 0; i < MANY; i++) {
+		struct record r = version_of(i + 2, 5);
+		assert_ptr_equal(inode_file(t, &r, false), all[i]);
+		inode_forget(t, all[i], 2);
+	}
+	assert_int_equal(t->count, 0);
+	free(all);
+}
+
+/* Another machine has deleted the file, so the kernel still knows its name. */
+static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **state)
+{
+	(void)state;
+	struct fs *fs = calloc(1, sizeof(*fs));
+	struct handle *one, *two;
+	uint64_t at = 0;
+	assert_non_null(fs);
+	inodes_init(&fs->inodes, UINT64_MAX);
+	pthread_mutex_init(&fs->open_lock, NULL);
+	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", 7);
+	assert_int_equal(handle_open(fs, n, 0, O_WRONLY, &one), 0);
+	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &two), 0);
+	assert_int_equal(file_write_at(&n->file, "text", 4, &at, false, 1000), 0);
+	n->file.unlinked = true;
+	handle_close(fs, one);
+	assert_int_equal(fs->inodes.unpublished.bytes, 4);
+	handle_close(fs, two);
+	assert_int_equal(fs->inodes.unpublished.bytes, 0);
+	pthread_mutex_destroy(&fs->open_lock);
+	inodes_done(&fs->inodes);
+	free(fs);
+}
+
+static void a_node_id_is_never_given_twice(void **state)
+{
+	struct inodes *t = *state;
+	struct record r = version_of(7, 100);
+	uint64_t ids[100];
+	for (size_t i = 0; i < 100; i++) {
+		struct inode *n = inode_file(t, &r, false);
+		ids[i] = inode_id(t, n);
+		for (size_t earlier = 0; earlier < i; earlier++)
+			assert_int_not_equal(ids[earlier], ids[i]);
+		inode_forget(t, n, 1);
+	}
+	assert_int_equal(t->ids.count, 1);
+	/* The last use of a slot retires it. */
+	t->ids.slots[0].uses = UINT32_MAX - 1;
+	inode_forget(t, inode_file(t, &r, false), 1);
+	assert_int_equal(inode_id(t, inode_file(t, &r, false)), UINT64_C(1) << 32 | 1);
+}
+
+int main(void)
+{
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(each_version_of_a_file_has_an_inode_of_its_own),
+		STORY(the_past_is_the_same_inode_until_the_kernel_forgets_it),
+		STORY(a_path_follows_the_directories_above),
+		STORY(two_directories_change_places),
+		STORY(a_directory_that_was_replaced_elsewhere_keeps_its_path),
+		STORY(a_directory_that_was_removed_here_has_no_path),
+		STORY(a_file_has_a_place_until_it_is_published),
+		STORY(a_file_that_is_being_published_may_be_the_newest_version),
+		STORY(a_path_has_a_longest_length),
+		STORY(many_are_found),
+		STORY(a_node_id_is_never_given_twice),
+		cmocka_unit_test(what_was_written_to_a_deleted_file_goes_with_its_last_close),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,213 @@
+/* What open directories, open files and inodes keep in memory, and what their users are charged. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "fs/fuse/handle.h"
+#include "fs/ops/directory.h"
+
+#include <fcntl.h>
+#include <malloc.h>
+
+#define USER 1000u
+#define NAMES 300
+
+static struct fs *fs_over(struct world *w, uint64_t open_bytes)
+{
+	struct fs *fs = calloc(1, sizeof(*fs));
+	assert_non_null(fs);
+	fs->mvcc = w->m;
+	inodes_init(&fs->inodes, UINT64_MAX);
+	pthread_mutex_init(&fs->open_lock, NULL);
+	budget_init(&fs->open_budget, open_bytes);
+	return fs;
+}
+
+static void fs_end(struct fs *fs)
+{
+	handles_drop(fs);
+	directories_drop(fs);
+	assert_int_equal(fs->open_budget.bytes, 0);
+	budget_done(&fs->open_budget);
+	pthread_mutex_destroy(&fs->open_lock);
+	inodes_done(&fs->inodes);
+	free(fs);
+}
+
+static const char *name_of(int number)
+{
+	static char name[32];
+	snprintf(name, sizeof(name), "d/%03d", number);
+	return name;
+}
+
+/* Makes d/000 to d/299, and opens d. */
+static struct directory *open_many(struct world *w, struct fs *fs)
+{
+	for (int i = 0; i < NAMES; i++)
+		assert_int_equal(put(w, name_of(i), ""), 0);
+	struct inode *n = inode_dir(&fs->inodes, &fs->inodes.root, "d", stat_of(w, "d").ino);
+	struct directory *d = directory_open(fs, n, USER);
+	assert_int_equal(directory_fill(fs, d), 0);
+	return d;
+}
+
+struct taken {
+	int room;
+	char text[256];
+};
+
+static bool take(void *ctx, const char *name, const struct stat *st, off_t next)
+{
+	struct taken *t = ctx;
+	size_t size = strlen(t->text);
+	(void)st;
+	if (t->room-- <= 0)
+		return false;
+	snprintf(t->text + size, sizeof(t->text) - size, "%s>%d ", name, (int)next);
+	return true;
+}
+
+static void assert_reads(struct fs *fs, struct directory *d, size_t index, const char *expected)
+{
+	struct taken t = {.room = 3};
+	assert_int_equal(directory_read(fs, d, index, take, &t), 0);
+	assert_string_equal(t.text, expected);
+}
+
+static void a_listing_keeps_its_positions_and_no_names(void **state)
+{
+	struct world *w = *state;
+	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
+	struct directory *d = open_many(w, fs);
+	assert_in_range(fs->open_budget.bytes, DIRECTORY_COST, 2 * DIRECTORY_COST);
+	for (int i = 0; i < 200; i++)
+		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(i))), 0);
+	put(w, "d/0000", "");
+	assert_reads(fs, d, 0, ".>1 ..>2 000>3 ");
+	assert_reads(fs, d, 3, "001>4 002>5 003>6 ");
+	assert_true(directory_is_near(d, 4) && directory_is_near(d, 6) && !directory_is_near(d, 65));
+	assert_reads(fs, d, 4, "002>5 003>6 004>7 ");
+	assert_reads(fs, d, 65, "063>66 064>67 065>68 ");
+	assert_reads(fs, d, 300, "298>301 299>302 ");
+	assert_reads(fs, d, 302, "");
+	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
+	/* A new listing passes whole parts that have only deleted names. */
+	assert_int_equal(directory_fill(fs, d), 0);
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	assert_reads(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
+	/* The offsets of the first listing stay. A rewind without changes keeps the offsets. */
+	assert_int_equal(directory_fill(fs, d), 0);
+	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
+	fs_end(fs);
+}
+
+static void a_listing_survives_compaction_and_stays_with_its_directory(void **state)
+{
+	struct world *w = *state;
+	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
+	struct directory *d = open_many(w, fs);
+	assert_reads(fs, d, 2, "000>3 001>4 002>5 ");
+	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text(name_of(0))), 0);
+	assert_int_equal(rename_flags(w, "d", "old", 0), 0);
+	put(w, "d/secret", "");
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+	assert_reads(fs, d, 5, "003>6 004>7 005>8 ");
+	assert_int_equal(directory_fill(fs, d), 0);
+	assert_reads(fs, d, 0, ".>16777217 ..>16777218 001>16777219 ");
+	fs_end(fs);
+}
+
+static struct inode *inode_of_key(struct world *w, struct fs *fs, const char *key)
+{
+	struct record r = stat_of(w, key);
+	return inode_file(&fs->inodes, &r, false);
+}
+
+static int open_as(struct fs *fs, struct inode *n, uint32_t uid)
+{
+	struct handle *h;
+	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &h), 0);
+	return handle_charge(fs, h, uid);
+}
+
+static void users_share_what_is_open_and_root_is_never_refused(void **state)
+{
+	struct world *w = *state;
+	struct fs *fs = fs_over(w, 8 * HANDLE_COST);
+	put(w, "f", "1");
+	struct inode *n = inode_of_key(w, fs, "f");
+	for (int i = 0; i < 4; i++)
+		assert_int_equal(open_as(fs, n, USER), 0);
+	assert_int_equal(open_as(fs, n, USER), -ENFILE);
+	assert_int_equal(n->handles, 4);
+	assert_null(directory_open(fs, &fs->inodes.root, USER));
+	for (int i = 0; i < 20; i++)
+		assert_int_equal(open_as(fs, n, 0), 0);
+	assert_int_equal(open_as(fs, n, USER + 1), 0);
+	fs_end(fs);
+}
+
+static void many_users_leave_root_room_to_write(void **state)
+{
+	(void)state;
+	struct budget b;
+	struct budget_part parts[20] = {0};
+	budget_init(&b, 1024);
+	for (uint32_t i = 0; i < 20; i++)
+		while (budget_take(&b, &parts[i], USER + i, parts[i].bytes + 1))
+			;
+	assert_int_equal(b.bytes, 1023);
+	assert_true(budget_allows(&b, 0, 128));
+	assert_false(budget_allows(&b, 0, 129));
+	budget_done(&b);
+}
+
+static void an_open_file_keeps_no_large_attributes(void **state)
+{
+	static const char large[60000];
+	struct world *w = *state;
+	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
+	char content[8];
+	put(w, "f", "text");
+	assert_int_equal(
+		RUN(w, .type = COMMAND_SETXATTR, .ino = stat_of(w, "f").ino, .key2 = text("user.a"), .value = {large, sizeof(large)}), 0);
+	struct inode *n = inode_of_key(w, fs, "f");
+	assert_int_equal(open_as(fs, n, USER), 0);
+	assert_in_range(malloc_usable_size(n->file.record.memory), 1, HANDLE_COST);
+	assert_int_equal(file_read_at(&n->file, w->m, 0, content, sizeof(content)), 4);
+	assert_memory_equal(content, "text", 4);
+	fs_end(fs);
+}
+
+static void a_user_can_keep_only_so_many_versions_of_a_file(void **state)
+{
+	struct fs *fs = fs_over(*state, OPEN_BYTES_MAX);
+	struct inodes *t = &fs->inodes;
+	struct record r = {.ino = 7, .mode = S_IFREG | 0644};
+	uint64_t ids[8];
+	while (r.modified.main++ < 5000 && budget_allows(&t->budget, USER, 1))
+		inode_charge(t, inode_file(t, &r, false), USER);
+	assert_in_range(t->count, 1000, 1200);
+	assert_true(budget_allows(&t->budget, USER + 1, 1));
+	assert_int_equal(inodes_sweep(t, USER + 1, ids, 8), 0);
+	for (size_t found; (found = inodes_sweep(t, USER, ids, 8)) > 0;)
+		while (found > 0)
+			inode_forget(t, inode_from_id(t, ids[--found]), 1);
+	assert_int_equal(t->bytes + t->budget.bytes, 0);
+	fs_end(fs);
+}
+
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		STORY(a_listing_keeps_its_positions_and_no_names),
+		STORY(a_listing_survives_compaction_and_stays_with_its_directory),
+		STORY(users_share_what_is_open_and_root_is_never_refused),
+		STORY(many_users_leave_root_room_to_write),
+		STORY(an_open_file_keeps_no_large_attributes),
+		STORY(a_user_can_keep_only_so_many_versions_of_a_file),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,199 @@
+/* The workers over a real libfuse session. A socket plays the kernel. */
+#include "fs/fuse/workers.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+#include <poll.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#define WORKERS 8
+#define PATIENCE_S 20
+
+enum { QUICK = 1, STUCK };
+
+struct rig {
+	struct fuse_session *session;
+	pthread_t thread;
+	int kernel;
+	int end_fd;
+	int hang_up_error; /* of a read, once the kernel has gone */
+	int result;
+	sem_t entered; /* a STUCK request */
+	sem_t released;
+};
+
+static struct timespec deadline(void)
+{
+	return (struct timespec){.tv_sec = time(NULL) + PATIENCE_S};
+}
+
+static void on_readlink(fuse_req_t req, fuse_ino_t ino)
+{
+	struct rig *r = fuse_req_userdata(req);
+	if (ino == STUCK) {
+		sem_post(&r->entered);
+		sem_wait(&r->released);
+	}
+	fuse_reply_readlink(req, "target");
+}
+
+static ssize_t on_read(int fd, void *buffer, size_t size, void *ctx)
+{
+	const struct rig *r = ctx;
+	ssize_t got = read(fd, buffer, size);
+	if (got == 0)
+		errno = r->hang_up_error;
+	return got == 0 ? -1 : got;
+}
+
+static ssize_t on_write(int fd, struct iovec *iov, int count, void *ctx)
+{
+	(void)ctx;
+	workers_expect();
+	return writev(fd, iov, count);
+}
+
+static void ask(struct rig *r, uint32_t opcode, uint64_t ino)
+{
+	struct {
+		struct fuse_in_header head;
+		struct fuse_init_in init;
+	} m = {{.len = sizeof(m), .opcode = opcode, .unique = ino, .nodeid = ino}, {.major = 7, .minor = 31}};
+	assert_int_equal(write(r->kernel, &m, sizeof(m)), sizeof(m));
+}
+
+static void expect_answer(struct rig *r, uint64_t ino)
+{
+	struct fuse_out_header head;
+	assert_int_equal(poll(&(struct pollfd){.fd = r->kernel, .events = POLLIN}, 1, PATIENCE_S * 1000), 1);
+	assert_int_equal(read(r->kernel, &head, sizeof(head)), sizeof(head));
+	assert_int_equal(head.error, 0);
+	assert_int_equal(head.unique, ino);
+}
+
+static void *serve(void *ctx)
+{
+	struct rig *r = ctx;
+	r->result = workers_serve(r->session, WORKERS, r->end_fd, &(atomic_uint){1});
+	return NULL;
+}
+
+static struct rig *rig_start(int hang_up_error)
+{
+	const struct fuse_lowlevel_ops operations = {.readlink = on_readlink};
+	const struct fuse_custom_io io = {.read = on_read, .writev = on_write};
+	struct fuse_args args = FUSE_ARGS_INIT(1, (char *[]){"test"});
+	struct rig *r = malloc(sizeof(*r));
+	int pair[2];
+
+	assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, pair), 0);
+	*r = (struct rig){.kernel = pair[0], .end_fd = eventfd(0, 0), .hang_up_error = hang_up_error};
+	sem_init(&r->entered, 0, 0);
+	sem_init(&r->released, 0, 0);
+	r->session = fuse_session_new(&args, &operations, sizeof(operations), r);
+	fuse_opt_free_args(&args);
+	assert_int_equal(fuse_session_custom_io(r->session, &io, pair[1]), 0);
+	assert_int_equal(pthread_create(&r->thread, NULL, serve, r), 0);
+	ask(r, FUSE_INIT, QUICK);
+	expect_answer(r, QUICK);
+	return r;
+}
+
+static void expect_end(struct rig *r, int result)
+{
+	struct timespec until = deadline();
+	assert_int_equal(pthread_timedjoin_np(r->thread, NULL, &until), 0);
+	assert_int_equal(r->result, result);
+	fuse_session_destroy(r->session);
+	close(r->kernel);
+	close(r->end_fd);
+	free(r);
+}
+
+static void get_stuck(struct rig *r, int count)
+{
+	struct timespec until = deadline();
+	for (int i = 0; i < count; i++)
+		ask(r, FUSE_READLINK, STUCK);
+	for (int i = 0; i < count; i++)
+		assert_int_equal(sem_timedwait(&r->entered, &until), 0);
+}
+
+static void release(struct rig *r, int count)
+{
+	for (int i = 0; i < count; i++) {
+		sem_post(&r->released);
+		expect_answer(r, STUCK);
+	}
+}
+
+static void one_free_worker_is_enough(void **state)
+{
+	(void)state;
+	struct rig *r = rig_start(ENODEV);
+	for (int round = 0; round < 3 * WORKERS; round++) {
+		get_stuck(r, round % WORKERS);
+		ask(r, FUSE_READLINK, QUICK);
+		expect_answer(r, QUICK);
+		release(r, round % WORKERS);
+	}
+	eventfd_write(r->end_fd, 1);
+	expect_end(r, 0);
+}
+
+static void no_request_or_worker_is_lost_between_bursts(void **state)
+{
+	(void)state;
+	struct rig *r = rig_start(ENODEV);
+	for (int round = 0; round < 1000; round++) {
+		for (int i = 0; i < round % 40; i++)
+			ask(r, FUSE_READLINK, QUICK);
+		for (int i = 0; i < round % 40; i++)
+			expect_answer(r, QUICK);
+	}
+	get_stuck(r, WORKERS);
+	release(r, WORKERS);
+	eventfd_write(r->end_fd, 1);
+	expect_end(r, 0);
+}
+
+static void requests_that_were_taken_are_answered_at_the_end(void **state)
+{
+	(void)state;
+	struct rig *r = rig_start(ENODEV);
+	get_stuck(r, 3);
+	eventfd_write(r->end_fd, 1);
+	release(r, 3);
+	expect_end(r, 0);
+}
+
+static void an_unmount_is_an_end_and_another_error_is_returned(void **state)
+{
+	(void)state;
+	struct rig *r = rig_start(ENODEV);
+	shutdown(r->kernel, SHUT_WR);
+	expect_end(r, 0);
+	r = rig_start(EIO);
+	shutdown(r->kernel, SHUT_WR);
+	expect_end(r, -EIO);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(one_free_worker_is_enough),
+		cmocka_unit_test(no_request_or_worker_is_lost_between_bursts),
+		cmocka_unit_test(requests_that_were_taken_are_answered_at_the_end),
+		cmocka_unit_test(an_unmount_is_an_end_and_another_error_is_returned),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,400 @@
+/* Random histories: messages lost, repeated and reordered, members crashing without what they had not stored, disks that lag; and, in some,
+ * members that join, learn, vote and leave, one at a time or several, logs trimmed beyond what others have, and snapshots that are lost, late
+ * or come twice. What must hold at every step is asserted by the net itself; here, that reads are never stale and that all ends well once
+ * the trouble ends.
+ * RAFT_SEEDS=FROM-TO picks seeds; a failure names its seed. */
+#include "tests/unit/fixtures/raft_net.h"
+
+#define STEPS 6000
+#define READS_MAX 4096
+
+struct pending_read {
+	uint64_t ticket;
+	uint64_t committed; /* known to be committed when the read began */
+};
+
+static uint64_t state;
+static uint64_t seed_now;
+static bool finished;
+static struct pending_read reads[NET_MEMBERS_MAX + 1][READS_MAX];
+static uint32_t reads_count[NET_MEMBERS_MAX + 1];
+static uint64_t reads_served;
+static uint64_t commands;
+static bool changing; /* the membership does, and logs are trimmed as they like */
+static uint64_t leaders, changes, joints, promotions, installs, refused_installs, lost_snapshots;
+static bool asleep[NET_MEMBERS_MAX + 1]; /* its clock stands still: it leads on although others have given it up */
+
+static uint64_t below(uint64_t n)
+{
+	state ^= state << 13;
+	state ^= state >> 7;
+	state ^= state << 17;
+	return (state >> 11) % n;
+}
+
+static uint64_t known_commit(struct net *n)
+{
+	uint64_t commit = n->committed;
+	for (uint64_t id = 1; id <= n->count; id++)
+		if (net_raft(n, id) && net_status(n, id).commit > commit)
+			commit = net_status(n, id).commit;
+	return commit;
+}
+
+static void check_read(struct net *n, struct net_node *node, uint64_t ticket, uint64_t index)
+{
+	uint32_t kept = 0;
+	struct pending_read *r = reads[node->id];
+	(void)n;
+	for (uint32_t i = 0; i < reads_count[node->id]; i++) {
+		if (r[i].ticket > ticket) {
+			r[kept++] = r[i];
+			continue;
+		}
+		assert_true(index >= r[i].committed); /* else the read was stale */
+		reads_served++;
+	}
+	reads_count[node->id] = kept;
+}
+
+static void act_read(struct net *n, uint64_t id)
+{
+	if (!net_raft(n, id) || reads_count[id] == READS_MAX)
+		return;
+	struct pending_read *r = &reads[id][reads_count[id]++];
+	r->committed = known_commit(n);
+	r->ticket = raft_read(net_raft(n, id));
+	if (below(4) > 0)
+		net_pump(n, net_at(n, id));
+}
+
+static void act_propose(struct net *n, uint64_t id)
+{
+	static char command[20000];
+	if (!net_raft(n, id))
+		return;
+	uint32_t size = below(8) == 0 ? (uint32_t)below(sizeof(command)) : (uint32_t)below(40);
+	if (raft_propose(net_raft(n, id), command, size) == 0)
+		commands++;
+	if (below(4) > 0)
+		net_pump(n, net_at(n, id));
+}
+
+static void act_wire(struct net *n)
+{
+	if (n->wire.count == 0)
+		return;
+	uint32_t at = below(4) > 0 ? 0 : (uint32_t)below(n->wire.count);
+	uint64_t luck = below(100);
+	struct net_frame *f = n->wire.head;
+	for (uint32_t i = 0; i < at; i++)
+		f = f->next;
+	if (luck < 5) {
+		net_frame_free(net_take(&n->wire, at));
+		return;
+	}
+	if (luck < 10) {
+		struct net_frame *again = calloc(1, sizeof(*again));
+		again->from = f->from;
+		again->to = f->to;
+		writer_raw(&again->bytes, f->bytes.data, f->bytes.size);
+		net_push(&n->wire, again);
+	}
+	net_deliver(n, at);
+}
+
+static void act_crash(struct net *n, uint64_t id)
+{
+	if (net_raft(n, id)) {
+		net_crash(n, id);
+		reads_count[id] = 0;
+	} else {
+		/* What was applied may be behind what was stored. */
+		struct net_node *node = net_at(n, id);
+		if (node->applied > node->log_last)
+			node->applied = node->log_last;
+		node->applied -= below(node->applied - (node->log_first - 1) + 1);
+		net_start(n, id);
+	}
+}
+
+static void act_trim(struct net *n, uint64_t id)
+{
+	uint64_t back = below(30), applied = net_at(n, id)->applied;
+	if (net_raft(n, id))
+		net_trim(n, id, changing ? applied - (back < applied ? back : applied) : net_status(n, id).everywhere);
+}
+
+/* --- membership --- */
+
+static void set_out(uint64_t *ids, uint32_t *count, uint64_t id)
+{
+	for (uint32_t i = 0; i < *count; i++)
+		if (ids[i] == id)
+			ids[i--] = ids[--*count];
+}
+
+/* Makes one member a voter, a learner or none. One that has no configuration yet must learn first, or nobody could vote with it. */
+static void put_member(struct net *n, struct raft_members *m, uint64_t id)
+{
+	bool informed = net_raft(n, id) && raft_members_now(net_raft(n, id))->voters_count > 0;
+	uint64_t what = below(5);
+	set_out(m->voters, &m->voters_count, id);
+	set_out(m->learners, &m->learners_count, id);
+	if (what < 3 && informed)
+		m->voters[m->voters_count++] = id;
+	else if (what < 4)
+		m->learners[m->learners_count++] = id;
+}
+
+static void act_change(struct net *n, uint64_t id)
+{
+	if (!net_raft(n, id))
+		return;
+	struct raft_members next = *raft_members_now(net_raft(n, id));
+	const struct raft_members now = next;
+	next.outgoing_count = 0;
+	for (uint64_t many = below(2) ? 1 : 2 + below(n->count); many > 0; many--)
+		put_member(n, &next, 1 + below(n->count));
+	if (raft_change(net_raft(n, id), &next) < 0)
+		return;
+	changes++;
+	joints += net_status(n, id).joint;
+	for (uint32_t i = 0; i < next.voters_count; i++)
+		for (uint32_t k = 0; k < now.learners_count; k++)
+			promotions += next.voters[i] == now.learners[k];
+	if (below(4) > 0)
+		net_pump(n, net_at(n, id));
+}
+
+static void act_snapshot(struct net *n)
+{
+	struct net_snapshot *s = n->snapshots;
+	for (uint64_t skip = below(4); s && s->next && skip > 0; skip--)
+		s = s->next;
+	if (!s)
+		return;
+	if (below(5) == 0) {
+		/* Lost, or held up: a copy comes when nobody waits for it any more. */
+		struct net_snapshot *late = calloc(1, sizeof(*late));
+		*late = *s;
+		late->from = 0;
+		late->next = n->snapshots;
+		n->snapshots = late;
+	}
+	if (below(4) == 0) {
+		net_lose_snapshot(n, s);
+		lost_snapshots++;
+		return;
+	}
+	int rc = net_deliver_snapshot(n, s);
+	installs += rc == 0;
+	refused_installs += rc < 0;
+}
+
+/* Two sides that do not hear each other. */
+static void split(struct net *n)
+{
+	uint64_t sides = below(1u << n->count);
+	for (uint64_t a = 1; a <= n->count; a++)
+		for (uint64_t b = 1; b <= n->count; b++)
+			n->cut[a][b] = (sides >> (a - 1) & 1) != (sides >> (b - 1) & 1);
+}
+
+static void act_rare(struct net *n, uint64_t id)
+{
+	uint64_t other = 1 + below(n->count);
+	switch (below(10)) {
+	case 0:
+		act_crash(n, id);
+		break;
+	case 1:
+		n->cut[id][other] = id != other && below(2);
+		break;
+	case 2:
+		net_isolate(n, id, below(2));
+		break;
+	case 3:
+		if (net_raft(n, id))
+			raft_transfer(net_raft(n, id), below(2) ? other : 0);
+		break;
+	case 4:
+		act_trim(n, id);
+		break;
+	case 5:
+		asleep[id] = !asleep[id] && below(2);
+		break;
+	case 6:
+	case 7:
+		split(n);
+		break;
+	default:
+		memset(n->cut, 0, sizeof(n->cut));
+		memset(asleep, 0, sizeof(asleep));
+		break;
+	}
+}
+
+static void act(struct net *n)
+{
+	uint64_t id = 1 + below(n->count), what = below(1000);
+	if (what < 550) {
+		for (uint64_t many = 1 + below(n->count); many > 0; many--)
+			act_wire(n);
+	} else if (what < 700) {
+		if (net_raft(n, id) && net_at(n, id)->saves) {
+			net_store_one(n, net_at(n, id));
+			if (below(4) > 0)
+				net_pump(n, net_at(n, id));
+		}
+	} else if (what < 800) {
+		n->now_ms += below(30);
+		for (uint64_t i = 1; i <= n->count; i++)
+			if (!asleep[i])
+				net_tick_one(n, i);
+	} else if (what < 900) {
+		act_propose(n, net_leader(n) && below(4) ? net_leader(n) : id);
+	} else if (what < 950) {
+		act_read(n, id);
+	} else if (changing && what < 970) {
+		act_change(n, net_leader(n) && below(4) ? net_leader(n) : id);
+	} else if (changing && what < 980) {
+		act_snapshot(n);
+	} else if (what < 985) {
+		if (!net_raft(n, id))
+			act_crash(n, id);
+	} else {
+		act_rare(n, id);
+	}
+}
+
+static void heal_and_agree(struct net *n)
+{
+	memset(n->cut, 0, sizeof(n->cut));
+	memset(asleep, 0, sizeof(asleep));
+	for (uint64_t id = 1; id <= n->count; id++)
+		if (!net_raft(n, id))
+			net_start(n, id);
+	net_settle(n);
+	net_run(n, 4000);
+	uint64_t leader = net_leader(n);
+	assert_int_not_equal(leader, 0);
+	struct raft_members members = *raft_members_now(net_raft(n, leader));
+	assert_int_equal(members.outgoing_count, 0);
+	assert_false(net_status(n, leader).learner);
+	for (uint64_t id = 1; id <= n->count; id++)
+		if (raft_members_has(&members, id))
+			act_read(n, id);
+	net_run(n, 500);
+	net_assert_agreed(n, net_status(n, leader).log_last);
+	assert_int_equal(net_status(n, leader).commit, net_status(n, leader).log_last);
+	for (uint64_t id = 1; id <= n->count; id++)
+		assert_true(reads_count[id] == 0 || !raft_members_has(&members, id));
+}
+
+static void one_history(uint64_t seed, uint32_t members, uint32_t joiners)
+{
+	seed_now = seed;
+	finished = false;
+	state = seed * 0x9e3779b97f4a7c15u + members;
+	struct net *n = net_new(members, seed);
+	n->on_read = check_read;
+	n->cache_bytes_max = 1u << (8 + below(10));
+	n->inflight_max = 1 + (uint32_t)below(8);
+	memset(reads_count, 0, sizeof(reads_count));
+	memset(asleep, 0, sizeof(asleep));
+	changing = joiners > 0;
+	while (joiners-- > 0)
+		net_join(n);
+	for (uint64_t id = 1; id <= n->count; id++) {
+		net_crash(n, id);
+		net_start(n, id);
+	}
+	for (int i = 0; i < STEPS; i++)
+		act(n);
+	heal_and_agree(n);
+	for (uint64_t term = 1; term < NET_TERMS_MAX; term++)
+		leaders += n->leader_of[term] != 0;
+	net_free(n);
+	finished = true;
+}
+
+static void seeds(unsigned long long *from, unsigned long long *to)
+{
+	const char *env = getenv("RAFT_SEEDS");
+	*from = 1, *to = 150;
+	if (env && sscanf(env, "%llu-%llu", from, to) != 2)
+		fail_msg("RAFT_SEEDS=FROM-TO");
+}
+
+static void histories(uint32_t members)
+{
+	unsigned long long from, to;
+	seeds(&from, &to);
+	reads_served = commands = leaders = 0;
+	for (uint64_t seed = from; seed <= to; seed++)
+		one_history(seed, members, 0);
+	fprintf(stderr, "%u members: %llu leaders, %llu commands proposed, %llu reads served\n", members, (unsigned long long)leaders,
+		(unsigned long long)commands, (unsigned long long)reads_served);
+	/* The histories were not idle. */
+	assert_true(commands >= to - from && reads_served >= to - from);
+}
+
+static void random_histories_of_three_members_keep_every_promise(void **unused)
+{
+	(void)unused;
+	histories(3);
+}
+
+static void random_histories_of_five_members_keep_every_promise(void **unused)
+{
+	(void)unused;
+	histories(5);
+}
+
+static void random_histories_of_one_member_keep_every_promise(void **unused)
+{
+	(void)unused;
+	for (uint64_t seed = 1; seed <= 10; seed++)
+		one_history(seed, 1, 0);
+}
+
+static void random_histories_of_changing_members_keep_every_promise(void **unused)
+{
+	unsigned long long from, to;
+	(void)unused;
+	seeds(&from, &to);
+	leaders = changes = joints = promotions = installs = refused_installs = lost_snapshots = reads_served = commands = 0;
+	for (uint64_t seed = from; seed <= to; seed++)
+		one_history(seed, 1 + (uint32_t)(seed % 5), 1 + (uint32_t)(seed / 5 % 2));
+	fprintf(stderr,
+		"changing members: %llu leaders, %llu commands, %llu reads, %llu changes (%llu joint, %llu promotions), %llu installs, "
+		"%llu not needed, %llu lost\n",
+		(unsigned long long)leaders, (unsigned long long)commands, (unsigned long long)reads_served, (unsigned long long)changes,
+		(unsigned long long)joints, (unsigned long long)promotions, (unsigned long long)installs,
+		(unsigned long long)refused_installs, (unsigned long long)lost_snapshots);
+	/* The histories were not idle. */
+	uint64_t rounds = to - from;
+	assert_true(commands >= rounds && reads_served >= rounds && changes >= rounds);
+	assert_true(joints >= rounds / 10 && promotions >= rounds / 10 && installs >= rounds / 10);
+}
+
+static int name_the_seed(void **unused)
+{
+	(void)unused;
+	if (!finished)
+		fprintf(stderr, "failed with seed %llu: RAFT_SEEDS=%llu-%llu repeats it\n", (unsigned long long)seed_now,
+			(unsigned long long)seed_now, (unsigned long long)seed_now);
+	return 0;
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(random_histories_of_one_member_keep_every_promise, name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_three_members_keep_every_promise, name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_five_members_keep_every_promise, name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_changing_members_keep_every_promise, name_the_seed),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,100 @@
+/* The applier answers a caller only with the result of the caller's own command. */
+#include "store/server/internal.h"
+#include "tests/unit/fixtures/apply_store.h"
+
+#define EPOCH (UINT64_C(5) << 32 | 50)
+#define CLOCK_NS 1000
+#define UNANSWERED 1
+
+static enum boots_verdict verdict;
+static int answer;
+
+static void on_went_back(void *ctx, enum boots_verdict found)
+{
+	(void)ctx;
+	verdict = found;
+}
+
+static void on_applied(void *ctx)
+{
+	(void)ctx;
+}
+
+static void on_done(struct store_op *op)
+{
+	answer = op->result.error;
+	writer_free(&op->result.reply);
+}
+
+/* A caller waits for sequence 1 of EPOCH, while the log has a command with these values. */
+static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence, int64_t clock_ns)
+{
+	static struct histogram durations;
+	const struct applier_events events = {.went_back = on_went_back, .applied = on_applied, .durations = &durations};
+	struct command c = {.type = COMMAND_PUT, .key = text("k"), .truncate_to = COMMAND_NO_TRUNCATE, .clock_ns = CLOCK_NS};
+	struct store_op op = {.done = on_done};
+	struct writer entry = {0};
+	struct pending *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
+	verdict = BOOTS_OK;
+	answer = UNANSWERED;
+	command_encode(&op.bytes, &c);
+	pending_add_write(p, &op, 0);
+
+	c.id = (struct command_id){ORIGIN, epoch, sequence, 1};
+	c.clock_ns = clock_ns;
+	command_encode(&entry, &c);
+	struct applier *a = applier_start(w->m, w->a, p, ORIGIN, EPOCH, &events);
+	applier_add(a, &(struct raft_entry){1, 1, RAFT_ENTRY_COMMAND, (uint32_t)entry.size, entry.data}, 1);
+	applier_stop(a);
+	pending_finish(pending_take_all(p, UNANSWERED));
+	pending_free(p);
+	writer_free(&entry);
+}
+
+static void the_own_command_answers_its_caller(void **state)
+{
+	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
+	assert_int_equal(answer, 0);
+	assert_int_equal(verdict, BOOTS_OK);
+}
+
+static void a_command_of_an_earlier_boot_means_nothing(void **state)
+{
+	apply_beside_a_caller(*state, UINT64_C(4) << 32 | 99, 1, CLOCK_NS);
+	assert_int_equal(answer, UNANSWERED);
+	assert_int_equal(verdict, BOOTS_OK);
+}
+
+static void a_command_of_another_boot_with_this_count_shows_a_rollback(void **state)
+{
+	apply_beside_a_caller(*state, EPOCH - 1, 1, CLOCK_NS);
+	assert_int_equal(answer, UNANSWERED);
+	assert_int_equal(verdict, BOOTS_REPEATED);
+}
+
+static void another_command_with_the_callers_sequence_is_no_answer(void **state)
+{
+	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS + 1);
+	assert_int_equal(answer, -EIO);
+	assert_int_equal(verdict, BOOTS_REWOUND);
+}
+
+static void a_sequence_that_was_not_given_out_shows_that_memory_went_back(void **state)
+{
+	apply_beside_a_caller(*state, EPOCH, 2, CLOCK_NS);
+	assert_int_equal(answer, UNANSWERED);
+	assert_int_equal(verdict, BOOTS_REWOUND);
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(the_own_command_answers_its_caller),
+		STORY(a_command_of_an_earlier_boot_means_nothing),
+		STORY(a_command_of_another_boot_with_this_count_shows_a_rollback),
+		STORY(another_command_with_the_callers_sequence_is_no_answer),
+		STORY(a_sequence_that_was_not_given_out_shows_that_memory_went_back),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

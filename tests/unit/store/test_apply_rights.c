@@ -1,0 +1,181 @@
+/* The checks of rights in apply, for commands whose issuer had not seen the newest permissions. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#define ALICE 1000u
+#define BOB 1001u
+#define STAFF 50u
+
+static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, uint32_t mode)
+{
+	const uint32_t mask = SET_UID | SET_GID | SET_MODE;
+
+	w->uid = 0;
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = mask, .set_uid = uid, .set_gid = gid, .mode = mode),
+			 0);
+}
+
+/* Alice's kernel has seen the key as it is now. Her groups are not known. */
+static struct rights seen(struct world *w, const char *key)
+{
+	const struct record r = stat_of(w, key);
+
+	return (struct rights){.caller = {.uid = ALICE, .acl = true}, .cached_count = 1, .cached = {permissions_of(&r)}};
+}
+
+static int as_alice(struct world *w, const struct rights *rights, struct command c)
+{
+	c.checked = true;
+	c.rights = *rights;
+	w->uid = w->gid = ALICE;
+	return run_uncut(w, c);
+}
+
+#define AS_ALICE(w, rights, ...) as_alice(w, rights, (struct command){__VA_ARGS__})
+
+static void the_kernels_decision_stands_while_the_permissions_do(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(make_dir(w, "d"), 0);
+	const struct rights rights = seen(w, "d");
+	/* Alice may have CAP_DAC_OVERRIDE. */
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_MKDIR, .key = text("d/a")), 0);
+	own(w, "d", 0, 0, 0711);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_MKDIR, .key = text("d/b")), -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RMDIR, .key = text("d/a")), -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RESERVE, .key = text("d/b")), -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("d/a"), .key2 = text("d/b")), -EACCES);
+}
+
+static void a_command_without_the_groups_that_decide_is_stale(void **state)
+{
+	struct world *w = *state;
+	const struct command make = {.type = COMMAND_MKDIR, .key = text("d/a")};
+
+	assert_int_equal(make_dir(w, "d"), 0);
+	struct rights rights = seen(w, "d");
+	own(w, "d", 0, STAFF, 0707);
+	assert_int_equal(as_alice(w, &rights, make), -ESTALE);
+	own(w, "d", 0, STAFF, 0770);
+	assert_int_equal(as_alice(w, &rights, make), -ESTALE);
+	rights.caller.complete = true;
+	assert_int_equal(as_alice(w, &rights, make), -EACCES);
+	rights.caller.groups[rights.caller.groups_count++] = STAFF;
+	assert_int_equal(as_alice(w, &rights, make), 0);
+}
+
+static void a_directory_moves_to_another_parent_only_with_a_right_of_its_own(void **state)
+{
+	struct world *w = *state;
+	const struct rights rights = {.caller = {.uid = ALICE, .complete = true}};
+
+	assert_int_equal(make_dir(w, "a") + make_dir(w, "a/d") + make_dir(w, "b"), 0);
+	own(w, "a", ALICE, ALICE, 0755);
+	own(w, "b", ALICE, ALICE, 0755);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"), .key2 = text("b/d")), -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"), .key2 = text("a/e")), 0);
+}
+
+static void no_user_makes_a_program_run_as_root(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(put(w, "f", "1"), 0);
+	const struct rights rights = seen(w, "f");
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 04755), -EPERM);
+}
+
+static void setgid_needs_the_group_that_the_file_has_now(void **state)
+{
+	struct world *w = *state;
+
+	assert_int_equal(put(w, "f", "1"), 0);
+	own(w, "f", ALICE, ALICE, 0755);
+	const struct rights rights = seen(w, "f");
+	own(w, "f", ALICE, STAFF, 0755);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 02750), 0);
+	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
+}
+
+static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
+{
+	static const struct {
+		uint32_t dir;       /* the mode of the directory */
+		uint32_t uid, mode; /* of the file that is there */
+		uint32_t made;      /* the mode of Alice's new file */
+		bool shared;
+		uint32_t merged; /* the mode afterwards; 0: refused */
+	} cases[] = {
+		{0777, ALICE, 0644, 0644, true, 0644},  {0777, ALICE, 0600, 0644, false, 0600}, {0777, ALICE, 0600, 0644, true, 0},
+		{0777, ALICE, 0644, 0640, false, 0640}, {0777, 0, 0644, 0644, false, 0},        {0777, 0, 0666, 0666, false, 0666},
+		{0777, 0, 0666, 0660, false, 0},        {0777, BOB, 0664, 0644, false, 0664},   {01777, BOB, 0664, 0644, false, 0},
+		{01777, BOB, 0666, 0666, false, 0666},  {02770, BOB, 0660, 0660, true, 0660},   {02777, BOB, 0660, 0660, false, 0},
+		{02770, BOB, 0660, 0600, false, 0},
+	};
+	struct world *w = *state;
+
+	assert_int_equal(put(w, "f", "1"), 0);
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		own(w, "", 0, ALICE, cases[i].dir);
+		own(w, "f", cases[i].uid, ALICE, cases[i].mode);
+		struct rights rights = seen(w, "");
+		rights.caller.groups[rights.caller.groups_count++] = ALICE;
+		rights.caller.complete = true;
+		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999, .mode = cases[i].made,
+				     .shared = cases[i].shared, .write_flags = WRITE_CREATE | WRITE_NUMBERED);
+		uint32_t mode = stat_of(w, "f").mode & 07777;
+		if (cases[i].merged ? error || mode != cases[i].merged : error != -EEXIST)
+			fail_msg("case %zu: error %d, mode %o", i, error, mode);
+	}
+}
+
+/* A member that runs version 0.2.0 applies the same command. */
+static void a_command_of_format_3_is_not_checked(void **state)
+{
+	struct world *w = *state;
+
+	w->uid = ALICE;
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .rights.caller.uid = ALICE), 0);
+	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"), .rights.caller.uid = ALICE, .checked = true), -EACCES);
+	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_CHECKS);
+}
+
+static void rights_are_decoded_as_they_were_encoded(void **state)
+{
+	static struct rights in = {.caller = {.uid = ALICE, .complete = true, .groups_count = RIGHTS_GROUPS_MAX, .groups = {1, 2}},
+				   .cached_count = RIGHTS_CACHED_MAX,
+				   .cached = {{1, 2, 3, 4, 5}, [RIGHTS_CACHED_MAX - 1] = {6, 7, 8, 9, 10}}};
+	static struct rights out;
+	struct writer bytes = {0};
+
+	(void)state;
+	rights_encode(&bytes, &in);
+	struct reader r = reader_over(bytes.data, bytes.size);
+	rights_decode(&r, &out);
+	assert_true(reader_done(&r));
+	assert_memory_equal(&in, &out, sizeof(in));
+	bytes.data[5]++; /* the count of groups */
+	r = reader_over(bytes.data, bytes.size);
+	rights_decode(&r, &out);
+	assert_true(r.failed);
+	writer_free(&bytes);
+}
+
+#define STORY(body) cmocka_unit_test_setup_teardown(body, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		STORY(the_kernels_decision_stands_while_the_permissions_do),
+		STORY(a_command_without_the_groups_that_decide_is_stale),
+		STORY(a_directory_moves_to_another_parent_only_with_a_right_of_its_own),
+		STORY(no_user_makes_a_program_run_as_root),
+		STORY(setgid_needs_the_group_that_the_file_has_now),
+		STORY(a_new_file_merges_unless_that_opens_it_to_others),
+		STORY(a_command_of_format_3_is_not_checked),
+		STORY(rights_are_decoded_as_they_were_encoded),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

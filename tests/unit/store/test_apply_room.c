@@ -1,0 +1,487 @@
+/* What commands cost, and how apply holds them to their budget. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/state/ledger.h"
+
+#include <time.h>
+
+#define KIB UINT64_C(1024)
+#define MIB (1024 * KIB)
+#define USER 1000u
+
+#define CHECKED(w, ...) RUN(w, .checked = true, __VA_ARGS__)
+
+static const uint8_t zeros[2 * MIB];
+
+static struct span bytes_of(size_t size)
+{
+	return (struct span){zeros, size};
+}
+
+static struct mvcc_stats stats_of(struct world *w)
+{
+	struct mvcc_stats stats;
+	mvcc_stats(w->m, &stats);
+	return stats;
+}
+
+/* LMDB's pages in use, once all is committed and deleted. A flush counts them only now and then. */
+static uint64_t used_bytes(struct world *w)
+{
+	for (int i = 0; stats_of(w).compacted < mvcc_compact_revision(w->m); i++) {
+		assert_in_range(i, 0, 30000);
+		assert_int_equal(mvcc_flush(w->m), 0);
+		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+	}
+	world_restart(w);
+	return stats_of(w).used_bytes;
+}
+
+static int put_within(struct world *w, const char *key, size_t size, struct command_budget budget)
+{
+	return CHECKED(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size), .budget = budget);
+}
+
+static void put_size(struct world *w, const char *key, size_t size)
+{
+	assert_int_equal(put_within(w, key, size, (struct command_budget){0}), 0);
+}
+
+static void set_attribute(struct world *w, const char *key, const char *name, struct span value)
+{
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name), .value = value), 0);
+}
+
+static void add_links(struct world *w, const char *key, int count)
+{
+	char name[64];
+	uint64_t ino = stat_of(w, key).ino;
+	for (int i = 0; i < count; i++) {
+		snprintf(name, sizeof(name), "%s.%d", key, i);
+		assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)), 0);
+	}
+}
+
+static void fill_directory(struct world *w, const char *dir, int count, size_t size)
+{
+	char name[64];
+	for (int i = 0; i < count; i++) {
+		snprintf(name, sizeof(name), "%s/%d", dir, i);
+		put_size(w, name, size);
+	}
+}
+
+static void compact_all(struct world *w)
+{
+	assert_int_equal(CHECKED(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+}
+
+/* --- what is charged --- */
+
+static void the_quota_counts_what_lmdb_takes(void **state)
+{
+	static const size_t sizes[] = {100, 1300, 2100, 4096, 4097, 40000};
+	struct world *w = *state;
+	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++) {
+		struct writer pairs = {0};
+		char name[16];
+		uint64_t used = used_bytes(w), live = stats_of(w).live_bytes;
+		for (size_t k = 0; k < 2 * MIB / (sizes[i] + 100); k++) {
+			snprintf(name, sizeof(name), "%zu/%zu", i, k);
+			writer_string(&pairs, name);
+			writer_bytes(&pairs, zeros, sizes[i]);
+		}
+		assert_int_equal(CHECKED(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
+		writer_free(&pairs);
+		live = stats_of(w).live_bytes - live;
+		assert_in_range(used_bytes(w) - used, live * 8 / 10, live * 11 / 10);
+	}
+}
+
+static void the_owner_pays_for_each_name_and_once_for_large_attributes(void **state)
+{
+	struct world *w = *state;
+	w->uid = USER;
+	put_size(w, "f", 3000);
+	add_links(w, "f", 9);
+	assert_in_range(mvcc_owned_bytes(w->m, USER), 40 * KIB, 41 * KIB);
+	set_attribute(w, "f", "user.a", bytes_of(60000));
+	uint64_t owned = mvcc_owned_bytes(w->m, USER);
+	assert_in_range(owned, 100 * KIB, 101 * KIB);
+	world_restart(w);
+	assert_int_equal(mvcc_owned_bytes(w->m, USER), owned);
+}
+
+/* --- budgets --- */
+
+static void plant(struct world *w)
+{
+	put_size(w, "small", 10);
+	put_size(w, "large", 100000);
+	put_size(w, "linked", 10);
+	add_links(w, "linked", 20);
+	fill_directory(w, "d", 20, 1800);
+	fill_directory(w, "e", 1, 10);
+	set_attribute(w, "d/0", "user.a", bytes_of(20000));
+}
+
+/* The command runs without limits on `twin`. On `w`, one byte less than it took must stop it. */
+static void assert_exact(struct world *w, struct world *twin, struct command c)
+{
+	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
+	c.checked = true;
+	assert_int_equal(run_uncut(twin, c), 0);
+	const struct command_budget took = {.live_max = stats_of(twin).live_bytes, .written_max = apply_written(twin->a)};
+	assert_true(took.live_max > live);
+	assert_true(took.written_max - apply_written(w->a) >= took.live_max - live);
+	c.budget = (struct command_budget){.live_max = took.live_max - 1};
+	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	c.budget = (struct command_budget){.written_max = took.written_max - 1};
+	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	assert_int_equal(mvcc_revision(w->m), revision);
+	c.budget = took;
+	assert_int_equal(run_uncut(w, c), 0);
+}
+
+#define EXACT(...) assert_exact(w, &twin, (struct command){__VA_ARGS__})
+
+static void a_command_is_refused_by_the_first_byte_too_many(void **state)
+{
+	struct world *w = *state, twin;
+	char name[251] = "", target[3001] = "";
+	memset(name, 'n', sizeof(name) - 1);
+	memset(target, 't', sizeof(target) - 1);
+	world_make(&twin);
+	plant(w);
+	plant(&twin);
+	EXACT(.type = COMMAND_PUT, .key = text("new/dirs/file"), .value = bytes_of(50000));
+	EXACT(.type = COMMAND_PUT, .key = text("linked.3"), .value = bytes_of(4000));
+	EXACT(.type = COMMAND_SETXATTR, .key = text("linked"), .key2 = text("user.a"), .value = bytes_of(9000));
+	EXACT(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"), .value = bytes_of(400));
+	EXACT(.type = COMMAND_LINK, .key = text("link"), .ino = stat_of(w, "large").ino);
+	EXACT(.type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text(target));
+	EXACT(.type = COMMAND_MKDIR, .key = text("e/dir"), .mode = 0755);
+	EXACT(.type = COMMAND_RENAME, .key = text("d"), .key2 = text(name));
+	world_end(&twin);
+}
+
+static void commands_in_flight_share_one_budget(void **state)
+{
+	struct world *w = *state;
+	const struct command_budget same = {.written_max = 250000};
+	assert_int_equal(put_within(w, "a", 100000, same), 0);
+	assert_int_equal(put_within(w, "a", 100000, same), 0);
+	world_restart(w);
+	assert_int_equal(put_within(w, "a", 100000, same), -ENOSPC);
+}
+
+static void a_user_keeps_to_the_share_with_attributes_too(void **state)
+{
+	struct world *w = *state;
+	struct command c = {.type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"), .checked = true};
+	c.budget.shared = 100000;
+	w->uid = USER;
+	put_size(w, "f", 1);
+	c.value = bytes_of(60000);
+	assert_int_equal(run_uncut(w, c), -ENOSPC);
+	c.value = bytes_of(40000);
+	assert_int_equal(run_uncut(w, c), 0);
+}
+
+static void a_revision_has_a_largest_size(void **state)
+{
+	struct world *w = *state;
+	struct command rename = {.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e"), .checked = true};
+	struct command chmod = {.type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .checked = true};
+	fill_directory(w, "d", 100, 3000);
+	put_size(w, "f", 3000);
+	add_links(w, "f", 99);
+	rename.budget.revision_max = chmod.budget.revision_max = 400 * KIB;
+	assert_int_equal(run_uncut(w, rename), -ENOSPC);
+	assert_int_equal(run_uncut(w, chmod), -ENOSPC);
+	assert_true(is_there(w, "d/99"));
+	rename.budget.revision_max = chmod.budget.revision_max = 450 * KIB;
+	assert_int_equal(run_uncut(w, rename), 0);
+	assert_int_equal(run_uncut(w, chmod), 0);
+}
+
+static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
+{
+	struct world *w = *state;
+	const struct command_budget none = {1, 1, 0, 1, 1, 0};
+	plant(w);
+	put_size(w, "linked", 4000);
+	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .budget = none), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("large"), .set_mask = SET_SIZE, .budget = none), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true, .budget = none), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .budget = none), -ENOSPC);
+}
+
+/* --- history --- */
+
+/* Returns how many versions of 100,000 bytes the user could write, up to 50. */
+static int churn(struct world *w, uint32_t uid, const char *key, uint64_t written_free)
+{
+	const struct command_budget b = {.capacity = 2 * MIB, .written_free = written_free};
+	int count = 0, err = 0;
+	w->uid = uid;
+	while (count < 50 && (err = put_within(w, key, 100000, b)) == 0)
+		count++;
+	assert_int_equal(err, count < 50 ? -ENOSPC : 0);
+	return count;
+}
+
+static void root_makes_history(struct world *w)
+{
+	w->uid = 0;
+	put_size(w, "app", 1);
+	put_size(w, "app", 2);
+}
+
+static void a_user_is_stopped_at_half_of_the_room_for_history(void **state)
+{
+	struct world *w = *state;
+	root_makes_history(w);
+	assert_int_equal(churn(w, USER, "a", 0), 10);
+	world_restart(w);
+	assert_int_equal(churn(w, USER, "a", 0), 0);
+	assert_int_equal(churn(w, USER + 1, "b", 0), 5);
+}
+
+static void attributes_that_the_daemon_publishes_count_for_their_user(void **state)
+{
+	struct world *w = *state;
+	struct command touch = {.type = COMMAND_WRITE, .key = text("a"), .set_mask = SET_MTIME};
+	root_makes_history(w);
+	churn(w, USER, "a", 0);
+	w->uid = 0;
+	touch.ino = stat_of(w, "a").ino;
+	touch.checked = true;
+	touch.rights.caller.uid = USER;
+	touch.budget.capacity = MIB;
+	assert_int_equal(run_uncut(w, touch), -ENOSPC);
+}
+
+static void time_and_compaction_give_the_room_back(void **state)
+{
+	struct world *w = *state;
+	root_makes_history(w);
+	churn(w, USER, "a", 0);
+	w->index += LEDGER_PERIOD_S / 2; /* the clock of these tests */
+	assert_in_range(churn(w, USER, "a", 0), 4, 5);
+	compact_all(w);
+	root_makes_history(w);
+	assert_int_equal(churn(w, USER, "a", 0), 9);
+}
+
+static void a_user_who_threatens_no_history_is_not_stopped(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "app", 1);
+	assert_int_equal(churn(w, USER, "a", 0), 50);
+	root_makes_history(w);
+	assert_int_equal(churn(w, USER, "a", UINT64_MAX), 50);
+	assert_int_equal(churn(w, USER, "a", 0), 0);
+	assert_true(churn(w, USER + 1, "b", 0) > 0);
+}
+
+/* --- large attributes --- */
+
+static void assert_attribute(struct world *w, const char *key, uint64_t revision, struct span wanted)
+{
+	struct record r = {0};
+	struct span value = {0};
+	assert_int_equal(mvcc_get(w->m, text(key), revision, &r), 0);
+	assert_int_equal(xattrs_find(r.xattrs, text("user.a"), &value), 0);
+	assert_true(span_equal(value, wanted));
+	record_done(&r);
+}
+
+static void large_attributes_are_stored_once_and_have_their_history(void **state)
+{
+	struct world *w = *state;
+	static char first[65000], second[65000];
+	memset(first, 1, sizeof(first));
+	memset(second, 2, sizeof(second));
+	put_size(w, "d/f", 1);
+	add_links(w, "d/f", 20);
+	set_attribute(w, "d", "user.a", (struct span){first, sizeof(first)});
+	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
+	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
+	fill_directory(w, "d", 20, 1);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set_mask = SET_MODE), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
+	assert_in_range(used_bytes(w), used, used + 60 * KIB);
+	set_attribute(w, "e/f.3", "user.a", (struct span){second, sizeof(second)});
+	assert_attribute(w, "e/f.7", 0, (struct span){second, sizeof(second)});
+	assert_attribute(w, "d/f.7", before, (struct span){first, sizeof(first)});
+	compact_all(w);
+	used_bytes(w);
+	assert_attribute(w, "e", 0, (struct span){first, sizeof(first)});
+	assert_attribute(w, "e/f", 0, (struct span){second, sizeof(second)});
+}
+
+static void the_blocks_of_attributes_go_when_nothing_needs_them(void **state)
+{
+	struct world *w = *state;
+	char name[16];
+	fill_directory(w, "d", 40, 1);
+	uint64_t used = used_bytes(w);
+	for (int i = 0; i < 40; i++) {
+		snprintf(name, sizeof(name), "d/%d", i);
+		set_attribute(w, name, "user.a", bytes_of(60000));
+		if (i % 2 == 0)
+			set_attribute(w, name, "user.a", bytes_of(1));
+		else
+			assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text(name)), 0);
+	}
+	assert_true(used_bytes(w) > used + 2 * MIB);
+	compact_all(w);
+	assert_in_range(used_bytes(w), 1, used + 100 * KIB);
+}
+
+static void old_commands_store_what_they_did_and_new_ones_convert_it(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "f", "x"), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"), .value = bytes_of(60000)), 0);
+	assert_int_equal(apply_written(w->a), 0);
+	assert_in_range(stats_of(w).live_bytes, 120 * KIB, 121 * KIB);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .budget.live_max = 1), 0);
+	assert_in_range(stats_of(w).live_bytes, 60 * KIB, 61 * KIB);
+	assert_attribute(w, "g", 0, bytes_of(60000));
+}
+
+/* --- open files --- */
+
+static struct record open_as(struct world *w, const char *key, uint64_t revision, uint32_t uid)
+{
+	struct record r = {0};
+	assert_int_equal(mvcc_get(w->m, text(key), revision, &r), 0);
+	record_hold_for(&r, uid);
+	return r;
+}
+
+static void an_open_version_counts_for_its_reader_once_the_file_gives_it_up(void **state)
+{
+	struct world *w = *state;
+	put_size(w, "a", MIB);
+	put_size(w, "b", MIB);
+	uint64_t revision = mvcc_revision(w->m);
+	struct record a = open_as(w, "a", 0, USER), b = open_as(w, "b", 0, USER);
+	assert_int_equal(rename_flags(w, "a", "c", 0), 0);
+	assert_int_equal(stats_of(w).held_bytes, 0);
+	assert_int_equal(write_at(w, "c", WRITE_APPEND, 0, "more"), 0);
+	assert_in_range(mvcc_held_bytes(w->m, USER), 1, 33 * KIB);
+	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("c")), 0);
+	put_size(w, "b", MIB);
+	assert_in_range(mvcc_held_bytes(w->m, USER), 2 * MIB, 2 * MIB + 16 * KIB);
+	record_done(&a);
+	record_done(&b);
+	assert_int_equal(stats_of(w).held_bytes, 0);
+	b = open_as(w, "b", revision, USER);
+	assert_in_range(mvcc_held_bytes(w->m, USER), MIB, MIB + 8 * KIB);
+	record_done(&b);
+}
+
+static void an_open_version_keeps_no_attributes(void **state)
+{
+	struct world *w = *state;
+	struct record held[16];
+	for (size_t i = 0; i < 16; i++) {
+		put_size(w, "f", MVCC_INLINE_MAX + 1);
+		set_attribute(w, "f", "user.a", bytes_of(60000));
+		held[i] = open_as(w, "f", 0, USER);
+		assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("f")), 0);
+	}
+	put_size(w, "last", 1);
+	compact_all(w);
+	for (int i = 0; i < 10000 && (stats_of(w).compacted < mvcc_compact_revision(w->m) || stats_of(w).used_bytes > 400 * KIB); i++) {
+		assert_int_equal(mvcc_flush(w->m), 0);
+		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+	}
+	uint64_t used = stats_of(w).used_bytes;
+	for (size_t i = 0; i < 16; i++)
+		record_done(&held[i]);
+	assert_in_range(used, 1, 400 * KIB);
+}
+
+static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
+{
+	struct world *w = *state;
+	const struct command_budget none = {.written_max = 1};
+	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 3 * MVCC_BLOCK_BYTES, .budget = none),
+		-ENOSPC);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 0, .budget = none), 0);
+}
+
+static void a_long_reserved_name_counts_as_several(void **state)
+{
+	struct world *w = *state;
+	char key[MVCC_KEY_MAX + 1];
+	int count = 0;
+	for (size_t i = 0; i < 4000; i++)
+		key[i] = i % 200 == 199 ? '/' : 'x';
+	snprintf(key + 4000, 16, "first");
+	put_size(w, key, 1);
+	w->uid = USER;
+	do
+		snprintf(key + 4000, 16, "%d", count++);
+	while (CHECKED(w, .type = COMMAND_RESERVE, .key = text(key), .time_ns = SECOND) == 0);
+	assert_int_equal(w->out.result.error, -EBUSY);
+	assert_in_range(count, 120, 130);
+}
+
+static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
+{
+	static const char *const names[] = {"d/root", "d/most", "d/less"};
+	static const size_t sizes[] = {2 * MIB, MIB, MIB / 2};
+	struct world *w = *state;
+	struct record open[3];
+	char byte;
+	for (uint32_t i = 0; i < 3; i++) {
+		put_size(w, names[i], sizes[i]);
+		open[i] = open_as(w, names[i], 0, i * USER);
+	}
+	put_size(w, "live", MIB);
+	struct record live = open_as(w, "live", 0, USER);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true), 0);
+	assert_int_equal(mvcc_revoke_holds(w->m), USER);
+	assert_int_equal(mvcc_held_bytes(w->m, USER), 0);
+	assert_int_equal(mvcc_read(w->m, &live, 0, &byte, 1), 1);
+	record_done(&live);
+	for (uint32_t i = 0; i < 3; i++) {
+		assert_int_equal(mvcc_read(w->m, &open[i], 0, &byte, 1), i == 1 ? -ESTALE : 1);
+		record_done(&open[i]);
+	}
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(the_quota_counts_what_lmdb_takes),
+		STORY(the_owner_pays_for_each_name_and_once_for_large_attributes),
+		STORY(a_command_is_refused_by_the_first_byte_too_many),
+		STORY(commands_in_flight_share_one_budget),
+		STORY(a_user_keeps_to_the_share_with_attributes_too),
+		STORY(a_revision_has_a_largest_size),
+		STORY(deleting_needs_no_room_unless_it_rewrites_many_names),
+		STORY(a_user_is_stopped_at_half_of_the_room_for_history),
+		STORY(attributes_that_the_daemon_publishes_count_for_their_user),
+		STORY(time_and_compaction_give_the_room_back),
+		STORY(a_user_who_threatens_no_history_is_not_stopped),
+		STORY(large_attributes_are_stored_once_and_have_their_history),
+		STORY(the_blocks_of_attributes_go_when_nothing_needs_them),
+		STORY(old_commands_store_what_they_did_and_new_ones_convert_it),
+		STORY(an_open_version_counts_for_its_reader_once_the_file_gives_it_up),
+		STORY(an_open_version_keeps_no_attributes),
+		STORY(a_file_is_not_cut_in_steps_beyond_the_budget),
+		STORY(a_long_reserved_name_counts_as_several),
+		STORY(the_user_who_holds_the_most_loses_the_old_versions),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,257 @@
+/* The handshake of store/cluster/boots.h, between processes that are values. */
+#include "store/cluster/boots.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#define MS INT64_C(1000000)
+#define ELECTION_MS 500
+#define EPOCH(count, random) ((uint64_t)(count) << 32 | (random))
+#define QUEUE_MAX 256u
+
+/* Process i, from 1 to 3, listens at the address of member i. Process CLONE listens elsewhere. */
+enum { CLONE = 4, PROCESSES };
+
+struct process {
+	struct boots *boots;
+	struct boots_state state;
+	bool cut;
+};
+
+static struct process processes[PROCESSES];
+static struct {
+	size_t to;
+	struct writer bytes;
+} queue[QUEUE_MAX];
+static size_t queued;
+static int64_t now_ns;
+static struct writer recorded; /* This is the last hello that process 3 has received. */
+static const struct raft_members members = {.voters = {1, 2, 3}, .voters_count = 3};
+
+static void port_send(void *ctx, uint64_t to, const char *address, struct span payload)
+{
+	const struct process *p = ctx;
+	if (p->cut)
+		return;
+	assert_true(queued < QUEUE_MAX);
+	queue[queued].to = address && strcmp(address, "elsewhere") == 0 ? CLONE : to;
+	writer_raw(&queue[queued++].bytes, payload.data, payload.size);
+}
+
+static void port_state(void *ctx, struct boots_state *out)
+{
+	*out = ((struct process *)ctx)->state;
+}
+
+static const char *port_address(void *ctx)
+{
+	return ctx == &processes[CLONE] ? "elsewhere" : "member";
+}
+
+static void boot(size_t process, uint64_t id, uint64_t epoch)
+{
+	struct process *p = &processes[process];
+	const struct boots_config config = {7, id, epoch, ELECTION_MS, p, port_send, port_state, port_address};
+	boots_free(p->boots);
+	p->boots = boots_new(&config, now_ns);
+}
+
+static void deliver(void)
+{
+	for (size_t i = 0; i < queued; i++) {
+		struct process *p = &processes[queue[i].to];
+		struct span bytes = {queue[i].bytes.data, queue[i].bytes.size};
+		if (p->boots && !p->cut)
+			assert_true(boots_take(p->boots, bytes, now_ns));
+		if (queue[i].to == 3) {
+			writer_clear(&recorded);
+			writer_raw(&recorded, bytes.data, bytes.size);
+		}
+		writer_free(&queue[i].bytes);
+	}
+	queued = 0;
+}
+
+static void pass(int ms)
+{
+	for (int i = 0; i < ms; i++) {
+		now_ns += MS;
+		for (size_t n = 1; n < PROCESSES; n++)
+			if (processes[n].boots)
+				boots_tick(processes[n].boots, &members, now_ns);
+		deliver();
+	}
+}
+
+static enum boots_verdict verdict(size_t process)
+{
+	uint64_t witness;
+	return boots_verdict(processes[process].boots, &witness);
+}
+
+static bool accepts(size_t process, uint64_t id, uint64_t epoch)
+{
+	return boots_accepts(processes[process].boots, id, epoch);
+}
+
+static void acknowledge(uint64_t term, uint64_t index)
+{
+	boots_note(processes[1].boots, &(struct raft_message){.type = RAFT_APPEND_REPLY, .from = 3, .term = term, .log_index = index});
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	now_ns = 1000 * MS;
+	for (size_t i = 1; i <= 3; i++) {
+		processes[i].state = (struct boots_state){.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
+		boot(i, i, EPOCH(5, 50));
+	}
+	pass(2);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	for (size_t i = 0; i < PROCESSES; i++)
+		boots_free(processes[i].boots);
+	memset(processes, 0, sizeof(processes));
+	writer_free(&recorded);
+	return 0;
+}
+
+static void a_restart_is_accepted_at_once_and_ends_the_old_boot(void **state)
+{
+	(void)state;
+	assert_true(accepts(1, 3, EPOCH(5, 50)));
+	acknowledge(2, 10);
+	boot(3, 3, EPOCH(6, 1));
+	assert_false(accepts(1, 3, EPOCH(6, 1)));
+	assert_false(accepts(3, 1, EPOCH(5, 50)));
+	pass(2);
+	assert_true(accepts(1, 3, EPOCH(6, 1)));
+	assert_true(accepts(3, 1, EPOCH(5, 50)));
+	assert_false(accepts(1, 3, EPOCH(5, 50)));
+	pass(2000);
+	assert_int_equal(verdict(3), BOOTS_OK);
+}
+
+static void a_boot_with_a_repeated_count_is_refused(void **state)
+{
+	(void)state;
+	static const uint64_t epochs[] = {EPOCH(5, 51), EPOCH(5, 49), EPOCH(3, 99)};
+	for (size_t i = 0; i < sizeof(epochs) / sizeof(epochs[0]); i++) {
+		boot(3, 3, epochs[i]);
+		pass(1000);
+		assert_int_equal(verdict(3), BOOTS_REPEATED);
+		assert_false(accepts(1, 3, epochs[i]));
+		assert_false(accepts(3, 1, EPOCH(5, 50)));
+	}
+}
+
+static enum boots_verdict restart_with(uint64_t term, uint64_t last)
+{
+	static uint32_t count = 6;
+	processes[3].state = (struct boots_state){.term = term, .last = {2, last}};
+	boot(3, 3, EPOCH(count++, 1));
+	pass(2);
+	return verdict(3);
+}
+
+static void a_node_must_keep_its_term_and_what_it_acknowledged_or_applied(void **state)
+{
+	(void)state;
+	acknowledge(2, 10);
+	assert_int_equal(restart_with(2, 9), BOOTS_FORGOTTEN);
+	assert_int_equal(restart_with(1, 10), BOOTS_FORGOTTEN);
+	assert_int_equal(restart_with(3, 4), BOOTS_FORGOTTEN);
+	/* The leader of a later term may have cut entries that were not committed. */
+	assert_int_equal(restart_with(3, 5), BOOTS_OK);
+}
+
+static void a_new_boot_waits_for_a_silent_voter_for_one_election_timeout(void **state)
+{
+	(void)state;
+	processes[1].cut = true;
+	boot(3, 3, EPOCH(6, 1));
+	pass(ELECTION_MS - 1);
+	assert_false(accepts(3, 2, EPOCH(5, 50)));
+	pass(1);
+	assert_true(accepts(3, 2, EPOCH(5, 50)));
+	assert_false(accepts(3, 1, EPOCH(5, 50)));
+}
+
+static void a_process_whose_memory_went_back_finds_out(void **state)
+{
+	(void)state;
+	pass(60000);
+	/* The process has the same epoch, and the serial of a minute ago. */
+	boot(3, 3, EPOCH(5, 50));
+	pass(500);
+	assert_int_equal(verdict(3), BOOTS_REWOUND);
+}
+
+static void a_clone_is_told_only_while_the_original_answers(void **state)
+{
+	(void)state;
+	processes[CLONE].state = processes[3].state;
+	processes[3].cut = true;
+	boot(CLONE, 3, EPOCH(6, 1));
+	pass(3000);
+	assert_int_equal(verdict(CLONE), BOOTS_OK);
+	processes[3].cut = false;
+	pass(1500);
+	assert_int_equal(verdict(CLONE), BOOTS_CLONE);
+	assert_int_equal(verdict(3), BOOTS_OK);
+	assert_true(accepts(1, 3, EPOCH(5, 50)));
+	assert_false(accepts(1, 3, EPOCH(6, 1)));
+}
+
+static void a_hello_for_another_boot_or_a_damaged_one_changes_nothing(void **state)
+{
+	(void)state;
+	pass(1000);
+	boot(3, 3, EPOCH(1, 1));
+	assert_true(boots_take(processes[3].boots, (struct span){recorded.data, recorded.size}, now_ns));
+	for (size_t size = 0; size < recorded.size; size++)
+		assert_false(boots_take(processes[3].boots, (struct span){recorded.data, size}, now_ns));
+	assert_int_equal(verdict(3), BOOTS_OK);
+	deliver();
+}
+
+static bool may_win(uint64_t last)
+{
+	return boots_allows(processes[3].boots, &(struct raft_message){.type = RAFT_VOTE, .log_term = 2, .log_index = last}, now_ns);
+}
+
+static void a_candidate_needs_the_entries_that_members_have_reported(void **state)
+{
+	(void)state;
+	assert_false(may_win(9));
+	assert_true(may_win(10));
+	pass(4 * ELECTION_MS);
+	assert_false(may_win(4));
+	assert_true(may_win(5));
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_restart_is_accepted_at_once_and_ends_the_old_boot),
+		STORY(a_boot_with_a_repeated_count_is_refused),
+		STORY(a_node_must_keep_its_term_and_what_it_acknowledged_or_applied),
+		STORY(a_new_boot_waits_for_a_silent_voter_for_one_election_timeout),
+		STORY(a_process_whose_memory_went_back_finds_out),
+		STORY(a_clone_is_told_only_while_the_original_answers),
+		STORY(a_hello_for_another_boot_or_a_damaged_one_changes_nothing),
+		STORY(a_candidate_needs_the_entries_that_members_have_reported),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

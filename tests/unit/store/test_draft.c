@@ -1,0 +1,407 @@
+/* Drafts as apply sees them: rollbacks of random histories, uploads that are wrong or abandoned, and the undo. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "base/crc32c.h"
+#include "store/command/acl.h"
+#include "store/mvcc/dump.h"
+#include "store/state/draft.h"
+
+#define LEASE 77u
+#define LARGE (9u << 20) /* more than one command copies */
+
+static char filler[LARGE];
+static struct draft_outcome outcome; /* of the last step */
+static bool other_draft;             /* steps go to a second draft */
+static bool checked;                 /* Steps are commands of MVCC_FORMAT_CHECKS. */
+
+static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)
+{
+	struct writer value = {0};
+	draft_step_encode(&value, &s);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft, .value = {value.data, value.size}, .quota = quota,
+		      .room = room, .checked = checked);
+	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
+	draft_outcome_decode(&reply, &outcome);
+	writer_free(&w->out.result.reply);
+	writer_free(&value);
+	return err;
+}
+#define STEP(w, ...) step_within(w, 0, UINT64_MAX, (struct draft_step){.verb = __VA_ARGS__})
+
+static void roll_back(struct world *w, const char *path, uint64_t revision)
+{
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = revision), 0);
+	do
+		assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
+	while (outcome.left_bytes > 0);
+}
+
+static void begin_publish(struct world *w, const struct tree_entry *entries, uint32_t count)
+{
+	struct writer data = {0};
+	for (uint32_t i = 0; i < count; i++)
+		tree_entry_encode(&data, &entries[i]);
+	assert_int_equal(STEP(w, DRAFT_PUBLISH, .path = text("t"), .revision = mvcc_revision(w->m), .count = count), 0);
+	assert_int_equal(STEP(w, DRAFT_ENTRIES, .data = {data.data, data.size}), 0);
+	writer_free(&data);
+}
+
+static int send_block(struct world *w, uint32_t entry, uint32_t number)
+{
+	struct writer data = {0};
+	draft_block_encode(&data, &(struct draft_block){entry, number, {filler, MVCC_BLOCK_BYTES}});
+	int err = STEP(w, DRAFT_BLOCKS, .data = {data.data, data.size});
+	writer_free(&data);
+	return err;
+}
+
+static int end_lease(struct world *w)
+{
+	return RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE);
+}
+
+static void assert_stored(struct world *w, uint64_t blocks, uint64_t chunks)
+{
+	struct mvcc_dump *dump;
+	struct dump_manifest manifest;
+	assert_int_equal(mvcc_flush(w->m), 0);
+	assert_int_equal(mvcc_dump_open(w->m, &dump), 0);
+	assert_int_equal(dump_manifest_decode(mvcc_dump_manifest(dump), &manifest), 0);
+	mvcc_dump_close(dump);
+	assert_int_equal(manifest.entries[1], blocks);
+	assert_int_equal(manifest.entries[3], chunks);
+}
+
+/* --- random histories --- */
+
+static const char *const keys[] = {"t/a", "t/b", "t/a/a", "t/a/b", "t/a.b", "t/b/a", "t/a/a/a", "t/c", "t.x", "u"};
+#define KEYS 10u
+#define KEYS_INSIDE 8u
+
+static uint64_t ino_at(struct world *w, const char *key, uint64_t revision)
+{
+	struct record r = {0};
+	uint64_t ino = mvcc_get(w->m, text(key), revision, &r) == 0 ? r.ino : 0;
+	record_done(&r);
+	return ino;
+}
+
+/* Many of these commands are refused, which is fine. */
+static void change_something(struct world *w, unsigned *seed)
+{
+	static const size_t sizes[] = {0, 5, 4096, 4097, 40000, 70000};
+	const char *key = keys[rand_r(seed) % KEYS], *other = keys[rand_r(seed) % KEYS];
+	unsigned kind = rand_r(seed) % 10, n = (unsigned)rand_r(seed);
+	if (kind < 3)
+		RUN(w, .type = COMMAND_PUT, .key = text(key), .value = {filler + kind, sizes[n % 6]});
+	else if (kind == 3)
+		RUN(w, .type = COMMAND_DELETE, .key = text(key), .recursive = true);
+	else if (kind == 4)
+		rename_flags(w, key, other, 0);
+	else if (kind == 5)
+		RUN(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
+	else if (kind == 6)
+		RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777,
+		    .set_uid = n % 3);
+	else if (kind == 7)
+		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"), .value = text(other));
+	else if (ino_at(w, other, 0))
+		RUN(w, .type = COMMAND_LINK, .key = text(key), .ino = ino_at(w, other, 0));
+}
+
+static void describe(struct world *w, unsigned i, uint64_t revision, char out[128])
+{
+	struct record r = {0};
+	unsigned names = 0;
+	size_t size;
+	out[0] = '\0';
+	if (mvcc_get(w->m, text(keys[i]), revision, &r) != 0)
+		return;
+	for (unsigned j = 0; j < KEYS; j++)
+		names |= (unsigned)((i < KEYS_INSIDE) == (j < KEYS_INSIDE) && ino_at(w, keys[j], revision) == r.ino) << j;
+	char *content = content_at(w, keys[i], revision, &size);
+	snprintf(out, 128, "%s mode %o uid %u names %x links %u content %x xattrs %x", keys[i], r.mode, r.uid, names,
+		 S_ISDIR(r.mode) ? r.nlink : 0, crc32c(0, content, size), crc32c(0, r.xattrs.data, r.xattrs.size));
+	free(content);
+	record_done(&r);
+}
+
+static int check_link_count(void *ctx, const struct record *r)
+{
+	struct mvcc_list names;
+	assert_int_equal(mvcc_names_of(ctx, r->ino, &names), 0);
+	assert_true(S_ISDIR(r->mode) || r->nlink == names.count);
+	mvcc_list_done(&names);
+	return 0;
+}
+
+static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
+{
+	struct world *w = *state;
+	char is[128], wanted[128], was[128];
+	unsigned seed = 1;
+	assert_int_equal(make_dir(w, "t"), 0);
+	for (int round = 0; round < 120; round++) {
+		for (int i = 0; i < 8; i++)
+			change_something(w, &seed);
+		uint64_t before = mvcc_revision(w->m), then = before - (uint64_t)rand_r(&seed) % (before < 20 ? before - 1 : 19);
+		roll_back(w, "t", then);
+		assert_in_range(mvcc_revision(w->m), before, before + 1);
+		for (unsigned i = 0; i < KEYS; i++) {
+			describe(w, i, 0, is);
+			describe(w, i, before, was);
+			describe(w, i, i < KEYS_INSIDE ? then : before, wanted);
+			assert_string_equal(is, wanted);
+			if (strcmp(was, is) == 0)
+				assert_int_equal(ino_at(w, keys[i], 0), ino_at(w, keys[i], before));
+		}
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, check_link_count, w->m), 0);
+		roll_back(w, "t", then);
+		assert_false(w->out.result.changed);
+	}
+}
+
+/* --- uploads --- */
+
+static const struct tree_entry directory = {.key = {"t", 1}, .mode = S_IFDIR | 0755};
+static const struct tree_entry two_blocks = {
+	.key = {"t/f", 3}, .mode = S_IFREG | 0644, .source = TREE_BLOCKS, .size = 2 * MVCC_BLOCK_BYTES};
+
+static void an_abandoned_upload_leaves_nothing(void **state)
+{
+	struct world *w = *state;
+	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
+	assert_int_equal(send_block(w, 1, 0), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}), 0);
+	world_restart(w);
+	assert_stored(w, 2, 1);
+	assert_int_equal(send_block(w, 1, 1), 0);
+	assert_int_equal(end_lease(w), 0);
+	assert_stored(w, 1, 0);
+	assert_int_equal(STEP(w, DRAFT_COMMIT), -ESRCH);
+	assert_false(is_there(w, "t"));
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 2), 0);
+}
+
+static void only_a_whole_upload_becomes_the_tree(void **state)
+{
+	struct world *w = *state;
+	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
+	assert_int_equal(send_block(w, 1, 1), -EINVAL);
+	assert_int_equal(send_block(w, 2, 0), -EINVAL);
+	assert_int_equal(send_block(w, 1, 0), 0);
+	assert_int_equal(send_block(w, 1, 0), -EINVAL);
+	assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
+	assert_int_equal(send_block(w, 1, 1), 0);
+	assert_int_equal(put(w, "t/meanwhile", "x"), 0);
+	assert_int_equal(step_within(w, 60000, UINT64_MAX, (struct draft_step){.verb = DRAFT_COMMIT}), -ENOSPC);
+	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
+	assert_false(is_there(w, "t/meanwhile"));
+	assert_stored(w, 2, 0);
+}
+
+static void entries_that_are_no_tree_are_refused(void **state)
+{
+	struct world *w = *state;
+	static const char *const wrong[] = {"t/b", "t/a", "t/b/below-a-file", "t/no/parent", "u", "t/../u"};
+	for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++) {
+		begin_publish(
+			w,
+			(struct tree_entry[]){directory, {.key = text("t/b"), .mode = S_IFREG}, {.key = text(wrong[i]), .mode = S_IFREG}},
+			3);
+		assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
+		assert_int_equal(end_lease(w), 0);
+	}
+	assert_int_equal(mvcc_revision(w->m), 1);
+}
+
+/* --- undoing --- */
+
+static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
+{
+	struct world *w = *state;
+	size_t size;
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 3), -EALREADY);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 2), 0);
+	for (int i = 0; i < 3; i++) {
+		assert_false(is_there(w, "t/large"));
+		world_restart(w);
+		assert_int_equal(end_lease(w), 0);
+	}
+	assert_int_equal(w->out.result.undone, 3);
+	assert_int_equal(STEP(w, DRAFT_CONFIRM, .revision = 3), -ESRCH);
+	roll_back(w, "t", 2);
+	assert_int_equal(mvcc_revision(w->m), 4);
+	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 4), 0);
+	char *content = content_at(w, "t/large", 0, &size);
+	assert_true(size == LARGE && memcmp(content, filler, LARGE) == 0);
+	free(content);
+}
+
+static void a_rollback_needs_room_and_restores_the_directories_above(void **state)
+{
+	struct world *w = *state;
+	const struct draft_step commit = {.verb = DRAFT_COMMIT};
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("private"), .mode = 0700), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("private"), .recursive = true), 0);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("private/f"), .revision = 3), 0);
+	assert_int_equal(step_within(w, 8000, UINT64_MAX, commit), -ENOSPC);
+	assert_int_equal(step_within(w, 0, 8000, commit), -ENOSPC);
+	assert_int_equal(end_lease(w), 0);
+	roll_back(w, "private/f", 3);
+	assert_int_equal(stat_of(w, "private").mode, S_IFDIR | 0700);
+}
+
+static void leased_keys_stay_with_their_directories(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
+	assert_int_equal(put(w, "t/file", "x"), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"), .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
+	roll_back(w, "t", 3);
+	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
+	assert_false(is_there(w, "t/a/c") || is_there(w, "t/file/b") || is_there(w, "t/file/b/held"));
+	assert_int_equal(stat_of(w, "t/a").nlink, 3);
+	assert_int_equal(stat_of(w, "t/alive").size, 5);
+	roll_back(w, "t", 1);
+	assert_int_equal(outcome.deleted, 1);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
+	assert_int_equal(w->out.result.count, 2);
+}
+
+static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state)
+{
+	struct world *w = *state;
+	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}), 0);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(step_within(w, 0, 8000, commit), -EDQUOT);
+	assert_int_equal(step_within(w, 0, 99000, commit), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 8000), -ENOSPC);
+	assert_stored(w, 1, 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 99000), 0);
+	assert_true(is_there(w, "t/f"));
+}
+
+static void assert_needs_more_than(struct world *w, uint64_t room)
+{
+	assert_int_equal(step_within(w, 0, room, (struct draft_step){.verb = DRAFT_COMMIT}), -ENOSPC);
+	assert_int_equal(end_lease(w), 0);
+}
+
+static void records_and_edits_need_room_but_deletions_do_not(void **state)
+{
+	struct world *w = *state;
+	static const char acl[] = "\2\0\0\0\1\0\7\0\377\377\377\377\4\0\5\0\377\377\377\377\40\0\5\0\377\377\377\377";
+	const struct tree_entry file = {.key = text("t/f"), .mode = S_IFREG | 0600}, below = {.key = text("t/d"), .mode = S_IFDIR};
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = file.key, .value = {filler, 9000}), 0);
+	assert_int_equal(put(w, "t/f", "x"), 0);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 2), 0);
+	assert_needs_more_than(w, 8000);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"), .value = {filler, 3000}), 0);
+	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
+	assert_needs_more_than(w, 3000);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 1), 0);
+	assert_int_equal(step_within(w, 1, 0, (struct draft_step){.verb = DRAFT_COMMIT}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT), .value = {acl, sizeof(acl) - 1}), 0);
+	begin_publish(w, (struct tree_entry[]){directory, below}, 2);
+	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
+}
+
+static void a_rollback_to_a_later_revision_leaves_the_undo(void **state)
+{
+	struct world *w = *state;
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
+	assert_int_equal(put(w, "t/later", "x"), 0);
+	other_draft = true;
+	roll_back(w, "t", 2);
+	other_draft = false;
+	assert_int_equal(end_lease(w), 0);
+	assert_false(is_there(w, "t"));
+}
+
+/* Publishes "t" with an undo and deletes it again. Then rolls `path` back to the revision before
+ * the publish, which changes nothing. Returns whether the undo still deletes later work. */
+static bool undo_outlasts_rollback(struct world *w, const char *path, bool is_checked, int error)
+{
+	uint64_t before = mvcc_revision(w->m);
+	begin_publish(w, &directory, 1);
+	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t")), 0);
+	other_draft = true;
+	checked = is_checked;
+	int begun = STEP(w, DRAFT_ROLLBACK, .path = text(path), .revision = before);
+	int committed = begun ? begun : STEP(w, DRAFT_COMMIT);
+	other_draft = checked = false;
+	assert_int_equal(committed, error);
+	assert_int_equal(mvcc_revision(w->m), before + 2);
+	assert_int_equal(put(w, "t/later", "x"), 0);
+	end_lease(w);
+	bool undone = !is_there(w, "t/later");
+	RUN(w, .type = COMMAND_DELETE, .key = text("t"), .recursive = true);
+	return undone;
+}
+
+static void a_rollback_with_nothing_to_change_cancels_the_undo(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(put(w, "u", "x"), 0);
+	assert_false(undo_outlasts_rollback(w, "", true, 0));
+	assert_false(undo_outlasts_rollback(w, "t", true, 0));
+	assert_true(undo_outlasts_rollback(w, "u", true, 0));
+	assert_true(undo_outlasts_rollback(w, "t/part", true, -ENOENT));
+	/* Commands of version 0.2.0 apply as they did there. */
+	assert_true(undo_outlasts_rollback(w, "", false, 0));
+	assert_true(undo_outlasts_rollback(w, "t", false, -ENOENT));
+}
+
+static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
+{
+	struct world *w = *state;
+	char key[16];
+	for (int i = 0; i < 1200; i++) {
+		snprintf(key, sizeof(key), "t/%d", i);
+		assert_int_equal(put(w, key, ""), 0);
+	}
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/large")), 0);
+	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
+	for (int i = 0; i < 2; i++)
+		assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
+	assert_true(is_there(w, "t/large"));
+}
+
+int main(void)
+{
+#define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_rollback_restores_any_tree_and_nothing_around_it),
+		STORY(an_abandoned_upload_leaves_nothing),
+		STORY(only_a_whole_upload_becomes_the_tree),
+		STORY(entries_that_are_no_tree_are_refused),
+		STORY(an_undo_keeps_its_revision_and_copies_in_steps),
+		STORY(a_rollback_needs_room_and_restores_the_directories_above),
+		STORY(leased_keys_stay_with_their_directories),
+		STORY(an_undo_needs_room_when_it_is_promised_and_when_it_runs),
+		STORY(records_and_edits_need_room_but_deletions_do_not),
+		STORY(a_rollback_to_a_later_revision_leaves_the_undo),
+		STORY(a_rollback_with_nothing_to_change_cancels_the_undo),
+		STORY(a_tree_of_many_keys_is_copied_in_larger_steps),
+	};
+	for (size_t i = 0; i < LARGE; i++)
+		filler[i] = (char)(i % 251);
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

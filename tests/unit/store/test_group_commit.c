@@ -1,0 +1,67 @@
+#include "store/server/group_commit.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void a_few_callers_never_wait(void **state)
+{
+	(void)state;
+	struct gather g = {0};
+	for (int i = 0; i < 100; i++) {
+		assert_true(gather_add(&g));
+		assert_false(gather_waits(&g, 7, 1));
+	}
+}
+
+static void many_callers_go_in_groups_that_wake_the_loop_twice(void **state)
+{
+	(void)state;
+	struct gather g = {0};
+	gather_add(&g);
+	assert_false(gather_waits(&g, 20, 1));
+	for (int i = 1; i <= 10; i++) {
+		assert_int_equal(gather_add(&g), i == 1 || i == 10);
+		assert_int_equal(gather_waits(&g, 20, 1), i < 10);
+	}
+}
+
+static void the_last_caller_of_a_crowd_waits_once(void **state)
+{
+	(void)state;
+	struct gather g = {.wanted = 32};
+	gather_add(&g);
+	assert_true(gather_waits(&g, 1, 1));
+	assert_true(gather_waits(&g, 1, GATHER_MAX_NS));
+	assert_false(gather_waits(&g, 1, 1 + GATHER_MAX_NS));
+	assert_int_equal(g.due_ns, 0);
+	gather_add(&g);
+	assert_false(gather_waits(&g, 1, 1 + GATHER_MAX_NS));
+}
+
+static void a_larger_group_has_more_time_to_fill(void **state)
+{
+	(void)state;
+	const struct {
+		size_t wanted;
+		int64_t ms;
+	} cases[] = {{4, 2}, {8, 2}, {16, 4}, {32, 8}, {64, 8}};
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		struct gather g = {.wanted = cases[i].wanted};
+		gather_add(&g);
+		assert_true(gather_waits(&g, 1, 0));
+		assert_int_equal(g.due_ns, cases[i].ms * 1000000);
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_few_callers_never_wait),
+		cmocka_unit_test(many_callers_go_in_groups_that_wake_the_loop_twice),
+		cmocka_unit_test(the_last_caller_of_a_crowd_waits_once),
+		cmocka_unit_test(a_larger_group_has_more_time_to_fill),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

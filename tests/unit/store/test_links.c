@@ -1,0 +1,462 @@
+/* Files with several names: whatever happens to one of them happens to all, in one revision. */
+#include "tests/unit/fixtures/apply_store.h"
+
+#include "store/command/txn.h"
+#include "tests/lib/intern.h"
+
+#include <inttypes.h>
+#include <sys/xattr.h>
+
+static int link_to(struct world *w, const char *from, const char *to)
+{
+	return RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, from).ino, .key = text(to));
+}
+
+static int unlink_of(struct world *w, const char *key)
+{
+	return RUN(w, .type = COMMAND_UNLINK, .key = text(key));
+}
+
+/* All names of the file at `key`, each followed by a blank. They must agree in all that is the file's. */
+static const char *names_of(struct world *w, const char *key)
+{
+	char out[1024];
+	struct record file = stat_of(w, key);
+	struct mvcc_list names;
+	size_t size = 0;
+	char first[MVCC_KEY_MAX];
+	assert_int_equal(mvcc_names_of(w->m, file.ino, &names), 0);
+	assert_int_equal(mvcc_key_of(w->m, file.ino, first), (int)strlen(names.names[0].name));
+	assert_memory_equal(first, names.names[0].name, strlen(names.names[0].name));
+	for (size_t i = 0; i < names.count; i++) {
+		struct record one = stat_of(w, names.names[i].name);
+		assert_int_equal(names.names[i].ino, file.ino);
+		assert_int_equal(names.names[i].mode, file.mode & S_IFMT);
+		assert_int_equal(one.ino, file.ino);
+		assert_int_equal(one.nlink, names.count);
+		assert_int_equal(one.modified.main, file.modified.main);
+		assert_int_equal(one.mode, file.mode);
+		assert_int_equal(one.uid, file.uid);
+		assert_int_equal(one.size, file.size);
+		assert_int_equal(one.mtime_ns, file.mtime_ns);
+		assert_int_equal(one.ctime_ns, file.ctime_ns);
+		size += (size_t)snprintf(out + size, sizeof(out) - size, "%s ", names.names[i].name);
+	}
+	mvcc_list_done(&names);
+	return intern(out);
+}
+
+/* Events from a revision on: REV p KEY, p+ if the key is new, p= if only attributes changed; REV d KEY; REV r OLD NEW. */
+struct told {
+	char text[4096];
+	size_t size;
+};
+
+static void tell(void *ctx, const struct mvcc_event *e)
+{
+	struct told *t = ctx;
+	const char *kind = e->type == MVCC_EVENT_DELETE   ? "d"
+			   : e->type == MVCC_EVENT_RENAME ? "r"
+			   : e->created                   ? "p+"
+			   : e->attributes                ? "p="
+							  : "p";
+	t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%s %.*s%s%.*s, ", kind, (int)e->key.size,
+				    (const char *)e->key.data, e->to.size ? " " : "", (int)e->to.size,
+				    e->to.size ? (const char *)e->to.data : "");
+}
+
+/* Those of the last revision. */
+static const char *events(struct world *w)
+{
+	struct told t;
+	struct rev from = {mvcc_revision(w->m), 0};
+	t = (struct told){.size = 0};
+	assert_int_equal(mvcc_events(w->m, &from, 1000, tell, &t), 0);
+	return intern(t.text);
+}
+
+static void a_second_name_leads_to_the_same_file(void **state)
+{
+	struct world *w = *state;
+	make_dir(w, "d");
+	put(w, "f", "one");
+	assert_int_equal(link_to(w, "f", "d/g"), 0);
+	assert_string_equal(events(w), "p+ d/g, p= f, ");
+	assert_int_equal(w->out.result.attr.ino, stat_of(w, "f").ino);
+	assert_int_equal(w->out.result.attr.nlink, 2);
+	assert_string_equal(names_of(w, "f"), "d/g f ");
+	assert_content(w, "d/g", "one");
+	assert_int_equal(stat_of(w, "d/g").version, 1);
+	assert_int_equal(stat_of(w, "f").version, 2);
+	assert_int_equal(stat_of(w, "d").mtime_ns, stat_of(w, "f").ctime_ns);
+	assert_int_equal(link_to(w, "d/g", "a"), 0);
+	assert_string_equal(names_of(w, "f"), "a d/g f ");
+	world_restart(w);
+	assert_string_equal(names_of(w, "f"), "a d/g f ");
+}
+
+static void a_link_is_refused_where_a_name_cannot_come(void **state)
+{
+	struct world *w = *state;
+	char name[32];
+	make_dir(w, "d");
+	put(w, "f", "x");
+	put(w, "gone", "x");
+	uint64_t gone = stat_of(w, "gone").ino;
+	unlink_of(w, "gone");
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = gone, .key = text("g")), -ESTALE);
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("d/g"), .dir_ino = gone), -ESTALE);
+	assert_int_equal(link_to(w, "f", "f"), -EEXIST);
+	assert_int_equal(link_to(w, "f", "d"), -EEXIST);
+	assert_int_equal(link_to(w, "f", "no/g"), -ENOENT);
+	assert_int_equal(link_to(w, "f", "f/g"), -ENOTDIR);
+	assert_int_equal(link_to(w, "d", "g"), -EPERM);
+	assert_int_equal(RUN(w, .type = COMMAND_RESERVE, .key = text("taken")), 0);
+	assert_int_equal(link_to(w, "f", "taken"), -EEXIST);
+	assert_false(is_there(w, "g"));
+	for (uint32_t i = 1; i < COMMAND_LINKS_MAX; i++) {
+		snprintf(name, sizeof(name), "d/%u", i);
+		assert_int_equal(link_to(w, "f", name), 0);
+	}
+	assert_int_equal(link_to(w, "f", "g"), -EMLINK);
+	assert_int_equal(stat_of(w, "d/500").nlink, COMMAND_LINKS_MAX);
+	assert_int_equal(put(w, "d/1", "new"), 0);
+	assert_content(w, "d/999", "new");
+}
+
+static void whatever_changes_the_file_shows_under_every_name(void **state)
+{
+	struct world *w = *state;
+	struct record before, after;
+	put(w, "a", "one");
+	link_to(w, "a", "b");
+	uint64_t ino = stat_of(w, "a").ino;
+	assert_int_equal(write_at(w, "b", WRITE_APPEND, 0, " two"), 0);
+	assert_string_equal(events(w), "p b, p a, ");
+	assert_content(w, "a", "one two");
+	const struct command_range range = {0, text("ONE")};
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = ino, .ranges = &range, .ranges_count = 1), 0);
+	assert_content(w, "b", "ONE two");
+	assert_int_equal(put(w, "b", "whole"), 0);
+	assert_content(w, "a", "whole");
+	before = stat_of(w, "b");
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_MODE | SET_UID, .mode = 0600, .set_uid = 7), 0);
+	assert_string_equal(events(w), "p= a, p= b, ");
+	after = stat_of(w, "b");
+	assert_int_equal(after.mode, S_IFREG | 0600);
+	assert_int_equal(after.uid, 7);
+	assert_int_equal(after.version, before.version + 1);
+	assert_int_equal(after.created.main, before.created.main);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_SIZE, .size = 2), 0);
+	assert_string_equal(events(w), "p a, p b, ");
+	assert_content(w, "b", "wh");
+	assert_string_equal(names_of(w, "a"), "a b ");
+}
+
+/* By `key`, of a writer who began with the file as it was at `base`. */
+static int write_anew(struct world *w, const char *key, const char *data, struct record base)
+{
+	const struct command_range range = {0, text(data)};
+	return run(w, (struct command){.type = COMMAND_WRITE,
+				       .key = text(key),
+				       .ranges = &range,
+				       .ranges_count = 1,
+				       .base = base.modified.main,
+				       .base_size = base.size});
+}
+
+static void a_truncation_by_one_name_spares_what_was_appended_by_another(void **state)
+{
+	struct world *w = *state;
+	put(w, "a", "one");
+	struct record base = stat_of(w, "a");
+	link_to(w, "a", "b");
+	write_at(w, "b", WRITE_APPEND, 0, " two");
+	assert_int_equal(write_anew(w, "a", "ONE", base), 0);
+	assert_content(w, "b", "ONE two");
+	base = stat_of(w, "a");
+	put(w, "b", "whole");
+	assert_int_equal(write_anew(w, "a", "new", base), 0);
+	assert_content(w, "b", "new");
+}
+
+static void user_attributes_belong_to_the_file(void **state)
+{
+	struct world *w = *state;
+	struct record r;
+	struct span value;
+	put(w, "a", "one");
+	link_to(w, "a", "b");
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("b"), .key2 = text("user.x"), .value = text("1")), 0);
+	assert_int_equal(mvcc_get(w->m, text("a"), 0, &r), 0);
+	assert_int_equal(xattrs_find(r.xattrs, text("user.x"), &value), 0);
+	record_done(&r);
+	assert_int_equal(RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
+	assert_int_equal(mvcc_get(w->m, text("b"), 0, &r), 0);
+	assert_int_equal(r.xattrs.size, 0);
+	record_done(&r);
+	assert_string_equal(names_of(w, "a"), "a b ");
+}
+
+static void a_file_lives_until_its_last_name_goes(void **state)
+{
+	struct world *w = *state;
+	put(w, "a", "x");
+	link_to(w, "a", "b");
+	link_to(w, "a", "c");
+	uint64_t ino = stat_of(w, "a").ino;
+	assert_int_equal(unlink_of(w, "a"), 0);
+	assert_string_equal(events(w), "d a, p= b, p= c, ");
+	assert_string_equal(names_of(w, "b"), "b c ");
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("c")), 0);
+	assert_string_equal(events(w), "d c, p= b, ");
+	assert_int_equal(stat_of(w, "b").nlink, 1);
+	assert_int_equal(stat_of(w, "b").ctime_ns, mvcc_last_time(w->m));
+	assert_int_equal(put(w, "b", "y"), 0);
+	assert_string_equal(events(w), "p b, ");
+	assert_int_equal(unlink_of(w, "b"), 0);
+	struct mvcc_list names;
+	assert_int_equal(mvcc_names_of(w->m, ino, &names), -ENOENT);
+}
+
+static void a_rename_moves_one_name(void **state)
+{
+	struct world *w = *state;
+	put(w, "a", "x");
+	link_to(w, "a", "b");
+	assert_int_equal(rename_flags(w, "a", "z", 0), 0);
+	assert_string_equal(events(w), "r a z, p= b, ");
+	assert_string_equal(names_of(w, "b"), "b z ");
+	/* Over a name of another file with two: that one loses it. */
+	put(w, "m", "y");
+	link_to(w, "m", "n");
+	assert_int_equal(rename_flags(w, "z", "m", 0), 0);
+	assert_string_equal(names_of(w, "m"), "b m ");
+	assert_int_equal(stat_of(w, "n").nlink, 1);
+	assert_content(w, "m", "x");
+	assert_content(w, "n", "y");
+	/* And a file with one name over a name. */
+	put(w, "k", "k");
+	assert_int_equal(rename_flags(w, "k", "b", 0), 0);
+	assert_string_equal(events(w), "r k b, p= m, ");
+	assert_int_equal(stat_of(w, "m").nlink, 1);
+	assert_int_equal(stat_of(w, "b").nlink, 1);
+}
+
+static void a_rename_between_names_of_one_file_does_nothing(void **state)
+{
+	struct world *w = *state;
+	put(w, "a", "x");
+	link_to(w, "a", "b");
+	uint64_t before = mvcc_revision(w->m);
+	assert_int_equal(rename_flags(w, "a", "b", 0), 0);
+	assert_int_equal(w->out.result.attr.nlink, 2);
+	assert_int_equal(rename_flags(w, "a", "b", RENAME_EXCHANGE), 0);
+	assert_int_equal(rename_flags(w, "a", "b", RENAME_NOREPLACE), -EEXIST);
+	assert_int_equal(mvcc_revision(w->m), before);
+	assert_string_equal(names_of(w, "a"), "a b ");
+}
+
+static void an_exchange_keeps_the_number_of_names(void **state)
+{
+	struct world *w = *state;
+	put(w, "a1", "a");
+	put(w, "b1", "b");
+	link_to(w, "a1", "a2");
+	link_to(w, "b1", "b2");
+	assert_int_equal(rename_flags(w, "a1", "b1", RENAME_EXCHANGE), 0);
+	assert_string_equal(events(w), "p+ b1, p+ a1, p= a2, p= b2, ");
+	assert_string_equal(names_of(w, "a2"), "a2 b1 ");
+	assert_string_equal(names_of(w, "b2"), "a1 b2 ");
+	assert_content(w, "a1", "b");
+}
+
+static void names_below_a_renamed_directory_move_with_it(void **state)
+{
+	struct world *w = *state;
+	put(w, "d/in", "x");
+	link_to(w, "d/in", "out");
+	put(w, "d/1", "y");
+	link_to(w, "d/1", "d/2");
+	assert_int_equal(rename_flags(w, "d", "e", 0), 0);
+	assert_string_equal(events(w), "r d e, p= out, r d/1 e/1, r d/2 e/2, r d/in e/in, ");
+	assert_string_equal(names_of(w, "out"), "e/in out ");
+	assert_string_equal(names_of(w, "e/1"), "e/1 e/2 ");
+	/* Two directories trade places, each with a name of the same file. */
+	make_dir(w, "f");
+	link_to(w, "out", "f/in");
+	link_to(w, "out", "f/only");
+	assert_int_equal(rename_flags(w, "e", "f", RENAME_EXCHANGE), 0);
+	assert_string_equal(names_of(w, "out"), "e/in e/only f/in out ");
+	assert_string_equal(names_of(w, "f/1"), "f/1 f/2 ");
+	world_restart(w);
+	assert_string_equal(names_of(w, "out"), "e/in e/only f/in out ");
+}
+
+static void a_deleted_prefix_takes_the_names_that_begin_with_it(void **state)
+{
+	struct world *w = *state;
+	put(w, "d/1", "x");
+	link_to(w, "d/1", "d/2");
+	link_to(w, "d/1", "out");
+	link_to(w, "d/1", "out2");
+	put(w, "d/3", "y");
+	link_to(w, "d/3", "d/4");
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d/"), .prefix = true), 0);
+	assert_int_equal(w->out.result.count, 4);
+	assert_string_equal(events(w), "d d/1, d d/2, d d/3, d d/4, p= out, p= out2, ");
+	assert_string_equal(names_of(w, "out"), "out out2 ");
+	assert_content(w, "out", "x");
+}
+
+static void a_lease_takes_the_name_that_it_was_given(void **state)
+{
+	struct world *w = *state;
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	link_to(w, "a", "b");
+	link_to(w, "k", "l");
+	/* Content that comes without the lease ends it, by whatever name. */
+	put(w, "l", "y");
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
+	assert_int_equal(w->out.result.count, 1);
+	assert_string_equal(events(w), "d a, p= b, ");
+	assert_int_equal(stat_of(w, "b").nlink, 1);
+	assert_string_equal(names_of(w, "k"), "k l ");
+}
+
+static int run_ops(struct world *w, const struct txn_op *ops, uint32_t count)
+{
+	struct txn t = {.ops = {NULL, (struct txn_op *)ops}, .ops_count = {0, count}};
+	struct writer bytes = {0};
+	txn_encode(&bytes, &t);
+	int err = RUN(w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size});
+	writer_free(&bytes);
+	return err;
+}
+
+static void a_transaction_sees_the_file_through_all_names_and_writes_it_once(void **state)
+{
+	struct world *w = *state;
+	struct txn_result r;
+	put(w, "a", "x");
+	link_to(w, "a", "b");
+	link_to(w, "a", "c");
+	const struct txn_op ops[] = {{.type = TXN_GET, .key = text("b")},
+				     {.type = TXN_PUT, .key = text("a"), .value = text("new")},
+				     {.type = TXN_GET, .key = text("b")},
+				     {.type = TXN_DELETE, .key = text("b")},
+				     {.type = TXN_GET, .key = text("c")}};
+	static const char *const values[] = {"x", NULL, "new", NULL, "new"};
+	assert_int_equal(run_ops(w, ops, 5), 0);
+	struct reader in = reader_over(w->out.result.reply.data, w->out.result.reply.size);
+	for (int i = 0; i < 5; i++) {
+		txn_result_decode(&in, &r);
+		if (!values[i])
+			continue;
+		assert_int_equal(r.value.size, strlen(values[i]));
+		assert_memory_equal(r.value.data, values[i], r.value.size);
+		assert_int_equal(r.mod_revision, mvcc_revision(w->m) - (i == 0));
+	}
+	assert_int_equal(r.version, stat_of(w, "c").version);
+	writer_free(&w->out.result.reply);
+	assert_string_equal(names_of(w, "a"), "a c ");
+	assert_content(w, "c", "new");
+	const struct txn_op twice[] = {{.type = TXN_PUT, .key = text("a"), .value = text("1")},
+				       {.type = TXN_PUT, .key = text("c"), .value = text("2")}};
+	assert_int_equal(run_ops(w, twice, 2), -EINVAL);
+	assert_content(w, "c", "new");
+	/* What was looked at before is gone all the same. */
+	const struct txn_op look_and_delete[] = {{.type = TXN_GET, .key = text("a")},
+						 {.type = TXN_DELETE, .prefix = true, .key = text("a")}};
+	assert_int_equal(run_ops(w, look_and_delete, 2), 0);
+	writer_free(&w->out.result.reply);
+	assert_int_equal(stat_of(w, "c").nlink, 1);
+}
+
+static void each_name_has_its_history(void **state)
+{
+	struct world *w = *state;
+	struct mvcc_version *versions;
+	size_t count;
+	put(w, "a", "1");
+	uint64_t made = mvcc_revision(w->m);
+	link_to(w, "a", "b");
+	put(w, "b", "2");
+	unlink_of(w, "a");
+	assert_int_equal(mvcc_history(w->m, text("a"), &versions, &count), 0);
+	assert_int_equal(count, 4);
+	assert_int_equal(versions[2].rev.main, made + 2);
+	assert_true(versions[3].tombstone);
+	free(versions);
+	assert_int_equal(mvcc_history(w->m, text("b"), &versions, &count), 0);
+	assert_int_equal(count, 3);
+	free(versions);
+	size_t size;
+	char *old = content_at(w, "a", made + 1, &size), *new = content_at(w, "a", made + 2, &size);
+	assert_string_equal(old, "1");
+	assert_string_equal(new, "2");
+	free(old);
+	free(new);
+}
+
+static void the_quota_of_format_3_counts_content_once(void **state)
+{
+	struct world *w = *state;
+	struct mvcc_stats s;
+	put(w, "b", "12345");
+	link_to(w, "b", "a");
+	link_to(w, "b", "c");
+	mvcc_stats(w->m, &s);
+	assert_int_equal(s.nominal_bytes, 3 * MVCC_KEY_COST + 5);
+	put(w, "b", "1234567");
+	unlink_of(w, "a");
+	mvcc_stats(w->m, &s);
+	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
+	world_restart(w);
+	mvcc_stats(w->m, &s);
+	assert_int_equal(s.nominal_bytes, 2 * MVCC_KEY_COST + 7);
+}
+
+static void an_open_file_goes_on_under_another_name(void **state)
+{
+	struct world *w = *state;
+	struct record open, now;
+	put(w, "a", "one");
+	link_to(w, "a", "b");
+	assert_int_equal(mvcc_get(w->m, text("a"), 0, &open), 0);
+	write_at(w, "b", WRITE_APPEND, 0, " two");
+	assert_int_equal(mvcc_get(w->m, text("b"), 0, &now), 0);
+	assert_int_equal(mvcc_extends(w->m, &open, &now), 1);
+	record_done(&now);
+	put(w, "b", "another");
+	assert_int_equal(mvcc_get(w->m, text("b"), 0, &now), 0);
+	assert_int_equal(mvcc_extends(w->m, &open, &now), 0);
+	record_done(&now);
+	record_done(&open);
+}
+
+int main(void)
+{
+#define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+	const struct CMUnitTest tests[] = {
+		STORY(a_second_name_leads_to_the_same_file),
+		STORY(a_link_is_refused_where_a_name_cannot_come),
+		STORY(whatever_changes_the_file_shows_under_every_name),
+		STORY(a_truncation_by_one_name_spares_what_was_appended_by_another),
+		STORY(user_attributes_belong_to_the_file),
+		STORY(a_file_lives_until_its_last_name_goes),
+		STORY(a_rename_moves_one_name),
+		STORY(a_rename_between_names_of_one_file_does_nothing),
+		STORY(an_exchange_keeps_the_number_of_names),
+		STORY(names_below_a_renamed_directory_move_with_it),
+		STORY(a_deleted_prefix_takes_the_names_that_begin_with_it),
+		STORY(a_lease_takes_the_name_that_it_was_given),
+		STORY(a_transaction_sees_the_file_through_all_names_and_writes_it_once),
+		STORY(each_name_has_its_history),
+		STORY(the_quota_of_format_3_counts_content_once),
+		STORY(an_open_file_goes_on_under_another_name),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

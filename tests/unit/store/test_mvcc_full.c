@@ -1,0 +1,160 @@
+/* The store on a disk without room: it goes on in memory, and catches up by itself. */
+#include "tests/unit/fixtures/compact.h"
+
+#include <dlfcn.h>
+#include <pthread.h>
+#include <stdatomic.h>
+
+static atomic_bool disk_full;
+static atomic_bool half_full; /* every second transaction finds no room */
+static atomic_bool sync_lost; /* what was written before got lost */
+
+/* In place of the library's: the test program comes first for the linker. */
+int mdb_txn_commit(MDB_txn *txn)
+{
+	static int (*real)(MDB_txn *);
+	static atomic_uint turns;
+	if (!real)
+		*(void **)&real = dlsym(RTLD_NEXT, "mdb_txn_commit");
+	if (!atomic_load(&disk_full) && !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0))
+		return real(txn);
+	mdb_txn_abort(txn);
+	return ENOSPC;
+}
+
+int fsync(int fd)
+{
+	(void)fd;
+	errno = EIO;
+	return atomic_load(&sync_lost) ? -1 : 0;
+}
+
+static int room_again(void **state)
+{
+	disk_full = half_full = sync_lost = false;
+	return fixture_teardown(state);
+}
+
+static void a_full_disk_delays_commits_and_stops_nothing(void **state)
+{
+	struct fixture *f = *state;
+	struct mvcc_stats s;
+	put_file(f, "first", "1");
+	assert_int_equal(mvcc_flush(f->m), 0);
+	uint64_t durable = mvcc_durable(f->m);
+	disk_full = true;
+	put_file(f, "second", "2");
+	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
+	put_file(f, "first", "3");
+	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
+	mvcc_stats(f->m, &s);
+	assert_true(s.full);
+	assert_int_equal(s.error, 0);
+	assert_int_equal(mvcc_durable(f->m), durable);
+	assert_string_equal(content(f, "second", 0), "2");
+	assert_string_equal(content(f, "first", 0), "3");
+	disk_full = false;
+	assert_int_equal(mvcc_flush(f->m), 0);
+	mvcc_stats(f->m, &s);
+	assert_false(s.full);
+	store_restart(f);
+	assert_string_equal(content(f, "second", 0), "2");
+	assert_string_equal(content(f, "first", 0), "3");
+}
+
+/* Pages of the commit before may be on no disk any more. */
+static void a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for(void **state)
+{
+	struct fixture *f = *state;
+	struct mvcc_stats s;
+	disk_full = sync_lost = true;
+	put_file(f, "first", "1");
+	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
+	mvcc_stats(f->m, &s);
+	assert_false(s.full);
+	assert_int_equal(s.error, -ENOSPC);
+	disk_full = sync_lost = false;
+	assert_int_equal(mvcc_flush(f->m), -ENOSPC);
+}
+
+static void compaction_on_a_full_disk_goes_on_where_it_was(void **state)
+{
+	struct model m = {.f = *state, .dice = 88172645463325252u};
+	for (int round = 0; round < 4; round++) {
+		for (int step = 0; step < 100; step++)
+			model_step(&m);
+		assert_int_equal(mvcc_flush(m.f->m), 0);
+		half_full = true;
+		uint64_t last = mvcc_revision(m.f->m);
+		m.floor += 1 + throw_dice(&m, last - m.floor);
+		raise_floor(m.f, m.floor);
+		await_compacted(m.f, m.floor);
+		half_full = false;
+		check_revisions(&m, 7);
+		check_left(&m);
+	}
+	model_free(&m);
+}
+
+static void *write_much(void *arg)
+{
+	static char data[MVCC_BLOCK_BYTES];
+	struct fixture *f = arg;
+	for (uint32_t i = 0; i < 4 * MVCC_COMMIT_BYTES / sizeof data; i++) {
+		begin(f);
+		mvcc_put_block(f->m, 99, i, (struct span){data, sizeof data});
+		end(f);
+	}
+	return NULL;
+}
+
+static void a_writer_that_waits_for_room_is_let_go_when_the_store_closes(void **state)
+{
+	struct fixture *f = *state;
+	struct mvcc_stats s;
+	pthread_t writer;
+	disk_full = true;
+	assert_int_equal(pthread_create(&writer, NULL, write_much, f), 0);
+	int64_t until_ns = clock_mono_ns() + INT64_C(20000000000);
+	do {
+		mvcc_stats(f->m, &s);
+		assert_true(clock_mono_ns() < until_ns);
+	} while (!s.full || s.buffered_bytes <= MVCC_COMMIT_BYTES);
+	assert_true(s.buffered_bytes < 3 * MVCC_COMMIT_BYTES);
+	mvcc_give_up(f->m);
+	pthread_join(writer, NULL);
+	assert_int_equal(mvcc_applied(f->m), f->index);
+}
+
+/* What was committed by the others may still be applied then, and the disk may be full only now. */
+static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **state)
+{
+	struct fixture *f = *state;
+	struct timespec until;
+	pthread_t writer;
+	mvcc_give_up(f->m);
+	disk_full = true;
+	assert_int_equal(pthread_create(&writer, NULL, write_much, f), 0);
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += 20;
+	int rc = pthread_timedjoin_np(writer, NULL, &until);
+	disk_full = false; /* else it would wait for ever */
+	if (rc != 0)
+		pthread_join(writer, NULL);
+	assert_int_equal(rc, 0);
+	assert_int_equal(mvcc_applied(f->m), f->index);
+}
+
+#define STORY(f) cmocka_unit_test_setup_teardown(f, fixture_setup, room_again)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		STORY(a_full_disk_delays_commits_and_stops_nothing),
+		STORY(a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for),
+		STORY(compaction_on_a_full_disk_goes_on_where_it_was),
+		STORY(a_writer_that_waits_for_room_is_let_go_when_the_store_closes),
+		STORY(so_is_one_that_meets_the_full_disk_while_the_store_closes),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,150 @@
+/* When a node may say that it hears no majority. */
+#include "store/monitor/quorum_check.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#define MS INT64_C(1000000)
+#define ELECTION_MS 500
+/* Silence for longer than this is noticed. */
+#define SILENCE_MS 1500
+
+static const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
+
+/* Turns of 50 ms, in each of which these members are heard; 0: nobody. */
+static void turns(struct reach *r, int ms, uint64_t one, uint64_t other)
+{
+	for (; ms > 0; ms -= 50) {
+		reach_tick(r, r->now_ns + 50 * MS);
+		if (one)
+			reach_hear(r, one);
+		if (other)
+			reach_hear(r, other);
+	}
+}
+
+static bool lost(const struct reach *r, const struct raft_members *m)
+{
+	return reach_lost(r, m, 1, ELECTION_MS);
+}
+
+static void a_majority_is_lost_once_it_was_silent_for_long_enough(void **state)
+{
+	struct reach r = {0};
+
+	(void)state;
+	reach_tick(&r, 5000 * MS);
+	assert_false(lost(&r, &three));
+	turns(&r, 5000, 2, 3);
+	turns(&r, 5000, 2, 0);
+	assert_false(lost(&r, &three));
+	turns(&r, SILENCE_MS - 50, 0, 0);
+	assert_false(lost(&r, &three));
+	turns(&r, 50, 0, 0);
+	assert_true(lost(&r, &three));
+	turns(&r, 5000, 4, 0);
+	assert_true(lost(&r, &three));
+	turns(&r, 50, 3, 0);
+	assert_false(lost(&r, &three));
+}
+
+static void a_pause_of_this_node_is_no_silence_of_the_others(void **state)
+{
+	struct reach r = {0};
+
+	(void)state;
+	turns(&r, 5000, 2, 3);
+	reach_tick(&r, r.now_ns + 1000 * MS);
+	assert_false(lost(&r, &three));
+	turns(&r, 5000, 0, 0);
+	assert_true(lost(&r, &three));
+	/* All may be well again by now. */
+	reach_tick(&r, r.now_ns + 60000 * MS);
+	assert_false(lost(&r, &three));
+	turns(&r, SILENCE_MS, 0, 0);
+	assert_true(lost(&r, &three));
+}
+
+static void both_majorities_of_a_joint_configuration_count(void **state)
+{
+	const struct raft_members joint = {.voters = {1, 2, 3}, .voters_count = 3, .outgoing = {1, 4, 5}, .outgoing_count = 3};
+	struct reach r = {0};
+
+	(void)state;
+	turns(&r, 5000, 2, 4);
+	assert_false(lost(&r, &joint));
+	turns(&r, 5000, 2, 3);
+	assert_true(lost(&r, &joint));
+	turns(&r, 5000, 4, 5);
+	assert_true(lost(&r, &joint));
+}
+
+static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
+{
+	const struct raft_members alone = {.voters = {1}, .voters_count = 1}, none = {.voters_count = 0};
+	struct reach r = {0};
+
+	(void)state;
+	turns(&r, 5000, 0, 0);
+	assert_false(lost(&r, &alone));
+	assert_false(lost(&r, &none));
+}
+
+static bool timed_out(const struct reach *r, const struct raft_members *m)
+{
+	return reach_timed_out(r, m, 1, 2, 5000 * MS);
+}
+
+static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(void **state)
+{
+	struct reach r = {0};
+
+	(void)state;
+	reach_tick(&r, 100 * MS);
+	turns(&r, 4950, 0, 0);
+	assert_false(timed_out(&r, &three));
+	turns(&r, 50, 4, 0);
+	assert_true(timed_out(&r, &three));
+	turns(&r, 50, 2, 0);
+	/* An idle loop sleeps for a second, and that is no pause. */
+	for (int i = 0; i < 5; i++) {
+		assert_false(timed_out(&r, &three));
+		reach_tick(&r, r.now_ns + 1000 * MS);
+	}
+	assert_true(timed_out(&r, &three));
+	reach_tick(&r, r.now_ns + 60000 * MS);
+	turns(&r, 4950, 0, 0);
+	assert_false(timed_out(&r, &three));
+	turns(&r, 50, 0, 0);
+	assert_true(timed_out(&r, &three));
+}
+
+static void a_node_without_members_counts_strangers(void **state)
+{
+	const struct raft_members none = {.voters_count = 0};
+	struct reach r = {0};
+
+	(void)state;
+	turns(&r, 6000, 7, 0);
+	assert_true(timed_out(&r, &none));
+	turns(&r, 50, 8, 0);
+	assert_false(timed_out(&r, &none));
+	reach_restart(&r);
+	assert_false(timed_out(&r, &three));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_majority_is_lost_once_it_was_silent_for_long_enough),
+		cmocka_unit_test(a_pause_of_this_node_is_no_silence_of_the_others),
+		cmocka_unit_test(both_majorities_of_a_joint_configuration_count),
+		cmocka_unit_test(a_node_alone_or_without_a_cluster_has_nobody_to_lose),
+		cmocka_unit_test(the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause),
+		cmocka_unit_test(a_node_without_members_counts_strangers),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,839 @@
+/* One node, whole: log, store and threads, without a file system. */
+#include "store/cluster/identity.h"
+
+#include "raft/wal/wal.h"
+#include "store/api/handler.h"
+#include "store/apply/apply.h"
+#include "store/cluster/members.h"
+#include "store/mvcc/dump.h"
+#include "store/recovery/force_new_cluster.h"
+#include "store/recovery/salvage.h"
+#include "store/state/lease.h"
+#include "tests/lib/files.h"
+#include "tests/lib/intern.h"
+#include "tests/lib/port.h"
+#include "tests/lib/run.h"
+
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <glob.h>
+#include <lmdb.h>
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/inotify.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+struct waiting {
+	struct store_op op;
+	pthread_mutex_t mutex;
+	pthread_cond_t done;
+	bool over;
+};
+
+static char base[120];
+static char data[128]; /* the same, or a directory in it */
+static char why[512];
+
+static uint64_t disk_bytes; /* the disk is free, and as large as this; 0: as it is */
+
+/* In place of the library's: the test program comes first for the linker. */
+int statvfs(const char *path, struct statvfs *out)
+{
+	static int (*real)(const char *, struct statvfs *);
+	if (!real)
+		*(void **)&real = dlsym(RTLD_NEXT, "statvfs");
+	int rc = real(path, out);
+	if (disk_bytes > 0)
+		*out = (struct statvfs){.f_frsize = 1, .f_blocks = disk_bytes, .f_bavail = disk_bytes};
+	return rc;
+}
+
+static atomic_uint loop_reads; /* of LMDB, by the thread that sends heartbeats */
+
+int mdb_get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value)
+{
+	int (*real)(MDB_txn *, MDB_dbi, MDB_val *, MDB_val *);
+	char name[16] = "";
+	*(void **)&real = dlsym(RTLD_NEXT, "mdb_get");
+	pthread_getname_np(pthread_self(), name, sizeof(name));
+	loop_reads += strcmp(name, "replica") == 0;
+	return real(txn, dbi, key, value);
+}
+
+static void wake_waiter(struct store_op *op)
+{
+	struct waiting *w = (struct waiting *)op;
+	pthread_mutex_lock(&w->mutex);
+	w->over = true;
+	pthread_cond_signal(&w->done);
+	pthread_mutex_unlock(&w->mutex);
+}
+
+static struct waiting new_waiting(void)
+{
+	return (struct waiting){.op = {.done = wake_waiter}, .mutex = PTHREAD_MUTEX_INITIALIZER, .done = PTHREAD_COND_INITIALIZER};
+}
+
+static struct command_result await(struct waiting *w)
+{
+	struct timespec until;
+	clock_gettime(CLOCK_REALTIME, &until);
+	until.tv_sec += 20;
+	pthread_mutex_lock(&w->mutex);
+	while (!w->over)
+		assert_int_equal(pthread_cond_timedwait(&w->done, &w->mutex, &until), 0);
+	pthread_mutex_unlock(&w->mutex);
+	return w->op.result;
+}
+
+static struct command_result put_as(struct store *s, uint32_t uid, const char *key, const void *value, size_t size)
+{
+	struct waiting w = new_waiting();
+	struct command c = {
+		.type = COMMAND_PUT, .uid = uid, .key = {key, strlen(key)}, .value = {value, size}, .truncate_to = COMMAND_NO_TRUNCATE};
+	store_submit(s, &c, &w.op);
+	return await(&w);
+}
+
+static struct command_result put(struct store *s, const char *key, const void *value, size_t size)
+{
+	return put_as(s, 0, key, value, size);
+}
+
+static int barrier(struct store *s)
+{
+	struct waiting w = new_waiting();
+	store_barrier(s, &w.op);
+	return await(&w).error;
+}
+
+static struct store_config one_node(void)
+{
+	return (struct store_config){.data = data,
+				     .name = "n1",
+				     .timeout_ns = 30000000000, /* a slow disk is no matter of these stories */
+				     .heartbeat_ms = 50,
+				     .election_ms = 500,
+				     .max_file = 64 << 20,
+				     .quota = 1ull << 30};
+}
+
+static struct store *start(void)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	int rc = store_open(&config, &s, why, sizeof(why));
+	if (rc < 0)
+		fail_msg("%s", why);
+	return s;
+}
+
+static int remove_one(const char *path, const struct stat *st, int flag, struct FTW *ftw)
+{
+	(void)st, (void)flag, (void)ftw;
+	return remove(path);
+}
+
+static int new_data(void **state)
+{
+	(void)state;
+	snprintf(base, sizeof(base), "%s/tallyfs-store-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp");
+	bool made = mkdtemp(base);
+	snprintf(data, sizeof(data), "%s", base);
+	return made ? 0 : -1;
+}
+
+static int remove_data(void **state)
+{
+	(void)state;
+	return nftw(base, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+static void assert_value(struct store *s, const char *key, const char *value)
+{
+	struct record r = {0};
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){key, strlen(key)}, 0, &r), 0);
+	assert_int_equal(r.size, strlen(value));
+	assert_memory_equal(r.data.data, value, r.size);
+	record_done(&r);
+}
+
+static void what_was_put_is_there_after_a_barrier_and_after_a_restart(void **state)
+{
+	struct store *s = start();
+	(void)state;
+
+	struct command_result first = put(s, "config/app", "one", 3);
+	assert_int_equal(first.error, 0);
+	assert_int_equal(put(s, "config/app", "two", 3).revision, first.revision + 1);
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "config/app", "two");
+	store_close(s);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "config/app", "two");
+	assert_int_equal(mvcc_revision(store_mvcc(s)), first.revision + 1);
+	store_close(s);
+}
+
+static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state)
+{
+	size_t size = 5 << 20;
+	uint8_t *value = malloc(size), *back = malloc(size);
+	struct store *s = start();
+	struct record r = {0};
+	(void)state;
+
+	for (size_t i = 0; i < size; i++)
+		value[i] = (uint8_t)(i * 2654435761u >> 13);
+	uint64_t before = mvcc_revision(store_mvcc(s));
+	assert_int_equal(put(s, "large", value, size).error, 0);
+	assert_int_equal(mvcc_revision(store_mvcc(s)), before + 1);
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, 0, &r), 0);
+	assert_int_equal(r.size, size);
+	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, back, size), size);
+	assert_memory_equal(back, value, size);
+	record_done(&r);
+	store_close(s);
+	free(value);
+	free(back);
+}
+
+/* The large write takes a place in the window of sequences at its start; 300 small ones at a time would fill it many times meanwhile. */
+static void small_writes_go_on_beside_a_large_one(void **state)
+{
+	size_t size = 48 << 20;
+	struct store *s = start();
+	struct waiting large = new_waiting(), *small = calloc(300, sizeof(*small));
+	struct command c = {.type = COMMAND_PUT, .key = {"large", 5}, .value = {calloc(1, size), size}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command tiny = {.type = COMMAND_PUT, .key = {"small", 5}, .value = {"x", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	(void)state;
+
+	store_submit(s, &c, &large.op);
+	for (int round = 0; round < 20; round++) {
+		for (int i = 0; i < 300; i++) {
+			small[i] = new_waiting();
+			store_submit(s, &tiny, &small[i].op);
+		}
+		for (int i = 0; i < 300; i++)
+			assert_int_equal(await(&small[i]).error, 0);
+	}
+	assert_int_equal(await(&large).error, 0);
+	store_close(s);
+	free(small);
+	free((void *)(uintptr_t)c.value.data);
+}
+
+static void a_value_over_max_file_or_quota_is_refused(void **state)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	(void)state;
+
+	config.max_file = 1000;
+	config.quota = 2000;
+	assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
+	char *value = calloc(1, 1001);
+	assert_int_equal(put(s, "a", value, 1001).error, -EFBIG);
+	assert_int_equal(put(s, "a", value, 1000).error, 0);
+	assert_int_equal(put(s, "b", value, 1000).error, -ENOSPC);
+	free(value);
+	store_close(s);
+}
+
+static void the_last_twentieth_of_the_quota_is_for_root(void **state)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	static const char value[16368]; /* four pages */
+	(void)state;
+
+	config.quota = 19800;
+	assert_int_equal(store_open(&config, &s, why, sizeof(why)), 0);
+	assert_int_equal(put_as(s, 1, "d/a", value, 1000).error, 0);
+	assert_int_equal(put(s, "b", value, sizeof(value)).error, 0);
+	assert_int_equal(put_as(s, 1, "d/c", value, 1000).error, -ENOSPC);
+	assert_int_equal(put_as(s, 2, "d/c", value, 1000).error, -ENOSPC);
+	assert_int_equal(put(s, "d/c", value, 1000).error, 0);
+	store_close(s);
+}
+
+/* It goes in many pieces, and is one write all the same. */
+static void a_large_write_of_a_user_needs_room_for_no_more_than_itself(void **state)
+{
+	size_t size = 48 << 20;
+	char *value = calloc(1, size);
+	(void)state;
+
+	disk_bytes = UINT64_C(1) << 30;
+	struct store *s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_int_equal(put_as(s, 1, "d/large", value, size).error, 0);
+	store_close(s);
+	free(value);
+	disk_bytes = 0;
+}
+
+static void a_large_write_that_was_refused_takes_no_room_from_the_next(void **state)
+{
+	size_t size = 30 << 20;
+	char *value = calloc(1, size);
+	(void)state;
+
+	disk_bytes = UINT64_C(64) << 20;
+	struct store *s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_int_equal(put_as(s, 1, "d/large", value, size).error, -ENOSPC);
+	assert_int_equal(put_as(s, 1, "d/small", value, 2 << 20).error, 0);
+	store_close(s);
+	free(value);
+	disk_bytes = 0;
+}
+
+static void a_second_daemon_on_the_same_data_is_refused(void **state)
+{
+	struct store *s = start(), *second = NULL;
+	struct store_config config = one_node();
+	(void)state;
+
+	assert_int_equal(store_open(&config, &second, why, sizeof(why)), -EBUSY);
+	assert_non_null(strstr(why, "in use by another tallyfs"));
+	store_close(s);
+}
+
+/* The last name in DATA of which `watch` has told. */
+static const char *last_event(int watch)
+{
+	union {
+		struct inotify_event event;
+		char bytes[65536];
+	} told;
+	const struct inotify_event *e = NULL;
+	ssize_t size = read(watch, &told, sizeof(told));
+	assert_true(size > 0);
+	for (ssize_t at = 0; at < size; at += (ssize_t)(sizeof(*e) + e->len))
+		e = (const struct inotify_event *)(told.bytes + at);
+	return intern(e->name);
+}
+
+static void a_start_that_fails_on_new_data_leaves_it_new(void **state)
+{
+	struct store *s = NULL;
+	int watch = inotify_init1(IN_NONBLOCK);
+	struct store_config config = one_node();
+	(void)state;
+
+	config.members_count = 2;
+	config.members[0] = (struct store_member){"n1", "127.0.0.1:1"};
+	config.members[1] = (struct store_member){"n2", "127.0.0.1:2"};
+	config.listen = "no-such-host.invalid:1";
+	assert_true(inotify_add_watch(watch, data, IN_DELETE | IN_CLOSE_WRITE) >= 0);
+	assert_true(store_open(&config, &s, why, sizeof(why)) < 0);
+	assert_true(strlen(why) > 0);
+	/* Another start may be waiting for it, and must not find what is about to go. */
+	assert_string_equal(last_event(watch), "lock");
+	close(watch);
+	store_close(start()); /* as a cluster of one now */
+}
+
+static void a_name_that_is_not_a_member_is_refused(void **state)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	(void)state;
+
+	config.name = "n9";
+	config.members_count = 1;
+	config.members[0] = (struct store_member){"n1", "127.0.0.1:1"};
+	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EINVAL);
+	assert_non_null(strstr(why, "name=n9"));
+}
+
+/* Takes a part of DATA away, or puts it back in place of whatever is there. */
+static void move_part(const char *part, bool away)
+{
+	char here[256], there[256];
+	snprintf(here, sizeof(here), "%s/%s", data, part);
+	snprintf(there, sizeof(there), "%s/%s.away", data, part);
+	if (!away)
+		nftw(here, remove_one, 16, FTW_DEPTH | FTW_PHYS);
+	assert_int_equal(away ? rename(here, there) : rename(there, here), 0);
+}
+
+static void expect_refusal(int error, const char *words)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	assert_int_equal(store_open(&config, &s, why, sizeof(why)), error);
+	assert_null(s);
+	if (!strstr(why, words) || strchr(why, '\n'))
+		fail_msg("\"%s\" does not say \"%s\" in one line", why, words);
+}
+
+/* What is there would hide the loss, so nothing begins; and all is as it was once the data is back. */
+static void a_node_alone_whose_data_is_gone_does_not_begin_with_nothing(void **state)
+{
+	struct store *s = start();
+	(void)state;
+
+	put(s, "a", "1", 1);
+	store_close(s);
+	move_part("wal", true);
+	expect_refusal(-EBADMSG, "no log is there");
+	move_part("store", true);
+	for (int again = 0; again < 2; again++)
+		expect_refusal(-ENODATA, "this node had data, but no log and no store are there");
+	move_part("wal", false);
+	move_part("store", false);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "1");
+	store_close(s);
+}
+
+static void so_does_one_that_was_restored_and_has_lost_its_store(void **state)
+{
+	(void)state;
+	assert_int_equal(identity_write_unnamed(data, 5), 0);
+	for (int again = 0; again < 2; again++)
+		expect_refusal(-ENODATA, "restore it again");
+}
+
+static void a_store_that_is_gone_is_made_again_from_a_whole_log(void **state)
+{
+	struct store *s = start();
+	(void)state;
+
+	put(s, "a", "1", 1);
+	store_close(s);
+	move_part("store", true);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "1");
+	store_close(s);
+}
+
+/* --- the majority is lost for good --- */
+
+static struct identity identity_now(void)
+{
+	struct identity i;
+	assert_int_equal(identity_read(data, &i, why, sizeof(why)), 0);
+	identity_close(&i);
+	return i;
+}
+
+/* Two members join and are lost again. One of them has sent an entry, and nobody here knows whether it is committed. */
+static void lose_the_majority(const struct identity *me)
+{
+	char dir[256];
+	struct wal *w;
+	struct members m;
+	struct writer context = {0}, bytes = {0}, put_bytes = {0};
+	const struct store_member list[] = {{"n1", "h:1"}, {"n2", "h:2"}, {"n3", "h:3"}};
+	snprintf(dir, sizeof(dir), "%s/wal", data);
+	assert_int_equal(wal_open(&(struct wal_config){.dir = dir, .cluster_id = me->cluster_id, .node_id = me->id}, &w, why, sizeof(why)),
+			 0);
+	members_first(list, 3, &m);
+	struct raft_members raft = members_raft(&m, &context);
+	raft_members_encode(&bytes, &raft);
+	struct command late = {.type = COMMAND_PUT,
+			       .id = {members_first_id("n2"), 1, 1, 1},
+			       .key = {"late", 4},
+			       .value = {"2", 1},
+			       .truncate_to = COMMAND_NO_TRUNCATE};
+	command_encode(&put_bytes, &late);
+	uint64_t last = wal_last(w), term = wal_last_term(w);
+	const struct raft_entry entries[] = {
+		{.term = term, .index = last + 1, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)bytes.size, .data = bytes.data},
+		{.term = term, .index = last + 2, .type = RAFT_ENTRY_COMMAND, .size = (uint32_t)put_bytes.size, .data = put_bytes.data}};
+	assert_int_equal(wal_save(w, NULL, entries, 2), 0);
+	wal_close(w);
+	writer_free(&context);
+	writer_free(&bytes);
+	writer_free(&put_bytes);
+}
+
+/* Changes the first place that holds these words, in the first file below DATA that matches the pattern. */
+static void damage(const char *pattern, const char *words)
+{
+	char name[256];
+	size_t size;
+	glob_t files;
+	snprintf(name, sizeof(name), "%s/%s", data, pattern);
+	assert_int_equal(glob(name, 0, NULL, &files), 0);
+	snprintf(name, sizeof(name), "%s", files.gl_pathv[0]);
+	globfree(&files);
+	char *bytes = file_load(name, &size);
+	assert_non_null(bytes);
+	const char *at = memmem(bytes, size, words, strlen(words));
+	assert_non_null(at);
+	int fd = open(name, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(pwrite(fd, "!", 1, at - bytes), 1);
+	close(fd);
+	free(bytes);
+}
+
+struct losses {
+	char lines[1000];
+};
+
+static void note_loss(void *ctx, const char *line)
+{
+	struct losses *l = ctx;
+	size_t used = strlen(l->lines);
+	snprintf(l->lines + used, sizeof(l->lines) - used, "%s\n", line);
+}
+
+static void recover_the_rest(struct losses *lost)
+{
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	const struct mvcc_salvage_events events = {lost, note_loss};
+	struct restored got;
+	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EBADMSG);
+	assert_non_null(strstr(why, "tallyctl recover"));
+	if (store_salvage(data, &events, why, sizeof(why)) < 0 || store_recover(data, &got, why, sizeof(why)) < 0)
+		fail_msg("%s", why);
+}
+
+static void a_node_alone_gets_back_what_is_not_damaged(void **state)
+{
+	struct losses lost = {""};
+	struct store *s = start();
+	(void)state;
+	put(s, "a", "value of a", 10);
+	put(s, "b", "value of b", 10);
+	store_close(s);
+	damage("store/data.mdb", "value of b");
+	recover_the_rest(&lost);
+	assert_string_equal(lost.lines, "revision 3 of b\n");
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "value of a");
+	put(s, "b", "c", 1);
+	store_close(s);
+	damage("wal/*.wal", "tallywal");
+	lost.lines[0] = '\0';
+	recover_the_rest(&lost);
+	assert_non_null(strstr(lost.lines, "the log from entry "));
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "value of a");
+	assert_value(s, "b", "c");
+	store_close(s);
+}
+
+/* Stores a value that passes its checksum, but that no decoder accepts. */
+static void plant_undecodable(const char *name)
+{
+	char dir[256];
+	struct mvcc *m;
+	struct store *s = start();
+	const struct mvcc_config config = {.dir = dir, .cluster_id = mvcc_cluster_id(store_mvcc(s))};
+	assert_int_equal(barrier(s), 0);
+	store_close(s);
+	snprintf(dir, sizeof(dir), "%s/store", data);
+	assert_int_equal(mvcc_open(&config, &m, why, sizeof(why)), 0);
+	mvcc_begin(m, mvcc_applied(m) + 1, mvcc_applied_term(m));
+	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){"?", 1});
+	mvcc_end(m, 1);
+	mvcc_close(m);
+}
+
+static void expect_undecodable(const struct store_config *config)
+{
+	struct store *s;
+	assert_int_equal(store_open(config, &s, why, sizeof(why)), -EBADMSG);
+	assert_string_equal(why, path("%s/store/data.mdb: this version of tallyfs cannot decode a record that passes its checksum; "
+				      "see \"Damaged data\" in operations.md",
+				      data));
+	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
+}
+
+/* The other members probably hold the same record. If all set their data aside, none could lead. */
+static void state_that_cannot_be_decoded_stays_in_place(void **state)
+{
+	static const char *const names[] = {"session/7", "lease/7", "drafts", "lock/7"};
+	(void)state;
+	for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++) {
+		struct store_config config = one_node();
+		char address[64];
+		dir_remove(data);
+		assert_int_equal(mkdir(data, 0700), 0);
+		plant_undecodable(names[i]);
+		expect_undecodable(&config);
+		free_address(address);
+		config.listen = address;
+		config.members_count = 2;
+		config.members[0] = (struct store_member){"n1", ""};
+		config.members[1] = (struct store_member){"n2", "127.0.0.1:1"};
+		expect_undecodable(&config);
+	}
+}
+
+/* The member has moved its data aside, and nobody is left to give it a copy. */
+static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
+{
+	struct losses lost = {""};
+	const struct mvcc_salvage_events events = {&lost, note_loss};
+	struct store_config config = one_node();
+	struct restored got;
+	char address[64];
+	struct store *s = start();
+	(void)state;
+	put(s, "a", "value of a", 10);
+	put(s, "b", "value of b", 10);
+	store_close(s);
+	damage("store/data.mdb", "value of b");
+	free_address(address);
+	config.listen = address;
+	config.members_count = 2;
+	config.members[0] = (struct store_member){"n1", ""};
+	config.members[1] = (struct store_member){"n2", "127.0.0.1:1"};
+	for (int again = 0; again < 2; again++) {
+		if (store_open(&config, &s, why, sizeof(why)) < 0)
+			fail_msg("%s", why);
+		store_close(s);
+	}
+	if (store_salvage(data, &events, why, sizeof(why)) < 0 || store_recover(data, &got, why, sizeof(why)) < 0)
+		fail_msg("%s", why);
+	assert_string_equal(lost.lines, "revision 3 of b\n");
+	assert_int_equal(got.keys, 1);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "value of a");
+	store_close(s);
+}
+
+static void a_node_without_any_data_is_not_recovered(void **state)
+{
+	struct losses lost = {""};
+	const struct mvcc_salvage_events events = {&lost, note_loss};
+	struct store *s = start();
+	(void)state;
+	put(s, "a", "1", 1);
+	store_close(s);
+	move_part("wal", true);
+	move_part("store", true);
+	assert_int_equal(store_salvage(data, &events, why, sizeof(why)), -ENODATA);
+	assert_non_null(strstr(why, "nothing to recover"));
+	move_part("wal", false);
+	move_part("store", false);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "1");
+	store_close(s);
+}
+
+static void a_file_that_cannot_be_read_shows_in_health(void **state)
+{
+	static char large[40000];
+	struct store *s = start();
+	struct store_status status;
+	struct record r;
+	(void)state;
+	memset(large, 'x', sizeof(large));
+	put(s, "large", large, sizeof(large));
+	store_close(s);
+	damage("store/data.mdb", "xxxxxxxx");
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	store_status(s, &status);
+	assert_string_equal(status.health, "ok");
+	assert_int_equal(mvcc_get(store_mvcc(s), (struct span){"large", 5}, 0, &r), 0);
+	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, large, sizeof(large)), -EIO);
+	record_done(&r);
+	store_status(s, &status);
+	assert_string_equal(status.health, "this node's store is damaged: 'large' fails its checks; delete it, or write it anew");
+	store_close(s);
+}
+
+/* All pages of a snapshot, or up to the one that is refused: its error. The text of the last answer is in `why`. */
+static int fetch_snapshot(struct store *s)
+{
+	static char from[PROTOCOL_KEY_MAX];
+	struct rpc_request r = {.type = REQUEST_SNAPSHOT, .flags = REQUEST_SERIAL};
+	struct answer a = {0};
+	handler_read(s, &r, &a);
+	assert_int_equal(a.head.error, 0);
+	r.rev = a.head.count;
+	while (!a.head.error && (a.head.flags & PROTOCOL_MORE)) {
+		handler_read(s, &r, &a);
+		r.from = (struct span){from, a.head.next.size};
+		memcpy(from, a.next, a.head.next.size);
+		r.limit++;
+	}
+	snprintf(why, sizeof(why), "%.*s", (int)a.text.size, (const char *)a.text.data);
+	answer_free(&a);
+	return a.head.error;
+}
+
+static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **state)
+{
+	static char large[40000];
+	struct store *s = start();
+	struct store_status status;
+	(void)state;
+	memset(large, 'x', sizeof(large));
+	put(s, "large", large, sizeof(large));
+	assert_int_equal(fetch_snapshot(s), 0);
+	store_close(s);
+	damage("store/data.mdb", "xxxxxxxx");
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_int_equal(fetch_snapshot(s), -EIO);
+	assert_non_null(strstr(why, "is damaged: use another endpoint"));
+	store_status(s, &status);
+	assert_non_null(strstr(status.health, "this node's store is damaged: something in it fails its checks; "));
+	assert_non_null(strstr(status.health, "tallyctl recover"));
+	store_close(s);
+}
+
+static void recover_and_go_on(void)
+{
+	struct restored got;
+	if (store_recover(data, &got, why, sizeof(why)) < 0)
+		fail_msg("%s", why);
+	assert_int_equal(got.keys, 2);
+	struct store *s = start();
+	assert_int_equal(barrier(s), 0);
+	assert_value(s, "a", "1");
+	assert_value(s, "late", "2");
+	assert_int_equal(put(s, "a", "3", 1).revision, got.revision + 1);
+	store_close(s);
+}
+
+static void shell(const char *script)
+{
+	struct run_result r;
+	run_shell(&r, "cd '%s' && %s", base, script);
+	assert_int_equal(r.status, 0);
+	run_done(&r);
+}
+
+/* In each of these states a crash may leave DATA. `old` is as it was before, `new` as it is when all is done. */
+static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was, struct identity now)
+{
+	static const char *const states[] = {
+		"rm -r d && cp -a old d",
+		"rm -r d && cp -a new d && rm -r d/wal && cp -a old/wal d/wal",
+		"rm -r d && cp -a new d && rm -r d/wal",
+	};
+	struct store *s = NULL;
+	struct store_config config = one_node();
+	now.former_cluster_id = was->cluster_id;
+	now.former_id = was->id;
+	for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
+		shell(states[i]);
+		assert_int_equal(identity_keep(&now, data), 0);
+		assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EINVAL);
+		assert_non_null(strstr(why, "tallyctl recover"));
+		recover_and_go_on();
+		assert_int_equal(identity_now().cluster_id, now.cluster_id);
+	}
+}
+
+static uint64_t members_version(struct store *s)
+{
+	struct raft_members raft;
+	struct members members;
+	void *value;
+	size_t size;
+	assert_int_equal(mvcc_get_meta(store_mvcc(s), (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value, &size), 0);
+	assert_int_equal(raft_members_decode((struct span){value, size}, &raft), 0);
+	assert_int_equal(members_decode(&raft, &members), 0);
+	free(value);
+	return members.version;
+}
+
+static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(void **state)
+{
+	struct restored got;
+	(void)state;
+
+	snprintf(data, sizeof(data), "%s/d", base);
+	assert_int_equal(store_recover(data, &got, why, sizeof(why)), -ENOENT);
+	struct store *s = start();
+	put(s, "a", "1", 1);
+	assert_int_equal(store_recover(data, &got, why, sizeof(why)), -EBUSY);
+	uint64_t old_entries = mvcc_applied(store_mvcc(s));
+	store_close(s);
+	struct identity was = identity_now();
+	lose_the_majority(&was);
+	shell("cp -a d old");
+	assert_int_equal(store_recover(data, &got, why, sizeof(why)), 0);
+	shell("cp -a d new");
+	struct identity now = identity_now();
+	assert_int_not_equal(now.cluster_id, was.cluster_id);
+	assert_int_not_equal(now.id, was.id);
+	assert_int_equal(now.cluster_id, got.cluster_id);
+	a_recovery_that_was_interrupted_is_done_again(&was, now);
+	s = start();
+	assert_int_equal(barrier(s), 0);
+	/* A joining node believes the highest version, and each old entry could have raised it. */
+	assert_true(members_version(s) > old_entries);
+	assert_value(s, "a", "3");
+	store_close(s);
+}
+
+static bool has_no_leases(void *ctx)
+{
+	return !leases_any(store_leases(ctx));
+}
+
+static void a_leader_watches_leases_without_reading_its_disk(void **state)
+{
+	(void)state;
+	struct store *s = start();
+	struct waiting w = new_waiting();
+	struct command grant = {.type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 1, .truncate_to = COMMAND_NO_TRUNCATE};
+	assert_int_equal(barrier(s), 0);
+	loop_reads = 0;
+	store_submit(s, &grant, &w.op);
+	assert_int_equal(await(&w).error, 0);
+	assert_true(wait_until(has_no_leases, s, 20000));
+	store_close(s);
+	assert_int_equal(loop_reads, 0);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(what_was_put_is_there_after_a_barrier_and_after_a_restart, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_value_larger_than_an_entry_is_staged_and_one_revision, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(small_writes_go_on_beside_a_large_one, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_value_over_max_file_or_quota_is_refused, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(the_last_twentieth_of_the_quota_is_for_root, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_large_write_of_a_user_needs_room_for_no_more_than_itself, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_large_write_that_was_refused_takes_no_room_from_the_next, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_start_that_fails_on_new_data_leaves_it_new, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_snapshot_that_meets_damage_says_so_and_shows_it_in_health, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_stays_in_place, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_node_alone_gets_back_what_is_not_damaged, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_survivor_gets_back_what_its_node_has_set_aside, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_node_alone_whose_data_is_gone_does_not_begin_with_nothing, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(so_does_one_that_was_restored_and_has_lost_its_store, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk, new_data, remove_data),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
