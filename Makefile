@@ -103,11 +103,11 @@ fixture = $(patsubst %.c,$(BUILD)/%,$(shell grep -l 'fixtures/$1"' tests/unit/*/
 	$(2:%=$(BUILD)/tests/unit/fixtures/%.o)
 $(call fixture,lincheck_object.h,lincheck_object)
 $(call fixture,apply_store.h,apply_store)
-$(call fixture,tests/unit/fixtures/compact.h,compact mvcc)
-$(call fixture,tests/unit/fixtures/mvcc.h,mvcc)
+$(call fixture,compact.h,compact mvcc)
+$(call fixture,mvcc.h,mvcc)
 $(call fixture,raft_net.h,raft_net raft_net_view)
 $(call fixture,raft_net_members.h,raft_net_members raft_net raft_net_view)
-$(call fixture,tests/unit/fixtures/wal.h,wal)
+$(call fixture,wal.h,wal)
 
 # The production code over the simulated disk, LMDB and network, which come first and so take the place of the real ones.
 $(SIM): $(BUILD)/tests/sim/%: $(BUILD)/tests/sim/%.o $(SIM_OBJ) $(BUILD)/libtally.a

@@ -24,16 +24,16 @@ struct inbound {
 	unsigned rank;
 };
 
-void visitors_open(struct visitors *v, const char *address, unsigned max)
+void conn_limit_open(struct conn_limit *v, const char *address, unsigned max)
 {
 	const char *colon = strrchr(address, ':');
 
-	*v = (struct visitors){.max = max,
-			       .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
+	*v = (struct conn_limit){.max = max,
+				 .port = colon ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0};
 	v->descriptors = opendir("/proc/self/fd");
 }
 
-void visitors_close(struct visitors *v)
+void conn_limit_close(struct conn_limit *v)
 {
 	if (v->descriptors)
 		closedir(v->descriptors);
@@ -41,7 +41,7 @@ void visitors_close(struct visitors *v)
 }
 
 /* Returns true and fills `out` if `fd` is an established inbound TCP connection to the port. */
-static bool inbound_from_fd(const struct visitors *v, int fd, struct inbound *out)
+static bool inbound_from_fd(const struct conn_limit *v, int fd, struct inbound *out)
 {
 	struct sockaddr_in here = {0}, there = {0};
 	struct tcp_info info = {0};
@@ -60,7 +60,7 @@ static bool inbound_from_fd(const struct visitors *v, int fd, struct inbound *ou
 	return true;
 }
 
-static struct inbound *inbound_list(struct visitors *v, unsigned *count)
+static struct inbound *inbound_list(struct conn_limit *v, unsigned *count)
 {
 	unsigned capacity = 0;
 	struct inbound *list = NULL, one;
@@ -107,14 +107,14 @@ static void inbound_sort(struct inbound *list, unsigned count)
 	qsort(list, count, sizeof(*list), highest_rank_first);
 }
 
-unsigned visitors_look(struct visitors *v, int64_t now_ns)
+unsigned conn_limit_enforce(struct conn_limit *v, int64_t now_ns)
 {
 	unsigned count;
 
 	if (!v->descriptors || now_ns < v->due_ns)
 		return 0;
-	v->due_ns = now_ns + VISITORS_PAUSE_NS;
-	unsigned quarter = descriptors_limit() / 4, max = v->max < quarter ? v->max : quarter;
+	v->due_ns = now_ns + CONN_LIMIT_PAUSE_NS;
+	unsigned quarter = fd_limit_get() / 4, max = v->max < quarter ? v->max : quarter;
 	struct inbound *list = inbound_list(v, &count);
 	unsigned closed = count > max ? count - max : 0;
 	if (closed > 0)

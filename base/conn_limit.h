@@ -1,7 +1,7 @@
 /* conn_limit.h: limits the number of inbound connections to a listening port of this process.
  *
  * nanomsg accepts any number of connections before authentication, and each costs a descriptor and
- * memory. So the owner of the listening socket calls visitors_look periodically.
+ * memory. So the owner of the listening socket calls conn_limit_enforce periodically.
  *
  * If there are too many connections, the hosts that have the most lose some. Connections that sent
  * only nanomsg's greeting are closed first, and then those that have been idle longest. So a host
@@ -15,7 +15,7 @@
 #include <dirent.h>
 #include <stdint.h>
 
-struct visitors {
+struct conn_limit {
 	/* The directory /proc/self/fd. It stays open, because a flood of connections may leave no
 	 * descriptor to open it with. */
 	DIR *descriptors;
@@ -26,13 +26,13 @@ struct visitors {
 
 /* Sets up a limit of `max` connections for `address`, which ends in :PORT. Call it in the listening
  * process, after the last fork. Without /proc, the limit is not enforced. */
-void visitors_open(struct visitors *v, const char *address, unsigned max);
+void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
 /* Releases the limiter's descriptor. The struct may be zeroed and never opened. */
-void visitors_close(struct visitors *v);
+void conn_limit_close(struct conn_limit *v);
 /* The minimum time between two scans of the connections. */
-#define VISITORS_PAUSE_NS INT64_C(200000000)
+#define CONN_LIMIT_PAUSE_NS INT64_C(200000000)
 /* Closes the connections in excess of `max`, or of a quarter of the descriptor limit if that is
- * lower. Does nothing within VISITORS_PAUSE_NS of the last scan. Returns the number closed. */
-unsigned visitors_look(struct visitors *v, int64_t now_ns);
+ * lower. Does nothing within CONN_LIMIT_PAUSE_NS of the last scan. Returns the number closed. */
+unsigned conn_limit_enforce(struct conn_limit *v, int64_t now_ns);
 
 #endif

@@ -10,26 +10,26 @@
 #include <string.h>
 #include <unistd.h>
 
-int durable_names(const char *folder)
+int dir_sync_entries(const char *folder)
 {
 	unsigned waits = 0;
 	int fd;
 
 	do
 		fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	while (fd < 0 && descriptors_wait(errno, &waits));
+	while (fd < 0 && fd_limit_wait(errno, &waits));
 	int rc = fd < 0 || fsync(fd) != 0 ? -errno : 0;
 	if (fd >= 0)
 		close(fd);
 	return rc;
 }
 
-int durable_name(const char *path)
+int dir_sync_parent(const char *path)
 {
 	char *copy = strdup(path); /* dirname(3) modifies its argument. */
 	if (!copy)
 		abort();
-	int rc = durable_names(dirname(copy));
+	int rc = dir_sync_entries(dirname(copy));
 	free(copy);
 	return rc;
 }

@@ -7,8 +7,8 @@
 #define TALLY_BASE_DIR_SYNC_H
 
 /* Syncs a directory, so that all its entries are durable. Returns 0 or a negative errno. */
-int durable_names(const char *folder);
+int dir_sync_entries(const char *folder);
 /* Syncs the parent directory of `path`. Returns 0 or a negative errno. */
-int durable_name(const char *path);
+int dir_sync_parent(const char *path);
 
 #endif

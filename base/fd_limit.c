@@ -8,26 +8,26 @@
 #define PAUSE_NS 20000000
 #define PAUSES_MAX 3000u
 
-void descriptors_raise(void)
+void fd_limit_raise(void)
 {
 	struct rlimit limit;
 
-	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= DESCRIPTORS_MAX)
+	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= FD_LIMIT_MAX)
 		return;
-	limit.rlim_cur = limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
+	limit.rlim_cur = limit.rlim_max < FD_LIMIT_MAX ? limit.rlim_max : FD_LIMIT_MAX;
 	(void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-unsigned descriptors_limit(void)
+unsigned fd_limit_get(void)
 {
 	struct rlimit limit;
 
-	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > DESCRIPTORS_MAX)
-		return DESCRIPTORS_MAX;
+	if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur > FD_LIMIT_MAX)
+		return FD_LIMIT_MAX;
 	return (unsigned)limit.rlim_cur;
 }
 
-bool descriptors_wait(int error, unsigned *waits)
+bool fd_limit_wait(int error, unsigned *waits)
 {
 	const struct timespec pause = {.tv_nsec = PAUSE_NS};
 

@@ -10,17 +10,17 @@
 
 /* The highest descriptor limit that the daemon asks for. No node needs more, and a loop over so
  * many descriptors is still quick. */
-#define DESCRIPTORS_MAX 65536u
+#define FD_LIMIT_MAX 65536u
 
-/* Raises the soft RLIMIT_NOFILE to the hard limit, but at most to DESCRIPTORS_MAX. The limit is
+/* Raises the soft RLIMIT_NOFILE to the hard limit, but at most to FD_LIMIT_MAX. The limit is
  * never lowered. */
-void descriptors_raise(void);
-/* Returns the current soft limit on file descriptors, but at most DESCRIPTORS_MAX. */
-unsigned descriptors_limit(void);
+void fd_limit_raise(void);
+/* Returns the current soft limit on file descriptors, but at most FD_LIMIT_MAX. */
+unsigned fd_limit_get(void);
 
 /* Decides whether to retry a call that failed with the positive errno `error`. For EMFILE, ENFILE
  * and ENOMEM, it sleeps for 20 ms and returns true. *waits must start at 0 and counts the sleeps.
  * After a minute of sleeping, the result is false. */
-bool descriptors_wait(int error, unsigned *waits);
+bool fd_limit_wait(int error, unsigned *waits);
 
 #endif

@@ -17,7 +17,7 @@ struct histogram {
 
 /* A copy of a histogram's counters. Each counter is read atomically, but the copy as a whole is not
  * atomic. */
-struct histogram_figures {
+struct histogram_snapshot {
 	uint64_t buckets[HISTOGRAM_BUCKETS];
 	uint64_t sum_ns;
 };
@@ -33,7 +33,7 @@ static inline void histogram_add(struct histogram *h, int64_t ns)
 	atomic_fetch_add_explicit(&h->sum_ns, took, memory_order_relaxed);
 }
 
-static inline void histogram_read(struct histogram *h, struct histogram_figures *out)
+static inline void histogram_read(struct histogram *h, struct histogram_snapshot *out)
 {
 	for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++)
 		out->buckets[i] = atomic_load_explicit(&h->buckets[i], memory_order_relaxed);

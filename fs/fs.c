@@ -64,7 +64,8 @@ static void tell_ready(struct fs *fs)
 static void owner_set(struct request *rq, int error)
 {
 	if (error)
-		log_warn("the root directory could not be given to the mounting user: error %d", -error);
+		log_warn("the root directory could not be given to the mounting user: error %d",
+			 -error);
 	tell_ready(rq->fs);
 	request_end(rq);
 }
@@ -74,14 +75,16 @@ static bool to_be_claimed(struct fs *fs)
 	struct record r = {0};
 
 	/* What it has not copied yet is not new. */
-	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) || mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
+	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
+	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
 		return false;
 	bool pristine = r.uid == 0 && r.version <= 1 && r.modified.main <= 1;
 	record_done(&r);
 	return pristine;
 }
 
-/* The root directory of a new store is root's. A user who mounts one is to be able to write to it, as soon as it is ready. */
+/* The root directory of a new store is root's. A user who mounts one is to be able to write to it,
+ * as soon as it is ready. */
 static void claim_root(struct fs *fs)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -97,21 +100,27 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 {
 	struct fs *fs = userdata;
 
-	/* Linux 6.18 (protocol 7.45) does, and Linux 7.3 (7.46) does not: findings/fuse-hidden-error-unmounts.sh. */
+	/* Linux 6.18 (protocol 7.45) does, and Linux 7.3 (7.46) does not:
+	 * findings/fuse-hidden-error-unmounts.sh. */
 	fs->lookup_repeats = conn->proto_minor < 46;
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
-	/* Beyond this limit the kernel would keep RELEASE back, and held_save.c relies on its place in the queue. */
+	/* Beyond this limit the kernel would keep RELEASE back, and held_save.c relies on its place
+	 * in the queue. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
-	/* An inode stands for one version, so the kernel may keep pages and targets of links for as long as it knows the inode. */
-	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
+	/* An inode stands for one version, so the kernel may keep pages and targets of links for as
+	 * long as it knows the inode. */
+	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_POSIX_LOCKS |
+				       FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
 	/* The store decides whether the umask or a default ACL counts. */
-	conn->want |= conn->capable & (FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0));
+	conn->want |=
+		conn->capable & (FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0));
 	fs->config.acl = conn->want & FUSE_CAP_POSIX_ACL;
-	conn->want &= ~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
-				  FUSE_CAP_SPLICE_MOVE);
+	conn->want &=
+		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
+			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
 	/* Reading a directory with attributes saves lookups only where the kernel keeps names. */
 	if (fs->config.linearizable)
 		conn->want &= ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
@@ -170,10 +179,12 @@ static void build_options(const struct fs_config *c, struct fuse_args *args)
 {
 	char *list = NULL;
 
-	if (fuse_opt_add_arg(args, "tallyfs") != 0 || fuse_opt_add_opt(&list, "subtype=tallyfs") != 0)
+	if (fuse_opt_add_arg(args, "tallyfs") != 0 ||
+	    fuse_opt_add_opt(&list, "subtype=tallyfs") != 0)
 		abort();
 	char *fsname = NULL;
-	if (asprintf(&fsname, "fsname=%s", c->fsname) < 0 || fuse_opt_add_opt_escaped(&list, fsname) != 0)
+	if (asprintf(&fsname, "fsname=%s", c->fsname) < 0 ||
+	    fuse_opt_add_opt_escaped(&list, fsname) != 0)
 		abort();
 	free(fsname);
 	add_option(args, list);
@@ -206,13 +217,15 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 	fuse_opt_free_args(&args);
 	if (!fs->session)
 		error = -EINVAL;
-	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_said, sizeof(libfuse_said)) != 0)
+	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_said,
+			    sizeof(libfuse_said)) != 0)
 		error = -ENODEV;
 	if (!error)
 		error = connection_open(fs);
 	if (error)
 		snprintf(why, why_size, "cannot mount on %s: %s", fs->config.mountpoint,
-			 libfuse_said[0] ? libfuse_said : "is /dev/fuse there, and may this user mount?");
+			 libfuse_said[0] ? libfuse_said
+					 : "is /dev/fuse there, and may this user mount?");
 	else
 		fs->mounted = true;
 	if (fs->mounted && !mountpoint_device(fs->config.mountpoint, &fs->device))
@@ -236,7 +249,8 @@ static void begin_inotify(struct fs *fs)
 	if (!fs->config.inotify)
 		return;
 	if (fs->config.read_only || !fs->device) {
-		log_warn("remote changes raise no inotify events on a mount that is read-only or cannot be found");
+		log_warn("remote changes raise no inotify events on a mount that is read-only or "
+			 "cannot be found");
 		return;
 	}
 	fs->inotify = inotify_start(fs);
@@ -244,7 +258,8 @@ static void begin_inotify(struct fs *fs)
 		fs->operations = inotify_operations(fs->inotify);
 }
 
-int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, char *why, size_t why_size)
+int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, char *why,
+	     size_t why_size)
 {
 	struct fs *fs = calloc(1, sizeof(*fs));
 	pthread_condattr_t monotonic;
@@ -264,7 +279,8 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->fences = fences_new();
 	fs->file_closed = publish_file_closed;
 	uint64_t unpublished_max = fs->settings->max_file * UNPUBLISHED_FILES;
-	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max : UNPUBLISHED_BYTES_MIN);
+	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max
+									 : UNPUBLISHED_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
 	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
@@ -315,7 +331,8 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	close(end_fd);
 	if (fs->init_error)
 		return fs->init_error;
-	/* What the kernel says if it cut the connection while a request was read: an end like any other. */
+	/* What the kernel says if it cut the connection while a request was read: an end like any
+	 * other. */
 	return error < 0 && error != -ECONNABORTED ? error : 0;
 }
 
@@ -357,8 +374,9 @@ static void cut(struct fs *fs)
 	close(nobody);
 }
 
-/* libfuse detaches whatever is seen at the mount point: after a lazy unmount that is another's. And it detaches nothing if the connection was severed,
- * by an unmount or by an abort, which leaves the mount there, dead. */
+/* libfuse detaches whatever is seen at the mount point: after a lazy unmount that is another's. And
+ * it detaches nothing if the connection was severed, by an unmount or by an abort, which leaves the
+ * mount there, dead. */
 static void detach(struct fs *fs)
 {
 	if (fs->mounted && (!fs->device || is_severed(fs) || is_seen(fs)))

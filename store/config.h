@@ -21,7 +21,8 @@ struct store_member {
 struct store_config {
 	const char *data; /* DATA; strings are borrowed for the call */
 	const char *name; /* this node */
-	/* From cluster=; count 0: this node alone. Used when DATA is new, else what DATA says holds. */
+	/* From cluster=; count 0: this node alone. Used when DATA is new, else what DATA says
+	 * holds. */
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
 	const char *listen; /* NULL: this node's address among the members */
@@ -30,12 +31,14 @@ struct store_config {
 	uint32_t election_ms;
 	uint64_t max_file;
 	uint64_t quota;
-	int64_t retain_ns;           /* history is kept for so long; 0: as retain_revisions says */
-	uint64_t retain_revisions;   /* so many revisions are kept; 0: as retain_ns says, or for ever */
-	const struct secret *secret; /* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
-	bool serial;                 /* for the status only: the mount reads without store_read */
-	bool leased;                 /* this node holds a lease, under which store_read needs no other node */
-	bool degraded_serial;        /* store_read goes on without a quorum */
+	int64_t retain_ns; /* history is kept for so long; 0: as retain_revisions says */
+	/* so many revisions are kept; 0: as retain_ns says, or for ever */
+	uint64_t retain_revisions;
+	/* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
+	const struct secret *secret;
+	bool serial; /* for the status only: the mount reads without store_read */
+	bool leased; /* this node holds a lease, under which store_read needs no other node */
+	bool degraded_serial; /* store_read goes on without a quorum */
 	/* The node has found that its data is older than it was, and takes no more part. The caller
 	 * closes the store, which sets the data aside, and opens it again. Called once, on a
 	 * thread of the store; it must not wait. NULL is fine. */

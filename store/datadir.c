@@ -52,7 +52,7 @@ int folders_switch(const char *data)
 		rc = move(data, FOLDER_STORE, FOLDER_OLD);
 	if (rc == 0)
 		rc = move(data, FOLDER_NEW, FOLDER_STORE);
-	return rc < 0 ? rc : durable_names(data);
+	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
 int folders_drop_old(const char *data)
@@ -77,7 +77,7 @@ int folders_set_aside(const char *data)
 	if (rc == 0 && exists(data, FOLDER_STORE))
 		rc = move(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
 	if (rc == 0)
-		rc = durable_names(data);
+		rc = dir_sync_entries(data);
 	return rc;
 }
 
@@ -91,13 +91,14 @@ int folders_put_back(const char *data)
 	int rc = move(data, FOLDER_STORE_ASIDE, FOLDER_STORE);
 	if (rc == 0 && exists(data, FOLDER_LOG_ASIDE))
 		rc = move(data, FOLDER_LOG_ASIDE, FOLDER_LOG);
-	return rc < 0 ? rc : durable_names(data);
+	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
 int folders_settle(const char *data)
 {
 	int rc = 0;
-	if (exists(data, FOLDER_LOG_ASIDE) && !exists(data, FOLDER_LOG) && !exists(data, FOLDER_STORE_ASIDE) && exists(data, FOLDER_STORE))
+	if (exists(data, FOLDER_LOG_ASIDE) && !exists(data, FOLDER_LOG) &&
+	    !exists(data, FOLDER_STORE_ASIDE) && exists(data, FOLDER_STORE))
 		rc = move(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
@@ -106,6 +107,6 @@ int folders_settle(const char *data)
 	if (!exists(data, FOLDER_STORE))
 		rc = move(data, exists(data, FOLDER_NEW) ? FOLDER_NEW : FOLDER_OLD, FOLDER_STORE);
 	if (rc == 0)
-		rc = durable_names(data);
+		rc = dir_sync_entries(data);
 	return rc < 0 ? rc : folders_drop_old(data);
 }

@@ -6,8 +6,8 @@
  *	wal        the log
  *	wal.damaged, store.damaged   what could not be read, until the node has a new place in its cluster
  *
- * The switch is two renames. A crash between them leaves no `store`: the next start makes the second one. The same goes for setting log and store
- * aside. */
+ * The switch is two renames. A crash between them leaves no `store`: the next start makes the
+ * second one. The same goes for setting log and store aside. */
 #ifndef TALLY_STORE_DATADIR_H
 #define TALLY_STORE_DATADIR_H
 
@@ -30,13 +30,16 @@ void folder_remove(const char *data, const char *folder);
 int folders_switch(const char *data);
 /* Removes store.old. */
 int folders_drop_old(const char *data);
-/* The log or the store cannot be read: both give way, durably, so that this node has lost its data. What was aside before is removed. */
+/* The log or the store cannot be read: both give way, durably, so that this node has lost its data.
+ * What was aside before is removed. */
 int folders_set_aside(const char *data);
-/* What is aside takes its place again, durably. For a node without a log, whose store is thus empty. */
+/* What is aside takes its place again, durably. For a node without a log, whose store is thus
+ * empty. */
 int folders_put_back(const char *data);
 /* Removes what is aside. */
 void folders_drop_aside(const char *data);
-/* At the start: ends a switch that was interrupted, or a setting aside, and removes what a switch has replaced. */
+/* At the start: ends a switch that was interrupted, or a setting aside, and removes what a switch
+ * has replaced. */
 int folders_settle(const char *data);
 
 #endif

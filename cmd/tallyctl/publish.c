@@ -1,6 +1,6 @@
 /*
- * tallyctl publish and rollback: both prepare a tree in the cluster as a draft (store/state/draft.h), and
- * then commit it as one revision.
+ * tallyctl publish and rollback: both prepare a tree in the cluster as a draft
+ * (store/state/draft.h), and then commit it as one revision.
  */
 #include "base/clock.h"
 #include "cmd/tallyctl/listing.h"

@@ -36,7 +36,8 @@ int catch_up(struct store *s, const struct daemonize *background, const sigset_t
 	int64_t now = clock_mono_ns(), moved_ns = now, message_ns = now + FIRST_MESSAGE_NS;
 	uint64_t moved = 0;
 
-	for (store_progress(s, &p); (!p.complete || p.unchecked) && now - moved_ns < stall_timeout_ns(s, &p);
+	for (store_progress(s, &p);
+	     (!p.complete || p.unchecked) && now - moved_ns < stall_timeout_ns(s, &p);
 	     store_progress(s, &p)) {
 		if (p.heard && now >= message_ns) {
 			fprintf(stderr, "tallyfs: %s\n",

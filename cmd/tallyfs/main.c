@@ -355,7 +355,8 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	config.data = d->data;
 	config.went_back = went_back;
 	config.went_back_ctx = d;
-	int error = d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
+	int error =
+		d->secret_file[0] ? secret_load(d->secret_file, &d->secret, d->why, WHY_SIZE) : 0;
 	config.secret = d->secret;
 	if (!error && d->secret && (error = rekey_start(&d->rekey, d->secret, d->secret_file)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
@@ -535,7 +536,7 @@ int main(int argc, char **argv)
 		abort_helper_start(&d.abort_helper, argc, argv);
 	log_setup(d.options.name, d.options.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO,
 		  !d.options.foreground);
-	descriptors_raise();
+	fd_limit_raise();
 	block_signals(d.secret_file[0] != '\0', &ends);
 	users_start();
 	error = daemon_run(&d, &ends, argc, argv);

@@ -34,7 +34,8 @@ static void expire(struct fs *fs, const struct expiry *x)
 	size_t size = strlen(x->name);
 
 	/* Kernels before 6.2 can only forget it. */
-	if (fuse_lowlevel_notify_expire_entry(fs->session, id, x->name, size, FUSE_LL_EXPIRE_ONLY) == -ENOSYS)
+	if (fuse_lowlevel_notify_expire_entry(fs->session, id, x->name, size,
+					      FUSE_LL_EXPIRE_ONLY) == -ENOSYS)
 		fuse_lowlevel_notify_inval_entry(fs->session, id, x->name, size);
 }
 
@@ -73,7 +74,8 @@ static void queue(struct names *q, struct inode *parent, const char *name)
 		drop(q->fs, x);
 }
 
-/* Does the kernel have an inode of the file, and none that is older than this revision? Then the change was made here, and the kernel knows. */
+/* Does the kernel have an inode of the file, and none that is older than this revision? Then the
+ * change was made here, and the kernel knows. */
 static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found;
@@ -89,10 +91,12 @@ static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 }
 
 /* Linearizable mounts keep names of directories alone. */
-static bool leads_elsewhere(struct fs *fs, struct inode *parent, const char *name, const struct mvcc_event *e)
+static bool leads_elsewhere(struct fs *fs, struct inode *parent, const char *name,
+			    const struct mvcc_event *e)
 {
 	struct inode *dir = inode_at(&fs->inodes, parent, name);
-	bool is_dir = dir && dir->kind == INODE_DIR, same = is_dir && dir->ino == e->ino && e->type != MVCC_EVENT_DELETE;
+	bool is_dir = dir && dir->kind == INODE_DIR,
+	     same = is_dir && dir->ino == e->ino && e->type != MVCC_EVENT_DELETE;
 
 	inode_put(&fs->inodes, dir);
 	if (is_dir || fs->config.linearizable)
@@ -103,7 +107,8 @@ static bool leads_elsewhere(struct fs *fs, struct inode *parent, const char *nam
 void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e)
 {
 	const char *slash = memrchr(key.data, '/', key.size);
-	size_t above = slash ? (size_t)(slash - (const char *)key.data) : 0, from = slash ? above + 1 : 0;
+	size_t above = slash ? (size_t)(slash - (const char *)key.data) : 0,
+	       from = slash ? above + 1 : 0;
 	struct inode *parent = inode_walk(&fs->inodes, key.data, above);
 	char name[NAME_MAX + 1];
 

@@ -23,7 +23,8 @@ int entry_admissible(const struct fs *fs, const struct inode *parent, const char
 	return entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EINVAL;
 }
 
-struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st, double name_seconds, double attr_seconds)
+struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
+				    double name_seconds, double attr_seconds)
 {
 	if (name_seconds > 0)
 		n->named_ns = clock_mono_ns();
@@ -36,7 +37,8 @@ struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct
 					 .attr_timeout = attr_seconds};
 }
 
-void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds, double attr_seconds)
+void entry_reply(struct request *rq, struct inode *n, const struct stat *st, double name_seconds,
+		 double attr_seconds)
 {
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 
@@ -48,15 +50,18 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 	request_end(rq);
 }
 
-/* A file that is not in the store yet may lose its name without an event that dentry_inval.c could follow. */
+/* A file that is not in the store yet may lose its name without an event that dentry_inval.c could
+ * follow. */
 bool entry_is_kept(const struct inode *n)
 {
-	return n->named_ns && clock_mono_ns() - n->named_ns < (int64_t)(ENTRY_NAME_SECONDS / 2 * 1e9);
+	return n->named_ns &&
+	       clock_mono_ns() - n->named_ns < (int64_t)(ENTRY_NAME_SECONDS / 2 * 1e9);
 }
 
 double entry_name_seconds(const struct fs *fs, const struct inode *n)
 {
-	bool cached = n->kind == INODE_DIR ? permission_may_cache_name(n) : !fs->config.linearizable && n->file.version;
+	bool cached = n->kind == INODE_DIR ? permission_may_cache_name(n)
+					   : !fs->config.linearizable && n->file.version;
 
 	return cached ? ENTRY_NAME_SECONDS : 0;
 }
@@ -79,7 +84,8 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
 
-struct inode *entry_live(struct request *rq, const char *name, const struct record *r, struct stat *st)
+struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
+			 struct stat *st)
 {
 	struct inodes *t = &rq->fs->inodes;
 
@@ -90,7 +96,8 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* On a linearizable mount this is a version that was there when the barrier was passed, and what was published here until then is settled. */
+	/* On a linearizable mount this is a version that was there when the barrier was passed, and
+	 * what was published here until then is settled. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
@@ -98,7 +105,8 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 /* A name that is kept below a stale directory would be open to all who hold that directory. */
 static void reply_live(struct request *rq, struct inode *n)
 {
-	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n), entry_attr_seconds(n));
+	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n),
+		    entry_attr_seconds(n));
 }
 
 static void reply_file(struct request *rq, int error)

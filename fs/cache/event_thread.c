@@ -39,7 +39,8 @@ static void on_moved(struct watch_listener *l)
 	wake((struct follow *)((char *)l - offsetof(struct follow, listener)));
 }
 
-/* The hub's events are lent while it is locked: a copy goes into the batch, the struct first and then its keys. */
+/* The hub's events are lent while it is locked: a copy goes into the batch, the struct first and
+ * then its keys. */
 static void copy(struct writer *out, const struct mvcc_event *e)
 {
 	writer_raw(out, e, sizeof(*e));
@@ -110,12 +111,14 @@ static void step(struct follow *f)
 static void wait_moved(struct follow *f, int wait_ms)
 {
 	int64_t until_ns = clock_mono_ns() + wait_ms * 1000000ll;
-	const struct timespec until = {.tv_sec = until_ns / 1000000000, .tv_nsec = until_ns % 1000000000};
+	const struct timespec until = {.tv_sec = until_ns / 1000000000,
+				       .tv_nsec = until_ns % 1000000000};
 	int error = 0;
 
 	pthread_mutex_lock(&f->lock);
 	while (!f->stop && !f->woken && error != ETIMEDOUT)
-		error = wait_ms < 0 ? pthread_cond_wait(&f->moved, &f->lock) : pthread_cond_timedwait(&f->moved, &f->lock, &until);
+		error = wait_ms < 0 ? pthread_cond_wait(&f->moved, &f->lock)
+				    : pthread_cond_timedwait(&f->moved, &f->lock, &until);
 	f->woken = false;
 	pthread_mutex_unlock(&f->lock);
 }
@@ -145,7 +148,8 @@ static void dispose(struct follow *f)
 	free(f);
 }
 
-int follow_start(struct watch_hub *hub, const char *name, const struct follow_events *events, struct follow **out)
+int follow_start(struct watch_hub *hub, const char *name, const struct follow_events *events,
+		 struct follow **out)
 {
 	struct follow *f = calloc(1, sizeof(*f));
 	pthread_condattr_t monotonic;
@@ -155,7 +159,8 @@ int follow_start(struct watch_hub *hub, const char *name, const struct follow_ev
 	f->hub = hub;
 	f->events = *events;
 	f->listener.wake = on_moved;
-	f->batch = (struct watch_batch){.format = copy, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
+	f->batch = (struct watch_batch){
+		.format = copy, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
 	pthread_mutex_init(&f->lock, NULL);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);

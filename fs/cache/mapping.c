@@ -23,7 +23,8 @@ bool mapping_possible(const struct inode *n)
 }
 
 /* Reads the file as a mapping shows it, with zeros after the end. */
-static int mapping_read(struct fs *fs, const struct inode *n, uint64_t offset, uint8_t *buffer, size_t size)
+static int mapping_read(struct fs *fs, const struct inode *n, uint64_t offset, uint8_t *buffer,
+			size_t size)
 {
 	memset(buffer, 0, size);
 	ssize_t got = file_read_at(&n->file, fs->mvcc, offset, buffer, size);
@@ -121,12 +122,14 @@ void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t s
 		uint8_t *base = mapping_base(&n->mapping, offset + done);
 		piece = mapping_piece(offset + done, size - done);
 		if (base)
-			memcpy(base + (offset + done) % PAGE_BYTES, (const uint8_t *)data + done, piece);
+			memcpy(base + (offset + done) % PAGE_BYTES, (const uint8_t *)data + done,
+			       piece);
 	}
 }
 
 /* Writes each run of bytes in which `data` differs from `base`. */
-static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data, const uint8_t *base, size_t size)
+static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data,
+			      const uint8_t *base, size_t size)
 {
 	int error = 0;
 
@@ -141,7 +144,8 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 }
 
 /* The bytes lie within one page. */
-static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data, size_t size)
+static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
+			      size_t size)
 {
 	const uint8_t *saved = mapping_base(&n->mapping, offset);
 	uint8_t now[PAGE_BYTES];
@@ -165,7 +169,8 @@ int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *d
 	n->mapping.writebacks++;
 	for (size_t done = 0, piece; done < size && !error; done += piece) {
 		piece = mapping_piece(offset + done, size - done);
-		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done, piece);
+		error = mapping_write_page(fs, n, offset + done, (const uint8_t *)data + done,
+					   piece);
 	}
 	return error;
 }

@@ -50,7 +50,8 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 		rq->queued = n->answers;
 		n->answers = rq;
 	} else {
-		/* If the inode moves on from here, the kernel takes no answer to a question from before that. */
+		/* If the inode moves on from here, the kernel takes no answer to a question from
+		 * before that. */
 		file_stat(&n->file, &rq->attr);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -75,16 +76,19 @@ static struct inode *take_next(struct page_inval *p)
 	return n;
 }
 
-/* The kernel ignores the attributes in an answer that it had asked for before it dropped the pages: fstat(2) would say more than can be read or mapped. So it
- * gets the size first, with the last byte. Where programs on this mount write to the file, the size that the kernel has is theirs. */
-static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last, bool grown)
+/* The kernel ignores the attributes in an answer that it had asked for before it dropped the pages:
+ * fstat(2) would say more than can be read or mapped. So it gets the size first, with the last
+ * byte. Where programs on this mount write to the file, the size that the kernel has is theirs. */
+static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last,
+		      bool grown)
 {
 	struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
 	/* A mapping would get SIGBUS in bytes that another machine added. They are not dirty. */
-	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) && file_size(&n->file) >= size;
+	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) &&
+		     file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
 	if (!holds)
 		return;

@@ -57,7 +57,8 @@ void permission_set_here(struct fs *fs, struct inode *n, const struct record *r)
 
 void permission_forget(struct fs *fs, struct inode *n)
 {
-	inode_set_permissions(&fs->inodes, n, &(struct cached_permissions){.changed_ns = clock_mono_ns()});
+	inode_set_permissions(&fs->inodes, n,
+			      &(struct cached_permissions){.changed_ns = clock_mono_ns()});
 }
 
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r)
@@ -70,7 +71,8 @@ struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t sin
 {
 	const struct cached_permissions cached = inode_permissions(&fs->inodes, n);
 
-	return permission_is_recent(cached.changed_ns, since_ns) ? (struct permissions){0} : cached.permissions;
+	return permission_is_recent(cached.changed_ns, since_ns) ? (struct permissions){0}
+								 : cached.permissions;
 }
 
 static bool permission_is_settled(const struct request *rq, struct inode *n)
@@ -80,7 +82,8 @@ static bool permission_is_settled(const struct request *rq, struct inode *n)
 
 /* --- checks --- */
 
-int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want)
+int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
+		      unsigned want)
 {
 	int error = credentials_permit(c, r, want);
 
@@ -92,12 +95,14 @@ int permission_decide(const struct request *rq, struct credentials *c, const str
 
 static bool permission_stands(const struct request *rq, struct inode *n, const struct record *r)
 {
-	const struct permissions cached = permission_cached(rq->fs, n, rq->arrived_ns), now = permissions_of(r);
+	const struct permissions cached = permission_cached(rq->fs, n, rq->arrived_ns),
+				 now = permissions_of(r);
 
 	return permissions_equal(&cached, &now);
 }
 
-int permission_check(const struct request *rq, struct inode *n, const struct record *r, unsigned want)
+int permission_check(const struct request *rq, struct inode *n, const struct record *r,
+		     unsigned want)
 {
 	struct credentials caller;
 
@@ -109,7 +114,8 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 
 /* Reads the newest record of a file, unless the kernel's decision stands without it (-ENOENT).
  * It does not stand if the permissions have changed since `since_ns`. */
-static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns, struct record *r)
+static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns,
+			     struct record *r)
 {
 	struct rev stored;
 
@@ -120,7 +126,8 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
 	if (settled && n->checked == revision)
 		return -ENOENT;
-	if (settled && mvcc_look_inode(rq->fs->mvcc, n->ino, &stored) == 0 && stored.main == version) {
+	if (settled && mvcc_locate_inode(rq->fs->mvcc, n->ino, &stored) == 0 &&
+	    stored.main == version) {
 		n->checked = revision;
 		return -ENOENT;
 	}
@@ -160,7 +167,8 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 	bool old = r.rewritten > n->file.version;
 	if (!error && want & X_OK && (old || !permission_stands(rq, n, &r))) {
 		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
-		bool same = !old && cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
+		bool same =
+			!old && cached.mode == r.mode && cached.uid == r.uid && cached.gid == r.gid;
 		if (!same && cached.ino && cached.mode != mode_without_privileges(cached.mode))
 			error = -ESTALE;
 	}
@@ -200,17 +208,19 @@ static struct span permission_parent_key(struct span key)
 }
 
 /* Checks one directory. The record is read only if the directory may have changed. */
-static int permission_check_at(const struct request *rq, struct inode *n, struct span key, uint64_t revision, unsigned want)
+static int permission_check_at(const struct request *rq, struct inode *n, struct span key,
+			       uint64_t revision, unsigned want)
 {
 	struct fs *fs = rq->fs;
 	struct record r = {0};
 	struct rev stored;
 	uint64_t ino, followed = fs->followed;
 
-	if (mvcc_look(fs->mvcc, key, &ino, &stored) != 0)
+	if (mvcc_locate(fs->mvcc, key, &ino, &stored) != 0)
 		return -ESTALE;
 	bool known = stored.main <= followed || mvcc_directories_revision(fs->mvcc) <= followed;
-	if (ino == n->ino && stored.main <= revision && (rq->uid == 0 || (known && permission_is_settled(rq, n))))
+	if (ino == n->ino && stored.main <= revision &&
+	    (rq->uid == 0 || (known && permission_is_settled(rq, n))))
 		return 0;
 	int error = mvcc_get(fs->mvcc, key, 0, &r);
 	if (!error)
@@ -245,7 +255,8 @@ static int permission_check_above(const struct request *rq, struct inode *n, str
 	return error;
 }
 
-int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision, unsigned want)
+int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
+			 unsigned want)
 {
 	char text[INODE_KEY_SIZE];
 
@@ -269,7 +280,8 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 	/* The 1 keeps a new inode from passing in a store without directories. */
 	if (n->checked == directories + 1)
 		return 0;
-	bool quiet = directories <= followed && !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
+	bool quiet = directories <= followed &&
+		     !permission_is_recent(fs->directories_changed_ns, rq->arrived_ns);
 	int error = permission_check_dir(rq, n, revision, X_OK);
 	if (!error && quiet && permission_is_settled(rq, n))
 		n->checked = directories + 1;
@@ -336,7 +348,8 @@ void permission_end_walk(const struct request *rq)
 
 /* --- commands --- */
 
-static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns, struct command *c)
+static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
+				    struct command *c)
 {
 	struct rights *rights = &c->rights;
 

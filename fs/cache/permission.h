@@ -36,15 +36,18 @@ void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 
 /* Applies the rules of Linux to the record `r`, for a caller other than root. It reads the caller's
  * groups into `c` once, and only if the answer needs them. It fails as permission_check does. */
-int permission_decide(const struct request *rq, struct credentials *c, const struct record *r, unsigned want);
+int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
+		      unsigned want);
 /* May the caller do `want` (bits as for access(2)) with `n`, whose newest record is `r`?
  * -EACCES, or -ESTALE if that depends on groups that can't be read. */
-int permission_check(const struct request *rq, struct inode *n, const struct record *r, unsigned want);
+int permission_check(const struct request *rq, struct inode *n, const struct record *r,
+		     unsigned want);
 /* The same by the newest record that this node has of a file.
  * -ESTALE: the file was changed and deleted elsewhere. */
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
 /* May the caller set these attributes of a file? -EPERM, or an error as above. */
-int permission_check_setattr(const struct request *rq, struct inode *n, const struct attr_change *a);
+int permission_check_setattr(const struct request *rq, struct inode *n,
+			     const struct attr_change *a);
 /* Can all users read the file, and has it no set-ID bit? Only such a bit would open it further. */
 bool permission_is_public(const struct record *r);
 
@@ -53,7 +56,8 @@ bool permission_is_public(const struct record *r);
  * and the caller needs `want` on it. For a while after the permissions of a directory above it
  * have changed, the caller must be able to search that directory too.
  * Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
-int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision, unsigned want);
+int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
+			 unsigned want);
 /* The same with X_OK, for a LOOKUP that has found a name in `n`. A directory that has passed with
  * settled permissions passes again without a look at the store, until any directory changes. */
 int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);

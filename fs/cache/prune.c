@@ -25,8 +25,9 @@ static bool kernel_knows(struct inodes *t, uint64_t ino)
 	return count > 0;
 }
 
-/* The kernel drops a directory with its last child (findings/fuse-prune-takes-ancestors.sh). So one file of each directory is spared.
- * That file may have moved away. Events would then be lost with the directory, so nothing is pruned with -o inotify. */
+/* The kernel drops a directory with its last child (findings/fuse-prune-takes-ancestors.sh). So one
+ * file of each directory is spared. That file may have moved away. Events would then be lost with
+ * the directory, so nothing is pruned with -o inotify. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 {
 	if (fs->config.inotify)
@@ -54,7 +55,8 @@ void prune_charge(struct request *rq, struct inode *n)
 static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 {
 	uint64_t ids[PRUNE_BATCH];
-	size_t found = inodes_sweep(&fs->inodes, uid, ids, count < PRUNE_BATCH ? count : PRUNE_BATCH);
+	size_t found =
+		inodes_sweep(&fs->inodes, uid, ids, count < PRUNE_BATCH ? count : PRUNE_BATCH);
 
 	for (size_t i = 0; i < found; i++)
 		connection_prune(fs, ids[i]);

@@ -1,5 +1,6 @@
-/* prune.h: lets the kernel forget versions that were replaced elsewhere. Their dentries would cost the next caller a second LOOKUP.
- * This only saves time and memory: freshness does not depend on it.
+/* prune.h: lets the kernel forget versions that were replaced elsewhere. Their dentries would cost
+ * the next caller a second LOOKUP. This only saves time and memory: freshness does not depend on
+ * it.
  *
  * The kernel keeps inodes until the machine is short of memory. So pruning also limits their
  * table. */
@@ -11,7 +12,8 @@
 /* Above this memory for inodes, the kernel is asked to forget some. */
 #define PRUNE_BYTES (UINT64_C(128) << 20)
 
-/* `n` is a superseded inode of the file at `key`. The caller holds it, but not its lock. Only the `changes` thread calls this. */
+/* `n` is a superseded inode of the file at `key`. The caller holds it, but not its lock. Only the
+ * `changes` thread calls this. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key);
 
 /* Counts an inode that the kernel is about to get, if the kernel can be asked to forget it. */

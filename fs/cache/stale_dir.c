@@ -60,7 +60,8 @@ static int walk_link(struct walk *w, size_t dir_size)
 	struct record link = w->at;
 	const char *target = link.data.data;
 	size_t size = link.data.size;
-	bool plain = size > 0 && target[0] != '/' && !memmem(target, size, "..", 2) && !memchr(target, w->rq->fs->config.rev_mark, size);
+	bool plain = size > 0 && target[0] != '/' && !memmem(target, size, "..", 2) &&
+		     !memchr(target, w->rq->fs->config.rev_mark, size);
 
 	w->at = (struct record){0};
 	w->size = dir_size;

@@ -52,7 +52,8 @@ static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata
 	return got;
 }
 
-/* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory (FUSE_PARALLEL_DIROPS). */
+/* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory
+ * (FUSE_PARALLEL_DIROPS). */
 static void connection_amend_init(struct fs *fs, struct iovec *iov, int count)
 {
 	const struct fuse_out_header *head = iov[0].iov_base;
@@ -70,7 +71,8 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	const struct fuse_out_header *head = iov[0].iov_base;
 	ssize_t size = -1;
 
-	/* The first answer is that to INIT. A notification has no number, and can come before it. */
+	/* The first answer is that to INIT. A notification has no number, and can come before
+	 * it. */
 	if (head->unique != 0 && !fs->answered && !atomic_exchange(&fs->answered, true))
 		connection_amend_init(fs, iov, count);
 	workers_expect();
@@ -85,9 +87,10 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	return size;
 }
 
-/* With auto_unmount, fusermount3 waits for the end of a socket. It unmounts only if the connection has
- * ended before (findings/fusermount-auto-unmount-order.sh). Linux releases the files of a dead process
- * from the highest descriptor down. So the connection moves above that socket, if a number is free. */
+/* With auto_unmount, fusermount3 waits for the end of a socket. It unmounts only if the connection
+ * has ended before (findings/fusermount-auto-unmount-order.sh). Linux releases the files of a dead
+ * process from the highest descriptor down. So the connection moves above that socket, if a number
+ * is free. */
 int connection_open(struct fs *fs)
 {
 	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
@@ -104,10 +107,13 @@ int connection_open(struct fs *fs)
 
 void connection_prune(struct fs *fs, uint64_t node_id)
 {
-	struct prune prune = {.head = {.len = sizeof(prune), .error = NOTIFY_PRUNE}, .count = 1, .node_id = node_id};
+	struct prune prune = {.head = {.len = sizeof(prune), .error = NOTIFY_PRUNE},
+			      .count = 1,
+			      .node_id = node_id};
 
 	if (fs->prunes)
-		connection_write(fuse_session_fd(fs->session), &(struct iovec){&prune, sizeof(prune)}, 1, fs);
+		connection_write(fuse_session_fd(fs->session),
+				 &(struct iovec){&prune, sizeof(prune)}, 1, fs);
 }
 
 /* False if there was no request that waits for an answer. */
@@ -116,7 +122,8 @@ static bool connection_refuse(struct fuse_session *session, struct fuse_buf *req
 	if (fuse_session_receive_buf(session, request) <= 0)
 		return false;
 	const struct fuse_in_header *in = request->mem;
-	const struct fuse_out_header out = {.len = sizeof(out), .error = -ENOTCONN, .unique = in->unique};
+	const struct fuse_out_header out = {
+		.len = sizeof(out), .error = -ENOTCONN, .unique = in->unique};
 	return write(fuse_session_fd(session), &out, sizeof(out)) > 0;
 }
 
@@ -125,14 +132,17 @@ void connection_close(struct fs *fs)
 	int64_t end_ns = clock_mono_ns() + CLOSE_NS;
 	struct fuse_buf request = {0};
 
-	for (unsigned none = 0; !atomic_compare_exchange_strong(&fs->writers, &none, CLOSED); none = 0) {
+	for (unsigned none = 0; !atomic_compare_exchange_strong(&fs->writers, &none, CLOSED);
+	     none = 0) {
 		if (clock_mono_ns() >= end_ns) {
-			log_warn("a notification still waits in the kernel: if the daemon does not end, send it SIGKILL");
+			log_warn("a notification still waits in the kernel: if the daemon does not "
+				 "end, send it SIGKILL");
 			fs->writers |= CLOSED;
 			break;
 		}
 		if (!connection_refuse(fs->session, &request))
-			poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN}, 1, 1);
+			poll(&(struct pollfd){.fd = fuse_session_fd(fs->session), .events = POLLIN},
+			     1, 1);
 	}
 	free(request.mem);
 }

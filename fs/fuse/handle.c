@@ -232,7 +232,8 @@ bool handle_may_publish(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
 
-	return h->writes || !handle_others_write(n, NULL) || (thread > 0 && handle_writes(n, thread, h->uid));
+	return h->writes || !handle_others_write(n, NULL) ||
+	       (thread > 0 && handle_writes(n, thread, h->uid));
 }
 
 bool handle_closed_by_opener(const struct handle *h, pid_t thread)

@@ -11,7 +11,8 @@ static uint64_t take(struct fs *fs)
 	return number;
 }
 
-/* The first is for who asked. If two asked at once, the later answer is kept: the cluster lets two lots be used. */
+/* The first is for who asked. If two asked at once, the later answer is kept: the cluster lets two
+ * lots be used. */
 static void given(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;

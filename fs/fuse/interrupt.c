@@ -22,13 +22,16 @@ enum interrupt interrupt_of(pid_t tid)
 	if (!f)
 		return INTERRUPT_FATAL;
 	while (fgets(line, sizeof(line), f))
-		if (sscanf(line, "SigPnd: %" SCNx64, &thread) == 1 || sscanf(line, "ShdPnd: %" SCNx64, &shared) == 1 ||
-		    sscanf(line, "SigBlk: %" SCNx64, &blocked) == 1 || sscanf(line, "SigIgn: %" SCNx64, &ignored) == 1 ||
+		if (sscanf(line, "SigPnd: %" SCNx64, &thread) == 1 ||
+		    sscanf(line, "ShdPnd: %" SCNx64, &shared) == 1 ||
+		    sscanf(line, "SigBlk: %" SCNx64, &blocked) == 1 ||
+		    sscanf(line, "SigIgn: %" SCNx64, &ignored) == 1 ||
 		    sscanf(line, "SigCgt: %" SCNx64, &caught) == 1)
 			continue;
 	fclose(f);
 	uint64_t ignored_by_default = bit(SIGCHLD) | bit(SIGCONT) | bit(SIGURG) | bit(SIGWINCH);
-	uint64_t waiting = (thread | shared) & ~blocked & ~ignored & ~(ignored_by_default & ~caught);
+	uint64_t waiting =
+		(thread | shared) & ~blocked & ~ignored & ~(ignored_by_default & ~caught);
 	if (!waiting)
 		return INTERRUPT_IGNORED;
 	return waiting & ~caught ? INTERRUPT_FATAL : INTERRUPT_CAUGHT;

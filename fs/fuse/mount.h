@@ -33,8 +33,8 @@ struct fs {
 	struct offload *offload;
 	struct inotify *inotify;             /* NULL: off, like the next two */
 	struct own_revisions *own_revisions; /* for it */
-	_Atomic pid_t repeater;              /* its thread, which never waits for the cluster; or -1 */
-	struct streams *streams;             /* open @watch files */
+	_Atomic pid_t repeater;  /* its thread, which never waits for the cluster; or -1 */
+	struct streams *streams; /* open @watch files */
 	struct lock_session *lock_session;
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
@@ -53,16 +53,18 @@ struct fs {
 
 	struct budget open_budget; /* the memory of both, of users other than root */
 
-	atomic_bool skips_flush;             /* The kernel knows FOPEN_NOFLUSH. */
-	atomic_bool prunes;                  /* the kernel knows FUSE_NOTIFY_PRUNE */
-	atomic_size_t pruned;                /* how many inodes the kernel was asked to forget for their memory */
-	atomic_bool lookup_repeats;          /* the kernel sends a second LOOKUP after an error for a name that it knows */
+	atomic_bool skips_flush; /* The kernel knows FOPEN_NOFLUSH. */
+	atomic_bool prunes;      /* the kernel knows FUSE_NOTIFY_PRUNE */
+	atomic_size_t pruned; /* how many inodes the kernel was asked to forget for their memory */
+	/* the kernel sends a second LOOKUP after an error for a name that it knows */
+	atomic_bool lookup_repeats;
 	struct timed_out timeouts[TIMEOUTS]; /* of lookup.c: by thread */
-	struct rewalks walks;                /* These threads have met a stale name of a file (stale_name.h). */
+	struct rewalks walks; /* These threads have met a stale name of a file (stale_name.h). */
 	/* permission.c uses these three. Times are by the monotonic clock. */
-	_Atomic uint64_t followed;              /* the kernel has been told of all changes up to this revision */
-	_Atomic int64_t directories_changed_ns; /* when it was last told of new permissions of a directory */
-	struct rewalks rewalks;                 /* These threads have met a stale directory. */
+	_Atomic uint64_t followed; /* the kernel has been told of all changes up to this revision */
+	/* when it was last told of new permissions of a directory */
+	_Atomic int64_t directories_changed_ns;
+	struct rewalks rewalks; /* These threads have met a stale directory. */
 	/* handle_close calls this function, unless it is NULL, with the file's lock held. */
 	void (*file_closed)(struct fs *fs, struct inode *n);
 	struct fuse_session *session;

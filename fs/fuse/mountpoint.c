@@ -22,7 +22,8 @@
 
 extern char **environ;
 
-/* The absolute path, also of a dead mount, which realpath(3) cannot enter: that of its parent, and its own name. */
+/* The absolute path, also of a dead mount, which realpath(3) cannot enter: that of its parent, and
+ * its own name. */
 static int resolve(const char *path, char *real)
 {
 	char copy[PATH_MAX], parent[PATH_MAX];
@@ -48,7 +49,8 @@ static int resolve(const char *path, char *real)
 /* fusermount3 may unmount for a user who mounted. */
 static void unmount_by_helper(const char *real)
 {
-	char program[] = "fusermount3", unmount[] = "-u", lazy[] = "-z", quiet[] = "-q", end[] = "--", target[PATH_MAX];
+	char program[] = "fusermount3", unmount[] = "-u", lazy[] = "-z", quiet[] = "-q",
+	     end[] = "--", target[PATH_MAX];
 	char *arguments[] = {program, unmount, lazy, quiet, end, target, NULL};
 	pid_t child;
 	int status;
@@ -66,7 +68,8 @@ void mountpoint_clear(const char *real)
 
 static bool octal(const char *s)
 {
-	return s[0] == '\\' && s[1] >= '0' && s[1] <= '3' && s[2] >= '0' && s[2] <= '7' && s[3] >= '0' && s[3] <= '7';
+	return s[0] == '\\' && s[1] >= '0' && s[1] <= '3' && s[2] >= '0' && s[2] <= '7' &&
+	       s[3] >= '0' && s[3] <= '7';
 }
 
 /* Undoes the escapes of /proc/self/mountinfo. */
@@ -91,7 +94,8 @@ struct mounted {
 	bool tallyfs;
 };
 
-/* A line of /proc/self/mountinfo: 36 35 98:0 /root /mount/point options ... - type source options */
+/* A line of /proc/self/mountinfo: 36 35 98:0 /root /mount/point options ... - type source
+ * options */
 static bool read_line(const char *line, const char *real, struct mounted *out)
 {
 	char target[PATH_MAX + 1];
@@ -141,14 +145,16 @@ bool mountpoint_shows(dev_t device)
 	FILE *f = fopen("/proc/self/mountinfo", "re");
 
 	while (f && !found && getline(&line, &capacity, f) > 0)
-		found = sscanf(line, "%*s %*s %u:%u", &high, &low) == 2 && makedev(high, low) == device;
+		found = sscanf(line, "%*s %*s %u:%u", &high, &low) == 2 &&
+			makedev(high, low) == device;
 	free(line);
 	if (f)
 		fclose(f);
 	return found;
 }
 
-/* With these set Linux ends a mount as soon as one request has waited for so long. A program may wait for a lock, or for a change, as long as it likes. */
+/* With these set Linux ends a mount as soon as one request has waited for so long. A program may
+ * wait for a lock, or for a change, as long as it likes. */
 static int check_waits(char *why, size_t why_size)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
@@ -163,7 +169,8 @@ static int check_waits(char *why, size_t why_size)
 			fclose(f);
 		if (set) {
 			snprintf(why, why_size,
-				 "fs.fuse.%s is %u: Linux would end this mount once a program waits %u s for a lock; run sysctl "
+				 "fs.fuse.%s is %u: Linux would end this mount once a program "
+				 "waits %u s for a lock; run sysctl "
 				 "fs.fuse.%s=0 first",
 				 names[i], seconds, seconds, names[i]);
 			return -EINVAL;
@@ -174,8 +181,9 @@ static int check_waits(char *why, size_t why_size)
 
 enum state { ALIVE, DEAD, SILENT };
 
-/* Does somebody answer behind it? A daemon that was killed is gone only once its memory is. Unlike stat(2), statfs(2) is answered from no cache, and without the
- * cluster. Who asks one that never answers can only be killed: so a child does. */
+/* Does somebody answer behind it? A daemon that was killed is gone only once its memory is. Unlike
+ * stat(2), statfs(2) is answered from no cache, and without the cluster. Who asks one that never
+ * answers can only be killed: so a child does. */
 static enum state state_of(const char *path)
 {
 	struct statfs st;
@@ -183,7 +191,9 @@ static enum state state_of(const char *path)
 	pid_t child = fork();
 
 	if (child == 0)
-		_exit(statfs(path, &st) != 0 && (errno == ENOTCONN || errno == ECONNABORTED) ? DEAD : ALIVE);
+		_exit(statfs(path, &st) != 0 && (errno == ENOTCONN || errno == ECONNABORTED)
+			      ? DEAD
+			      : ALIVE);
 	struct pollfd ended = {.fd = child > 0 ? pidfd_open(child, 0) : -1, .events = POLLIN};
 	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
 	if (ended.fd >= 0)
@@ -209,7 +219,9 @@ int mountpoint_check(const char *path, char *real, char *why, size_t why_size)
 	}
 	if (state == SILENT) {
 		snprintf(why, why_size,
-			 "nobody answers behind the mount point %s: continue or end the process that serves it; umount -f frees it", path);
+			 "nobody answers behind the mount point %s: continue or end the process "
+			 "that serves it; umount -f frees it",
+			 path);
 		return -ETIMEDOUT;
 	}
 	if (stat(path, &st) != 0) {
@@ -261,7 +273,8 @@ static unsigned long flags_of(const char *words)
 	return flags;
 }
 
-int mountpoint_remount(const char *path, bool read_only, const char *words, char *why, size_t why_size)
+int mountpoint_remount(const char *path, bool read_only, const char *words, char *why,
+		       size_t why_size)
 {
 	char real[PATH_MAX];
 	struct mounted m;
@@ -269,9 +282,11 @@ int mountpoint_remount(const char *path, bool read_only, const char *words, char
 
 	if (!error && (!find_mounted(real, &m) || !m.tallyfs))
 		error = -EINVAL;
-	if (!error && mount(NULL, real, NULL, MS_REMOUNT | (read_only ? MS_RDONLY : 0) | flags_of(words), NULL) != 0)
+	if (!error && mount(NULL, real, NULL,
+			    MS_REMOUNT | (read_only ? MS_RDONLY : 0) | flags_of(words), NULL) != 0)
 		error = -errno;
 	if (error)
-		snprintf(why, why_size, "cannot remount %s: %s", path, error == -EINVAL ? "no tallyfs is mounted there" : strerror(-error));
+		snprintf(why, why_size, "cannot remount %s: %s", path,
+			 error == -EINVAL ? "no tallyfs is mounted there" : strerror(-error));
 	return error;
 }

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* The device of what is mounted on the absolute path `real`, as seen there; false: nothing is mounted. It asks the kernel's table of mounts alone,
- * so nobody has to answer behind the mount. */
+/* The device of what is mounted on the absolute path `real`, as seen there; false: nothing is
+ * mounted. It asks the kernel's table of mounts alone, so nobody has to answer behind the mount. */
 bool mountpoint_device(const char *real, dev_t *device);
 /* Detaches what is mounted there, even if it is in use. */
 void mountpoint_clear(const char *real);

@@ -62,7 +62,8 @@ void request_name(struct request *rq, struct inode *parent, const char *name)
 		abort();
 }
 
-/* libfuse calls it with a lock of `req` held, which fuse_req_interrupt_func takes too: so it never runs after done() took it back. */
+/* libfuse calls it with a lock of `req` held, which fuse_req_interrupt_func takes too: so it never
+ * runs after done() took it back. */
 static void interrupted(fuse_req_t req, void *data)
 {
 	struct request *rq = data;
@@ -70,7 +71,9 @@ static void interrupted(fuse_req_t req, void *data)
 
 	if (interrupt == INTERRUPT_IGNORED)
 		return;
-	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient ? 0 : INTERRUPT_GRACE_NS;
+	int64_t grace_ns = (interrupt == INTERRUPT_FATAL && !rq->patient) || rq->impatient
+				   ? 0
+				   : INTERRUPT_GRACE_NS;
 	pthread_mutex_lock(&rq->lock);
 	rq->let_go_ns = clock_mono_ns() + grace_ns;
 	if (rq->in_store)
@@ -103,17 +106,18 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 		return false;
 	out->ino = n && n->kind == INODE_FILE ? n->ino : 0;
 	out->key_size = 0;
-	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) || rq->name2)
+	if (!n || n->kind != INODE_DIR || !rq->name || strchr(rq->name, rq->fs->config.rev_mark) ||
+	    rq->name2)
 		return out->ino != 0;
 	int size = inode_key(&rq->fs->inodes, n, rq->name, out->key, NULL);
 	out->key_size = size < 0 ? 0 : (size_t)size;
 	return size >= 0;
 }
 
-/* Hands rq->op to the store, with a command, or without one to `wait`. It may be done, and the request gone on or ended, before that returns: hence the reference
- * and the stage. */
-static bool launch(struct request *rq, struct request *heir, const struct command *c, void (*wait)(struct store *s, struct store_op *op),
-		   request_step *next)
+/* Hands rq->op to the store, with a command, or without one to `wait`. It may be done, and the
+ * request gone on or ended, before that returns: hence the reference and the stage. */
+static bool launch(struct request *rq, struct request *heir, const struct command *c,
+		   void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
 	bool launched = true;
 
@@ -161,7 +165,8 @@ void request_read(struct request *rq, request_step *next)
 {
 	bool complete = store_complete(rq->fs->store);
 
-	/* What lacks the files of the others must not be shown as if it were all, not even without a quorum. */
+	/* What lacks the files of the others must not be shown as if it were all, not even without
+	 * a quorum. */
 	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->repeater)
 		launch(rq, NULL, NULL, complete ? store_read : store_barrier, next);
 	else
@@ -190,7 +195,8 @@ void request_submit(struct request *rq, const struct command *c, request_step *n
 	launch(rq, NULL, c, NULL, next);
 }
 
-void request_submit_kept(struct request *rq, struct request *heir, const struct command *c, request_step *next)
+void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
+			 request_step *next)
 {
 	launch(rq, heir, c, NULL, next);
 }
@@ -202,7 +208,10 @@ bool request_join(struct request *rq, struct request *heir, request_step *next)
 
 struct command request_command(const struct request *rq, enum command_type type)
 {
-	return (struct command){.type = (uint8_t)type, .uid = rq->uid, .gid = rq->gid, .truncate_to = COMMAND_NO_TRUNCATE};
+	return (struct command){.type = (uint8_t)type,
+				.uid = rq->uid,
+				.gid = rq->gid,
+				.truncate_to = COMMAND_NO_TRUNCATE};
 }
 
 void request_answers(struct request *rq, int error)

@@ -1,7 +1,9 @@
-/* request.h: a request of the kernel on its way through the cluster: what it asked, and what is to be done next.
+/* request.h: a request of the kernel on its way through the cluster: what it asked, and what is to
+ * be done next.
  *
- * It is made on a FUSE worker, may pass barriers and commands, each ending on a thread of the store, and ends with one reply, sent from whichever thread has it
- * then. So no worker waits. An interrupt of the caller ends the step under way, and those after it, in time (interrupt.h). */
+ * It is made on a FUSE worker, may pass barriers and commands, each ending on a thread of the
+ * store, and ends with one reply, sent from whichever thread has it then. So no worker waits. An
+ * interrupt of the caller ends the step under way, and those after it, in time (interrupt.h). */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
@@ -10,7 +12,8 @@
 
 struct request;
 struct handle;
-/* The next step, with the outcome of the one before (0 or a negative errno). It owns the request now. */
+/* The next step, with the outcome of the one before (0 or a negative errno). It owns the request
+ * now. */
 typedef void request_step(struct request *rq, int error);
 
 struct request {
@@ -38,7 +41,8 @@ struct request {
 	unsigned flags;
 	size_t size;
 	off_t offset;
-	bool patient;   /* gives a lock back: even a killed caller waits INTERRUPT_GRACE_NS for that */
+	/* gives a lock back: even a killed caller waits INTERRUPT_GRACE_NS for that */
+	bool patient;
 	bool impatient; /* waits for other callers: a signal that is caught interrupts it at once */
 	pid_t pid;      /* of the calling thread */
 	uint32_t uid;
@@ -47,8 +51,9 @@ struct request {
 	bool by_path;       /* The directory of this LOOKUP is stale (stale_dir.h). */
 	uint64_t number;    /* of numbers_take */
 	request_step *number_taken;
-	struct lock_ask *ask;   /* freed at the end */
-	request_step *after;    /* where to go on after a publication, or once the kernel has dropped pages */
+	struct lock_ask *ask; /* freed at the end */
+	/* where to go on after a publication, or once the kernel has dropped pages */
+	request_step *after;
 	request_step *then;     /* of publish_quietly */
 	request_step *resumes;  /* the step after holder_await_closed */
 	struct request *queued; /* the next one that waits for the same */
@@ -64,7 +69,8 @@ struct request {
 	atomic_uint refs;
 	uint32_t stage;
 	bool in_store;
-	int64_t let_go_ns; /* its caller was interrupted: to be let go at this time; 0: it was not */
+	/* its caller was interrupted: to be let go at this time; 0: it was not */
+	int64_t let_go_ns;
 };
 
 /* `req` may be NULL; the caller's identity is then zero. */
@@ -82,14 +88,18 @@ bool request_has_looked(const struct request *rq);
 bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);
-/* The same. If the caller is let go before the outcome is known (rq->op.inherited), `next` is called for `heir` as well, once it is. */
-void request_submit_kept(struct request *rq, struct request *heir, const struct command *c, request_step *next);
-/* Waits for that outcome like the caller before. False, and nothing happens, if the heir does not wait for it (store_join). */
+/* The same. If the caller is let go before the outcome is known (rq->op.inherited), `next` is
+ * called for `heir` as well, once it is. */
+void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
+			 request_step *next);
+/* Waits for that outcome like the caller before. False, and nothing happens, if the heir does not
+ * wait for it (store_join). */
 bool request_join(struct request *rq, struct request *heir, request_step *next);
 /* A command of this type from this caller, all else at rest. */
 struct command request_command(const struct request *rq, enum command_type type);
 
-/* Each of these replies (if anybody waits) and ends the request. `error` is a negative errno or 0. */
+/* Each of these replies (if anybody waits) and ends the request. `error` is a negative errno or
+ * 0. */
 void request_error(struct request *rq, int error);
 void request_attr(struct request *rq, const struct stat *attr, double timeout);
 void request_data(struct request *rq, const void *data, size_t size);

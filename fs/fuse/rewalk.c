@@ -23,7 +23,9 @@ int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t
 
 	if (number)
 		*number = slot->number;
-	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns ? sent_ns : 0;
+	return sent_ns != 0 && slot->thread == thread && clock_mono_ns() - sent_ns < limit_ns
+		       ? sent_ns
+		       : 0;
 }
 
 void rewalk_end(struct rewalks *t, pid_t thread)

@@ -16,7 +16,8 @@
 
 struct rewalk {
 	_Atomic pid_t thread;
-	_Atomic int64_t sent_ns; /* ESTALE was sent at this time (clock_mono_ns). 0: the slot is free. */
+	/* ESTALE was sent at this time (clock_mono_ns). 0: the slot is free. */
+	_Atomic int64_t sent_ns;
 	_Atomic uint64_t number; /* The inode with this `number` was stale. */
 };
 

@@ -75,14 +75,16 @@ static void workers_call(struct workers *w, uint32_t limit)
 {
 	unsigned on_duty = w->on_duty;
 
-	if (on_duty < limit && on_duty < w->count && !w->listening && atomic_compare_exchange_strong(&w->on_duty, &on_duty, on_duty + 1))
+	if (on_duty < limit && on_duty < w->count && !w->listening &&
+	    atomic_compare_exchange_strong(&w->on_duty, &on_duty, on_duty + 1))
 		sem_post(&w->calls);
 }
 
 static void workers_plan_check(struct workers *w)
 {
 	if (!w->check_due && !atomic_exchange(&w->check_due, true))
-		timerfd_settime(w->check_fd, 0, &(struct itimerspec){.it_value.tv_nsec = CHECK_NS}, NULL);
+		timerfd_settime(w->check_fd, 0, &(struct itimerspec){.it_value.tv_nsec = CHECK_NS},
+				NULL);
 }
 
 /* A listener plans the next check when it takes a request, so an idle mount needs no timer. */
@@ -139,7 +141,8 @@ static int worker_spin(struct workers *w, struct fuse_buf *request)
 		w->skips--;
 		return size;
 	}
-	for (int64_t end_ns = clock_mono_ns() + SPIN_NS; size == -EAGAIN && clock_mono_ns() < end_ns;)
+	for (int64_t end_ns = clock_mono_ns() + SPIN_NS;
+	     size == -EAGAIN && clock_mono_ns() < end_ns;)
 		size = worker_receive(w, request);
 	if (size == -EAGAIN) {
 		w->skips = w->backoff;
@@ -152,7 +155,8 @@ static int worker_spin(struct workers *w, struct fuse_buf *request)
 
 static int worker_listen(struct workers *w, struct fuse_buf *request)
 {
-	struct pollfd fds[] = {{.fd = fuse_session_fd(w->session), .events = POLLIN}, {.fd = w->stop_fd, .events = POLLIN}};
+	struct pollfd fds[] = {{.fd = fuse_session_fd(w->session), .events = POLLIN},
+			       {.fd = w->stop_fd, .events = POLLIN}};
 	int size = expects && w->processors > 1 ? worker_spin(w, request) : -EAGAIN;
 
 	while (size == -EAGAIN) {
@@ -210,8 +214,9 @@ static void *worker_run(void *ctx)
 
 static void workers_supervise(struct workers *w, int end_fd)
 {
-	struct pollfd fds[] = {
-		{.fd = end_fd, .events = POLLIN}, {.fd = w->check_fd, .events = POLLIN}, {.fd = w->stop_fd, .events = POLLIN}};
+	struct pollfd fds[] = {{.fd = end_fd, .events = POLLIN},
+			       {.fd = w->check_fd, .events = POLLIN},
+			       {.fd = w->stop_fd, .events = POLLIN}};
 
 	workers_call(w, 1);
 	while (!w->stopped && !fds[0].revents)
@@ -231,10 +236,13 @@ static int workers_run(struct workers *w, int end_fd)
 	for (uint32_t i = 0; i < w->count; i++)
 		atomic_init(&w->progress[i].count, 0);
 	sem_init(&w->calls, 0, 0);
-	while (started < w->count && (error = thread_start(&threads[started], "worker", worker_run, w)) == 0)
+	while (started < w->count &&
+	       (error = thread_start(&threads[started], "worker", worker_run, w)) == 0)
 		started++;
 	if (error)
-		log_warn("only %u of %u workers have started: lower max_threads=, or allow more tasks", started, w->count);
+		log_warn("only %u of %u workers have started: lower max_threads=, or allow more "
+			 "tasks",
+			 started, w->count);
 	w->count = started;
 	if (started > 0)
 		workers_supervise(w, end_fd);
@@ -247,16 +255,20 @@ static int workers_run(struct workers *w, int end_fd)
 	return w->error;
 }
 
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd, const atomic_uint *ordered)
+int workers_serve(struct fuse_session *session, uint32_t count, int end_fd,
+		  const atomic_uint *ordered)
 {
 	cpu_set_t allowed;
-	uint32_t processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? (uint32_t)CPU_COUNT(&allowed) : CPU_SETSIZE;
+	uint32_t processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0
+				      ? (uint32_t)CPU_COUNT(&allowed)
+				      : CPU_SETSIZE;
 	struct workers w = {.ordered = ordered,
 			    .session = session,
 			    .count = count,
 			    .processors = processors,
 			    .stop_fd = eventfd(0, EFD_CLOEXEC),
-			    .check_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
+			    .check_fd =
+				    timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK)};
 	int error = w.stop_fd >= 0 && w.check_fd >= 0 ? workers_run(&w, end_fd) : -errno;
 
 	if (w.stop_fd >= 0)

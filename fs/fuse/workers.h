@@ -1,8 +1,10 @@
 /* workers.h: the threads that read requests from the kernel and run the operations.
  *
- * Waking a thread costs more than most requests. In libfuse's loop all idle threads wait for the kernel, so most requests wake one.
- * Here at most one worker listens, and the other idle ones rest (after "Leader/Followers", Schmidt and others, PLoP 2000).
- * A resting worker is called when requests queue up and the machine has another processor, or when the others stay busy for 2 to 4 ms. */
+ * Waking a thread costs more than most requests. In libfuse's loop all idle threads wait for the
+ * kernel, so most requests wake one. Here at most one worker listens, and the other idle ones rest
+ * (after "Leader/Followers", Schmidt and others, PLoP 2000). A resting worker is called when
+ * requests queue up and the machine has another processor, or when the others stay busy for 2 to 4
+ * ms. */
 #ifndef TALLY_FS_FUSE_WORKERS_H
 #define TALLY_FS_FUSE_WORKERS_H
 
@@ -10,12 +12,15 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* Serves `session` with `count` threads, until its connection ends or `end_fd` is readable. The calling thread supervises them.
- * The session's descriptor must be non-blocking. `end_fd` is not read. On return, no worker is left in an operation.
- * While *ordered is not 0, no operation but RELEASE begins before all earlier RELEASEs are done.
- * Returns 0, or a negative errno if no worker can start or the connection fails. */
-int workers_serve(struct fuse_session *session, uint32_t count, int end_fd, const atomic_uint *ordered);
-/* This thread has answered a request, so the caller's next request may come at once. Any thread; only workers act on it. */
+/* Serves `session` with `count` threads, until its connection ends or `end_fd` is readable. The
+ * calling thread supervises them. The session's descriptor must be non-blocking. `end_fd` is not
+ * read. On return, no worker is left in an operation. While *ordered is not 0, no operation but
+ * RELEASE begins before all earlier RELEASEs are done. Returns 0, or a negative errno if no worker
+ * can start or the connection fails. */
+int workers_serve(struct fuse_session *session, uint32_t count, int end_fd,
+		  const atomic_uint *ordered);
+/* This thread has answered a request, so the caller's next request may come at once. Any thread;
+ * only workers act on it. */
 void workers_expect(void);
 
 #endif

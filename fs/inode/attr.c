@@ -20,7 +20,8 @@ int64_t attr_time_ns(struct timespec t)
 {
 	int64_t ns;
 
-	if (__builtin_mul_overflow((int64_t)t.tv_sec, INT64_C(1000000000), &ns) || __builtin_add_overflow(ns, t.tv_nsec, &ns))
+	if (__builtin_mul_overflow((int64_t)t.tv_sec, INT64_C(1000000000), &ns) ||
+	    __builtin_add_overflow(ns, t.tv_nsec, &ns))
 		return t.tv_sec < 0 ? INT64_MIN : INT64_MAX;
 	return ns;
 }
@@ -63,7 +64,8 @@ void attr_synthetic(uint64_t number, mode_t mode, struct stat *st)
 
 struct attr_change attr_change_from(const struct stat *attr, int to_set)
 {
-	struct attr_change a = {.mode = attr->st_mode & 07777, .uid = attr->st_uid, .gid = attr->st_gid};
+	struct attr_change a = {
+		.mode = attr->st_mode & 07777, .uid = attr->st_uid, .gid = attr->st_gid};
 
 	a.mask |= to_set & FUSE_SET_ATTR_MODE ? SET_MODE : 0;
 	a.mask |= to_set & FUSE_SET_ATTR_UID ? SET_UID : 0;
@@ -83,7 +85,8 @@ void attr_change_resolve(struct attr_change *a, int64_t now_ns)
 		a->atime_ns = now_ns;
 	if (a->mask & SET_MTIME_NOW)
 		a->mtime_ns = now_ns;
-	a->mask |= (a->mask & SET_ATIME_NOW ? SET_ATIME : 0) | (a->mask & SET_MTIME_NOW ? SET_MTIME : 0);
+	a->mask |= (a->mask & SET_ATIME_NOW ? SET_ATIME : 0) |
+		   (a->mask & SET_MTIME_NOW ? SET_MTIME : 0);
 	a->mask &= ~(uint32_t)(SET_ATIME_NOW | SET_MTIME_NOW);
 }
 

@@ -1,4 +1,5 @@
-/* attr.h: attributes as the kernel has them (struct stat) and as the store has them (struct record, struct command). Pure. */
+/* attr.h: attributes as the kernel has them (struct stat) and as the store has them (struct record,
+ * struct command). Pure. */
 #ifndef TALLY_FS_INODE_ATTR_H
 #define TALLY_FS_INODE_ATTR_H
 
@@ -7,15 +8,18 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* How long the kernel may keep attributes and names: a day for the present, where notifications correct it, and for ever for the past. */
+/* How long the kernel may keep attributes and names: a day for the present, where notifications
+ * correct it, and for ever for the past. */
 #define ATTR_DAY_SECONDS 86400.0
 #define ATTR_FOREVER_SECONDS 1.0e9
 
-/* A time in nanoseconds since 1970, and back. Years before 1678 and after 2262 become the first and the last moment. */
+/* A time in nanoseconds since 1970, and back. Years before 1678 and after 2262 become the first and
+ * the last moment. */
 struct timespec attr_time(int64_t ns);
 int64_t attr_time_ns(struct timespec t);
 
-/* The inode number to show for a file as of a revision (0: the present). Versions of one file are different files to cp and diff. */
+/* The inode number to show for a file as of a revision (0: the present). Versions of one file are
+ * different files to cp and diff. */
 uint64_t attr_ino(uint64_t ino, uint64_t rev);
 void attr_from_record(const struct record *r, uint64_t rev, struct stat *st);
 /* Of something that the store has no record of, such as @status: `number` tells it from others. */

@@ -32,7 +32,7 @@ static bool budget_has_room(const struct budget *b, uint32_t uid, uint64_t more)
 
 	if (uid == 0 && own + more <= b->bytes_max / BUDGET_ROOT_DIVISOR)
 		return true;
-	return share_allows(uid, own, b->bytes, b->bytes_max, more);
+	return user_share_allows(uid, own, b->bytes, b->bytes_max, more);
 }
 
 bool budget_allows(struct budget *b, uint32_t uid, uint64_t more)
@@ -40,7 +40,7 @@ bool budget_allows(struct budget *b, uint32_t uid, uint64_t more)
 	uint64_t used = b->bytes;
 
 	/* Fast path: assume that all is this user's. */
-	if (share_allows(uid, used, used, b->bytes_max, more))
+	if (user_share_allows(uid, used, used, b->bytes_max, more))
 		return true;
 	pthread_mutex_lock(&b->lock);
 	bool allows = budget_has_room(b, uid, more);

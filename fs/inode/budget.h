@@ -1,4 +1,5 @@
-/* budget.h: an amount of memory that users share (store/state/user_share.h), and how much of it each one holds.
+/* budget.h: an amount of memory that users share (store/state/user_share.h), and how much of it
+ * each one holds.
  *
  * A mount has three: for what is written and not published, for what is open, and for inodes.
  * Any thread. The lock of a budget is taken last. */

@@ -24,7 +24,8 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 static void count_bytes(struct file *f)
 {
 	if (f->unpublished)
-		budget_count(f->unpublished, &f->part, f->part.uid, write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
+		budget_count(f->unpublished, &f->part, f->part.uid,
+			     write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
 }
 
 void file_done(struct file *f)
@@ -111,7 +112,7 @@ void file_hold_for(struct file *f, uint32_t uid)
 	if (uid == f->holder)
 		return;
 	f->holder = uid;
-	record_hold_for(&f->record, uid);
+	record_pin_for(&f->record, uid);
 }
 
 void file_unload(struct file *f)
@@ -133,7 +134,8 @@ uint64_t file_size(const struct file *f)
 
 static bool is_changed(const struct file *f)
 {
-	return f->attr.mask || f->sent_attr.mask || !write_buffer_empty(&f->sent) || !write_buffer_empty(&f->written);
+	return f->attr.mask || f->sent_attr.mask || !write_buffer_empty(&f->sent) ||
+	       !write_buffer_empty(&f->written);
 }
 
 void file_stat(const struct file *f, struct stat *st)
@@ -158,12 +160,14 @@ void file_stat(const struct file *f, struct stat *st)
 
 bool file_pending(const struct file *f)
 {
-	return !f->unlinked && (!f->version || f->attr.mask || write_buffer_pending(&f->written, size_with_sent(f)));
+	return !f->unlinked && (!f->version || f->attr.mask ||
+				write_buffer_pending(&f->written, size_with_sent(f)));
 }
 
 bool file_has_data(const struct file *f)
 {
-	return !f->unlinked && (f->attr.mask & ~(uint32_t)SET_MTIME || f->written.bytes || f->written.extend_to);
+	return !f->unlinked &&
+	       (f->attr.mask & ~(uint32_t)SET_MTIME || f->written.bytes || f->written.extend_to);
 }
 
 bool file_cuts(const struct file *f)
@@ -207,7 +211,8 @@ int file_admit_sent(const struct file *f, struct store *s)
 	return f->part.uid != 0 && size > stored ? store_admit(s, size - stored, f->part.uid) : 0;
 }
 
-ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer, size_t size)
+ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer,
+		     size_t size)
 {
 	uint64_t end = file_size(f), below = (uint64_t)f->st.st_size;
 
@@ -237,7 +242,8 @@ static void changed_by(struct file *f, uint32_t uid)
 	f->attr.mode = mode_without_privileges(f->attr.mode);
 }
 
-int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append, uint32_t uid)
+int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
+		  uint32_t uid)
 {
 	if (append) {
 		*at = file_size(f);
@@ -325,7 +331,8 @@ void file_freeze(struct file *f)
 	f->writer = 0;
 }
 
-/* The store takes the owner of a new file for whoever wrote to it. If that matters, the file gets the mode that it was shown with. */
+/* The store takes the owner of a new file for whoever wrote to it. If that matters, the file gets
+ * the mode that it was shown with. */
 static void keep_privileges(const struct file *f, struct attr_change *attr)
 {
 	struct stat st = f->st;
@@ -341,7 +348,8 @@ static void keep_privileges(const struct file *f, struct attr_change *attr)
 	attr->mask |= SET_MODE;
 }
 
-/* What others have written by now came after an empty file. But a truncation takes set-user-ID away. */
+/* What others have written by now came after an empty file. But a truncation takes set-user-ID
+ * away. */
 static bool empties_nothing(const struct file *f)
 {
 	const struct write_buffer *sent = &f->sent;
@@ -358,7 +366,8 @@ void file_command(const struct file *f, struct command *c)
 	if (!ranges)
 		abort();
 	for (uint32_t i = 0; i < sent->count; i++)
-		ranges[i] = (struct command_range){sent->ranges[i].offset, {sent->ranges[i].data, sent->ranges[i].size}};
+		ranges[i] = (struct command_range){sent->ranges[i].offset,
+						   {sent->ranges[i].data, sent->ranges[i].size}};
 	c->ranges = ranges;
 	c->ranges_count = sent->count;
 	if (sent->tail.size) {
@@ -381,10 +390,13 @@ void file_command(const struct file *f, struct command *c)
 	} else if (!c->uid) {
 		c->uid = f->sent_writer;
 	}
-	/* Times stay what they were shown as until now: those of the last write, rather than of the commit. */
+	/* Times stay what they were shown as until now: those of the last write, rather than of the
+	 * commit. */
 	struct attr_change attr = f->sent_attr;
-	struct attr_change own = {.atime_ns = attr_time_ns(f->st.st_atim), .mtime_ns = f->sent_written_ns};
-	own.mask = (f->version ? 0 : SET_ATIME) | (f->version && write_buffer_empty(sent) ? 0 : SET_MTIME);
+	struct attr_change own = {.atime_ns = attr_time_ns(f->st.st_atim),
+				  .mtime_ns = f->sent_written_ns};
+	own.mask = (f->version ? 0 : SET_ATIME) |
+		   (f->version && write_buffer_empty(sent) ? 0 : SET_MTIME);
 	own.mask &= ~attr.mask;
 	attr_change_merge(&attr, &own);
 	keep_privileges(f, &attr);
@@ -452,7 +464,7 @@ void file_stand_for(struct file *f, struct record *r)
 	else
 		record_done(r);
 	if (f->holder)
-		record_hold_for(&f->record, f->holder);
+		record_pin_for(&f->record, f->holder);
 	*r = (struct record){0};
 }
 

@@ -24,7 +24,8 @@ void inodes_init(struct inodes *t, uint64_t unpublished_max)
 	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
 	if (!t->buckets)
 		abort();
-	t->root = (struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
+	t->root =
+		(struct inode){.kind = INODE_DIR, .type = S_IFDIR, .ino = MVCC_ROOT_INO, .refs = 1};
 }
 
 struct inode *inode_from_id(struct inodes *t, uint64_t id)
@@ -65,12 +66,14 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
 	return hash_ino(ino ^ rev << 32);
 }
 
-/* Directories are found by their place, files by their number, those of the past by their revision as well, and all others never. */
+/* Directories are found by their place, files by their number, those of the past by their revision
+ * as well, and all others never. */
 static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
 {
-	uint64_t hash = n->found                ? hash_place(n->parent, n->name)
-			: n->kind == INODE_PAST ? hash_past(n->ino, n->rev)
-						: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
+	uint64_t hash = n->found ? hash_place(n->parent, n->name)
+			: n->kind == INODE_PAST
+				? hash_past(n->ino, n->rev)
+				: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
 
 	return &t->buckets[hash & (t->buckets_count - 1)];
 }
@@ -180,7 +183,8 @@ static struct inode *dir_find(const struct inodes *t, const struct inode *parent
 }
 
 /* Files that are not published yet are few. */
-static struct inode *created_find(const struct inodes *t, const struct inode *parent, const char *name)
+static struct inode *created_find(const struct inodes *t, const struct inode *parent,
+				  const char *name)
 {
 	struct inode *n = t->changed;
 
@@ -189,11 +193,13 @@ static struct inode *created_find(const struct inodes *t, const struct inode *pa
 	return n;
 }
 
-static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev, uint64_t via)
+static struct inode *past_find(const struct inodes *t, const struct record *r, uint64_t rev,
+			       uint64_t via)
 {
 	struct inode *n = t->buckets[hash_past(r->ino, rev) & (t->buckets_count - 1)];
 
-	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via && span_equal((struct span){n->key, n->key_size}, r->key)))
+	while (n && !(n->kind == INODE_PAST && n->rev == rev && n->via == via &&
+		      span_equal((struct span){n->key, n->key_size}, r->key)))
 		n = n->next;
 	return n;
 }
@@ -336,7 +342,8 @@ void inode_charge(struct inodes *t, struct inode *n, uint32_t uid)
 		return;
 	pthread_mutex_lock(&t->lock);
 	if (!n->bytes) {
-		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->key_size + (n->name ? strlen(n->name) : 0));
+		n->bytes = (uint32_t)(sizeof(*n) + INODE_OVERHEAD + n->key_size +
+				      (n->name ? strlen(n->name) : 0));
 		t->bytes += n->bytes;
 		if (uid)
 			budget_count(&t->budget, &n->charged, uid, n->bytes + chain_cost(t, n));
@@ -394,8 +401,8 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 	struct inode *best = NULL;
 
 	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next) {
-		bool stands =
-			n->kind == INODE_FILE && n->ino == ino && !n->apart && (n->file.version == version || (mine && n->publishing));
+		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->apart &&
+			      (n->file.version == version || (mine && n->publishing));
 		if (stands && (!best || n->writers > best->writers))
 			best = n;
 	}
@@ -431,7 +438,8 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	return n;
 }
 
-struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key, uint64_t rev)
+struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,
+			uint64_t rev)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = allocate(t, kind, type);
@@ -441,7 +449,8 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 	return n;
 }
 
-struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r, uint64_t rev)
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
+			 uint64_t rev)
 {
 	uint64_t via = S_ISDIR(r->mode) ? parent->number : 0;
 
@@ -461,7 +470,8 @@ struct inode *inode_past(struct inodes *t, const struct inode *parent, const str
 	return n;
 }
 
-struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name, const struct record *r)
+struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,
+			   const struct record *r)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = allocate(t, INODE_FILE, r->mode);
@@ -550,7 +560,8 @@ struct cached_permissions inode_permissions(struct inodes *t, const struct inode
 	return cached;
 }
 
-void inode_set_permissions(struct inodes *t, struct inode *n, const struct cached_permissions *cached)
+void inode_set_permissions(struct inodes *t, struct inode *n,
+			   const struct cached_permissions *cached)
 {
 	pthread_mutex_lock(&t->lock);
 	n->cached = *cached;
@@ -572,7 +583,8 @@ void inode_set_apart(struct inode *n, const struct record *newer)
 {
 	const struct stat *st = &n->file.st;
 
-	if (n->writers && (st->st_mode != newer->mode || st->st_uid != newer->uid || st->st_gid != newer->gid))
+	if (n->writers &&
+	    (st->st_mode != newer->mode || st->st_uid != newer->uid || st->st_gid != newer->gid))
 		n->apart = true;
 }
 
@@ -583,14 +595,16 @@ void inode_remove(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 }
 
-static struct inode *place_find(const struct inodes *t, const struct inode *parent, const char *name)
+static struct inode *place_find(const struct inodes *t, const struct inode *parent,
+				const char *name)
 {
 	struct inode *n = created_find(t, parent, name);
 
 	return n ? n : dir_find(t, parent, name);
 }
 
-void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2, const char *name2, bool exchange)
+void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
+		  const char *name2, bool exchange)
 {
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = place_find(t, parent, name), *other = place_find(t, parent2, name2);
@@ -603,7 +617,8 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 	pthread_mutex_unlock(&t->lock);
 }
 
-int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE], uint64_t *dir)
+int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
+	      uint64_t *dir)
 {
 	size_t size = name ? strlen(name) : 0, at = INODE_KEY_SIZE - 1;
 	int result = 0;
@@ -690,7 +705,8 @@ bool inode_has_created(struct inodes *t, const struct inode *dir)
 	return n != NULL;
 }
 
-void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir, struct writer *out)
+void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
+			struct writer *out)
 {
 	pthread_mutex_lock(&t->lock);
 	uint64_t ino = n->ino;

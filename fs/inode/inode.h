@@ -7,8 +7,9 @@
  * 	INODE_VERSIONS  NAME@
  * 	INODE_CONTROL   @status, @watch and their like
  *
- * A path is a chain of names up to the root, so renaming a directory moves all below it by changing one inode. A file has a place in the tree
- * only until it is published; then its number in the store finds it.
+ * A path is a chain of names up to the root, so renaming a directory moves all below it by changing
+ * one inode. A file has a place in the tree only until it is published; then its number in the
+ * store finds it.
  *
  * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is never
  * reused; that of the root is FUSE_ROOT_ID. Any thread may call the functions here. The table's
@@ -35,7 +36,7 @@ struct request;
 /* The permissions that the kernel has for an inode (permission.h). */
 struct cached_permissions {
 	struct permissions permissions; /* zeroed: they are not known */
-	int64_t changed_ns;             /* when another machine last changed them (clock_mono_ns), or 0 */
+	int64_t changed_ns; /* when another machine last changed them (clock_mono_ns), or 0 */
 };
 
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
@@ -45,8 +46,8 @@ struct mapping {
 	size_t bases_count;
 	struct budget_part part; /* The bases count as unpublished data. */
 	int error;               /* A base is missing, so page writes fail with this error. */
-	bool grown;              /* Another machine made the file longer since pages were dropped. */
-	bool shared_memory;      /* Programs change the pages without a write lock. */
+	bool grown;         /* Another machine made the file longer since pages were dropped. */
+	bool shared_memory; /* Programs change the pages without a write lock. */
 	bool refusal_logged;
 };
 
@@ -64,10 +65,11 @@ struct held {
 
 struct inode {
 	enum inode_kind kind;
-	mode_t type;          /* S_IFMT bits */
-	uint64_t id;          /* the kernel's node id (node_ids.h) */
-	uint64_t number;      /* counts inodes */
-	_Atomic uint64_t ino; /* in the store. Of a file that is not there yet: the number that it is to have */
+	mode_t type;     /* S_IFMT bits */
+	uint64_t id;     /* the kernel's node id (node_ids.h) */
+	uint64_t number; /* counts inodes */
+	/* in the store. Of a file that is not there yet: the number that it is to have */
+	_Atomic uint64_t ino;
 
 	/* under the table's lock */
 	uint64_t lookups; /* by the kernel, not forgotten yet */
@@ -76,20 +78,27 @@ struct inode {
 	struct inode **at;    /* in its hash chain; NULL: in none */
 	struct inode *parent; /* held; NULL: it has no place in the tree */
 	char *name;
-	bool found;       /* a directory: its place leads to it */
-	atomic_bool gone; /* a directory that was removed or replaced on this mount: nothing is in it any more. Anybody may read it */
-	_Atomic int64_t names_ns;        /* of a directory: when a file that is not in the store yet came or went. Anybody may use it */
-	_Atomic uint32_t mode, uid, gid; /* of a directory, as last shown: for when it is gone. Anybody may use them */
+	bool found; /* a directory: its place leads to it */
+	/* a directory that was removed or replaced on this mount: nothing is in it any more.
+	 * Anybody may read it */
+	atomic_bool gone;
+	/* of a directory: when a file that is not in the store yet came or went. Anybody may use
+	 * it */
+	_Atomic int64_t names_ns;
+	/* of a directory, as last shown: for when it is gone. Anybody may use them */
+	_Atomic uint32_t mode, uid, gid;
 	struct cached_permissions cached;
-	_Atomic uint64_t checked; /* when it last passed a check. permission.c owns it, without the lock */
+	/* when it last passed a check. permission.c owns it, without the lock */
+	_Atomic uint64_t checked;
 	struct inode *changed_next;
-	struct inode **changed_at; /* among the files with changes to publish; NULL: not among them */
+	/* among the files with changes to publish; NULL: not among them */
+	struct inode **changed_at;
 
 	/* INODE_PAST, INODE_VERSIONS and INODE_CONTROL; these do not change */
 	char *key;
 	size_t key_size;
-	uint64_t rev;          /* 0: the present */
-	uint64_t via;          /* of a past directory: the `number` of the inode in which it was found */
+	uint64_t rev; /* 0: the present */
+	uint64_t via; /* of a past directory: the `number` of the inode in which it was found */
 	enum path_shape shape; /* of a control file */
 	bool below;            /* of an @watch: DIR/@watch */
 
@@ -98,36 +107,44 @@ struct inode {
 	uint32_t handles;         /* open file descriptions */
 	_Atomic uint32_t writers; /* those of them that may write. Anybody may read it */
 	uint32_t executors;       /* those by which a program runs */
-	uint64_t reservation;     /* of its name, if it was made with O_EXCL and is not published; or 0 */
+	/* of its name, if it was made with O_EXCL and is not published; or 0 */
+	uint64_t reservation;
 	/* Of a file that is not in the store yet: */
 	struct permissions made_in; /* its directory at its creation */
 	pid_t creator_thread;
 	struct credentials *creator; /* malloc'ed; NULL for root */
 	int64_t made_ns;             /* its creation, by the monotonic clock */
-	bool shared;                 /* a user other than its creator has opened it, or set attributes */
-	uint64_t session;            /* of locks, under which it was written to: what is published lands while that lasts; or 0 */
-	uint64_t sent_session;       /* the same of what is on its way */
-	uint64_t generation;         /* counts publications */
-	uint64_t published;          /* the last of them that succeeded */
-	atomic_bool publishing;      /* one is on its way. Anybody may read it */
-	bool failed;                 /* the last one did, and its caller was told */
-	bool owed;                   /* one failed, and nobody was told: it is tried again */
-	bool unreported;             /* A writer has gone, and can't be told if its changes fail. */
-	bool abandoned;              /* All writers of the publication in flight were told that it failed. */
-	int lost; /* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and close(2) say so while somebody writes to the file */
-	struct request *waiting;  /* for the end of the publication */
-	struct request *heir;     /* waits for its outcome when no caller does any more; NULL: none is under way */
-	_Atomic int64_t named_ns; /* when the kernel was last given a name of it to keep (entry.c), by the monotonic clock */
-	atomic_bool apart;        /* names lead to another inode (inode_set_apart). Anybody may read it */
-	atomic_bool opened;       /* changes_opened has seen it. Anybody may use it */
-	atomic_bool superseded;   /* the store has another version by now. Anybody may read it */
-	int64_t superseded_ns;    /* since when, by the monotonic clock */
+	bool shared; /* a user other than its creator has opened it, or set attributes */
+	/* of locks, under which it was written to: what is published lands while that lasts; or
+	 * 0 */
+	uint64_t session;
+	uint64_t sent_session;  /* the same of what is on its way */
+	uint64_t generation;    /* counts publications */
+	uint64_t published;     /* the last of them that succeeded */
+	atomic_bool publishing; /* one is on its way. Anybody may read it */
+	bool failed;            /* the last one did, and its caller was told */
+	bool owed;              /* one failed, and nobody was told: it is tried again */
+	bool unreported;        /* A writer has gone, and can't be told if its changes fail. */
+	bool abandoned; /* All writers of the publication in flight were told that it failed. */
+	/* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and
+	 * close(2) say so while somebody writes to the file */
+	int lost;
+	struct request *waiting; /* for the end of the publication */
+	/* waits for its outcome when no caller does any more; NULL: none is under way */
+	struct request *heir;
+	/* when the kernel was last given a name of it to keep (entry.c), by the monotonic clock */
+	_Atomic int64_t named_ns;
+	atomic_bool apart;  /* names lead to another inode (inode_set_apart). Anybody may read it */
+	atomic_bool opened; /* changes_opened has seen it. Anybody may use it */
+	atomic_bool superseded; /* the store has another version by now. Anybody may read it */
+	int64_t superseded_ns;  /* since when, by the monotonic clock */
 	struct held held;
-	int64_t emptied_ns;      /* when it was opened with O_TRUNC, by the monotonic clock; 0 after a publication */
-	bool marked;             /* among the files with changes to publish */
-	bool put_off;            /* a close returned without a publication, and nothing was written since */
-	int64_t written_ns;      /* the last write, by the monotonic clock */
-	bool dropping;           /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
+	/* when it was opened with O_TRUNC, by the monotonic clock; 0 after a publication */
+	int64_t emptied_ns;
+	bool marked;  /* among the files with changes to publish */
+	bool put_off; /* a close returned without a publication, and nothing was written since */
+	int64_t written_ns; /* the last write, by the monotonic clock */
+	bool dropping; /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
 	struct request *answers; /* those with attributes wait for that */
 
 	struct mapping mapping;          /* file.lock guards it. */
@@ -149,10 +166,12 @@ struct inode {
 	_Atomic int64_t rewalked_ns;
 
 	/* stale_name.c reads these two of a file, without a lock. */
-	_Atomic uint64_t named_revision; /* The name that the kernel got last was right at this revision. */
-	atomic_bool named_linked;        /* The file had several names when the kernel got one. */
+	/* The name that the kernel got last was right at this revision. */
+	_Atomic uint64_t named_revision;
+	atomic_bool named_linked; /* The file had several names when the kernel got one. */
 
-	uint64_t spared_ino; /* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
+	/* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
+	uint64_t spared_ino;
 };
 
 struct inodes {
@@ -195,24 +214,31 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 
 /* These return an inode with one more lookup, for an answer to the kernel. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino);
-/* The one that stands for this version of a file, of several one that is written to. `mine`: or one that is being published, as this version may be what it
- * has become, and who looks it up is to share it with its writers. */
+/* The one that stands for this version of a file, of several one that is written to. `mine`: or one
+ * that is being published, as this version may be what it has become, and who looks it up is to
+ * share it with its writers. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
-/* What the store had under a key at a revision: the same inode for as long as the kernel knows it. A directory has one for each `parent`
- * that it is found in. The kernel would move it otherwise, which fails with ESTALE while the other parent is locked. */
-struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r, uint64_t rev);
+/* What the store had under a key at a revision: the same inode for as long as the kernel knows it.
+ * A directory has one for each `parent` that it is found in. The kernel would move it otherwise,
+ * which fails with ESTALE while the other parent is locked. */
+struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
+			 uint64_t rev);
 /* An INODE_VERSIONS or INODE_CONTROL; the caller fills in what else there is. */
-struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key, uint64_t rev);
+struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,
+			uint64_t rev);
 /* The same if there is one; else NULL. */
 struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version);
 /* A new file, not in the store yet. `r` has its attributes and its number. */
-struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name, const struct record *r);
+struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,
+			   const struct record *r);
 
 /* The directory, or the file that is not published yet, at that place, held; or NULL. */
 struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name);
-/* The same for a file alone. The inode of a directory can outlive it, if another machine removes it. */
+/* The same for a file alone. The inode of a directory can outlive it, if another machine removes
+ * it. */
 struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name);
-/* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not know it. */
+/* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not
+ * know it. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
 /* Has the path of this directory, or of one above it, led to another inode since? The kernel is no
  * longer told of its changes then, even if the directory has come back. */
@@ -220,23 +246,30 @@ bool inode_is_replaced(struct inodes *t, const struct inode *n);
 /* The directory that has the inode in it, held; or NULL. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
-void inode_set_permissions(struct inodes *t, struct inode *n, const struct cached_permissions *cached);
+void inode_set_permissions(struct inodes *t, struct inode *n,
+			   const struct cached_permissions *cached);
 /* A file was published, and got this number: usually the one that it was to have. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
-/* The file is about to stand for a record that others made. The kernel takes no attributes that it asked for before a write to the same inode. While somebody
- * writes all the time, it would go on to let in whoever was allowed before. So if the record changes who is, names lead to another inode from now on.
- * n->file.lock is held. */
+/* The file is about to stand for a record that others made. The kernel takes no attributes that it
+ * asked for before a write to the same inode. While somebody writes all the time, it would go on to
+ * let in whoever was allowed before. So if the record changes who is, names lead to another inode
+ * from now on. n->file.lock is held. */
 void inode_set_apart(struct inode *n, const struct record *newer);
 /* It leaves its place. A directory is gone for good. */
 void inode_remove(struct inodes *t, struct inode *n);
-/* What is at one place moves to the other, where whatever was there is removed, or with `exchange` comes here. */
-void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2, const char *name2, bool exchange);
+/* What is at one place moves to the other, where whatever was there is removed, or with `exchange`
+ * comes here. */
+void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
+		  const char *name2, bool exchange);
 
-/* The path of `name` in a directory, or with NULL of the inode itself, NUL-terminated; returns its length. *dir (NULL is fine) is the number of the directory that
- * it is meant to be in. -ENAMETOOLONG; -ENOENT if a directory on the way is gone. */
-int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE], uint64_t *dir);
+/* The path of `name` in a directory, or with NULL of the inode itself, NUL-terminated; returns its
+ * length. *dir (NULL is fine) is the number of the directory that it is meant to be in.
+ * -ENAMETOOLONG; -ENOENT if a directory on the way is gone. */
+int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
+	      uint64_t *dir);
 
-/* All inodes of the file with this number, held, malloc'ed into *out. Returns how many; 0 allocates nothing. */
+/* All inodes of the file with this number, held, malloc'ed into *out. Returns how many; 0 allocates
+ * nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
 /* The same for all files with changes to publish. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
@@ -244,9 +277,12 @@ size_t inodes_changed(struct inodes *t, struct inode ***out);
 size_t inodes_live(struct inodes *t, struct inode ***out);
 /* Is a file that is not in the store yet in this directory? */
 bool inode_has_created(struct inodes *t, const struct inode *dir);
-/* Writes the number (8 bytes) and the name, with a NUL, of a file that is not in the store yet, if it is in this directory. */
-void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir, struct writer *out);
-/* Enters the file among those, which holds it, or takes it out. Returns whether it was the first to be entered. */
+/* Writes the number (8 bytes) and the name, with a NUL, of a file that is not in the store yet, if
+ * it is in this directory. */
+void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
+			struct writer *out);
+/* Enters the file among those, which holds it, or takes it out. Returns whether it was the first to
+ * be entered. */
 bool inode_mark_changed(struct inodes *t, struct inode *n);
 void inode_clear_changed(struct inodes *t, struct inode *n);
 

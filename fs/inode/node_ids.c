@@ -22,7 +22,8 @@ static uint32_t node_ids_append(struct node_ids *t)
 {
 	if (t->count == t->capacity) {
 		t->capacity = t->capacity ? t->capacity * 2 : SLOTS_MIN;
-		t->slots = t->capacity ? reallocarray(t->slots, t->capacity, sizeof(*t->slots)) : NULL;
+		t->slots =
+			t->capacity ? reallocarray(t->slots, t->capacity, sizeof(*t->slots)) : NULL;
 		if (!t->slots)
 			abort();
 	}

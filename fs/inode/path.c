@@ -46,12 +46,14 @@ static int64_t number_at(const char *s, size_t digits_count)
 	return n;
 }
 
-/* Days from 1970-01-01 to a date of the Gregorian calendar: years begin in March, so that the leap day is the last. */
+/* Days from 1970-01-01 to a date of the Gregorian calendar: years begin in March, so that the leap
+ * day is the last. */
 static int64_t days_until(int64_t year, int64_t month, int64_t day)
 {
 	int64_t y = month > 2 ? year : year - 1;
 	int64_t of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
-	/* There is a year 0, and it is the first of a cycle of 400; counted from one cycle before, nothing is negative. */
+	/* There is a year 0, and it is the first of a cycle of 400; counted from one cycle before,
+	 * nothing is negative. */
 	int64_t from = y + 400;
 
 	return from * 365 + from / 4 - from / 100 + from / 400 + of_year - 719468 - 146097;
@@ -63,7 +65,8 @@ static bool is_date(int64_t year, int64_t month, int64_t day)
 
 	if (month < 1 || month > 12 || day < 1)
 		return false;
-	return day <= days_until(december ? year + 1 : year, december ? 1 : month + 1, 1) - days_until(year, month, 1);
+	return day <= days_until(december ? year + 1 : year, december ? 1 : month + 1, 1) -
+			      days_until(year, month, 1);
 }
 
 static int64_t fraction_ns(const char *s)
@@ -81,7 +84,8 @@ static int64_t fraction_ns(const char *s)
 static void read_time(const char *s, struct path_name *p)
 {
 	int64_t year = number_at(s, 4), month = number_at(s + 5, 2), day = number_at(s + 8, 2);
-	int64_t hour = number_at(s + 11, 2), minute = number_at(s + 14, 2), second = number_at(s + 17, 2);
+	int64_t hour = number_at(s + 11, 2), minute = number_at(s + 14, 2),
+		second = number_at(s + 17, 2);
 
 	p->no_date = !is_date(year, month, day) || hour > 23 || minute > 59 || second > 60;
 	if (p->no_date)

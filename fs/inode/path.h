@@ -31,7 +31,8 @@ struct path_name {
 /* What a name in a directory of the live tree means. Only what follows its last `mark` counts. */
 struct path_name path_parse(const char *name, bool in_root, char mark);
 
-/* Can it be a mark: a punctuation character of ASCII that neither ends a name nor occurs in what follows a mark? */
+/* Can it be a mark: a punctuation character of ASCII that neither ends a name nor occurs in what
+ * follows a mark? */
 bool path_mark_valid(char mark);
 
 #endif

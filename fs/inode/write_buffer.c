@@ -115,7 +115,8 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 			d->bytes -= other->size;
 			continue;
 		}
-		/* It reaches past the end of the write: keep what lies beyond, and that closes the gap. */
+		/* It reaches past the end of the write: keep what lies beyond, and that closes the
+		 * gap. */
 		size_t kept = (size_t)(range_end(other) - end);
 		range_reserve(r, (size_t)(range_end(other) - r->offset));
 		memcpy(r->data + (end - r->offset), other->data + (other->size - kept), kept);
@@ -171,7 +172,8 @@ static int fix_tail(struct write_buffer *d, uint64_t base_size)
 	return 0;
 }
 
-int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset, const void *data, size_t size)
+int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
+		       const void *data, size_t size)
 {
 	/* A write that meets the appended bytes gives them a place. */
 	int error = offset + size > end_before_tail(d, base_size) ? fix_tail(d, base_size) : 0;
@@ -237,7 +239,8 @@ bool write_buffer_pending(const struct write_buffer *d, uint64_t base_size)
 }
 
 /* Copies the part of [offset, offset + size) that `r` covers. */
-static void overlay_range(const struct written_range *r, uint64_t at, uint64_t offset, uint8_t *buffer, size_t size)
+static void overlay_range(const struct written_range *r, uint64_t at, uint64_t offset,
+			  uint8_t *buffer, size_t size)
 {
 	uint64_t from = at > offset ? at : offset;
 	uint64_t to = at + r->size < offset + size ? at + r->size : offset + size;
@@ -246,13 +249,15 @@ static void overlay_range(const struct written_range *r, uint64_t at, uint64_t o
 		memcpy(buffer + (from - offset), r->data + (from - at), (size_t)(to - from));
 }
 
-void write_buffer_overlay(const struct write_buffer *d, uint64_t base_size, uint64_t offset, void *buffer, size_t size)
+void write_buffer_overlay(const struct write_buffer *d, uint64_t base_size, uint64_t offset,
+			  void *buffer, size_t size)
 {
 	uint64_t kept = base_size < d->truncate_to ? base_size : d->truncate_to;
 	size_t below = kept <= offset ? 0 : (kept - offset < size ? (size_t)(kept - offset) : size);
 
 	memset((uint8_t *)buffer + below, 0, size - below);
-	for (uint32_t i = range_find(d, offset); i < d->count && d->ranges[i].offset < offset + size; i++)
+	for (uint32_t i = range_find(d, offset);
+	     i < d->count && d->ranges[i].offset < offset + size; i++)
 		overlay_range(&d->ranges[i], d->ranges[i].offset, offset, buffer, size);
 	if (d->tail.size)
 		overlay_range(&d->tail, end_before_tail(d, base_size), offset, buffer, size);
@@ -267,7 +272,8 @@ int write_buffer_merge(struct write_buffer *d, uint64_t base_size, struct write_
 		cut(d, later->truncate_to);
 	}
 	for (uint32_t i = 0; i < later->count && !error; i++)
-		error = write_buffer_write(d, base_size, later->ranges[i].offset, later->ranges[i].data, later->ranges[i].size);
+		error = write_buffer_write(d, base_size, later->ranges[i].offset,
+					   later->ranges[i].data, later->ranges[i].size);
 	if (later->extend_to > d->extend_to && !error) {
 		error = fix_tail(d, base_size);
 		d->extend_to = later->extend_to;

@@ -20,7 +20,8 @@ static int result(int rc)
 static int is_ours(int directory, const char *name, dev_t device)
 {
 	struct statx st;
-	int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | (*name ? 0 : AT_EMPTY_PATH);
+	int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT |
+		    (*name ? 0 : AT_EMPTY_PATH);
 
 	if (statx(directory, name, flags, STATX_TYPE, &st) != 0)
 		return -errno;
@@ -45,7 +46,8 @@ static int open_below(int directory, const char *name, int flags, mode_t mode)
 {
 	struct open_how how = {.flags = (uint64_t)(unsigned)flags | O_CLOEXEC,
 			       .mode = mode,
-			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV | RESOLVE_NO_MAGICLINKS};
+			       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV |
+					  RESOLVE_NO_MAGICLINKS};
 	int fd = (int)syscall(SYS_openat2, directory, name, &how, sizeof(how));
 
 	return fd < 0 ? -errno : fd;
@@ -75,12 +77,15 @@ static int change_and_close(int fd, bool content, bool (*is_open)(void *ctx), vo
 	return error;
 }
 
-static int make_in(int directory, const struct calls_stage *s, uint32_t mode, bool content, bool (*is_open)(void *ctx), void *ctx)
+static int make_in(int directory, const struct calls_stage *s, uint32_t mode, bool content,
+		   bool (*is_open)(void *ctx), void *ctx)
 {
 	switch (mode & S_IFMT) {
 	case S_IFREG:
-		return change_and_close(open_below(directory, s->name, O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW, mode & 07777), content,
-					is_open, ctx);
+		return change_and_close(open_below(directory, s->name,
+						   O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW,
+						   mode & 07777),
+					content, is_open, ctx);
 	case S_IFDIR:
 		return result(mkdirat(directory, s->name, mode & 07777));
 	case S_IFLNK:
@@ -93,7 +98,8 @@ static int make_in(int directory, const struct calls_stage *s, uint32_t mode, bo
 	}
 }
 
-int calls_make(const struct calls_stage *s, uint32_t mode, bool content, bool (*is_open)(void *ctx), void *ctx)
+int calls_make(const struct calls_stage *s, uint32_t mode, bool content, bool (*is_open)(void *ctx),
+	       void *ctx)
 {
 	int directory = open_directory(s);
 

@@ -71,8 +71,10 @@ static void scene_end(struct inotify *i, int error)
 {
 	inotify_scene(i)->on = false;
 	inotify_scene_done(i);
-	if (error && error != -ENOENT && error != -EXDEV && !follow_stopping(i->follow) && i->refused++ == 0)
-		log_warn("a change made elsewhere raises no inotify event on this mount: %s", strerror(-error));
+	if (error && error != -ENOENT && error != -EXDEV && !follow_stopping(i->follow) &&
+	    i->refused++ == 0)
+		log_warn("a change made elsewhere raises no inotify event on this mount: %s",
+			 strerror(-error));
 }
 
 static bool is_open(void *ctx)
@@ -113,7 +115,8 @@ static bool place_of(struct fs *fs, struct span key, struct place *p)
 }
 
 /* What a key was at a revision; ino 0: not there. */
-static struct scene_name name_at(struct fs *fs, const struct place *p, struct span key, uint64_t rev)
+static struct scene_name name_at(struct fs *fs, const struct place *p, struct span key,
+				 uint64_t rev)
 {
 	struct scene_name n = {.name = p->name, .key = key};
 	struct record r = {0};
@@ -125,7 +128,8 @@ static struct scene_name name_at(struct fs *fs, const struct place *p, struct sp
 	record_done(&r);
 	if (p->known) {
 		n.parent = p->known->ino;
-	} else if (mvcc_get(fs->mvcc, (struct span){p->directory, strlen(p->directory)}, rev, &r) == 0) {
+	} else if (mvcc_get(fs->mvcc, (struct span){p->directory, strlen(p->directory)}, rev, &r) ==
+		   0) {
 		n.parent = r.ino;
 		record_done(&r);
 	}
@@ -144,8 +148,10 @@ static bool had_content(struct fs *fs, const struct mvcc_event *e)
 /* Where the scene plays: the directory by the path that it has from here. */
 static struct calls_stage stage_of(struct inotify *i, const struct place *p)
 {
-	return (struct calls_stage){
-		.mountpoint = i->fs->config.mountpoint, .device = i->fs->device, .directory = p->directory, .name = p->name};
+	return (struct calls_stage){.mountpoint = i->fs->config.mountpoint,
+				    .device = i->fs->device,
+				    .directory = p->directory,
+				    .name = p->name};
 }
 
 static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const struct place *p);
@@ -153,7 +159,8 @@ static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const s
 static void repeat_put(struct inotify *i, const struct mvcc_event *e, const struct place *p)
 {
 	struct fs *fs = i->fs;
-	struct scene s = {.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
+	struct scene s = {
+		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
 	struct calls_stage stage = stage_of(i, p);
 	int error;
 
@@ -161,7 +168,8 @@ static void repeat_put(struct inotify *i, const struct mvcc_event *e, const stru
 	bool made = s.name.ino != e->ino;
 	if (made && s.name.ino != 0) {
 		char key[MVCC_KEY_MAX];
-		/* Another thing is in its place. A directory that was exchanged lives on, and must keep its watches. */
+		/* Another thing is in its place. A directory that was exchanged lives on, and must
+		 * keep its watches. */
 		if (S_ISDIR(s.name.mode) && mvcc_key_of(fs->mvcc, s.name.ino, key) >= 0)
 			return;
 		repeat_delete(i, e, p);
@@ -169,7 +177,8 @@ static void repeat_put(struct inotify *i, const struct mvcc_event *e, const stru
 	}
 	scene_begin(i, &s);
 	if (made)
-		error = calls_make(&stage, e->mode, S_ISREG(e->mode) && had_content(fs, e), is_open, i);
+		error = calls_make(&stage, e->mode, S_ISREG(e->mode) && had_content(fs, e), is_open,
+				   i);
 	else if (S_ISREG(e->mode) && !e->attributes)
 		error = calls_modify(&stage, is_open, i);
 	else
@@ -189,9 +198,11 @@ static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const s
 	scene_end(i, calls_remove(&stage, S_ISDIR(s.name.mode)));
 }
 
-static void repeat_rename(struct inotify *i, const struct mvcc_event *e, const struct place *p, const struct place *p2)
+static void repeat_rename(struct inotify *i, const struct mvcc_event *e, const struct place *p,
+			  const struct place *p2)
 {
-	struct scene s = {.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
+	struct scene s = {
+		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
 	struct calls_stage stage = stage_of(i, p), stage2 = stage_of(i, p2);
 
 	s.name = name_at(i->fs, p, e->key, e->rev.main - 1);
@@ -206,7 +217,8 @@ static void repeat_rename(struct inotify *i, const struct mvcc_event *e, const s
 
 static bool below(const struct writer *directory, struct span key)
 {
-	return key.size > directory->size && memcmp(key.data, directory->data, directory->size) == 0 &&
+	return key.size > directory->size &&
+	       memcmp(key.data, directory->data, directory->size) == 0 &&
 	       ((const char *)key.data)[directory->size] == '/';
 }
 
@@ -309,12 +321,14 @@ static void on_lost(void *ctx, uint64_t revision)
 	struct inotify *i = ctx;
 
 	if (!i->lost_told)
-		log_warn("inotify: changes before revision %llu were compacted before their events could be raised",
+		log_warn("inotify: changes before revision %llu were compacted before their events "
+			 "could be raised",
 			 (unsigned long long)revision);
 	i->lost_told = true;
 }
 
-/* Waits until the mount answers, and makes sure that this thread is recognised: what is meant to change nothing would change all else. */
+/* Waits until the mount answers, and makes sure that this thread is recognised: what is meant to
+ * change nothing would change all else. */
 static void on_begun(void *ctx)
 {
 	struct inotify *i = ctx;
@@ -323,7 +337,8 @@ static void on_begun(void *ctx)
 	fs->repeater = gettid();
 	int error = calls_statfs(fs->config.mountpoint, fs->device);
 	if (!i->seen && !follow_stopping(i->follow))
-		log_warn("remote changes raise no inotify events: the mount does not recognise its own process (%s)",
+		log_warn("remote changes raise no inotify events: the mount does not recognise its "
+			 "own process (%s)",
 			 error ? strerror(-error) : "another pid namespace?");
 }
 
@@ -337,11 +352,13 @@ struct inotify *inotify_start(struct fs *fs)
 	pthread_mutex_init(&i->scene_lock, NULL);
 	fs->own_revisions = own_revisions_new();
 	inotify_recognise(fs->operations, &i->operations);
-	const struct follow_events events = {.ctx = i, .begun = on_begun, .event = on_event, .idle = on_idle, .lost = on_lost};
+	const struct follow_events events = {
+		.ctx = i, .begun = on_begun, .event = on_event, .idle = on_idle, .lost = on_lost};
 	int error = follow_start(store_watch(fs->store), "inotify", &events, &i->follow);
 	if (!error)
 		return i;
-	log_warn("remote changes raise no inotify events: no thread can be made: %s", strerror(-error));
+	log_warn("remote changes raise no inotify events: no thread can be made: %s",
+		 strerror(-error));
 	inotify_end(i);
 	return NULL;
 }

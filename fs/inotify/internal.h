@@ -1,8 +1,11 @@
-/* internal.h: what is being repeated, as its thread and the operations share it. Private to inotify*.c.
+/* internal.h: what is being repeated, as its thread and the operations share it. Private to
+ * inotify*.c.
  *
- * The thread fills it in, makes one system call, and sees afterwards what came of it; the operations of that call read it on other threads. The kernel believes names that it
- * knows, which may stand for something newer or older. So operations that only give a name are refused (ESTALE) until the name was looked up within the scene: the
- * kernel then walks again, asking for each name. */
+ * The thread fills it in, makes one system call, and sees afterwards what came of it; the
+ * operations of that call read it on other threads. The kernel believes names that it knows, which
+ * may stand for something newer or older. So operations that only give a name are refused (ESTALE)
+ * until the name was looked up within the scene: the kernel then walks again, asking for each
+ * name. */
 #ifndef TALLY_FS_INOTIFY_INTERNAL_H
 #define TALLY_FS_INOTIFY_INTERNAL_H
 

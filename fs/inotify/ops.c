@@ -1,5 +1,5 @@
-/* The operations, as the thread that repeats remote changes is answered. Its handles are 0, so that they are recognised whoever sends the last words about
- * them. */
+/* The operations, as the thread that repeats remote changes is answered. Its handles are 0, so that
+ * they are recognised whoever sends the last words about them. */
 #include "fs/inotify/internal.h"
 
 #include "fs/cache/entry.h"
@@ -12,7 +12,8 @@
 #include <unistd.h>
 
 /* The record of what had this inode number: under this key now, else at that revision. */
-static int find_record(struct fs *fs, const struct scene_name *n, uint64_t rev, uint64_t ino, struct record *r)
+static int find_record(struct fs *fs, const struct scene_name *n, uint64_t rev, uint64_t ino,
+		       struct record *r)
 {
 	int error = mvcc_get(fs->mvcc, n->key, 0, r);
 
@@ -28,7 +29,8 @@ struct found {
 	struct stat st;
 };
 
-/* The kernel's own inode of a file, so that a watch on it goes on: of several the one that is open, or that was looked up most. */
+/* The kernel's own inode of a file, so that a watch on it goes on: of several the one that is open,
+ * or that was looked up most. */
 static struct inode *known_file(struct fs *fs, uint64_t ino)
 {
 	struct inode **all, *best = NULL;
@@ -41,7 +43,8 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 		pthread_mutex_lock(&all[i]->file.lock);
 		uint32_t handles = all[i]->handles;
 		pthread_mutex_unlock(&all[i]->file.lock);
-		if (lookups && (handles > best_handles || (handles == best_handles && lookups > best_lookups))) {
+		if (lookups && (handles > best_handles ||
+				(handles == best_handles && lookups > best_lookups))) {
 			best = all[i];
 			best_handles = handles;
 			best_lookups = lookups;
@@ -55,7 +58,8 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	return best;
 }
 
-static struct found enter(struct fs *fs, struct inode *parent, const struct scene_name *n, uint64_t rev, uint64_t ino, uint32_t mode)
+static struct found enter(struct fs *fs, struct inode *parent, const struct scene_name *n,
+			  uint64_t rev, uint64_t ino, uint32_t mode)
 {
 	struct record r = {.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	struct found f;
@@ -108,8 +112,13 @@ static void stat_dir(struct fs *fs, struct inode *n, struct stat *st)
 	struct record r = {0};
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
 
-	*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | 0700, .st_nlink = 2, .st_uid = geteuid(), .st_gid = getegid()};
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && S_ISDIR(r.mode)) {
+	*st = (struct stat){.st_ino = n->ino,
+			    .st_mode = S_IFDIR | 0700,
+			    .st_nlink = 2,
+			    .st_uid = geteuid(),
+			    .st_gid = getegid()};
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
+	    S_ISDIR(r.mode)) {
 		permission_shown(fs, n, &r);
 		attr_from_record(&r, 0, st);
 	} else {
@@ -132,7 +141,8 @@ static void recognise_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_i
 	request_attr(request_new(fs, req), &st, 0);
 }
 
-/* The way to a scene leads through directories as the kernel knows them, which may be gone or moved by now. */
+/* The way to a scene leads through directories as the kernel knows them, which may be gone or moved
+ * by now. */
 static void walk(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -180,7 +190,8 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		request_error(rq, -ENOENT);
 }
 
-/* What the scene makes under this name. node NULL: it makes nothing there, and the request was refused. */
+/* What the scene makes under this name. node NULL: it makes nothing there, and the request was
+ * refused. */
 static struct found make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -212,12 +223,14 @@ static void recognise_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
 	inotify_acts(req) ? make_name(req, parent, name) : op_mkdir(req, parent, name, mode);
 }
 
-static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
+static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+			    dev_t rdev)
 {
 	inotify_acts(req) ? make_name(req, parent, name) : op_mknod(req, parent, name, mode, rdev);
 }
 
-static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
+static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
+			      const char *name)
 {
 	inotify_acts(req) ? make_name(req, parent, name) : op_symlink(req, target, parent, name);
 }
@@ -229,7 +242,8 @@ static void describe(struct fuse_file_info *file)
 	file->noflush = 1;
 }
 
-static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)
+static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+			     struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 
@@ -275,7 +289,8 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 }
 
 /* The kernel is told the attributes as they are now, for no time at all. */
-static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set, struct fuse_file_info *file)
+static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set,
+			      struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct stat st;
@@ -344,10 +359,12 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 static void move_dir(struct fs *fs, const struct scene *s, fuse_ino_t parent, fuse_ino_t parent2)
 {
 	if (S_ISDIR(s->mode))
-		inode_rename(&fs->inodes, inode_of(fs, parent), s->name.name, inode_of(fs, parent2), s->name2.name, false);
+		inode_rename(&fs->inodes, inode_of(fs, parent), s->name.name, inode_of(fs, parent2),
+			     s->name2.name, false);
 }
 
-static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2)
+static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,
+			 const char *name2)
 {
 	struct fs *fs = fs_of(req);
 	struct scene *s = scene_of(req);
@@ -363,9 +380,11 @@ static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fu
 	request_refuse(req, error);
 }
 
-static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
+static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
+			     fuse_ino_t parent2, const char *name2, unsigned flags)
 {
-	inotify_acts(req) ? rename_names(req, parent, name, parent2, name2) : op_rename(req, parent, name, parent2, name2, flags);
+	inotify_acts(req) ? rename_names(req, parent, name, parent2, name2)
+			  : op_rename(req, parent, name, parent2, name2, flags);
 }
 
 static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)

@@ -24,7 +24,8 @@
 /* A version that was replaced elsewhere: a bind mount of it is to see the next one. */
 #define SUPERSEDED_SECONDS 1.0
 
-/* --- reading attributes: what an inode shows is known here, so nothing waits for the cluster --- */
+/* --- reading attributes: what an inode shows is known here, so nothing waits for the cluster
+ * --- */
 
 /* If the directory has left its path, the kernel walks the path again. */
 static int stat_dir(struct request *rq, struct stat *st)
@@ -35,12 +36,17 @@ static int stat_dir(struct request *rq, struct stat *st)
 	struct record r = {0};
 
 	if (n->gone) {
-		*st = (struct stat){.st_ino = n->ino, .st_mode = S_IFDIR | n->mode, .st_uid = n->uid, .st_gid = n->gid};
+		*st = (struct stat){.st_ino = n->ino,
+				    .st_mode = S_IFDIR | n->mode,
+				    .st_uid = n->uid,
+				    .st_gid = n->gid};
 		return 0;
 	}
 	int size = inode_key(&fs->inodes, n, NULL, key, NULL);
-	int error = size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
-	if (error == -ENOENT || (!error && (r.ino != n->ino || inode_is_replaced(&fs->inodes, n)))) {
+	int error =
+		size < 0 ? -ESTALE : mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r);
+	if (error == -ENOENT ||
+	    (!error && (r.ino != n->ino || inode_is_replaced(&fs->inodes, n)))) {
 		record_done(&r);
 		r = (struct record){0};
 		error = permission_has_rewalked(rq, n) ? stale_dir_record(rq, &r) : -ESTALE;
@@ -67,7 +73,8 @@ static void getattr_file(struct request *rq, int error)
 	if (rq->inode->direct_handles)
 		request_attr(rq, &rq->attr, 0);
 	else
-		request_attr(rq, &rq->attr, rq->inode->superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
+		request_attr(rq, &rq->attr,
+			     rq->inode->superseded ? SUPERSEDED_SECONDS : ATTR_DAY_SECONDS);
 }
 
 static void getattr_dir(struct request *rq)
@@ -143,7 +150,8 @@ static struct attr_change requested(const struct request *rq)
 	return a;
 }
 
-/* The file was replaced or deleted since this call has looked it up: so it was changed first, and is gone now. */
+/* The file was replaced or deleted since this call has looked it up: so it was changed first, and
+ * is gone now. */
 static void set_gone(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -173,7 +181,8 @@ static void setattr_done(struct request *rq, int error)
 	}
 	/* The kernel may have sent an empty SETATTR for a write, which an old owner may still
 	 * make. */
-	if (error == -EPERM && rq->inode->writers && attr_change_from(&rq->attr, rq->to_set).mask == 0) {
+	if (error == -EPERM && rq->inode->writers &&
+	    attr_change_from(&rq->attr, rq->to_set).mask == 0) {
 		setattr_reply(rq, 0);
 		return;
 	}
@@ -198,11 +207,13 @@ static void setattr_prepare(struct request *rq, const struct attr_change *a, str
 	struct stat st;
 
 	file_stat(f, &st);
-	c->outsider = chowns && st.st_mode & S_ISGID && !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
+	c->outsider = chowns && st.st_mode & S_ISGID &&
+		      !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
 	file_heed_attr(f, a);
 }
 
-/* Not while a publication is under way, which may set the same attributes: nobody knows which of two commands is applied first. */
+/* Not while a publication is under way, which may set the same attributes: nobody knows which of
+ * two commands is applied first. */
 static void setattr_submit(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -233,8 +244,9 @@ static void setattr_submit(struct request *rq, int error)
 	request_submit(rq, &c, setattr_done);
 }
 
-/* The kernel holds back what programs have written to mappings until this is answered, so it cannot drop the file's pages before. It takes the file to be as
- * long as was asked for, and drops them itself. */
+/* The kernel holds back what programs have written to mappings until this is answered, so it cannot
+ * drop the file's pages before. It takes the file to be as long as was asked for, and drops them
+ * itself. */
 static void resized(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -253,8 +265,9 @@ static void resized(struct request *rq, int error)
 	request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
 
-/* The size is one more change to the content. truncate(2) has no close after it: if nobody writes to the file, it is published at once.
- * It cuts what the file is by now. While a publication is under way, nobody knows what others have appended before it. */
+/* The size is one more change to the content. truncate(2) has no close after it: if nobody writes
+ * to the file, it is published at once. It cuts what the file is by now. While a publication is
+ * under way, nobody knows what others have appended before it. */
 static void resize(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -330,12 +343,14 @@ enum route {
 	ROUTE_CLOSE, /* It takes no right from any user, and waits for the close. */
 	ROUTE_AHEAD, /* It does no harm to the old content, and goes alone. */
 	ROUTE_NOW,   /* It is published now, with the content. */
-	ROUTE_AFTER  /* It would open old content to other users, so the content is published first. */
+	/* It would open old content to other users, so the content is published first. */
+	ROUTE_AFTER
 };
 
 static bool changes_owner(const struct record *now, const struct attr_change *a)
 {
-	return (a->mask & SET_UID && a->uid != now->uid) || (a->mask & SET_GID && a->gid != now->gid);
+	return (a->mask & SET_UID && a->uid != now->uid) ||
+	       (a->mask & SET_GID && a->gid != now->gid);
 }
 
 /* `now` is the record in the store. A chown that changes nothing is taken out of `a`. Any other
@@ -355,14 +370,16 @@ static enum route route_of(const struct record *now, struct attr_change *a)
 
 /* Routes a change of the permissions of a stored file. Old content is what the store has and this
  * mount has overwritten, or the other way round. n->file.lock is held. */
-static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a, bool along)
+static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a,
+				    bool along)
 {
 	struct record now = {0};
 	enum route route = ROUTE_AHEAD;
 
 	file_newest_record(fs->mvcc, n->ino, &now);
 	uint32_t gained = a->mask & SET_MODE ? a->mode & ~now.mode : 0;
-	bool grants = permission_is_public(&now) ? gained & (S_ISUID | S_ISGID) : gained || changes_owner(&now, a);
+	bool grants = permission_is_public(&now) ? gained & (S_ISUID | S_ISGID)
+						 : gained || changes_owner(&now, a);
 	if (grants && (along ? now.rewritten > n->file.version : file_overwrites(&n->file)))
 		route = ROUTE_AFTER;
 	else if (along)
@@ -390,7 +407,8 @@ static void setattr_file(struct request *rq, int error)
 	enum route route = goes_along(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
-	if (!gone && !made && a.mask & SET_PERMISSIONS && (route == ROUTE_CLOSE || file_overwrites(&n->file)))
+	if (!gone && !made && a.mask & SET_PERMISSIONS &&
+	    (route == ROUTE_CLOSE || file_overwrites(&n->file)))
 		route = route_permissions(rq->fs, n, &a, route == ROUTE_CLOSE);
 	bool pends = !waits && (route == ROUTE_CLOSE || route == ROUTE_NOW);
 	if (pends)
@@ -429,7 +447,8 @@ static void setattr_begin(struct request *rq, int error)
 	bool stored = n->file.version && !n->file.unlinked;
 	bool along = stored && goes_along(rq, &own);
 	pthread_mutex_unlock(&n->file.lock);
-	bool grants = a.mask & SET_MODE && (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
+	bool grants = a.mask & SET_MODE &&
+		      (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
 	if (rq->uid && (grants || (a.mask & (SET_UID | SET_GID) && st.st_mode & S_ISGID)))
 		publish_start(rq, setattr_submit);
 	else if (along && (rq->uid || a.mask & SET_PERMISSIONS))
@@ -464,12 +483,14 @@ static void drop_privileges(struct request *rq)
 	}
 }
 
-void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *file)
+void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
+		struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
 	struct inode *n = inode_of(fs, ino);
-	bool resizes = to_set & FUSE_SET_ATTR_SIZE, empty = attr_change_from(attr, to_set).mask == 0;
+	bool resizes = to_set & FUSE_SET_ATTR_SIZE,
+	     empty = attr_change_from(attr, to_set).mask == 0;
 
 	rq->inode = n;
 	rq->attr = *attr;
@@ -493,8 +514,9 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, s
 
 static int link_target(struct fs *fs, struct inode *n, struct record *r)
 {
-	return n->kind == INODE_PAST ? mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r)
-				     : file_record(&n->file, fs->mvcc, r);
+	return n->kind == INODE_PAST
+		       ? mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r)
+		       : file_record(&n->file, fs->mvcc, r);
 }
 
 void op_readlink(fuse_req_t req, fuse_ino_t ino)
@@ -525,7 +547,7 @@ void op_statfs(fuse_req_t req, fuse_ino_t ino)
 
 	(void)ino;
 	mvcc_stats(fs->mvcc, &stats);
-	uint64_t used = stats.live_bytes + stats.held_bytes;
+	uint64_t used = stats.live_bytes + stats.pinned_bytes;
 	uint64_t left = used < quota ? quota - used : 0, reserve = quota / STORE_RESERVE;
 	struct statvfs st = {
 		.f_bsize = STATFS_BLOCK,

@@ -121,23 +121,28 @@ static bool stat_file(struct inode *n, struct stat *st)
 	return ready;
 }
 
-/* An entry with the attributes of what it leads to, which counts as a lookup; its size, which is more than `left` if it does not fit. */
-static size_t add_plus(struct request *rq, char *at, size_t left, const char *name, const struct stat *st, off_t next)
+/* An entry with the attributes of what it leads to, which counts as a lookup; its size, which is
+ * more than `left` if it does not fit. */
+static size_t add_plus(struct request *rq, char *at, size_t left, const char *name,
+		       const struct stat *st, off_t next)
 {
 	struct fs *fs = rq->fs;
 	struct fuse_entry_param e = {.attr = *st};
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 	struct inode *n = NULL;
-	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+	bool plain = rq->names_only || rq->inode->kind != INODE_DIR || strcmp(name, ".") == 0 ||
+		     strcmp(name, "..") == 0;
 	int size = plain ? -1 : inode_key(&fs->inodes, rq->inode, name, key, NULL);
 
-	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && attr_ino(r.ino, 0) == st->st_ino) {
+	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
+	    attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
 		/* The kernel would forget the ACL of what it knows. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_file(n, &e.attr))) {
 			prune_charge(rq, n);
-			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n), entry_attr_seconds(n));
+			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n),
+					entry_attr_seconds(n));
 		} else {
 			inode_forget(&fs->inodes, n, 1);
 			n = NULL;
@@ -163,7 +168,8 @@ static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t 
 	struct request *rq = a->rq;
 	char *at = a->buffer + a->used;
 	size_t left = rq->size - a->used;
-	size_t size = rq->flags ? add_plus(rq, at, left, name, st, next) : fuse_add_direntry(rq->req, at, left, name, st, next);
+	size_t size = rq->flags ? add_plus(rq, at, left, name, st, next)
+				: fuse_add_direntry(rq->req, at, left, name, st, next);
 
 	if (size <= left)
 		a->used += size;
@@ -203,7 +209,8 @@ static void readdir_versions(struct request *rq, int error)
 	readdir_now(rq, error ? error : may_list(rq));
 }
 
-static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file, bool plus)
+static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+			   struct fuse_file_info *file, bool plus)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
@@ -219,7 +226,8 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
 	bool seeks = offset != 0 && !directory_is_near(d, offset);
 	pthread_mutex_unlock(&d->lock);
-	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there now. */
+	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there
+	 * now. */
 	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))
 		offload_read(rq, readdir_versions);
 	else if (again && rq->inode->kind == INODE_DIR)
@@ -230,12 +238,14 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 		readdir_now(rq, 0);
 }
 
-void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+void op_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		struct fuse_file_info *file)
 {
 	read_directory(req, ino, size, offset, file, false);
 }
 
-void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *file)
+void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		    struct fuse_file_info *file)
 {
 	read_directory(req, ino, size, offset, file, true);
 }

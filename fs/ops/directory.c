@@ -113,7 +113,8 @@ static bool is_stored(struct fs *fs, struct inode *dir, const char *name)
 	uint64_t ino;
 	struct rev stored;
 
-	return size >= 0 && mvcc_look(fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
+	return size >= 0 &&
+	       mvcc_locate(fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
 }
 
 /* Lists the files that programs on this mount are making. Call it before the revision is chosen,
@@ -130,13 +131,15 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 	}
 	free(changed);
 	for (size_t at = 0; at < text.size;) {
-		struct mvcc_name n = {.mode = S_IFREG, .name = (const char *)text.data + at + sizeof(n.ino)};
+		struct mvcc_name n = {.mode = S_IFREG,
+				      .name = (const char *)text.data + at + sizeof(n.ino)};
 		memcpy(&n.ino, text.data + at, sizeof(n.ino));
 		at += sizeof(n.ino) + strlen(n.name) + 1;
 		if (!is_stored(fs, d->inode, n.name))
 			writer_raw(&names, &n, sizeof(n));
 	}
-	l->created = (struct mvcc_list){(void *)names.data, names.size / sizeof(struct mvcc_name), text.data};
+	l->created = (struct mvcc_list){(void *)names.data, names.size / sizeof(struct mvcc_name),
+					text.data};
 	if (l->created.count)
 		qsort(l->created.names, l->created.count, sizeof(struct mvcc_name), by_name);
 	l->created_bytes = text.capacity + names.capacity;
@@ -174,7 +177,8 @@ static int find_live(struct fs *fs, struct directory *d, struct directory_listin
 static void add_listing(struct directory *d, struct directory_listing *l)
 {
 	struct directory_listing *before = d->listing, **end = &d->listing;
-	bool same = before && before->changed == l->changed && before->created.count == 0 && l->created.count == 0;
+	bool same = before && before->changed == l->changed && before->created.count == 0 &&
+		    l->created.count == 0;
 
 	l->number = before ? (before->number + !same) & NUMBER_MASK : 0;
 	l->older = same ? before->older : before;
@@ -193,7 +197,8 @@ static bool charge(struct fs *fs, struct directory *d)
 	size_t bytes = DIRECTORY_COST + (d->versions ? malloc_usable_size(d->versions) : 0);
 
 	for (const struct directory_listing *l = d->listing; l; l = l->older)
-		bytes += (l == d->listing ? 0 : DIRECTORY_COST) + l->key.capacity + l->created_bytes;
+		bytes +=
+			(l == d->listing ? 0 : DIRECTORY_COST) + l->key.capacity + l->created_bytes;
 	return budget_take(&fs->open_budget, &d->part, d->uid, bytes);
 }
 
@@ -228,12 +233,14 @@ int directory_fill(struct fs *fs, struct directory *d)
 
 static off_t offset_of(const struct directory_listing *l, uint64_t index)
 {
-	return (off_t)((index & ~LOW_MASK) << NUMBER_BITS | (uint64_t)l->number << LOW_BITS | (index & LOW_MASK));
+	return (off_t)((index & ~LOW_MASK) << NUMBER_BITS | (uint64_t)l->number << LOW_BITS |
+		       (index & LOW_MASK));
 }
 
 static size_t index_of(off_t offset)
 {
-	return (size_t)(((uint64_t)offset >> NUMBER_BITS & ~LOW_MASK) | ((uint64_t)offset & LOW_MASK));
+	return (size_t)(((uint64_t)offset >> NUMBER_BITS & ~LOW_MASK) |
+			((uint64_t)offset & LOW_MASK));
 }
 
 /* Offset 0, and an offset whose listing is not kept, mean the newest listing. */
@@ -302,7 +309,8 @@ static void pass(struct reading *r, const struct mvcc_name *n)
 /* Does the next unpublished file have this name, or one that comes before it? */
 static bool created_is_due(const struct reading *r, struct span name)
 {
-	const char *next = r->created < r->l->created.count ? r->l->created.names[r->created].name : NULL;
+	const char *next =
+		r->created < r->l->created.count ? r->l->created.names[r->created].name : NULL;
 
 	return next && tree_order((struct span){next, strlen(next)}, name) <= 0;
 }
@@ -332,13 +340,15 @@ static int give_names(struct fs *fs, struct reading *r)
 
 	r->wanted = r->index - 2;
 	if (r->wanted < l->end.index)
-		set_place(&l->end, r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
+		set_place(&l->end,
+			  r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
 	while (created_is_due(r, span_of(&l->end.after)))
 		r->created++;
 	for (bool more = true; more && !error && !r->full;) {
 		struct mvcc_list part = {0};
 		writer_clear(&last);
-		error = mvcc_list_part(fs->mvcc, span_of(&l->key), l->rev, span_of(&l->end.after), PART_NAMES, &part, &last);
+		error = mvcc_list_part(fs->mvcc, span_of(&l->key), l->rev, span_of(&l->end.after),
+				       PART_NAMES, &part, &last);
 		if (error == -ENODATA && r->d->inode->kind == INODE_DIR) {
 			error = find_live(fs, r->d, l);
 		} else if (!error) {
@@ -366,10 +376,15 @@ bool directory_is_near(const struct directory *d, off_t offset)
 	return l && index - 2 >= l->start.index && index - 2 <= l->end.index;
 }
 
-int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take, void *ctx)
+int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take,
+		   void *ctx)
 {
 	const struct inode *n = d->inode;
-	struct reading r = {.d = d, .l = listing_of(d, offset), .index = index_of(offset), .take = take, .ctx = ctx};
+	struct reading r = {.d = d,
+			    .l = listing_of(d, offset),
+			    .index = index_of(offset),
+			    .take = take,
+			    .ctx = ctx};
 
 	while (!r.full && r.index < 2) {
 		uint64_t ino = r.index == 1 && d->parent_ino ? d->parent_ino : n->ino;

@@ -24,11 +24,13 @@ struct directory_place {
 
 /* The names of a live or past directory at one revision. */
 struct directory_listing {
-	struct directory_listing *older; /* The open directory had this listing before, unless it is NULL. */
-	uint32_t number;                 /* The offsets of the listing contain this number. */
-	struct writer key;               /* The directory has this key at `rev`. */
+	/* The open directory had this listing before, unless it is NULL. */
+	struct directory_listing *older;
+	uint32_t number;   /* The offsets of the listing contain this number. */
+	struct writer key; /* The directory has this key at `rev`. */
 	uint64_t rev;
-	uint64_t changed; /* A live directory had last changed in this revision when the listing began. */
+	/* A live directory had last changed in this revision when the listing began. */
+	uint64_t changed;
 	/* Where the last read began and ended. The kernel may take only a part of an answer. */
 	struct directory_place start, end;
 	struct mvcc_list created; /* files in it that were not in the store yet, sorted */
@@ -42,10 +44,11 @@ struct directory {
 	uint32_t uid;         /* the user who opened it */
 	pthread_mutex_t lock; /* over what follows */
 	bool filled;
-	struct budget_part part;           /* of fs->open_budget */
-	uint64_t parent_ino;               /* of "..", in the live tree; else 0 */
-	struct directory_listing *listing; /* This is the newest listing; NULL before the first read. */
-	struct mvcc_version *versions;     /* of NAME@ */
+	struct budget_part part; /* of fs->open_budget */
+	uint64_t parent_ino;     /* of "..", in the live tree; else 0 */
+	/* This is the newest listing; NULL before the first read. */
+	struct directory_listing *listing;
+	struct mvcc_version *versions; /* of NAME@ */
 	size_t versions_count;
 };
 
@@ -55,7 +58,8 @@ typedef bool directory_take(void *ctx, const char *name, const struct stat *st, 
 /* Returns NULL if the user has too much open. */
 struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid);
 void directory_close(struct fs *fs, struct directory *d);
-/* The end of the file system: those whose RELEASEDIR the kernel did not send any more. No other thread is left. */
+/* The end of the file system: those whose RELEASEDIR the kernel did not send any more. No other
+ * thread is left. */
 void directories_drop(struct fs *fs);
 /* Begins a listing (anew). -ENOENT: the directory was removed. -ENOMEM: its user has too much open.
  * d->lock is held. */
@@ -63,7 +67,8 @@ int directory_fill(struct fs *fs, struct directory *d);
 /* Can a read begin at this position without going over many names first? d->lock is held. */
 bool directory_is_near(const struct directory *d, off_t offset);
 /* Gives the entries from `offset` on, "." and ".." first. d->lock is held. */
-int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take, void *ctx);
+int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take,
+		   void *ctx);
 
 static inline struct directory *directory_of(const struct fuse_file_info *file)
 {

@@ -65,7 +65,8 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 		read_file(rq, size, offset);
 }
 
-/* n->file.lock is held. After a refusal the close of this handle fails, and publishes nothing. Nor is the rest published before, unless somebody writes on. */
+/* n->file.lock is held. After a refusal the close of this handle fails, and publishes nothing. Nor
+ * is the rest published before, unless somebody writes on. */
 static int written(struct fs *fs, struct handle *h, int error)
 {
 	struct inode *n = h->inode;
@@ -103,7 +104,8 @@ static void write_uncached(struct request *rq, size_t size)
 		write_synced(rq, 0);
 }
 
-void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset, struct fuse_file_info *file)
+void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off_t offset,
+	      struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(file);
@@ -115,13 +117,16 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* make(1) sets O_APPEND on its output. After `> f` that is part of one save, which can be held. */
+	/* make(1) sets O_APPEND on its output. After `> f` that is part of one save, which can be
+	 * held. */
 	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
 		append = false;
 		at = end;
 	}
 	if (!error)
-		error = file->writepage && locks_lost(fs, h) ? -EIO : file_admit(&n->file, fs->store, h->uid, end + size, size);
+		error = file->writepage && locks_lost(fs, h)
+				? -EIO
+				: file_admit(&n->file, fs->store, h->uid, end + size, size);
 	if (!error && file->writepage) {
 		error = mapping_write(fs, n, at, data, size);
 	} else if (!error) {
@@ -131,8 +136,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	error = written(fs, h, error);
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
-	/* The kernel's pages keep bytes that were refused, and lack bytes that bypassed them. If others
-	 * have appended, the kernel has the bytes where it took the end to be. */
+	/* The kernel's pages keep bytes that were refused, and lack bytes that bypassed them. If
+	 * others have appended, the kernel has the bytes where it took the end to be. */
 	if (error || h->uncached || at != (uint64_t)offset)
 		page_inval(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -145,7 +150,8 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 }
 
 /* Zeros in [offset, offset + size), as far as the file goes. */
-static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size, const struct fuse_ctx *caller)
+static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size,
+		 const struct fuse_ctx *caller)
 {
 	struct inode *n = h->inode;
 	uint64_t end = file_size(&n->file);
@@ -159,13 +165,15 @@ static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size
 		return error;
 	permission_before_write(fs, n, caller);
 	void *zeros = calloc(1, (size_t)size);
-	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, false, caller->uid) : -ENOMEM;
+	error = zeros ? file_write_at(&n->file, zeros, (size_t)size, &offset, false, caller->uid)
+		      : -ENOMEM;
 	free(zeros);
 	return error;
 }
 
-/* No space is set aside for a file: what counts is its size. Mode 0 makes it as large as asked for, and never smaller, so it waits like ftruncate(2) for a
- * publication that is under way: others may have appended before it. */
+/* No space is set aside for a file: what counts is its size. Mode 0 makes it as large as asked for,
+ * and never smaller, so it waits like ftruncate(2) for a publication that is under way: others may
+ * have appended before it. */
 static void allocate(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -181,7 +189,8 @@ static void allocate(struct request *rq, int error)
 	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
 	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
-		error = written(fs, rq->handle, punch(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
+		error = written(fs, rq->handle,
+				punch(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
 	else if (rq->flags)
 		error = -EOPNOTSUPP;
 	else if (end > file_size(&n->file) && !(waits = n->publishing) &&
@@ -196,7 +205,8 @@ static void allocate(struct request *rq, int error)
 		request_error(rq, error);
 }
 
-void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t size, struct fuse_file_info *file)
+void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t size,
+		  struct fuse_file_info *file)
 {
 	struct request *rq = file_request(req, ino, file);
 
@@ -207,7 +217,8 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 }
 
 /* All files but @watch can be read and written at any time, as on every file system. */
-void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct fuse_pollhandle *handle)
+void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
+	     struct fuse_pollhandle *handle)
 {
 	if (handle_of(file)->stream) {
 		watch_file_poll(file_request(req, ino, file), handle);
@@ -249,9 +260,11 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 		publish_by_handle(file_request(req, ino, file), tell_stored);
 }
 
-/* close(2), dup2(2) and the end of a process each close one duplicate of a descriptor, and the kernel does not tell which is the last. Whatever the process that
- * opened the file has written, or let others write, is published when it closes one. A child's close of what it inherited publishes nothing: its parent
- * goes on. A shell closes a duplicate before anything is written to `> f`, so an empty file waits for the second close; RELEASE sees to what is left. */
+/* close(2), dup2(2) and the end of a process each close one duplicate of a descriptor, and the
+ * kernel does not tell which is the last. Whatever the process that opened the file has written, or
+ * let others write, is published when it closes one. A child's close of what it inherited publishes
+ * nothing: its parent goes on. A shell closes a duplicate before anything is written to `> f`, so
+ * an empty file waits for the second close; RELEASE sees to what is left. */
 static bool closes(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
@@ -281,7 +294,8 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
 	bool pending = file_pending(&n->file) || n->publishing;
 	/* Once a file is held, the close of any duplicate may be the last one. */
-	bool publish = !error && pending && h->writes && (n->held.by == h || closes(h, fuse_req_ctx(req)->pid));
+	bool publish = !error && pending && h->writes &&
+		       (n->held.by == h || closes(h, fuse_req_ctx(req)->pid));
 	bool holds = h->flushed;
 	if (error) {
 		/* What was refused in part is not to be seen elsewhere. */
@@ -320,13 +334,16 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		bool wrote = h->wrote > n->generation;
 		held = holder_release(n, h) && holder_is_current(n) && !n->publishing;
 		wrote = wrote || held;
-		/* What another was refused is given up, but not what was written by way of this one. */
-		if (h->writes && (h->refused || (n->failed && !wrote) || (h->timed_out && !n->unreported && !held))) {
+		/* What another was refused is given up, but not what was written by way of this
+		 * one. */
+		if (h->writes && (h->refused || (n->failed && !wrote) ||
+				  (h->timed_out && !n->unreported && !held))) {
 			publish_give_up(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
 			/* What the cluster holds does not depend on this mount any more. */
-			n->unreported |= !(held && n->held.parts) && h->wrote > n->published && (n->publishing || file_pending(&n->file));
+			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
+					 (n->publishing || file_pending(&n->file));
 		}
 		/* What is changed from now on goes with another's close, or by itself. */
 		n->writers -= h->writes;

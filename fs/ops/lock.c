@@ -9,7 +9,8 @@
 #include <fcntl.h>
 #include <sys/file.h>
 
-static struct request *lock_request(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, enum lock_kind kind)
+static struct request *lock_request(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
+				    enum lock_kind kind)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
@@ -48,7 +49,8 @@ static void set_range(struct lock *to, const struct flock *from)
 	to->pid = (uint32_t)from->l_pid;
 }
 
-void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock, int waits)
+void op_setlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock,
+	      int waits)
 {
 	struct request *rq = lock_request(req, ino, file, LOCK_KIND_POSIX);
 

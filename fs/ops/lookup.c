@@ -22,11 +22,13 @@ static struct inode *lookup_known(struct fs *fs, struct span key)
 	uint64_t ino;
 	struct rev stored;
 
-	return mvcc_look(fs->mvcc, key, &ino, &stored) == 0 ? inode_known(&fs->inodes, ino, stored.main) : NULL;
+	return mvcc_locate(fs->mvcc, key, &ino, &stored) == 0
+		       ? inode_known(&fs->inodes, ino, stored.main)
+		       : NULL;
 }
 
-/* What the store has under rq->name; or in *there, with one more lookup, the inode of a file that the kernel knew
- * already, or that was made on this mount and is not in the store yet. */
+/* What the store has under rq->name; or in *there, with one more lookup, the inode of a file that
+ * the kernel knew already, or that was made on this mount and is not in the store yet. */
 static int find(struct request *rq, struct record *r, struct inode **there)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -50,8 +52,9 @@ static int find(struct request *rq, struct record *r, struct inode **there)
 	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
 }
 
-/* After a look-up that timed out, the same system call can send another: for the same name, if an older kernel knew it, or
- * for the next name of its path. The caller has waited for timeout= already. */
+/* After a look-up that timed out, the same system call can send another: for the same name, if an
+ * older kernel knew it, or for the next name of its path. The caller has waited for timeout=
+ * already. */
 #define AGAIN_NS INT64_C(100000000)
 
 static struct timed_out *last_timeout(struct request *rq)
@@ -77,15 +80,19 @@ static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 	last->at_ns = clock_mono_ns();
 }
 
-/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error older kernels would unmount whatever is mounted below. */
+/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error
+ * older kernels would unmount whatever is mounted below. */
 static bool answer_known_dir(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
 	struct inode *n = inode_at(t, rq->inode, rq->name);
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
-	int size = n && n->kind == INODE_DIR ? inode_key(t, rq->inode, rq->name, key, NULL) : -ENOENT;
-	bool same = size >= 0 && mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 && r.ino == n->ino;
+	int size =
+		n && n->kind == INODE_DIR ? inode_key(t, rq->inode, rq->name, key, NULL) : -ENOENT;
+	bool same = size >= 0 &&
+		    mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
+		    r.ino == n->ino;
 
 	if (same) {
 		timeout_note(rq, 0, n->number);
@@ -118,7 +125,8 @@ static bool has_waited(struct request *rq)
  * directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
 static int lookup_check(struct request *rq, uint64_t revision, int found, struct record *r)
 {
-	int error = found == 0 ? permission_check_found(rq, rq->inode, revision) : permission_check_dir(rq, rq->inode, revision, X_OK);
+	int error = found == 0 ? permission_check_found(rq, rq->inode, revision)
+			       : permission_check_dir(rq, rq->inode, revision, X_OK);
 
 	if (error != -ESTALE)
 		return error ? error : found;
@@ -182,7 +190,8 @@ static int lookup_check_special(struct request *rq, int error)
 	error = permission_check_found(rq, rq->inode, UINT64_MAX);
 	if (error != -ESTALE)
 		return rq->uid == 0 ? 0 : error;
-	rq->by_path = (rq->uid == 0 || permission_has_rewalked(rq, rq->inode)) && stale_dir_has_plain_path(rq);
+	rq->by_path = (rq->uid == 0 || permission_has_rewalked(rq, rq->inode)) &&
+		      stale_dir_has_plain_path(rq);
 	return rq->by_path ? 0 : -ESTALE;
 }
 
@@ -212,7 +221,8 @@ static void lookup_in_live(struct request *rq)
 		break;
 	case PATH_REVISION:
 	case PATH_TIME:
-		/* What others than root may read depends on the permissions of today, and so on the cluster. */
+		/* What others than root may read depends on the permissions of today, and so on the
+		 * cluster. */
 		if (rq->uid == 0 && revision_reached(rq->fs, &p))
 			revision_lookup(rq, store_readable(rq->fs->store));
 		else

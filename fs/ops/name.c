@@ -30,7 +30,9 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c->dir_ino);
 	/* rq->number is the file that an unlink removes. */
-	int error = size < 0 ? size : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number, rq->uid, &c->fence);
+	int error = size < 0 ? size
+			     : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number,
+					  rq->uid, &c->fence);
 
 	if (error) {
 		request_error(rq, error);
@@ -165,7 +167,9 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 /* May a name that exists be removed or moved away? */
 static int removable(const struct fs *fs, const struct inode *parent, const char *name)
 {
-	return parent->kind == INODE_DIR && entry_parse(fs, parent, name).shape == PATH_PLAIN ? 0 : -EROFS;
+	return parent->kind == INODE_DIR && entry_parse(fs, parent, name).shape == PATH_PLAIN
+		       ? 0
+		       : -EROFS;
 }
 
 static void dir_removed(struct request *rq, int error)
@@ -206,7 +210,9 @@ static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
 	int size = inode_key(&fs->inodes, parent, name, key, NULL);
-	uint64_t ino = size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 ? r.ino : 0;
+	uint64_t ino = size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0
+			       ? r.ino
+			       : 0;
 
 	record_done(&r);
 	return ino;
@@ -234,7 +240,8 @@ static void unlink_submit(struct request *rq)
 	submit_named(rq, &c, unlinked);
 }
 
-/* A file that was made on this mount is gone. Another machine may have made one of that name meanwhile. */
+/* A file that was made on this mount is gone. Another machine may have made one of that name
+ * meanwhile. */
 static void unlink_rest(struct request *rq, int error)
 {
 	(void)error;
@@ -313,7 +320,8 @@ static void renamed(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2, rq->flags & RENAME_EXCHANGE);
+	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
+		     rq->flags & RENAME_EXCHANGE);
 	name_changed(rq, ino_at(fs, rq->inode2, rq->name2));
 	if (rq->number)
 		name_changed(rq, rq->number);
@@ -321,7 +329,8 @@ static void renamed(struct request *rq, int error)
 }
 
 /* A directory that moves to another parent needs a right of its own. */
-static void attach_moved(struct request *rq, struct inode *parent, const char *name, struct command *c)
+static void attach_moved(struct request *rq, struct inode *parent, const char *name,
+			 struct command *c)
 {
 	struct inode *n = rq->uid ? inode_at(&rq->fs->inodes, parent, name) : NULL;
 
@@ -355,7 +364,8 @@ static void rename_submit(struct request *rq, int error)
 	}
 	rq->number = ino_at(rq->fs, rq->inode2, rq->name2);
 	if (fence_any(rq->fs))
-		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid, &c.fence);
+		error = fence_name(rq->fs, c.key, ino_at(rq->fs, rq->inode, rq->name), rq->uid,
+				   &c.fence);
 	if (!error)
 		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
 	if (error)
@@ -418,7 +428,8 @@ static void rename_publish(struct request *rq, struct inode *n, request_step *ne
 	}
 }
 
-/* A file that is to be replaced has to be in the store before: published afterwards, under its name, it would land in the one that has replaced it. */
+/* A file that is to be replaced has to be in the store before: published afterwards, under its
+ * name, it would land in the one that has replaced it. */
 static void rename_publish_other(struct request *rq, int error)
 {
 	if (error)
@@ -450,7 +461,8 @@ static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
 	return known;
 }
 
-void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2, const char *name2, unsigned flags)
+void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t parent2,
+	       const char *name2, unsigned flags)
 {
 	struct request *rq = named_request(req, parent, name);
 	struct fs *fs = rq->fs;
@@ -467,10 +479,12 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		error = -EINVAL;
 	/* The store takes a directory for empty while its files are not published. */
 	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
-	if (replaced && inode_has_created(&fs->inodes, replaced) && replaced->ino == ino_at(fs, rq->inode2, name2))
+	if (replaced && inode_has_created(&fs->inodes, replaced) &&
+	    replaced->ino == ino_at(fs, rq->inode2, name2))
 		error = -ENOTEMPTY;
 	inode_put(&fs->inodes, replaced);
-	if (!error && rq->uid && (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2)))
+	if (!error && rq->uid &&
+	    (is_known_dir(fs, rq->inode, name) || is_known_dir(fs, rq->inode2, name2)))
 		permission_revalidate(rq, rename_begin);
 	else
 		rename_begin(rq, error);

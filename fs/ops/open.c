@@ -46,9 +46,10 @@ static void describe(struct fuse_file_info *file, struct handle *h)
 	file->noflush = !h->writes;
 }
 
-/* Opens what rq->inode stands for. The kernel protects programs that run, but with O_TRUNC it leaves that to the file system.
- * -EAGAIN: O_TRUNC is to cut what the file is once the publication that is under way has ended.
- * The same goes for another user's new file, which may merge into a file with other permissions. */
+/* Opens what rq->inode stands for. The kernel protects programs that run, but with O_TRUNC it
+ * leaves that to the file system. -EAGAIN: O_TRUNC is to cut what the file is once the publication
+ * that is under way has ended. The same goes for another user's new file, which may merge into a
+ * file with other permissions. */
 static int open_file(struct request *rq, struct inode *n, struct handle **out)
 {
 	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
@@ -74,7 +75,9 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors ? -ETXTBSY : n->publishing && !holder_is_publishing(n) ? -EAGAIN : fence_write(rq->fs, n, *out, rq->uid);
+	error = n->executors                                ? -ETXTBSY
+		: n->publishing && !holder_is_publishing(n) ? -EAGAIN
+							    : fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, 0, rq->uid);
@@ -123,7 +126,8 @@ static void open_live(struct request *rq, int error)
 		page_inval_await(rq, rq->inode, open_now);
 }
 
-/* Names are kept on a serial mount. The file is to be the one that its name leads to by now, as far as this node knows. */
+/* Names are kept on a serial mount. The file is to be the one that its name leads to by now, as far
+ * as this node knows. */
 static void open_newest(struct request *rq, int error)
 {
 	open_live(rq, error ? error : stale_name_check_open(rq, writing(rq->file.flags)));
@@ -167,7 +171,8 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		break;
 	case INODE_FILE:
 		changes_catch_up(fs, rq->inode);
-		/* The LOOKUP of the same call has passed a barrier on a linearizable mount. A writer passes one in any case. */
+		/* The LOOKUP of the same call has passed a barrier on a linearizable mount. A
+		 * writer passes one in any case. */
 		if (writing(file->flags) && request_may_be_behind(rq))
 			request_barrier(rq, next);
 		else
@@ -183,7 +188,8 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 static void create_answer(struct request *rq, int error)
 {
 	struct inode *n = rq->handle->inode;
-	struct fuse_entry_param e = entry_param(rq->fs, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
+	struct fuse_entry_param e =
+		entry_param(rq->fs, n, &rq->attr, entry_name_seconds(rq->fs, n), ATTR_DAY_SECONDS);
 
 	(void)error;
 	prune_charge(rq, n);
@@ -238,7 +244,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	struct credentials *creator = rq->uid ? creator_of(rq) : NULL;
 
 	/* The kernel may not have known that the file gets the directory's group. */
-	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP && !caller_in_group(fuse_req_ctx(rq->req), r.gid))
+	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP &&
+	    !caller_in_group(fuse_req_ctx(rq->req), r.gid))
 		r.mode &= ~(uint32_t)S_ISGID;
 	acl_inherit(dir->xattrs, fuse_req_ctx(rq->req)->umask, &r.mode, &xattrs);
 	r.xattrs = (struct span){xattrs.data, xattrs.size};
@@ -251,7 +258,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->made_ns = clock_mono_ns();
 	n->creator = creator;
 	n->creator_thread = rq->pid;
-	/* It is empty, and keeps the mode that it is made with. But of what another machine makes there meanwhile nothing is to be left. */
+	/* It is empty, and keeps the mode that it is made with. But of what another machine makes
+	 * there meanwhile nothing is to be left. */
 	if (rq->file.flags & O_TRUNC) {
 		file_truncate(&n->file, 0, 0);
 		publish_note_emptied(n, rq->file.flags);
@@ -268,7 +276,8 @@ static int find_directory(struct request *rq, struct record *dir)
 {
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, NULL, key, NULL);
-	int error = size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, dir);
+	int error =
+		size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, dir);
 
 	if (!error && dir->ino != rq->inode->ino)
 		error = -ESTALE;
@@ -285,7 +294,8 @@ static int find_child(struct request *rq, struct record *r)
 	return size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, r);
 }
 
-/* The name was free when it was looked up. If it is not any more, what is there is opened, as open(2) without O_EXCL asks for. */
+/* The name was free when it was looked up. If it is not any more, what is there is opened, as
+ * open(2) without O_EXCL asks for. */
 static void create_now(struct request *rq, int error)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -299,7 +309,8 @@ static void create_now(struct request *rq, int error)
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, inode_file(t, &r, false));
 	else if (!error || made)
-		/* The kernel has not judged whether the caller may open this: it looks the name up again. */
+		/* The kernel has not judged whether the caller may open this: it looks the name up
+		 * again. */
 		request_error(rq, -ESTALE);
 	else if (error == -ENOENT)
 		create_new(rq, &dir, 0);
@@ -321,7 +332,8 @@ static void create_reserved(struct request *rq, int error)
 	if (!error) {
 		create_new(rq, &dir, reservation);
 	} else {
-		/* The store is past waiting for the operation, so it cannot come into effect behind the one that takes it back. */
+		/* The store is past waiting for the operation, so it cannot come into effect behind
+		 * the one that takes it back. */
 		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
 			publish_give_back(rq->fs, reservation);
 		request_error(rq, error);
@@ -334,7 +346,8 @@ static void reserve(struct request *rq)
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c.dir_ino);
-	struct inode *made = size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
+	struct inode *made =
+		size < 0 ? NULL : inode_created_at(&rq->fs->inodes, rq->inode, rq->name);
 
 	if (size < 0 || made) {
 		inode_put(&rq->fs->inodes, made);
@@ -353,7 +366,8 @@ static void create_numbered(struct request *rq, int error)
 	else if (rq->file.flags & O_EXCL)
 		reserve(rq);
 	else if (request_has_looked(rq))
-		/* The kernel never remembers that a name is missing, so a LOOKUP within this same open(2) has just passed a barrier. */
+		/* The kernel never remembers that a name is missing, so a LOOKUP within this same
+		 * open(2) has just passed a barrier. */
 		create_now(rq, 0);
 	else
 		request_barrier(rq, create_now);
@@ -364,12 +378,15 @@ static int create_fenced(struct request *rq)
 {
 	char key[INODE_KEY_SIZE];
 	uint64_t session;
-	int size = fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
+	int size =
+		fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
 
-	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &session) : 0;
+	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &session)
+			: 0;
 }
 
-void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)
+void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+	       struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);
@@ -384,7 +401,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 		error = create_fenced(rq);
 	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
 		error = -ENFILE;
-	/* Before it takes a number: what is refused over and over would use them up, and new ones come from the log, which may have no room. */
+	/* Before it takes a number: what is refused over and over would use them up, and new ones
+	 * come from the log, which may have no room. */
 	if (!error)
 		error = store_admit(fs->store, MVCC_KEY_COST, rq->uid);
 	if (error)

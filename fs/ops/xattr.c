@@ -26,7 +26,9 @@ static bool is_acl(const char *name)
 /* The kernel asks for security.* with many calls, and is told at once that there is none. */
 static int name_supported(const struct fs *fs, const char *name)
 {
-	return (strncmp(name, "user.", 5) == 0 && name[5]) || (fs->config.acl && is_acl(name)) ? 0 : -EOPNOTSUPP;
+	return (strncmp(name, "user.", 5) == 0 && name[5]) || (fs->config.acl && is_acl(name))
+		       ? 0
+		       : -EOPNOTSUPP;
 }
 
 static void reply_sized(struct request *rq, const void *data, size_t size)
@@ -63,10 +65,12 @@ static int own_value(const struct record *r, const char *name, char text[32])
 /* Does the store have a record of it? */
 static bool has_record(const struct inode *n)
 {
-	return (n->kind == INODE_DIR && !n->gone) || n->kind == INODE_PAST || (n->kind == INODE_FILE && n->file.version);
+	return (n->kind == INODE_DIR && !n->gone) || n->kind == INODE_PAST ||
+	       (n->kind == INODE_FILE && n->file.version);
 }
 
-/* The record that the inode stands for; an empty one if there is none. In the past, who reads a value needs to be allowed to read the file. */
+/* The record that the inode stands for; an empty one if there is none. In the past, who reads a
+ * value needs to be allowed to read the file. */
 static int find_record(struct request *rq, struct record *r)
 {
 	struct fs *fs = rq->fs;
@@ -77,7 +81,8 @@ static int find_record(struct request *rq, struct record *r)
 	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
 		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
 	if (n->kind == INODE_PAST)
-		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name ? R_OK : 0, r);
+		return past_get(rq, (struct span){n->key, n->key_size}, n->rev, rq->name ? R_OK : 0,
+				r);
 	if (n->kind == INODE_FILE)
 		return file_record(&n->file, fs->mvcc, r);
 	if (!has_record(n))
@@ -92,7 +97,8 @@ static int check_live(struct request *rq, const struct record *r)
 {
 	struct inode *n = rq->inode;
 
-	if (!has_record(n) || n->kind == INODE_PAST || (rq->name && strcmp(rq->name, ACL_ACCESS) == 0))
+	if (!has_record(n) || n->kind == INODE_PAST ||
+	    (rq->name && strcmp(rq->name, ACL_ACCESS) == 0))
 		return 0;
 	bool reads = rq->name && !is_acl(rq->name);
 	if (n->kind == INODE_FILE)
@@ -102,7 +108,8 @@ static int check_live(struct request *rq, const struct record *r)
 	return reads ? permission_check(rq, n, r, R_OK) : 0;
 }
 
-static void reply_from_record(struct request *rq, void (*reply)(struct request *rq, const struct record *r))
+static void reply_from_record(struct request *rq,
+			      void (*reply)(struct request *rq, const struct record *r))
 {
 	struct record r = {0};
 	int error = has_record(rq->inode) ? store_readable(rq->fs->store) : 0;
@@ -118,7 +125,8 @@ static void reply_from_record(struct request *rq, void (*reply)(struct request *
 	record_done(&r);
 }
 
-/* An ACL agrees with the mode that is shown, which may have been set here and not be published yet. */
+/* An ACL agrees with the mode that is shown, which may have been set here and not be published
+ * yet. */
 static struct span fit_to_mode(struct request *rq, struct span acl)
 {
 	struct file *f = &rq->inode->file;
@@ -239,7 +247,8 @@ static void changed(struct request *rq, int error)
 	/* The kernel takes no attributes with this answer, so it may still have another owner. */
 	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
-	/* The file was replaced since this call has looked it up: so it was changed first, and is gone now. */
+	/* The file was replaced since this call has looked it up: so it was changed first, and is
+	 * gone now. */
 	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
@@ -263,14 +272,16 @@ static void change_submit(struct request *rq, int error)
  * there. */
 static bool acl_may_grant(const struct request *rq)
 {
-	const struct span name = {rq->name, strlen(rq->name)}, value = {rq->value.data, rq->value.size};
+	const struct span name = {rq->name, strlen(rq->name)},
+			  value = {rq->value.data, rq->value.size};
 	struct writer xattrs = {0};
 	struct record now = {0};
 
 	file_newest_record(rq->fs->mvcc, rq->inode->ino, &now);
 	uint32_t mode = now.mode;
 	bool valid = !rq->to_set || acl_set(now.xattrs, name, value, &mode, &xattrs) == 0;
-	bool same = span_equal(acl_access((struct span){xattrs.data, xattrs.size}), acl_access(now.xattrs));
+	bool same = span_equal(acl_access((struct span){xattrs.data, xattrs.size}),
+			       acl_access(now.xattrs));
 	bool grants = valid && !permission_is_public(&now) && (!same || mode & ~now.mode);
 	writer_free(&xattrs);
 	record_done(&now);
@@ -328,7 +339,8 @@ static bool in_group(struct request *rq)
 	return found;
 }
 
-void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size, int flags)
+void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value, size_t size,
+		 int flags)
 {
 	struct fs *fs = fs_of(req);
 	struct request *rq = request_new(fs, req);

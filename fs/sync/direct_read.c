@@ -25,8 +25,10 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	int error = f->version ? file_newest_record(fs->mvcc, rq->inode->ino, &r) : -ENOENT;
 
 	if (error)
-		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->size) : error;
-	uint64_t end = write_buffer_size(&f->written, r.size), left = offset < end ? end - offset : 0;
+		return error == -ENOENT ? file_read_at(f, fs->mvcc, offset, buffer, rq->size)
+					: error;
+	uint64_t end = write_buffer_size(&f->written, r.size),
+		 left = offset < end ? end - offset : 0;
 	size_t size = rq->size < left ? rq->size : (size_t)left;
 	ssize_t got = size && offset < r.size ? mvcc_read(fs->mvcc, &r, offset, buffer, size) : 0;
 	if (size && got >= 0)
@@ -76,7 +78,8 @@ static void direct_read_resize(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	bool resized = n->file.version && file_newest_record(rq->fs->mvcc, n->ino, &r) == 0 && r.size != (uint64_t)n->file.st.st_size;
+	bool resized = n->file.version && file_newest_record(rq->fs->mvcc, n->ino, &r) == 0 &&
+		       r.size != (uint64_t)n->file.st.st_size;
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&r);
 	if (resized && !changes_refresh(rq->fs, n))

@@ -173,7 +173,8 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
 {
 	pthread_mutex_lock(&n->file.lock);
-	if (n->session == session && !fence_exists(fs, n->ino) && lock_session_valid(fs->lock_session, session))
+	if (n->session == session && !fence_exists(fs, n->ino) &&
+	    lock_session_valid(fs->lock_session, session))
 		n->session = 0;
 	bool in_flight = n->publishing && n->sent_session == session;
 	pthread_mutex_unlock(&n->file.lock);
@@ -209,7 +210,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
 		next = LIST_NEXT(f, by_ino);
 		/* The order matters: apply ends a session before it removes its locks. */
-		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 && !fence_is_lost(fs, f))
+		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 &&
+		    !fence_is_lost(fs, f))
 			fence_delete(t, f);
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -229,7 +231,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 static int fence_refuse(struct fence *f)
 {
 	if (!f->logged)
-		log_warn("changes of inode %llu fail with EIO: process %d of user %u has lost its lock on the file; "
+		log_warn("changes of inode %llu fail with EIO: process %d of user %u has lost its "
+			 "lock on the file; "
 			 "end the programs that share its descriptor",
 			 (unsigned long long)f->lock.ino, (int)f->handle->opener, f->lock.uid);
 	f->logged = true;
@@ -244,7 +247,8 @@ static bool fence_applies(const struct fence *f, uint32_t uid)
 /* The table's lock is held. */
 static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *session)
 {
-	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f; f = LIST_NEXT(f, by_ino)) {
+	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f;
+	     f = LIST_NEXT(f, by_ino)) {
 		if (f->lock.ino != ino || !fence_applies(f, uid))
 			continue;
 		if (fence_is_lost(fs, f))
@@ -257,8 +261,10 @@ static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t 
 /* The table's lock is held. */
 static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
 {
-	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f); f = TAILQ_NEXT(f, by_age))
-		if (fence_applies(f, uid) && f->key_size == key.size && memcmp(f->key, key.data, key.size) == 0)
+	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f);
+	     f = TAILQ_NEXT(f, by_age))
+		if (fence_applies(f, uid) && f->key_size == key.size &&
+		    memcmp(f->key, key.data, key.size) == 0)
 			return fence_refuse(f);
 	return 0;
 }
@@ -277,7 +283,8 @@ int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint6
 	return error;
 }
 
-static int fence_check_inode(struct fs *fs, const struct inode *n, const struct handle *h, uint32_t uid, uint64_t *session)
+static int fence_check_inode(struct fs *fs, const struct inode *n, const struct handle *h,
+			     uint32_t uid, uint64_t *session)
 {
 	struct fences *t = fs->fences;
 	char key[MVCC_KEY_MAX];
@@ -292,7 +299,8 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	pthread_mutex_unlock(&t->lock);
 	/* Only a lost lock makes the file's name matter. */
 	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
-	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, session) : error;
+	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, session)
+			: error;
 }
 
 void fence_drop_lost_writes(struct fs *fs, struct inode *n)

@@ -37,7 +37,8 @@ void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	struct held *held = &n->held;
 
 	held->flags = by ? WRITE_HOLD : holder_is_current(n) ? WRITE_AS_HELD : 0;
-	/* A crash of this machine must not leave an empty file for a program that has not written yet. */
+	/* A crash of this machine must not leave an empty file for a program that has not written
+	 * yet. */
 	if (by && held->parts == 0 && !file_has_data(&n->file))
 		held->flags |= WRITE_MARK;
 	held->from = held->parts > 0 ? n->file.changed_from : 0;
@@ -68,7 +69,9 @@ void holder_fill(const struct inode *n, struct command *c)
 		const struct command_range r = ranges[i];
 		uint64_t skip = held->from > r.offset ? held->from - r.offset : 0;
 		if (skip < r.data.size)
-			ranges[count++] = (struct command_range){r.offset + skip, {(const char *)r.data.data + skip, r.data.size - skip}};
+			ranges[count++] = (struct command_range){
+				r.offset + skip,
+				{(const char *)r.data.data + skip, r.data.size - skip}};
 	}
 	c->ranges_count = count;
 }
@@ -93,7 +96,8 @@ void holder_settle(struct fs *fs, struct inode *n, int error)
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
-		/* A close has returned for what is held. Apply finds the file even if this mount cannot. */
+		/* A close has returned for what is held. Apply finds the file even if this mount
+		 * cannot. */
 		holder_end(fs, n, true);
 	} else if (error) {
 		held->changed = true;
@@ -103,7 +107,9 @@ void holder_settle(struct fs *fs, struct inode *n, int error)
 
 struct command holder_take(struct fs *fs, struct inode *n, bool publishes)
 {
-	const struct command c = {.type = COMMAND_HOLD_END, .hold.number = n->held.number, .hold_publishes = publishes};
+	const struct command c = {.type = COMMAND_HOLD_END,
+				  .hold.number = n->held.number,
+				  .hold_publishes = publishes};
 
 	holder_forget(fs, n);
 	return c;
@@ -169,7 +175,8 @@ void holder_send_next(struct request *rq, request_step *done)
 	const struct write_buffer *w = &n->file.written;
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
-	if (!holder_is_publishing(n) || n->held.next || !replaces || frozen.attr.mask || n->session || !holder_suits(fs, n, rq->handle))
+	if (!holder_is_publishing(n) || n->held.next || !replaces || frozen.attr.mask ||
+	    n->session || !holder_suits(fs, n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
@@ -192,7 +199,10 @@ void holder_send_next(struct request *rq, request_step *done)
 
 void holder_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
-	n->held = (struct held){.number = next->number, .by = next->handle, .changed = n->held.changed, .flags = WRITE_HOLD};
+	n->held = (struct held){.number = next->number,
+				.by = next->handle,
+				.changed = n->held.changed,
+				.flags = WRITE_HOLD};
 	fs->holds++;
 	next->generation = n->generation;
 	n->heir = next;
@@ -237,7 +247,8 @@ void holder_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
-	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater || !holder_has_closed(fs)) {
+	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
+	    !holder_has_closed(fs)) {
 		next(rq, 0);
 		return;
 	}
@@ -258,7 +269,8 @@ static uint64_t holder_if_open(struct inode *n)
 	return number;
 }
 
-void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset, struct fuse_bufvec *data)
+void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
+			   struct fuse_bufvec *data)
 {
 	struct fs *fs = cookie;
 	struct inode **changed;
@@ -291,7 +303,8 @@ static void holder_ask_kernel(void *ctx)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		if (!asked && holder_if_open(n))
-			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n), 0, 0, fs) == 0;
+			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n),
+							      0, 0, fs) == 0;
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);

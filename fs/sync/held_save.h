@@ -16,7 +16,8 @@
 void holder_start(struct fs *fs);
 void holder_stop(struct fs *fs);
 /* The operation for FUSE_NOTIFY_REPLY. */
-void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset, struct fuse_bufvec *data);
+void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
+			   struct fuse_bufvec *data);
 
 /* For a call that shows revisions, and passes no barrier. Waits until the saves that were closed on
  * this mount are published, but at most a second, and not without a majority. `next` gets 0. */

@@ -139,7 +139,8 @@ static void go_on(struct request *joins, uint64_t id, int error)
 
 static void tell_lost(struct lock_session *s, uint64_t id)
 {
-	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files fail until their holders close them",
+	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files "
+		 "fail until their holders close them",
 		 (unsigned long long)id);
 	s->lost(s->fs);
 }
@@ -172,12 +173,19 @@ static void done(struct store_op *op)
 
 static void submit(struct lock_session *s, enum command_type type, uint64_t id)
 {
-	struct command c = {.type = (uint8_t)type, .truncate_to = COMMAND_NO_TRUNCATE, .lease = id, .ttl_s = s->fs->config.lock_ttl_s};
+	struct command c = {.type = (uint8_t)type,
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .lease = id,
+			    .ttl_s = s->fs->config.lock_ttl_s};
 	struct turn *t = calloc(1, sizeof(*t));
 
 	if (!t)
 		abort();
-	*t = (struct turn){.op = {.done = done}, .s = s, .type = (uint8_t)type, .id = id, .sent_ns = clock_mono_ns()};
+	*t = (struct turn){.op = {.done = done},
+			   .s = s,
+			   .type = (uint8_t)type,
+			   .id = id,
+			   .sent_ns = clock_mono_ns()};
 	s->under_way++;
 	store_submit(s->fs->store, &c, &t->op);
 }
@@ -280,7 +288,9 @@ bool lock_session_valid(struct lock_session *s, uint64_t id)
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 
-	return lock_session_is(s, id) && leases_look(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns, NULL) == 0;
+	return lock_session_is(s, id) &&
+	       leases_look(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns,
+			   NULL) == 0;
 }
 
 uint64_t lock_session_now(struct lock_session *s)

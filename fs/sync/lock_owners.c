@@ -114,8 +114,8 @@ static bool thread_locks_for_process(pid_t thread)
 		close(fd);
 		text[got > 0 ? got : 0] = '\0';
 		if (strncmp(text, "running", strlen("running")) != 0)
-			return sscanf(text, "%ld %*x %lx", &call, &command) == 2 && call == SYS_fcntl &&
-			       (command == F_SETLK || command == F_SETLKW);
+			return sscanf(text, "%ld %*x %lx", &call, &command) == 2 &&
+			       call == SYS_fcntl && (command == F_SETLK || command == F_SETLKW);
 		poll(NULL, 0, 1);
 	}
 	return false;
@@ -130,7 +130,8 @@ static void owner_released(struct request *rq, int error)
 	struct lock_owners *t = rq->fs->lock_owners;
 	const struct lock *lock = &rq->ask->lock;
 
-	if (error == -ETIMEDOUT && !rq->fs->ending && lock_session_is(rq->fs->lock_session, lock->session)) {
+	if (error == -ETIMEDOUT && !rq->fs->ending &&
+	    lock_session_is(rq->fs->lock_session, lock->session)) {
 		owner_release(rq);
 		return;
 	}
@@ -239,7 +240,8 @@ static void owners_check(struct lock_owners *t)
 static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 {
 	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))
-		if (o->lock.ino == lock->ino && o->lock.owner == lock->owner && o->lock.session == lock->session)
+		if (o->lock.ino == lock->ino && o->lock.owner == lock->owner &&
+		    o->lock.session == lock->session)
 			return true;
 	return false;
 }
@@ -297,7 +299,8 @@ void lock_owners_watch(struct request *rq, request_step *next)
 	const struct lock *lock = &rq->ask->lock;
 
 	/* A process in another PID namespace may have no number here. */
-	if (lock->kind != LOCK_KIND_POSIX || rq->handle->writing_at || !rq->fs->skips_flush || !lock->pid || rq->pid <= 0) {
+	if (lock->kind != LOCK_KIND_POSIX || rq->handle->writing_at || !rq->fs->skips_flush ||
+	    !lock->pid || rq->pid <= 0) {
 		next(rq, 0);
 		return;
 	}

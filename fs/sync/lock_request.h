@@ -22,13 +22,14 @@ struct lock_ask {
 	struct lock lock;
 	uint64_t request; /* names it while it waits */
 	bool waits;
-	bool by_handle;     /* of an unlock: all of the handle */
-	bool had;           /* the handle had locks before */
-	bool closes;        /* of an unlock: by close(2) */
-	bool parked;        /* under the lock of lock_waits, as what follows */
-	bool interrupted;   /* before it could be parked */
-	int error;          /* of the publication before */
-	struct request *rq; /* of a cancel: who was interrupted; NULL: nobody waits for the outcome */
+	bool by_handle;   /* of an unlock: all of the handle */
+	bool had;         /* the handle had locks before */
+	bool closes;      /* of an unlock: by close(2) */
+	bool parked;      /* under the lock of lock_waits, as what follows */
+	bool interrupted; /* before it could be parked */
+	int error;        /* of the publication before */
+	/* of a cancel: who was interrupted; NULL: nobody waits for the outcome */
+	struct request *rq;
 	struct request *next;
 	struct request *prev;
 

@@ -105,12 +105,14 @@ static int begin_ask(struct request *rq)
 	return lost ? -EIO : 0;
 }
 
-/* A handle without locks, and with nothing to publish that was written under one, is free of its session. */
+/* A handle without locks, and with nothing to publish that was written under one, is free of its
+ * session. */
 static void let_session_go(struct fs *fs, struct handle *h, const struct lock *lock)
 {
 	const struct inode *n = h->inode;
 
-	if (!h->lock_session || h->lock_asks || n->publishing || file_pending(&n->file) || locks_lost(fs, h))
+	if (!h->lock_session || h->lock_asks || n->publishing || file_pending(&n->file) ||
+	    locks_lost(fs, h))
 		return;
 	if (locks_of_handle(table(fs), lock) > 0)
 		return;
@@ -149,7 +151,8 @@ static void finish_dropped(struct request *rq, int error)
 	mapping_claim(rq, finish_claimed);
 }
 
-/* What the holder before wrote is to be read from here on. So a publication that was under way is to be over. */
+/* What the holder before wrote is to be read from here on. So a publication that was under way is
+ * to be over. */
 static void refresh(struct request *rq, int error)
 {
 	if (error) {
@@ -203,7 +206,8 @@ static bool is_unanswered(int error)
 	return error == -ETIMEDOUT || error == -EINTR;
 }
 
-/* While the session lasts a lock that nobody knows of would keep others waiting; afterwards it is gone. */
+/* While the session lasts a lock that nobody knows of would keep others waiting; afterwards it is
+ * gone. */
 static bool again(const struct request *rq, int error)
 {
 	return is_unanswered(error) && lock_session_is(rq->fs->lock_session, rq->ask->lock.session);
@@ -234,7 +238,8 @@ static void release_submit(struct request *rq)
 
 static void cancel_submit(struct request *rq);
 
-/* What was granted all the same is the caller's, if it still waits. Else it goes back, unless the handle had locks before, of which this may be the stronger form. */
+/* What was granted all the same is the caller's, if it still waits. Else it goes back, unless the
+ * handle had locks before, of which this may be the stronger form. */
 static void cancelled(struct request *rq, int error)
 {
 	struct request *caller = rq->ask->rq;
@@ -365,10 +370,12 @@ static bool session_stands(struct fs *fs, uint64_t session)
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 
-	return leases_look(store_leases(fs->store), session, clock_mono_ns(), &ttl_s, &remaining_ns, NULL) == 0;
+	return leases_look(store_leases(fs->store), session, clock_mono_ns(), &ttl_s, &remaining_ns,
+			   NULL) == 0;
 }
 
-/* On the thread of apply: who is not in the table any more was granted, or its session has ended. */
+/* On the thread of apply: who is not in the table any more was granted, or its session has
+ * ended. */
 static void woken(void *ctx)
 {
 	struct fs *fs = ctx;
@@ -481,8 +488,9 @@ static void ask_published(struct request *rq, int error)
 		lock_session_join(rq, joined);
 }
 
-/* A file that exists for its maker alone so far is published: others who make it must come to lock the same. And what a shell cuts off before it asks must not
- * go after others have written under their lock. */
+/* A file that exists for its maker alone so far is published: others who make it must come to lock
+ * the same. And what a shell cuts off before it asks must not go after others have written under
+ * their lock. */
 static void ask_written_back(struct request *rq, int error)
 {
 	struct file *f = &rq->inode->file;
@@ -491,10 +499,12 @@ static void ask_written_back(struct request *rq, int error)
 	fence_drop_lost_writes(rq->fs, rq->inode);
 	bool publishes = !f->version || file_cuts(f);
 	/* A pending ftruncate(2), as before mmap(2), would keep the inode from moving on. */
-	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE && f->written.extend_to;
+	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
+		       f->written.extend_to;
 	/* Any caller may publish a new lock file, which has no content to wait for. */
 	bool bare = !f->version && !file_has_data(f) && !rq->inode->publishing &&
-		    (!rq->inode->emptied_ns || (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
+		    (!rq->inode->emptied_ns ||
+		     (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
 		publish_start(rq, ask_published);
@@ -517,9 +527,11 @@ static bool downgrades(const struct request *rq)
 
 	held.session = lock_session_now(rq->fs->lock_session);
 	held.ino = rq->inode->ino;
-	const struct lock reader = {.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
-	return !held.exclusive && fence_is_for_all(rq->fs, rq->handle) && locks_conflict(table(rq->fs), &reader, &found) &&
-	       found.session == held.session && found.owner == held.owner;
+	const struct lock reader = {
+		.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
+	return !held.exclusive && fence_is_for_all(rq->fs, rq->handle) &&
+	       locks_conflict(table(rq->fs), &reader, &found) && found.session == held.session &&
+	       found.owner == held.owner;
 }
 
 void locks_get(struct request *rq)
@@ -545,7 +557,8 @@ static void given_back(struct request *rq, int error)
 	if (!error)
 		let_session_go(rq->fs, h, &rq->ask->lock);
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* A session that is over has no locks: nothing is left to give back, but for the data, which was told of. */
+	/* A session that is over has no locks: nothing is left to give back, but for the data,
+	 * which was told of. */
 	if (rq->ask->closes && error == -EIO)
 		error = 0;
 	if (rq->ask->error || error || rq->ask->closes)
@@ -554,7 +567,8 @@ static void given_back(struct request *rq, int error)
 		mapping_claim(rq, request_error);
 }
 
-/* A close was told that nobody knows of its data. They may still land, and the next holder must not have the lock before that. */
+/* A close was told that nobody knows of its data. They may still land, and the next holder must not
+ * have the lock before that. */
 static void unlock_settled(struct request *rq, int error)
 {
 	if (again(rq, error))
@@ -574,7 +588,8 @@ static void unlock_later(const struct request *rq)
 	publish_await(later, unlock_settled);
 }
 
-/* The data first. A close gives the lock back whatever became of them; who gives it back by itself can try again. */
+/* The data first. A close gives the lock back whatever became of them; who gives it back by itself
+ * can try again. */
 static void unlock_published(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
@@ -624,7 +639,10 @@ void locks_give_back(struct request *rq, int error)
 
 bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
 {
-	struct lock of = {.session = lock_session_now(fs->lock_session), .ino = h->inode->ino, .owner = owner, .kind = LOCK_KIND_POSIX};
+	struct lock of = {.session = lock_session_now(fs->lock_session),
+			  .ino = h->inode->ino,
+			  .owner = owner,
+			  .kind = LOCK_KIND_POSIX};
 
 	return of.session && h->inode->kind == INODE_FILE && locks_owner_has(table(fs), &of);
 }
@@ -667,8 +685,10 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 {
 	struct lock_ask ask = {.by_handle = true};
 
-	ask.lock = (struct lock){
-		.session = h->claim_session, .ino = h->inode->ino | MAPPING_CLAIM_BIT, .handle = h->lock_number, .kind = LOCK_KIND_POSIX};
+	ask.lock = (struct lock){.session = h->claim_session,
+				 .ino = h->inode->ino | MAPPING_CLAIM_BIT,
+				 .handle = h->lock_number,
+				 .kind = LOCK_KIND_POSIX};
 	if (h->claim_session && lock_session_is(fs->lock_session, h->claim_session))
 		release_submit(background(fs, &ask));
 }
@@ -684,10 +704,14 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	fence_remove(fs, h);
 	if (!h->lock_session)
 		return;
-	ask.lock = (struct lock){
-		.session = h->lock_session, .ino = h->inode->ino, .handle = h->lock_number, .end = UINT64_MAX, .kind = LOCK_KIND_POSIX};
+	ask.lock = (struct lock){.session = h->lock_session,
+				 .ino = h->inode->ino,
+				 .handle = h->lock_number,
+				 .end = UINT64_MAX,
+				 .kind = LOCK_KIND_POSIX};
 	h->lock_session = 0;
-	if (!lock_session_is(fs->lock_session, ask.lock.session) || locks_of_handle(table(fs), &ask.lock) == 0) {
+	if (!lock_session_is(fs->lock_session, ask.lock.session) ||
+	    locks_of_handle(table(fs), &ask.lock) == 0) {
 		lock_session_use(fs->lock_session, -1);
 		return;
 	}

@@ -19,7 +19,8 @@ static bool has_only_read_locks(struct fs *fs, const struct lock *lock)
 static void mapping_claimed(struct request *rq, int error)
 {
 	if (error)
-		log_warn("inode %llu is used as shared memory, but could not be claimed for this machine: error %d; "
+		log_warn("inode %llu is used as shared memory, but could not be claimed for this "
+			 "machine: error %d; "
 			 "do not use it on another machine",
 			 (unsigned long long)rq->inode->ino, -error);
 	rq->after(rq, 0);
@@ -32,10 +33,12 @@ void mapping_claim(struct request *rq, request_step *next)
 	struct mapping *m = &rq->inode->mapping;
 
 	pthread_mutex_lock(&rq->inode->file.lock);
-	bool eligible = h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_session != lock->session;
+	bool eligible =
+		h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_session != lock->session;
 	if (eligible && rq->ask->found_dirty && has_only_read_locks(rq->fs, lock))
 		m->shared_memory = true;
-	bool claims = eligible && m->shared_memory && locks_owner_has(store_locks(rq->fs->store), lock);
+	bool claims =
+		eligible && m->shared_memory && locks_owner_has(store_locks(rq->fs->store), lock);
 	if (claims)
 		h->claim_session = lock->session;
 	pthread_mutex_unlock(&rq->inode->file.lock);
@@ -86,7 +89,8 @@ void mapping_claim_check(struct fs *fs, struct handle *h)
 	h->uncached = true;
 	pthread_mutex_unlock(&n->file.lock);
 	if (!logged)
-		log_warn("process %d cannot map inode %llu (ENODEV): another machine uses the file as shared memory; "
+		log_warn("process %d cannot map inode %llu (ENODEV): another machine uses the file "
+			 "as shared memory; "
 			 "use such a database on one machine at a time",
 			 (int)h->opener, (unsigned long long)n->ino);
 }

@@ -21,7 +21,7 @@ bool changes_is_deleted(struct fs *fs, const struct inode *n)
 {
 	struct rev stored;
 
-	return n->kind == INODE_FILE && mvcc_look_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
+	return n->kind == INODE_FILE && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
 }
 
 /* n->file.lock is held. */
@@ -69,8 +69,10 @@ void changes_made_here(struct fs *fs, struct inode *told, const struct record *a
 		struct inode *n = found[i];
 		struct record r = {0};
 		pthread_mutex_lock(&n->file.lock);
-		bool behind = n->file.version && n->file.version < attr->modified.main && !n->publishing;
-		if (behind && has_content_of(n, attr) && mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
+		bool behind =
+			n->file.version && n->file.version < attr->modified.main && !n->publishing;
+		if (behind && has_content_of(n, attr) &&
+		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
 			if (n == told) {
 				permission_set_here(fs, n, &r);
 			} else {
@@ -97,7 +99,8 @@ void changes_catch_up(struct fs *fs, struct inode *n)
 	if (!n->superseded)
 		return;
 	pthread_mutex_lock(&n->file.lock);
-	if (n->superseded && !n->handles && !n->publishing && !n->marked && clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
+	if (n->superseded && !n->handles && !n->publishing && !n->marked &&
+	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
 		move_on(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 }
@@ -159,7 +162,8 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 static void follow_again(struct request *rq, int error);
 
-/* The file has a newer version than the inode stands for, unless that was made here. What is being published may be on top of that version. */
+/* The file has a newer version than the inode stands for, unless that was made here. What is being
+ * published may be on top of that version. */
 static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	struct record r = {0};
@@ -210,7 +214,8 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* An event can pass while a LOOKUP makes the inode. So the first open does not rely on `superseded`. */
+/* An event can pass while a LOOKUP makes the inode. So the first open does not rely on
+ * `superseded`. */
 void changes_opened(struct fs *fs, struct inode *n)
 {
 	if (!atomic_exchange(&n->opened, true) || n->superseded)
@@ -343,7 +348,8 @@ static void on_passed(void *ctx, uint64_t revision)
 	struct fs *fs = ctx;
 	struct record r = {0};
 
-	if (mvcc_directories_revision(fs->mvcc) > fs->followed && mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
+	if (mvcc_directories_revision(fs->mvcc) > fs->followed &&
+	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) == 0) {
 		if (r.modified.main <= revision)
 			permission_shown(fs, &fs->inodes.root, &r);
 		if (r.modified.main > fs->followed)
@@ -400,7 +406,11 @@ static void on_lost(void *ctx, uint64_t revision)
 
 int changes_start(struct fs *fs)
 {
-	const struct follow_events events = {.ctx = fs, .event = on_event, .idle = on_idle, .passed = on_passed, .lost = on_lost};
+	const struct follow_events events = {.ctx = fs,
+					     .event = on_event,
+					     .idle = on_idle,
+					     .passed = on_passed,
+					     .lost = on_lost};
 
 	fs->followed = mvcc_revision(fs->mvcc);
 	return follow_start(store_watch(fs->store), "changes", &events, &fs->changes);

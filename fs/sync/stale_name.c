@@ -18,7 +18,8 @@ static bool stale_name_is_cached(const struct request *rq)
 {
 	int64_t named_ns = rq->inode->named_ns;
 
-	return !rq->fs->config.linearizable && named_ns != 0 && rq->arrived_ns - named_ns < CACHED_NS;
+	return !rq->fs->config.linearizable && named_ns != 0 &&
+	       rq->arrived_ns - named_ns < CACHED_NS;
 }
 
 /* Can the file have lost a name since the kernel was given one? A name that has moved has a new
@@ -57,7 +58,8 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 
 int stale_name_check_open(const struct request *rq, bool writes)
 {
-	return stale_name_refuse(rq, (writes && stale_name_is_lost(rq)) || !changes_newest(rq->fs, rq->inode));
+	return stale_name_refuse(rq, (writes && stale_name_is_lost(rq)) ||
+					     !changes_newest(rq->fs, rq->inode));
 }
 
 static void stale_name_checked(struct request *rq, int error)
@@ -77,7 +79,9 @@ void stale_name_check(struct request *rq, request_step *next)
 static void stale_name_attributes_checked(struct request *rq, int error)
 {
 	if (!error)
-		error = stale_name_refuse(rq, stale_name_is_lost(rq) && !handle_opened_by(rq->fs, rq->inode, rq->pid));
+		error = stale_name_refuse(rq,
+					  stale_name_is_lost(rq) &&
+						  !handle_opened_by(rq->fs, rq->inode, rq->pid));
 	rq->after(rq, error);
 }
 

@@ -51,7 +51,8 @@ void publish_note_emptied(struct inode *n, int flags)
 bool publish_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid, late = first && n->publishing;
+	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid,
+	     late = first && n->publishing;
 	n->shared = n->shared || (first && !late);
 	pthread_mutex_unlock(&n->file.lock);
 	return !late;
@@ -156,7 +157,8 @@ static void take_back(struct inode *n, void (*thaw)(struct file *f))
 		n->session = n->sent_session;
 }
 
-/* `decided`: it may have taken effect. Then it is not sent again, as that could undo what others did since. */
+/* `decided`: it may have taken effect. Then it is not sent again, as that could undo what others
+ * did since. */
 static void settle_failed(struct fs *fs, struct inode *n, int error, bool decided)
 {
 	struct file *f = &n->file;
@@ -195,7 +197,8 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	publish_discard_deleted(fs, n);
 }
 
-/* The file stands for what was committed, which others' changes may be part of. -ESTALE: that is gone already. */
+/* The file stands for what was committed, which others' changes may be part of. -ESTALE: that is
+ * gone already. */
 static int settle_published(struct fs *fs, struct inode *n, const struct command_result *result)
 {
 	struct file *f = &n->file;
@@ -271,7 +274,8 @@ static void resume(struct request *waiting, int error)
 		if (fail || (waiting->only_waits && !error))
 			report(waiting, error);
 		else if (waiting->only_waits)
-			publish_await(waiting, waiting->after); /* one before it may have tried again */
+			/* one before it may have tried again */
+			publish_await(waiting, waiting->after);
 		else
 			publish_start(waiting, waiting->after);
 		waiting = next;
@@ -306,7 +310,8 @@ static struct request *heir_new(struct request *rq)
 	return heir;
 }
 
-/* The caller is told that nobody knows. The publication stays under way, and the heir waits for it. */
+/* The caller is told that nobody knows. The publication stays under way, and the heir waits for
+ * it. */
 static void let_go(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -512,7 +517,8 @@ static void send(struct request *rq)
 	free((struct command_range *)c.ranges);
 }
 
-/* n->file.lock is held, and a publication is under way. If its callers have given up, rq waits for the outcome in their place, so that its own wait ends in time. */
+/* n->file.lock is held, and a publication is under way. If its callers have given up, rq waits for
+ * the outcome in their place, so that its own wait ends in time. */
 static void wait_behind(struct request *rq, bool only_waits)
 {
 	struct inode *n = rq->inode;
@@ -558,7 +564,8 @@ void publish_start(struct request *rq, request_step *after)
 	bool pending = file_pending(&n->file);
 	bool fenced = pending && n->session && !lock_session_is(rq->fs->lock_session, n->session);
 	int error = fenced ? -EIO : 0;
-	if (pending && !fenced && !(rq->holds && holder_is_current(n) && n->held.by == rq->handle)) {
+	if (pending && !fenced &&
+	    !(rq->holds && holder_is_current(n) && n->held.by == rq->handle)) {
 		rq->joined = rq->only_waits = false;
 		send(rq);
 		return;
@@ -580,11 +587,13 @@ void publish_by_handle(struct request *rq, request_step *after)
 		publish_await(rq, after);
 }
 
-/* Nobody was told. While the cluster does not answer it is tried again. Any other error would come again: whoever has the file open hears it at the close. */
+/* Nobody was told. While the cluster does not answer it is tried again. Any other error would come
+ * again: whoever has the file open hears it at the close. */
 static void failed_behind(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool again = is_unanswered(error) && (n->publishing || file_pending(&n->file)), known = n->owed;
+	bool again = is_unanswered(error) && (n->publishing || file_pending(&n->file)),
+	     known = n->owed;
 	if (again)
 		n->written_ns = clock_mono_ns();
 	else
@@ -597,7 +606,8 @@ static void failed_behind(struct fs *fs, struct inode *n, int error)
 	if (again)
 		publish_set_timer(fs);
 	if (!again || !known)
-		log_error("what was written to inode %llu could not be published, and nobody waits to hear it: error %d%s",
+		log_error("what was written to inode %llu could not be published, and nobody waits "
+			  "to hear it: error %d%s",
 			  (unsigned long long)n->ino, -error, again ? "; it is tried again" : "");
 }
 
@@ -637,7 +647,8 @@ void publish_deferred(struct fs *fs, struct inode *n)
 /* A name that was reserved with O_EXCL must be taken before the reservation ends. */
 static bool is_being_filled(const struct inode *n, int64_t now_ns)
 {
-	return n->emptied_ns && !n->owed && now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
+	return n->emptied_ns && !n->owed &&
+	       now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
 }
 
 /* Returns whether a file may be due later. */
@@ -652,7 +663,8 @@ static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
 		bool meant = (set_ns || n->owed) && !n->failed;
-		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns && !is_being_filled(n, now_ns);
+		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns &&
+			   !is_being_filled(n, now_ns);
 		/* What failed and was told of may be written to again, which wakes nobody. */
 		waits = waits || meant || set_ns;
 		pthread_mutex_unlock(&n->file.lock);
@@ -666,7 +678,8 @@ static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 
 int publish_due(struct fs *fs)
 {
-	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns : AGAIN_NS, now_ns = clock_mono_ns();
+	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns : AGAIN_NS,
+		now_ns = clock_mono_ns();
 
 	if (fs->publish_timer_ns && now_ns >= fs->publish_timer_ns) {
 		fs->publish_timer_ns = 0;

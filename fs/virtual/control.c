@@ -15,7 +15,8 @@ void control_stat(const struct inode *n, struct stat *st)
 
 void control_lookup(struct request *rq, enum path_shape shape)
 {
-	struct inode *n = inode_new(&rq->fs->inodes, INODE_CONTROL, CONTROL_MODE, (struct span){0}, 0);
+	struct inode *n =
+		inode_new(&rq->fs->inodes, INODE_CONTROL, CONTROL_MODE, (struct span){0}, 0);
 	struct stat st;
 
 	n->shape = shape;

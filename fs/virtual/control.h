@@ -1,4 +1,5 @@
-/* control.h: the control files: hidden in the root, answered locally, never waiting for the cluster. */
+/* control.h: the control files: hidden in the root, answered locally, never waiting for the
+ * cluster. */
 #ifndef TALLY_FS_VIRTUAL_CONTROL_H
 #define TALLY_FS_VIRTUAL_CONTROL_H
 

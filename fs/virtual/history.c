@@ -102,7 +102,8 @@ static int find_revision(struct fs *fs, const struct path_name *p, struct span k
 	return p->shape == PATH_BACK ? step_back(fs, key, p->number, rev) : find_time(fs, p, rev);
 }
 
-/* The kernel keeps no name of the past: the next caller may not be allowed to use it, nor may this one be tomorrow. */
+/* The kernel keeps no name of the past: the next caller may not be allowed to use it, nor may this
+ * one be tomorrow. */
 static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 {
 	struct inode *n = inode_past(&rq->fs->inodes, rq->inode, r, rev);
@@ -143,7 +144,8 @@ void revision_lookup(struct request *rq, int error)
 
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE])
 {
-	int size = snprintf(key, INODE_KEY_SIZE, "%s%s%s", n->key, n->key_size && name ? "/" : "", name ? name : "");
+	int size = snprintf(key, INODE_KEY_SIZE, "%s%s%s", n->key, n->key_size && name ? "/" : "",
+			    name ? name : "");
 
 	return size < (int)INODE_KEY_SIZE ? size : -ENAMETOOLONG;
 }
@@ -174,10 +176,12 @@ int revision_list(struct fs *fs, const struct inode *n, struct mvcc_version **ou
 	return error;
 }
 
-/* Does the NAME@ directory list it? As mvcc_history has it: a version of its own, or what stood at the floor. */
+/* Does the NAME@ directory list it? As mvcc_history has it: a version of its own, or what stood at
+ * the floor. */
 static bool is_version(struct fs *fs, const struct record *r, uint64_t rev)
 {
-	return (r->stored.main == rev && !(r->flags & RECORD_TOUCH)) || rev == mvcc_compact_revision(fs->mvcc);
+	return (r->stored.main == rev && !(r->flags & RECORD_TOUCH)) ||
+	       rev == mvcc_compact_revision(fs->mvcc);
 }
 
 void revision_lookup_version(struct request *rq, int error)

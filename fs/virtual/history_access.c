@@ -25,7 +25,8 @@ struct check {
 
 struct past_reader past_reader_of(const struct request *rq)
 {
-	struct past_reader p = {.m = rq->fs->mvcc, .acl = rq->fs->config.acl, .user = {.uid = rq->uid}};
+	struct past_reader p = {
+		.m = rq->fs->mvcc, .acl = rq->fs->config.acl, .user = {.uid = rq->uid}};
 	int count = rq->uid ? fuse_req_getgroups(rq->req, 0, NULL) : 0;
 	size_t room = count > 0 ? (size_t)count : 0;
 
@@ -78,7 +79,8 @@ static int past_record(struct check *c, struct span key, uint64_t rev, struct re
 /* --- where an inode went --- */
 
 /* Finds a revision after `rev` at which the inode left the key. */
-static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino, struct mvcc_version *out)
+static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino,
+			  struct mvcc_version *out)
 {
 	struct mvcc_version *v = NULL;
 	size_t low = 0, count = 0;
@@ -118,14 +120,16 @@ static void past_search_event(void *ctx, const struct mvcc_event *e)
 	struct search *s = ctx;
 	struct span key = e->type == MVCC_EVENT_RENAME ? e->to : e->key;
 
-	if (e->rev.main == s->rev && e->ino == s->ino && e->type != MVCC_EVENT_DELETE && !s->key.size)
+	if (e->rev.main == s->rev && e->ino == s->ino && e->type != MVCC_EVENT_DELETE &&
+	    !s->key.size)
 		writer_raw(&s->key, key.data, key.size);
 }
 
 /* Writes a key that the inode of `last` has after its departure, or nothing if that deleted it.
  * A rename shows in the two records at the departure. An exchange, or another hard link, can show
  * anywhere in the revision. */
-static int past_successor(struct check *c, const struct record *last, const struct mvcc_version *departure, struct writer *out)
+static int past_successor(struct check *c, const struct record *last,
+			  const struct mvcc_version *departure, struct writer *out)
 {
 	struct search s = {.ino = last->ino, .rev = departure->rev.main};
 	struct rev from = departure->rev;
@@ -133,9 +137,11 @@ static int past_successor(struct check *c, const struct record *last, const stru
 	bool anywhere = !departure->tombstone || (!S_ISDIR(last->mode) && last->nlink > 1);
 
 	from = (struct rev){s.rev, 0};
-	for (uint32_t batch = EVENTS_PER_READ; !error && anywhere && !s.key.size && from.main == s.rev; batch = EVENTS_BATCH) {
+	for (uint32_t batch = EVENTS_PER_READ;
+	     !error && anywhere && !s.key.size && from.main == s.rev; batch = EVENTS_BATCH) {
 		bool may = past_spend(c, batch / EVENTS_PER_READ);
-		error = may ? mvcc_events(c->reader->m, &from, batch, past_search_event, &s) : -EACCES;
+		error = may ? mvcc_events(c->reader->m, &from, batch, past_search_event, &s)
+			    : -EACCES;
 	}
 	*out = s.key;
 	return error;
@@ -222,7 +228,8 @@ static bool past_elsewhere(struct check *c, const struct record *then, uint64_t 
 		return past_deleted(c, then, rev, want);
 	past_spend(c, names.count);
 	for (size_t i = 0; !may && i < names.count; i++)
-		may = past_live(c, (struct span){names.names[i].name, strlen(names.names[i].name)}, then->ino, want);
+		may = past_live(c, (struct span){names.names[i].name, strlen(names.names[i].name)},
+				then->ino, want);
 	mvcc_list_done(&names);
 	return may;
 }
@@ -278,7 +285,8 @@ static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 	if (!S_ISCHR(r->mode) && !S_ISBLK(r->mode))
 		return true;
 	for (unsigned want = R_OK; want >= W_OK; want >>= 1)
-		if ((c->reader->user.more_groups || past_permits(c, r, want)) && !past_today(c, r, rev, want))
+		if ((c->reader->user.more_groups || past_permits(c, r, want)) &&
+		    !past_today(c, r, rev, want))
 			return false;
 	return true;
 }
@@ -298,7 +306,8 @@ static bool past_allows(struct check *c, const struct record *r, uint64_t rev, u
 	return past_permits(c, r, want) && past_today(c, r, rev, want) && past_device(c, r, rev);
 }
 
-int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want, struct record *out)
+int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want,
+	      struct record *out)
 {
 	struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 	struct record r = {0};
@@ -315,7 +324,8 @@ int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned wan
 	return error;
 }
 
-int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want, struct record *out)
+int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want,
+	     struct record *out)
 {
 	if (rq->uid == 0)
 		return mvcc_get(rq->fs->mvcc, key, rev, out);
@@ -326,7 +336,8 @@ int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned w
 }
 
 /* If `rev` is compacted, the directory at the floor stands in, unless it was made later. */
-static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t floor, unsigned want)
+static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t floor,
+		       unsigned want)
 {
 	struct record r = {0};
 	bool may = rev >= floor || (past_record(c, dir, floor, &r) == 0 && r.created.main <= rev);

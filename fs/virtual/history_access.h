@@ -42,9 +42,11 @@ void past_enter(struct request *rq, request_step *next);
 /* mvcc_get for a reader who is not root. `want` is 0 to look at attributes, or has bits as for
  * access(2). -EACCES: not allowed. With `rev` 0, the present, the kernel has checked the
  * directories. */
-int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want, struct record *out);
+int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want,
+	      struct record *out);
 /* The same for the caller of a request, who may be root. */
-int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want, struct record *out);
+int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want,
+	     struct record *out);
 /* May the reader, who is not root, use the directory that had this key in it at a revision?
  * `want` is R_OK to learn the name, or X_OK if the reader knows it already. */
 bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned want);

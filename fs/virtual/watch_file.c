@@ -13,8 +13,9 @@
 #include <string.h>
 #include <unistd.h>
 
-/* What is watched has to be there: DIR, or NAME. Anybody who may read it may watch it. The kernel goes by these attributes, which say nothing of today if they
- * are from the past. Nor do they of an ACL: the kernel lets everybody pass then, as past_get judges in any case. */
+/* What is watched has to be there: DIR, or NAME. Anybody who may read it may watch it. The kernel
+ * goes by these attributes, which say nothing of today if they are from the past. Nor do they of an
+ * ACL: the kernel lets everybody pass then, as past_get judges in any case. */
 static int watched(const struct request *rq, const struct inode *n, unsigned want, struct stat *st)
 {
 	struct record r = {0};
@@ -24,7 +25,9 @@ static int watched(const struct request *rq, const struct inode *n, unsigned wan
 	if (!error && n->below && !S_ISDIR(r.mode))
 		error = -ENOTDIR;
 	if (!error) {
-		bool has_acl = rq->fs->config.acl && xattrs_find(r.xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)}, &acl) == 0;
+		bool has_acl = rq->fs->config.acl &&
+			       xattrs_find(r.xattrs, (struct span){ACL_ACCESS, strlen(ACL_ACCESS)},
+					   &acl) == 0;
 		attr_synthetic(n->number, S_IFREG | (has_acl ? 0444 : r.mode & 0444), st);
 		st->st_uid = r.uid;
 		st->st_gid = r.gid;
@@ -59,7 +62,8 @@ void watch_file_lookup(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG, (struct span){key, (size_t)size}, rq->inode->rev);
+	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG,
+				    (struct span){key, (size_t)size}, rq->inode->rev);
 	n->shape = PATH_WATCH;
 	n->below = base_len == 0;
 	error = watched(rq, n, 0, &st);
@@ -100,7 +104,8 @@ static void open_now(struct request *rq, int error)
 	if (!error)
 		error = watched(rq, n, R_OK, &st);
 	if (!error)
-		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below, n->rev ? n->rev + 1 : 0, &s);
+		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
+				    n->rev ? n->rev + 1 : 0, &s);
 	if (error) {
 		request_error(rq, error == -ENOENT ? -ESTALE : error);
 		return;

@@ -11,7 +11,8 @@ static uint64_t mix(uint64_t hash, char c)
 	return (hash ^ (uint8_t)c) * FNV_PRIME;
 }
 
-/* `hash` is that of the key, by FNV-1a, so that a walk along a path has those of all directories on it. */
+/* `hash` is that of the key, by FNV-1a, so that a walk along a path has those of all directories on
+ * it. */
 static struct watcher **bucket_of(struct watchers *t, uint64_t hash, bool below)
 {
 	hash ^= below;
@@ -50,11 +51,13 @@ struct look {
 static void look_at(const struct look *l, const char *key, size_t size, uint64_t hash, bool below)
 {
 	for (struct watcher *w = *bucket_of(l->t, hash, below); w; w = w->next)
-		if (w->below == below && w->key.size == size && (size == 0 || memcmp(w->key.data, key, size) == 0))
+		if (w->below == below && w->key.size == size &&
+		    (size == 0 || memcmp(w->key.data, key, size) == 0))
 			l->fn(l->ctx, w);
 }
 
-void watchers_match(struct watchers *t, struct span changed, void (*fn)(void *ctx, struct watcher *w), void *ctx)
+void watchers_match(struct watchers *t, struct span changed,
+		    void (*fn)(void *ctx, struct watcher *w), void *ctx)
 {
 	const struct look l = {t, fn, ctx};
 	const char *key = changed.data;

@@ -13,7 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Batches that one look may take, so that a long search through the past holds nobody up: then the thread goes on with it, in turn. */
+/* Batches that one look may take, so that a long search through the past holds nobody up: then the
+ * thread goes on with it, in turn. */
 #define LOOKS_MAX 16
 /* Records that the permission checks of a user may read in one turn. The rest waits for the
  * next. */
@@ -143,7 +144,8 @@ static void begin_turn(struct stream *s)
 	s->lines.paused = false;
 }
 
-/* Where it goes on: where it was, unless the thread knows that nothing is there up to what it found, or has seen. */
+/* Where it goes on: where it was, unless the thread knows that nothing is there up to what it
+ * found, or has seen. */
 static void catch_up(struct stream *s)
 {
 	struct streams *t = s->streams;
@@ -170,7 +172,8 @@ static bool look(struct stream *s)
 	struct watch_hub *hub = s->streams->hub;
 
 	catch_up(s);
-	for (int i = 0; i < LOOKS_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused; i++) {
+	for (int i = 0;
+	     i < LOOKS_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused; i++) {
 		s->behind = watch_ready(hub, &s->watch);
 		empty(s);
 		if (s->behind)
@@ -394,16 +397,17 @@ static bool has_room(struct streams *t, uint32_t uid)
 {
 	struct tally own = {.uid = uid};
 
-	if (share_allows(uid, t->count, t->count, STREAMS_MAX, 1))
+	if (user_share_allows(uid, t->count, t->count, STREAMS_MAX, 1))
 		return true;
 	watchers_each(&t->watchers, count_own, &own);
-	return share_allows(uid, own.count, t->count, STREAMS_MAX, 1);
+	return user_share_allows(uid, own.count, t->count, STREAMS_MAX, 1);
 }
 
 /* t->lock is held. */
 static int admit(struct streams *t, uint32_t uid)
 {
-	const struct follow_events events = {.ctx = t, .event = on_event, .idle = on_idle, .lost = on_lost};
+	const struct follow_events events = {
+		.ctx = t, .event = on_event, .idle = on_idle, .lost = on_lost};
 
 	if (t->over)
 		return t->over;
@@ -453,7 +457,8 @@ static bool admits(void *ctx, struct mvcc_event *e)
 	return from || to;
 }
 
-int stream_open(const struct request *rq, struct span key, bool below, uint64_t rev, struct stream **out)
+int stream_open(const struct request *rq, struct span key, bool below, uint64_t rev,
+		struct stream **out)
 {
 	struct streams *t = rq->fs->streams;
 	struct stream *s = calloc(1, sizeof(*s));
@@ -469,11 +474,12 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 	pthread_mutex_init(&s->lock, NULL);
 	s->behind = true;
 	s->reader = past_reader_of(rq);
-	s->lines = (struct watch_batch){.format = watch_format_line,
-					.admit = rq->uid ? admits : NULL,
-					.ctx = s,
-					.bytes_soft = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES,
-					.bytes_hard = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
+	s->lines =
+		(struct watch_batch){.format = watch_format_line,
+				     .admit = rq->uid ? admits : NULL,
+				     .ctx = s,
+				     .bytes_soft = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES,
+				     .bytes_hard = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
 	watch_begin(t->hub, &s->watch, (struct span){prefix.data, prefix.size}, below, rev);
 	writer_free(&prefix);
 	s->watcher.key = (struct span){s->watch.key, key.size};

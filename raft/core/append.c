@@ -13,7 +13,8 @@ static bool follow(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	/* Clients wait for the first campaign, so it uses half the random range. After a split vote, the whole range is used. */
+	/* Clients wait for the first campaign, so it uses half the random range. After a split
+	 * vote, the whole range is used. */
 	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }
@@ -36,11 +37,13 @@ static bool entries_sound(const struct raft_message *m)
 {
 	struct raft_members members;
 	uint64_t term = m->log_term;
-	if (m->log_index > UINT64_MAX - RAFT_APPEND_ENTRIES_MAX - 1 || m->entries_count > RAFT_APPEND_ENTRIES_MAX || term > m->term)
+	if (m->log_index > UINT64_MAX - RAFT_APPEND_ENTRIES_MAX - 1 ||
+	    m->entries_count > RAFT_APPEND_ENTRIES_MAX || term > m->term)
 		return false;
 	for (uint32_t i = 0; i < m->entries_count; i++) {
 		const struct raft_entry *e = &m->entries[i];
-		if (e->index != m->log_index + 1 + i || e->term < term || e->term == 0 || e->term > m->term)
+		if (e->index != m->log_index + 1 + i || e->term < term || e->term == 0 ||
+		    e->term > m->term)
 			return false;
 		if (e->size > RAFT_ENTRY_BYTES_MAX || e->type > RAFT_ENTRY_CONFIG)
 			return false;
@@ -62,24 +65,28 @@ static void refuse(struct raft *r, const struct raft_message *m)
 					   .hint_term = log_view_term(&r->log, hint)});
 }
 
-/* Adds the entries that the log lacks. Only from the first that differs is the tail replaced: a delayed append must not cut off what a later
- * one brought. */
+/* Adds the entries that the log lacks. Only from the first that differs is the tail replaced: a
+ * delayed append must not cut off what a later one brought. */
 static void add_entries(struct raft *r, const struct raft_entry *entries, uint32_t count)
 {
 	uint32_t i = 0;
-	while (i < count && entries[i].index <= r->log.last && log_view_term(&r->log, entries[i].index) == entries[i].term)
+	while (i < count && entries[i].index <= r->log.last &&
+	       log_view_term(&r->log, entries[i].index) == entries[i].term)
 		i++;
 	if (i < count && entries[i].index <= r->log.last)
 		core_truncate(r, entries[i].index);
 	for (; i < count; i++) {
 		struct raft_members members;
-		log_view_append(&r->log, entries[i].term, entries[i].type, entries[i].data, entries[i].size);
-		if (entries[i].type == RAFT_ENTRY_CONFIG && configuration_decode(&entries[i], &members))
+		log_view_append(&r->log, entries[i].term, entries[i].type, entries[i].data,
+				entries[i].size);
+		if (entries[i].type == RAFT_ENTRY_CONFIG &&
+		    configuration_decode(&entries[i], &members))
 			configuration_push(r, entries[i].index, &members);
 	}
 }
 
-/* What is committed here cannot differ from a leader's log, so only what lies behind it is compared. */
+/* What is committed here cannot differ from a leader's log, so only what lies behind it is
+ * compared. */
 void core_handle_append(struct raft *r, const struct raft_message *m)
 {
 	if (!entries_sound(m) || !follow(r, m->from))
@@ -87,19 +94,23 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 	uint64_t end = m->log_index + m->entries_count;
 	uint32_t skip = 0;
 	if (end <= r->commit) {
-		core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY, .to = m->from, .log_index = r->commit});
+		core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY,
+						   .to = m->from,
+						   .log_index = r->commit});
 		return;
 	}
 	if (m->log_index < r->commit) {
 		skip = (uint32_t)(r->commit - m->log_index);
-	} else if (m->log_index > r->log.last || log_view_term(&r->log, m->log_index) != m->log_term) {
+	} else if (m->log_index > r->log.last ||
+		   log_view_term(&r->log, m->log_index) != m->log_term) {
 		refuse(r, m);
 		return;
 	}
 	if (m->entries_count > skip)
 		add_entries(r, m->entries + skip, m->entries_count - skip);
 	core_commit_to(r, m->commit < end ? m->commit : end);
-	core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY, .to = m->from, .log_index = end});
+	core_send(r, (struct raft_message){
+			     .type = RAFT_APPEND_REPLY, .to = m->from, .log_index = end});
 }
 
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
@@ -113,7 +124,9 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 	if (m->round == 0)
 		return;
 	bool promises = m->hint_term != 0 && core_promise(r);
-	core_send(r,
-		  (struct raft_message){
-			  .type = RAFT_HEARTBEAT_REPLY, .to = m->from, .round = m->round, .log_index = r->log.last, .hint_term = promises});
+	core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT_REPLY,
+					   .to = m->from,
+					   .round = m->round,
+					   .log_index = r->log.last,
+					   .hint_term = promises});
 }

@@ -6,7 +6,8 @@
 
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out)
 {
-	return raft_members_decode((struct span){e->data, e->size}, out) == 0 && out->voters_count > 0;
+	return raft_members_decode((struct span){e->data, e->size}, out) == 0 &&
+	       out->voters_count > 0;
 }
 
 const struct raft_members *raft_members_now(const struct raft *r)
@@ -44,7 +45,8 @@ static struct progress take_progress(struct raft *r, uint64_t id)
 	return kept;
 }
 
-/* Behind the `count` places of members a leader keeps one for each that is leaving; returns how many there are then. */
+/* Behind the `count` places of members a leader keeps one for each that is leaving; returns how
+ * many there are then. */
 static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t count)
 {
 	for (uint32_t i = 0; i < r->members_count && count < PLACES_MAX; i++) {
@@ -89,7 +91,8 @@ static void derive_progress(struct raft *r)
 
 void configuration_dismiss(struct raft *r)
 {
-	const uint64_t known_by_ms = (uint64_t)DEPARTURE_ELECTIONS_MAX * r->election_ms, index = index_now(r);
+	const uint64_t known_by_ms = (uint64_t)DEPARTURE_ELECTIONS_MAX * r->election_ms,
+		       index = index_now(r);
 	uint32_t kept = 0;
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		const struct progress *p = &r->members[i];
@@ -111,8 +114,10 @@ static void push(struct raft *r, uint64_t index, const struct raft_members *memb
 {
 	const struct raft_members m = *members; /* it may be one of those that move */
 	if (r->configurations_count == r->configurations_capacity) {
-		r->configurations_capacity = r->configurations_capacity ? 2 * r->configurations_capacity : 4;
-		r->configurations = realloc(r->configurations, r->configurations_capacity * sizeof(*r->configurations));
+		r->configurations_capacity =
+			r->configurations_capacity ? 2 * r->configurations_capacity : 4;
+		r->configurations = realloc(r->configurations, r->configurations_capacity *
+								       sizeof(*r->configurations));
 		if (!r->configurations)
 			abort();
 	}
@@ -126,7 +131,8 @@ static void drop_oldest(struct raft *r)
 {
 	writer_free(&r->configurations[0].context);
 	r->configurations_count--;
-	memmove(r->configurations, r->configurations + 1, r->configurations_count * sizeof(*r->configurations));
+	memmove(r->configurations, r->configurations + 1,
+		r->configurations_count * sizeof(*r->configurations));
 }
 
 void configuration_begin(struct raft *r, uint64_t index, const struct raft_members *m)
@@ -250,7 +256,8 @@ bool configuration_left_out(const struct raft *r)
 
 static bool caught_up(const struct raft *r, const struct progress *p)
 {
-	return p->state == PROGRESS_REPLICATE && core_recent(r, p) && p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
+	return p->state == PROGRESS_REPLICATE && core_recent(r, p) &&
+	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
 }
 
 /* Learners that become voters. */
@@ -258,7 +265,8 @@ static bool promotes_a_laggard(struct raft *r, const struct raft_members *next)
 {
 	const struct raft_members *now = raft_members_now(r);
 	for (uint32_t i = 0; i < next->voters_count; i++)
-		if (members_learns(now, next->voters[i]) && !caught_up(r, core_member(r, next->voters[i])))
+		if (members_learns(now, next->voters[i]) &&
+		    !caught_up(r, core_member(r, next->voters[i])))
 			return true;
 	return false;
 }
@@ -270,7 +278,8 @@ int raft_change(struct raft *r, const struct raft_members *next)
 		return -EAGAIN;
 	if (members_joint(now) || index_now(r) > r->commit)
 		return -EBUSY;
-	if (members_joint(next) || !members_valid(next) || next->voters_count == 0 || members_same(now, next))
+	if (members_joint(next) || !members_valid(next) || next->voters_count == 0 ||
+	    members_same(now, next))
 		return -EINVAL;
 	struct raft_members joined = *next;
 	if (members_voters_changed(now, next) > 1) {

@@ -18,24 +18,29 @@
 #include "raft/core/quorum.h"
 #include "raft/raft.h"
 
-/* A member that is not in its own configuration has a place among the others all the same, and so have those that are just leaving. */
+/* A member that is not in its own configuration has a place among the others all the same, and so
+ * have those that are just leaving. */
 #define PLACES_MAX (2 * RAFT_MEMBERS_MAX + 1)
 /* How long a leader tries to bring a member the word that it was removed. */
 #define DEPARTURE_ELECTIONS_MAX 2
-/* Rounds of heartbeats, or questions to the leader, that may be on their way at a time; later reads wait and share the next one. */
+/* Rounds of heartbeats, or questions to the leader, that may be on their way at a time; later reads
+ * wait and share the next one. */
 #define READ_ROUNDS_MAX 8
 
 enum progress_state {
-	PROGRESS_PROBE,     /* where the follower's log agrees is not known: one append at a time */
-	PROGRESS_REPLICATE, /* it agrees up to `match`: appends are sent ahead of their acknowledgements */
-	PROGRESS_SNAPSHOT   /* what it lacks has left the log: only heartbeats until it has a snapshot */
+	PROGRESS_PROBE, /* where the follower's log agrees is not known: one append at a time */
+	/* it agrees up to `match`: appends are sent ahead of their acknowledgements */
+	PROGRESS_REPLICATE,
+	/* what it lacks has left the log: only heartbeats until it has a snapshot */
+	PROGRESS_SNAPSHOT
 };
 
 /* A request for a lease that the leader has not granted yet. */
 struct lease_request {
 	uint64_t boot; /* echoed, like the stamp */
 	uint64_t stamp;
-	uint64_t round;  /* the leader's last round when the request came: only later promises count */
+	/* the leader's last round when the request came: only later promises count */
+	uint64_t round;
 	uint64_t last;   /* its last index then */
 	uint64_t end_ms; /* by then the lease is over, granted or not; 0: there is no request */
 };
@@ -50,14 +55,15 @@ struct progress {
 	uint64_t id;
 	bool voter;    /* of the configuration in force */
 	bool outgoing; /* a voter of the one that a joint configuration leaves */
-	/* No member any more: a leader sends it the entry that says so, for a while. It is not counted, and heard only on what it has stored. */
+	/* No member any more: a leader sends it the entry that says so, for a while. It is not
+	 * counted, and heard only on what it has stored. */
 	bool departing;
 	uint64_t departed_ms;
 	enum quorum_vote vote;
 	enum progress_state state;
-	uint64_t match;       /* durable there up to this index */
-	uint64_t next;        /* the next entry to send */
-	uint64_t sent;        /* the last index that an append reached up to, since the last probe began */
+	uint64_t match; /* durable there up to this index */
+	uint64_t next;  /* the next entry to send */
+	uint64_t sent; /* the last index that an append reached up to, since the last probe began */
 	uint64_t sent_ms;     /* when the last append was sent */
 	uint64_t commit_sent; /* the commit index that it was told */
 	uint64_t heard_ms;    /* its last reply */
@@ -66,11 +72,13 @@ struct progress {
 	bool snapshot_asked;  /* the driver was told, and has not said that it is over */
 	bool fetching;        /* entries for it have been asked of the durable log */
 	uint64_t fetch_due_ms;
-	struct inflight *inflight; /* This ring of inflight_max holds the appends that are not acknowledged. */
+	/* This ring of inflight_max holds the appends that are not acknowledged. */
+	struct inflight *inflight;
 	uint64_t inflight_bytes;
 	uint32_t inflight_head;
 	uint32_t inflight_count;
-	/* A heartbeat that was sent behind all appends up to sample_sent: the reply to it tells whether these arrived. Round 0: none. */
+	/* A heartbeat that was sent behind all appends up to sample_sent: the reply to it tells
+	 * whether these arrived. Round 0: none. */
 	uint64_t sample_round;
 	uint64_t sample_sent;
 	bool quick;           /* it was among those that completed the last commit or round */
@@ -80,7 +88,8 @@ struct progress {
 	uint64_t round_promised;
 	struct lease_request lease_request;
 	uint64_t lease_end_ms; /* until then nothing commits without this member */
-	uint64_t read_waiting; /* the highest ticket it asked for that no round serves yet; 0: none */
+	/* the highest ticket it asked for that no round serves yet; 0: none */
+	uint64_t read_waiting;
 };
 
 /* A round of heartbeats that proves leadership for the reads attached to it. */
@@ -121,7 +130,8 @@ struct raft {
 	uint32_t self; /* this member's place in `members` */
 	uint32_t members_count;
 	struct progress members[PLACES_MAX];
-	/* By rising index. The last is in force; the first is committed, and those above may be taken back with their entries. */
+	/* By rising index. The last is in force; the first is committed, and those above may be
+	 * taken back with their entries. */
 	struct configuration *configurations;
 	size_t configurations_count;
 	size_t configurations_capacity;
@@ -141,9 +151,9 @@ struct raft {
 	uint64_t resend_due_ms;    /* a candidate asks again those who have not answered */
 	uint64_t heard_ms;         /* a follower: the last word of its leader */
 	uint64_t heartbeat_due_ms; /* a leader */
-	uint64_t grace_ms;         /* a leader that slept does not judge its followers before this */
-	uint64_t led_term;         /* This member last led this term since its start; 0 means never. */
-	uint64_t deposed_ms;       /* It stopped leading led_term at this time. */
+	uint64_t grace_ms;   /* a leader that slept does not judge its followers before this */
+	uint64_t led_term;   /* This member last led this term since its start; 0 means never. */
+	uint64_t deposed_ms; /* It stopped leading led_term at this time. */
 
 	enum raft_role role;
 	uint64_t term;
@@ -211,7 +221,8 @@ struct raft {
 	uint64_t snapshot[RAFT_MEMBERS_MAX];
 	uint32_t snapshot_count;
 	uint64_t listed_snapshot[RAFT_MEMBERS_MAX];
-	void **fetched; /* memory of fetched entries in `send`, and of those that raft_ready returned last */
+	/* memory of fetched entries in `send`, and of those that raft_ready returned last */
+	void **fetched;
 	size_t fetched_count;
 	void **listed_fetched;
 	size_t listed_fetched_count;
@@ -227,7 +238,8 @@ struct progress *core_member(struct raft *r, uint64_t id);
 bool core_votes(const struct raft *r);
 /* No other member's vote counts. */
 bool core_only_voter(const struct raft *r);
-/* An entry of the present term is committed. Only from then on does a leader know all that is (6.4, step 1). */
+/* An entry of the present term is committed. Only from then on does a leader know all that is (6.4,
+ * step 1). */
 bool core_term_committed(const struct raft *r);
 /* A leader: heard from within the last election timeout. */
 bool core_recent(const struct raft *r, const struct progress *p);
@@ -238,11 +250,13 @@ bool core_log_full(const struct raft *r, uint32_t size);
 void core_note_leader(struct raft *r);
 
 /* --- ready.c --- */
-/* Queues a message; `from` is filled in, and `term` unless it is set. Promises are held back until they are durable. */
+/* Queues a message; `from` is filled in, and `term` unless it is set. Promises are held back until
+ * they are durable. */
 void core_send(struct raft *r, struct raft_message m);
 /* Entries from `from` on are about to be replaced: nothing is listed or stored there any more. */
 void core_truncate(struct raft *r, uint64_t from);
-/* The log was dropped: what the saves under way hold is no part of it, and acknowledgements that wait for them are withdrawn. */
+/* The log was dropped: what the saves under way hold is no part of it, and acknowledgements that
+ * wait for them are withdrawn. */
 void core_forget_saved(struct raft *r);
 /* Keeps memory until the raft_ready after the next one. */
 void core_keep_fetched(struct raft *r, void *memory);
@@ -274,7 +288,8 @@ void core_commit_to(struct raft *r, uint64_t commit);
 /* Begins a term as its leader: progress of all members afresh, and a no-op to commit. */
 void core_lead(struct raft *r);
 void core_leader_tick(struct raft *r, uint64_t slept_ms);
-/* Sends what followers lack; called by raft_ready, so that a drain's proposals share their appends. */
+/* Sends what followers lack; called by raft_ready, so that a drain's proposals share their
+ * appends. */
 void core_leader_flush(struct raft *r);
 /* Counts copies; true if the commit index rose. */
 bool core_advance_commit(struct raft *r);
@@ -286,7 +301,8 @@ uint64_t core_everywhere(const struct raft *r);
 void core_probe(struct progress *p, uint64_t next);
 
 /* --- configuration.c --- */
-/* Every change of the configuration derives `members` anew: no pointer into it survives these calls. */
+/* Every change of the configuration derives `members` anew: no pointer into it survives these
+ * calls. */
 /* The only configuration there is: at the start, or with a snapshot. */
 void configuration_begin(struct raft *r, uint64_t index, const struct raft_members *m);
 /* An entry that holds one was added to the log. */
@@ -296,10 +312,12 @@ void configuration_truncate(struct raft *r, uint64_t from);
 /* The commit index rose: what it has passed is for good. */
 void configuration_settle(struct raft *r);
 void configuration_free(struct raft *r);
-/* The configuration in an entry of that type, borrowed from it; false if there is none, or nobody in it. */
+/* The configuration in an entry of that type, borrowed from it; false if there is none, or nobody
+ * in it. */
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out);
-/* This member may be elected: it votes, or the configuration that ends that is not known to be committed. The old majority may have no other
- * member with that entry, and those without it could not be elected (4.2.2, figure 4.6). It does not count itself. */
+/* This member may be elected: it votes, or the configuration that ends that is not known to be
+ * committed. The old majority may have no other member with that entry, and those without it could
+ * not be elected (4.2.2, figure 4.6). It does not count itself. */
 bool configuration_eligible(const struct raft *r);
 /* The configuration in force is committed. */
 bool configuration_committed(const struct raft *r);
@@ -311,7 +329,8 @@ void configuration_leave_joint(struct raft *r);
 void configuration_dismiss(struct raft *r);
 /* The leader has committed a configuration in which it has no vote. */
 bool configuration_left_out(const struct raft *r);
-/* The largest v that a majority has reached, of `values` by place in `members`; while it is joint, both majorities. */
+/* The largest v that a majority has reached, of `values` by place in `members`; while it is joint,
+ * both majorities. */
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values);
 /* Of the votes in `members`. */
 enum quorum_outcome configuration_outcome(const struct raft *r);
@@ -334,7 +353,8 @@ void core_handle_read_index(struct raft *r, struct progress *p, const struct raf
 void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
 
 /* --- pace.c: all for the leader --- */
-/* What a member is sent now. PACE_QUESTIONS: entries and rounds, but no message just for a new commit index. */
+/* What a member is sent now. PACE_QUESTIONS: entries and rounds, but no message just for a new
+ * commit index. */
 enum pace { PACE_NOTHING, PACE_QUESTIONS, PACE_ALL };
 /* A commit or a round is complete: a majority of `values`, by place in `members`, has `reached`. */
 void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached);

@@ -45,7 +45,8 @@ void core_become_follower(struct raft *r, uint64_t term, uint64_t leader)
 
 bool core_hears_leader(const struct raft *r)
 {
-	return r->role == RAFT_LEADER || (r->leader != 0 && r->now_ms - r->heard_ms < r->election_ms);
+	return r->role == RAFT_LEADER ||
+	       (r->leader != 0 && r->now_ms - r->heard_ms < r->election_ms);
 }
 
 static bool own_vote_stored(const struct raft *r)
@@ -53,7 +54,8 @@ static bool own_vote_stored(const struct raft *r)
 	return r->durable_term == r->term && r->durable_vote == r->id;
 }
 
-/* A voter drops the request while a promise binds it, so the pause adds to each hand-over under leases. */
+/* A voter drops the request while a promise binds it, so the pause adds to each hand-over under
+ * leases. */
 static uint32_t resend_ms(const struct raft *r)
 {
 	return r->heartbeat_ms < RAFT_PROMISE_MS / 5 ? r->heartbeat_ms : RAFT_PROMISE_MS / 5;
@@ -122,7 +124,8 @@ static void count_votes(struct raft *r)
 
 void core_vote_stored(struct raft *r)
 {
-	if (r->role != RAFT_CANDIDATE || !own_vote_stored(r) || core_promised(r) || r->members[r->self].vote == VOTE_GRANTED)
+	if (r->role != RAFT_CANDIDATE || !own_vote_stored(r) || core_promised(r) ||
+	    r->members[r->self].vote == VOTE_GRANTED)
 		return;
 	r->members[r->self].vote = VOTE_GRANTED;
 	count_votes(r);
@@ -146,7 +149,8 @@ void core_election_tick(struct raft *r)
 		return;
 	}
 	if (r->now_ms >= r->election_due_ms || at_once) {
-		/* A candidate whose disk has not yet taken its last vote has no use for another term. */
+		/* A candidate whose disk has not yet taken its last vote has no use for another
+		 * term. */
 		if (r->role == RAFT_CANDIDATE && !own_vote_stored(r))
 			core_reset_election(r);
 		else
@@ -173,13 +177,15 @@ static bool up_to_date(const struct raft *r, const struct raft_message *m)
 	return m->log_term > last_term || (m->log_term == last_term && m->log_index >= r->log.last);
 }
 
-/* Whoever asks may be a stranger, and this member a learner or none: either may be behind on the configuration, and the candidate counts
- * only those of its own (4.1; etcd-io/raft has learners vote for the same reason). */
+/* Whoever asks may be a stranger, and this member a learner or none: either may be behind on the
+ * configuration, and the candidate counts only those of its own (4.1; etcd-io/raft has learners
+ * vote for the same reason). */
 void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
-	/* The candidate asks again. By now this member is in its term, so the old leader gets no new promise. */
+	/* The candidate asks again. By now this member is in its term, so the old leader gets no
+	 * new promise. */
 	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
 		/* A campaign of this member would spoil the hand-over. */
 		if (m->transfer)
@@ -205,7 +211,8 @@ void core_handle_vote_reply(struct raft *r, struct progress *p, const struct raf
 	bool pre = m->type == RAFT_PREVOTE_REPLY;
 	if (r->role != (pre ? RAFT_PRECANDIDATE : RAFT_CANDIDATE))
 		return;
-	/* A granted pre-vote is for the term that was asked about; everything else speaks of the present one. */
+	/* A granted pre-vote is for the term that was asked about; everything else speaks of the
+	 * present one. */
 	if (m->term != (pre && !m->reject ? r->term + 1 : r->term) || p->vote != VOTE_NONE)
 		return;
 	p->vote = m->reject ? VOTE_REJECTED : VOTE_GRANTED;

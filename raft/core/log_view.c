@@ -76,8 +76,8 @@ static void add_run(struct log_view *l, uint64_t first, uint64_t term)
 	l->runs[l->runs_count++] = (struct term_run){.first = first, .term = term};
 }
 
-/* Room for one more entry at the end: by moving the window to the front when at least half is free, so each move is paid for by as many
- * evictions. */
+/* Room for one more entry at the end: by moving the window to the front when at least half is free,
+ * so each move is paid for by as many evictions. */
 static void make_room(struct log_view *l)
 {
 	if (l->head + l->count < l->capacity)
@@ -98,7 +98,8 @@ static size_t cost(const struct raft_entry *e)
 	return e->size + ENTRY_OVERHEAD_BYTES;
 }
 
-void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void *data, uint32_t size)
+void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void *data,
+		     uint32_t size)
 {
 	void *copy = NULL;
 	if (size > 0) {
@@ -112,7 +113,8 @@ void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void
 		add_run(l, l->last + 1, term);
 	l->last++;
 	struct raft_entry *e = &l->slots[l->head + l->count++];
-	*e = (struct raft_entry){.term = term, .index = l->last, .type = type, .size = size, .data = copy};
+	*e = (struct raft_entry){
+		.term = term, .index = l->last, .type = type, .size = size, .data = copy};
 	l->bytes += cost(e);
 }
 

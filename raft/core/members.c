@@ -64,9 +64,11 @@ uint32_t members_ids(const struct raft_members *m, uint64_t *out)
 bool members_valid(const struct raft_members *m)
 {
 	uint64_t ids[3 * RAFT_MEMBERS_MAX];
-	if (m->voters_count > RAFT_MEMBERS_MAX || m->outgoing_count > RAFT_MEMBERS_MAX || m->learners_count > RAFT_MEMBERS_MAX)
+	if (m->voters_count > RAFT_MEMBERS_MAX || m->outgoing_count > RAFT_MEMBERS_MAX ||
+	    m->learners_count > RAFT_MEMBERS_MAX)
 		return false;
-	if (!distinct(m->voters, m->voters_count) || !distinct(m->outgoing, m->outgoing_count) || !distinct(m->learners, m->learners_count))
+	if (!distinct(m->voters, m->voters_count) || !distinct(m->outgoing, m->outgoing_count) ||
+	    !distinct(m->learners, m->learners_count))
 		return false;
 	for (uint32_t i = 0; i < m->learners_count; i++)
 		if (listed(m->voters, m->voters_count, m->learners[i]))
@@ -86,8 +88,10 @@ static bool same_set(const uint64_t *a, uint32_t a_count, const uint64_t *b, uin
 
 bool members_same(const struct raft_members *a, const struct raft_members *b)
 {
-	return !members_joint(a) && !members_joint(b) && same_set(a->voters, a->voters_count, b->voters, b->voters_count) &&
-	       same_set(a->learners, a->learners_count, b->learners, b->learners_count) && a->context_size == b->context_size &&
+	return !members_joint(a) && !members_joint(b) &&
+	       same_set(a->voters, a->voters_count, b->voters, b->voters_count) &&
+	       same_set(a->learners, a->learners_count, b->learners, b->learners_count) &&
+	       a->context_size == b->context_size &&
 	       (a->context_size == 0 || memcmp(a->context, b->context, a->context_size) == 0);
 }
 

@@ -17,7 +17,8 @@
  *     u8    type      0, 1 or 2 (enum raft_entry_type)
  *     bytes data      u32 length (at most RAFT_ENTRY_BYTES_MAX; 0 for a no-op), then the bytes
  *
- * Entries are numbered log_index + 1, + 2 and so on; the last must still be a number. Valid is what fits this and has not a byte more. */
+ * Entries are numbered log_index + 1, + 2 and so on; the last must still be a number. Valid is what
+ * fits this and has not a byte more. */
 #include "raft/raft.h"
 
 #include <errno.h>
@@ -53,7 +54,8 @@ static void decode_entry(struct reader *r, uint64_t index, struct raft_entry *e)
 	struct span data = reader_bytes(r, RAFT_ENTRY_BYTES_MAX);
 	e->size = (uint32_t)data.size;
 	e->data = data.data;
-	if (e->term == 0 || e->type > RAFT_ENTRY_CONFIG || (e->type == RAFT_ENTRY_NOOP && e->size > 0))
+	if (e->term == 0 || e->type > RAFT_ENTRY_CONFIG ||
+	    (e->type == RAFT_ENTRY_NOOP && e->size > 0))
 		reader_fail(r);
 }
 
@@ -73,9 +75,11 @@ static void decode_fields(struct reader *r, struct raft_message *m)
 	m->hint_index = reader_u64(r);
 	m->hint_term = reader_u64(r);
 	m->entries_count = reader_u32(r);
-	if (m->type < RAFT_PREVOTE || m->type > RAFT_LEASE_REPLY || flags & ~(FLAG_REJECT | FLAG_TRANSFER) || m->from == 0 || m->to == 0)
+	if (m->type < RAFT_PREVOTE || m->type > RAFT_LEASE_REPLY ||
+	    flags & ~(FLAG_REJECT | FLAG_TRANSFER) || m->from == 0 || m->to == 0)
 		reader_fail(r);
-	if (m->entries_count > RAFT_APPEND_ENTRIES_MAX || (m->entries_count > 0 && m->type != RAFT_APPEND))
+	if (m->entries_count > RAFT_APPEND_ENTRIES_MAX ||
+	    (m->entries_count > 0 && m->type != RAFT_APPEND))
 		reader_fail(r);
 	if (m->log_index > UINT64_MAX - RAFT_APPEND_ENTRIES_MAX - 1)
 		reader_fail(r);

@@ -1,8 +1,10 @@
-/* pace.c: under load, a leader sends at once only what somebody waits for. The rest follows every pace_ms, in one message a member.
+/* pace.c: under load, a leader sends at once only what somebody waits for. The rest follows every
+ * pace_ms, in one message a member.
  *
- * A message costs more than all else in a small write or read. A commit or a round needs the members that completed the last one
- * (the "thrifty" mode of EPaxos, SOSP 2013). If one of them fails, the others take over after pace_ms.
- * To Raft this is a network that delays messages, so no rule of safety depends on it. */
+ * A message costs more than all else in a small write or read. A commit or a round needs the
+ * members that completed the last one (the "thrifty" mode of EPaxos, SOSP 2013). If one of them
+ * fails, the others take over after pace_ms. To Raft this is a network that delays messages, so no
+ * rule of safety depends on it. */
 #include "raft/core/core.h"
 
 /* Load is a commit or round for each pace_ms, on average over so many. */
@@ -40,7 +42,8 @@ void core_pace_begin(struct raft *r)
 {
 	bool changes = r->transfer_to || !configuration_committed(r) || configuration_left_out(r);
 
-	r->pace.holds = r->now_ms < r->pace.load_ms && r->now_ms < r->pace.due_ms && !r->heartbeat_wanted && !changes;
+	r->pace.holds = r->now_ms < r->pace.load_ms && r->now_ms < r->pace.due_ms &&
+			!r->heartbeat_wanted && !changes;
 	if (!r->pace.holds)
 		r->pace.due_ms = r->now_ms + r->pace_ms;
 }

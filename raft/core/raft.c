@@ -12,7 +12,8 @@ static bool config_valid(const struct raft_config *c)
 		return false;
 	if (c->heartbeat_ms == 0 || c->heartbeat_ms >= c->election_ms || c->inflight_max == 0)
 		return false;
-	if (c->log_first == 0 || (c->log_first == 1 && c->log_base_term != 0) || c->log_base_term > c->hard.term)
+	if (c->log_first == 0 || (c->log_first == 1 && c->log_base_term != 0) ||
+	    c->log_base_term > c->hard.term)
 		return false;
 	return c->applied >= c->log_first - 1;
 }
@@ -36,7 +37,8 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->now_ms = config->now_ms;
 	r->term = r->durable_term = config->hard.term;
 	r->vote = r->durable_vote = config->hard.vote;
-	r->commit_hint = config->hard.commit > config->applied ? config->hard.commit : config->applied;
+	r->commit_hint =
+		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->ticket_base = config->ticket_base;
 	core_promise(r); /* it has forgotten what it promised before the restart */
@@ -64,7 +66,8 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 {
 	struct raft_members members;
 	bool config = entry->type == RAFT_ENTRY_CONFIG;
-	if (entry->index != r->log.last + 1 || entry->term < log_view_last_term(&r->log) || entry->term == 0 || entry->term > r->term)
+	if (entry->index != r->log.last + 1 || entry->term < log_view_last_term(&r->log) ||
+	    entry->term == 0 || entry->term > r->term)
 		return -EINVAL;
 	if (config && !configuration_decode(entry, &members))
 		return -EINVAL;
@@ -112,7 +115,8 @@ static uint64_t role_deadline_ms(const struct raft *r)
 	uint64_t due = r->now_ms + hour_ms;
 	if (r->role == RAFT_LEADER) {
 		if (r->members_count > 1)
-			due = r->pace.holds ? earlier(r->pace.due_ms, r->heartbeat_due_ms) : r->heartbeat_due_ms;
+			due = r->pace.holds ? earlier(r->pace.due_ms, r->heartbeat_due_ms)
+					    : r->heartbeat_due_ms;
 		return r->transfer_to ? earlier(due, r->transfer_due_ms) : due;
 	}
 	if (core_only_voter(r) && r->role == RAFT_FOLLOWER)
@@ -125,7 +129,8 @@ static uint64_t role_deadline_ms(const struct raft *r)
 
 uint64_t raft_deadline_ms(const struct raft *r)
 {
-	return r->role == RAFT_FOLLOWER ? role_deadline_ms(r) : earlier(role_deadline_ms(r), core_lease_deadline_ms(r));
+	return r->role == RAFT_FOLLOWER ? role_deadline_ms(r)
+					: earlier(role_deadline_ms(r), core_lease_deadline_ms(r));
 }
 
 bool core_term_committed(const struct raft *r)
@@ -159,16 +164,20 @@ bool core_recent(const struct raft *r, const struct progress *p)
 	return r->now_ms - p->heard_ms < r->election_ms;
 }
 
-/* An old term's question is answered with the new term, so that whoever asked catches up and a deposed leader steps down; an old term's
- * answer means nothing. */
+/* An old term's question is answered with the new term, so that whoever asked catches up and a
+ * deposed leader steps down; an old term's answer means nothing. */
 static void answer_stale(struct raft *r, const struct raft_message *m)
 {
 	if (m->type == RAFT_PREVOTE)
-		core_send(r, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .to = m->from, .reject = true});
+		core_send(r, (struct raft_message){
+				     .type = RAFT_PREVOTE_REPLY, .to = m->from, .reject = true});
 	else if (m->type == RAFT_VOTE)
-		core_send(r, (struct raft_message){.type = RAFT_VOTE_REPLY, .to = m->from, .reject = true});
+		core_send(r, (struct raft_message){
+				     .type = RAFT_VOTE_REPLY, .to = m->from, .reject = true});
 	else if (m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT)
-		core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT_REPLY, .to = m->from, .log_index = r->log.last});
+		core_send(r, (struct raft_message){.type = RAFT_HEARTBEAT_REPLY,
+						   .to = m->from,
+						   .log_index = r->log.last});
 }
 
 /* Brings this member to the message's term; false if the message ends here. */
@@ -204,7 +213,8 @@ static void step_leader(struct raft *r, struct progress *p, const struct raft_me
 	core_lease_grant(r);
 }
 
-/* A member may be behind on the configuration, so these are heard whoever sends them: they prove themselves by their term and log (4.1). */
+/* A member may be behind on the configuration, so these are heard whoever sends them: they prove
+ * themselves by their term and log (4.1). */
 static bool heard_from_strangers(const struct raft *r, const struct raft_message *m)
 {
 	switch (m->type) {
@@ -221,20 +231,25 @@ static bool heard_from_strangers(const struct raft *r, const struct raft_message
 	}
 }
 
-/* A member that leaves is one only to the leader that sees it off, and cannot make that step down. */
+/* A member that leaves is one only to the leader that sees it off, and cannot make that step
+ * down. */
 static struct progress *sender(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = core_member(r, m->from);
 	return p && p->departing && (r->role != RAFT_LEADER || m->term > r->term) ? NULL : p;
 }
 
-/* Terms only rise, so a single wrong value, if it were believed, would stay for ever, and the highest possible one would end all elections. Honest terms
- * rise by one an election. But a member that was away must follow whatever the others have come to: while it hears no leader, it believes twice as much with
- * each election timeout. */
+/* Terms only rise, so a single wrong value, if it were believed, would stay for ever, and the
+ * highest possible one would end all elections. Honest terms rise by one an election. But a member
+ * that was away must follow whatever the others have come to: while it hears no leader, it believes
+ * twice as much with each election timeout. */
 static bool term_sound(const struct raft *r, uint64_t term)
 {
 	uint64_t silent = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
-	return term <= r->term || term - r->term <= RAFT_TERMS_AHEAD << (silent < TERM_DOUBLINGS_MAX ? silent : TERM_DOUBLINGS_MAX);
+	return term <= r->term ||
+	       term - r->term <=
+		       RAFT_TERMS_AHEAD
+			       << (silent < TERM_DOUBLINGS_MAX ? silent : TERM_DOUBLINGS_MAX);
 }
 
 static bool index_sound(const struct raft *r, uint64_t index)
@@ -252,7 +267,8 @@ void raft_step(struct raft *r, const struct raft_message *m)
 	struct progress *p = sender(r, m);
 	if (!message_sound(r, m))
 		return;
-	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 || (!p && !heard_from_strangers(r, m)) || !meet_term(r, m))
+	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 ||
+	    (!p && !heard_from_strangers(r, m)) || !meet_term(r, m))
 		return;
 	switch ((enum raft_message_type)m->type) {
 	case RAFT_PREVOTE:
@@ -292,7 +308,8 @@ bool core_log_full(const struct raft *r, uint32_t size)
 {
 	if (r->uncommitted_bytes > 0 && r->uncommitted_bytes + size > r->uncommitted_bytes_max)
 		return true;
-	return r->log.bytes > r->cache_bytes_max + r->uncommitted_bytes_max; /* committed by the others, but not stored here */
+	/* committed by the others, but not stored here */
+	return r->log.bytes > r->cache_bytes_max + r->uncommitted_bytes_max;
 }
 
 int raft_propose(struct raft *r, const void *data, uint32_t size)

@@ -40,7 +40,8 @@ void raft_read_forget(struct raft *r, uint64_t ticket)
 		r->asks_count = 0;
 }
 
-/* Answers all of this member's reads up to `ticket`. The index is that of the newest round, which is right for older reads too. */
+/* Answers all of this member's reads up to `ticket`. The index is that of the newest round, which
+ * is right for older reads too. */
 static void answer(struct raft *r, uint64_t ticket, uint64_t index)
 {
 	if (ticket <= r->read_done || ticket > r->read_last)
@@ -54,7 +55,8 @@ static void answer(struct raft *r, uint64_t ticket, uint64_t index)
 
 /* --- the leader --- */
 
-/* The question shows that its sender was still in this term after its reads began, as a reply to a heartbeat would. */
+/* The question shows that its sender was still in this term after its reads began, as a reply to a
+ * heartbeat would. */
 static bool majority_with(const struct raft *r, const struct progress *asker)
 {
 	uint64_t agrees[PLACES_MAX];
@@ -67,7 +69,10 @@ void core_handle_read_index(struct raft *r, struct progress *p, const struct raf
 {
 	raft_attend(r, p->id);
 	if (core_term_committed(r) && majority_with(r, p))
-		core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .to = p->id, .round = m->round, .log_index = r->commit});
+		core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+						   .to = p->id,
+						   .round = m->round,
+						   .log_index = r->commit});
 	else if (m->round > p->read_waiting)
 		p->read_waiting = m->round;
 	r->flush = true;
@@ -89,7 +94,8 @@ static void add_asker(struct read_round *round, uint64_t id, uint64_t ticket)
 
 bool core_read_begin_round(struct raft *r)
 {
-	/* Before it has committed in its own term a leader's commit index may be behind what was committed (6.4, step 1). */
+	/* Before it has committed in its own term a leader's commit index may be behind what was
+	 * committed (6.4, step 1). */
 	bool committed = log_view_term(&r->log, r->commit) == r->term;
 	if (!committed || r->rounds_count == READ_ROUNDS_MAX || !anyone_waiting(r))
 		return false;
@@ -118,8 +124,10 @@ static void end_round(struct raft *r, const struct read_round *round)
 		if (id == r->id)
 			answer(r, ticket, round->index);
 		else
-			core_send(r, (struct raft_message){
-					     .type = RAFT_READ_INDEX_REPLY, .to = id, .round = ticket, .log_index = round->index});
+			core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+							   .to = id,
+							   .round = ticket,
+							   .log_index = round->index});
 	}
 }
 
@@ -145,14 +153,16 @@ void core_read_confirm(struct raft *r)
 
 void core_read_ask(struct raft *r)
 {
-	if (!outstanding(r) || r->leader == 0 || r->leader == r->id || !own_waiting(r) || r->asks_count == READ_ROUNDS_MAX)
+	if (!outstanding(r) || r->leader == 0 || r->leader == r->id || !own_waiting(r) ||
+	    r->asks_count == READ_ROUNDS_MAX)
 		return;
 	if (r->asks_count == 0)
 		r->ask_due_ms = r->now_ms + r->heartbeat_ms;
 	r->asks[r->asks_count++] = r->read_last;
 	r->counters.read_questions++;
 	r->read_asked = r->read_last;
-	core_send(r, (struct raft_message){.type = RAFT_READ_INDEX, .to = r->leader, .round = r->read_last});
+	core_send(r, (struct raft_message){
+			     .type = RAFT_READ_INDEX, .to = r->leader, .round = r->read_last});
 }
 
 void core_read_tick(struct raft *r)

@@ -1,9 +1,11 @@
-/* read_lease.c: leases under which a member reads without asking anybody. docs/internals/raft.md has the argument.
+/* read_lease.c: leases under which a member reads without asking anybody. docs/internals/raft.md
+ * has the argument.
  *
  *	member  --RAFT_LEASE-->  leader  --heartbeat-->  voters, which promise not to vote for RAFT_PROMISE_MS
  *	member  <--RAFT_LEASE_REPLY--  leader, once a majority has promised
  *
- * The member counts RAFT_LEASE_MS from before it asked. All others count the longer RAFT_PROMISE_MS from a later moment. */
+ * The member counts RAFT_LEASE_MS from before it asked. All others count the longer RAFT_PROMISE_MS
+ * from a later moment. */
 #include "raft/core/core.h"
 
 /* Requests that arrive within this time share a round of heartbeats. */
@@ -35,7 +37,8 @@ bool core_promised(const struct raft *r)
 
 void raft_lease_ask(struct raft *r, uint64_t stamp)
 {
-	const struct raft_message m = {.type = RAFT_LEASE, .to = r->leader, .round = r->ticket_base, .hint_index = stamp};
+	const struct raft_message m = {
+		.type = RAFT_LEASE, .to = r->leader, .round = r->ticket_base, .hint_index = stamp};
 
 	if (r->role == RAFT_LEADER)
 		core_handle_lease(r, &r->members[r->self], &m);
@@ -57,7 +60,8 @@ struct raft_lease raft_lease(const struct raft *r)
 	bool decides = r->role == RAFT_LEADER && core_term_committed(r);
 	uint64_t index = decides ? r->commit : lease_max(r->commit, r->stored);
 
-	return (struct raft_lease){.stamp = r->lease.stamp, .index = lease_max(index, r->lease.index)};
+	return (struct raft_lease){.stamp = r->lease.stamp,
+				   .index = lease_max(index, r->lease.index)};
 }
 
 /* --- the leader --- */
@@ -72,8 +76,11 @@ void core_handle_lease(struct raft *r, struct progress *p, const struct raft_mes
 	/* If each request replaced the one before, none would be granted on a slow network. */
 	if (p->departing || lease_waits(r, p))
 		return;
-	p->lease_request = (struct lease_request){
-		.boot = m->round, .stamp = m->hint_index, .round = r->round, .last = r->log.last, .end_ms = r->now_ms + RAFT_PROMISE_MS};
+	p->lease_request = (struct lease_request){.boot = m->round,
+						  .stamp = m->hint_index,
+						  .round = r->round,
+						  .last = r->log.last,
+						  .end_ms = r->now_ms + RAFT_PROMISE_MS};
 	core_lease_grant(r);
 	if (lease_waits(r, p) && r->heartbeat_due_ms > r->now_ms + GATHER_MS)
 		r->heartbeat_due_ms = r->now_ms + GATHER_MS;
@@ -90,8 +97,11 @@ bool core_lease_wanted(const struct raft *r)
 static void lease_grant(struct raft *r, struct progress *p)
 {
 	const struct lease_request q = p->lease_request;
-	const struct raft_message m = {
-		.type = RAFT_LEASE_REPLY, .to = p->id, .round = q.boot, .hint_index = q.stamp, .log_index = r->commit};
+	const struct raft_message m = {.type = RAFT_LEASE_REPLY,
+				       .to = p->id,
+				       .round = q.boot,
+				       .hint_index = q.stamp,
+				       .log_index = r->commit};
 
 	p->lease_request = (struct lease_request){0};
 	p->lease_end_ms = q.end_ms;
@@ -106,16 +116,19 @@ void core_lease_grant(struct raft *r)
 {
 	uint64_t rounds[PLACES_MAX];
 
-	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r) || members_joint(raft_members_now(r)))
+	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r) ||
+	    members_joint(raft_members_now(r)))
 		return;
 	for (uint32_t i = 0; i < r->members_count; i++)
 		rounds[i] = i == r->self ? UINT64_MAX : r->members[i].round_promised;
 	uint64_t promised = configuration_reached(r, rounds);
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
-		/* A holder whose disk hangs would hold up all writes for as long as it got new leases. */
+		/* A holder whose disk hangs would hold up all writes for as long as it got new
+		 * leases. */
 		bool keeps_up = i == r->self || p->match >= p->lease_request.last;
-		if (lease_waits(r, p) && !p->departing && keeps_up && promised > p->lease_request.round)
+		if (lease_waits(r, p) && !p->departing && keeps_up &&
+		    promised > p->lease_request.round)
 			lease_grant(r, p);
 	}
 }

@@ -14,8 +14,9 @@ static void queue_push(struct message_queue *q, const struct raft_message *m)
 	q->items[q->count++] = *m;
 }
 
-/* What must not be said before it is durable. A request for votes is among it: it says that this member is in a new term, voted for
- * itself, and has the log that it names; if a crash took any of that back, a late answer could still elect it. */
+/* What must not be said before it is durable. A request for votes is among it: it says that this
+ * member is in a new term, voted for itself, and has the log that it names; if a crash took any of
+ * that back, a late answer could still elect it. */
 static bool is_promise(const struct raft_message *m)
 {
 	switch (m->type) {
@@ -34,7 +35,8 @@ static bool is_promise(const struct raft_message *m)
 static bool merge_reply(struct message_queue *q, const struct raft_message *m)
 {
 	struct raft_message *last = q->count > 0 ? &q->items[q->count - 1] : NULL;
-	if (!last || m->type != RAFT_APPEND_REPLY || last->type != m->type || last->to != m->to || last->term != m->term)
+	if (!last || m->type != RAFT_APPEND_REPLY || last->type != m->type || last->to != m->to ||
+	    last->term != m->term)
 		return false;
 	if (m->log_index > last->log_index)
 		last->log_index = m->log_index;
@@ -174,7 +176,8 @@ static void queue_list(struct message_queue *q, struct message_queue *listed)
 	*q = spent;
 }
 
-/* The messages and fetches gathered so far change places with those that the last call returned, which are spent now. */
+/* The messages and fetches gathered so far change places with those that the last call returned,
+ * which are spent now. */
 static void list_messages(struct raft *r, struct raft_ready *out)
 {
 	free_fetched(r->listed_fetched, r->listed_fetched_count);
@@ -208,8 +211,10 @@ static void list_members(struct raft *r, struct raft_ready *out)
 
 const struct raft_ready *raft_ready(struct raft *r)
 {
-	/* Entries listed by the last call are no longer looked at, so now they may leave the window. */
-	log_view_evict(&r->log, r->applied < r->stored ? r->applied : r->stored, r->cache_bytes_max);
+	/* Entries listed by the last call are no longer looked at, so now they may leave the
+	 * window. */
+	log_view_evict(&r->log, r->applied < r->stored ? r->applied : r->stored,
+		       r->cache_bytes_max);
 	if (r->flush) {
 		r->flush = false;
 		if (r->role == RAFT_LEADER)
@@ -232,6 +237,7 @@ const struct raft_ready *raft_ready(struct raft *r)
 
 bool raft_has_ready(const struct raft *r)
 {
-	return r->flush || r->hard_changed || r->install || r->members_changed || r->log.last > r->listed || applicable(r) > r->applied ||
-	       r->send.count > 0 || r->send_stored.count > 0 || r->read_ready;
+	return r->flush || r->hard_changed || r->install || r->members_changed ||
+	       r->log.last > r->listed || applicable(r) > r->applied || r->send.count > 0 ||
+	       r->send_stored.count > 0 || r->read_ready;
 }

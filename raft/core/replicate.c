@@ -32,7 +32,8 @@ static void drop_abandoned(struct raft *r)
 	uint64_t keep = r->log.last;
 	if (r->abandon_ms == 0 || r->now_ms - r->deposed_ms < r->abandon_ms)
 		return;
-	while (keep > r->commit && log_view_term(&r->log, keep) == r->led_term && log_view_at(&r->log, keep)->type == RAFT_ENTRY_COMMAND)
+	while (keep > r->commit && log_view_term(&r->log, keep) == r->led_term &&
+	       log_view_at(&r->log, keep)->type == RAFT_ENTRY_COMMAND)
 		keep--;
 	if (keep < r->log.last)
 		core_truncate(r, keep + 1);
@@ -46,7 +47,8 @@ void core_lead(struct raft *r)
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);
 		p->snapshot_asked = p->round_owed = false;
-		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms = 0;
+		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms =
+			0;
 		p->lease_request = (struct lease_request){0};
 		p->heard_ms = r->now_ms;
 	}
@@ -56,7 +58,8 @@ void core_lead(struct raft *r)
 	r->uncommitted_bytes = 0;
 	for (uint64_t i = r->commit + 1; i <= r->log.last; i++)
 		r->uncommitted_bytes += log_view_at(&r->log, i)->size;
-	/* Entries of earlier terms are committed through one of this term (3.6.2), and reads wait for it (6.4). */
+	/* Entries of earlier terms are committed through one of this term (3.6.2), and reads wait
+	 * for it (6.4). */
 	if (r->log.last == 0)
 		configuration_append(r, raft_members_now(r));
 	else
@@ -73,7 +76,8 @@ uint64_t core_everywhere(const struct raft *r)
 	return index > r->everywhere ? index : r->everywhere;
 }
 
-/* Whether a majority was last in touch, this member included if it votes, so long ago that it may have elected another (check-quorum, 6.2). */
+/* Whether a majority was last in touch, this member included if it votes, so long ago that it may
+ * have elected another (check-quorum, 6.2). */
 static bool quorum_silent(const struct raft *r)
 {
 	uint64_t heard[PLACES_MAX];
@@ -91,17 +95,20 @@ static bool others_commit(const struct raft *r)
 	return true;
 }
 
-/* The others may be a majority without this member, and go on committing while its disk hangs: but then it applies nothing, answers nobody,
- * and its log grows in memory. If they can't commit either, no other member could be elected. Reads go on as long as this one leads. */
+/* The others may be a majority without this member, and go on committing while its disk hangs: but
+ * then it applies nothing, answers nobody, and its log grows in memory. If they can't commit
+ * either, no other member could be elected. Reads go on as long as this one leads. */
 static bool disk_hangs(const struct raft *r)
 {
 	return !core_only_voter(r) && r->saves_count > 0 &&
-	       r->now_ms - r->saves[0].listed_ms > (uint64_t)DISK_ELECTIONS_MAX * r->election_ms && others_commit(r);
+	       r->now_ms - r->saves[0].listed_ms > (uint64_t)DISK_ELECTIONS_MAX * r->election_ms &&
+	       others_commit(r);
 }
 
 void core_leader_tick(struct raft *r, uint64_t slept_ms)
 {
-	/* After a sleep replies may wait unread: they are given a heartbeat's time before silence is concluded. */
+	/* After a sleep replies may wait unread: they are given a heartbeat's time before silence
+	 * is concluded. */
 	if (slept_ms > r->election_ms / 2)
 		r->grace_ms = r->now_ms + r->heartbeat_ms;
 	if ((quorum_silent(r) || disk_hangs(r)) && r->now_ms >= r->grace_ms) {
@@ -132,7 +139,8 @@ bool core_advance_commit(struct raft *r)
 	return true;
 }
 
-static void send_append(struct raft *r, struct progress *p, const struct raft_entry *entries, uint32_t count)
+static void send_append(struct raft *r, struct progress *p, const struct raft_entry *entries,
+			uint32_t count)
 {
 	uint64_t end = p->next - 1 + count;
 	core_send(r, (struct raft_message){.type = RAFT_APPEND,
@@ -150,14 +158,16 @@ static void send_append(struct raft *r, struct progress *p, const struct raft_en
 }
 
 /* Sends and goes on without waiting for the answer. */
-static void send_ahead(struct raft *r, struct progress *p, const struct raft_entry *entries, uint32_t count)
+static void send_ahead(struct raft *r, struct progress *p, const struct raft_entry *entries,
+		       uint32_t count)
 {
 	send_append(r, p, entries, count);
 	p->next += count;
 	uint64_t bytes = 0;
 	for (uint32_t i = 0; i < count; i++)
 		bytes += entries[i].size + ENTRY_HEADER_BYTES;
-	p->inflight[(p->inflight_head + p->inflight_count++) % r->inflight_max] = (struct inflight){p->next - 1, bytes};
+	p->inflight[(p->inflight_head + p->inflight_count++) % r->inflight_max] =
+		(struct inflight){p->next - 1, bytes};
 	p->inflight_bytes += bytes;
 }
 
@@ -177,7 +187,8 @@ static uint32_t batch_count(const struct raft *r, uint64_t next)
 
 static void send_probe(struct raft *r, struct progress *p)
 {
-	/* Entries that would have to be fetched first wait until it is known that they are wanted. */
+	/* Entries that would have to be fetched first wait until it is known that they are
+	 * wanted. */
 	bool at_hand = p->next <= r->log.last && p->next >= log_view_window_first(&r->log);
 	uint32_t count = at_hand ? batch_count(r, p->next) : 0;
 	send_append(r, p, count > 0 ? log_view_at(&r->log, p->next) : NULL, count);
@@ -197,7 +208,8 @@ static void send_pipelined(struct raft *r, struct progress *p)
 	if (p->fetching && r->now_ms < p->fetch_due_ms)
 		return;
 	p->fetching = false;
-	while (p->inflight_count < r->inflight_max && p->inflight_bytes < RAFT_INFLIGHT_BYTES_MAX && p->next <= r->log.last) {
+	while (p->inflight_count < r->inflight_max && p->inflight_bytes < RAFT_INFLIGHT_BYTES_MAX &&
+	       p->next <= r->log.last) {
 		if (p->next < log_view_window_first(&r->log)) {
 			ask_fetch(r, p);
 			return;
@@ -208,7 +220,8 @@ static void send_pipelined(struct raft *r, struct progress *p)
 
 static void replicate_to(struct raft *r, struct progress *p)
 {
-	if (p->state == PROGRESS_SNAPSHOT || (p->departing && p->next < log_view_window_first(&r->log)))
+	if (p->state == PROGRESS_SNAPSHOT ||
+	    (p->departing && p->next < log_view_window_first(&r->log)))
 		return; /* nobody goes to the disk for one that leaves */
 	if (p->next < r->log.first) {
 		core_need_snapshot(r, p);
@@ -283,8 +296,11 @@ static void back_off(struct raft *r, struct progress *p, const struct raft_messa
 	if (p->state == PROGRESS_REPLICATE ? m->log_index <= p->match : m->log_index != p->next - 1)
 		return; /* the answer to something older */
 	if (m->hint_index < p->match)
-		return; /* it has forgotten what it stored: asking at once again would only be refused at once */
-	uint64_t next = least(m->log_index, log_view_at_most(&r->log, m->hint_index, m->hint_term) + 1);
+		/* it has forgotten what it stored: asking at once again would only be refused at
+		 * once */
+		return;
+	uint64_t next =
+		least(m->log_index, log_view_at_most(&r->log, m->hint_index, m->hint_term) + 1);
 	core_probe(p, next > p->match ? next : p->match + 1);
 	r->flush = true;
 }
@@ -316,8 +332,9 @@ void core_handle_append_reply(struct raft *r, struct progress *p, const struct r
 	r->flush = true;
 }
 
-/* Frames may be lost without notice. This reply left behind all appends that were sent before the sampled heartbeat, so if the follower's
- * log does not reach that far they are gone; if it does but no acknowledgement has come for long, that may be gone (or wait for a disk). */
+/* Frames may be lost without notice. This reply left behind all appends that were sent before the
+ * sampled heartbeat, so if the follower's log does not reach that far they are gone; if it does but
+ * no acknowledgement has come for long, that may be gone (or wait for a disk). */
 static void find_losses(struct raft *r, struct progress *p, uint64_t follower_last)
 {
 	bool outstanding = p->match < p->sample_sent || (p->state == PROGRESS_PROBE && p->paused);
@@ -343,13 +360,15 @@ void core_handle_heartbeat_reply(struct raft *r, struct progress *p, const struc
 	}
 }
 
-static bool still_fits(const struct raft *r, const struct progress *p, const struct raft_entry *entries, uint32_t count)
+static bool still_fits(const struct raft *r, const struct progress *p,
+		       const struct raft_entry *entries, uint32_t count)
 {
-	if (!p->fetching || count == 0 || p->state != PROGRESS_REPLICATE || entries[0].index != p->next ||
-	    p->inflight_count == r->inflight_max)
+	if (!p->fetching || count == 0 || p->state != PROGRESS_REPLICATE ||
+	    entries[0].index != p->next || p->inflight_count == r->inflight_max)
 		return false;
 	for (uint32_t i = 0; i < count; i++)
-		if (entries[i].index != p->next + i || log_view_term(&r->log, entries[i].index) != entries[i].term)
+		if (entries[i].index != p->next + i ||
+		    log_view_term(&r->log, entries[i].index) != entries[i].term)
 			return false;
 	return true;
 }

@@ -2,7 +2,8 @@
 
 #include <errno.h>
 
-/* A transfer that the driver has under way is not asked for a second time, even if the need for it ended and came back. */
+/* A transfer that the driver has under way is not asked for a second time, even if the need for it
+ * ended and came back. */
 void core_need_snapshot(struct raft *r, struct progress *p)
 {
 	/* A member that does not answer would not take it either. */
@@ -30,10 +31,12 @@ void raft_snapshot_over(struct raft *r, uint64_t to)
 
 static bool needs_install(const struct raft *r, uint64_t index, uint64_t term)
 {
-	return r->role != RAFT_LEADER && index > r->commit && (index > r->log.last || log_view_term(&r->log, index) != term);
+	return r->role != RAFT_LEADER && index > r->commit &&
+	       (index > r->log.last || log_view_term(&r->log, index) != term);
 }
 
-/* The log is that of the snapshot now: what was listed, or is being stored, of the old one says nothing about it. */
+/* The log is that of the snapshot now: what was listed, or is being stored, of the old one says
+ * nothing about it. */
 static void begin_log(struct raft *r, uint64_t index, uint64_t term)
 {
 	log_view_free(&r->log);
@@ -61,6 +64,8 @@ int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raf
 	begin_log(r, index, term);
 	configuration_begin(r, index, members);
 	if (r->leader != 0)
-		core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY, .to = r->leader, .log_index = index});
+		core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY,
+						   .to = r->leader,
+						   .log_index = index});
 	return 0;
 }

@@ -55,7 +55,8 @@ int peer_address_url(const char *address, char url[PEER_URL_BYTES])
 	char host[HOST_BYTES];
 	char numeric[INET_ADDRSTRLEN];
 	uint16_t port;
-	struct addrinfo hints = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
+	struct addrinfo hints = {
+		.ai_family = AF_INET, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
 	struct addrinfo *found = NULL;
 
 	if (!split(address, host, &port))
@@ -83,14 +84,17 @@ void peer_address_toward(const char *listen, const char *url, char *out, size_t 
 	snprintf(out, size, "%s", listen);
 	if (!split(listen, host, &port) || (strcmp(host, "*") != 0 && strcmp(host, "0.0.0.0") != 0))
 		return;
-	if (!split(url + strlen("tcp://"), host, &other_port) || inet_pton(AF_INET, host, &in.sin_addr) != 1)
+	if (!split(url + strlen("tcp://"), host, &other_port) ||
+	    inet_pton(AF_INET, host, &in.sin_addr) != 1)
 		return;
 	in.sin_port = htons(other_port);
 	/* Connecting a datagram socket only makes the kernel choose a source address. */
 	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;
-	if (connect(fd, (struct sockaddr *)&in, sizeof(in)) == 0 && getsockname(fd, (struct sockaddr *)&in, &in_size) == 0)
-		snprintf(out, size, "%s:%u", inet_ntop(AF_INET, &in.sin_addr, host, sizeof(host)), port);
+	if (connect(fd, (struct sockaddr *)&in, sizeof(in)) == 0 &&
+	    getsockname(fd, (struct sockaddr *)&in, &in_size) == 0)
+		snprintf(out, size, "%s:%u", inet_ntop(AF_INET, &in.sin_addr, host, sizeof(host)),
+			 port);
 	close(fd);
 }

@@ -23,7 +23,8 @@ struct image {
 	uint32_t reserved2;
 	uint32_t crc;
 };
-_Static_assert(sizeof(struct image) == PEER_FRAME_HEAD_BYTES, "the header is sent as it lies in memory");
+_Static_assert(sizeof(struct image) == PEER_FRAME_HEAD_BYTES,
+	       "the header is sent as it lies in memory");
 
 static uint32_t frame_crc(const struct image *i, const uint8_t *payload)
 {
@@ -75,23 +76,27 @@ static bool is_known(const struct image *i)
 
 static bool is_regular(const struct image *i)
 {
-	return i->kind >= PEER_RAFT && i->kind <= PEER_HOLD && i->upgrades <= PEER_UPGRADES_MAX && i->reserved1 == 0 && i->reserved2 == 0;
+	return i->kind >= PEER_RAFT && i->kind <= PEER_HOLD && i->upgrades <= PEER_UPGRADES_MAX &&
+	       i->reserved1 == 0 && i->reserved2 == 0;
 }
 
 /* Nothing in the header is believed before its seal was opened, or its CRC compared. */
-static enum peer_frame_verdict verify(const struct image *i, uint8_t *frame, const struct secret *secret)
+static enum peer_frame_verdict verify(const struct image *i, uint8_t *frame,
+				      const struct secret *secret)
 {
 	const uint8_t *nonce = frame + sizeof(*i);
 	uint8_t *payload = frame + peer_frame_payload(secret);
 
 	if (!secret)
 		return i->crc == frame_crc(i, payload) ? PEER_FRAME_GOOD : PEER_FRAME_MALFORMED;
-	if (!secret_open(secret, SECRET_PEER, nonce, (struct span){frame, sizeof(*i)}, payload, i->size))
+	if (!secret_open(secret, SECRET_PEER, nonce, (struct span){frame, sizeof(*i)}, payload,
+			 i->size))
 		return PEER_FRAME_FORGED;
 	return i->crc == 0 ? PEER_FRAME_GOOD : PEER_FRAME_MALFORMED;
 }
 
-enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const struct secret *secret, struct peer_frame_head *out)
+enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const struct secret *secret,
+					  struct peer_frame_head *out)
 {
 	struct image i;
 

@@ -7,17 +7,22 @@
  *   56 u32 zero             60 u32 CRC32C of bytes 0..59 and of the payload; 0 with seal 1
  *   64 payload
  *
- * Seal 0 is none. Seal 1 is XChaCha20-Poly1305 (base/secret.h): a random nonce of 24 bytes behind the header, then the payload encrypted, then a tag
- * of 16 bytes that also covers the whole header. A frame with a seal, a kind or a format that this program does not know is malformed to it.
+ * Seal 0 is none. Seal 1 is XChaCha20-Poly1305 (base/secret.h): a random nonce of 24 bytes behind
+ * the header, then the payload encrypted, then a tag of 16 bytes that also covers the whole header.
+ * A frame with a seal, a kind or a format that this program does not know is malformed to it.
  *
- * A sealed frame is taken once (replay_window.h), but for those that introduce a node that has no link yet (PEER_JOIN, and PEER_MEMBERS of a leader
- * that is not known): these carry what makes a repetition harmless in their payloads (store/cluster/bootstrap.c, store/cluster/membership.c). What a node has seen it forgets
- * when it restarts, so frames of its peers' current boots could then be played to it again: to raft that is a network that is late and repeats
- * itself, which it stands; proposals are applied once whatever comes twice; requests for a change of members carry a challenge.
+ * A sealed frame is taken once (replay_window.h), but for those that introduce a node that has no
+ * link yet (PEER_JOIN, and PEER_MEMBERS of a leader that is not known): these carry what makes a
+ * repetition harmless in their payloads (store/cluster/bootstrap.c, store/cluster/membership.c).
+ * What a node has seen it forgets when it restarts, so frames of its peers' current boots could
+ * then be played to it again: to raft that is a network that is late and repeats itself, which it
+ * stands; proposals are applied once whatever comes twice; requests for a change of members carry a
+ * challenge.
  *
- * What nanomsg cannot take at once because the connection is busy waits in a short queue for each member, in order, and is sent as soon as the
- * connection takes more; what does not fit there, or has no connection to go to, is dropped. A link that is sent to for 2 s with nothing coming
- * from that member is connected anew. */
+ * What nanomsg cannot take at once because the connection is busy waits in a short queue for each
+ * member, in order, and is sent as soon as the connection takes more; what does not fit there, or
+ * has no connection to go to, is dropped. A link that is sent to for 2 s with nothing coming from
+ * that member is connected anew. */
 #include "raft/transport/peer.h"
 
 #include "base/clock.h"
@@ -44,7 +49,8 @@
 
 #define GUESTS_MAX 4
 #define LINKS_MAX (PEER_MEMBERS_MAX + GUESTS_MAX)
-/* Connections to this node: each member has one or two, and some more while connections are made anew. */
+/* Connections to this node: each member has one or two, and some more while connections are made
+ * anew. */
 #define VISITORS_MAX (4u * PEER_MEMBERS_MAX)
 #define BACKLOG_FRAMES_MAX 512u
 #define BACKLOG_BYTES_MAX (4u << 20)
@@ -69,16 +75,20 @@ struct link {
 	uint64_t id;   /* 0: a guest, who is no member and is known by its address alone */
 	uint64_t used; /* a guest: when it was last sent to, on the clock of guests_clock */
 	char address[PEER_ADDRESS_BYTES];
-	int socket;                 /* PUSH */
-	int send_fd;                /* readable when the socket takes a frame */
-	struct peer_window window;  /* what was taken from this member; without a secret only its epoch is kept */
-	int connection;             /* nanomsg's number of it; -1: there was none yet */
-	struct peer_lookup *lookup; /* of its address, for the next connection; NULL: none is under way */
-	bool unresolved;            /* the last one failed */
-	int64_t sent_ns;            /* the last time that something was sent */
-	int64_t unanswered_ns;      /* since when things were sent, without a pause, and nothing came from there; 0: something came */
-	int64_t connected_ns;       /* when the connection was begun */
-	int64_t busy_ns;            /* Large frames may be on a slow line until this time. */
+	int socket;  /* PUSH */
+	int send_fd; /* readable when the socket takes a frame */
+	/* what was taken from this member; without a secret only its epoch is kept */
+	struct peer_window window;
+	int connection; /* nanomsg's number of it; -1: there was none yet */
+	/* of its address, for the next connection; NULL: none is under way */
+	struct peer_lookup *lookup;
+	bool unresolved; /* the last one failed */
+	int64_t sent_ns; /* the last time that something was sent */
+	/* since when things were sent, without a pause, and nothing came from there; 0: something
+	 * came */
+	int64_t unanswered_ns;
+	int64_t connected_ns; /* when the connection was begun */
+	int64_t busy_ns;      /* Large frames may be on a slow line until this time. */
 	struct queued backlog[BACKLOG_FRAMES_MAX];
 	uint32_t backlog_first;
 	uint32_t backlog_count;
@@ -97,8 +107,8 @@ struct peer_net {
 	char listen[PEER_ADDRESS_BYTES];
 	char address[PEER_ADDRESS_BYTES]; /* peer_net_address */
 	int socket;                       /* PULL */
-	int epoll_fd;                     /* the PULL's receive fd, and the send fd of each link that has a backlog */
-	struct visitors visitors;
+	int epoll_fd; /* the PULL's receive fd, and the send fd of each link that has a backlog */
+	struct conn_limit visitors;
 	struct link *links;
 	uint32_t links_count;
 	uint32_t backlogs; /* links that have one */
@@ -136,18 +146,21 @@ static int get_fd(int socket, int option)
 	return fd;
 }
 
-static int refuse(char *why, size_t why_size, int error, const char *option, const char *address, const char *what)
+static int refuse(char *why, size_t why_size, int error, const char *option, const char *address,
+		  const char *what)
 {
 	snprintf(why, why_size, "%s%s: %s", option, address, what);
 	return error;
 }
 
 /* What is not sealed stays on this machine. */
-static int check_open(const struct peer_net *n, const char *option, const char *address, char *why, size_t why_size)
+static int check_open(const struct peer_net *n, const char *option, const char *address, char *why,
+		      size_t why_size)
 {
 	if (n->secret || is_loopback(address))
 		return 0;
-	return refuse(why, why_size, -EACCES, option, address, "not a loopback address, so it needs secret=");
+	return refuse(why, why_size, -EACCES, option, address,
+		      "not a loopback address, so it needs secret=");
 }
 
 static int watch(struct peer_net *n, int operation, int fd)
@@ -174,7 +187,8 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 
 	int rc = peer_address_url(listen, url);
 	if (rc == -EINVAL)
-		return refuse(why, why_size, rc, "listen=", listen, "not an address of the form HOST:PORT (a name or an IPv4 address)");
+		return refuse(why, why_size, rc, "listen=", listen,
+			      "not an address of the form HOST:PORT (a name or an IPv4 address)");
 	if (rc != 0)
 		return refuse(why, why_size, rc, "listen=", listen, "the name has no IPv4 address");
 	rc = check_open(n, "listen=", listen, why, why_size);
@@ -185,11 +199,12 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 		return refuse(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
 	set_option(n->socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
 	/* nanomsg keeps a message of this size for each connection, whoever made it. */
-	set_option(n->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE, (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
+	set_option(n->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
+		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
 	set_option(n->socket, NN_TCP, NN_TCP_NODELAY, 1);
 	if (nn_bind(n->socket, url) < 0)
 		return refuse_bind(listen, errno, why, why_size);
-	visitors_open(&n->visitors, listen, VISITORS_MAX);
+	conn_limit_open(&n->visitors, listen, VISITORS_MAX);
 	rc = watch(n, EPOLL_CTL_ADD, get_fd(n->socket, NN_RCVFD));
 	return rc == 0 ? 0 : refuse(why, why_size, rc, "listen=", listen, strerror(-rc));
 }
@@ -237,9 +252,10 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
-/* TCP doubles its patience each time, so after a long silence of the network it may try again only a minute after all is well: a link that is sent to
- * and brings no answer is connected anew. Members that live answer what they are sent within a heartbeat; to those who do not, it does no harm.
- * The name is looked up again, since its address may be another by now. */
+/* TCP doubles its patience each time, so after a long silence of the network it may try again only
+ * a minute after all is well: a link that is sent to and brings no answer is connected anew.
+ * Members that live answer what they are sent within a heartbeat; to those who do not, it does no
+ * harm. The name is looked up again, since its address may be another by now. */
 static void connect_anew(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
@@ -253,15 +269,18 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 	int64_t now = clock_mono_ns();
 
 	/* Answers wait behind large frames, and a new connection would lose these frames. */
-	if (bytes >= LARGE_FRAME_BYTES && (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
-		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS, now + BUSY_NS_MAX);
+	if (bytes >= LARGE_FRAME_BYTES &&
+	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
+		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
+				 now + BUSY_NS_MAX);
 	/* What is rarely said need not be answered. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
 	/* New nodes answer under ids that no link has, so their links seem silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
-	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns && now >= l->busy_ns)
+	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
+	    now >= l->busy_ns)
 		connect_anew(n, l, now);
 }
 
@@ -280,7 +299,8 @@ static int open_link(struct peer_net *n, const struct peer_member *m, char *why,
 	memcpy(l->address, m->address, strlen(m->address) + 1);
 	l->socket = nn_socket(AF_SP, NN_PUSH);
 	if (l->socket < 0)
-		return refuse(why, why_size, -errno, "member address ", m->address, nn_strerror(errno));
+		return refuse(why, why_size, -errno, "member address ", m->address,
+			      nn_strerror(errno));
 	set_option(l->socket, NN_SOL_SOCKET, NN_SNDBUF, BUFFER_BYTES);
 	set_option(l->socket, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
 	set_option(l->socket, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MAX_MS);
@@ -291,7 +311,8 @@ static int open_link(struct peer_net *n, const struct peer_member *m, char *why,
 	return 0;
 }
 
-static int open_all(struct peer_net *n, const struct peer_config *config, char *why, size_t why_size)
+static int open_all(struct peer_net *n, const struct peer_config *config, char *why,
+		    size_t why_size)
 {
 	n->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (n->epoll_fd < 0)
@@ -303,7 +324,8 @@ static int open_all(struct peer_net *n, const struct peer_config *config, char *
 	return rc;
 }
 
-int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why, size_t why_size)
+int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
+		  size_t why_size)
 {
 	assert(config->members_count <= PEER_MEMBERS_MAX);
 	struct peer_net *n = calloc(1, sizeof(*n));
@@ -394,7 +416,7 @@ void peer_net_close(struct peer_net *n)
 		nn_close(n->socket);
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
-	visitors_close(&n->visitors);
+	conn_limit_close(&n->visitors);
 	free(n->links);
 	free(n);
 }
@@ -420,7 +442,8 @@ static bool is_wanted(const struct link *l, const struct peer_member *members, u
 	return l->id == 0;
 }
 
-int peer_net_set_members(struct peer_net *n, const struct peer_member *members, uint32_t members_count)
+int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
+			 uint32_t members_count)
 {
 	char why[PEER_URL_BYTES + 200];
 	int rc = 0;
@@ -453,7 +476,8 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
 		n->links[i].unanswered_ns = 0;
 }
 
-/* A link that leads to this address: a member's, or a guest's, made at the cost of the guest who was not talked to for the longest. */
+/* A link that leads to this address: a member's, or a guest's, made at the cost of the guest who
+ * was not talked to for the longest. */
 static struct link *link_to(struct peer_net *n, const char *address)
 {
 	char why[PEER_URL_BYTES + 200];
@@ -474,7 +498,8 @@ static struct link *link_to(struct peer_net *n, const char *address)
 	return open_link(n, &guest, why, sizeof(why)) == 0 ? &n->links[n->links_count - 1] : NULL;
 }
 
-static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind kind, struct span payload)
+static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind kind,
+				 struct span payload)
 {
 	struct peer_frame_head head = {
 		.kind = (uint8_t)kind,
@@ -491,12 +516,14 @@ static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind
 	if (!q.message)
 		abort();
 	if (payload.size > 0)
-		memcpy((uint8_t *)q.message + peer_frame_payload(n->secret), payload.data, payload.size);
+		memcpy((uint8_t *)q.message + peer_frame_payload(n->secret), payload.data,
+		       payload.size);
 	peer_frame_encode(&head, n->secret, q.message);
 	return q;
 }
 
-static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_kind kind, struct span payload)
+static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_kind kind,
+		     struct span payload)
 {
 	if (payload.size > PEER_PAYLOAD_MAX)
 		return -EMSGSIZE;
@@ -508,14 +535,16 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 	if (l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	bool connected = is_connected(l);
-	/* The connection may have come up since the first try. A queued frame would wait for the next call. */
+	/* The connection may have come up since the first try. A queued frame would wait for the
+	 * next call. */
 	if (connected && l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	if (connected && backlog_push(n, l, q))
 		return 0;
 	nn_freemsg(q.message);
 	count(&n->dropped);
-	/* The member may well be heard, over its own connection, and have another address by now. */
+	/* The member may well be heard, over its own connection, and have another address by
+	 * now. */
 	if (!connected && l->sent_ns - l->connected_ns > SILENCE_NS)
 		connect_anew(n, l, l->sent_ns);
 	return -EAGAIN;
@@ -527,7 +556,8 @@ int peer_net_send(struct peer_net *n, uint64_t to, enum peer_kind kind, struct s
 	return l ? send_over(n, l, to, kind, payload) : -ENOENT;
 }
 
-int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind, struct span payload)
+int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind,
+		     struct span payload)
 {
 	struct link *l = link_to(n, address);
 	if (!l)
@@ -541,7 +571,8 @@ void peer_net_count_foreign(struct peer_net *n)
 	count(&n->foreign);
 }
 
-/* True for a frame that was not seen before; otherwise it has been counted. Without a secret repetitions do no harm, and anybody could shift the window. */
+/* True for a frame that was not seen before; otherwise it has been counted. Without a secret
+ * repetitions do no harm, and anybody could shift the window. */
 static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_head *head)
 {
 	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
@@ -560,10 +591,12 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 }
 
 /* True when the frame is for us; otherwise it has been counted. */
-static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size, struct peer_frame_head *head)
+static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
+		      struct peer_frame_head *head)
 {
-	_Atomic uint64_t *const counters[] = {
-		[PEER_FRAME_MALFORMED] = &n->malformed, [PEER_FRAME_UNSEALED] = &n->unsealed, [PEER_FRAME_FORGED] = &n->forged};
+	_Atomic uint64_t *const counters[] = {[PEER_FRAME_MALFORMED] = &n->malformed,
+					      [PEER_FRAME_UNSEALED] = &n->unsealed,
+					      [PEER_FRAME_FORGED] = &n->forged};
 	enum peer_frame_verdict verdict = peer_frame_decode(message, size, n->secret, head);
 
 	if (verdict != PEER_FRAME_GOOD) {
@@ -572,7 +605,8 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size, struct 
 	}
 	struct link *l = find_link(n, head->from);
 	bool ours = head->cluster_id == n->cluster_id && head->to == n->self;
-	/* Whoever joins is known to nobody yet; a leader may be new to a member that was away while it was added. */
+	/* Whoever joins is known to nobody yet; a leader may be new to a member that was away while
+	 * it was added. */
 	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
 	if (!introduces && (!ours || !l)) {
 		if (n->cluster_id != 0)
@@ -591,9 +625,10 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 {
 	struct peer_frame_head head;
 
-	visitors_look(&n->visitors, clock_mono_ns());
+	conn_limit_enforce(&n->visitors, clock_mono_ns());
 	flush_backlogs(n);
-	/* Whoever floods us with rubbish does not keep the caller: the descriptor stays readable. */
+	/* Whoever floods us with rubbish does not keep the caller: the descriptor stays
+	 * readable. */
 	for (int i = 0; i < BAD_FRAMES_A_CALL; i++) {
 		void *message = NULL;
 		int size = nn_recv(n->socket, &message, NN_MSG, NN_DONTWAIT);

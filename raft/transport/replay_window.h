@@ -1,7 +1,9 @@
-/* replay_window.h: which frames of one sender were taken already: a boot epoch, and a window of sequence numbers that slides (RFC 6479). Private to raft/peer*.c.
+/* replay_window.h: which frames of one sender were taken already: a boot epoch, and a window of
+ * sequence numbers that slides (RFC 6479). Private to raft/peer*.c.
  *
- * Sequence numbers rise, with gaps where a sender speaks to several; connections that end and begin again may change their order a little, so what is new and at most PEER_WINDOW_FRAMES behind
- * the highest is taken. */
+ * Sequence numbers rise, with gaps where a sender speaks to several; connections that end and begin
+ * again may change their order a little, so what is new and at most PEER_WINDOW_FRAMES behind the
+ * highest is taken. */
 #ifndef TALLY_RAFT_TRANSPORT_REPLAY_WINDOW_H
 #define TALLY_RAFT_TRANSPORT_REPLAY_WINDOW_H
 
@@ -22,7 +24,8 @@ enum peer_window_verdict {
 	PEER_WINDOW_SEEN       /* taken before, or too old to tell */
 };
 
-/* Only for frames whose seal was opened: others would move the window. A zeroed window has seen nothing. */
+/* Only for frames whose seal was opened: others would move the window. A zeroed window has seen
+ * nothing. */
 enum peer_window_verdict peer_window_take(struct peer_window *w, uint64_t epoch, uint64_t seq);
 
 #endif

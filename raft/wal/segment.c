@@ -28,7 +28,7 @@ static int open_retrying(int dir_fd, const char *name, int flags)
 
 	do
 		fd = openat(dir_fd, name, flags | O_CLOEXEC, 0600);
-	while (fd < 0 && descriptors_wait(errno, &waits));
+	while (fd < 0 && fd_limit_wait(errno, &waits));
 	return fd < 0 ? -errno : fd;
 }
 
@@ -43,7 +43,7 @@ int wal_disk_open(struct wal_disk *d, const char *dir)
 	int rc = 0;
 
 	if (mkdir(dir, 0700) == 0)
-		rc = durable_name(dir);
+		rc = dir_sync_parent(dir);
 	else if (errno != EEXIST)
 		rc = -errno;
 	if (rc != 0)

@@ -151,7 +151,7 @@ struct wal_writer_stats {
 	/* The index of the first entry in the newest WAL_KEEP_SEGMENTS segments. */
 	uint64_t recent;
 	/* The time that each batch of saves took to write and sync. */
-	struct histogram_figures durations;
+	struct histogram_snapshot durations;
 	/* True while saves wait for free disk space. */
 	bool full;
 };

@@ -68,7 +68,7 @@ struct endpoint {
 	/* The response that is being built. `head` receives its encoded header. */
 	struct answer answer;
 	struct writer head;
-	struct visitors visitors; /* Limits the number of inbound TCP connections. */
+	struct conn_limit visitors; /* Limits the number of inbound TCP connections. */
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
@@ -459,7 +459,7 @@ static void *endpoint_run(void *ctx)
 					"watch: this node has diverged from the others", &e->answer,
 					watch_answered, e);
 		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
-		visitors_look(&e->visitors, clock_mono_ns());
+		conn_limit_enforce(&e->visitors, clock_mono_ns());
 	}
 	return NULL;
 }
@@ -507,7 +507,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 				   &e->listeners[e->listeners_count]);
 	if (rc == 0) {
 		e->listeners_count++;
-		visitors_open(&e->visitors, address, ENDPOINT_CONNECTIONS_MAX);
+		conn_limit_open(&e->visitors, address, ENDPOINT_CONNECTIONS_MAX);
 		return 0;
 	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
@@ -527,7 +527,7 @@ static void endpoint_free(struct endpoint *e)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
 		close(e->wake_fd);
-	visitors_close(&e->visitors);
+	conn_limit_close(&e->visitors);
 	replay_guard_free(e->replay_guard);
 	answer_free(&e->answer);
 	writer_free(&e->sealed);
@@ -611,13 +611,13 @@ const struct hook_counters *endpoint_counters(const struct endpoint *e)
 	return &e->counters;
 }
 
-bool endpoint_figures(const struct endpoint *e, unsigned type, struct endpoint_figures *out)
+bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out)
 {
 	_Static_assert((int)HOOK_LATENCIES == (int)HISTOGRAM_BUCKETS, "the same buckets");
 	if (type >= REQUEST_TYPES)
 		return false;
 	const struct hook_counter *c = &e->counters.types[type];
-	*out = (struct endpoint_figures){
+	*out = (struct endpoint_metrics){
 		.type = request_type_name((uint8_t)type),
 		.requests = atomic_load(&c->requests),
 		.errors = atomic_load(&c->errors),

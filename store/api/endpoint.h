@@ -6,8 +6,8 @@
  * and other requests when the store has finished their barrier or command. The threads of the store
  * only signal completion, so a long listing never delays them.
  *
- * Requests over TCP must be encrypted with the secret of the cluster (replay_guard.h). The unix socket is
- * protected by its mode 0600.
+ * Requests over TCP must be encrypted with the secret of the cluster (replay_guard.h). The unix
+ * socket is protected by its mode 0600.
  *
  * A request gets -EBUSY if it exceeds a limit, or arrives during shutdown. Such a request was
  * certainly not applied.
@@ -51,18 +51,18 @@ void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *c
 /* Returns the request counters. They are updated in place, and are valid until endpoint_stop. */
 const struct hook_counters *endpoint_counters(const struct endpoint *e);
 /* The metrics of the endpoint for one type of request. */
-struct endpoint_figures {
+struct endpoint_metrics {
 	const char *type;
 	uint64_t requests;
 	uint64_t errors;
 	uint64_t request_bytes;
 	uint64_t response_bytes;
-	struct histogram_figures durations;
+	struct histogram_snapshot durations;
 };
 /*
  * Reads the metrics of one request type, or returns false if `type` is too large. Type 0 counts
  * malformed requests. Any thread may call this until endpoint_stop.
  */
-bool endpoint_figures(const struct endpoint *e, unsigned type, struct endpoint_figures *out);
+bool endpoint_metrics(const struct endpoint *e, unsigned type, struct endpoint_metrics *out);
 
 #endif

@@ -1,4 +1,5 @@
-/* long_poll.h: WATCH requests that wait for an event (long polls). The endpoint thread owns them. */
+/* long_poll.h: WATCH requests that wait for an event (long polls). The endpoint thread owns
+ * them. */
 #ifndef TALLY_STORE_API_LONG_POLL_H
 #define TALLY_STORE_API_LONG_POLL_H
 

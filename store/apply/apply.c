@@ -22,7 +22,8 @@ struct apply {
 	struct plan plan;
 	struct writer session_bytes;
 	struct writer author_bytes;
-	struct raft_members members; /* as applied, without its context; empty in a store from before it was kept */
+	/* as applied, without its context; empty in a store from before it was kept */
+	struct raft_members members;
 };
 
 static int (*const commands[])(struct plan *p, const struct command *c) = {
@@ -58,7 +59,8 @@ static int load_members(struct apply *a)
 {
 	void *value;
 	size_t size;
-	int err = mvcc_get_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value, &size);
+	int err = mvcc_get_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
+				&size);
 	if (err < 0)
 		return err == -ENOENT ? 0 : err;
 	err = raft_members_decode((struct span){value, size}, &a->members);
@@ -201,10 +203,14 @@ struct step {
 	int error;
 };
 
-/* A stage below the floor would never be dropped; one beyond the window belongs to no operation, and neither do more chunks than that has places. */
+/* A stage below the floor would never be dropped; one beyond the window belongs to no operation,
+ * and neither do more chunks than that has places. */
 static int check_stage(const struct session *s, const struct command *c)
 {
-	return c->stage < s->floor || c->stage - s->floor >= COMMAND_WINDOW || c->stage_chunk >= COMMAND_WINDOW ? -EINVAL : 0;
+	return c->stage < s->floor || c->stage - s->floor >= COMMAND_WINDOW ||
+			       c->stage_chunk >= COMMAND_WINDOW
+		       ? -EINVAL
+		       : 0;
 }
 
 static int plan_command(struct plan *p, const struct command *c)
@@ -228,7 +234,8 @@ static void step_plan(struct step *s)
 	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
 	const struct command *c = s->planned = plan_hold_begin(p, s->c);
 	p->clock_ns = c->clock_ns > 0 ? c->clock_ns : p->time_ns;
-	p->changed_ns = c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
+	p->changed_ns =
+		c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
 	p->budget = c->checked ? &c->budget : NULL;
 	s->error = c->type == COMMAND_STAGE ? check_stage(s->session, c) : plan_command(p, c);
 	if (s->error == 0)
@@ -280,7 +287,7 @@ static void step_commit(struct step *s)
 	if (s->planned->author.known) {
 		writer_clear(&a->author_bytes);
 		author_encode(&a->author_bytes, &s->planned->author);
-		mvcc_sign(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
+		mvcc_set_author(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
 	}
 	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
 		plan_commit_room(&a->plan, s->planned);
@@ -324,7 +331,8 @@ static void fill(const struct step *s, struct apply_outcome *out)
 	p->reply = (struct writer){0};
 	if (p->target) {
 		out->result.attr = p->target->record;
-		out->result.attr.key = out->result.attr.xattrs = out->result.attr.data = (struct span){NULL, 0};
+		out->result.attr.key = out->result.attr.xattrs = out->result.attr.data =
+			(struct span){NULL, 0};
 		out->result.attr.memory = NULL;
 		out->result.attr.hold = NULL;
 	}
@@ -380,17 +388,20 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 /* A copy of a command that is applied after its origin's session went could be applied twice. */
 static bool is_strangers(const struct apply *a, const struct command *c)
 {
-	return a->members.voters_count > 0 && c->type != 0 && !raft_members_has(&a->members, c->id.origin);
+	return a->members.voters_count > 0 && c->type != 0 &&
+	       !raft_members_has(&a->members, c->id.origin);
 }
 
 static bool is_blocked(struct apply *a, const struct command *c)
 {
-	if (a->holds.count == 0 || c->type == 0 || apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
+	if (a->holds.count == 0 || c->type == 0 ||
+	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
 		return false;
 	return hold_table_blocks(&a->holds, a->m, c);
 }
 
-void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command, struct apply_outcome *out)
+void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
+		 struct apply_outcome *out)
 {
 	struct command c = {0};
 	struct step s = {.a = a, .c = &c, .planned = &c};

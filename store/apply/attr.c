@@ -113,10 +113,13 @@ int apply_setxattr(struct plan *p, const struct command *c)
 		return err;
 	uint32_t mode = at->record.mode;
 	bool acl = acl_is_name(c->key2);
-	err = acl ? set_acl(c, at, &xattrs) : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr_flags, &xattrs);
+	err = acl ? set_acl(c, at, &xattrs)
+		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr_flags, &xattrs);
 	p->target = at;
-	/* Editors set the ACL of each file that they save, and it mostly says what the mode does. */
-	bool same = acl && mode == at->record.mode && span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
+	/* Editors set the ACL of each file that they save, and it mostly says what the mode
+	 * does. */
+	bool same = acl && mode == at->record.mode &&
+		    span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
 	if (err == 0 && !same)
 		put_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);

@@ -39,7 +39,8 @@ static uint64_t room_history_made(const struct plan_cost *cost)
 static bool room_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
-	bool ends = cost->freed_names > 0 || (p->target && (p->target->record.size == 0 || p->target->attributes));
+	bool ends = cost->freed_names > 0 ||
+		    (p->target && (p->target->record.size == 0 || p->target->attributes));
 	bool small = cost->records - cost->touches <= cost->freed_names + DELETION_EXTRA_BYTES;
 	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
 }
@@ -59,7 +60,9 @@ static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
 	live += held.all.growth;
 	if (!room_is_within(live + growth, b->live_max))
 		return false;
-	return b->shared == 0 || share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live, b->shared, growth);
+	return b->shared == 0 ||
+	       user_share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live,
+				 b->shared, growth);
 }
 
 static uint64_t room_for_accounts(const struct command_budget *b, uint64_t live)
@@ -71,7 +74,8 @@ static bool room_spares_history(struct plan *p, uint32_t uid, uint64_t live)
 {
 	const struct command_budget *b = p->budget;
 	uint64_t floor = mvcc_compact_revision(p->m), room = room_for_accounts(b, live);
-	uint64_t written = p->ledger->written + room_stored(&p->cost) + 2 * room_tombstones(&p->cost);
+	uint64_t written =
+		p->ledger->written + room_stored(&p->cost) + 2 * room_tombstones(&p->cost);
 	if (b->capacity == 0 || written <= b->written_free)
 		return true;
 	if (!ledger_others_have_history(p->ledger, uid, floor))

@@ -1,4 +1,5 @@
-/* compact.c: history is given up. The floor rises here, at this entry, on every node; deleting is each node's own affair, later. */
+/* compact.c: history is given up. The floor rises here, at this entry, on every node; deleting is
+ * each node's own affair, later. */
 #include "store/apply/commands.h"
 #include "store/state/draft.h"
 

@@ -28,7 +28,8 @@ static uint8_t *zeroed(size_t size)
 	return memory;
 }
 
-/* An edit as it comes out: the old bytes up to `cut`, the ranges, zeros in between and up to `size`. */
+/* An edit as it comes out: the old bytes up to `cut`, the ranges, zeros in between and up to
+ * `size`. */
 struct result {
 	struct plan *p;
 	struct change *at;
@@ -73,7 +74,8 @@ static void overlay(const struct command_range *range, uint64_t start, uint8_t *
 	uint64_t end = min_u64(range_end(range), start + size);
 	uint64_t begin = range->offset > start ? range->offset : start;
 	if (begin < end)
-		memcpy(to + (begin - start), (const uint8_t *)range->data.data + (begin - range->offset), end - begin);
+		memcpy(to + (begin - start),
+		       (const uint8_t *)range->data.data + (begin - range->offset), end - begin);
 }
 
 static int build_inline(const struct result *r)
@@ -131,7 +133,8 @@ static int lay_range(const struct result *r, const struct command_range *range)
 	uint64_t end = range_end(range);
 	if (from == end)
 		return 0;
-	for (uint64_t number = from / MVCC_BLOCK_BYTES; number <= (end - 1) / MVCC_BLOCK_BYTES; number++) {
+	for (uint64_t number = from / MVCC_BLOCK_BYTES; number <= (end - 1) / MVCC_BLOCK_BYTES;
+	     number++) {
 		uint64_t start = number * MVCC_BLOCK_BYTES;
 		size_t size = block_size(r, number);
 		struct block *b = block_at(r, number);
@@ -147,7 +150,8 @@ static int lay_range(const struct result *r, const struct command_range *range)
 	return 0;
 }
 
-/* The blocks that the edit touches: those of the ranges, the one that is cut inside, and the first of an inline file that grows out. */
+/* The blocks that the edit touches: those of the ranges, the one that is cut inside, and the first
+ * of an inline file that grows out. */
 static void blocks_span(const struct result *r, bool old_block, uint64_t old_number)
 {
 	struct content *content = &r->at->content;
@@ -175,7 +179,8 @@ static int build_blocks(const struct result *r)
 {
 	const struct record *old = &r->at->record;
 	bool grows_out = r->at->stored_blocks == 0 && r->cut > 0;
-	bool cut_inside = r->at->stored_blocks > 0 && r->cut < old->size && r->cut % MVCC_BLOCK_BYTES != 0;
+	bool cut_inside =
+		r->at->stored_blocks > 0 && r->cut < old->size && r->cut % MVCC_BLOCK_BYTES != 0;
 	uint64_t old_number = cut_inside ? r->cut / MVCC_BLOCK_BYTES : 0;
 
 	r->at->content.dead_from = blocks_for(r->cut);
@@ -268,7 +273,8 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 
 static bool is_pending(const struct content *c, uint64_t number)
 {
-	return number >= c->first && number - c->first < c->count && c->blocks[number - c->first].data;
+	return number >= c->first && number - c->first < c->count &&
+	       c->blocks[number - c->first].data;
 }
 
 void content_commit(struct plan *p, struct change *at)
@@ -282,7 +288,8 @@ void content_commit(struct plan *p, struct change *at)
 			mvcc_put_block(p->m, ino, (uint32_t)number, (struct span){NULL, 0});
 	for (uint64_t i = 0; i < c->count; i++) {
 		uint64_t start = (c->first + i) * MVCC_BLOCK_BYTES;
-		struct span data = {c->blocks[i].data, (size_t)min_u64(MVCC_BLOCK_BYTES, at->record.size - start)};
+		struct span data = {c->blocks[i].data,
+				    (size_t)min_u64(MVCC_BLOCK_BYTES, at->record.size - start)};
 		if (data.data)
 			mvcc_put_block(p->m, ino, (uint32_t)(c->first + i), data);
 	}

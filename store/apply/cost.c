@@ -105,7 +105,8 @@ static void cost_content(struct plan *p, const struct change *at)
 	p->cost.holes += holes * cost_of_entry(0);
 	for (uint64_t i = 0; i < c->count; i++) {
 		uint64_t size = at->record.size - (c->first + i) * MVCC_BLOCK_BYTES;
-		p->cost.blocks += c->blocks[i].data ? cost_of_entry(MIN(size, MVCC_BLOCK_BYTES)) : 0;
+		p->cost.blocks +=
+			c->blocks[i].data ? cost_of_entry(MIN(size, MVCC_BLOCK_BYTES)) : 0;
 	}
 }
 
@@ -120,7 +121,8 @@ static void cost_put(struct plan *p, const struct change *at)
 	cost_content(p, at);
 	if (xattrs != file.xattrs || (at->xattrs.size > 0 && !at->created) || p->drafting)
 		p->cost.blocks += xattrs / (uint64_t)names;
-	p->cost.growth += (int64_t)(cost_of_content(r) + xattrs - file.content - file.xattrs) / names;
+	p->cost.growth +=
+		(int64_t)(cost_of_content(r) + xattrs - file.content - file.xattrs) / names;
 	if (was.ino == 0)
 		p->cost.tombstones += (int64_t)cost_of_record(at->key.size);
 	else if (was.ino != r->ino && !p->swap)
@@ -130,7 +132,8 @@ static void cost_put(struct plan *p, const struct change *at)
 static void cost_delete(struct plan *p, const struct change *at)
 {
 	const struct cost_live was = cost_leave(p, at->key);
-	bool renamed = p->target && p->target->action == CHANGE_PUT && p->target->record.ino == was.ino;
+	bool renamed =
+		p->target && p->target->action == CHANGE_PUT && p->target->record.ino == was.ino;
 	cost_tombstone(p, at->key, &was);
 	if (!renamed)
 		cost_unlink(p, &was);

@@ -1,5 +1,6 @@
-/* delete_tree.c: many keys are deleted at once: those below a directory, or, in logs of older versions, all that begin with a prefix. These are whole
- * subtrees, and all of them hang in one directory. */
+/* delete_tree.c: many keys are deleted at once: those below a directory, or, in logs of older
+ * versions, all that begin with a prefix. These are whole subtrees, and all of them hang in one
+ * directory. */
 #include "store/apply/plan.h"
 
 #include <string.h>
@@ -41,7 +42,8 @@ int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 {
 	uint8_t end[MVCC_KEY_MAX];
 	struct doomed d = {.p = p, .parent_size = key_parent(prefix).size};
-	int err = plan_checked(p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	int err = plan_checked(p,
+			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
 	if (err < 0 || d.count == 0)
 		return err;
 	struct change *parent;
@@ -62,7 +64,8 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	below[dir->key.size] = '/';
 	/* Watchers expect a directory before what is in it, as in a prefix. */
 	doom(&d, &dir->record);
-	int err = plan_checked(p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	int err = plan_checked(p,
+			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
 	if (err < 0)
 		return err;
 	plan_touch(parent, -d.dirs);

@@ -1,4 +1,5 @@
-/* draft.c: the life of a draft (draft.h): it begins, is filled, and becomes the tree or is dropped. */
+/* draft.c: the life of a draft (draft.h): it begins, is filled, and becomes the tree or is
+ * dropped. */
 #include "store/apply/commands.h"
 #include "store/apply/tree.h"
 #include "store/state/lock.h"
@@ -9,7 +10,13 @@
 /* As undo_ns: an undo that has begun goes on at once. */
 #define UNDO_NOW_NS 1
 
-enum drafting_action { DRAFTING_NOTHING, DRAFTING_BEGIN, DRAFTING_FILL, DRAFTING_SWAP, DRAFTING_DROP };
+enum drafting_action {
+	DRAFTING_NOTHING,
+	DRAFTING_BEGIN,
+	DRAFTING_FILL,
+	DRAFTING_SWAP,
+	DRAFTING_DROP
+};
 
 /* What one command does to the drafts. */
 struct drafting {
@@ -50,7 +57,8 @@ static bool drafting_fits(struct plan *p, const struct command *c, uint64_t grow
 {
 	struct mvcc_stats stats;
 	mvcc_stats(p->m, &stats);
-	return growth == 0 || c->quota == 0 || (growth <= c->quota && stats.nominal_bytes <= c->quota - growth);
+	return growth == 0 || c->quota == 0 ||
+	       (growth <= c->quota && stats.nominal_bytes <= c->quota - growth);
 }
 
 static int drafting_count(void *ctx, const struct record *r)
@@ -63,7 +71,8 @@ static int drafting_count(void *ctx, const struct record *r)
 /* Is `undo` the undo of an unconfirmed tree that a rollback of `path` to `revision` takes back? */
 static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
 {
-	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision && tree_has(path, undo->path);
+	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
+	       tree_has(path, undo->path);
 }
 
 static bool drafting_cancels_undo(const struct drafting *g)
@@ -86,15 +95,21 @@ static int drafting_begin(struct plan *p, const struct command *c, struct drafti
 	if (s->revision < mvcc_compact_revision(p->m))
 		return -ENODATA;
 	struct draft *d = g->draft = &g->drafts.all[g->drafts.count++];
-	*d = (struct draft){.lease = c->lease, .restores = s->verb == DRAFT_ROLLBACK, .revision = s->revision, .path = s->path};
+	*d = (struct draft){.lease = c->lease,
+			    .restores = s->verb == DRAFT_ROLLBACK,
+			    .revision = s->revision,
+			    .path = s->path};
 	d->cluster_id = mvcc_cluster_id(p->m);
 	g->action = DRAFTING_BEGIN;
 	if (d->restores) {
 		struct change *now;
-		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision, drafting_count, &d->count));
+		int err = plan_checked(p, tree_each(p->m, d->path, (struct span){0}, d->revision,
+						    drafting_count, &d->count));
 		if (err < 0 || (err = plan_at(p, d->path, &now)) < 0)
 			return err;
-		return d->count > 0 || now->live || (c->checked && drafting_cancels_undo(g)) ? 0 : -ENOENT;
+		return d->count > 0 || now->live || (c->checked && drafting_cancels_undo(g))
+			       ? 0
+			       : -ENOENT;
 	}
 	d->count = s->count;
 	if (d->count == 0 || d->count > DRAFT_RECORDS_BYTES_MAX / TREE_ENTRY_BYTES_MIN)
@@ -134,8 +149,10 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 {
 	struct swap *s = &g->swap;
 	/* Deleting is how one makes room, so it needs none. */
-	uint64_t disk_bytes = s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
-	/* An undo is promised, so only the disks hold it up. The end of a lease tells their room only along with its author. */
+	uint64_t disk_bytes =
+		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
+	/* An undo is promised, so only the disks hold it up. The end of a lease tells their room
+	 * only along with its author. */
 	if (g->draft->undo_ns != 0)
 		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
@@ -147,8 +164,8 @@ static int drafting_admit(struct plan *p, const struct command *c, struct drafti
 	if (g->step.confirm_s == 0)
 		return 0;
 	int err = swap_judge_undo(s);
-	bool undoable =
-		s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX && s->undo_records_bytes + s->undo_blocks_bytes <= c->room - disk_bytes;
+	bool undoable = s->undo_records_bytes <= DRAFT_RECORDS_BYTES_MAX &&
+			s->undo_records_bytes + s->undo_blocks_bytes <= c->room - disk_bytes;
 	return err < 0 || undoable ? err : -EDQUOT;
 }
 
@@ -214,7 +231,8 @@ int plan_end_draft(struct plan *p, const struct command *c)
 	g->draft->undo_ns = UNDO_NOW_NS;
 	err = drafting_swap(p, c, g);
 	p->done = g->swap.outcome.deleted;
-	/* A file has replaced a directory above the path, so the published tree is gone already. Or a salvaged store lacks a part of the old tree. */
+	/* A file has replaced a directory above the path, so the published tree is gone already. Or
+	 * a salvaged store lacks a part of the old tree. */
 	bool hopeless = err < 0 && err != -ENOSPC && !p->broken && plan_is_empty(p);
 	if (hopeless)
 		g->action = DRAFTING_DROP;
@@ -239,7 +257,7 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 		mvcc_stage_put(p->m, &stage, g->draft->chunks++, g->entries);
 	for (struct reader r = reader_over(g->blocks.data, g->blocks.size); reader_left(&r) > 0;) {
 		draft_block_decode(&r, &b);
-		mvcc_put_early_block(p->m, g->draft->first_ino + b.entry, b.number, b.data);
+		mvcc_put_orphan_block(p->m, g->draft->first_ino + b.entry, b.number, b.data);
 	}
 	leases_renew(p->leases, p->m, g->draft->lease);
 }
@@ -252,10 +270,10 @@ static void drafting_close(struct plan *p, struct draft *d, const struct swap *s
 	for (uint32_t i = 0; swapped && i < swapped->count; i++) {
 		if (swapped->wanted[i].fate != FATE_NEW)
 			continue;
-		mvcc_drop_early_blocks(p->m, from, d->first_ino + i);
+		mvcc_drop_orphan_blocks(p->m, from, d->first_ino + i);
 		from = d->first_ino + i + 1;
 	}
-	mvcc_drop_early_blocks(p->m, from, d->first_ino + d->count);
+	mvcc_drop_orphan_blocks(p->m, from, d->first_ino + d->count);
 	behind.number++;
 	mvcc_stage_drop(p->m, &behind);
 	if (plan_check_lease(p, d->lease) == 0)

@@ -79,7 +79,8 @@ static int hold_prepend(struct plan *p, struct edit *e)
 	ph->joined = calloc((size_t)total + e->count + 1, sizeof(*ph->joined));
 	if (!ph->joined)
 		abort();
-	for (struct reader r = reader_over(ph->content.data, ph->content.size); reader_left(&r) > 0;) {
+	for (struct reader r = reader_over(ph->content.data, ph->content.size);
+	     reader_left(&r) > 0;) {
 		struct command_range *part;
 		uint32_t more;
 		if (command_ranges_decode(&r, &part, &more) < 0)
@@ -117,9 +118,11 @@ struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid)
 		bool own = command_payer(&h->command) == uid;
 		if (h == p->hold.entry)
 			continue;
-		u.all = (struct hold_sums){u.all.count + 1, u.all.bytes + h->bytes, u.all.growth + h->growth};
+		u.all = (struct hold_sums){u.all.count + 1, u.all.bytes + h->bytes,
+					   u.all.growth + h->growth};
 		if (own)
-			u.own = (struct hold_sums){u.own.count + 1, u.own.bytes + h->bytes, u.own.growth + h->growth};
+			u.own = (struct hold_sums){u.own.count + 1, u.own.bytes + h->bytes,
+						   u.own.growth + h->growth};
 	}
 	return u;
 }
@@ -134,9 +137,9 @@ int plan_hold_admit(struct plan *p, const struct command *c)
 		bytes += part->ranges[i].data.size + 12;
 	if (c->budget.live_max > 0)
 		most = MIN(most, c->budget.live_max / QUOTA_PART);
-	if (!share_allows(uid, u.own.count, u.all.count, STORE_HOLDS_MAX, 1))
+	if (!user_share_allows(uid, u.own.count, u.all.count, STORE_HOLDS_MAX, 1))
 		return -EBUSY;
-	if (share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
+	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
 		return 0;
 	/* The parts may overlap, and take less as one. */
 	return c->hold_parts > 0 ? -ERANGE : -EBUSY;

@@ -76,11 +76,13 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 {
 	if (at->action == CHANGE_PUT && at->lease != 0)
 		leases_attach(p->leases, p->m, at->lease, at->key);
-	else if (at->action == CHANGE_DELETE || (at->action == CHANGE_PUT && (at->created || at->replaced)))
+	else if (at->action == CHANGE_DELETE ||
+		 (at->action == CHANGE_PUT && (at->created || at->replaced)))
 		leases_detach(p->leases, p->m, at->key);
 }
 
-/* The keys that a revoked lease takes with it are its own memory, in which the plan's changes have theirs: it comes last, and needs nothing else. */
+/* The keys that a revoked lease takes with it are its own memory, in which the plan's changes have
+ * theirs: it comes last, and needs nothing else. */
 void plan_commit_leases(struct plan *p)
 {
 	const struct command *c = p->lease;

@@ -1,10 +1,13 @@
 /* link.c: link(2), and what the names of a file with hard links have in common.
  *
- * A command is planned as if each name were a file of its own. Where it touches a name of several it notes the file, and plan_links then puts the new
- * record under all names that are left: content, attributes and the number of names are the same under each, as of the same revision. History,
- * compaction and watchers rely on that: a file ends only in a revision that has no record of it.
+ * A command is planned as if each name were a file of its own. Where it touches a name of several
+ * it notes the file, and plan_links then puts the new record under all names that are left:
+ * content, attributes and the number of names are the same under each, as of the same revision.
+ * History, compaction and watchers rely on that: a file ends only in a revision that has no record
+ * of it.
  *
- * plan->followers is a row of: u32 place in plan->linked of the name that has the new record, or UINT32_MAX if that stays; u32 nlink; bytes key. */
+ * plan->followers is a row of: u32 place in plan->linked of the name that has the new record, or
+ * UINT32_MAX if that stays; u32 nlink; bytes key. */
 #include "store/apply/commands.h"
 
 #include <errno.h>
@@ -85,7 +88,8 @@ struct group {
 
 static bool is_moved(const struct plan *p, struct span key)
 {
-	return (p->moved[0].data && key_is_below(key, p->moved[0])) || (p->moved[1].data && key_is_below(key, p->moved[1]));
+	return (p->moved[0].data && key_is_below(key, p->moved[0])) ||
+	       (p->moved[1].data && key_is_below(key, p->moved[1]));
 }
 
 /* Does a name that the file had lead to it after the command, too, if under another key? */
@@ -100,8 +104,9 @@ static struct span key_of(const struct mvcc_name *name)
 	return (struct span){name->name, strlen(name->name)};
 }
 
-/* The names that the command leaves where they are, and does not put itself, are to be put as well. Their records are read here to see that they can
- * be, and again when they are put, as there may be very many. */
+/* The names that the command leaves where they are, and does not put itself, are to be put as well.
+ * Their records are read here to see that they can be, and again when they are put, as there may be
+ * very many. */
 static int follow(const struct group *g)
 {
 	struct plan *p = g->p;
@@ -172,7 +177,8 @@ int plan_links(struct plan *p)
 }
 
 /* `r` is the name's record as it was. */
-static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink, struct record *r)
+static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink,
+			    struct record *r)
 {
 	struct record next = put ? put->record : *r;
 	next.key = r->key;
@@ -194,7 +200,8 @@ void plan_commit_links(struct plan *p)
 		struct record r = {0};
 		uint32_t put = reader_u32(&in);
 		uint32_t nlink = reader_u32(&in);
-		/* As for moves: the disk has failed since, and only a restart from the last commit is safe. */
+		/* As for moves: the disk has failed since, and only a restart from the last commit
+		 * is safe. */
 		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
 			abort();
 		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);

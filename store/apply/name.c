@@ -80,7 +80,8 @@ int apply_mknod(struct plan *p, const struct command *c)
 }
 
 /* The live key of the command, and its parent. */
-static int existing(struct plan *p, const struct command *c, struct change **at, struct change **parent)
+static int existing(struct plan *p, const struct command *c, struct change **at,
+		    struct change **parent)
 {
 	int err = plan_at(p, c->key, at);
 	if (err < 0)
@@ -91,7 +92,9 @@ static int existing(struct plan *p, const struct command *c, struct change **at,
 int name_removable(const struct command *c, const struct change *parent, const struct change *at)
 {
 	bool sticky = parent->record.mode & S_ISVTX;
-	return sticky && c->uid != 0 && c->uid != at->record.uid && c->uid != parent->record.uid ? -EPERM : 0;
+	return sticky && c->uid != 0 && c->uid != at->record.uid && c->uid != parent->record.uid
+		       ? -EPERM
+		       : 0;
 }
 
 int apply_rmdir(struct plan *p, const struct command *c)

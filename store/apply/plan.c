@@ -54,7 +54,8 @@ struct change *plan_find(const struct plan *p, struct span key)
 				return change_of(p, i);
 		return NULL;
 	}
-	for (size_t slot = hash(key) & (p->slots_count - 1); p->slots[slot]; slot = (slot + 1) & (p->slots_count - 1))
+	for (size_t slot = hash(key) & (p->slots_count - 1); p->slots[slot];
+	     slot = (slot + 1) & (p->slots_count - 1))
 		if (span_equal(change_of(p, p->slots[slot] - 1)->key, key))
 			return change_of(p, p->slots[slot] - 1);
 	return NULL;
@@ -65,7 +66,8 @@ static struct change *append(struct plan *p, struct span key)
 	size_t chunk = p->count / CHANGES_PER_CHUNK;
 	if (chunk == p->chunks_count) {
 		p->chunks = realloc(p->chunks, (chunk + 1) * sizeof(struct change *));
-		struct change *fresh = p->chunks ? malloc(CHANGES_PER_CHUNK * sizeof(struct change)) : NULL;
+		struct change *fresh =
+			p->chunks ? malloc(CHANGES_PER_CHUNK * sizeof(struct change)) : NULL;
 		if (!fresh)
 			abort();
 		p->chunks[p->chunks_count++] = fresh;
@@ -152,7 +154,8 @@ struct span key_parent(struct span key)
 
 bool key_is_below(struct span key, struct span dir)
 {
-	return key.size > dir.size && ((const char *)key.data)[dir.size] == '/' && memcmp(key.data, dir.data, dir.size) == 0;
+	return key.size > dir.size && ((const char *)key.data)[dir.size] == '/' &&
+	       memcmp(key.data, dir.data, dir.size) == 0;
 }
 
 int plan_at(struct plan *p, struct span key, struct change **out)
@@ -246,7 +249,8 @@ int plan_make_parent(struct plan *p, const struct command *c, struct span key, s
 			dir = key_parent(dir);
 		struct change *at;
 		struct change *parent;
-		if ((err = plan_at(p, dir, &at)) < 0 || (err = plan_at(p, key_parent(dir), &parent)) < 0)
+		if ((err = plan_at(p, dir, &at)) < 0 ||
+		    (err = plan_at(p, key_parent(dir), &parent)) < 0)
 			return err;
 		if (at->action != CHANGE_NONE)
 			return -EINVAL;
@@ -271,8 +275,8 @@ void plan_set_xattrs(struct change *at, struct writer *xattrs)
 	*xattrs = (struct writer){0};
 }
 
-/* Every change moves it on, so that others can tell by it, although the clocks of machines differ a little. What is further ahead comes from a clock that was
- * wrong, and does not stay. */
+/* Every change moves it on, so that others can tell by it, although the clocks of machines differ a
+ * little. What is further ahead comes from a clock that was wrong, and does not stay. */
 int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 {
 	if (p->changed_ns > ctime_ns || ctime_ns - p->clock_ns > CLOCKS_DIFFER_NS)
@@ -280,7 +284,8 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 	return p->clock_ns > ctime_ns ? p->clock_ns : ctime_ns + 1;
 }
 
-void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at, uint32_t mode, uint32_t umask)
+void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
+		 uint32_t mode, uint32_t umask)
 {
 	assert(!at->live && at->action == CHANGE_NONE);
 	struct writer xattrs = {0};
@@ -381,8 +386,9 @@ static bool lives_at(struct plan *p, struct span key, uint64_t revision)
 	return live;
 }
 
-/* The records were read once already when the plan was made, and are read again here rather than held in memory, a whole subtree of
- * them. If the disk fails exactly now the command is half put, and only a restart from the last commit is safe. */
+/* The records were read once already when the plan was made, and are read again here rather than
+ * held in memory, a whole subtree of them. If the disk fails exactly now the command is half put,
+ * and only a restart from the last commit is safe. */
 static void commit_moves(struct plan *p)
 {
 	uint64_t before = mvcc_revision(p->m);
@@ -401,7 +407,8 @@ static void commit_moves(struct plan *p)
 	}
 }
 
-static void commit_all(struct plan *p, enum change_action action, void (*commit)(struct plan *p, struct change *at))
+static void commit_all(struct plan *p, enum change_action action,
+		       void (*commit)(struct plan *p, struct change *at))
 {
 	for (size_t i = 0; i < p->count; i++)
 		if (change_of(p, i)->action == action)

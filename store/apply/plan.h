@@ -1,11 +1,13 @@
 /* plan.h: what one command is going to change. Private to store/apply*.c.
  *
- * A command is applied in two steps. First it is checked against the store, and its effects are gathered here: nothing is put, readers
- * are not held off, and an error simply drops the plan. Then plan_commit puts everything, which cannot fail. Each key is put once: the
- * changes of one directory by several of its children fold together.
+ * A command is applied in two steps. First it is checked against the store, and its effects are
+ * gathered here: nothing is put, readers are not held off, and an error simply drops the plan. Then
+ * plan_commit puts everything, which cannot fail. Each key is put once: the changes of one
+ * directory by several of its children fold together.
  *
- * Functions that look into the store return 0 or a negative errno. -EIO from the store itself sets p->broken: the disk failed, and the
- * command must be applied on no account, as other nodes do not fail with it. */
+ * Functions that look into the store return 0 or a negative errno. -EIO from the store itself sets
+ * p->broken: the disk failed, and the command must be applied on no account, as other nodes do not
+ * fail with it. */
 #ifndef TALLY_STORE_APPLY_PLAN_H
 #define TALLY_STORE_APPLY_PLAN_H
 
@@ -41,27 +43,32 @@ struct content {
 	struct block *blocks; /* block first + i */
 	uint64_t first;
 	uint64_t count;
-	uint64_t dead_from; /* stored blocks from this one on are dropped unless they are among `blocks` */
-	void *memory;       /* of inline content */
-	void *kept;         /* the old end of the file, which is put at another place */
+	/* stored blocks from this one on are dropped unless they are among `blocks` */
+	uint64_t dead_from;
+	void *memory; /* of inline content */
+	void *kept;   /* the old end of the file, which is put at another place */
 };
 
 struct change {
 	struct span key;
-	uint8_t action;         /* enum change_action */
-	bool live;              /* as the plan leaves it */
-	bool created;           /* by this command, which starts its version at 1 */
-	bool attributes;        /* nothing else of it changes */
-	bool replaced;          /* its content is: it leaves the lease that it was attached to, unless `lease` is that one */
+	uint8_t action;  /* enum change_action */
+	bool live;       /* as the plan leaves it */
+	bool created;    /* by this command, which starts its version at 1 */
+	bool attributes; /* nothing else of it changes */
+	/* its content is: it leaves the lease that it was attached to, unless `lease` is that
+	 * one */
+	bool replaced;
 	bool spared;            /* a draft does not delete it */
 	int32_t links;          /* what record.nlink changes by */
 	uint64_t stored_blocks; /* of the file as the store has it; 0 if inline */
 	struct record record;   /* as the store has it, then as it is to be put */
 	struct content content;
-	struct writer xattrs;    /* record.xattrs, if this command changes them */
-	uint64_t lease;          /* to be attached to this one; 0: none */
-	struct span whole;       /* its new content, if all of it is put at once; borrowed from the command */
-	struct change *next_put; /* in the order in which they are put: what is made after what it is in */
+	struct writer xattrs; /* record.xattrs, if this command changes them */
+	uint64_t lease;       /* to be attached to this one; 0: none */
+	/* its new content, if all of it is put at once; borrowed from the command */
+	struct span whole;
+	/* in the order in which they are put: what is made after what it is in */
+	struct change *next_put;
 };
 
 /* A file with several names of which the command changes one, takes it away or adds it. */
@@ -76,8 +83,8 @@ struct plan_cost {
 	uint64_t records; /* that it stores, with tombstones and touches */
 	uint64_t touches; /* the part of them for directories that only get new times */
 	uint64_t blocks;
-	uint64_t holes;       /* that mark blocks as cut off */
-	uint64_t read;        /* stands for the extended attributes that it reads, and does not store */
+	uint64_t holes; /* that mark blocks as cut off */
+	uint64_t read;  /* stands for the extended attributes that it reads, and does not store */
 	uint64_t freed_names; /* the live records of the keys that it deletes */
 	int64_t growth;       /* of the live data */
 	int64_t tombstones;   /* growth of what it takes to delete all keys */
@@ -117,17 +124,19 @@ struct plan {
 	size_t slots_count;
 	struct change *first_put;
 	struct change *last_put;
-	struct writer doomed;          /* keys to be deleted, each as bytes */
-	struct writer prefixes;        /* those whose keys are in `doomed`, likewise */
-	struct writer moves;           /* pairs (from, to) of keys, likewise: what lies below a renamed directory */
+	struct writer doomed;   /* keys to be deleted, each as bytes */
+	struct writer prefixes; /* those whose keys are in `doomed`, likewise */
+	/* pairs (from, to) of keys, likewise: what lies below a renamed directory */
+	struct writer moves;
 	bool swap;                     /* the moves go both ways: what is at `to` moves to `from` */
 	uint64_t floor;                /* the store's history below it goes; 0: stays */
 	const struct command *lease;   /* which is to be granted, renewed or revoked; or NULL */
 	const struct command *lock;    /* which changes the table of locks; or NULL */
 	const struct command *reserve; /* whose key is to be reserved; or NULL */
 	struct writer unreserved;      /* slots of reservations that end, each a u32 */
-	struct writer reserved_moves;  /* slots of reservations that go on under another key: u32, bytes */
-	char ino_key[MVCC_KEY_MAX];    /* of a command that names its target by number */
+	/* slots of reservations that go on under another key: u32, bytes */
+	struct writer reserved_moves;
+	char ino_key[MVCC_KEY_MAX]; /* of a command that names its target by number */
 	struct writer staged;
 	struct command_range *ranges; /* decoded from `staged` */
 	struct change *target;        /* whose record becomes the result's */
@@ -135,9 +144,9 @@ struct plan {
 	uint64_t done;                /* the result's count */
 	uint64_t abandoned;           /* likewise */
 	uint64_t undone;              /* likewise */
-	uint64_t number;              /* the inode number that the origin was given, and uses now; or 0 */
-	struct writer reply;          /* becomes the result's */
-	struct drafting *drafting;    /* of draft.c; or NULL */
+	uint64_t number;     /* the inode number that the origin was given, and uses now; or 0 */
+	struct writer reply; /* becomes the result's */
+	struct drafting *drafting; /* of draft.c; or NULL */
 	/* Of link.c: */
 	struct span moved[2]; /* the directories that the moves are from */
 	struct linked *linked;
@@ -149,7 +158,8 @@ struct plan {
 void plan_reset(struct plan *p);
 void plan_free(struct plan *p);
 
-/* The change of a key, made from what the store has if it is new to the plan. Lives until plan_reset; borrows `key`. */
+/* The change of a key, made from what the store has if it is new to the plan. Lives until
+ * plan_reset; borrows `key`. */
 int plan_at(struct plan *p, struct span key, struct change **out);
 /* The same if the plan has it already; else NULL. */
 struct change *plan_find(const struct plan *p, struct span key);
@@ -159,13 +169,16 @@ int plan_target(struct plan *p, const struct command *c, struct change **out);
 int plan_absent(struct plan *p, struct span key);
 /* The directory that a key is in; -ENOENT or -ENOTDIR. */
 int plan_parent(struct plan *p, struct span key, struct change **out);
-/* The same, made with those above it if missing (mode 0755, owner of the command). -EINVAL: one of them is deleted by the same command. */
+/* The same, made with those above it if missing (mode 0755, owner of the command). -EINVAL: one of
+ * them is deleted by the same command. */
 int plan_make_parent(struct plan *p, const struct command *c, struct span key, struct change **out);
 
 /* A child of `dir` came or went, with `links` subdirectories. */
 void plan_touch(struct change *dir, int32_t links);
-/* The key is made, owned by who asks or as a setgid directory says. `mode` with S_IFMT; `umask` counts unless the directory has a default ACL. */
-void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at, uint32_t mode, uint32_t umask);
+/* The key is made, owned by who asks or as a setgid directory says. `mode` with S_IFMT; `umask`
+ * counts unless the directory has a default ACL. */
+void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
+		 uint32_t mode, uint32_t umask);
 /* The record gets these extended attributes, which are taken over. */
 void plan_set_xattrs(struct change *at, struct writer *xattrs);
 void plan_delete(struct plan *p, struct change *parent, struct change *at);
@@ -176,11 +189,14 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns);
 /* An existing key gets a new version. */
 void plan_update(struct plan *p, struct change *at);
 
-/* If this is the record of a file with several names: the command changes the file through `at`, or with NULL takes one of its names away. */
+/* If this is the record of a file with several names: the command changes the file through `at`, or
+ * with NULL takes one of its names away. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at);
-/* The change that has the file at a live name as the plan leaves it so far: `at`, or that of another of its names. *changes: a new version comes of it. */
+/* The change that has the file at a live name as the plan leaves it so far: `at`, or that of
+ * another of its names. *changes: a new version comes of it. */
 const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes);
-/* The last step of planning: what the command does to a file with several names is done under each of them. -EINVAL: it writes the file under two. */
+/* The last step of planning: what the command does to a file with several names is done under each
+ * of them. -EINVAL: it writes the file under two. */
 int plan_links(struct plan *p);
 /* Part of plan_commit: after the puts. */
 void plan_commit_links(struct plan *p);
@@ -200,7 +216,8 @@ void plan_commit_reserved(struct plan *p);
 
 /* -ENOENT if there is no such lease; 0 is fine. */
 int plan_check_lease(struct plan *p, uint64_t id);
-/* Parts of plan_commit: what a change does to the leases that its key has and gets; and the rest, at the very end. */
+/* Parts of plan_commit: what a change does to the leases that its key has and gets; and the rest,
+ * at the very end. */
 void plan_commit_lease(struct plan *p, const struct change *at);
 void plan_commit_leases(struct plan *p);
 /* -EIO if the session that the change is made under is over. */
@@ -239,7 +256,8 @@ int plan_end_draft(struct plan *p, const struct command *c);
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
 
-/* Every key that begins with `prefix` is to be deleted; how many there are is added to *count. `prefix` is borrowed. */
+/* Every key that begins with `prefix` is to be deleted; how many there are is added to *count.
+ * `prefix` is borrowed. */
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);
 /* The same for a directory that lives, and all that is below it. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);
@@ -264,10 +282,12 @@ void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct ch
 bool plan_is_empty(const struct plan *p);
 /* Between mvcc_begin and mvcc_end. */
 void plan_commit(struct plan *p);
-/* Part of it: the next version of a key, or the first if it is `created`. `attributes`: neither content nor name changed. */
+/* Part of it: the next version of a key, or the first if it is `created`. `attributes`: neither
+ * content nor name changed. */
 void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes);
 
-/* Errors of the store that the rules of apply do not expect. Returns `err`, which is negative or not. */
+/* Errors of the store that the rules of apply do not expect. Returns `err`, which is negative or
+ * not. */
 int plan_checked(struct plan *p, int err);
 
 static inline bool change_is_dir(const struct change *at)

@@ -4,7 +4,8 @@
 
 #include <errno.h>
 
-int put_whole(struct plan *p, const struct command *c, struct span key, struct span value, uint64_t lease)
+int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
+	      uint64_t lease)
 {
 	struct change *at;
 	struct change *parent;
@@ -37,7 +38,9 @@ int apply_put(struct plan *p, const struct command *c)
 	if (!(c->write_flags & WRITE_STAGED))
 		return put_whole(p, c, c->key, c->value, c->lease);
 	int err = staged_join(p, c);
-	return err < 0 ? err : put_whole(p, c, c->key, (struct span){p->staged.data, p->staged.size}, c->lease);
+	return err < 0 ? err
+		       : put_whole(p, c, c->key, (struct span){p->staged.data, p->staged.size},
+				   c->lease);
 }
 
 int apply_load(struct plan *p, const struct command *c)

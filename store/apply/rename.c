@@ -1,4 +1,5 @@
-/* rename.c: rename(2) and renameat2(2), of a directory with all that is below it, in one revision. */
+/* rename.c: rename(2) and renameat2(2), of a directory with all that is below it, in one
+ * revision. */
 #include "store/apply/commands.h"
 
 #include <errno.h>
@@ -99,7 +100,8 @@ static int check_flags(uint32_t flags)
 static int find_both(struct plan *p, const struct command *c, struct rename *r)
 {
 	int err;
-	if ((err = plan_parent(p, c->key, &r->from_parent)) < 0 || (err = plan_parent(p, c->key2, &r->to_parent)) < 0 ||
+	if ((err = plan_parent(p, c->key, &r->from_parent)) < 0 ||
+	    (err = plan_parent(p, c->key2, &r->to_parent)) < 0 ||
 	    (err = plan_at(p, c->key, &r->from)) < 0 || (err = plan_at(p, c->key2, &r->to)) < 0)
 		return err;
 	if (!r->from->live)
@@ -138,7 +140,8 @@ int apply_rename(struct plan *p, const struct command *c)
 	/* Two names of one file: rename(2) leaves both. */
 	if (r.from == r.to || (r.to->live && r.from->record.ino == r.to->record.ino))
 		return 0;
-	if ((err = name_removable(c, r.from_parent, r.from)) < 0 || (r.to->live && (err = name_removable(c, r.to_parent, r.to)) < 0))
+	if ((err = name_removable(c, r.from_parent, r.from)) < 0 ||
+	    (r.to->live && (err = name_removable(c, r.to_parent, r.to)) < 0))
 		return err;
 	if (key_is_below(c->key2, c->key))
 		return -EINVAL;

@@ -1,10 +1,12 @@
-/* reserve.c: open(2) with O_CREAT|O_EXCL: who wins is decided at open, the file is made at close. */
+/* reserve.c: open(2) with O_CREAT|O_EXCL: who wins is decided at open, the file is made at
+ * close. */
 #include "store/apply/commands.h"
 #include "store/state/user_share.h"
 
 #include <errno.h>
 
-/* How often, by their number, the table is searched for dead reservations that nobody meets by their key. */
+/* How often, by their number, the table is searched for dead reservations that nobody meets by
+ * their key. */
 #define SWEEP_EVERY 64u
 
 /* A reservation counts once more for each so many bytes of its key, so that all take at most 2
@@ -37,7 +39,8 @@ bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, ui
 	const struct reservations *all = p->reservations;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		const struct reservation *r = &all->slots[slot];
-		if (!r->key.data || r->uid == uid || !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
+		if (!r->key.data || r->uid == uid ||
+		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
 		if (is_live(p, slot))
 			return true;
@@ -89,7 +92,8 @@ void plan_move_reserved(struct plan *p, struct span from, struct span to)
 			move(p, slot, from, to);
 		else if (key_is_below(key, to) && p->swap)
 			move(p, slot, to, from);
-		else if (key_is_below(key, to)) /* of a directory that is replaced, or was removed before */
+		/* of a directory that is replaced, or was removed before */
+		else if (key_is_below(key, to))
 			writer_u32(&p->unreserved, slot);
 	}
 }
@@ -124,7 +128,7 @@ static bool sweep(struct plan *p, uint32_t uid, uint32_t more)
 			writer_u32(&p->unreserved, slot);
 		}
 	}
-	return share_allows(uid, own, left, RESERVATIONS_MAX, more);
+	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
 static int reserve(struct plan *p, const struct command *c)
@@ -137,7 +141,7 @@ static int reserve(struct plan *p, const struct command *c)
 	uint32_t count = p->reservations->count;
 	uint32_t most = count * weight(p, MVCC_KEY_MAX), more = weight(p, c->key.size);
 	/* Fast path: assume that all reservations are this user's, and have the longest keys. */
-	bool roomy = share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
+	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
 	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) && !sweep(p, c->uid, more))
 		return -EBUSY;
 	plan_unreserve(p, c->key);

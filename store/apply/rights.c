@@ -48,7 +48,8 @@ static int rights_check_moved(struct plan *p, const struct command *c, struct sp
 {
 	struct change *at;
 	int err = plan_at(p, key, &at);
-	return err < 0 || !at->live || !change_is_dir(at) ? err : rights_permit(c, &at->record, W_OK);
+	return err < 0 || !at->live || !change_is_dir(at) ? err
+							  : rights_permit(c, &at->record, W_OK);
 }
 
 /* A name that is reserved with O_EXCL is another user's file already, so the sticky bit guards
@@ -73,11 +74,13 @@ static int rights_check_rename(struct plan *p, const struct command *c)
 	int err = rights_check_parent(p, c, c->key);
 	if (err < 0 || (err = rights_check_reserved(p, c)) < 0)
 		return err;
-	if (c->rename_flags == 0 && !span_equal(c->key, c->key2) && (err = rights_check_empty(p, c, c->key2)) < 0)
+	if (c->rename_flags == 0 && !span_equal(c->key, c->key2) &&
+	    (err = rights_check_empty(p, c, c->key2)) < 0)
 		return err;
 	if (span_equal(key_parent(c->key), key_parent(c->key2)))
 		return 0;
-	if ((err = rights_check_parent(p, c, c->key2)) < 0 || (err = rights_check_moved(p, c, c->key)) < 0)
+	if ((err = rights_check_parent(p, c, c->key2)) < 0 ||
+	    (err = rights_check_moved(p, c, c->key)) < 0)
 		return err;
 	return c->rename_flags & RENAME_EXCHANGE ? rights_check_moved(p, c, c->key2) : 0;
 }
@@ -109,7 +112,8 @@ static int rights_check_target(struct plan *p, const struct command *c)
 		return err;
 	/* No decision of a kernel is enough for a user to make a program run as root. */
 	uint32_t mode = c->set_mask & SET_MODE ? c->mode : at->record.mode;
-	bool sets_mode = c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
+	bool sets_mode =
+		c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
 	if (sets_mode && mode != mode_without_privileges(mode) && at->record.uid == 0)
 		return -EPERM;
 	if (rights_stand(&c->rights, &at->record))

@@ -1,4 +1,5 @@
-/* tree.c: turns what swap_judge has decided into changes of the plan. A directory comes before what is in it. */
+/* tree.c: turns what swap_judge has decided into changes of the plan. A directory comes before what
+ * is in it. */
 #include "store/apply/tree.h"
 
 #include "store/apply/content.h"
@@ -17,7 +18,8 @@ static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
 	return err;
 }
 
-/* Directories above the path that are missing come back as they were, so that they protect what they protected then. */
+/* Directories above the path that are missing come back as they were, so that they protect what
+ * they protected then. */
 static int swap_make_parents(struct swap *s, const struct command *c)
 {
 	struct change *at;
@@ -25,7 +27,8 @@ static int swap_make_parents(struct swap *s, const struct command *c)
 	while (err == 0 && s->draft->restores && at->created) {
 		struct record then = {0};
 		struct writer xattrs = {0};
-		if ((err = plan_checked(s->p, mvcc_get(s->p->m, at->key, s->draft->revision, &then))) < 0)
+		if ((err = plan_checked(s->p,
+					mvcc_get(s->p->m, at->key, s->draft->revision, &then))) < 0)
 			break;
 		at->record.mode = then.mode;
 		at->record.uid = then.uid;
@@ -38,8 +41,10 @@ static int swap_make_parents(struct swap *s, const struct command *c)
 	return err;
 }
 
-/* A published file keeps the extended attributes of its key. A new one inherits the default ACL of its directory. */
-static int swap_published_xattrs(struct swap *s, const struct change *at, const struct record *want, struct writer *out)
+/* A published file keeps the extended attributes of its key. A new one inherits the default ACL of
+ * its directory. */
+static int swap_published_xattrs(struct swap *s, const struct change *at, const struct record *want,
+				 struct writer *out)
 {
 	struct plan *p = s->p;
 	uint32_t mode = want->mode;
@@ -74,7 +79,11 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 		abort();
 	const struct command_range range = {.data = {w->content, want->size}};
 	int err = plan_checked(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
-	return err < 0 ? err : content_edit(s->p, at, &(struct edit){.truncate_to = 0, .ranges = &range, .count = 1}, &changed);
+	return err < 0 ? err
+		       : content_edit(
+				 s->p, at,
+				 &(struct edit){.truncate_to = 0, .ranges = &range, .count = 1},
+				 &changed);
 }
 
 /* The record of a file, under its first name. */
@@ -125,7 +134,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 	s->outcome.added += !at->live;
 	r.created = at->record.created;
 	r.version = at->record.version;
-	/* All names of the file are put here. With an empty record, plan_put leaves plan_links nothing to do. */
+	/* All names of the file are put here. With an empty record, plan_put leaves plan_links
+	 * nothing to do. */
 	record_done(&at->record);
 	plan_put(p, at);
 	at->record = r;
@@ -136,7 +146,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 	return err;
 }
 
-/* An unwanted key that has a lease stays, and so do its directories, unless a file takes the place of one. */
+/* An unwanted key that has a lease stays, and so do its directories, unless a file takes the place
+ * of one. */
 static int swap_spare(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;

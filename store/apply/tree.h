@@ -1,7 +1,7 @@
 /* tree.h: plans that a draft takes the place of the tree at its path. Private to store/apply*.c.
  *
- * swap_read finds out what is wanted, swap_judge compares this with the present, and swap_plan makes the changes of the plan.
- * Each returns 0 or an error of DRAFT_COMMIT. */
+ * swap_read finds out what is wanted, swap_judge compares this with the present, and swap_plan
+ * makes the changes of the plan. Each returns 0 or an error of DRAFT_COMMIT. */
 #ifndef TALLY_STORE_APPLY_TREE_H
 #define TALLY_STORE_APPLY_TREE_H
 
@@ -19,10 +19,11 @@ struct wanted {
 	struct tree_entry entry;
 	uint32_t first; /* the first name of its file, which alone has the fields below */
 	uint32_t names;
-	uint32_t heritage_bytes; /* of a published directory: the most xattrs that a new key in it inherits */
-	bool public;             /* of a directory: all users can search it and the directories above it */
-	uint8_t fate;            /* enum fate */
-	void *content;           /* of a FATE_EDIT with blocks */
+	/* of a published directory: the most xattrs that a new key in it inherits */
+	uint32_t heritage_bytes;
+	bool public;   /* of a directory: all users can search it and the directories above it */
+	uint8_t fate;  /* enum fate */
+	void *content; /* of a FATE_EDIT with blocks */
 };
 
 /* Begins zeroed, but for the first three fields. The plan borrows from it. */
@@ -56,7 +57,8 @@ static inline struct stage_id draft_stage(const struct draft *d)
 int swap_read(struct swap *s);
 /* NULL if the key is not wanted. */
 const struct wanted *swap_find(const struct swap *s, struct span key);
-/* The record that a first name asks for. Only that of a TREE_PAST entry has an inode number, blocks and extended attributes. */
+/* The record that a first name asks for. Only that of a TREE_PAST entry has an inode number, blocks
+ * and extended attributes. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
 /* Does a published key keep the extended attributes of `now`? The ACL of a user's file does not
  * pass to another owner's. */

@@ -1,4 +1,5 @@
-/* tree_diff.c: compares the wanted tree with the present one, and copies the old content that new inodes need. */
+/* tree_diff.c: compares the wanted tree with the present one, and copies the old content that new
+ * inodes need. */
 #include "store/apply/content.h"
 #include "store/apply/tree.h"
 #include "store/command/acl.h"
@@ -7,13 +8,16 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* The work of one command on large files. A file that there is no time to compare counts as changed. */
+/* The work of one command on large files. A file that there is no time to compare counts as
+ * changed. */
 #define COMPARE_BYTES_MAX (128u << 20)
-/* Each round of copying judges all keys again, so a tree of many keys takes fewer and larger rounds. */
+/* Each round of copying judges all keys again, so a tree of many keys takes fewer and larger
+ * rounds. */
 #define COPY_BYTES_MIN (8u << 20)
 #define COPY_BYTES_PER_KEY UINT64_C(2048)
 #define COPY_BYTES_MAX (64u << 20)
-/* Content that a file gets under its old inode number is in memory at once. This bounds it, for one file and for all. */
+/* Content that a file gets under its old inode number is in memory at once. This bounds it, for one
+ * file and for all. */
 #define EDIT_FILE_BYTES_MAX (1u << 20)
 #define EDIT_BYTES_MAX (16u << 20)
 
@@ -37,14 +41,16 @@ static int judge_present(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* What it takes to bring a present key back. Each name of a file counts its blocks, which errs on the safe side. */
+/* What it takes to bring a present key back. Each name of a file counts its blocks, which errs on
+ * the safe side. */
 static int judge_way_back(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
 	const struct wanted *w = swap_find(s, r->key);
 	enum fate fate = w ? s->wanted[w->first].fate : FATE_NEW;
 	if (fate != FATE_KEEP)
-		s->undo_records_bytes += DRAFT_KEY_COST + r->key.size + r->data.size + r->xattrs.size;
+		s->undo_records_bytes +=
+			DRAFT_KEY_COST + r->key.size + r->data.size + r->xattrs.size;
 	if (fate == FATE_EDIT || fate == FATE_NEW)
 		s->undo_blocks_bytes += content_blocks(r) > 0 ? r->size : 0;
 	return 0;
@@ -52,13 +58,16 @@ static int judge_way_back(void *ctx, const struct record *r)
 
 int swap_judge_undo(struct swap *s)
 {
-	return plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_way_back, s));
+	return plan_checked(
+		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_way_back, s));
 }
 
 /* A failure of the disk breaks the plan, here and below. */
-static struct span judge_read(struct swap *s, const struct record *r, uint64_t number, uint8_t *block)
+static struct span judge_read(struct swap *s, const struct record *r, uint64_t number,
+			      uint8_t *block)
 {
-	int size = plan_checked(s->p, (int)mvcc_read(s->p->m, r, number * MVCC_BLOCK_BYTES, block, MVCC_BLOCK_BYTES));
+	int size = plan_checked(s->p, (int)mvcc_read(s->p->m, r, number * MVCC_BLOCK_BYTES, block,
+						     MVCC_BLOCK_BYTES));
 	return (struct span){block, size > 0 ? (size_t)size : 0};
 }
 
@@ -69,7 +78,8 @@ static bool judge_same_content(struct swap *s, const struct record *now, const s
 		return now->rdev == want->rdev && span_equal(now->data, want->data);
 	if (now->size != want->size || want->ino == 0)
 		return false;
-	if (now->ino == want->ino && (now->stored.main == want->stored.main || (now->rewritten > 0 && now->rewritten == want->rewritten)))
+	if (now->ino == want->ino && (now->stored.main == want->stored.main ||
+				      (now->rewritten > 0 && now->rewritten == want->rewritten)))
 		return true;
 	for (uint64_t i = 0; i < content_blocks(want); i++) {
 		if (s->compared_bytes > COMPARE_BYTES_MAX)
@@ -114,21 +124,25 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 	if (parent)
 		return parent->public;
 	while (key.size > 0)
-		if (plan_at(s->p, key = key_parent(key), &at) < 0 || !judge_open_to_all(at->record.mode, at->record.xattrs, 011))
+		if (plan_at(s->p, key = key_parent(key), &at) < 0 ||
+		    !judge_open_to_all(at->record.mode, at->record.xattrs, 011))
 			return false;
 	return true;
 }
 
 /* New content in the old inode reaches all who hold the file open, whatever they may open today.
  * So a file keeps its inode only if its permissions stay, and all users can read it anyway. */
-static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now, const struct record *want)
+static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
+			   const struct record *want)
 {
 	bool same = now->mode == want->mode && now->uid == want->uid && now->gid == want->gid;
-	bool public = judge_open_to_all(now->mode, now->xattrs, 044) && acl_access(want->xattrs).size == 0;
+	bool public = judge_open_to_all(now->mode, now->xattrs, 044) &&
+		      acl_access(want->xattrs).size == 0;
 	return !s->checked || (same && public && judge_way_is_public(s, w->entry.key));
 }
 
-static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now, const struct record *want)
+static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct record *now,
+			    const struct record *want)
 {
 	if (((now->mode ^ want->mode) & S_IFMT) || !judge_same_names(s, w, now))
 		return FATE_NEW;
@@ -136,7 +150,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 		return FATE_KEEP;
 	bool content = judge_same_content(s, now, want);
 	bool xattrs = !s->draft->restores || span_equal(now->xattrs, want->xattrs);
-	if (content && xattrs && now->mode == want->mode && now->uid == want->uid && now->gid == want->gid)
+	if (content && xattrs && now->mode == want->mode && now->uid == want->uid &&
+	    now->gid == want->gid)
 		return FATE_KEEP;
 	/* Names outside the tree keep the file as it is. */
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
@@ -146,8 +161,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	if (!judge_may_edit(s, w, now, want))
 		return FATE_NEW;
 	uint64_t bytes = content_blocks(want) * MVCC_BLOCK_BYTES;
-	if (!S_ISREG(now->mode) || now->size > EDIT_FILE_BYTES_MAX || want->size > EDIT_FILE_BYTES_MAX ||
-	    s->edited_bytes + bytes > EDIT_BYTES_MAX)
+	if (!S_ISREG(now->mode) || now->size > EDIT_FILE_BYTES_MAX ||
+	    want->size > EDIT_FILE_BYTES_MAX || s->edited_bytes + bytes > EDIT_BYTES_MAX)
 		return FATE_NEW;
 	s->edited_bytes += bytes;
 	return FATE_EDIT;
@@ -159,13 +174,16 @@ static int judge_blocks(struct swap *s, const struct wanted *w, const struct rec
 	uint8_t block[MVCC_BLOCK_BYTES];
 	uint32_t there = 0;
 	uint64_t needed = content_blocks(want);
-	int err = plan_checked(s->p, mvcc_early_blocks(s->p->m, s->draft->first_ino + w->first, (uint32_t)needed + 1, &there));
+	int err =
+		plan_checked(s->p, mvcc_count_orphan_blocks(s->p->m, s->draft->first_ino + w->first,
+							    (uint32_t)needed + 1, &there));
 	if (err < 0 || there == needed)
 		return err;
 	if (there > needed || w->entry.source != TREE_PAST)
 		return -EINVAL;
 	s->outcome.left_bytes += want->size - (uint64_t)there * MVCC_BLOCK_BYTES;
-	uint64_t budget = MIN(COPY_BYTES_MIN + COPY_BYTES_PER_KEY * MAX(s->count, s->present), COPY_BYTES_MAX);
+	uint64_t budget = MIN(COPY_BYTES_MIN + COPY_BYTES_PER_KEY * MAX(s->count, s->present),
+			      COPY_BYTES_MAX);
 	for (; there < needed && s->copied_bytes < budget; there++) {
 		const struct draft_block b = {w->first, there, judge_read(s, want, there, block)};
 		draft_block_encode(&s->blocks, &b);
@@ -202,8 +220,10 @@ bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const str
 	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
 }
 
-/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if the key is new. */
-static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now, const struct record *want)
+/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if
+ * the key is new. */
+static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
+				     const struct record *want)
 {
 	bool keeps = swap_keeps_xattrs(s, now, want);
 	w->heritage_bytes = keeps ? judge_heritage(now) : judge_heritage_above(s, w->entry.key);
@@ -218,15 +238,18 @@ static int judge_file(struct swap *s, struct wanted *w)
 		return err;
 	bool there = plan_checked(s->p, mvcc_get(s->p->m, w->entry.key, 0, &now)) == 0;
 	if (S_ISDIR(want.mode))
-		w->public = judge_open_to_all(want.mode, s->draft->restores ? want.xattrs : now.xattrs, 011) &&
+		w->public = judge_open_to_all(want.mode,
+					      s->draft->restores ? want.xattrs : now.xattrs, 011) &&
 			    judge_way_is_public(s, w->entry.key);
 	w->fate = there ? judge_fate(s, w, &now, &want) : FATE_NEW;
 	s->growth += w->names * judge_live_bytes(&want, w->fate == FATE_NEW ? w->names : now.nlink);
-	size_t xattrs_bytes = s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now, &want);
+	size_t xattrs_bytes =
+		s->draft->restores ? want.xattrs.size : judge_published_xattrs(s, w, &now, &want);
 	s->puts |= w->fate != FATE_KEEP;
 	s->undo_records_bytes += there ? 0 : w->names * (DRAFT_KEY_COST + w->entry.key.size);
 	if (w->fate != FATE_KEEP)
-		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size + want.data.size + xattrs_bytes);
+		s->records_bytes += w->names * (DRAFT_KEY_COST + w->entry.key.size +
+						want.data.size + xattrs_bytes);
 	if (w->fate == FATE_NEW || w->entry.source == TREE_BLOCKS)
 		err = judge_blocks(s, w, &want);
 	record_done(&now);
@@ -236,7 +259,8 @@ static int judge_file(struct swap *s, struct wanted *w)
 
 int swap_judge(struct swap *s)
 {
-	int err = plan_checked(s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_present, s));
+	int err = plan_checked(
+		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_present, s));
 	for (uint32_t i = 0; i < s->count && err == 0; i++)
 		if (s->wanted[i].first == i)
 			err = judge_file(s, &s->wanted[i]);

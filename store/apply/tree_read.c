@@ -1,4 +1,5 @@
-/* tree_read.c: the tree that a draft asks for. Its entries come from a client, so their shape is checked here. */
+/* tree_read.c: the tree that a draft asks for. Its entries come from a client, so their shape is
+ * checked here. */
 #include "store/apply/tree.h"
 
 #include <errno.h>
@@ -32,7 +33,8 @@ static bool swap_may_follow(const struct swap *s, struct span key)
 	if (s->count == 0)
 		return span_equal(key, s->draft->path);
 	const struct wanted *parent = swap_find(s, key_parent(key));
-	return parent && S_ISDIR(parent->entry.mode) && tree_order(s->wanted[s->count - 1].entry.key, key) < 0;
+	return parent && S_ISDIR(parent->entry.mode) &&
+	       tree_order(s->wanted[s->count - 1].entry.key, key) < 0;
 }
 
 static int swap_by_file(const void *a, const void *b)
@@ -69,7 +71,8 @@ int swap_read(struct swap *s)
 {
 	const struct draft *d = s->draft;
 	const struct stage_id stage = draft_stage(d);
-	int err = d->restores ? tree_each(s->p->m, d->path, (struct span){0}, d->revision, swap_add_record, &s->entries)
+	int err = d->restores ? tree_each(s->p->m, d->path, (struct span){0}, d->revision,
+					  swap_add_record, &s->entries)
 			      : mvcc_stage_read(s->p->m, &stage, swap_add_chunk, &s->entries);
 	if (plan_checked(s->p, err) < 0 || d->count > s->entries.size / TREE_ENTRY_BYTES_MIN)
 		return -EINVAL;
@@ -81,7 +84,8 @@ int swap_read(struct swap *s)
 		struct wanted *w = &s->wanted[s->count];
 		*w = (struct wanted){.first = s->count, .names = 1};
 		tree_entry_decode(&r, &w->entry);
-		if (r.failed || w->entry.source == TREE_DIGESTS || !swap_may_follow(s, w->entry.key))
+		if (r.failed || w->entry.source == TREE_DIGESTS ||
+		    !swap_may_follow(s, w->entry.key))
 			return -EINVAL;
 	}
 	return reader_done(&r) ? swap_join_names(s) : -EINVAL;

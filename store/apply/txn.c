@@ -1,4 +1,5 @@
-/* txn.c: a transaction, decided and planned as one command. What its operations see is the store with the plan so far over it. */
+/* txn.c: a transaction, decided and planned as one command. What its operations see is the store
+ * with the plan so far over it. */
 #include "store/apply/commands.h"
 #include "store/command/txn.h"
 
@@ -41,7 +42,8 @@ static uint64_t value_size(const struct change *at)
 }
 
 /* Bytes [offset, offset + size) of what the store has, all of which must be there. */
-static int read_value(struct plan *p, const struct change *at, uint64_t offset, char *to, size_t size)
+static int read_value(struct plan *p, const struct change *at, uint64_t offset, char *to,
+		      size_t size)
 {
 	if (S_ISLNK(at->record.mode)) {
 		memcpy(to, (const char *)at->record.data.data + offset, size);
@@ -119,7 +121,8 @@ static int delete_one(struct plan *p, struct span key, bool recursive, uint64_t 
 		return err;
 	if (!at->live)
 		return at->action == CHANGE_NONE ? 0 : -EINVAL;
-	if (change_is_dir(at) && (at->action != CHANGE_NONE || (!recursive && mvcc_has_children(p->m, key))))
+	if (change_is_dir(at) &&
+	    (at->action != CHANGE_NONE || (!recursive && mvcc_has_children(p->m, key))))
 		return -ENOTEMPTY;
 	if (at->action != CHANGE_NONE)
 		return -EINVAL;
@@ -135,13 +138,15 @@ static int delete_one(struct plan *p, struct span key, bool recursive, uint64_t 
 static int op_delete(struct plan *p, const struct txn_op *op)
 {
 	struct txn_result r = {.type = TXN_DELETE};
-	int err = op->prefix ? plan_delete_prefix(p, op->key, &r.deleted) : delete_one(p, op->key, op->recursive, &r.deleted);
+	int err = op->prefix ? plan_delete_prefix(p, op->key, &r.deleted)
+			     : delete_one(p, op->key, op->recursive, &r.deleted);
 	if (err == 0)
 		txn_result_encode(&p->reply, &r, 0);
 	return err;
 }
 
-/* A key that this transaction has put has the revision to come. Returns the change that has its value. */
+/* A key that this transaction has put has the revision to come. Returns the change that has its
+ * value. */
 static const struct change *describe(struct plan *p, const struct change *at, struct txn_result *r)
 {
 	uint64_t next = mvcc_revision(p->m) + 1;
@@ -179,7 +184,8 @@ static int op_get(struct plan *p, const struct txn_op *op)
 	return 0;
 }
 
-static int run_branch(struct plan *p, const struct command *c, const struct txn_op *ops, uint32_t count)
+static int run_branch(struct plan *p, const struct command *c, const struct txn_op *ops,
+		      uint32_t count)
 {
 	int err = 0;
 	for (uint32_t i = 0; i < count && err == 0; i++) {

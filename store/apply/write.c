@@ -83,7 +83,8 @@ static int write_made(const struct command *c, struct record *made, struct write
 	if (c->acl.size == 0)
 		return 0;
 	int err = acl_set((struct span){0}, name, c->acl, &(uint32_t){made->mode}, &inherited);
-	if (err == 0 && acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
+	if (err == 0 &&
+	    acl_chmod((struct span){inherited.data, inherited.size}, made->mode, xattrs))
 		made->xattrs = (struct span){xattrs->data, xattrs->size};
 	writer_free(&inherited);
 	return err;
@@ -153,11 +154,13 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
 }
 
-/* How many bytes others have appended to the target since c->base, if they did nothing else to it. A key may be another file's by now. */
+/* How many bytes others have appended to the target since c->base, if they did nothing else to it.
+ * A key may be another file's by now. */
 static uint64_t appended_since(const struct command *c, const struct record *r)
 {
 	bool same = c->ino != 0 || r->created.main <= c->base;
-	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size : 0;
+	return same && r->rewritten <= c->base && r->size > c->base_size ? r->size - c->base_size
+									 : 0;
 }
 
 /* Returns the attributes of the command that still count. They have waited for a close: their
@@ -170,7 +173,8 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 		return set;
 	if (!rights_may_own(c, &at->record))
 		return 0;
-	bool set_since = before->ino != 0 && (now.mode != before->mode || now.acl_crc != before->acl_crc);
+	bool set_since =
+		before->ino != 0 && (now.mode != before->mode || now.acl_crc != before->acl_crc);
 	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
@@ -186,7 +190,9 @@ static int write_find_published(struct plan *p, const struct command *c)
 
 int apply_write(struct plan *p, const struct command *c)
 {
-	struct edit e = {.truncate_to = c->truncate_to, .extend_to = c->extend_to, .append = c->write_flags & WRITE_APPEND};
+	struct edit e = {.truncate_to = c->truncate_to,
+			 .extend_to = c->extend_to,
+			 .append = c->write_flags & WRITE_APPEND};
 	struct change *at;
 	bool wrote;
 	if (plan_hold_was_ended(p, c))
@@ -216,11 +222,13 @@ int apply_write(struct plan *p, const struct command *c)
 	plan_update(p, at);
 	at->replaced = wrote;
 	at->attributes = !wrote;
-	/* To cut a file that was there is to change it, as for ftruncate(2), even where it leaves the size. */
+	/* To cut a file that was there is to change it, as for ftruncate(2), even where it leaves
+	 * the size. */
 	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
 	attr_set(p, c, set, at);
-	/* A user's new file has met another of its name, whose owner or group may be more powerful. */
+	/* A user's new file has met another of its name, whose owner or group may be more
+	 * powerful. */
 	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	return 0;

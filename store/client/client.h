@@ -22,7 +22,8 @@
 #define CLIENT_WHY_MAX 512
 
 struct client_config {
-	/* Endpoint addresses (store/rpc/address.h), separated by commas. They are copied by client_open. */
+	/* Endpoint addresses (store/rpc/address.h), separated by commas. They are copied by
+	 * client_open. */
 	const char *endpoints;
 	enum balance_policy policy;
 	int64_t timeout_ns; /* The timeout of one call, including all its retries. */

@@ -44,14 +44,16 @@ void membership_submit(struct membership *m, struct store_op *op)
 
 /* --- requests --- */
 
-static void send_result(struct membership *m, uint64_t to, uint64_t number, int error, const char *why)
+static void send_result(struct membership *m, uint64_t to, uint64_t number, int error,
+			const char *why)
 {
 	writer_clear(&m->payload);
 	writer_u8(&m->payload, RESULT);
 	writer_u64(&m->payload, number);
 	writer_u32(&m->payload, (uint32_t)error);
 	writer_string(&m->payload, why);
-	m->ports.send(m->ports.ctx, to, PEER_MEMBERS, (struct span){m->payload.data, m->payload.size});
+	m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
+		      (struct span){m->payload.data, m->payload.size});
 }
 
 static void send_challenge(struct membership *m, uint64_t to, uint64_t number, uint64_t challenge)
@@ -60,11 +62,12 @@ static void send_challenge(struct membership *m, uint64_t to, uint64_t number, u
 	writer_u8(&m->payload, CHALLENGE);
 	writer_u64(&m->payload, number);
 	writer_u64(&m->payload, challenge);
-	m->ports.send(m->ports.ctx, to, PEER_MEMBERS, (struct span){m->payload.data, m->payload.size});
+	m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
+		      (struct span){m->payload.data, m->payload.size});
 }
 
-static int judge(struct membership *m, const struct raft_status *status, uint64_t from, uint64_t number, bool begun,
-		 const struct member_request *q, char *why)
+static int judge(struct membership *m, const struct raft_status *status, uint64_t from,
+		 uint64_t number, bool begun, const struct member_request *q, char *why)
 {
 	struct member_judge *j = &m->judge;
 	j->raft = m->raft;
@@ -92,7 +95,8 @@ void membership_take_request(struct membership *m, uint64_t from, struct reader 
 	if (status.role == RAFT_LEADER && said != challenge)
 		send_challenge(m, from, number, challenge);
 	else if (status.role == RAFT_LEADER)
-		send_result(m, from, number, judge(m, &status, from, number, begun == 1, &q, why), why);
+		send_result(m, from, number, judge(m, &status, from, number, begun == 1, &q, why),
+			    why);
 }
 
 void membership_take_result(struct membership *m, struct reader *r)
@@ -103,7 +107,8 @@ void membership_take_result(struct membership *m, struct reader *r)
 	struct span text = reader_bytes(r, sizeof(why) - 1);
 	if (!reader_done(r) || error > 0)
 		return;
-	snprintf(why, sizeof(why), "%.*s", (int)text.size, text.size > 0 ? (const char *)text.data : "");
+	snprintf(why, sizeof(why), "%.*s", (int)text.size,
+		 text.size > 0 ? (const char *)text.data : "");
 	for (struct store_op *op = m->ops; op; op = op->next) {
 		if (op->ticket != number)
 			continue;
@@ -130,9 +135,11 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 }
 
 /* What this node can see for itself. */
-static bool is_done(const struct membership *m, const struct member_request *q, const struct raft_status *status)
+static bool is_done(const struct membership *m, const struct member_request *q,
+		    const struct raft_status *status)
 {
-	const struct member *who = q->type == MEMBER_ADD ? NULL : members_called(&m->now, q->target);
+	const struct member *who =
+		q->type == MEMBER_ADD ? NULL : members_called(&m->now, q->target);
 	if (q->type == MEMBER_MOVE_LEADER)
 		return who && status->leader == who->id;
 	return q->type == MEMBER_REMOVE && who && who->id == m->identity->id && m->removed;
@@ -146,7 +153,8 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 	writer_u8(&m->payload, op->state == STATE_BEGUN);
 	writer_u64(&m->payload, op->sequence);
 	writer_raw(&m->payload, op->bytes.data, op->bytes.size);
-	m->ports.send(m->ports.ctx, leader, PEER_MEMBERS, (struct span){m->payload.data, m->payload.size});
+	m->ports.send(m->ports.ctx, leader, PEER_MEMBERS,
+		      (struct span){m->payload.data, m->payload.size});
 	op->resend_ns = m->now_ns + RESEND_NS;
 }
 
@@ -163,7 +171,8 @@ static void carry_on(struct membership *m, struct store_op *op, const struct raf
 	if (is_done(m, &q, status))
 		rc = 0;
 	else if (status->role == RAFT_LEADER)
-		rc = judge(m, status, m->identity->id, op->ticket, op->state == STATE_BEGUN, &q, why);
+		rc = judge(m, status, m->identity->id, op->ticket, op->state == STATE_BEGUN, &q,
+			   why);
 	else if (status->leader != 0 && m->now_ns >= op->resend_ns)
 		send_request(m, op, status->leader);
 	if (rc == -EINPROGRESS && status->role == RAFT_LEADER)
@@ -178,7 +187,9 @@ void membership_run_requests(struct membership *m, const struct raft_status *sta
 	for (struct store_op *op = m->ops; op; op = next) {
 		next = op->next;
 		if (m->now_ns >= op->deadline_ns)
-			finish(m, op, -ETIMEDOUT, "the cluster did not answer in time; the change may still take effect");
+			finish(m, op, -ETIMEDOUT,
+			       "the cluster did not answer in time; the change may still take "
+			       "effect");
 		else if (m->raft)
 			carry_on(m, op, status);
 	}

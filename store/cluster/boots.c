@@ -84,12 +84,13 @@ struct boots {
 
 /* --- the wire format --- */
 
-#define HELLO_NUMBERS(h)                                                                                                                   \
-	{                                                                                                                                  \
-		&(h)->cluster_id, &(h)->from, &(h)->to, &(h)->epoch, &(h)->serial, &(h)->heard_epoch, &(h)->heard_serial,                  \
-			&(h)->passed_epoch, &(h)->record.epoch, &(h)->record.acked.term, &(h)->record.acked.index, &(h)->record.applied,   \
-			&(h)->state.applied, &(h)->state.last.term, &(h)->state.last.index, &(h)->state.commit.term,                       \
-			&(h)->state.commit.index                                                                                           \
+#define HELLO_NUMBERS(h)                                                                           \
+	{                                                                                          \
+		&(h)->cluster_id, &(h)->from, &(h)->to, &(h)->epoch, &(h)->serial,                 \
+			&(h)->heard_epoch, &(h)->heard_serial, &(h)->passed_epoch,                 \
+			&(h)->record.epoch, &(h)->record.acked.term, &(h)->record.acked.index,     \
+			&(h)->record.applied, &(h)->state.applied, &(h)->state.last.term,          \
+			&(h)->state.last.index, &(h)->state.commit.term, &(h)->state.commit.index  \
 	}
 
 static void hello_encode(const struct hello *h, struct writer *w)
@@ -111,7 +112,8 @@ static bool hello_decode(struct span bytes, struct hello *h)
 	h->flags = reader_u8(&r);
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++)
 		*numbers[i] = reader_u64(&r);
-	return reader_text(&r, h->address, sizeof(h->address)) && reader_done(&r) && h->from != 0 && h->epoch != 0;
+	return reader_text(&r, h->address, sizeof(h->address)) && reader_done(&r) && h->from != 0 &&
+	       h->epoch != 0;
 }
 
 /* --- the table --- */
@@ -163,7 +165,9 @@ static struct boot_peer *peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 		for (size_t i = 1; i < PEER_MEMBERS_MAX; i++)
 			if (b->peers[i].used_ns < b->peers[slot].used_ns)
 				slot = i;
-		b->peers[slot] = (struct boot_peer){.id = id, .hurry_until_ns = now_ns + HURRY_NS, .asked_ns = now_ns - HELLO_NS};
+		b->peers[slot] = (struct boot_peer){.id = id,
+						    .hurry_until_ns = now_ns + HURRY_NS,
+						    .asked_ns = now_ns - HELLO_NS};
 	}
 	b->peers[slot].used_ns = now_ns;
 	return &b->peers[slot];
@@ -189,7 +193,8 @@ static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags
 	snprintf(h.address, sizeof(h.address), "%s", c->address(c->ctx));
 	writer_clear(&b->payload);
 	hello_encode(&h, &b->payload);
-	c->send(c->ctx, p->id, flags & FLAG_CLONE ? p->rival_address : NULL, (struct span){b->payload.data, b->payload.size});
+	c->send(c->ctx, p->id, flags & FLAG_CLONE ? p->rival_address : NULL,
+		(struct span){b->payload.data, b->payload.size});
 }
 
 static bool is_settled(const struct boot_peer *p)
@@ -253,7 +258,8 @@ static enum boots_verdict judge_self(const struct boots *b, const struct hello *
 		return BOOTS_REPEATED;
 	if (h->heard_serial > b->serial)
 		return BOOTS_REWOUND;
-	if (is_behind((struct boots_position){now.term, now.last.index}, h->record.acked) || now.last.index < h->record.applied)
+	if (is_behind((struct boots_position){now.term, now.last.index}, h->record.acked) ||
+	    now.last.index < h->record.applied)
 		return BOOTS_FORGOTTEN;
 	return BOOTS_OK;
 }
@@ -267,7 +273,8 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 			p->rival_serial = b->serial;
 		p->rival_epoch = h->epoch;
 		memcpy(p->rival_address, h->address, sizeof(p->rival_address));
-	} else if (p->rival_epoch != 0 && h->heard_epoch == b->config.epoch && h->heard_serial > p->rival_serial) {
+	} else if (p->rival_epoch != 0 && h->heard_epoch == b->config.epoch &&
+		   h->heard_serial > p->rival_serial) {
 		if (p->rival_epoch != h->epoch && p->rival_address[0])
 			send_hello(b, p, FLAG_CLONE);
 		p->rival_epoch = 0;
@@ -305,8 +312,9 @@ static void take_hello(struct boots *b, const struct hello *h, int64_t now_ns)
 	p->heard_serial = h->epoch == p->heard_epoch ? MAX(p->heard_serial, h->serial) : h->serial;
 	p->heard_epoch = h->epoch;
 	look_for_clone(b, p, h);
-	bool news =
-		p->heard_epoch != before.heard_epoch || p->passed_epoch != before.passed_epoch || p->record.epoch != before.record.epoch;
+	bool news = p->heard_epoch != before.heard_epoch ||
+		    p->passed_epoch != before.passed_epoch ||
+		    p->record.epoch != before.record.epoch;
 	if (news || (h->flags & FLAG_ASKS))
 		send_hello(b, p, 0);
 }
@@ -319,7 +327,8 @@ bool boots_take(struct boots *b, struct span payload, int64_t now_ns)
 	/* The clone of an old snapshot may know this node by an earlier id. It is heard too. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
-	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id && h.from != b->config.self)
+	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
+	    h.from != b->config.self)
 		take_hello(b, &h, now_ns);
 	return true;
 }
@@ -334,7 +343,8 @@ bool boots_is_checked(const struct boots *b)
 bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch)
 {
 	size_t slot = slot_of(b, from);
-	return boots_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 && b->peers[slot].record.epoch == epoch;
+	return boots_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 &&
+	       b->peers[slot].record.epoch == epoch;
 }
 
 /* Raft sends these messages only when their term, and the acknowledged entries, are durable. */
@@ -345,7 +355,8 @@ void boots_note(struct boots *b, const struct raft_message *m)
 	bool leads = m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT;
 	size_t slot = slot_of(b, m->from);
 	if (slot < PEER_MEMBERS_MAX && (acks || votes || leads))
-		advance(&b->peers[slot].record.acked, (struct boots_position){m->term, acks ? m->log_index : 0});
+		advance(&b->peers[slot].record.acked,
+			(struct boots_position){m->term, acks ? m->log_index : 0});
 }
 
 /* Raft never elects a candidate that lacks a committed entry, so the first rule changes nothing
@@ -358,7 +369,8 @@ bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t n
 		return true;
 	if (is_behind(candidate, b->commit))
 		return false;
-	return now_ns - b->began_ns >= CAUTIOUS_GRACES * b->grace_ns || !is_behind(candidate, b->last);
+	return now_ns - b->began_ns >= CAUTIOUS_GRACES * b->grace_ns ||
+	       !is_behind(candidate, b->last);
 }
 
 enum boots_verdict boots_verdict(const struct boots *b, uint64_t *witness)

@@ -3,7 +3,8 @@
  *   question   u8 JOIN_ASK, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge, u8 wants a place (0 or 1), bytes name, bytes address
  *   answer     u8 JOIN_ANSWER, u64 incarnation that asked, u64 incarnation, u64 cluster id, u64 challenge, u8 verdict, bytes name, bytes members
  *
- * Valid: an incarnation that is not 0, a name of 1 to STORE_NAME_MAX - 1 bytes, a known verdict, no byte left over. */
+ * Valid: an incarnation that is not 0, a name of 1 to STORE_NAME_MAX - 1 bytes, a known verdict, no
+ * byte left over. */
 #include "store/cluster/bootstrap.h"
 
 #include <errno.h>
@@ -36,7 +37,8 @@ int join_ask_decode(struct span bytes, struct join_ask *out)
 	a.challenge = reader_u64(&r);
 	uint8_t wants = reader_u8(&r);
 	a.wants_place = wants == 1;
-	if (!reader_text(&r, a.who.name, sizeof(a.who.name)) || !reader_text(&r, a.who.address, sizeof(a.who.address)))
+	if (!reader_text(&r, a.who.name, sizeof(a.who.name)) ||
+	    !reader_text(&r, a.who.address, sizeof(a.who.address)))
 		return -EBADMSG;
 	if (!reader_done(&r) || wants > 1 || a.incarnation == 0 || a.who.name[0] == '\0')
 		return -EBADMSG;
@@ -70,7 +72,8 @@ int join_answer_decode(struct span bytes, struct join_answer *out)
 	if (!reader_text(&r, a.name, sizeof(a.name)))
 		return -EBADMSG;
 	a.members = reader_bytes(&r, bytes.size);
-	if (!reader_done(&r) || a.asked == 0 || a.name[0] == '\0' || a.verdict == 0 || a.verdict > JOIN_LAST)
+	if (!reader_done(&r) || a.asked == 0 || a.name[0] == '\0' || a.verdict == 0 ||
+	    a.verdict > JOIN_LAST)
 		return -EBADMSG;
 	*out = a;
 	return 0;
@@ -94,11 +97,13 @@ static struct join_note *note_add(struct join_notes *n, const char *name, uint64
 	return made;
 }
 
-enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation, bool *added)
+enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation,
+				  bool *added)
 {
 	const struct join_note *known = note_of(n, name);
 	*added = false;
-	if (n->lost || (known && known->incarnation != incarnation) || (!known && n->count == STORE_MEMBERS_MAX))
+	if (n->lost || (known && known->incarnation != incarnation) ||
+	    (!known && n->count == STORE_MEMBERS_MAX))
 		return JOIN_TAKEN;
 	if (known)
 		return known->founder ? JOIN_FOUNDED : JOIN_NOTED;
@@ -118,14 +123,16 @@ void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnati
 
 /* --- the asker --- */
 
-void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name, uint64_t incarnation, uint64_t origin)
+void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
+		uint64_t incarnation, uint64_t origin)
 {
 	*j = (struct join){.incarnation = incarnation, .origin = origin, .majority = count / 2 + 1};
 	for (uint32_t i = 0; i < count; i++) {
 		if (strcmp(list[i].name, name) == 0)
 			j->self = list[i];
 		else
-			memcpy(j->others[j->others_count++].name, list[i].name, sizeof(list[i].name));
+			memcpy(j->others[j->others_count++].name, list[i].name,
+			       sizeof(list[i].name));
 	}
 }
 
@@ -157,7 +164,8 @@ enum join_outcome join_look(const struct join *j, bool waited)
 		founded |= o->founded;
 		noted_running += o->answered && o->runs && o->noted;
 	}
-	/* Whoever acts under a first id has been noted by a majority, so that a later life of it is found out. */
+	/* Whoever acts under a first id has been noted by a majority, so that a later life of it is
+	 * found out. */
 	if (founded && noted + 1 >= j->majority)
 		return JOIN_FIRST;
 	if (running > 0)
@@ -243,7 +251,8 @@ static void list_silent(const struct join *j, char *out, size_t size)
 	out[0] = '\0';
 	for (uint32_t i = 0; i < j->others_count && at < size; i++)
 		if (!j->others[i].answered)
-			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? ", " : "", j->others[i].name);
+			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? ", " : "",
+					       j->others[i].name);
 }
 
 void join_waits_for(const struct join *j, char *out, size_t size)
@@ -251,21 +260,32 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 	char silent[120];
 	list_silent(j, silent, sizeof(silent));
 	if (j->last == JOIN_ALIVE)
-		snprintf(out, size, "refused: a member named %s is alive, says %s; this node takes no part", j->self.name, j->last_name);
+		snprintf(out, size,
+			 "refused: a member named %s is alive, says %s; this node takes no part",
+			 j->self.name, j->last_name);
 	else if (j->last == JOIN_STRANGER)
-		snprintf(out, size, "not a member: waits for tallyctl member add %s %s", j->self.name, j->self.address);
+		snprintf(out, size, "not a member: waits for tallyctl member add %s %s",
+			 j->self.name, j->self.address);
 	else if (j->last == JOIN_DIFFERS)
-		snprintf(out, size, "%s was started with another cluster=; this node takes no part", j->last_name);
+		snprintf(out, size, "%s was started with another cluster=; this node takes no part",
+			 j->last_name);
 	else if (j->wants_place && j->last == 0)
-		snprintf(out, size, "this node has lost its data: waits for a leader to give it a place%s%s%s",
+		snprintf(out, size,
+			 "this node has lost its data: waits for a leader to give it a place%s%s%s",
 			 silent[0] ? " (no answer from " : "", silent, silent[0] ? ")" : "");
 	else if (j->wants_place && j->last == JOIN_WAIT)
 		snprintf(out, size, "waits to be let in as %s", j->self.name);
 	else if (j->wants_place && j->last == JOIN_RUNS)
-		snprintf(out, size, "new: waits for the leader of the cluster to let it in, as %s says", j->last_name);
+		snprintf(out, size,
+			 "new: waits for the leader of the cluster to let it in, as %s says",
+			 j->last_name);
 	else if (j->wants_place)
-		snprintf(out, size, "its data is new, but %s took part before, says %s: waits for a leader to give it a place%s%s%s",
-			 j->self.name, j->last_name, silent[0] ? " (no answer from " : "", silent, silent[0] ? ")" : "");
+		snprintf(out, size,
+			 "its data is new, but %s took part before, says %s: waits for a leader to "
+			 "give it a place%s%s%s",
+			 j->self.name, j->last_name, silent[0] ? " (no answer from " : "", silent,
+			 silent[0] ? ")" : "");
 	else
-		snprintf(out, size, "new: waits for the other members to answer%s%s", silent[0] ? ": " : "", silent);
+		snprintf(out, size, "new: waits for the other members to answer%s%s",
+			 silent[0] ? ": " : "", silent);
 }

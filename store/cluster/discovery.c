@@ -29,7 +29,8 @@ void membership_set_links(struct membership *m)
 	struct links l = {.count = 0};
 	const struct identity *me = m->identity;
 	links_of(&m->now, &l);
-	/* Until the configuration in force is committed, one that it leaves out may lead, and only its entries can take it back. */
+	/* Until the configuration in force is committed, one that it leaves out may lead, and only
+	 * its entries can take it back. */
 	links_of(&m->committed, &l);
 	if (m->book.version >= m->now.version)
 		links_of(&m->book, &l);
@@ -70,7 +71,10 @@ void membership_learn(struct membership *m, const struct members *t)
 
 const struct members *membership_newest(const struct membership *m)
 {
-	return m->now.count == 0 || (m->book.version > m->now.version && !members_find(&m->now, m->identity->id)) ? &m->book : &m->now;
+	return m->now.count == 0 || (m->book.version > m->now.version &&
+				     !members_find(&m->now, m->identity->id))
+		       ? &m->book
+		       : &m->now;
 }
 
 /* --- telling --- */
@@ -78,7 +82,8 @@ const struct members *membership_newest(const struct membership *m)
 static void tell(struct membership *m, uint64_t to)
 {
 	if (to != m->identity->id)
-		m->ports.send(m->ports.ctx, to, PEER_MEMBERS, (struct span){m->payload.data, m->payload.size});
+		m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
+			      (struct span){m->payload.data, m->payload.size});
 }
 
 void membership_gossip(struct membership *m)
@@ -106,6 +111,7 @@ void membership_take_gossip(struct membership *m, bool committed, struct span by
 	if (!membership_read(bytes, &t))
 		return;
 	membership_learn(m, &t);
-	if (committed && m->raft && t.version > m->now.version && m->now.count > 0 && !members_find(&t, m->identity->id))
+	if (committed && m->raft && t.version > m->now.version && m->now.count > 0 &&
+	    !members_find(&t, m->identity->id))
 		m->removed = true;
 }

@@ -33,7 +33,8 @@ static uint32_t count_wiped(const struct membership *m, char *names, size_t size
 			continue;
 		count++;
 		if (at < size)
-			at += (size_t)snprintf(names + at, size - at, "%s%s", at > 0 ? ", " : "", w->name);
+			at += (size_t)snprintf(names + at, size - at, "%s%s", at > 0 ? ", " : "",
+					       w->name);
 	}
 	return count;
 }
@@ -48,20 +49,25 @@ static void member_health(const struct membership *m, char *out, size_t size)
 	if (m->removed)
 		snprintf(out, size,
 			 "removed from the cluster (as of its configuration %" PRIu64
-			 "); serial reads are answered, nothing else; to join anew it needs new DATA",
+			 "); serial reads are answered, nothing else; to join anew it needs new "
+			 "DATA",
 			 m->book.version > m->now.version ? m->book.version : m->now.version);
 	else if (m->now.count == 0 && status.leader == 0)
 		snprintf(out, size, "let in, and waits for the leader to send what it lacks");
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
 		snprintf(out, size,
-			 "no leader: a majority of the %u voters is needed, but %s lost %s data: bring such data back, or make a "
+			 "no leader: a majority of the %u voters is needed, but %s lost %s data: "
+			 "bring such data back, or make a "
 			 "new cluster with tallyctl recover",
 			 voters, names, wiped > 1 ? "their" : "its");
 	else if (status.leader == 0 && wiped > 0)
-		snprintf(out, size, "no leader: a majority of the %u voters does not answer; %s lost %s data and cannot count", voters,
-			 names, wiped > 1 ? "their" : "its");
+		snprintf(out, size,
+			 "no leader: a majority of the %u voters does not answer; %s lost %s data "
+			 "and cannot count",
+			 voters, names, wiped > 1 ? "their" : "its");
 	else if (status.leader == 0)
-		snprintf(out, size, "no leader: a majority of the %u members does not answer", voters);
+		snprintf(out, size, "no leader: a majority of the %u members does not answer",
+			 voters);
 	else
 		membership_guest_health(m, out, size);
 }

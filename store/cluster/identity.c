@@ -56,7 +56,9 @@ static uint64_t origin_of(const struct identity *i)
 {
 	uint64_t id = 0x6c62272e07bb0142u;
 	for (uint32_t m = 0; m < i->first_count; m++)
-		id = hash_text(hash_text(hash_text(hash_text(id, i->first[m].name), "="), i->first[m].address), "/");
+		id = hash_text(hash_text(hash_text(hash_text(id, i->first[m].name), "="),
+					 i->first[m].address),
+			       "/");
 	return id;
 }
 
@@ -67,19 +69,23 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 
 	if (mkdir(data, 0700) < 0 && errno != EEXIST) {
 		int error = -errno;
-		snprintf(why, why_size, "%s: cannot make the data directory: %s", data, strerror(-error));
+		snprintf(why, why_size, "%s: cannot make the data directory: %s", data,
+			 strerror(-error));
 		return error;
 	}
 	if (stat(data, &st) < 0)
 		return refuse(why, why_size, -errno, data, strerror(errno));
 	if (!S_ISDIR(st.st_mode))
-		return refuse(why, why_size, -ENOTDIR, data, "is not a directory; DATA is the directory where this node keeps its store");
+		return refuse(why, why_size, -ENOTDIR, data,
+			      "is not a directory; DATA is the directory where this node keeps its "
+			      "store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
 		return refuse(why, why_size, -ENAMETOOLONG, data, "the path is too long");
 	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (*fd < 0) {
 		int error = -errno;
-		snprintf(why, why_size, "%s: cannot write to the data directory: %s", data, strerror(-error));
+		snprintf(why, why_size, "%s: cannot write to the data directory: %s", data,
+			 strerror(-error));
 		return error;
 	}
 	if (flock(*fd, LOCK_EX | LOCK_NB) < 0) {
@@ -88,7 +94,8 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 		*fd = -1;
 		if (error == -EWOULDBLOCK)
 			return refuse(why, why_size, -EBUSY, data,
-				      "is in use by another tallyfs daemon; stop that one, or give another DATA");
+				      "is in use by another tallyfs daemon; stop that one, or give "
+				      "another DATA");
 		return refuse(why, why_size, error, path, strerror(-error));
 	}
 	return 0;
@@ -98,7 +105,8 @@ static int parse_note(struct identity *i, const char *line)
 {
 	struct join_note *n = &i->notes.of[i->notes.count];
 	char mark[16] = "";
-	if (i->notes.count == STORE_MEMBERS_MAX || sscanf(line, "noted %63s %" SCNx64 " %15s", n->name, &n->incarnation, mark) < 2)
+	if (i->notes.count == STORE_MEMBERS_MAX ||
+	    sscanf(line, "noted %63s %" SCNx64 " %15s", n->name, &n->incarnation, mark) < 2)
 		return -EBADMSG;
 	n->founder = strcmp(mark, "founder") == 0;
 	i->notes.count++;
@@ -109,20 +117,25 @@ static int parse_line(struct identity *i, const char *line)
 {
 	struct store_member *m = &i->first[i->first_count];
 	struct identity_peer *p = &i->peers[i->peers_count];
-	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 || sscanf(line, "id %" SCNx64, &i->id) == 1 ||
-	    sscanf(line, "former %" SCNx64 " %" SCNx64, &i->former_cluster_id, &i->former_id) == 2 ||
-	    sscanf(line, "admitted %" SCNu64, &i->admitted) == 1 || sscanf(line, "name %63s", i->name) == 1 ||
+	if (sscanf(line, "cluster %" SCNx64, &i->cluster_id) == 1 ||
+	    sscanf(line, "id %" SCNx64, &i->id) == 1 ||
+	    sscanf(line, "former %" SCNx64 " %" SCNx64, &i->former_cluster_id, &i->former_id) ==
+		    2 ||
+	    sscanf(line, "admitted %" SCNu64, &i->admitted) == 1 ||
+	    sscanf(line, "name %63s", i->name) == 1 ||
 	    sscanf(line, "incarnation %" SCNx64, &i->incarnation) == 1)
 		return 0;
 	if (strcmp(line, "unused\n") == 0) {
 		i->unused = true;
 		return 0;
 	}
-	if (i->first_count < STORE_MEMBERS_MAX && sscanf(line, "member %63s %127s", m->name, m->address) >= 1) {
+	if (i->first_count < STORE_MEMBERS_MAX &&
+	    sscanf(line, "member %63s %127s", m->name, m->address) >= 1) {
 		i->first_count++;
 		return 0;
 	}
-	if (i->peers_count < STORE_MEMBERS_MAX && sscanf(line, "peer %" SCNx64 " %63s %127s", &p->id, p->who.name, p->who.address) == 3) {
+	if (i->peers_count < STORE_MEMBERS_MAX &&
+	    sscanf(line, "peer %" SCNx64 " %63s %127s", &p->id, p->who.name, p->who.address) == 3) {
 		i->peers_count++;
 		return 0;
 	}
@@ -137,7 +150,8 @@ static bool is_unnamed(const struct identity *i)
 static bool file_is_whole(const struct identity *i)
 {
 	return is_unnamed(i) ||
-	       (i->name[0] != '\0' && i->first_count > 0 && (i->id == 0) == (i->cluster_id == 0) && (i->id != 0 || i->incarnation != 0));
+	       (i->name[0] != '\0' && i->first_count > 0 && (i->id == 0) == (i->cluster_id == 0) &&
+		(i->id != 0 || i->incarnation != 0));
 }
 
 /* Format 1: a first member, from before there were incarnations. */
@@ -155,7 +169,8 @@ static int read_node_file(const char *path, struct identity *i, char *why, size_
 	FILE *f = fopen(path, "re");
 	if (!f)
 		return -errno;
-	if (!fgets(line, sizeof(line), f) || sscanf(line, NODE_FILE_HEAD "%d", &format) != 1 || format < 1 || format > NODE_FILE_FORMAT)
+	if (!fgets(line, sizeof(line), f) || sscanf(line, NODE_FILE_HEAD "%d", &format) != 1 ||
+	    format < 1 || format > NODE_FILE_FORMAT)
 		rc = -EBADMSG;
 	while (rc == 0 && fgets(line, sizeof(line), f))
 		rc = parse_line(i, line);
@@ -165,7 +180,8 @@ static int read_node_file(const char *path, struct identity *i, char *why, size_
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
-		refuse(why, why_size, rc, path, "is damaged or of another version; put it back as it was");
+		refuse(why, why_size, rc, path,
+		       "is damaged or of another version; put it back as it was");
 	return rc;
 }
 
@@ -177,18 +193,21 @@ static void print_node_file(FILE *f, const struct identity *i)
 	if (i->id != 0)
 		fprintf(f, "id %016" PRIx64 "\n", i->id);
 	if (i->former_id != 0)
-		fprintf(f, "former %016" PRIx64 " %016" PRIx64 "\n", i->former_cluster_id, i->former_id);
+		fprintf(f, "former %016" PRIx64 " %016" PRIx64 "\n", i->former_cluster_id,
+			i->former_id);
 	if (i->name[0])
-		fprintf(f, "name %s\nincarnation %016" PRIx64 "\n%s", i->name, i->incarnation, i->unused ? "unused\n" : "");
+		fprintf(f, "name %s\nincarnation %016" PRIx64 "\n%s", i->name, i->incarnation,
+			i->unused ? "unused\n" : "");
 	for (uint32_t m = 0; m < i->first_count; m++)
 		fprintf(f, "member %s %s\n", i->first[m].name, i->first[m].address);
 	if (i->admitted)
 		fprintf(f, "admitted %" PRIu64 "\n", i->admitted);
 	for (uint32_t p = 0; p < i->peers_count; p++)
-		fprintf(f, "peer %016" PRIx64 " %s %s\n", i->peers[p].id, i->peers[p].who.name, i->peers[p].who.address);
+		fprintf(f, "peer %016" PRIx64 " %s %s\n", i->peers[p].id, i->peers[p].who.name,
+			i->peers[p].who.address);
 	for (uint32_t n = 0; n < i->notes.count; n++)
-		fprintf(f, "noted %s %016" PRIx64 "%s\n", i->notes.of[n].name, i->notes.of[n].incarnation,
-			i->notes.of[n].founder ? " founder" : "");
+		fprintf(f, "noted %s %016" PRIx64 "%s\n", i->notes.of[n].name,
+			i->notes.of[n].incarnation, i->notes.of[n].founder ? " founder" : "");
 }
 
 int identity_keep(const struct identity *i, const char *data)
@@ -208,8 +227,8 @@ int identity_keep(const struct identity *i, const char *data)
 	if (rc == 0 && rename(temporary, path) < 0)
 		rc = -errno;
 	if (rc == 0)
-		rc = durable_names(data);
-	return rc < 0 ? rc : durable_name(data); /* it may be new itself */
+		rc = dir_sync_entries(data);
+	return rc < 0 ? rc : dir_sync_parent(data); /* it may be new itself */
 }
 
 /* From cluster=, or of its own: a node alone. */
@@ -225,7 +244,8 @@ static void set_first(struct identity *i, const struct store_config *config)
 	qsort(i->first, i->first_count, sizeof(i->first[0]), by_name);
 }
 
-/* A cluster of one is there at once; one of more begins when its first members have met (bootstrap.h). */
+/* A cluster of one is there at once; one of more begins when its first members have met
+ * (bootstrap.h). */
 static void describe_new(const struct store_config *config, struct identity *i)
 {
 	if (config->name)
@@ -255,18 +275,21 @@ static bool holds(const char *data, const char *part)
 }
 
 /* A restored DATA starts for the first time. */
-static int describe_restored(const struct store_config *config, struct identity *i, char *why, size_t why_size)
+static int describe_restored(const struct store_config *config, struct identity *i, char *why,
+			     size_t why_size)
 {
 	uint64_t cluster_id = i->cluster_id;
 	if (!holds(config->data, "store"))
-		return refuse(why, why_size, -ENODATA, config->data,
-			      "was restored from a snapshot, but its store/ is gone: restore it again");
+		return refuse(
+			why, why_size, -ENODATA, config->data,
+			"was restored from a snapshot, but its store/ is gone: restore it again");
 	describe_new(config, i);
 	i->cluster_id = cluster_id;
 	if (i->first_count == 1)
 		return 0;
 	snprintf(why, why_size,
-		 "%s: was restored from a snapshot and begins as a cluster of one: name only this node in cluster=; the others join later",
+		 "%s: was restored from a snapshot and begins as a cluster of one: name only this "
+		 "node in cluster=; the others join later",
 		 config->data);
 	return -EINVAL;
 }
@@ -287,15 +310,18 @@ static bool find_self(struct identity *i, const char *listen)
 	for (uint32_t m = 0; m < i->first_count; m++) {
 		if (strcmp(i->first[m].name, i->name) != 0)
 			continue;
-		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 && listen[0] != '*'; /* one that others can connect to */
-		snprintf(i->address, sizeof(i->address), "%s", i->first[m].address[0] || !tells ? i->first[m].address : listen);
+		/* one that others can connect to */
+		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 && listen[0] != '*';
+		snprintf(i->address, sizeof(i->address), "%s",
+			 i->first[m].address[0] || !tells ? i->first[m].address : listen);
 		return true;
 	}
 	return false;
 }
 
 /* What the file said, or what is to be said in it; `changed`: it is to be written. */
-static int describe(const struct store_config *config, struct identity *i, int rc, bool *changed, char *why, size_t why_size)
+static int describe(const struct store_config *config, struct identity *i, int rc, bool *changed,
+		    char *why, size_t why_size)
 {
 	*changed = true;
 	if (i->fresh) {
@@ -303,14 +329,16 @@ static int describe(const struct store_config *config, struct identity *i, int r
 		return 0;
 	}
 	if (rc == 0 && i->former_id != 0)
-		return refuse(why, why_size, -EINVAL, config->data, "was not recovered completely; run `tallyctl recover` on it again");
+		return refuse(why, why_size, -EINVAL, config->data,
+			      "was not recovered completely; run `tallyctl recover` on it again");
 	if (rc == 0 && is_unnamed(i))
 		return describe_restored(config, i, why, why_size);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;
 	if (*changed)
 		set_first(i, config);
 	if (rc == 0 && config->name && strcmp(config->name, i->name) != 0) {
-		snprintf(why, why_size, "%s: belongs to node '%s', but name=%s was given", config->data, i->name, config->name);
+		snprintf(why, why_size, "%s: belongs to node '%s', but name=%s was given",
+			 config->data, i->name, config->name);
 		return -EINVAL;
 	}
 	return rc;
@@ -324,8 +352,10 @@ static int settle(const struct store_config *config, struct identity *i, char *w
 	int rc = read_node_file(path, i, why, why_size);
 	if (rc == -ENOENT && (holds(config->data, "wal") || holds(config->data, "store")))
 		return refuse(why, why_size, -EBADMSG, path,
-			      "is missing although DATA holds a log or a store; put it back, or give another DATA");
-	i->fresh = rc == -ENOENT; /* from here on, identity_withdraw removes only what this start made */
+			      "is missing although DATA holds a log or a store; put it back, or "
+			      "give another DATA");
+	/* from here on, identity_withdraw removes only what this start made */
+	i->fresh = rc == -ENOENT;
 	rc = describe(config, i, rc, &changed, why, why_size);
 	if (rc < 0)
 		return rc;
@@ -338,7 +368,8 @@ static int settle(const struct store_config *config, struct identity *i, char *w
 	return rc < 0 ? refuse(why, why_size, rc, path, strerror(-rc)) : 0;
 }
 
-int identity_open(const struct store_config *config, struct identity *out, char *why, size_t why_size)
+int identity_open(const struct store_config *config, struct identity *out, char *why,
+		  size_t why_size)
 {
 	*out = (struct identity){.lock_fd = -1};
 	int rc = lock_data(config->data, &out->lock_fd, why, why_size);
@@ -379,14 +410,16 @@ int identity_use(struct identity *i, const char *data)
 	return rc;
 }
 
-int identity_forget(struct identity *i, const struct store_config *config, char *why, size_t why_size)
+int identity_forget(struct identity *i, const struct store_config *config, char *why,
+		    size_t why_size)
 {
 	struct identity now = *i;
 	if (config->members_count > 1)
 		set_first(&now, config);
 	if (now.first_count == 1 && now.peers_count == 0) {
 		snprintf(why, why_size,
-			 "%s: this node had data, but no log and no store are there: mount or put them back; to begin with nothing, remove "
+			 "%s: this node had data, but no log and no store are there: mount or put "
+			 "them back; to begin with nothing, remove "
 			 "%s/node",
 			 config->data, config->data);
 		return -ENODATA;

@@ -14,14 +14,18 @@
  *	admitted 7                     likewise: the version of the configuration then
  *	noted n2 4be1... founder       what bootstrap.h notes of the others; "founder" may be missing
  *
- * A node that finds neither log nor store, although it has used its id, has lost its data (identity_forget).
+ * A node that finds neither log nor store, although it has used its id, has lost its data
+ * (identity_forget).
  *
- * What `tallyctl snapshot restore` made has a cluster and no more: its name, and that it is alone, are added when it first starts.
+ * What `tallyctl snapshot restore` made has a cluster and no more: its name, and that it is alone,
+ * are added when it first starts.
  *
- * It is written anew, and synced, when the node gets its identity and for each new note. Format 1 had neither id nor incarnation nor notes: the id is
- * that of the name, and other nodes' incarnations are not known.
+ * It is written anew, and synced, when the node gets its identity and for each new note. Format 1
+ * had neither id nor incarnation nor notes: the id is that of the name, and other nodes'
+ * incarnations are not known.
  *
- * All first members derive the same cluster id from the same cluster= (a cluster of one draws it), and the same first ids from the names. */
+ * All first members derive the same cluster id from the same cluster= (a cluster of one draws it),
+ * and the same first ids from the names. */
 #ifndef TALLY_STORE_CLUSTER_IDENTITY_H
 #define TALLY_STORE_CLUSTER_IDENTITY_H
 
@@ -39,37 +43,48 @@ struct identity {
 	uint64_t cluster_id; /* 0: this node has no identity yet */
 	uint64_t id;         /* likewise */
 	uint64_t incarnation;
-	uint64_t former_cluster_id; /* of a recovery that is not complete (force_new_cluster.h); 0: there is none */
-	uint64_t former_id;         /* likewise */
-	uint64_t origin;            /* the cluster id that the first members amount to */
+	/* of a recovery that is not complete (force_new_cluster.h); 0: there is none */
+	uint64_t former_cluster_id;
+	uint64_t former_id; /* likewise */
+	uint64_t origin;    /* the cluster id that the first members amount to */
 	char name[STORE_NAME_MAX];
-	char address[128]; /* where the others reach this node, from cluster= or, of a node alone, from listen=; empty: nowhere */
+	/* where the others reach this node, from cluster= or, of a node alone, from listen=; empty:
+	 * nowhere */
+	char address[128];
 	struct store_member first[STORE_MEMBERS_MAX]; /* sorted by name */
 	uint32_t first_count;
 	struct identity_peer peers[STORE_MEMBERS_MAX];
 	uint32_t peers_count;
-	uint64_t admitted; /* the version of the configuration when this node was let in; 0: a first member */
+	/* the version of the configuration when this node was let in; 0: a first member */
+	uint64_t admitted;
 	struct join_notes notes;
 	bool fresh;  /* DATA was new */
 	bool unused; /* nothing was promised under `id` yet, so the log may be missing */
-	bool lost;   /* of a node that took part: it looks for a new place, and DATA/node still has its old identity */
+	/* of a node that took part: it looks for a new place, and DATA/node still has its old
+	 * identity */
+	bool lost;
 };
 
-/* Makes DATA if it is missing, locks it, reads or writes DATA/node. config->name NULL: the name that DATA has, or the host name.
- * On failure a negative errno, one line in `why`, and nothing held. */
-int identity_open(const struct store_config *config, struct identity *out, char *why, size_t why_size);
-/* Locks DATA and reads DATA/node as it stands, for `tallyctl recover`. It makes nothing: -ENOENT if there is no node. Else as identity_open. */
+/* Makes DATA if it is missing, locks it, reads or writes DATA/node. config->name NULL: the name
+ * that DATA has, or the host name. On failure a negative errno, one line in `why`, and nothing
+ * held. */
+int identity_open(const struct store_config *config, struct identity *out, char *why,
+		  size_t why_size);
+/* Locks DATA and reads DATA/node as it stands, for `tallyctl recover`. It makes nothing: -ENOENT if
+ * there is no node. Else as identity_open. */
 int identity_read(const char *data, struct identity *out, char *why, size_t why_size);
-/* If DATA was new, removes what this start made in it: a start that failed must not fix a cluster= that the user may yet correct. DATA is still
- * locked, as another start may be waiting for it. */
+/* If DATA was new, removes what this start made in it: a start that failed must not fix a cluster=
+ * that the user may yet correct. DATA is still locked, as another start may be waiting for it. */
 void identity_withdraw(const struct identity *i, const char *data);
 void identity_close(struct identity *i);
 /* The log is there, durably: without it, a later start has lost its data. */
 int identity_use(struct identity *i, const char *data);
-/* The log and the store are gone, and with them what this node promised under its id: it must not act under that again. It gets a new incarnation, which
- * wants a place (bootstrap.h). DATA/node stays as it is until it has one, for the data may come back. -ENODATA and one line in `why` if it knows of nobody
- * to ask: then *i is as it was. */
-int identity_forget(struct identity *i, const struct store_config *config, char *why, size_t why_size);
+/* The log and the store are gone, and with them what this node promised under its id: it must not
+ * act under that again. It gets a new incarnation, which wants a place (bootstrap.h). DATA/node
+ * stays as it is until it has one, for the data may come back. -ENODATA and one line in `why` if it
+ * knows of nobody to ask: then *i is as it was. */
+int identity_forget(struct identity *i, const struct store_config *config, char *why,
+		    size_t why_size);
 /* The number of a new cluster of one, or of a node. */
 uint64_t identity_draw(void);
 /* Writes the node file of a restored DATA, durably. */

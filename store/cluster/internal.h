@@ -31,7 +31,8 @@ struct wiped {
 
 /* Who listens at the address of a member-to-be. */
 struct guest {
-	uint64_t id; /* that of the request, which is fresh: a late answer to another one does not fit */
+	/* that of the request, which is fresh: a late answer to another one does not fit */
+	uint64_t id;
 	int64_t began_ns;
 	bool reached;
 	bool answered;
@@ -45,8 +46,10 @@ struct membership {
 	uint64_t salt;
 	int64_t now_ns;
 	int64_t began_ns;
-	int64_t ask_ns;    /* when to ask next */
-	int64_t lively_ns; /* when another new node was last heard of for the first time in a while, or this one began */
+	int64_t ask_ns; /* when to ask next */
+	/* when another new node was last heard of for the first time in a while, or this one
+	 * began */
+	int64_t lively_ns;
 	int64_t gossip_ns; /* when to tell next */
 	int64_t leader_ns; /* when a leader was last known */
 	struct join join;
@@ -58,8 +61,10 @@ struct membership {
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
 	struct guest guests[GUESTS_MAX];
-	struct store_member stray;    /* the leader: a member that has a cluster of its own; no name: none */
-	struct store_member claimant; /* the leader of another cluster that has this node as a member */
+	/* the leader: a member that has a cluster of its own; no name: none */
+	struct store_member stray;
+	/* the leader of another cluster that has this node as a member */
+	struct store_member claimant;
 	int64_t claimed_ns;
 	bool removed;
 	struct member_judge judge;
@@ -89,7 +94,8 @@ void membership_ask_all(struct membership *m);
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_ask *a);
 void membership_take_answer(struct membership *m, const struct join_answer *a);
-/* What whoever asks anything of this leader has to say, as long as the configuration in force stays. Never 0. */
+/* What whoever asks anything of this leader has to say, as long as the configuration in force
+ * stays. Never 0. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
 
 /* --- admin.c --- */

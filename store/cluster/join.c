@@ -12,7 +12,8 @@ static void answer(struct membership *m, const struct join_ask *asked, struct jo
 static void ask_at(struct membership *m, const char *address, uint64_t id)
 {
 	if (address[0] && strcmp(address, m->identity->address) != 0)
-		m->ports.send_to(m->ports.ctx, address, id, (struct span){m->payload.data, m->payload.size});
+		m->ports.send_to(m->ports.ctx, address, id,
+				 (struct span){m->payload.data, m->payload.size});
 }
 
 static void ask_table(struct membership *m, const struct members *t)
@@ -53,7 +54,8 @@ static bool waited(const struct membership *m)
 	return m->now_ns - m->began_ns >= m->election_ns / 2;
 }
 
-/* Durable before it is believed: on failure everything is as before, and it is tried again with the next answer. */
+/* Durable before it is believed: on failure everything is as before, and it is tried again with the
+ * next answer. */
 static void become(struct membership *m, const struct identity *wanted)
 {
 	m->keep_error = m->ports.keep(m->ports.ctx, wanted);
@@ -86,7 +88,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	for (uint32_t i = 0; i < m->book.count; i++) {
 		const struct member *one = &m->book.table[i];
 		if (one->who.address[0] && one->id != wanted.id)
-			wanted.peers[wanted.peers_count++] = (struct identity_peer){one->id, one->who};
+			wanted.peers[wanted.peers_count++] =
+				(struct identity_peer){one->id, one->who};
 	}
 	become(m, &wanted);
 }
@@ -107,10 +110,13 @@ void membership_tick_fresh(struct membership *m)
 	if (m->now_ns < m->ask_ns)
 		return;
 	membership_ask_all(m);
-	m->ask_ns = m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS ? ask_young_ns(m) : MAX(ASK_NS, ask_young_ns(m)));
+	m->ask_ns =
+		m->now_ns + (m->now_ns - m->lively_ns < YOUNG_NS ? ask_young_ns(m)
+								 : MAX(ASK_NS, ask_young_ns(m)));
 }
 
-/* More than one cluster may answer, as after a restore of which not all members know. Only a leader can let this node in, so its cluster counts. */
+/* More than one cluster may answer, as after a restore of which not all members know. Only a leader
+ * can let this node in, so its cluster counts. */
 static void learn_fresh(struct membership *m, const struct join_answer *a, const struct members *t)
 {
 	bool leads = a->challenge != 0 || a->verdict == JOIN_GRANTED;
@@ -123,12 +129,13 @@ static void learn_fresh(struct membership *m, const struct join_answer *a, const
 	membership_learn(m, t);
 }
 
-/* A member that was added is there, and new. Its cluster= may name only other new nodes, and they would begin a cluster. The first members need no
- * invitation: they know each other. */
+/* A member that was added is there, and new. Its cluster= may name only other new nodes, and they
+ * would begin a cluster. The first members need no invitation: they know each other. */
 static void invite(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);
-	struct join_answer out = {.verdict = JOIN_WAIT, .challenge = membership_challenge(m, a->incarnation)};
+	struct join_answer out = {.verdict = JOIN_WAIT,
+				  .challenge = membership_challenge(m, a->incarnation)};
 	struct join_ask asked = {.incarnation = a->incarnation};
 	if (!one || !membership_is_committed(m) || one->id == members_first_id(one->who.name))
 		return;
@@ -150,7 +157,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 		return;
 	if (m->identity->id != 0) {
 		/* Who knows a later configuration, without this node, says that it was removed. */
-		if (tells && a->cluster_id == m->identity->cluster_id && a->verdict == JOIN_STRANGER && t.version >= m->now.version &&
+		if (tells && a->cluster_id == m->identity->cluster_id &&
+		    a->verdict == JOIN_STRANGER && t.version >= m->now.version &&
 		    !members_find(&t, m->identity->id))
 			m->removed = true;
 		if (tells && a->cluster_id == m->identity->cluster_id)
@@ -168,7 +176,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 
 /* --- answering --- */
 
-/* A place that was given makes another configuration, so whoever lost its data again cannot be put out by what it asked in an earlier life. */
+/* A place that was given makes another configuration, so whoever lost its data again cannot be put
+ * out by what it asked in an earlier life. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who)
 {
 	uint64_t z = (m->salt ^ who ^ m->now.version * 0xd6e8feb86659fd93u) + 0x9e3779b97f4a7c15u;
@@ -186,8 +195,10 @@ static const struct raft_progress *progress_of(const struct raft_status *s, uint
 	return NULL;
 }
 
-/* The leader: a node without data asks for the place of `old`, which it cannot be any more. Whoever still answers under that id keeps it. */
-static enum join_verdict give_place(struct membership *m, const struct join_ask *a, const struct member *old, uint64_t *challenge)
+/* The leader: a node without data asks for the place of `old`, which it cannot be any more. Whoever
+ * still answers under that id keeps it. */
+static enum join_verdict give_place(struct membership *m, const struct join_ask *a,
+				    const struct member *old, uint64_t *challenge)
 {
 	struct raft_status status;
 	struct members next;
@@ -200,7 +211,8 @@ static enum join_verdict give_place(struct membership *m, const struct join_ask 
 	bool alive = p && p->recent && (p->match > 0 || p->voter);
 	if (old->id == m->identity->id || alive)
 		return JOIN_ALIVE;
-	if (a->challenge == *challenge && members_replace(&m->now, old->id, a->incarnation, a->who.address, &next) == 0)
+	if (a->challenge == *challenge &&
+	    members_replace(&m->now, old->id, a->incarnation, a->who.address, &next) == 0)
 		membership_propose(m, &next);
 	return JOIN_WAIT;
 }
@@ -219,7 +231,8 @@ static enum join_verdict take_note(struct membership *m, const struct join_ask *
 	bool added;
 	if (!is_first_member(m->identity, a->who.name))
 		return JOIN_DIFFERS;
-	enum join_verdict verdict = join_notes_take(&wanted.notes, a->who.name, a->incarnation, &added);
+	enum join_verdict verdict =
+		join_notes_take(&wanted.notes, a->who.name, a->incarnation, &added);
 	if (!added)
 		return verdict;
 	m->keep_error = m->ports.keep(m->ports.ctx, &wanted);
@@ -229,7 +242,8 @@ static enum join_verdict take_note(struct membership *m, const struct join_ask *
 	return verdict;
 }
 
-static enum join_verdict judge_fresh(struct membership *m, const struct join_ask *a, uint64_t *challenge)
+static enum join_verdict judge_fresh(struct membership *m, const struct join_ask *a,
+				     uint64_t *challenge)
 {
 	const struct member *one = members_named(&m->now, a->who.name);
 	if (!one) {
@@ -238,7 +252,8 @@ static enum join_verdict judge_fresh(struct membership *m, const struct join_ask
 	}
 	if (one->id == a->incarnation)
 		return membership_is_committed(m) ? JOIN_GRANTED : JOIN_WAIT;
-	bool notes = identity_is_first(m->identity) && a->origin == m->identity->origin && one->id == members_first_id(a->who.name);
+	bool notes = identity_is_first(m->identity) && a->origin == m->identity->origin &&
+		     one->id == members_first_id(a->who.name);
 	if (!a->wants_place)
 		return notes ? take_note(m, a) : JOIN_RUNS;
 	membership_note_wiped(m, a->who.name);
@@ -260,7 +275,8 @@ static void answer(struct membership *m, const struct join_ask *asked, struct jo
 	writer_clear(&m->payload);
 	join_answer_encode(a, &m->payload);
 	writer_free(&raft_bytes);
-	m->ports.send_to(m->ports.ctx, asked->who.address, asked->id ? asked->id : asked->incarnation,
+	m->ports.send_to(m->ports.ctx, asked->who.address,
+			 asked->id ? asked->id : asked->incarnation,
 			 (struct span){m->payload.data, m->payload.size});
 }
 
@@ -285,9 +301,12 @@ void membership_take_ask(struct membership *m, const struct join_ask *a)
 		/* One that hears no leader: does it still belong? */
 		if (m->now.count == 0)
 			return;
-		out.verdict = members_find(&m->now, a->id) || !membership_is_committed(m) ? JOIN_WAIT : JOIN_STRANGER;
+		out.verdict = members_find(&m->now, a->id) || !membership_is_committed(m)
+				      ? JOIN_WAIT
+				      : JOIN_STRANGER;
 	} else if (m->identity->id == 0) {
-		out.verdict = (uint8_t)(a->origin == m->identity->origin ? take_note(m, a) : JOIN_DIFFERS);
+		out.verdict = (uint8_t)(a->origin == m->identity->origin ? take_note(m, a)
+									 : JOIN_DIFFERS);
 		hurry(m);
 	} else if (m->now.count > 0) {
 		out.verdict = (uint8_t)judge_fresh(m, a, &out.challenge);

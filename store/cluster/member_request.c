@@ -2,7 +2,8 @@
  *
  *   u8 type, u8 votes (0 or 1), u64 id, bytes target (<= 127), bytes name (<= STORE_NAME_MAX - 1), bytes address (<= 127)
  *
- * Valid: a known type; ADD: an id, a name of printable characters without blanks and any of = / , : @, an address; the others: a target. */
+ * Valid: a known type; ADD: an id, a name of printable characters without blanks and any of = / , :
+ * @, an address; the others: a target. */
 #include "store/cluster/member_request.h"
 
 #include <errno.h>
@@ -34,7 +35,8 @@ static bool is_word(const char *s, const char *without)
 bool member_request_valid(const struct member_request *q)
 {
 	if (q->type == MEMBER_ADD)
-		return q->id != 0 && is_word(q->who.name, "=/,:@") && is_word(q->who.address, "=/,@") && strchr(q->who.address, ':');
+		return q->id != 0 && is_word(q->who.name, "=/,:@") &&
+		       is_word(q->who.address, "=/,@") && strchr(q->who.address, ':');
 	return q->type >= MEMBER_PROMOTE && q->type <= MEMBER_MOVE_LEADER && is_word(q->target, "");
 }
 
@@ -44,14 +46,17 @@ int member_request_decode(struct reader *r, struct member_request *out)
 	uint8_t votes = reader_u8(r);
 	q.votes = votes == 1;
 	q.id = reader_u64(r);
-	if (!reader_text(r, q.target, sizeof(q.target)) || !reader_text(r, q.who.name, sizeof(q.who.name)) ||
-	    !reader_text(r, q.who.address, sizeof(q.who.address)) || votes > 1 || !member_request_valid(&q))
+	if (!reader_text(r, q.target, sizeof(q.target)) ||
+	    !reader_text(r, q.who.name, sizeof(q.who.name)) ||
+	    !reader_text(r, q.who.address, sizeof(q.who.address)) || votes > 1 ||
+	    !member_request_valid(&q))
 		return -EBADMSG;
 	*out = q;
 	return 0;
 }
 
-static int refuse(char *why, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
+static int refuse(char *why, int error, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
 
 static int refuse(char *why, int error, const char *format, ...)
 {
@@ -87,7 +92,8 @@ static const struct raft_progress *progress_of(const struct member_judge *j, uin
 }
 
 /* Proposes it. What stands in the way only for now is asked again. */
-static int change(struct member_judge *j, const struct members *next, const struct member *who, char *why)
+static int change(struct member_judge *j, const struct members *next, const struct member *who,
+		  char *why)
 {
 	struct writer context = {0};
 	struct raft_members raft = members_raft(next, &context);
@@ -97,8 +103,11 @@ static int change(struct member_judge *j, const struct members *next, const stru
 	if (rc == 0 || rc == -EBUSY || rc == -EAGAIN || rc == -ENOBUFS)
 		return -EINPROGRESS;
 	if (rc == -ESTALE)
-		return refuse(why, rc, "%s has not caught up: it %s, and holds the log up to %" PRIu64 " of %" PRIu64, who->who.name,
-			      p && p->recent ? "answers" : "does not answer", p ? p->match : 0, j->status->log_last);
+		return refuse(why, rc,
+			      "%s has not caught up: it %s, and holds the log up to %" PRIu64
+			      " of %" PRIu64,
+			      who->who.name, p && p->recent ? "answers" : "does not answer",
+			      p ? p->match : 0, j->status->log_last);
 	return refuse(why, rc, "%s", strerror(-rc));
 }
 
@@ -112,15 +121,20 @@ static int add(struct member_judge *j, const struct member_request *q, char *why
 		if (one->added == q->id)
 			return j->committed ? 0 : -EINPROGRESS;
 		if (strcmp(one->who.name, q->who.name) == 0)
-			return refuse(why, -EEXIST, "%s is a member already, at %s", one->who.name, one->who.address);
+			return refuse(why, -EEXIST, "%s is a member already, at %s", one->who.name,
+				      one->who.address);
 		if (strcmp(one->who.address, q->who.address) == 0)
-			return refuse(why, -EEXIST, "%s is the address of %s", q->who.address, one->who.name);
+			return refuse(why, -EEXIST, "%s is the address of %s", q->who.address,
+				      one->who.name);
 		if (one->id == j->status->id && one->who.address[0] == '\0')
-			return refuse(why, -EINVAL, "%s listens on no network: start it with listen=HOST:PORT", one->who.name);
+			return refuse(why, -EINVAL,
+				      "%s listens on no network: start it with listen=HOST:PORT",
+				      one->who.name);
 	}
 	int rc = members_add(j->now, q->id, &q->who, q->votes, &next);
 	if (rc == -ENOSPC)
-		return refuse(why, rc, "there are %d members already, and no room for another", STORE_MEMBERS_MAX);
+		return refuse(why, rc, "there are %d members already, and no room for another",
+			      STORE_MEMBERS_MAX);
 	if (rc == 0)
 		rc = j->look(j->look_ctx, q, why);
 	else
@@ -135,7 +149,8 @@ static int promote(struct member_judge *j, bool seen, const struct member *who, 
 		return refuse(why, -EEXIST, "%s votes already", who->who.name);
 	if (members_is_voter(j->now, who->id))
 		return j->committed ? 0 : -EINPROGRESS;
-	return members_promote(j->now, who->id, &next) < 0 ? -EINPROGRESS : change(j, &next, who, why);
+	return members_promote(j->now, who->id, &next) < 0 ? -EINPROGRESS
+							   : change(j, &next, who, why);
 }
 
 static int remove_it(struct member_judge *j, const struct member *who, char *why)
@@ -147,17 +162,22 @@ static int remove_it(struct member_judge *j, const struct member *who, char *why
 	if (rc < 0)
 		return -EINPROGRESS;
 	if (members_is_voter(j->now, who->id) && !members_stand_without(j->now, who->id, j->status))
-		return refuse(why, -EPERM, "without %s the voters that answer now would be no majority: nothing could be written any more",
+		return refuse(why, -EPERM,
+			      "without %s the voters that answer now would be no majority: nothing "
+			      "could be written any more",
 			      who->who.name);
 	/* Who hands over first interrupts nobody: the next leader is asked the same again. */
 	if (who->id == j->status->id) {
 		rc = raft_transfer(j->raft, 0);
-		return rc == 0 || rc == -EAGAIN ? -EINPROGRESS : refuse(why, rc, "there is nobody to hand leadership to");
+		return rc == 0 || rc == -EAGAIN
+			       ? -EINPROGRESS
+			       : refuse(why, rc, "there is nobody to hand leadership to");
 	}
 	return change(j, &next, who, why);
 }
 
-static int move_leader(struct member_judge *j, const struct member_asked *seen, const struct member *who, char *why)
+static int move_leader(struct member_judge *j, const struct member_asked *seen,
+		       const struct member *who, char *why)
 {
 	const struct raft_progress *p = progress_of(j, who->id);
 	if (who->id == j->status->id)
@@ -171,8 +191,8 @@ static int move_leader(struct member_judge *j, const struct member_asked *seen, 
 	return -EINPROGRESS;
 }
 
-int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun, const struct member_request *q,
-			 char why[MEMBER_WHY_BYTES])
+int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
+			 const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {
 	const struct member_asked *seen = asked(j, from, number);
 	const struct member *who = q->type == MEMBER_ADD ? NULL : members_called(j->now, q->target);

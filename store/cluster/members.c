@@ -9,10 +9,9 @@
  *     bytes  name     1 to STORE_NAME_MAX - 1
  *     bytes  address  HOST:PORT, or none
  *
- * Valid: a known format, no byte left over, no id twice, and an entry for every id of the configuration. Entries of ids that are not in it (any
- * more) mean nothing. */
+ * Valid: a known format, no byte left over, no id twice, and an entry for every id of the
+ * configuration. Entries of ids that are not in it (any more) mean nothing. */
 #include "store/cluster/members.h"
-
 
 #include <errno.h>
 #include <inttypes.h>
@@ -33,7 +32,8 @@ void members_first(const struct store_member *list, uint32_t count, struct membe
 	*out = (struct members){.count = count};
 	for (uint32_t i = 0; i < count; i++) {
 		uint64_t id = members_first_id(list[i].name);
-		out->table[i] = (struct member){.id = id, .added = id, .flags = MEMBER_VOTES, .who = list[i]};
+		out->table[i] = (struct member){
+			.id = id, .added = id, .flags = MEMBER_VOTES, .who = list[i]};
 	}
 	qsort(out->table, count, sizeof(out->table[0]), by_name);
 	for (uint32_t i = 0; i < count; i++)
@@ -53,9 +53,11 @@ static bool take_entry(struct reader *r, struct members *m)
 	struct member one = {.id = reader_u64(r)};
 	one.added = reader_u64(r);
 	one.flags = reader_u8(r);
-	if (!reader_text(r, one.who.name, sizeof(one.who.name)) || !reader_text(r, one.who.address, sizeof(one.who.address)))
+	if (!reader_text(r, one.who.name, sizeof(one.who.name)) ||
+	    !reader_text(r, one.who.address, sizeof(one.who.address)))
 		return false;
-	if (one.id == 0 || one.who.name[0] == '\0' || (one.flags & ~MEMBER_VOTES) || entry_of(m, one.id))
+	if (one.id == 0 || one.who.name[0] == '\0' || (one.flags & ~MEMBER_VOTES) ||
+	    entry_of(m, one.id))
 		return false;
 	m->table[m->count++] = one;
 	return true;
@@ -90,7 +92,8 @@ int members_decode(const struct raft_members *raft, struct members *out)
 		if (!take_entry(&r, &m))
 			return -EBADMSG;
 	if (!reader_done(&r) || !all_listed(&m, m.raft.voters, m.raft.voters_count) ||
-	    !all_listed(&m, m.raft.outgoing, m.raft.outgoing_count) || !all_listed(&m, m.raft.learners, m.raft.learners_count))
+	    !all_listed(&m, m.raft.outgoing, m.raft.outgoing_count) ||
+	    !all_listed(&m, m.raft.learners, m.raft.learners_count))
 		return -EBADMSG;
 	*out = m;
 	return 0;
@@ -202,7 +205,8 @@ static bool address_taken(const struct members *m, const char *address)
 	return false;
 }
 
-int members_add(const struct members *now, uint64_t id, const struct store_member *who, bool votes, struct members *next)
+int members_add(const struct members *now, uint64_t id, const struct store_member *who, bool votes,
+		struct members *next)
 {
 	struct members m;
 	int rc = begin(now, &m);
@@ -213,7 +217,8 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		return -EEXIST;
 	if (m.count == STORE_MEMBERS_MAX)
 		return -ENOSPC;
-	m.table[m.count++] = (struct member){.id = id, .added = id, .flags = votes ? MEMBER_VOTES : 0, .who = *who};
+	m.table[m.count++] = (struct member){
+		.id = id, .added = id, .flags = votes ? MEMBER_VOTES : 0, .who = *who};
 	m.raft.learners[m.raft.learners_count++] = id;
 	*next = m;
 	return 0;
@@ -256,7 +261,8 @@ int members_remove(const struct members *now, uint64_t id, struct members *next)
 	return 0;
 }
 
-int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address, struct members *next)
+int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address,
+		    struct members *next)
 {
 	struct members without, m;
 	const struct member *gone = members_find(now, old);
@@ -277,7 +283,8 @@ int members_replace(const struct members *now, uint64_t old, uint64_t id, const 
 	return 0;
 }
 
-int members_locate(const struct members *now, uint64_t id, const char *address, struct members *next)
+int members_locate(const struct members *now, uint64_t id, const char *address,
+		   struct members *next)
 {
 	struct members m;
 	int rc = begin(now, &m);
@@ -322,7 +329,8 @@ bool members_due(const struct members *m, const struct raft_status *status, stru
 	for (uint32_t i = 0; i < m->raft.learners_count; i++) {
 		const struct member *one = members_find(m, m->raft.learners[i]);
 		const struct raft_progress *p = members_progress(status, one->id);
-		if (!(one->flags & MEMBER_VOTES) || !p || !p->recent || p->match == 0 || p->snapshot)
+		if (!(one->flags & MEMBER_VOTES) || !p || !p->recent || p->match == 0 ||
+		    p->snapshot)
 			continue;
 		if (status->log_last - p->match <= RAFT_CAUGHT_UP_ENTRIES)
 			return members_promote(m, one->id, next) == 0;

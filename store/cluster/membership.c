@@ -5,18 +5,21 @@
  *   result    u8 3, u64 number, u32 error (an errno as two's complement of its negative), bytes why
  *   challenge u8 4, u64 number, u64 challenge
  *
- * A request moves nothing unless it has the leader's challenge, which belongs to the leader's boot, to who asks, to the number and to the configuration
- * in force: what was recorded on the wire cannot be carried out a second time.
+ * A request moves nothing unless it has the leader's challenge, which belongs to the leader's boot,
+ * to who asks, to the number and to the configuration in force: what was recorded on the wire
+ * cannot be carried out a second time.
  *
- * Gossip may come from a stranger, for a member that was away does not know who was added meanwhile: it says only where members are to be found,
- * and an older one than is known changes nothing. The others are taken from members alone. */
+ * Gossip may come from a stranger, for a member that was away does not know who was added
+ * meanwhile: it says only where members are to be found, and an older one than is known changes
+ * nothing. The others are taken from members alone. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt, const struct membership_ports *ports)
+struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
+				  const struct membership_ports *ports)
 {
 	struct membership *m = calloc(1, sizeof(*m));
 	if (!m)
@@ -27,7 +30,8 @@ struct membership *membership_new(struct identity *identity, uint32_t election_m
 	m->salt = salt;
 	m->number = salt;
 	m->judge.again_ns = 2 * m->election_ns;
-	join_begin(&m->join, identity->first, identity->first_count, identity->name, identity->incarnation, identity->origin);
+	join_begin(&m->join, identity->first, identity->first_count, identity->name,
+		   identity->incarnation, identity->origin);
 	m->join.wants_place = identity->lost;
 	return m;
 }
@@ -52,7 +56,8 @@ void membership_first(const struct identity *identity, struct members *out)
 
 bool membership_is_committed(const struct membership *m)
 {
-	return m->now.raft.outgoing_count == 0 && m->committed.raft.outgoing_count == 0 && m->committed.version == m->now.version;
+	return m->now.raft.outgoing_count == 0 && m->committed.raft.outgoing_count == 0 &&
+	       m->committed.version == m->now.version;
 }
 
 int membership_propose(struct membership *m, const struct members *next)
@@ -79,7 +84,8 @@ void membership_changed(struct membership *m, const struct raft_members *in_forc
 	if (members_decode(in_force, &t) < 0)
 		t = (struct members){.raft = *in_force};
 	for (uint32_t i = 0; i < m->now.count; i++)
-		if (members_find(&m->now, m->now.table[i].id) && !members_find(&t, m->now.table[i].id))
+		if (members_find(&m->now, m->now.table[i].id) &&
+		    !members_find(&t, m->now.table[i].id))
 			membership_note_departed(m, &m->now.table[i]);
 	m->now = t;
 	m->gossip_ns = m->now_ns;
@@ -125,7 +131,8 @@ static void lead(struct membership *m, const struct raft_status *status)
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct members next;
 	bool due = membership_is_committed(m) && members_due(&m->now, status, &next);
-	if (!due && membership_is_committed(m) && self && !self->who.address[0] && m->identity->address[0])
+	if (!due && membership_is_committed(m) && self && !self->who.address[0] &&
+	    m->identity->address[0])
 		due = members_locate(&m->now, self->id, m->identity->address, &next) == 0;
 	if (due)
 		membership_propose(m, &next);
@@ -135,7 +142,8 @@ static void lead(struct membership *m, const struct raft_status *status)
 	}
 }
 
-/* No leader for long: is this node still a member, and do the others know all those that it needs votes of? */
+/* No leader for long: is this node still a member, and do the others know all those that it needs
+ * votes of? */
 static void look_around(struct membership *m)
 {
 	if (m->now_ns >= m->ask_ns) {
@@ -153,7 +161,8 @@ static void tick_member(struct membership *m)
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;
 		/* Whoever leads holds this node for a member, or did so a moment ago. */
-		m->removed &= !members_find(&m->now, m->identity->id) || m->book.version > m->now.version;
+		m->removed &=
+			!members_find(&m->now, m->identity->id) || m->book.version > m->now.version;
 	}
 	if (status.role != RAFT_LEADER)
 		m->stray.name[0] = '\0';
@@ -211,5 +220,6 @@ bool membership_is_replaced(const struct membership *m)
 		return false;
 	const struct member *self = members_find(&m->now, m->identity->id);
 	const struct member *heir = members_named(&m->book, m->identity->name);
-	return self && heir && heir->id != self->id && heir->added == self->added && strcmp(heir->who.address, self->who.address) == 0;
+	return self && heir && heir->id != self->id && heir->added == self->added &&
+	       strcmp(heir->who.address, self->who.address) == 0;
 }

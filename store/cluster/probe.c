@@ -1,5 +1,6 @@
-/* Whom the address of a new member leads to. A node that has an identity keeps it, and would never join: so the leader asks before it adds one, and
- * afterwards as long as nothing was heard of it. */
+/* Whom the address of a new member leads to. A node that has an identity keeps it, and would never
+ * join: so the leader asks before it adds one, and afterwards as long as nothing was heard of
+ * it. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
@@ -27,13 +28,17 @@ static struct guest *guest_of(struct membership *m, uint64_t id)
 static void ask(struct membership *m, struct guest *g, const char *address, bool added)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
-	struct join_ask a = {.incarnation = g->id, .cluster_id = m->identity->cluster_id, .id = m->identity->id, .wants_place = added};
+	struct join_ask a = {.incarnation = g->id,
+			     .cluster_id = m->identity->cluster_id,
+			     .id = m->identity->id,
+			     .wants_place = added};
 	if (!self)
 		return;
 	a.who = self->who;
 	writer_clear(&m->payload);
 	join_ask_encode(&a, &m->payload);
-	g->reached |= m->ports.send_to(m->ports.ctx, address, g->id, (struct span){m->payload.data, m->payload.size}) == 0;
+	g->reached |= m->ports.send_to(m->ports.ctx, address, g->id,
+				       (struct span){m->payload.data, m->payload.size}) == 0;
 }
 
 int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
@@ -45,14 +50,18 @@ int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBE
 		return 0;
 	if (g->answered) {
 		bool ours = g->cluster_id == m->identity->cluster_id;
-		snprintf(why, MEMBER_WHY_BYTES, "%s at %s has data of %s", q->who.name, q->who.address,
-			 ours ? "an earlier time in this cluster: stop it, move its data directory away, and run this command again"
+		snprintf(why, MEMBER_WHY_BYTES, "%s at %s has data of %s", q->who.name,
+			 q->who.address,
+			 ours ? "an earlier time in this cluster: stop it, move its data directory "
+				"away, and run this command again"
 			      : "another cluster: " KEEP_CURRENT);
 		return -EEXIST;
 	}
 	if (g->reached && waited_ns >= SILENT_NS) {
-		snprintf(why, MEMBER_WHY_BYTES, "the node at %s does not answer: it needs the same secret= as this cluster",
-			 q->who.address);
+		snprintf(
+			why, MEMBER_WHY_BYTES,
+			"the node at %s does not answer: it needs the same secret= as this cluster",
+			q->who.address);
 		return -EHOSTUNREACH;
 	}
 	/* It need not run yet. */
@@ -108,5 +117,7 @@ void membership_guest_health(const struct membership *m, char *out, size_t size)
 {
 	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;
 	if (membership_is_torn(m))
-		snprintf(out, size, "this node and %s at %s belong to different clusters: " KEEP_CURRENT, other->name, other->address);
+		snprintf(out, size,
+			 "this node and %s at %s belong to different clusters: " KEEP_CURRENT,
+			 other->name, other->address);
 }

@@ -32,7 +32,8 @@ bool acl_is_name(struct span name)
 	return acl_name_is(name, ACL_ACCESS) || acl_name_is(name, ACL_DEFAULT);
 }
 
-/* The tags are single bits, in the order that the entries must have. Returns those seen; 0 if the entry may not follow them. */
+/* The tags are single bits, in the order that the entries must have. Returns those seen; 0 if the
+ * entry may not follow them. */
 static unsigned acl_check_entry(struct reader *r, unsigned seen)
 {
 	unsigned tag = reader_u16(r);
@@ -41,7 +42,10 @@ static unsigned acl_check_entry(struct reader *r, unsigned seen)
 	bool named = tag & TAGS_NAMED;
 	bool single_bit = tag != 0 && (tag & (tag - 1)) == 0 && (tag & TAGS_ALL);
 	bool in_order = named ? seen < 2 * tag : seen < tag;
-	return single_bit && in_order && permissions <= 7 && !(named && id == (uint32_t)ACL_UNDEFINED_ID) ? seen | tag : 0;
+	return single_bit && in_order && permissions <= 7 &&
+			       !(named && id == (uint32_t)ACL_UNDEFINED_ID)
+		       ? seen | tag
+		       : 0;
 }
 
 static int acl_check(struct span acl)
@@ -50,12 +54,15 @@ static int acl_check(struct span acl)
 	unsigned seen = 0;
 	if (acl.size > ACL_BYTES_MAX)
 		return -ENOSPC;
-	if (reader_u32(&r) != POSIX_ACL_XATTR_VERSION || reader_left(&r) == 0 || reader_left(&r) % ENTRY_BYTES != 0)
+	if (reader_u32(&r) != POSIX_ACL_XATTR_VERSION || reader_left(&r) == 0 ||
+	    reader_left(&r) % ENTRY_BYTES != 0)
 		return -EINVAL;
 	while (reader_left(&r) > 0)
 		if ((seen = acl_check_entry(&r, seen)) == 0)
 			return -EINVAL;
-	return (seen & TAGS_NEEDED) == TAGS_NEEDED && (!(seen & TAGS_NAMED) || (seen & ACL_MASK)) ? 0 : -EINVAL;
+	return (seen & TAGS_NEEDED) == TAGS_NEEDED && (!(seen & TAGS_NAMED) || (seen & ACL_MASK))
+		       ? 0
+		       : -EINVAL;
 }
 
 /* The permission bits that agree with a valid ACL. *extended: it says more than they do. */
@@ -135,7 +142,8 @@ bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out)
 	return true;
 }
 
-int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode, struct writer *out)
+int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode,
+	    struct writer *out)
 {
 	bool extended;
 	if (S_ISLNK(*mode))
@@ -192,7 +200,8 @@ bool acl_in_group(const struct acl_user *u, uint32_t gid)
 	return false;
 }
 
-/* The entries of a user come first, then those of groups: one of these has to grant all that is wanted. */
+/* The entries of a user come first, then those of groups: one of these has to grant all that is
+ * wanted. */
 static bool acl_grants(const struct acl_user *u, const struct acl_guard *g, unsigned want)
 {
 	struct reader r = reader_over(g->acl.data, g->acl.size);

@@ -1,4 +1,5 @@
-/* author.h: the node and the user that made a revision. Both are kept by name, so they outlive the member and the account.
+/* author.h: the node and the user that made a revision. Both are kept by name, so they outlive the
+ * member and the account.
  *
  *	u32 uid, bytes user, bytes node
  *

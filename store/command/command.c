@@ -48,7 +48,8 @@
  *   ranges  u32 count, then count times: u64 offset, bytes
  *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to its end
  *
- * Valid is what has a known type, fields within their limits, keys as command_key_valid has it, and no byte too few or too many. */
+ * Valid is what has a known type, fields within their limits, keys as command_key_valid has it, and
+ * no byte too few or too many. */
 #include "store/command/command.h"
 
 #include "store/command/acl.h"
@@ -69,7 +70,8 @@
 #define CHECKS_FENCED 128u
 
 _Static_assert(ID_OFFSET + 4 * sizeof(uint64_t) == TIME_OFFSET, "the time follows the identity");
-_Static_assert(TIME_OFFSET + sizeof(int64_t) + 2 * sizeof(uint32_t) == HEADER_BYTES, "the header has no gaps");
+_Static_assert(TIME_OFFSET + sizeof(int64_t) + 2 * sizeof(uint32_t) == HEADER_BYTES,
+	       "the header has no gaps");
 
 enum field {
 	FIELD_INO = 1,
@@ -105,7 +107,8 @@ enum field {
 
 /* 0: no command has that number yet. */
 static const uint32_t fields_of[] = {
-	[COMMAND_WRITE] = FIELD_INO | FIELD_KEY | FIELD_MODE | FIELD_SET | FIELD_WRITE | FIELD_RESERVE,
+	[COMMAND_WRITE] =
+		FIELD_INO | FIELD_KEY | FIELD_MODE | FIELD_SET | FIELD_WRITE | FIELD_RESERVE,
 	[COMMAND_MKDIR] = FIELD_KEY | FIELD_MODE,
 	[COMMAND_RMDIR] = FIELD_KEY,
 	[COMMAND_UNLINK] = FIELD_KEY,
@@ -144,7 +147,8 @@ bool command_key_valid(struct span key)
 	for (;;) {
 		const char *slash = memchr(at, '/', (size_t)(end - at));
 		size_t size = (size_t)((slash ? slash : end) - at);
-		if (size == 0 || size > SEGMENT_MAX || (at[0] == '.' && (size == 1 || (size == 2 && at[1] == '.'))))
+		if (size == 0 || size > SEGMENT_MAX ||
+		    (at[0] == '.' && (size == 1 || (size == 2 && at[1] == '.'))))
 			return false;
 		if (!slash)
 			return true;
@@ -312,18 +316,22 @@ static void encode_checks(struct writer *w, const struct command *c)
 		permissions_encode(w, &c->before);
 }
 
-/* The end of a lease may undo a publish, which needs room. Versions that know no authors do not know that field either. */
+/* The end of a lease may undo a publish, which needs room. Versions that know no authors do not
+ * know that field either. */
 static unsigned command_fields(uint8_t type, unsigned present)
 {
-	return fields_of[type] | (type == COMMAND_LEASE_REVOKE && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
+	return fields_of[type] |
+	       (type == COMMAND_LEASE_REVOKE && (present & HAS_AUTHOR) ? FIELD_ROOM : 0);
 }
 
 void command_encode(struct writer *w, const struct command *c)
 {
 	assert(c->type < TYPES_END && fields_of[c->type] != 0);
-	const uint64_t optional[OPTIONAL_FIELDS] = {c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
-						    c->base_size, (uint64_t)c->clock_ns};
-	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0) | (c->settled ? HAS_SETTLED : 0);
+	const uint64_t optional[OPTIONAL_FIELDS] = {
+		c->dir_ino,   c->dir2_ino,          c->base, (uint64_t)c->changed_ns, c->umask,
+		c->base_size, (uint64_t)c->clock_ns};
+	unsigned present = (c->author.known ? HAS_AUTHOR : 0) | (c->checked ? HAS_CHECKS : 0) |
+			   (c->settled ? HAS_SETTLED : 0);
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		present |= (unsigned)(optional[i] != 0) << i;
 	writer_u8(w, COMMAND_FORMAT);
@@ -411,7 +419,8 @@ static void decode_write_hold(struct reader *r, struct command *c)
 	c->hold_parts = reader_u32(r);
 	if (!(c->write_flags & WRITE_NAMES_HOLD) || c->hold.number == 0)
 		reader_fail(r);
-	if (kind != 0 && kind != WRITE_HOLD && kind != WRITE_AS_HELD && (kind != (WRITE_HOLD | WRITE_MARK) || c->hold_parts > 0))
+	if (kind != 0 && kind != WRITE_HOLD && kind != WRITE_AS_HELD &&
+	    (kind != (WRITE_HOLD | WRITE_MARK) || c->hold_parts > 0))
 		reader_fail(r);
 	if (c->write_flags & WRITE_APPEND && (kind != 0 || c->hold_parts > 0))
 		reader_fail(r);
@@ -423,11 +432,13 @@ static void decode_write(struct reader *r, struct command *c)
 	c->truncate_to = reader_u64(r);
 	c->extend_to = reader_u64(r);
 	if (c->write_flags & ~(uint32_t)HOLD_FLAGS &
-	    ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED | WRITE_FENCED))
+	    ~(uint32_t)(WRITE_CREATE | WRITE_EXCL | WRITE_APPEND | WRITE_STAGED | WRITE_NUMBERED |
+			WRITE_FENCED))
 		reader_fail(r);
 	else if (c->write_flags & WRITE_STAGED)
 		decode_stage(r, c);
-	else if (command_ranges_decode(r, (struct command_range **)&c->ranges, &c->ranges_count) < 0)
+	else if (command_ranges_decode(r, (struct command_range **)&c->ranges, &c->ranges_count) <
+		 0)
 		reader_fail(r);
 	if ((c->write_flags & WRITE_FENCED) && (c->lease = reader_u64(r)) == 0)
 		reader_fail(r);
@@ -481,11 +492,13 @@ static void decode_lock(struct reader *r, struct command *c)
 	c->lock.exclusive = exclusive == 1;
 	c->lock_flags = reader_u8(r);
 	c->lock_request = reader_u64(r);
-	if (c->lock.session == 0 || c->lock.ino == 0 || c->lock.start > c->lock.end || exclusive > 1)
+	if (c->lock.session == 0 || c->lock.ino == 0 || c->lock.start > c->lock.end ||
+	    exclusive > 1)
 		reader_fail(r);
 	if (c->lock.kind != LOCK_KIND_FLOCK && c->lock.kind != LOCK_KIND_POSIX)
 		reader_fail(r);
-	if (c->lock_flags > (LOCK_WAITS | LOCK_BY_HANDLE) || ((c->lock_flags & LOCK_WAITS) && c->lock_request == 0))
+	if (c->lock_flags > (LOCK_WAITS | LOCK_BY_HANDLE) ||
+	    ((c->lock_flags & LOCK_WAITS) && c->lock_request == 0))
 		reader_fail(r);
 }
 
@@ -570,8 +583,13 @@ static void decode_checks(struct reader *r, struct command *c)
 
 static void decode_optional(struct reader *r, struct command *c, unsigned present)
 {
-	uint64_t *const optional[OPTIONAL_FIELDS] = {
-		&c->dir_ino, &c->dir2_ino, &c->base, (uint64_t *)&c->changed_ns, &c->umask, &c->base_size, (uint64_t *)&c->clock_ns};
+	uint64_t *const optional[OPTIONAL_FIELDS] = {&c->dir_ino,
+						     &c->dir2_ino,
+						     &c->base,
+						     (uint64_t *)&c->changed_ns,
+						     &c->umask,
+						     &c->base_size,
+						     (uint64_t *)&c->clock_ns};
 	for (unsigned i = 0; i < OPTIONAL_FIELDS; i++)
 		if ((present >> i & 1) && (*optional[i] = reader_u64(r)) == 0)
 			reader_fail(r);
@@ -612,11 +630,13 @@ static bool names_valid(const struct command *c)
 		return c->key.size == 0 || command_key_valid(c->key);
 	case COMMAND_SETXATTR:
 	case COMMAND_REMOVEXATTR:
-		return (c->key.size == 0 || command_key_valid(c->key)) && c->key2.size > 0 && without_nul(c->key2);
+		return (c->key.size == 0 || command_key_valid(c->key)) && c->key2.size > 0 &&
+		       without_nul(c->key2);
 	case COMMAND_RENAME:
 		return command_key_valid(c->key) && command_key_valid(c->key2);
 	case COMMAND_SYMLINK:
-		return command_key_valid(c->key) && c->key2.size > 0 && c->key2.size < MVCC_INLINE_MAX && without_nul(c->key2);
+		return command_key_valid(c->key) && c->key2.size > 0 &&
+		       c->key2.size < MVCC_INLINE_MAX && without_nul(c->key2);
 	case COMMAND_STAGE:
 	case COMMAND_LEASE_GRANT:
 	case COMMAND_LEASE_REVOKE:
@@ -630,7 +650,8 @@ static bool names_valid(const struct command *c)
 	case COMMAND_TXN: /* apply looks into it, and says what is wrong */
 		return true;
 	case COMMAND_PUT:
-		return command_key_valid(c->key) && (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
+		return command_key_valid(c->key) &&
+		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
 	case COMMAND_DELETE: /* a prefix need not be a whole path */
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_LOAD:

@@ -6,8 +6,10 @@
 #include <stdint.h>
 
 enum lock_kind {
-	LOCK_KIND_FLOCK = 1, /* of an open file: the owner is its handle, and the range is all of it */
-	LOCK_KIND_POSIX = 2  /* of a process, and a range: its locks are split, joined and replaced as fcntl(2) has it */
+	/* of an open file: the owner is its handle, and the range is all of it */
+	LOCK_KIND_FLOCK = 1,
+	/* of a process, and a range: its locks are split, joined and replaced as fcntl(2) has it */
+	LOCK_KIND_POSIX = 2
 };
 
 struct lock {

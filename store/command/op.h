@@ -4,7 +4,8 @@
 
 #include "store/command/command.h"
 
-/* What a mount reads after a barrier: the file `ino`, or if that is 0, the key and the names in it. */
+/* What a mount reads after a barrier: the file `ino`, or if that is 0, the key and the names in
+ * it. */
 struct store_scope {
 	uint64_t ino;
 	size_t key_size;
@@ -15,8 +16,11 @@ struct store_scope {
 struct store_op {
 	void (*done)(struct store_op *op); /* set by the caller */
 	struct command_result
-		result;    /* its reply is done's to free. result.error: 0, -ETIMEDOUT, -EINTR, -EIO, -ESHUTDOWN, or what apply said */
-	uint64_t sequence; /* of a command that is done: its id.sequence; 0 if it was never proposed */
+		/* its reply is done's to free. result.error: 0, -ETIMEDOUT, -EINTR, -EIO,
+		 * -ESHUTDOWN, or what apply said */
+		result;
+	/* of a command that is done: its id.sequence; 0 if it was never proposed */
+	uint64_t sequence;
 	/* private to the store */
 	struct store_op *next;
 	struct store_op *prev;
@@ -35,20 +39,24 @@ struct store_op {
 	bool blocked;
 	uint64_t settle_index;
 	uint64_t settle_ticket;
-	/* Set by a mount before a barrier, or NULL. The barrier then waits only for the held saves in
-	 * the scope, and not for those that the mount shows itself. It returns false for all saves. A
-	 * thread of the store may call it several times, and only while saves are held. */
+	/* Set by a mount before a barrier, or NULL. The barrier then waits only for the held saves
+	 * in the scope, and not for those that the mount shows itself. It returns false for all
+	 * saves. A thread of the store may call it several times, and only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
 	/* set by the store */
 	bool unconfirmed; /* of a store_read that went on without a quorum: others may know more */
-	/* Set by the caller of store_submit, or NULL: waits on for a command whose caller is let go with -ETIMEDOUT or -EINTR though it may still take effect. The
-	 * command keeps its id, and heir->done is called once its outcome is known, or with -ESHUTDOWN. It may be called before `done` of the caller's. */
+	/* Set by the caller of store_submit, or NULL: waits on for a command whose caller is let go
+	 * with -ETIMEDOUT or -EINTR though it may still take effect. The command keeps its id, and
+	 * heir->done is called once its outcome is known, or with -ESHUTDOWN. It may be called
+	 * before `done` of the caller's. */
 	struct store_op *heir;
-	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it shares a
-	 * round and a sync with the next one. */
+	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it
+	 * shares a round and a sync with the next one. */
 	bool deferred;
 	bool inherited; /* told to done: the heir waits on */
-	bool decided;   /* told to done with -ETIMEDOUT: the command was applied or refused, and this node cannot know which */
+	/* told to done with -ETIMEDOUT: the command was applied or refused, and this node cannot
+	 * know which */
+	bool decided;
 };
 
 #endif

@@ -88,7 +88,8 @@ int rights_check_setattr(const struct command *c, const struct record *r)
 		return credentials_permit(caller, r, W_OK);
 	if (!owns || (c->set_mask & SET_UID && c->set_uid != r->uid))
 		return -EPERM;
-	if (c->set_mask & SET_GID && c->set_gid != r->gid && !credentials_in_group(caller, c->set_gid))
+	if (c->set_mask & SET_GID && c->set_gid != r->gid &&
+	    !credentials_in_group(caller, c->set_gid))
 		return caller->complete ? -EPERM : -ESTALE;
 	return 0;
 }

@@ -1,6 +1,8 @@
-/* An entry: bytes key, u32 mode, u32 uid, u32 gid, u8 source, u64 file, u64 rdev, u64 size, i64 mtime_ns, bytes data.
+/* An entry: bytes key, u32 mode, u32 uid, u32 gid, u8 source, u64 file, u64 rdev, u64 size, i64
+ * mtime_ns, bytes data.
  *
- * Valid is a key of command_key_valid, or the empty one for a directory; a known type; and size and data that fit type and source. */
+ * Valid is a key of command_key_valid, or the empty one for a directory; a known type; and size and
+ * data that fit type and source. */
 #include "store/command/tree.h"
 
 #include "store/command/command.h"
@@ -48,7 +50,8 @@ static bool tree_source_valid(const struct tree_entry *e)
 {
 	switch (e->source) {
 	case TREE_INLINE:
-		return e->data.size == e->size && !(S_ISLNK(e->mode) && memchr(e->data.data, 0, e->data.size));
+		return e->data.size == e->size &&
+		       !(S_ISLNK(e->mode) && memchr(e->data.data, 0, e->data.size));
 	case TREE_BLOCKS:
 		return e->data.size == 0 && e->size > MVCC_INLINE_MAX;
 	case TREE_PAST:
@@ -105,8 +108,8 @@ bool tree_has(struct span path, struct span key)
 	       (key.size == path.size || ((const char *)key.data)[path.size] == '/');
 }
 
-int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision, int (*fn)(void *ctx, const struct record *r),
-	      void *ctx)
+int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
+	      int (*fn)(void *ctx, const struct record *r), void *ctx)
 {
 	char first[MVCC_KEY_MAX + 1], end[MVCC_KEY_MAX + 1];
 	size_t size = path.size > 0 ? path.size + 1 : 0;
@@ -123,5 +126,6 @@ int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revis
 		*(char *)mempcpy(end, path.data, path.size) = '/' + 1;
 	}
 	const struct span start = {first, size};
-	return mvcc_range(m, tree_order(from, start) > 0 ? from : start, (struct span){end, size}, revision, 0, fn, ctx);
+	return mvcc_range(m, tree_order(from, start) > 0 ? from : start, (struct span){end, size},
+			  revision, 0, fn, ctx);
 }

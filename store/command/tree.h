@@ -1,6 +1,7 @@
 /* tree.h: a key and all that is below it, as a list of entries in the byte order of their keys.
  *
- * A draft holds such a list (draft.h), and an endpoint lists a tree in this form. The format stands in tree.c. */
+ * A draft holds such a list (draft.h), and an endpoint lists a tree in this form. The format stands
+ * in tree.c. */
 #ifndef TALLY_STORE_COMMAND_TREE_H
 #define TALLY_STORE_COMMAND_TREE_H
 
@@ -14,7 +15,9 @@ enum tree_source {
 	TREE_INLINE, /* in `data`; also of what has no content */
 	TREE_BLOCKS, /* in the blocks of the draft */
 	TREE_PAST,   /* under the same key at the revision of the draft */
-	TREE_DIGESTS /* in listings: `data` is the BLAKE2b of the content, and then that of the extended attributes */
+	/* in listings: `data` is the BLAKE2b of the content, and then that of the extended
+	 * attributes */
+	TREE_DIGESTS
 };
 
 struct tree_entry {
@@ -23,7 +26,9 @@ struct tree_entry {
 	uint32_t uid;
 	uint32_t gid;
 	uint8_t source; /* enum tree_source */
-	uint64_t file;  /* entries with the same number, unless 0, are names of one file: the first of them describes it */
+	/* entries with the same number, unless 0, are names of one file: the first of them
+	 * describes it */
+	uint64_t file;
 	uint64_t rdev;
 	uint64_t size; /* of a regular file, or of a link's target; else 0 */
 	int64_t mtime_ns;
@@ -40,9 +45,10 @@ struct tree_entry tree_entry_of(const struct record *r);
 int tree_order(struct span a, struct span b);
 /* Is `key` the same as `path`, or below it? The empty path is the root. */
 bool tree_has(struct span path, struct span key);
-/* Calls fn for the records of the tree at a revision (0: the present), as mvcc_range does. A tree that is not there has none.
- * `from`, unless empty, is where to go on: the key of the last record and a NUL. */
-int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision, int (*fn)(void *ctx, const struct record *r),
-	      void *ctx);
+/* Calls fn for the records of the tree at a revision (0: the present), as mvcc_range does. A tree
+ * that is not there has none. `from`, unless empty, is where to go on: the key of the last record
+ * and a NUL. */
+int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
+	      int (*fn)(void *ctx, const struct record *r), void *ctx);
 
 #endif

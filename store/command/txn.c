@@ -12,8 +12,8 @@
  *     bytes  key
  *     PUT: u64 lease, bytes value
  *
- * Valid: known numbers, at most TXN_OPS_MAX of each, keys as command_key_valid has them (a prefix: not empty, no NUL), no key written twice in one
- * branch, and no byte left over.
+ * Valid: known numbers, at most TXN_OPS_MAX of each, keys as command_key_valid has them (a prefix:
+ * not empty, no NUL), no key written twice in one branch, and no byte left over.
  *
  * Results, one for each operation of the branch that was taken:
  *
@@ -66,7 +66,8 @@ void txn_encode(struct writer *w, const struct txn *t)
 }
 
 /* How many follow, each of at least `bytes_min`; their array, zeroed, NULL if there is none. */
-static int count_decode(struct reader *in, size_t bytes_min, size_t item_bytes, void **items, uint32_t *count)
+static int count_decode(struct reader *in, size_t bytes_min, size_t item_bytes, void **items,
+			uint32_t *count)
 {
 	uint32_t n = reader_u32(in);
 	if (n > TXN_OPS_MAX)
@@ -89,7 +90,8 @@ static int compare_decode(struct reader *in, struct txn_compare *c)
 		c->value = reader_bytes(in, UINT32_MAX);
 	else
 		c->number = reader_u64(in);
-	if (in->failed || c->target < TXN_VERSION || c->target > TXN_VALUE || c->relation < TXN_EQUAL || c->relation > TXN_GREATER)
+	if (in->failed || c->target < TXN_VERSION || c->target > TXN_VALUE ||
+	    c->relation < TXN_EQUAL || c->relation > TXN_GREATER)
 		return -EBADMSG;
 	return command_key_valid(c->key) ? 0 : -EINVAL;
 }
@@ -105,7 +107,8 @@ static int op_decode(struct reader *in, struct txn_op *op)
 		op->lease = reader_u64(in);
 		op->value = reader_bytes(in, UINT32_MAX);
 	}
-	if (in->failed || op->type < TXN_PUT || op->type > TXN_GET || prefix > (op->type == TXN_DELETE ? 2 : 0))
+	if (in->failed || op->type < TXN_PUT || op->type > TXN_GET ||
+	    prefix > (op->type == TXN_DELETE ? 2 : 0))
 		return -EBADMSG;
 	if (op->prefix)
 		return op->key.size > 0 && !memchr(op->key.data, 0, op->key.size) ? 0 : -EINVAL;
@@ -129,9 +132,11 @@ static int by_key(const void *a, const void *b)
 /* Sorted, `a` comes right before what it deletes. */
 static bool overlap(const struct txn_op *a, const struct txn_op *b)
 {
-	bool begins = b->key.size >= a->key.size && memcmp(a->key.data, b->key.data, a->key.size) == 0;
+	bool begins =
+		b->key.size >= a->key.size && memcmp(a->key.data, b->key.data, a->key.size) == 0;
 	bool same = a->key.size == b->key.size;
-	return begins && (same || a->prefix || (a->recursive && ((const char *)b->key.data)[a->key.size] == '/'));
+	return begins && (same || a->prefix ||
+			  (a->recursive && ((const char *)b->key.data)[a->key.size] == '/'));
 }
 
 static int check_written_once(const struct txn_op *ops, uint32_t count)
@@ -154,7 +159,8 @@ static int check_written_once(const struct txn_op *ops, uint32_t count)
 static int branch_decode(struct reader *in, struct txn *t, int branch)
 {
 	void *ops = NULL;
-	int err = count_decode(in, OP_BYTES_MIN, sizeof(struct txn_op), &ops, &t->ops_count[branch]);
+	int err =
+		count_decode(in, OP_BYTES_MIN, sizeof(struct txn_op), &ops, &t->ops_count[branch]);
 	t->ops[branch] = ops;
 	for (uint32_t i = 0; i < t->ops_count[branch] && err == 0; i++)
 		err = op_decode(in, &t->ops[branch][i]);
@@ -166,7 +172,8 @@ int txn_decode(struct span bytes, struct txn *out)
 	struct reader in = reader_over(bytes.data, bytes.size);
 	struct txn t = {0};
 	void *compares = NULL;
-	int err = count_decode(&in, COMPARE_BYTES_MIN, sizeof(struct txn_compare), &compares, &t.compares_count);
+	int err = count_decode(&in, COMPARE_BYTES_MIN, sizeof(struct txn_compare), &compares,
+			       &t.compares_count);
 	t.compares = compares;
 	for (uint32_t i = 0; i < t.compares_count && err == 0; i++)
 		err = compare_decode(&in, &t.compares[i]);

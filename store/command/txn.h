@@ -1,6 +1,8 @@
-/* txn.h: a transaction: comparisons, and what is done if they all hold, or else. One command, one entry of the log, at most one revision.
+/* txn.h: a transaction: comparisons, and what is done if they all hold, or else. One command, one
+ * entry of the log, at most one revision.
  *
- * The formats of a transaction and of its results stand as tables in txn.c; a client's request and the command carry the same bytes. */
+ * The formats of a transaction and of its results stand as tables in txn.c; a client's request and
+ * the command carry the same bytes. */
 #ifndef TALLY_STORE_COMMAND_TXN_H
 #define TALLY_STORE_COMMAND_TXN_H
 
@@ -19,7 +21,8 @@
 enum txn_target { TXN_VERSION = 1, TXN_CREATE = 2, TXN_MOD = 3, TXN_VALUE = 4 };
 enum txn_relation { TXN_EQUAL = 1, TXN_NOT_EQUAL = 2, TXN_LESS = 3, TXN_GREATER = 4 };
 
-/* A key that is not there has version and revisions 0, and no value: no comparison with one holds. */
+/* A key that is not there has version and revisions 0, and no value: no comparison with one
+ * holds. */
 struct txn_compare {
 	uint8_t target;   /* enum txn_target */
 	uint8_t relation; /* enum txn_relation */
@@ -29,9 +32,13 @@ struct txn_compare {
 };
 
 enum txn_op_type {
-	TXN_PUT = 1,    /* the whole file; makes missing parents. -EINVAL: the transaction puts it under another of its names, too */
-	TXN_DELETE = 2, /* a file, link or empty directory; with recursive, a directory and all below it, too. None is no failure */
-	TXN_GET = 3     /* the file or link as the operations before this one leave it */
+	/* the whole file; makes missing parents. -EINVAL: the transaction puts it under another of
+	 * its names, too */
+	TXN_PUT = 1,
+	/* a file, link or empty directory; with recursive, a directory and all below it, too. None
+	 * is no failure */
+	TXN_DELETE = 2,
+	TXN_GET = 3 /* the file or link as the operations before this one leave it */
 };
 
 struct txn_op {
@@ -53,8 +60,9 @@ struct txn {
 };
 
 void txn_encode(struct writer *w, const struct txn *t);
-/* The arrays are allocated, for txn_done; spans are borrowed from `bytes`. -EBADMSG malformed; -E2BIG over TXN_OPS_MAX; -EINVAL: an invalid key,
- * or a branch that writes a key twice (a recursive deletion writes all keys below its own). */
+/* The arrays are allocated, for txn_done; spans are borrowed from `bytes`. -EBADMSG malformed;
+ * -E2BIG over TXN_OPS_MAX; -EINVAL: an invalid key, or a branch that writes a key twice (a
+ * recursive deletion writes all keys below its own). */
 int txn_decode(struct span bytes, struct txn *out);
 /* A zeroed one is fine. */
 void txn_done(struct txn *t);
@@ -72,7 +80,8 @@ struct txn_result {
 	struct span value;
 };
 
-/* Writes all but the value, which is value_size bytes: returns where to put them, valid until the next call on `w`. */
+/* Writes all but the value, which is value_size bytes: returns where to put them, valid until the
+ * next call on `w`. */
 void *txn_result_encode(struct writer *w, const struct txn_result *r, uint32_t value_size);
 /* The next of a transaction's results, its value borrowed; what is malformed fails the reader. */
 void txn_result_decode(struct reader *in, struct txn_result *out);

@@ -15,7 +15,8 @@ static int compare(struct span a, struct span b)
 	return order ? order : (a.size > b.size) - (a.size < b.size);
 }
 
-int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value), void *ctx)
+int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value),
+		void *ctx)
 {
 	struct reader r = reader_over(xattrs.data, xattrs.size);
 	while (reader_left(&r) > 0) {
@@ -85,7 +86,8 @@ static int copy(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-static int rewrite(struct span xattrs, struct span name, const struct span *value, struct writer *out)
+static int rewrite(struct span xattrs, struct span name, const struct span *value,
+		   struct writer *out)
 {
 	struct rewrite w = {.out = out, .name = name, .value = value};
 	int err = xattrs_each(xattrs, copy, &w);
@@ -95,7 +97,8 @@ static int rewrite(struct span xattrs, struct span name, const struct span *valu
 	return out->size > MVCC_XATTRS_MAX ? -ENOSPC : 0;
 }
 
-int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t flags, struct writer *out)
+int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t flags,
+	       struct writer *out)
 {
 	assert(out->size == 0);
 	struct span old;

@@ -1,4 +1,5 @@
-/* The payload of a PEER_CLOCK frame (little-endian): i64 asked_ns, i64 wall_ns, neither below 0. Valid if no byte is left over. */
+/* The payload of a PEER_CLOCK frame (little-endian): i64 asked_ns, i64 wall_ns, neither below 0.
+ * Valid if no byte is left over. */
 #include "store/monitor/clock_skew.h"
 
 #include <errno.h>
@@ -41,7 +42,8 @@ void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answ
 	if (!place)
 		place = clocks_find(c, 0);
 	if (place)
-		c->members[place - c->members] = (struct clocks_member){from, answer->wall_ns + round_trip_ns / 2 - mono_ns};
+		c->members[place - c->members] =
+			(struct clocks_member){from, answer->wall_ns + round_trip_ns / 2 - mono_ns};
 }
 
 void clocks_keep(struct clocks *c, const struct raft_members *members)
@@ -65,8 +67,8 @@ static int earlier(const void *a, const void *b)
 	return (*x > *y) - (*x < *y);
 }
 
-bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self, struct clocks_now now, int64_t *least_ns,
-		  int64_t *most_ns)
+bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self,
+		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns)
 {
 	int64_t times[RAFT_MEMBERS_MAX + 1] = {now.wall_ns};
 	uint32_t all = 1, heard = 1;

@@ -1,7 +1,8 @@
 /* clock_skew.h: what time the members say it is, so that one wrong clock decides nothing.
  *
- * Each node asks every other member for its time once a second, and takes half of the round trip off. It keeps the answers as distances from its own
- * monotonic clock: a jump of its own wall clock then shows at once, and the clock of a member that went away still counts.
+ * Each node asks every other member for its time once a second, and takes half of the round trip
+ * off. It keeps the answers as distances from its own monotonic clock: a jump of its own wall clock
+ * then shows at once, and the clock of a member that went away still counts.
  *
  * Pure logic; the format of a PEER_CLOCK frame stands in clock_skew.c. Private to store/. */
 #ifndef TALLY_STORE_MONITOR_CLOCK_SKEW_H
@@ -10,7 +11,8 @@
 #include "base/codec.h"
 #include "raft/raft.h"
 
-/* A clock that is further off than this is wrong. Clocks that NTP keeps differ by milliseconds, and those that nobody sets by some seconds a day. */
+/* A clock that is further off than this is wrong. Clocks that NTP keeps differ by milliseconds, and
+ * those that nobody sets by some seconds a day. */
 #define CLOCKS_APART_NS INT64_C(300000000000)
 
 /* A question, or the answer to one. */
@@ -39,19 +41,22 @@ void clocks_encode(struct writer *w, const struct clocks_note *note);
 /* -EBADMSG if malformed. */
 int clocks_decode(struct span frame, struct clocks_note *out);
 
-/* A member has answered. An answer that took longer than a second tells too little, and is ignored. */
-void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answer, int64_t mono_ns);
+/* A member has answered. An answer that took longer than a second tells too little, and is
+ * ignored. */
+void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answer,
+		 int64_t mono_ns);
 /* The others are forgotten. */
 void clocks_keep(struct clocks *c, const struct raft_members *members);
 /* The clock of a member that has answered; false: none has. */
 bool clocks_of(const struct clocks *c, uint64_t id, int64_t mono_ns, int64_t *wall_ns);
 
-/* Of the clocks of the voters and this node, a majority says that it is *least_ns or later, and a majority that it is *most_ns or earlier. One wrong
- * clock of three moves neither by more than the others differ. False: less than a majority has been heard. */
-bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self, struct clocks_now now, int64_t *least_ns,
-		  int64_t *most_ns);
-/* The time for what happens now: this node's own clock if it agrees with the others, whose time is known only to half a round trip. Else
- * `agreed_ns`. */
+/* Of the clocks of the voters and this node, a majority says that it is *least_ns or later, and a
+ * majority that it is *most_ns or earlier. One wrong clock of three moves neither by more than the
+ * others differ. False: less than a majority has been heard. */
+bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self,
+		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns);
+/* The time for what happens now: this node's own clock if it agrees with the others, whose time is
+ * known only to half a round trip. Else `agreed_ns`. */
 int64_t clocks_date(int64_t agreed_ns, int64_t own_ns);
 
 #endif

@@ -60,13 +60,15 @@ static uint8_t contacts_count(const struct contacts *c, int64_t now_ns)
 	return count;
 }
 
-void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit, int64_t now_ns, struct writer *out)
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
+			  int64_t now_ns, struct writer *out)
 {
 	writer_u8(out, contact_is_heard(to, now_ns));
 	writer_u8(out, fit ? contacts_count(c, now_ns) : 0);
 }
 
-uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status, int64_t now_ns)
+uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
+				int64_t now_ns)
 {
 	const struct contact *best = NULL;
 	uint8_t own = contacts_count(c, now_ns);
@@ -75,12 +77,14 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		struct contact *member = contacts_find(c, progress->id);
 		if (!member)
 			continue;
-		if (status->role != RAFT_LEADER || !progress->voter || !contact_is_mutual(member, now_ns) || member->count <= own) {
+		if (status->role != RAFT_LEADER || !progress->voter ||
+		    !contact_is_mutual(member, now_ns) || member->count <= own) {
 			member->better_ns = 0;
 		} else if (member->better_ns == 0) {
 			member->better_ns = now_ns;
 			member->commit = status->commit;
-		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS && progress->match >= member->commit) {
+		} else if (now_ns - member->better_ns >= CONTACTS_HOLD_NS &&
+			   progress->match >= member->commit) {
 			best = best && best->count >= member->count ? best : member;
 		}
 	}

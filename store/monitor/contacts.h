@@ -20,12 +20,13 @@
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
 
 struct contact {
-	uint64_t id;       /* The member has this id; 0 marks a free slot. */
-	int64_t heard_ns;  /* Its last frame arrived at this time; 0 means never. */
-	bool hears_us;     /* Its last note says that it hears this node. */
-	uint8_t count;     /* Its last note says that it is in contact with so many members. */
-	int64_t better_ns; /* It has had more contacts than this leader since then; 0 means it has not. */
-	uint64_t commit;   /* The leader had committed this index at better_ns. */
+	uint64_t id;      /* The member has this id; 0 marks a free slot. */
+	int64_t heard_ns; /* Its last frame arrived at this time; 0 means never. */
+	bool hears_us;    /* Its last note says that it hears this node. */
+	uint8_t count;    /* Its last note says that it is in contact with so many members. */
+	/* It has had more contacts than this leader since then; 0 means it has not. */
+	int64_t better_ns;
+	uint64_t commit; /* The leader had committed this index at better_ns. */
 };
 
 /* A zeroed table is empty and ready. */
@@ -41,8 +42,10 @@ void contacts_hear(struct contacts *c, uint64_t from, int64_t now_ns);
 /* Takes the payload of a PEER_CONTACTS frame. A malformed one is ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
 /* Encodes this node's note for a member. A node that is not `fit` to lead tells a count of 0. */
-void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit, int64_t now_ns, struct writer *out);
+void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
+			  int64_t now_ns, struct writer *out);
 /* Returns the voter to which this node should hand leadership now, or 0. Call it with each note. */
-uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status, int64_t now_ns);
+uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
+				int64_t now_ns);
 
 #endif

@@ -6,13 +6,16 @@
 
 #define MIB (UINT64_C(1) << 20)
 #define SEGMENTS_SHARE 32u /* a segment takes this part of a small disk */
-#define SEGMENTS_MORE 2u   /* the log has more than WAL_KEEP_SEGMENTS: one that is being prepared, and one that LMDB still needs */
-#define LOG_FREE_TIMES 8u  /* a long log does no harm while so many times its room is free */
-#define HELD_SHARE 16u     /* held back: this part of the disk, within bounds */
+/* the log has more than WAL_KEEP_SEGMENTS: one that is being prepared, and one that LMDB still
+ * needs */
+#define SEGMENTS_MORE 2u
+#define LOG_FREE_TIMES 8u /* a long log does no harm while so many times its room is free */
+#define HELD_SHARE 16u    /* held back: this part of the disk, within bounds */
 #define HELD_MIN (2 * MIB)
 #define HELD_MAX (256 * MIB)
-#define WRITES_MAX (64 * MIB) /* history leaves an eighth of the disk to new writes, and no more than this */
-#define HISTORY_SHARE 8u      /* history matters to a disk of which the store takes this part */
+/* history leaves an eighth of the disk to new writes, and no more than this */
+#define WRITES_MAX (64 * MIB)
+#define HISTORY_SHARE 8u /* history matters to a disk of which the store takes this part */
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 {
@@ -50,7 +53,10 @@ struct room_bytes room_of(const struct room_disk *d)
 	/* A log beyond its share is about to be trimmed, and then has room again. */
 	bool full = d->full || (d->log_full && d->log <= log_most);
 	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
-	return (struct room_bytes){.left = beyond(free, held), .spare = beyond(free, held / 4), .size = d->size, .compacted = d->compacted};
+	return (struct room_bytes){.left = beyond(free, held),
+				   .spare = beyond(free, held / 4),
+				   .size = d->size,
+				   .compacted = d->compacted};
 }
 
 static bool is_known(const struct room_member *m, int64_t now_ns)
@@ -83,7 +89,8 @@ void room_keep(struct room *r, const struct raft_members *members, uint64_t own)
 /* A disk that the log waits for has nothing to spare, either. */
 static bool has_less(const struct room_member *m, const struct room_member *than)
 {
-	return m->bytes.left < than->bytes.left || (m->bytes.left == than->bytes.left && m->bytes.spare < than->bytes.spare);
+	return m->bytes.left < than->bytes.left ||
+	       (m->bytes.left == than->bytes.left && m->bytes.spare < than->bytes.spare);
 }
 
 const struct room_member *room_least(const struct room *r, int64_t now_ns)

@@ -1,8 +1,9 @@
 /* disk_space.h: how much more data the disks of the members take.
  *
- * Each node looks at its own disk ten times a second, and tells the others. The smallest answer caps quota=, so that writes are refused before a disk is full.
- * What is held back keeps the node at work: deleting, too, takes entries in the log and copies of LMDB's pages. Files that are written anew may use a part of
- * it, until their history has made room.
+ * Each node looks at its own disk ten times a second, and tells the others. The smallest answer
+ * caps quota=, so that writes are refused before a disk is full. What is held back keeps the node
+ * at work: deleting, too, takes entries in the log and copies of LMDB's pages. Files that are
+ * written anew may use a part of it, until their history has made room.
  *
  * Pure logic; the loop's side is in room_watch.c. Private to store/. */
 #ifndef TALLY_STORE_MONITOR_DISK_SPACE_H
@@ -30,7 +31,8 @@ struct room_bytes {
 	uint64_t left;  /* how much more data the disk takes */
 	uint64_t spare; /* ... and with what may be used of the part that is held back */
 	uint64_t size;  /* of the disk */
-	/* The revision up to which the member has deleted history. What it gives up beyond that makes room later. */
+	/* The revision up to which the member has deleted history. What it gives up beyond that
+	 * makes room later. */
 	uint64_t compacted;
 };
 struct room_bytes room_of(const struct room_disk *d);
@@ -59,11 +61,13 @@ void room_keep(struct room *r, const struct raft_members *members, uint64_t own)
 /* The member with the least room; NULL if none is known. */
 const struct room_member *room_least(const struct room *r, int64_t now_ns);
 
-/* What live data and history may take together, now that they take `used` and history is given up to revision `floor`. UINT64_MAX: any size.
- * The disk with the least room decides, of those on which the store takes an eighth or more: on others, history makes no room. */
+/* What live data and history may take together, now that they take `used` and history is given up
+ * to revision `floor`. UINT64_MAX: any size. The disk with the least room decides, of those on
+ * which the store takes an eighth or more: on others, history makes no room. */
 uint64_t room_for_history(const struct room *r, uint64_t used, uint64_t floor, int64_t now_ns);
 
-/* The payload of a PEER_ROOM frame: u64 left, spare, size, compacted. A longer payload is a report (reporting.c). */
+/* The payload of a PEER_ROOM frame: u64 left, spare, size, compacted. A longer payload is a report
+ * (reporting.c). */
 void room_encode(struct writer *w, struct room_bytes bytes);
 int room_decode(struct span payload, struct room_bytes *out); /* -EBADMSG */
 

@@ -22,7 +22,8 @@ void divergence_encode(struct writer *w, const struct divergence_point *points, 
 	}
 }
 
-int divergence_decode(struct span frame, struct divergence_point points[DIVERGENCE_POINTS_MAX], uint32_t *count)
+int divergence_decode(struct span frame, struct divergence_point points[DIVERGENCE_POINTS_MAX],
+		      uint32_t *count)
 {
 	struct reader r = reader_over(frame.data, frame.size);
 	uint32_t n = reader_u32(&r);
@@ -91,11 +92,13 @@ static bool says(const struct divergence_member *m, const struct divergence_poin
 	return false;
 }
 
-static bool majority_says(const struct divergence *d, const uint64_t *voters, uint32_t voters_count, const struct divergence_point *point)
+static bool majority_says(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
+			  const struct divergence_point *point)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
-		if (d->members[i].id != 0 && is_among(d->members[i].id, voters, voters_count) && says(&d->members[i], point))
+		if (d->members[i].id != 0 && is_among(d->members[i].id, voters, voters_count) &&
+		    says(&d->members[i], point))
 			count++;
 	return count > voters_count / 2;
 }
@@ -107,7 +110,8 @@ uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uin
 		for (uint32_t p = 0; d->members[i].id != 0 && p < DIVERGENCE_REMEMBERED; p++) {
 			const struct divergence_point *point = &d->members[i].points[p];
 			uint64_t mine;
-			if (point->index == 0 || own(ctx, point->index, &mine) != 0 || mine == point->hash)
+			if (point->index == 0 || own(ctx, point->index, &mine) != 0 ||
+			    mine == point->hash)
 				continue;
 			if (majority_says(d, voters, voters_count, point))
 				return point->index;

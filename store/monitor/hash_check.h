@@ -1,6 +1,7 @@
-/* hash_check.h: does this node hold what the others hold? Members tell each other the hash of all that they have put as of some log entries
- * (mvcc_hash_at). Whoever finds that a majority of the voters agrees on another one than its own for the same entry has diverged: a bug, or memory
- * or a disk that changed what it held. It must not serve any more.
+/* hash_check.h: does this node hold what the others hold? Members tell each other the hash of all
+ * that they have put as of some log entries (mvcc_hash_at). Whoever finds that a majority of the
+ * voters agrees on another one than its own for the same entry has diverged: a bug, or memory or a
+ * disk that changed what it held. It must not serve any more.
  *
  * Pure logic; the format of a PEER_HASH frame stands in hash_check.c. Private to store/. */
 #ifndef TALLY_STORE_MONITOR_HASH_CHECK_H
@@ -31,13 +32,15 @@ struct divergence {
 
 void divergence_encode(struct writer *w, const struct divergence_point *points, uint32_t count);
 /* -EBADMSG if malformed. */
-int divergence_decode(struct span frame, struct divergence_point points[DIVERGENCE_POINTS_MAX], uint32_t *count);
+int divergence_decode(struct span frame, struct divergence_point points[DIVERGENCE_POINTS_MAX],
+		      uint32_t *count);
 
 /* A member said this. */
 void divergence_hear(struct divergence *d, uint64_t from, const struct divergence_point *point);
 /* What is heard of others than these is forgotten. */
 void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count);
-/* An entry about which a majority of the voters agrees on another hash than `own` gives (0 for what it knows); 0: there is none. */
+/* An entry about which a majority of the voters agrees on another hash than `own` gives (0 for what
+ * it knows); 0: there is none. */
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
 			 int (*own)(void *ctx, uint64_t index, uint64_t *hash), void *ctx);
 

@@ -50,18 +50,20 @@ int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns)
 	return ago_ns > 0 ? ago_ns : 0;
 }
 
-void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out, size_t size)
+void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out,
+		    size_t size)
 {
 	size_t at = 0;
 
 	snprintf(out, size, "none");
 	for (uint32_t i = 0; i < m->count && at < size; i++)
 		if (hearing_ago_ns(h, m->table[i].id, now_ns) >= HEARING_SILENT_NS)
-			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? " " : "", m->table[i].who.name);
+			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? " " : "",
+					       m->table[i].who.name);
 }
 
-void hearing_members_text(const struct members *m, const struct raft_status *status, const struct hearing *heard, int64_t now_ns,
-		  struct writer *out)
+void hearing_members_text(const struct members *m, const struct raft_status *status,
+			  const struct hearing *heard, int64_t now_ns, struct writer *out)
 {
 	struct members sorted = *m;
 	char text[300];
@@ -72,8 +74,9 @@ void hearing_members_text(const struct members *m, const struct raft_status *sta
 		const struct raft_progress *p = members_progress(status, one->id);
 		if (!raft_members_has(&m->raft, one->id))
 			continue;
-		int size = snprintf(text, sizeof(text), "%016" PRIx64 " %s %s %s %" PRId64, one->id, one->who.name,
-				    one->who.address[0] ? one->who.address : "-", members_is_voter(m, one->id) ? "voter" : "learner",
+		int size = snprintf(text, sizeof(text), "%016" PRIx64 " %s %s %s %" PRId64, one->id,
+				    one->who.name, one->who.address[0] ? one->who.address : "-",
+				    members_is_voter(m, one->id) ? "voter" : "learner",
 				    hearing_ago_ns(heard, one->id, now_ns) / 1000000000);
 		writer_raw(out, text, (size_t)size);
 		if (p && status->role == RAFT_LEADER) {

@@ -1,5 +1,6 @@
-/* liveness.h: when this node last heard from each of the other members. All members send each other something once a second (housekeeping_hashes), so a dead one,
- * or a broken network, shows on every node. Private to store/.
+/* liveness.h: when this node last heard from each of the other members. All members send each other
+ * something once a second (housekeeping_hashes), so a dead one, or a broken network, shows on every
+ * node. Private to store/.
  *
  * A value: the loop owns one, and other threads get copies. Times are clock_mono_ns. */
 #ifndef TALLY_STORE_MONITOR_LIVENESS_H
@@ -28,10 +29,12 @@ bool hearing_ever(const struct hearing *h, uint64_t id);
 /* How long ago that was; 0 for this node itself. */
 int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns);
 /* The names of those that are silent, with a blank between them; "none" if all speak. */
-void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out, size_t size);
+void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out,
+		    size_t size);
 
 /* Writes the text of @members, a line for each member in the order of names. A line has id, name,
  * address, role, the seconds since the last frame, and on the leader the match index. */
-void hearing_members_text(const struct members *m, const struct raft_status *status, const struct hearing *heard, int64_t now_ns, struct writer *out);
+void hearing_members_text(const struct members *m, const struct raft_status *status,
+			  const struct hearing *heard, int64_t now_ns, struct writer *out);
 
 #endif

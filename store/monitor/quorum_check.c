@@ -40,7 +40,8 @@ static bool reach_hears(const struct reach *r, uint64_t id, int64_t silence_ns)
 	return false;
 }
 
-static bool reach_majority(const struct reach *r, const uint64_t *voters, uint32_t count, uint64_t self, int64_t silence_ns)
+static bool reach_majority(const struct reach *r, const uint64_t *voters, uint32_t count,
+			   uint64_t self, int64_t silence_ns)
 {
 	uint32_t heard = 0;
 
@@ -49,14 +50,16 @@ static bool reach_majority(const struct reach *r, const uint64_t *voters, uint32
 	return heard > count / 2;
 }
 
-bool reach_lost(const struct reach *r, const struct raft_members *m, uint64_t self, uint32_t election_ms)
+bool reach_lost(const struct reach *r, const struct raft_members *m, uint64_t self,
+		uint32_t election_ms)
 {
 	int64_t silence_ns = REACH_SILENCE_NS + (int64_t)election_ms * 1000000;
 
 	if (m->voters_count == 0)
 		return false;
 	return !reach_majority(r, m->voters, m->voters_count, self, silence_ns) ||
-	       (m->outgoing_count > 0 && !reach_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
+	       (m->outgoing_count > 0 &&
+		!reach_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
 }
 
 /* Counts the nodes that were heard after `since_ns`. With id 0, every node counts. */
@@ -65,11 +68,13 @@ static uint32_t reach_count_since(const struct reach *r, uint64_t id, int64_t si
 	uint32_t count = 0;
 
 	for (uint32_t i = 0; i < REACH_VOTERS_MAX; i++)
-		count += r->of[i].id != 0 && (id == 0 || r->of[i].id == id) && r->of[i].at_ns > since_ns;
+		count += r->of[i].id != 0 && (id == 0 || r->of[i].id == id) &&
+			 r->of[i].at_ns > since_ns;
 	return count;
 }
 
-static bool reach_majority_since(const struct reach *r, const uint64_t *voters, uint32_t count, uint64_t self, int64_t since_ns)
+static bool reach_majority_since(const struct reach *r, const uint64_t *voters, uint32_t count,
+				 uint64_t self, int64_t since_ns)
 {
 	uint32_t heard = 0;
 
@@ -78,9 +83,11 @@ static bool reach_majority_since(const struct reach *r, const uint64_t *voters, 
 	return count == 0 || heard > count / 2;
 }
 
-bool reach_timed_out(const struct reach *r, const struct raft_members *m, uint64_t self, uint32_t strangers, int64_t timeout_ns)
+bool reach_timed_out(const struct reach *r, const struct raft_members *m, uint64_t self,
+		     uint32_t strangers, int64_t timeout_ns)
 {
-	int64_t since_ns = r->now_ns - (timeout_ns > REACH_SILENCE_NS ? timeout_ns : REACH_SILENCE_NS);
+	int64_t since_ns =
+		r->now_ns - (timeout_ns > REACH_SILENCE_NS ? timeout_ns : REACH_SILENCE_NS);
 
 	if (r->resumed_ns > since_ns)
 		return false;

@@ -17,13 +17,15 @@
  *	  i64    heard_ns, clock_ahead_ns
  *	  bytes  its report
  *
- * Valid if texts and counts fit the structs. Bytes after the end are ignored, so a later version can add fields. */
+ * Valid if texts and counts fit the structs. Bytes after the end are ignored, so a later version
+ * can add fields. */
 #include "store/monitor/report.h"
 
 #include <errno.h>
 #include <string.h>
 
-/* A member of a busy cluster is always some entries behind. With more than these it is catching up. */
+/* A member of a busy cluster is always some entries behind. With more than these it is catching
+ * up. */
 #define LAG_USUAL_MAX 1000
 
 void survey_report_encode(struct writer *w, const struct survey_report *r)
@@ -158,7 +160,8 @@ static uint64_t survey_excess(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* Reports differ in age. So the leader's report tells what a member lacks, and the member's own what it has not applied yet. */
+/* Reports differ in age. So the leader's report tells what a member lacks, and the member's own
+ * what it has not applied yet. */
 int64_t survey_lag(const struct survey *v, const struct survey_member *m)
 {
 	const struct survey_report *front = survey_front(v);
@@ -168,7 +171,8 @@ int64_t survey_lag(const struct survey *v, const struct survey_member *m)
 			stored = front->matches[i].index;
 	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
 		return SURVEY_UNKNOWN;
-	return (int64_t)(survey_excess(front->commit_index, stored) + survey_excess(m->report.commit_index, m->report.applied_index));
+	return (int64_t)(survey_excess(front->commit_index, stored) +
+			 survey_excess(m->report.commit_index, m->report.applied_index));
 }
 
 static int64_t survey_percent(uint64_t done, uint64_t all)

@@ -1,7 +1,8 @@
 /* report.h: the state of all members as one node knows it, for `tallyctl status`.
  *
  * Each member sends a report about itself to all others twice a second. So every node can answer at
- * once, with or without a leader. Nothing in the cluster acts on a report. The formats stand in report.c. */
+ * once, with or without a leader. Nothing in the cluster acts on a report. The formats stand in
+ * report.c. */
 #ifndef TALLY_STORE_MONITOR_REPORT_H
 #define TALLY_STORE_MONITOR_REPORT_H
 
@@ -38,8 +39,9 @@ struct survey_member {
 	uint64_t id;
 	struct store_member who;
 	bool voter;
-	int64_t heard_ns;            /* how long ago, or SURVEY_UNKNOWN: not since this node started */
-	int64_t clock_ahead_ns;      /* of the time of a majority, or of this node if it knows none; or SURVEY_UNKNOWN */
+	int64_t heard_ns; /* how long ago, or SURVEY_UNKNOWN: not since this node started */
+	/* of the time of a majority, or of this node if it knows none; or SURVEY_UNKNOWN */
+	int64_t clock_ahead_ns;
 	struct survey_report report; /* the last one */
 };
 
@@ -48,7 +50,8 @@ struct survey {
 	uint64_t cluster_id;
 	uint64_t leader; /* 0: none */
 	uint8_t count;
-	struct survey_member members[STORE_MEMBERS_MAX + 1]; /* by name; with this node, even if it is no member */
+	/* by name; with this node, even if it is no member */
+	struct survey_member members[STORE_MEMBERS_MAX + 1];
 };
 
 struct store;

@@ -130,7 +130,7 @@ static int commit_buffer(struct mvcc *m)
 	 * writes. */
 	do
 		error = backend_commit(m->backend, m->committing, &state);
-	while (error && descriptors_wait(-error, &waits));
+	while (error && fd_limit_wait(-error, &waits));
 	if (error)
 		return error;
 	histogram_add(&m->commit_durations, clock_mono_ns() - began_ns);
@@ -340,7 +340,7 @@ void mvcc_compact_soon(struct mvcc *m)
 	pthread_mutex_unlock(&c->lock);
 }
 
-void mvcc_give_up(struct mvcc *m)
+void mvcc_stop_waiting(struct mvcc *m)
 {
 	atomic_store(&m->closing, true);
 	if (atomic_load(&m->full))

@@ -288,7 +288,7 @@ static int load_complete(struct mvcc_load *l)
 	if (!error)
 		error = backend_sync(&l->backend);
 	/* Sync the directory too, because it is about to become the node's store. */
-	return error || l->backend.no_sync ? error : durable_names(l->dir);
+	return error || l->backend.no_sync ? error : dir_sync_entries(l->dir);
 }
 
 int mvcc_load_finish(struct mvcc_load *l, uint32_t sum)

@@ -162,7 +162,7 @@ int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *
 	return error;
 }
 
-int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
+int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 {
 	struct mark one;
 	size_t count = 0;
@@ -176,7 +176,7 @@ int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored)
 	return n ? 0 : -ENOENT;
 }
 
-int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
+int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored)
 {
 	struct mark one;
 	size_t count = 0;

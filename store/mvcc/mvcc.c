@@ -80,7 +80,7 @@ uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count)
 	return m->state.next_ino - count;
 }
 
-void mvcc_sign(struct mvcc *m, struct span author)
+void mvcc_set_author(struct mvcc *m, struct span author)
 {
 	assert(mvcc_is_writer(m) && m->writing.sub == 0 && author.size <= MVCC_AUTHOR_MAX);
 	m->writing.author = author;
@@ -255,7 +255,7 @@ int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out)
 	return error;
 }
 
-void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out)
+void mvcc_commit_durations(struct mvcc *m, struct histogram_snapshot *out)
 {
 	histogram_read(&m->commit_durations, out);
 }
@@ -293,7 +293,7 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out)
 		.live_bytes = totals.cost > MVCC_KEY_COST ? totals.cost - MVCC_KEY_COST : 0,
 		.nominal_bytes = totals.sizes + keys * MVCC_KEY_COST,
 		.delete_bytes = totals.tombstones,
-		.held_bytes = pins_bytes(&m->pins),
+		.pinned_bytes = pins_bytes(&m->pins),
 		.commits = atomic_load(&m->commits),
 		.buffered_bytes = buffered_bytes,
 		.compacted = atomic_load(&m->compacted),

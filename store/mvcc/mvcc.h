@@ -161,7 +161,7 @@ void mvcc_flush_soon(struct mvcc *m);
 void mvcc_compact_soon(struct mvcc *m);
 /* Stops the store from waiting for free disk space, in preparation for mvcc_close. If the disk is
  * full, nothing more is committed. */
-void mvcc_give_up(struct mvcc *m);
+void mvcc_stop_waiting(struct mvcc *m);
 
 /* --- Writes. Only the apply thread may call these functions. --- */
 
@@ -179,9 +179,9 @@ uint64_t mvcc_next_ino(struct mvcc *m);
 uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
 /* Sets the author that is stored with the current command's revision. Call it before the command's
  * first change. The bytes must stay valid until mvcc_end. */
-void mvcc_sign(struct mvcc *m, struct span author);
+void mvcc_set_author(struct mvcc *m, struct span author);
 /* Raises the store's format version to at least `format`, so that older programs refuse the data.
- * mvcc_sign raises the version to MVCC_FORMAT_AUTHORS. */
+ * mvcc_set_author raises the version to MVCC_FORMAT_AUTHORS. */
 void mvcc_raise_format(struct mvcc *m, uint32_t format);
 /* Stores a copy of a record at the next sub-revision, and sets r->stored to that revision. The
  * caller fills in all other fields. If `modified` or `created` has this command's main revision,
@@ -194,13 +194,13 @@ void mvcc_tombstone(struct mvcc *m, struct span key);
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 /* Stores an orphan block: a block of a file that gets its first record only in a later command.
  * Each block of the file must be stored once, in order and without gaps. */
-void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
+void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
 /* Counts the orphan blocks of an inode that has no record yet, up to `most`. This call is also
  * allowed outside of a command. */
-int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out);
+int mvcc_count_orphan_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out);
 /* Deletes all blocks of the inode numbers in [from, end). These inodes must never have had a
  * record, and must never be used again. */
-void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end);
+void mvcc_drop_orphan_blocks(struct mvcc *m, uint64_t from, uint64_t end);
 /* Stores a small named metadata value, such as a lease. It is committed together with the applied
  * index. An empty value deletes the name. */
 void mvcc_put_meta(struct mvcc *m, struct span name, struct span value);
@@ -289,16 +289,16 @@ int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
 /* Gets the inode number of a live key and the revision of its current record. Only the in-memory
  * index is consulted. */
-int mvcc_look(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
+int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
 /* Gets the revision of the current record of a live inode. Only the in-memory index is
  * consulted. */
-int mvcc_look_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
+int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
 /* Reads the record whose field `stored` is `rev`. Returns -ENODATA if no readable revision contains
  * that record any more. */
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out);
 /* Reads content from the file version `r`. Returns the byte count, which is 0 at the end of the
  * file. Returns -ESTALE if the version's blocks were lost through mvcc_replace or
- * mvcc_revoke_holds. */
+ * mvcc_revoke_pins. */
 ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer,
 		  size_t size);
 /* Returns 1 if `newer` is the same file as `older`, and its content has only been appended to.
@@ -416,7 +416,7 @@ struct mvcc_stats {
 	/* The space that tombstones would take if all live keys were deleted. */
 	uint64_t delete_bytes;
 	/* The space taken by old versions of files that are still open on this node. */
-	uint64_t held_bytes;
+	uint64_t pinned_bytes;
 	uint64_t commits; /* The number of LMDB commits since the store was opened. */
 	/* The size of the changes that are applied but not yet committed to LMDB. */
 	uint64_t buffered_bytes;
@@ -433,13 +433,13 @@ void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
 uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid);
 /* Declares that the user `uid` has this record open. Once the file is deleted or rewritten, the
  * record's pinned blocks are charged to this user. Without this call they are charged to root. */
-void record_hold_for(const struct record *r, uint32_t uid);
+void record_pin_for(const struct record *r, uint32_t uid);
 /* Returns the space taken by old file versions that this user still has open. */
-uint64_t mvcc_held_bytes(struct mvcc *m, uint32_t uid);
+uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid);
 /* Revokes the pins on old file versions of the non-root user who pins the most space. mvcc_read of
  * those versions then returns -ESTALE. Returns the uid, or 0 if there is no such user. */
-uint32_t mvcc_revoke_holds(struct mvcc *m);
+uint32_t mvcc_revoke_pins(struct mvcc *m);
 /* Copies the histogram of the durations of LMDB commits. */
-void mvcc_commit_durations(struct mvcc *m, struct histogram_figures *out);
+void mvcc_commit_durations(struct mvcc *m, struct histogram_snapshot *out);
 
 #endif

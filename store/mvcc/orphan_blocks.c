@@ -7,14 +7,14 @@
 
 /* An orphan block is stored under the current revision, not the next one. A snapshot must not
  * contain a block that is newer than its revision. */
-void mvcc_put_early_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
+void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);
 	const struct block_id id = {.ino = ino, .block = block, .main = m->state.revision};
 	m->state.hash = hash_block(m->state.hash, &id, buffer_put_block(m->active, &id, data));
 }
 
-void mvcc_drop_early_blocks(struct mvcc *m, uint64_t from, uint64_t end)
+void mvcc_drop_orphan_blocks(struct mvcc *m, uint64_t from, uint64_t end)
 {
 	assert(mvcc_is_writer(m));
 	if (from == end)
@@ -33,7 +33,7 @@ static int find_orphan_block(struct mvcc *m, MDB_txn *txn, uint64_t ino, uint32_
 	return backend_find_block_main(m->backend, txn, &id, &main);
 }
 
-int mvcc_early_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out)
+int mvcc_count_orphan_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out)
 {
 	uint32_t least = 0;
 	MDB_txn *txn = NULL;

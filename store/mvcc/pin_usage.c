@@ -42,20 +42,20 @@ static enum pin_part superseded_part(struct mvcc *m, const struct record *r)
 	return part;
 }
 
-void record_hold_for(const struct record *r, uint32_t uid)
+void record_pin_for(const struct record *r, uint32_t uid)
 {
 	if (r->hold)
 		pin_assign(r->hold, uid, superseded_part(pin_context(r->hold), r));
 }
 
-uint64_t mvcc_held_bytes(struct mvcc *m, uint32_t uid)
+uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid)
 {
 	return pins_bytes_of(&m->pins, uid);
 }
 
 /* The exclusive lock ensures that no reader is between checking its pin and starting its LMDB
  * transaction. */
-uint32_t mvcc_revoke_holds(struct mvcc *m)
+uint32_t mvcc_revoke_pins(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	uint32_t uid = pins_revoke(&m->pins);

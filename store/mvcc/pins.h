@@ -65,7 +65,7 @@ void pins_supersede(struct pins *t, uint64_t ino, enum pin_part part);
 void pin_assign(struct pin *h, uint32_t uid, enum pin_part part);
 uint64_t pins_bytes(const struct pins *t);
 uint64_t pins_bytes_of(struct pins *t, uint32_t uid);
-/* Implements mvcc_revoke_holds. A revoked pin no longer protects any block. */
+/* Implements mvcc_revoke_pins. A revoked pin no longer protects any block. */
 uint32_t pins_revoke(struct pins *t);
 
 /* Returns true if a version of the file with a revision in [from, end) is pinned. */

@@ -1,11 +1,13 @@
-/* force_new_cluster.c: the steps of store_recover. Each is durable before the next one begins, and may be repeated.
+/* force_new_cluster.c: the steps of store_recover. Each is durable before the next one begins, and
+ * may be repeated.
  *
  *   1. DATA/node gets the new identity. It also names the former one, under which store and log still are.
  *   2. The store applies the rest of the log. Then it gets the new cluster id and a configuration with one member.
  *   3. The log begins anew behind the store.
  *   4. DATA/node no longer names the former identity.
  *
- * The new id differs from the old one, so what is remembered of the node's old operations does not concern its new ones. */
+ * The new id differs from the old one, so what is remembered of the node's old operations does not
+ * concern its new ones. */
 #include "store/recovery/force_new_cluster.h"
 
 #include "store/apply/apply.h"
@@ -43,7 +45,10 @@ static int survivor_plan(struct survivor *s)
 	if (s->resumed)
 		return 0;
 	if (was.id == 0) {
-		snprintf(s->why, s->why_size, "%s: this node has never been in a cluster, so there is nothing to recover", s->data);
+		snprintf(
+			s->why, s->why_size,
+			"%s: this node has never been in a cluster, so there is nothing to recover",
+			s->data);
 		return -ENODATA;
 	}
 	s->me = (struct identity){.lock_fd = was.lock_fd,
@@ -122,19 +127,23 @@ static int survivor_take_log(struct survivor *s)
 	return rc < 0 ? survivor_refuse(s, rc, FOLDER_LOG) : 0;
 }
 
-/* Like an entry of the log that follows the last one. Its term is new, too. Nodes that join believe the configuration with the highest version, and may hear of the
- * old cluster as well. Each of its configurations took an entry, so no version is above the index. */
+/* Like an entry of the log that follows the last one. Its term is new, too. Nodes that join believe
+ * the configuration with the highest version, and may hear of the old cluster as well. Each of its
+ * configurations took an entry, so no version is above the index. */
 static int survivor_found(struct survivor *s)
 {
 	const struct identity *me = &s->me;
 	uint64_t index = mvcc_applied(s->store) + 1;
-	struct members alone = {.version = index, .count = 1, .raft = {.voters = {me->id}, .voters_count = 1}};
+	struct members alone = {
+		.version = index, .count = 1, .raft = {.voters = {me->id}, .voters_count = 1}};
 	struct writer context = {0}, bytes = {0};
-	alone.table[0] = (struct member){.id = me->id, .added = me->id, .flags = MEMBER_VOTES, .who = me->first[0]};
+	alone.table[0] = (struct member){
+		.id = me->id, .added = me->id, .flags = MEMBER_VOTES, .who = me->first[0]};
 	struct raft_members raft = members_raft(&alone, &context);
 	raft_members_encode(&bytes, &raft);
 	mvcc_adopt(s->store, me->cluster_id);
-	bool applied = apply_members(s->apply, index, mvcc_applied_term(s->store) + 1, (struct span){bytes.data, bytes.size});
+	bool applied = apply_members(s->apply, index, mvcc_applied_term(s->store) + 1,
+				     (struct span){bytes.data, bytes.size});
 	int rc = applied ? mvcc_flush(s->store) : -EIO;
 	writer_free(&context);
 	writer_free(&bytes);
@@ -148,7 +157,8 @@ static int survivor_begin_log(struct survivor *s)
 	folder_remove(s->data, FOLDER_LOG);
 	folder_remove(s->data, FOLDER_NEW);
 	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
-	if (rc == 0 && (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
+	if (rc == 0 &&
+	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
 		survivor_refuse(s, rc, FOLDER_LOG);
 	return rc;
 }

@@ -37,11 +37,12 @@ static bool begins(struct span name, const char *prefix)
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
 
-/* A node of the new cluster may have the name of an old one, and its operations count from 1 again. Programs that held locks are not on it. */
+/* A node of the new cluster may have the name of an old one, and its operations count from 1 again.
+ * Programs that held locks are not on it. */
 static bool keep_meta(struct span name)
 {
-	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") && !begins(name, "members") &&
-	       !begins(name, "hold/");
+	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") &&
+	       !begins(name, "members") && !begins(name, "hold/");
 }
 
 /* The same for an interrupted restore: nothing of it is used. */
@@ -67,7 +68,8 @@ static bool vacant(const char *path)
 	if (!folder)
 		return false;
 	const struct dirent *e;
-	while ((e = readdir(folder)) && (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0))
+	while ((e = readdir(folder)) &&
+	       (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0))
 		;
 	closedir(folder);
 	return !e;
@@ -79,8 +81,11 @@ static int begin(struct restoring *r, const char *data)
 	while (size > 1 && data[size - 1] == '/')
 		size--;
 	if (!vacant(data))
-		return refuse(r, -EEXIST, data, "exists already, and is no empty directory: give the name of a new data directory");
-	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >= sizeof(r->part))
+		return refuse(r, -EEXIST, data,
+			      "exists already, and is no empty directory: give the name of a new "
+			      "data directory");
+	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >=
+	    sizeof(r->part))
 		return refuse(r, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
 	int rc = remove_part(r);
@@ -94,7 +99,8 @@ static int take_chunks(struct restoring *r)
 	struct span chunk;
 	int rc;
 	while ((rc = snapshot_file_next(r->file, &chunk, r->why, r->why_size)) == 1) {
-		r->progress(snapshot_file_progress(r->file)->bytes, snapshot_file_manifest(r->file)->bytes);
+		r->progress(snapshot_file_progress(r->file)->bytes,
+			    snapshot_file_manifest(r->file)->bytes);
 		dump_count_add(r->count, chunk);
 		rc = mvcc_load_chunk(r->load, chunk);
 		if (rc < 0)
@@ -111,9 +117,11 @@ static int fill_store(struct restoring *r, const char *file, struct restored *ou
 	int rc = snapshot_file_open(file, &r->file, r->why, r->why_size);
 	if (rc < 0)
 		return rc;
-	struct mvcc_load_config config = {.dir = r->store, .cluster_id = out->cluster_id, .keep = keep_meta};
+	struct mvcc_load_config config = {
+		.dir = r->store, .cluster_id = out->cluster_id, .keep = keep_meta};
 	r->count = dump_count_new();
-	rc = mvcc_load_open(&config, (struct span){"restore", 7}, snapshot_file_manifest_bytes(r->file), &r->load, r->why, r->why_size);
+	rc = mvcc_load_open(&config, (struct span){"restore", 7},
+			    snapshot_file_manifest_bytes(r->file), &r->load, r->why, r->why_size);
 	if (rc == 0)
 		rc = take_chunks(r);
 	out->revision = snapshot_file_manifest(r->file)->revision;
@@ -126,15 +134,16 @@ static int fill_store(struct restoring *r, const char *file, struct restored *ou
 
 static int publish(struct restoring *r, const char *data)
 {
-	int rc = durable_names(r->part);
+	int rc = dir_sync_entries(r->part);
 	if (rc == 0 && rename(r->part, data) < 0)
 		rc = -errno;
 	if (rc == 0)
-		rc = durable_name(data);
+		rc = dir_sync_parent(data);
 	return rc < 0 ? refuse(r, rc, data, strerror(-rc)) : 0;
 }
 
-int store_restore(const char *file, const char *data, void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
+int store_restore(const char *file, const char *data,
+		  void (*progress)(uint64_t done_bytes, uint64_t total_bytes), struct restored *out,
 		  char *why, size_t why_size)
 {
 	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};

@@ -25,7 +25,8 @@ struct salvage {
 	size_t why_size;
 };
 
-/* A node that found the damage when it started has moved both aside, and waits for a copy from the others with nothing. */
+/* A node that found the damage when it started has moved both aside, and waits for a copy from the
+ * others with nothing. */
 static int salvage_settle(const struct salvage *s)
 {
 	char dir[FOLDER_PATH_BYTES];
@@ -34,7 +35,8 @@ static int salvage_settle(const struct salvage *s)
 	if (rc == 0 && (rc = wal_exists(dir)) == 0)
 		rc = folders_put_back(s->data);
 	if (rc < 0)
-		snprintf(s->why, s->why_size, "%s: cannot put log and store in their places: %s", s->data, strerror(-rc));
+		snprintf(s->why, s->why_size, "%s: cannot put log and store in their places: %s",
+			 s->data, strerror(-rc));
 	return rc < 0 ? rc : 0;
 }
 
@@ -54,7 +56,9 @@ static int salvage_look(const struct salvage *s)
 {
 	int rc = recover_look(s->store, s->data, s->why, s->why_size);
 	if (rc == -ENODATA)
-		snprintf(s->why, s->why_size, "%s: neither a log nor a store is there, so there is nothing to recover", s->data);
+		snprintf(s->why, s->why_size,
+			 "%s: neither a log nor a store is there, so there is nothing to recover",
+			 s->data);
 	return rc;
 }
 
@@ -77,7 +81,8 @@ static int salvage_log(struct salvage *s)
 	uint64_t applied = mvcc_applied(s->store);
 	if (wal_last(log) < applied)
 		rc = wal_reset(log, applied, mvcc_applied_term(s->store));
-	snprintf(line, sizeof(line), "the log from entry %llu on: changes of the last moments before the node stopped",
+	snprintf(line, sizeof(line),
+		 "the log from entry %llu on: changes of the last moments before the node stopped",
 		 (unsigned long long)wal_last(log) + 1);
 	s->events->lost(s->events->ctx, line);
 	wal_close(log);
@@ -95,8 +100,9 @@ static int salvage_read(void *ctx, const struct record *r)
 		n = mvcc_read(s->store, r, at, s->buffer, READ_BYTES);
 	if (n == 0)
 		return 0;
-	snprintf(line, sizeof(line), "the content of %.*s: reading it gives an error until the file is replaced", (int)r->key.size,
-		 (const char *)r->key.data);
+	snprintf(line, sizeof(line),
+		 "the content of %.*s: reading it gives an error until the file is replaced",
+		 (int)r->key.size, (const char *)r->key.data);
 	s->events->lost(s->events->ctx, line);
 	return 0;
 }
@@ -106,14 +112,16 @@ static int salvage_read_all(struct salvage *s)
 	s->buffer = malloc(READ_BYTES);
 	if (!s->buffer)
 		abort();
-	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0, salvage_read, s);
+	int rc = mvcc_range(s->store, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0,
+			    salvage_read, s);
 	free(s->buffer);
 	if (rc < 0)
 		snprintf(s->why, s->why_size, "%s/store: %s", s->data, strerror(-rc));
 	return rc;
 }
 
-int store_salvage(const char *data, const struct mvcc_salvage_events *events, char *why, size_t why_size)
+int store_salvage(const char *data, const struct mvcc_salvage_events *events, char *why,
+		  size_t why_size)
 {
 	struct identity me;
 	int rc = identity_read(data, &me, why, why_size);

@@ -7,7 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define RECOVER_LOST "if it is lost and another member leads, remove all in DATA and start this node with cluster="
+#define RECOVER_LOST                                                                               \
+	"if it is lost and another member leads, remove all in DATA and start this node with "     \
+	"cluster="
 
 static int note_term(void *ctx, const struct raft_entry *entry)
 {
@@ -29,7 +31,8 @@ static int term_of(struct wal *w, uint64_t index, uint64_t *term)
 
 static int begin_anew(struct wal *w, uint64_t index, uint64_t term)
 {
-	log_info("the store is a snapshot as of entry %llu: the log begins behind it", (unsigned long long)index);
+	log_info("the store is a snapshot as of entry %llu: the log begins behind it",
+		 (unsigned long long)index);
 	return wal_reset(w, index, term);
 }
 
@@ -44,14 +47,19 @@ int recover_look(const struct mvcc *m, const char *data, char *why, size_t why_s
 		return rc < 0 ? rc : 0;
 	if (mvcc_applied(m) == 0)
 		return -ENODATA;
-	snprintf(why, why_size, "%s: no log is there, but %s/store has data: mount or put back the log; " RECOVER_LOST, dir, data);
+	snprintf(why, why_size,
+		 "%s: no log is there, but %s/store has data: mount or put back the "
+		 "log; " RECOVER_LOST,
+		 dir, data);
 	return -EBADMSG;
 }
 
 /* The store of a log that was trimmed. */
 static int refuse_without_store(struct wal *w, const char *data, char *why, size_t why_size)
 {
-	snprintf(why, why_size, "%s/store: no data is there, but the log in wal/ begins at entry %llu: put back the store; " RECOVER_LOST,
+	snprintf(why, why_size,
+		 "%s/store: no data is there, but the log in wal/ begins at entry %llu: put back "
+		 "the store; " RECOVER_LOST,
 		 data, (unsigned long long)wal_first(w));
 	return -EBADMSG;
 }
@@ -66,7 +74,8 @@ int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size
 	if (rc == -ERANGE && applied == 0)
 		return refuse_without_store(w, data, why, why_size);
 	if (rc == 0 || rc == -ERANGE) {
-		/* A log that begins beyond the snapshot has promised what lies between: it is not the one that the snapshot was to replace. */
+		/* A log that begins beyond the snapshot has promised what lies between: it is not
+		 * the one that the snapshot was to replace. */
 		bool beyond = wal_first(w) > applied + 1;
 		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
 			rc = begin_anew(w, index, term);
@@ -75,12 +84,16 @@ int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size
 	}
 	if (rc == -EBADMSG)
 		snprintf(why, why_size,
-			 "%s: the store has applied entry %llu of term %llu, but the log in wal/ holds %llu to %llu%s: one of them is not "
+			 "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
+			 "holds %llu to %llu%s: one of them is not "
 			 "the "
 			 "latest; put the latest of both back",
-			 data, (unsigned long long)applied, (unsigned long long)mvcc_applied_term(m), (unsigned long long)wal_first(w),
+			 data, (unsigned long long)applied,
+			 (unsigned long long)mvcc_applied_term(m), (unsigned long long)wal_first(w),
 			 (unsigned long long)wal_last(w),
-			 applied + 1 >= wal_first(w) && applied <= wal_last(w) ? ", with another term there" : "");
+			 applied + 1 >= wal_first(w) && applied <= wal_last(w)
+				 ? ", with another term there"
+				 : "");
 	else if (rc < 0)
 		snprintf(why, why_size, "%s/wal: %s", data, strerror(-rc));
 	return rc;

@@ -114,8 +114,8 @@ enum request_type {
 	REQUEST_HASH = 16,
 	/*
 	 * Returns the text of the @members file, without a read barrier. If `limit` is 1, `text` is
-	 * instead a binary report on all members (store/monitor/report.h), and `count` is their number.
-	 * Older versions ignore `limit`, and leave `count` 0.
+	 * instead a binary report on all members (store/monitor/report.h), and `count` is their
+	 * number. Older versions ignore `limit`, and leave `count` 0.
 	 */
 	REQUEST_MEMBER_LIST = 17,
 	/*
@@ -152,8 +152,9 @@ enum request_type {
 	 */
 	REQUEST_LOG = 24,
 	/*
-	 * Lists the tree `key` at revision `rev` in pages, as entries (store/command/tree.h) in `text`.
-	 * Entries that are the same at revision `limit` may be omitted, but `count` includes them.
+	 * Lists the tree `key` at revision `rev` in pages, as entries (store/command/tree.h) in
+	 * `text`. Entries that are the same at revision `limit` may be omitted, but `count`
+	 * includes them.
 	 */
 	REQUEST_TREE = 25,
 	/*
@@ -162,8 +163,8 @@ enum request_type {
 	 */
 	REQUEST_REVISION = 26,
 	/*
-	 * Runs one step of a publish or rollback (store/state/draft.h). `rev` is the lease of the draft,
-	 * and `value` is the step. The response's `text` is the result of the step.
+	 * Runs one step of a publish or rollback (store/state/draft.h). `rev` is the lease of the
+	 * draft, and `value` is the step. The response's `text` is the result of the step.
 	 */
 	REQUEST_DRAFT = 27
 };

@@ -4,8 +4,8 @@
  *
  * A client first sends HELLO, and the endpoint gives it an RPC session with a random name. Each
  * request carries this name and an increasing sequence number. The endpoint accepts no number twice
- * (replay_guard.h). The tag of a response covers the nonce of its request, so a response cannot be replayed
- * for another request.
+ * (replay_guard.h). The tag of a response covers the nonce of its request, so a response cannot be
+ * replayed for another request.
  */
 #ifndef TALLY_STORE_RPC_SEALED_H
 #define TALLY_STORE_RPC_SEALED_H

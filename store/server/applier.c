@@ -5,11 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An item of the queue that is no entry: a pointer to the store that takes the place of the present one. */
+/* An item of the queue that is no entry: a pointer to the store that takes the place of the present
+ * one. */
 #define REPLACE 0xff
 
-/* Entries wait encoded in one buffer: struct raft_entry, then its data, padded to 8. The thread swaps the buffer out and works on it without
- * the mutex. */
+/* Entries wait encoded in one buffer: struct raft_entry, then its data, padded to 8. The thread
+ * swaps the buffer out and works on it without the mutex. */
 struct applier {
 	pthread_t thread;
 	pthread_mutex_t mutex;
@@ -33,7 +34,8 @@ struct applier {
 static bool is_other_command(const struct store_op *op, const struct apply_outcome *outcome)
 {
 	struct command c;
-	if (outcome->type == 0 || outcome->stopped || command_decode((struct span){op->bytes.data, op->bytes.size}, &c) < 0)
+	if (outcome->type == 0 || outcome->stopped ||
+	    command_decode((struct span){op->bytes.data, op->bytes.size}, &c) < 0)
 		return false;
 	command_done(&c);
 	return c.clock_ns != outcome->clock_ns;
@@ -41,12 +43,14 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 
 /* Reports a command of this node that no earlier boot and no caller can have issued. `op` waits for
  * the command's sequence, or is NULL. */
-static void check_own_command(struct applier *a, const struct store_op *op, struct apply_outcome *outcome)
+static void check_own_command(struct applier *a, const struct store_op *op,
+			      struct apply_outcome *outcome)
 {
 	const struct command_id *id = &outcome->id;
 	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
-	} else if (op ? is_other_command(op, outcome) : id->epoch == a->epoch && !pending_has_issued(a->pending, id->sequence)) {
+	} else if (op ? is_other_command(op, outcome)
+		      : id->epoch == a->epoch && !pending_has_issued(a->pending, id->sequence)) {
 		writer_free(&outcome->result.reply);
 		outcome->result = (struct command_result){.error = -EIO};
 		a->events.went_back(a->events.ctx, BOOTS_REWOUND);
@@ -59,7 +63,8 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	int64_t began_ns = clock_mono_ns();
 	struct span command = {e->data, e->type == RAFT_ENTRY_COMMAND ? e->size : 0};
 
-	if (e->type == RAFT_ENTRY_CONFIG && apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
+	if (e->type == RAFT_ENTRY_CONFIG &&
+	    apply_members(a->apply, e->index, e->term, (struct span){e->data, e->size}))
 		return;
 	apply_entry(a->apply, e->index, e->term, command, &outcome);
 	histogram_add(a->events.durations, clock_mono_ns() - began_ns);
@@ -89,7 +94,8 @@ static bool was_applied(void *ctx, uint64_t sequence)
 	return apply_has_seen(a->apply, a->self, a->epoch, sequence);
 }
 
-/* What is pending here may have been applied in the entries that were skipped; the rest is sent again, as ever. */
+/* What is pending here may have been applied in the entries that were skipped; the rest is sent
+ * again, as ever. */
 static void replace(struct applier *a, struct mvcc *with)
 {
 	mvcc_replace(a->mvcc, with);
@@ -145,7 +151,8 @@ static void *applier_run(void *arg)
 		pthread_mutex_unlock(&a->mutex);
 		apply_all(a, &full);
 		a->events.applied(a->events.ctx);
-		a->events.reads(a->events.ctx, pending_take_reads(a->pending, mvcc_applied(a->mvcc)));
+		a->events.reads(a->events.ctx,
+				pending_take_reads(a->pending, mvcc_applied(a->mvcc)));
 		batch = full;
 		writer_clear(&batch);
 		if (batch.capacity > MVCC_COMMIT_BYTES)
@@ -158,8 +165,8 @@ static void *applier_run(void *arg)
 	return NULL;
 }
 
-struct applier *applier_start(struct mvcc *m, struct apply *apply, struct pending *p, uint64_t self, uint64_t epoch,
-			      const struct applier_events *events)
+struct applier *applier_start(struct mvcc *m, struct apply *apply, struct pending *p, uint64_t self,
+			      uint64_t epoch, const struct applier_events *events)
 {
 	struct applier *a = calloc(1, sizeof(*a));
 	if (!a)
@@ -193,7 +200,8 @@ void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t c
 
 void applier_replace(struct applier *a, struct mvcc *with)
 {
-	applier_add(a, &(struct raft_entry){.type = REPLACE, .size = sizeof(with), .data = &with}, 1);
+	applier_add(a, &(struct raft_entry){.type = REPLACE, .size = sizeof(with), .data = &with},
+		    1);
 }
 
 void applier_wake(struct applier *a)

@@ -93,11 +93,14 @@ bool loop_boots_health(struct store *s, char *out, size_t size)
 	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
 	if (verdict == BOOTS_CLONE)
 		snprintf(out, size,
-			 "refused: this node is a clone of %s, which runs elsewhere; it takes no part: stop it, remove its DATA, and "
+			 "refused: this node is a clone of %s, which runs elsewhere; it takes no "
+			 "part: stop it, remove its DATA, and "
 			 "add it under a name of its own",
 			 s->author_node);
 	else if (verdict != BOOTS_OK)
-		snprintf(out, size, "this node went back to older data, as after a rollback to a snapshot; it asks for a new place");
+		snprintf(out, size,
+			 "this node went back to older data, as after a rollback to a snapshot; it "
+			 "asks for a new place");
 	return verdict != BOOTS_OK;
 }
 
@@ -146,7 +149,8 @@ static void remember_members(struct store *s)
 	me->peers_count = 0;
 	for (uint32_t i = 0; i < t->count; i++)
 		if (t->table[i].id != me->id && t->table[i].who.address[0])
-			me->peers[me->peers_count++] = (struct identity_peer){t->table[i].id, t->table[i].who};
+			me->peers[me->peers_count++] =
+				(struct identity_peer){t->table[i].id, t->table[i].who};
 	int rc = identity_keep(me, s->config.data);
 	if (rc < 0)
 		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
@@ -161,7 +165,9 @@ void loop_boots_close(struct store *s)
 	remember_members(s);
 	int rc = folders_set_aside(s->config.data);
 	if (rc < 0)
-		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by hand", s->config.data, strerror(-rc));
+		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by "
+			  "hand",
+			  s->config.data, strerror(-rc));
 	else
 		log_warn("the older data is now in %s/" FOLDER_STORE_ASIDE " and " FOLDER_LOG_ASIDE
 			 ", and the other members are asked for a copy",

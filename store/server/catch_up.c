@@ -1,4 +1,5 @@
-/* A node that joins, or has lost its data, has nothing to show yet: whether that is over, and how far it is. */
+/* A node that joins, or has lost its data, has nothing to show yet: whether that is over, and how
+ * far it is. */
 #include "store/server/internal.h"
 
 #include <inttypes.h>
@@ -13,14 +14,17 @@ static void caught_up(struct store_op *op)
 	atomic_store(&s->completing, false);
 }
 
-/* A node that was stopped while it joined holds the beginning of the history only. A node that was removed since has a later configuration. */
+/* A node that was stopped while it joined holds the beginning of the history only. A node that was
+ * removed since has a later configuration. */
 static bool catch_up_was_cut_short(struct store *s)
 {
 	struct writer bytes = {0};
 	struct raft_members raft;
 	struct members applied;
-	bool early = s->identity.admitted && standing_members(s, &bytes, &raft) == 0 && members_decode(&raft, &applied) == 0 &&
-		     applied.version < s->identity.admitted && !members_find(&applied, s->identity.id);
+	bool early = s->identity.admitted && standing_members(s, &bytes, &raft) == 0 &&
+		     members_decode(&raft, &applied) == 0 &&
+		     applied.version < s->identity.admitted &&
+		     !members_find(&applied, s->identity.id);
 	writer_free(&bytes);
 	return early;
 }
@@ -28,13 +32,16 @@ static bool catch_up_was_cut_short(struct store *s)
 void catch_up_begin(struct store *s)
 {
 	const struct identity *me = &s->identity;
-	s->joins = me->lost || (me->id != 0 && !s->alone && !identity_is_first(me) && wal_last(s->wal) == 0);
-	atomic_store(&s->complete, s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
+	s->joins = me->lost ||
+		   (me->id != 0 && !s->alone && !identity_is_first(me) && wal_last(s->wal) == 0);
+	atomic_store(&s->complete,
+		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
 }
 
 void catch_up_run(struct store *s, const struct raft_status *status, int64_t now_ns)
 {
-	if (atomic_load(&s->complete) || status->leader == 0 || atomic_exchange(&s->completing, true))
+	if (atomic_load(&s->complete) || status->leader == 0 ||
+	    atomic_exchange(&s->completing, true))
 		return;
 	s->complete_op = (struct store_op){.done = caught_up};
 	pending_add_read(s->pending, &s->complete_op, now_ns);
@@ -46,10 +53,11 @@ bool catch_up_describe(struct store *s, const struct raft_status *raft, char *ou
 	if (atomic_load(&s->takes_part))
 		snapshots_taken(s->snapshots, &taken, &total);
 	if (total > 0)
-		snprintf(out, size, "catching up: %" PRIu64 " %% of %.1f MB copied", taken < total ? taken * 100 / total : 100,
-			 (double)total / 1e6);
+		snprintf(out, size, "catching up: %" PRIu64 " %% of %.1f MB copied",
+			 taken < total ? taken * 100 / total : 100, (double)total / 1e6);
 	else if (!store_complete(s))
-		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied", mvcc_applied(s->mvcc), raft->log_last);
+		snprintf(out, size, "catching up: %" PRIu64 " of %" PRIu64 " log entries applied",
+			 mvcc_applied(s->mvcc), raft->log_last);
 	return total > 0 || !store_complete(s);
 }
 
@@ -68,8 +76,10 @@ void store_progress(struct store *s, struct store_progress *out)
 		peer_net_stats(s->net, &net);
 	if (atomic_load(&s->takes_part))
 		snapshots_taken(s->snapshots, &taken, &total);
-	*out = (struct store_progress){.complete = store_complete(s), .joins = s->joins, .heard = net.received > 0};
-	out->unchecked = atomic_load(&s->boot_unchecked) && atomic_load(&s->boot_verdict) != BOOTS_CLONE;
+	*out = (struct store_progress){
+		.complete = store_complete(s), .joins = s->joins, .heard = net.received > 0};
+	out->unchecked =
+		atomic_load(&s->boot_unchecked) && atomic_load(&s->boot_verdict) != BOOTS_CLONE;
 	memcpy(out->health, status.health, sizeof(out->health));
 	pthread_mutex_lock(&s->status_mutex);
 	out->begins = s->shown.begins;

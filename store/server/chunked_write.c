@@ -1,7 +1,8 @@
-/* A write too large for one log entry travels as chunks (COMMAND_STAGE), a few at a time so that heartbeats and small writes pass between
- * them, and then one command that uses them. That last one takes its sequence first: it names the stage, and keeps the state machine from
- * dropping the chunks. The chunks' progress prolongs its deadline: timeout= bounds the wait for the
- * cluster, not the size of a file.
+/* A write too large for one log entry travels as chunks (COMMAND_STAGE), a few at a time so that
+ * heartbeats and small writes pass between them, and then one command that uses them. That last one
+ * takes its sequence first: it names the stage, and keeps the state machine from dropping the
+ * chunks. The chunks' progress prolongs its deadline: timeout= bounds the wait for the cluster, not
+ * the size of a file.
  *
  * A write that waits for compaction (throttle.c) is held in the same way, even without chunks. */
 #include "base/clock.h"
@@ -19,8 +20,9 @@
 #define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 #define SMALL_STORE_BYTES (UINT64_C(1) << 30)
 #define SMALL_CONTENT_BYTES (16u << 20) /* more would take too many places in the window */
-#define CHUNKS_MAX (COMMAND_WINDOW / 2) /* 512 MiB: they and the last command need places in the window at the same time */
-#define ENTRY_OVERHEAD (64u << 10)      /* room for keys, names and the fixed fields of a command */
+/* 512 MiB: they and the last command need places in the window at the same time */
+#define CHUNKS_MAX (COMMAND_WINDOW / 2)
+#define ENTRY_OVERHEAD (64u << 10) /* room for keys, names and the fixed fields of a command */
 
 struct chunk {
 	struct store_op op; /* first: done() casts back */
@@ -75,15 +77,17 @@ static void send_chunk(struct staging *g)
 	pending_add_part(g->store->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
 }
 
-/* Sends what may be sent now. True when all is over: everything is staged, or it failed and nothing is in flight. Until the last command drops the
- * stage, the content is on the disks twice. */
+/* Sends what may be sent now. True when all is over: everything is staged, or it failed and nothing
+ * is in flight. Until the last command drops the stage, the content is on the disks twice. */
 static bool advance(struct staging *g)
 {
 	if (g->error == 0 && !pending_extend(g->store->pending, g->sequence, clock_mono_ns()))
 		g->error = -ECANCELED;
 	if (g->error == 0 && g->sent < g->content.size)
-		g->error = room_admit_rest(g->store, 2 * g->content.size - g->sent, &g->counted, g->last.uid);
-	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes && g->sent < g->content.size)
+		g->error = room_admit_rest(g->store, 2 * g->content.size - g->sent, &g->counted,
+					   g->last.uid);
+	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes &&
+	       g->sent < g->content.size)
 		send_chunk(g);
 	return g->in_flight == 0;
 }
@@ -199,10 +203,12 @@ static int fill(struct staging *g, const struct command *c)
 
 bool stage_takes(const struct command *c)
 {
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) &&
+	       stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
 }
 
-bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits, struct store_op *op)
+bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits,
+		  struct store_op *op)
 {
 	if (!stage_takes(c) && !waits)
 		return false;

@@ -33,7 +33,8 @@ static void port_links(void *ctx, const struct peer_member *members, uint32_t co
 		log_warn("an address of a member cannot be used");
 }
 
-/* The one thing that the loop writes: when an identity is found, and once for each other first member. */
+/* The one thing that the loop writes: when an identity is found, and once for each other first
+ * member. */
 static int port_keep(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
@@ -52,10 +53,14 @@ static void port_foreign(void *ctx)
 
 void standing_open(struct store *s)
 {
-	const struct membership_ports ports = {s, port_send, port_send_to, port_links, port_keep, port_foreign};
-	uint64_t salt = s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
+	const struct membership_ports ports = {s,          port_send, port_send_to,
+					       port_links, port_keep, port_foreign};
+	uint64_t salt =
+		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &ports);
-	s->shown = (struct standing){.id = s->identity.id ? s->identity.id : s->identity.incarnation, .cluster_id = s->identity.cluster_id};
+	s->shown =
+		(struct standing){.id = s->identity.id ? s->identity.id : s->identity.incarnation,
+				  .cluster_id = s->identity.cluster_id};
 	memcpy(s->shown.name, s->identity.name, sizeof(s->shown.name));
 }
 
@@ -65,7 +70,8 @@ int standing_members(struct store *s, struct writer *bytes, struct raft_members 
 {
 	void *value = NULL;
 	size_t size = 0;
-	int rc = mvcc_get_meta(s->mvcc, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value, &size);
+	int rc = mvcc_get_meta(s->mvcc, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
+			       &size);
 	writer_clear(bytes);
 	if (rc == -ENOENT) {
 		struct members first;
@@ -92,7 +98,8 @@ static void begin(struct store *s, int64_t now_ns)
 		return;
 	}
 	if (rc == 0) {
-		log_info("takes part as %016llx in cluster %016llx", (unsigned long long)s->identity.id,
+		log_info("takes part as %016llx in cluster %016llx",
+			 (unsigned long long)s->identity.id,
 			 (unsigned long long)s->identity.cluster_id);
 		return;
 	}
@@ -134,7 +141,8 @@ static void tell_news(const struct standing *was, const struct standing *now)
 	if (strcmp(now->silent, was->silent) != 0 && was->silent[0])
 		log_info("members that are not heard: %s", now->silent);
 	if (strcmp(now->unresolved, was->unresolved) != 0 && now->unresolved[0])
-		log_warn("the host name of the member address %s does not resolve", now->unresolved);
+		log_warn("the host name of the member address %s does not resolve",
+			 now->unresolved);
 }
 
 static void publish(struct store *s, int64_t now_ns)
@@ -180,13 +188,15 @@ void standing_tick(struct store *s, int64_t now_ns)
 {
 	take_requests(s);
 	membership_tick(s->membership, now_ns);
-	if (s->identity.id != 0 && !s->replica && atomic_load(&s->disk_error) == 0 && now_ns >= s->begin_again_ns)
+	if (s->identity.id != 0 && !s->replica && atomic_load(&s->disk_error) == 0 &&
+	    now_ns >= s->begin_again_ns)
 		begin(s, now_ns);
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
-	bool quiet =
-		s->status.leader != 0 && !membership_is_removed(s->membership) && !s->shown.health[0] && !membership_is_torn(s->membership);
-	if (!quiet || now_ns - s->shown.at_ns >= PUBLISH_NS || membership_now(s->membership)->version != s->shown.members.version ||
+	bool quiet = s->status.leader != 0 && !membership_is_removed(s->membership) &&
+		     !s->shown.health[0] && !membership_is_torn(s->membership);
+	if (!quiet || now_ns - s->shown.at_ns >= PUBLISH_NS ||
+	    membership_now(s->membership)->version != s->shown.members.version ||
 	    membership_now(s->membership)->count != s->shown.members.count)
 		publish(s, now_ns);
 }

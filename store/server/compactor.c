@@ -1,4 +1,5 @@
-/* What the loop looks after now and then besides raft: how much history there is, and whether this node still holds what the others do. */
+/* What the loop looks after now and then besides raft: how much history there is, and whether this
+ * node still holds what the others do. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/server/internal.h"
@@ -16,7 +17,8 @@ static void compacted(struct store_op *op)
 	struct store *s = (struct store *)((char *)op - offsetof(struct store, compact_op));
 	int error = op->result.error;
 	/* Somebody else was quicker, or leads now: the next look tells. */
-	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -EIO)
+	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
+	    error != -ESHUTDOWN && error != -EIO)
 		log_warn("compaction by itself was refused: %d", error);
 	writer_free(&op->result.reply);
 	atomic_store(&s->compacting, false);
@@ -24,7 +26,8 @@ static void compacted(struct store_op *op)
 
 static void propose(struct store *s, uint64_t revision)
 {
-	struct command c = {.type = COMMAND_COMPACT, .truncate_to = COMMAND_NO_TRUNCATE, .revision = revision};
+	struct command c = {
+		.type = COMMAND_COMPACT, .truncate_to = COMMAND_NO_TRUNCATE, .revision = revision};
 	atomic_store(&s->compacting, true);
 	s->compact_op = (struct store_op){.done = compacted};
 	store_submit(s, &c, &s->compact_op);
@@ -40,7 +43,8 @@ void housekeeping_history(struct store *s)
 	const struct store_config *config = &s->config;
 	bool ages = config->retain_ns > 0 && timekeeping_agree(s, &least_ns, &most_ns);
 	int64_t now_ns = clock_mono_ns();
-	const struct retention_rules rules = {config->retain_ns, config->retain_revisions, room_history(s, &stats, now_ns)};
+	const struct retention_rules rules = {config->retain_ns, config->retain_revisions,
+					      room_history(s, &stats, now_ns)};
 	const struct retention_view view = {
 		.now_ns = now_ns,
 		.revision = mvcc_revision(s->mvcc),
@@ -66,7 +70,8 @@ static int own_hash(void *ctx, uint64_t index, uint64_t *hash)
 }
 
 /* The last few multiples of `step` that are known. */
-static uint32_t add_points(struct store *s, uint64_t applied, uint64_t step, struct divergence_point *points, uint32_t count)
+static uint32_t add_points(struct store *s, uint64_t applied, uint64_t step,
+			   struct divergence_point *points, uint32_t count)
 {
 	uint64_t index = applied - applied % step;
 	for (uint32_t i = 0; i < POINTS_OF_A_KIND && index > 0; i++, index -= step) {
@@ -77,7 +82,8 @@ static uint32_t add_points(struct store *s, uint64_t applied, uint64_t step, str
 	return count;
 }
 
-/* Where it stands now, which others share while nothing is written, and places that others pass too, whatever the pace. */
+/* Where it stands now, which others share while nothing is written, and places that others pass
+ * too, whatever the pace. */
 static uint32_t own_points(struct store *s, struct divergence_point points[DIVERGENCE_POINTS_MAX])
 {
 	struct mvcc_hash now;
@@ -97,7 +103,9 @@ static void tell_hashes(struct store *s, const struct raft_members *members)
 	/* Without any it still tells that this node lives (liveness.h). */
 	divergence_encode(&w, points, count);
 	for (uint32_t i = 0; i < members->voters_count + members->learners_count; i++) {
-		uint64_t id = i < members->voters_count ? members->voters[i] : members->learners[i - members->voters_count];
+		uint64_t id = i < members->voters_count
+				      ? members->voters[i]
+				      : members->learners[i - members->voters_count];
 		if (id != s->identity.id)
 			peer_net_send(s->net, id, PEER_HASH, (struct span){w.data, w.size});
 	}
@@ -121,14 +129,16 @@ void housekeeping_hashes(struct store *s)
 		return;
 	divergence_keep(&s->divergence, members->voters, members->voters_count);
 	tell_hashes(s, members);
-	uint64_t index = divergence_find(&s->divergence, members->voters, members->voters_count, own_hash, s);
+	uint64_t index = divergence_find(&s->divergence, members->voters, members->voters_count,
+					 own_hash, s);
 	if (index == 0)
 		return;
 	atomic_store(&s->diverged, index);
 	int none = 0;
 	atomic_compare_exchange_strong(&s->disk_error, &none, -EIO);
 	watch_hub_stir(s->watch);
-	log_error("diverged at index %llu: a majority of the members agrees on what was applied up to there, and this node holds something "
+	log_error("diverged at index %llu: a majority of the members agrees on what was applied up "
+		  "to there, and this node holds something "
 		  "else; it "
 		  "takes no more part",
 		  (unsigned long long)index);
@@ -136,5 +146,6 @@ void housekeeping_hashes(struct store *s)
 
 int store_readable(struct store *s)
 {
-	return atomic_load(&s->diverged) != 0 || atomic_load(&s->boot_verdict) != BOOTS_OK ? -EIO : 0;
+	return atomic_load(&s->diverged) != 0 || atomic_load(&s->boot_verdict) != BOOTS_OK ? -EIO
+											   : 0;
 }

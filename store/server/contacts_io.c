@@ -4,9 +4,11 @@
 
 static void send_contact_notes(struct store *s, int64_t now_ns)
 {
-	bool fit = store_complete(s) && atomic_load(&s->disk_error) == 0 && !atomic_load(&s->disk_stalls) && !atomic_load(&s->closing);
+	bool fit = store_complete(s) && atomic_load(&s->disk_error) == 0 &&
+		   !atomic_load(&s->disk_stalls) && !atomic_load(&s->closing);
 	struct writer note = {0};
-	for (const struct contact *to = s->contacts.of; to < s->contacts.of + RAFT_MEMBERS_MAX; to++) {
+	for (const struct contact *to = s->contacts.of; to < s->contacts.of + RAFT_MEMBERS_MAX;
+	     to++) {
 		if (to->id == 0)
 			continue;
 		writer_clear(&note);
@@ -25,9 +27,13 @@ void loop_watch_contacts(struct store *s, const struct raft_status *status, int6
 		return;
 	contacts_keep(&s->contacts, status);
 	send_contact_notes(s, now_ns);
-	const struct member *better = members_find(membership_now(s->membership), contacts_better_leader(&s->contacts, status, now_ns));
+	const struct member *better =
+		members_find(membership_now(s->membership),
+			     contacts_better_leader(&s->contacts, status, now_ns));
 	if (!better || raft_transfer(s->raft, better->id) < 0)
 		return;
-	log_warn("%s reaches members that this node does not, so it is asked to lead; check the network of this node", better->who.name);
+	log_warn("%s reaches members that this node does not, so it is asked to lead; check the "
+		 "network of this node",
+		 better->who.name);
 	loop_wake(s);
 }

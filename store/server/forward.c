@@ -21,12 +21,15 @@ void forward_clock_stamp(struct raft_message *m, int64_t now_ns)
 
 void forward_clock_note(struct forward_clock *clock, const struct raft_message *m, int64_t now_ns)
 {
-	uint64_t leader_ns = m->type == RAFT_APPEND ? m->round : m->type == RAFT_HEARTBEAT ? m->log_term : 0;
+	uint64_t leader_ns = m->type == RAFT_APPEND      ? m->round
+			     : m->type == RAFT_HEARTBEAT ? m->log_term
+							 : 0;
 	if (leader_ns != 0 && leader_ns <= CLOCK_NS_MAX)
 		*clock = (struct forward_clock){m->term, (int64_t)leader_ns - now_ns};
 }
 
-void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term, struct span command, int64_t expires_ns)
+void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term,
+		 struct span command, int64_t expires_ns)
 {
 	if (clock->term == term && frame->size == 0) {
 		writer_u32(frame, 0);
@@ -37,7 +40,8 @@ void forward_add(struct writer *frame, const struct forward_clock *clock, uint64
 	writer_bytes(frame, command.data, command.size);
 }
 
-void forward_each(struct span frame, uint64_t term, int64_t now_ns, bool (*take)(void *ctx, struct span command), void *ctx)
+void forward_each(struct span frame, uint64_t term, int64_t now_ns,
+		  bool (*take)(void *ctx, struct span command), void *ctx)
 {
 	struct reader r = reader_over(frame.data, frame.size);
 	bool expires = reader_u32(&r) == 0;

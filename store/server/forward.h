@@ -26,9 +26,11 @@ void forward_clock_note(struct forward_clock *clock, const struct raft_message *
 
 /* Adds a command to a frame for the leader of `term`. `expires_ns` is by this node's clock. If the
  * leader has told no clock, it runs version 0.2.0, and the command does not expire. */
-void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term, struct span command, int64_t expires_ns);
+void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term,
+		 struct span command, int64_t expires_ns);
 /* The leader of `term` calls `take` for each command of a frame that has not expired, until `take`
  * returns false. The commands are borrowed from `frame`. */
-void forward_each(struct span frame, uint64_t term, int64_t now_ns, bool (*take)(void *ctx, struct span command), void *ctx);
+void forward_each(struct span frame, uint64_t term, int64_t now_ns,
+		  bool (*take)(void *ctx, struct span command), void *ctx);
 
 #endif

@@ -9,10 +9,13 @@ bool gather_add(struct gather *g)
 	return count == 1 || count >= atomic_load(&g->wanted);
 }
 
-/* The size shrinks slowly while groups fill in time: callers that wait for a processor have no operation under way. */
+/* The size shrinks slowly while groups fill in time: callers that wait for a processor have no
+ * operation under way. */
 static size_t gather_next_size(size_t wanted, size_t count, size_t under_way)
 {
-	size_t size = count < wanted ? count * 3 / 4 : under_way / 2 < wanted ? wanted - 1 : under_way / 2;
+	size_t size = count < wanted           ? count * 3 / 4
+		      : under_way / 2 < wanted ? wanted - 1
+					       : under_way / 2;
 	return size < GROUP_MIN ? 0 : size < GROUP_MAX ? size : GROUP_MAX;
 }
 

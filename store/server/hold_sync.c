@@ -105,17 +105,19 @@ static bool settle_mount_shows(struct store *s, const struct hold_entry *h, stru
 {
 	struct rev stored;
 	uint64_t ino;
-	if (mvcc_look(s->mvcc, key, &ino, &stored) != 0 || ino == h->command.dir_ino)
+	if (mvcc_locate(s->mvcc, key, &ino, &stored) != 0 || ino == h->command.dir_ino)
 		return true;
 	return ino == h->command.ino && stored.main == h->command.base;
 }
 
-static bool settle_concerns(struct store *s, const struct hold_entry *h, const struct store_scope *scope)
+static bool settle_concerns(struct store *s, const struct hold_entry *h,
+			    const struct store_scope *scope)
 {
 	const struct span key = {scope->key, scope->key_size};
 	if (scope->ino != 0)
 		return hold_affects_ino(h, scope->ino) && !settle_is_own(s, h);
-	return hold_affects_key(h, s->mvcc, key) && !(settle_is_own(s, h) && settle_mount_shows(s, h, key));
+	return hold_affects_key(h, s->mvcc, key) &&
+	       !(settle_is_own(s, h) && settle_mount_shows(s, h, key));
 }
 
 /* Returns whether a hold is not settled for the operation. With `asks`, its holder is asked. */
@@ -131,7 +133,8 @@ static bool settle_waits(struct store *s, struct store_op *op, bool asks)
 		struct hold_entry *h = t->entries[i];
 		if (h->index > op->settle_index || h->answered >= op->settle_ticket)
 			continue;
-		if ((h->id.number == own && settle_is_own(s, h)) || (scoped && !settle_concerns(s, h, &scope)))
+		if ((h->id.number == own && settle_is_own(s, h)) ||
+		    (scoped && !settle_concerns(s, h, &scope)))
 			continue;
 		waits = true;
 		if (asks && h->wanted < op->settle_ticket) {
@@ -186,7 +189,8 @@ void settle_write(struct store *s, uint64_t sequence, uint64_t own)
 	struct retry *r = malloc(sizeof(*r));
 	if (!r)
 		abort();
-	*r = (struct retry){.op.done = settle_retry_done, .store = s, .sequence = sequence, .own = own};
+	*r = (struct retry){
+		.op.done = settle_retry_done, .store = s, .sequence = sequence, .own = own};
 	r->op.deadline_ns = clock_mono_ns() + s->config.timeout_ns;
 	settle_begin(s, &r->op);
 	pending_park(s->pending, &r->op);
@@ -335,11 +339,15 @@ static void settle_ended(struct store_op *op)
 	struct hold_ending *e = (struct hold_ending *)op;
 	int error = op->result.error;
 	if (op->result.changed)
-		log_warn("node %016llx did not tell whether it has closed inode %llu: what it had saved is published",
+		log_warn("node %016llx did not tell whether it has closed inode %llu: what it had "
+			 "saved is published",
 			 (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino);
-	else if (error && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -ESTALE && error != -EINTR)
-		log_error("what node %016llx had saved to inode %llu cannot be published, and is dropped: %s",
-			  (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino, strerror(-error));
+	else if (error && error != -ETIMEDOUT && error != -ESHUTDOWN && error != -ESTALE &&
+		 error != -EINTR)
+		log_error("what node %016llx had saved to inode %llu cannot be published, and is "
+			  "dropped: %s",
+			  (unsigned long long)e->command.hold.origin, (unsigned long long)e->ino,
+			  strerror(-error));
 	e->store->settle->endings--;
 	free(e);
 }
@@ -350,7 +358,10 @@ static struct hold_ending *settle_ending_new(struct store *s, const struct hold_
 	if (!e)
 		abort();
 	*e = (struct hold_ending){.op.done = settle_ended, .store = s, .ino = h->command.ino};
-	e->command = (struct command){.type = COMMAND_HOLD_END, .hold = h->id, .hold_index = h->index, .hold_publishes = true};
+	e->command = (struct command){.type = COMMAND_HOLD_END,
+				      .hold = h->id,
+				      .hold_index = h->index,
+				      .hold_publishes = true};
 	s->settle->endings++;
 	return e;
 }
@@ -380,8 +391,8 @@ static void settle_ask(struct store *s, const struct raft_status *status, bool t
 		/* A node without a leader may be the one that is cut off. */
 		if (status->leader == 0)
 			h->waited = 0;
-		else if (ticks && settle_tick(s, h, status->role == RAFT_LEADER) && s->settle->endings < ENDINGS_MAX &&
-			 count < ENDINGS_MAX) {
+		else if (ticks && settle_tick(s, h, status->role == RAFT_LEADER) &&
+			 s->settle->endings < ENDINGS_MAX && count < ENDINGS_MAX) {
 			endings[count++] = settle_ending_new(s, h);
 			h->waited = 0;
 		}
@@ -390,7 +401,8 @@ static void settle_ask(struct store *s, const struct raft_status *status, bool t
 		struct question *q = settle_slot(s->settle->sent, h->id.origin);
 		bool fresh = !q->open && (ticks || h->wanted > q->ticket);
 		if (fresh)
-			*q = (struct question){q->peer, s->epoch, ++s->settle->ticket, 0, true, q->used_ns};
+			*q = (struct question){q->peer, s->epoch, ++s->settle->ticket,
+					       0,       true,     q->used_ns};
 		sends[q - s->settle->sent] |= fresh || ticks;
 	}
 	pthread_mutex_unlock(&t->mutex);

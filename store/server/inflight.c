@@ -22,11 +22,11 @@ struct pending {
 	uint64_t origin;
 	uint64_t epoch;
 	int64_t timeout_ns;
-	struct queue reads;                      /* in order of their tickets; those without one last */
-	struct queue writes;                     /* in order of their sequences */
-	struct queue waiting;                    /* writes without a sequence: the window is full */
-	struct queue parked;                     /* operations that wait for held saves */
-	struct queue failed;                     /* writes refused at once; ticket: the error */
+	struct queue reads;   /* in order of their tickets; those without one last */
+	struct queue writes;  /* in order of their sequences */
+	struct queue waiting; /* writes without a sequence: the window is full */
+	struct queue parked;  /* operations that wait for held saves */
+	struct queue failed;  /* writes refused at once; ticket: the error */
 	struct store_op *window[COMMAND_WINDOW]; /* by sequence modulo COMMAND_WINDOW */
 	uint64_t next_sequence;
 	uint64_t unsent_from; /* every write below is sent or held */
@@ -71,7 +71,8 @@ static void queue_remove(struct queue *q, struct store_op *op)
 	q->count--;
 }
 
-struct pending *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns, void (*admitted)(void *staging, uint64_t sequence))
+struct pending *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			    void (*admitted)(void *staging, uint64_t sequence))
 {
 	struct pending *p = calloc(1, sizeof(*p));
 	if (!p)
@@ -103,7 +104,8 @@ static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t 
 	op->resend_ns = 0;
 	op->reserve = 0;
 	op->staging = NULL;
-	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited = op->decided = false;
+	op->blocked = op->withdrawn = op->interrupted = op->unconfirmed = op->inherited =
+		op->decided = false;
 	op->result = (struct command_result){0};
 }
 
@@ -152,7 +154,8 @@ static void enter_window(struct pending *p, struct store_op *op)
 
 static void fill_window(struct pending *p, struct news *news)
 {
-	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) && news->count < NEWS_MAX) {
+	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
+	       news->count < NEWS_MAX) {
 		struct store_op *op = p->waiting.head;
 		queue_remove(&p->waiting, op);
 		enter_window(p, op);
@@ -222,7 +225,8 @@ static bool is_deferred(struct pending *p, const struct store_op *op, int64_t no
 	return false;
 }
 
-void pending_add_held(struct pending *p, struct store_op *op, uint32_t parts, void *staging, int64_t now_ns)
+void pending_add_held(struct pending *p, struct store_op *op, uint32_t parts, void *staging,
+		      int64_t now_ns)
 {
 	begin(p, op, KIND_WRITE, now_ns);
 	op->state = STATE_HELD;
@@ -256,7 +260,8 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	q->count++;
 }
 
-void pending_add_part(struct pending *p, struct store_op *op, uint64_t sequence, uint32_t part, int64_t now_ns)
+void pending_add_part(struct pending *p, struct store_op *op, uint64_t sequence, uint32_t part,
+		      int64_t now_ns)
 {
 	begin(p, op, KIND_WRITE, now_ns);
 	pthread_mutex_lock(&p->mutex);
@@ -338,9 +343,11 @@ void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns)
 static void time_out(struct pending *p, const struct queue *q)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
-		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX || (op->kind == KIND_READ && op->lenient))
+		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
+		    (op->kind == KIND_READ && op->lenient))
 			continue;
-		op->deadline_ns = 1; /* A deadline of 0 would mean that the operation was cancelled. */
+		/* A deadline of 0 would mean that the operation was cancelled. */
+		op->deadline_ns = 1;
 		p->cancelled++;
 	}
 }
@@ -377,7 +384,9 @@ void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns)
  * reach the log is applied, so the heir learns the outcome. */
 static void withdraw(struct pending *p, struct store_op *op)
 {
-	const struct command nothing = {.type = PENDING_WITHDRAWAL, .truncate_to = COMMAND_NO_TRUNCATE, .reservation = UINT64_MAX};
+	const struct command nothing = {.type = PENDING_WITHDRAWAL,
+					.truncate_to = COMMAND_NO_TRUNCATE,
+					.reservation = UINT64_MAX};
 	writer_free(&op->bytes);
 	command_encode(&op->bytes, &nothing);
 	stamp(p, op);
@@ -388,14 +397,18 @@ static void withdraw(struct pending *p, struct store_op *op)
  * expired. */
 static int64_t prepare_copy(struct pending *p, struct store_op *op, int64_t now_ns)
 {
-	int64_t last_ns = op->heir ? op->heir->expires_ns : op->deadline_ns == INT64_MAX ? op->expires_ns : 0;
-	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns : op->deadline_ns + grace_ns(p);
+	int64_t last_ns = op->heir                       ? op->heir->expires_ns
+			  : op->deadline_ns == INT64_MAX ? op->expires_ns
+							 : 0;
+	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns
+						       : op->deadline_ns + grace_ns(p);
 	if (last_ns != 0 && now_ns >= last_ns && !op->withdrawn)
 		withdraw(p, op);
 	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
 }
 
-void pending_send(struct pending *p, int64_t now_ns, bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
+void pending_send(struct pending *p, int64_t now_ns,
+		  bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
@@ -467,7 +480,8 @@ bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index)
 {
 	bool any = false;
 	pthread_mutex_lock(&p->mutex);
-	for (struct store_op *op = p->reads.head; op && op->state != STATE_NEW && op->ticket <= ticket; op = op->next) {
+	for (struct store_op *op = p->reads.head;
+	     op && op->state != STATE_NEW && op->ticket <= ticket; op = op->next) {
 		if (op->state == STATE_CONFIRMED)
 			continue;
 		op->state = STATE_CONFIRMED;
@@ -482,7 +496,8 @@ struct store_op *pending_take_reads(struct pending *p, uint64_t applied)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
-	while (p->reads.head && p->reads.head->state == STATE_CONFIRMED && p->reads.head->sequence <= applied) {
+	while (p->reads.head && p->reads.head->state == STATE_CONFIRMED &&
+	       p->reads.head->sequence <= applied) {
 		struct store_op *op = p->reads.head;
 		queue_remove(&p->reads, op);
 		queue_push(&taken, op);
@@ -589,7 +604,8 @@ static bool is_part(const struct store_op *op)
 	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
 }
 
-struct store_op *pending_take_passed(struct pending *p, bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
+struct store_op *pending_take_passed(struct pending *p,
+				     bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -661,7 +677,9 @@ static void take_from(struct pending *p, struct queue *from, int64_t now_ns, str
 			end_write(p, op, now_ns);
 		else
 			queue_remove(from, op);
-		op->result.error = op->deadline_ns > 0 && !op->interrupted ? -ETIMEDOUT : from == &p->failed ? -(int)op->ticket : -EINTR;
+		op->result.error = op->deadline_ns > 0 && !op->interrupted ? -ETIMEDOUT
+				   : from == &p->failed                    ? -(int)op->ticket
+									   : -EINTR;
 		queue_push(taken, op);
 	}
 }
@@ -710,7 +728,8 @@ void pending_counts(struct pending *p, size_t *reads, size_t *writes)
 bool pending_empty(struct pending *p)
 {
 	pthread_mutex_lock(&p->mutex);
-	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head && !p->parked.head;
+	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
+		     !p->parked.head;
 	pthread_mutex_unlock(&p->mutex);
 	return empty;
 }
@@ -718,7 +737,8 @@ bool pending_empty(struct pending *p)
 uint64_t pending_oldest_ticket(struct pending *p)
 {
 	pthread_mutex_lock(&p->mutex);
-	uint64_t ticket = p->reads.head && p->reads.head->state != STATE_NEW ? p->reads.head->ticket : 0;
+	uint64_t ticket =
+		p->reads.head && p->reads.head->state != STATE_NEW ? p->reads.head->ticket : 0;
 	pthread_mutex_unlock(&p->mutex);
 	return ticket;
 }

@@ -50,16 +50,18 @@ struct applier_events {
 	struct histogram *durations; /* of each entry, but for what those who waited for it do */
 };
 
-/* `self` and `epoch` tell which commands are this node's own. Nothing here owns what it is given. */
-struct applier *applier_start(struct mvcc *m, struct apply *a, struct pending *p, uint64_t self, uint64_t epoch,
-			      const struct applier_events *events);
+/* `self` and `epoch` tell which commands are this node's own. Nothing here owns what it is
+ * given. */
+struct applier *applier_start(struct mvcc *m, struct apply *a, struct pending *p, uint64_t self,
+			      uint64_t epoch, const struct applier_events *events);
 /* Queues committed entries; copies them. One thread. */
 void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t count);
 /* After what is queued, `with` becomes the store (mvcc_replace). */
 void applier_replace(struct applier *a, struct mvcc *with);
 /* Some reads were confirmed. */
 void applier_wake(struct applier *a);
-/* If `index` is applied and no entry waits, nothing is applied until applier_release. Else false. Never waits; any thread, many at a time. */
+/* If `index` is applied and no entry waits, nothing is applied until applier_release. Else false.
+ * Never waits; any thread, many at a time. */
 bool applier_hold(struct applier *a, uint64_t index);
 void applier_release(struct applier *a);
 /* More than APPLIER_BYTES_MAX wait. Any thread. */
@@ -87,11 +89,13 @@ struct standing {
 	char health[STORE_HEALTH_BYTES]; /* empty: nothing to say */
 	struct hearing heard;
 	char silent[STORE_HEALTH_BYTES]; /* members that are not heard; "none" */
-	char unresolved[128];            /* the address of a member whose host name does not resolve; empty: none */
-	int64_t forged_ns;               /* when a frame came whose seal does not open; 0: never */
-	int64_t unsealed_ns;             /* when one came that was sealed, and this node has no secret, or the other way round */
-	int64_t at_ns;                   /* when all this was so */
-	bool begins;                     /* struct store_progress */
+	/* the address of a member whose host name does not resolve; empty: none */
+	char unresolved[128];
+	int64_t forged_ns; /* when a frame came whose seal does not open; 0: never */
+	/* when one came that was sealed, and this node has no secret, or the other way round */
+	int64_t unsealed_ns;
+	int64_t at_ns; /* when all this was so */
+	bool begins;   /* struct store_progress */
 };
 
 /* The last report of another member. */
@@ -111,7 +115,9 @@ struct reporter {
 #define OP_MEMBERS 3
 
 /* As long as nobody else leads it may be the only whole copy. */
-#define STORE_DAMAGED_ADVICE "keep DATA until another member leads, then stop this node, remove its DATA and start it with cluster="
+#define STORE_DAMAGED_ADVICE                                                                       \
+	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
+	"with cluster="
 
 struct store {
 	struct store_config config; /* its strings are in `strings` */
@@ -134,12 +140,14 @@ struct store {
 	struct pending *pending;
 	struct settle *settle;
 	struct raft *raft;
-	struct peer_net *net;    /* NULL in a cluster of one */
-	struct replica *replica; /* NULL until the node has its identity, like log, writer, raft and applier */
+	struct peer_net *net; /* NULL in a cluster of one */
+	/* NULL until the node has its identity, like log, writer, raft and applier */
+	struct replica *replica;
 	struct applier *applier;
 	struct membership *membership;
 	struct snapshots *snapshots;
-	struct mvcc *incoming; /* a snapshot that raft has taken, and that is being made the store */
+	/* a snapshot that raft has taken, and that is being made the store */
+	struct mvcc *incoming;
 
 	pthread_t loop;
 	bool loop_runs;
@@ -186,7 +194,8 @@ struct store {
 	struct room room;
 	struct room_bytes room_told;
 	int64_t room_told_ns;
-	atomic_uint_fast64_t disk_bytes; /* the size of the disk of `room_member`, which has the least room */
+	/* the size of the disk of `room_member`, which has the least room */
+	atomic_uint_fast64_t disk_bytes;
 	atomic_uint_fast64_t room_left;  /* on that disk */
 	atomic_uint_fast64_t room_spare; /* likewise */
 	atomic_uint_fast64_t room_member;
@@ -198,8 +207,8 @@ struct store {
 	uint32_t own_uid;                       /* of the user who runs the node */
 	atomic_uint_fast64_t room_written_last; /* apply_written at the last look */
 	_Atomic(struct throttled *) throttled;  /* throttle.c: the newest first */
-	atomic_uint_fast64_t log_taken;         /* by what has passed the throttle since the last look */
-	atomic_bool log_is_long;                /* room_log_is_long */
+	atomic_uint_fast64_t log_taken; /* by what has passed the throttle since the last look */
+	atomic_bool log_is_long;        /* room_log_is_long */
 	atomic_bool room_known;
 	atomic_uint_fast64_t room_taken;     /* by what was admitted here since then */
 	atomic_uint_fast64_t room_under_way; /* and between the last two looks */
@@ -211,7 +220,8 @@ struct store {
 	struct reporter reporters[STORE_MEMBERS_MAX];
 	struct members reported_to;
 	int64_t report_due_ns;
-	uint64_t reported_leader; /* 0 also while this node catches up; a change is reported at once */
+	/* 0 also while this node catches up; a change is reported at once */
+	uint64_t reported_leader;
 
 	/* from the endpoint */
 	atomic_uint_fast64_t requests_refused;
@@ -348,7 +358,8 @@ void throttle_run(struct store *s, int64_t now_ns);
 
 /* --- timekeeping.c: what time it is --- */
 
-/* Asks the others for it, and looks after this node's own clock. To be called by the loop, as often as it likes. */
+/* Asks the others for it, and looks after this node's own clock. To be called by the loop, as often
+ * as it likes. */
 void timekeeping_run(struct store *s, int64_t now_ns);
 /* A PEER_CLOCK frame. */
 void timekeeping_heard(struct store *s, uint64_t from, struct span payload);
@@ -358,7 +369,8 @@ bool timekeeping_agree(struct store *s, int64_t *least_ns, int64_t *most_ns);
 bool timekeeping_date(void *ctx, struct span command);
 /* What is wrong with this node's clock, in one line; false: nothing. Any thread. */
 bool timekeeping_health(struct store *s, char *out, size_t size);
-/* A line of @status: by how many seconds each member's clock is ahead of the time that a majority agrees on. Any thread. */
+/* A line of @status: by how many seconds each member's clock is ahead of the time that a majority
+ * agrees on. Any thread. */
 void timekeeping_text(struct store *s, struct writer *out);
 
 /* --- room_watch.c: room on the disks of the members --- */
@@ -367,19 +379,23 @@ void timekeeping_text(struct store *s, struct writer *out);
 void room_watch(struct store *s, int64_t now_ns);
 /* A PEER_ROOM frame. */
 void room_frame(struct store *s, uint64_t from, struct span payload, int64_t now_ns);
-/* The quota for live data and history together; 0: none. The disks of the members cap it (room_for_history). */
+/* The quota for live data and history together; 0: none. The disks of the members cap it
+ * (room_for_history). */
 uint64_t room_history(const struct store *s, const struct mvcc_stats *stats, int64_t now_ns);
 /* What live data and history take. Chunks of large writes go soon, and must not cost history. */
 uint64_t room_used(const struct mvcc_stats *stats);
 /* When apply_written reaches this, a disk has no more room for this user. Any thread. */
 uint64_t room_written_max(const struct store *s, uint32_t uid);
-/* -ENOSPC if a disk has no room for `bytes` of content from this user, whether or not the live data grows by it. Any thread. */
+/* -ENOSPC if a disk has no room for `bytes` of content from this user, whether or not the live data
+ * grows by it. Any thread. */
 int room_admit(struct store *s, uint64_t bytes, uint32_t uid);
-/* The same for a write that goes on in pieces, and takes `bytes` from now on. *counted is what others see of it; it begins with 0. */
+/* The same for a write that goes on in pieces, and takes `bytes` from now on. *counted is what
+ * others see of it; it begins with 0. */
 int room_admit_rest(struct store *s, uint64_t bytes, uint64_t *counted, uint32_t uid);
 /* Such a write has come to its end. */
 void room_count_off(struct store *s, uint64_t counted);
-/* Is a disk full, or would what was refused last be refused again for lack of room on it? Any thread. */
+/* Is a disk full, or would what was refused last be refused again for lack of room on it? Any
+ * thread. */
 bool room_is_short(const struct store *s);
 
 /* --- reporting.c: what the members tell each other for store/monitor/report.h --- */
@@ -449,7 +465,8 @@ int64_t expiry_deadline_ns(struct store *s);
 /* True if the command needs a stage or has to wait (throttle.c), and the write is under way. False
  * if the caller is to send it as one entry. `waits` is NULL if the write has passed the
  * throttle. */
-bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits, struct store_op *op);
+bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits,
+		  struct store_op *op);
 /* The wait of such a write is over. */
 void stage_resume(struct staging *g);
 /* Of the ranges and the value. */

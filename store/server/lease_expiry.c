@@ -1,4 +1,5 @@
-/* lease_expiry.c: the leader ends the leases that have run out (lease.h). A write like any other, but that nobody waits for. */
+/* lease_expiry.c: the leader ends the leases that have run out (lease.h). A write like any other,
+ * but that nobody waits for. */
 #include "base/log.h"
 #include "store/server/internal.h"
 #include "store/state/draft.h"
@@ -22,23 +23,31 @@ static void on_ended(struct store_op *op)
 {
 	struct ending *e = (struct ending *)op;
 	if (op->result.error == -ENOSPC && !atomic_exchange(&e->store->undo_waits, true))
-		log_warn("the undo of an unconfirmed publish waits for disk space: make room, or confirm the publish");
+		log_warn("the undo of an unconfirmed publish waits for disk space: make room, or "
+			 "confirm the publish");
 	else if (op->result.error == 0 && e->undoes)
 		atomic_store(&e->store->undo_waits, false);
 	if (op->result.error == 0 && op->result.abandoned)
-		log_warn("revision %llu was not confirmed, and cannot be undone: a file is above its path, or history is damaged",
+		log_warn("revision %llu was not confirmed, and cannot be undone: a file is above "
+			 "its path, or history is damaged",
 			 (unsigned long long)op->result.abandoned);
 	else if (op->result.error == 0 && op->result.undone)
-		log_warn("revision %llu was not confirmed in time, and is undone", (unsigned long long)op->result.undone);
-	else if (op->result.error == 0 && leases_look(e->store->leases, e->id, 0, &(uint32_t){0}, &(int64_t){0}, NULL) == -ENOENT)
-		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id, (unsigned long long)op->result.count);
+		log_warn("revision %llu was not confirmed in time, and is undone",
+			 (unsigned long long)op->result.undone);
+	else if (op->result.error == 0 && leases_look(e->store->leases, e->id, 0, &(uint32_t){0},
+						      &(int64_t){0}, NULL) == -ENOENT)
+		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
+			 (unsigned long long)op->result.count);
 	atomic_fetch_sub(&e->store->endings, 1);
 	free(e);
 }
 
 static void end(struct store *s, const struct lease_due *due)
 {
-	struct command c = {.type = COMMAND_LEASE_REVOKE, .truncate_to = COMMAND_NO_TRUNCATE, .lease = due->id, .renewals = due->renewals};
+	struct command c = {.type = COMMAND_LEASE_REVOKE,
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .lease = due->id,
+			    .renewals = due->renewals};
 	struct ending *e = calloc(1, sizeof(*e));
 	if (!e)
 		abort();
@@ -51,12 +60,14 @@ static void end(struct store *s, const struct lease_due *due)
 	store_submit(s, &c, &e->op);
 }
 
-/* A new leader gives each lease its whole time again, which must not put an undo off. An undo that takes several commands goes on here, too. */
+/* A new leader gives each lease its whole time again, which must not put an undo off. An undo that
+ * takes several commands goes on here, too. */
 static void expiry_undo(struct store *s, int64_t now_ns)
 {
 	struct drafts drafts;
 	int64_t least_ns, most_ns;
-	if ((atomic_load(&s->undo_waits) && now_ns < s->undo_again_ns) || !timekeeping_agree(s, &least_ns, &most_ns))
+	if ((atomic_load(&s->undo_waits) && now_ns < s->undo_again_ns) ||
+	    !timekeeping_agree(s, &least_ns, &most_ns))
 		return;
 	s->undo_again_ns = now_ns + LEASE_AGAIN_NS;
 	draft_cache_get(apply_drafts(s->apply), &drafts);
@@ -75,7 +86,8 @@ void expiry_run(struct store *s, const struct raft_status *status, int64_t now_n
 	s->expiry_ns = now_ns + TICK_NS;
 	uint32_t on_their_way = atomic_load(&s->endings);
 	uint32_t room = on_their_way < ON_THEIR_WAY_MAX ? ON_THEIR_WAY_MAX - on_their_way : 0;
-	uint32_t count = leases_tick(s->leases, now_ns, status->term, status->role == RAFT_LEADER, due, room < AT_ONCE ? room : AT_ONCE);
+	uint32_t count = leases_tick(s->leases, now_ns, status->term, status->role == RAFT_LEADER,
+				     due, room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
 		end(s, &due[i]);
 	if (status->role == RAFT_LEADER && on_their_way + count == 0 && leases_any(s->leases))

@@ -4,9 +4,11 @@
 
 #include <stdint.h>
 
-/* Kept for members that are away: so many entries, if they lie in the newest WAL_KEEP_SEGMENTS. Who lacks more is given a snapshot. */
+/* Kept for members that are away: so many entries, if they lie in the newest WAL_KEEP_SEGMENTS. Who
+ * lacks more is given a snapshot. */
 #define TRIM_KEEP_ENTRIES 10000u
-/* A snapshot on its way holds the log back behind it, but no further than this: a member so slow needs another one. */
+/* A snapshot on its way holds the log back behind it, but no further than this: a member so slow
+ * needs another one. */
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
 
 struct trim_facts {

@@ -20,7 +20,8 @@
 void loop_wake(struct store *s)
 {
 	uint64_t one = 1;
-	if (!atomic_exchange(&s->woken, true) && write(s->wake_fd, &one, sizeof(one)) < 0 && errno != EAGAIN)
+	if (!atomic_exchange(&s->woken, true) && write(s->wake_fd, &one, sizeof(one)) < 0 &&
+	    errno != EAGAIN)
 		abort();
 }
 
@@ -46,7 +47,8 @@ static void on_apply_stopped(void *ctx, int error)
 	struct store *s = ctx;
 	int none = 0;
 	if (atomic_compare_exchange_strong(&s->disk_error, &none, error))
-		log_error("the store cannot be read: %s; this node takes no more part", strerror(-error));
+		log_error("the store cannot be read: %s; this node takes no more part",
+			  strerror(-error));
 	loop_wake(s);
 }
 
@@ -75,7 +77,8 @@ static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 static void on_replaced(void *ctx)
 {
 	struct store *s = ctx;
-	log_info("a snapshot is in place: revision %llu, entry %llu", (unsigned long long)mvcc_revision(s->mvcc),
+	log_info("a snapshot is in place: revision %llu, entry %llu",
+		 (unsigned long long)mvcc_revision(s->mvcc),
 		 (unsigned long long)mvcc_applied(s->mvcc));
 	atomic_store(&s->damaged, false);
 	snapshots_settled(s->snapshots, NULL);
@@ -106,7 +109,8 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 	uint8_t *data = (uint8_t *)(f->entries + count);
 	for (uint32_t i = 0; i < count; i++) {
 		f->entries[i] = entries[i];
-		f->entries[i].data = memcpy(data, entries[i].data ? entries[i].data : "", entries[i].size);
+		f->entries[i].data =
+			memcpy(data, entries[i].data ? entries[i].data : "", entries[i].size);
 		data += entries[i].size;
 	}
 	pthread_mutex_lock(&s->fetched_mutex);
@@ -118,8 +122,11 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 
 struct wal_writer_events loop_wal_events(struct store *s)
 {
-	return (struct wal_writer_events){
-		.ctx = s, .stored = on_stored, .fetched = on_fetched, .failed = on_failed, .resetting = loop_switch_stores};
+	return (struct wal_writer_events){.ctx = s,
+					  .stored = on_stored,
+					  .fetched = on_fetched,
+					  .failed = on_failed,
+					  .resetting = loop_switch_stores};
 }
 
 /* --- the replica's ports --- */
@@ -131,7 +138,8 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 		peer_net_send(s->net, to, kind, payload);
 }
 
-static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+		      const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
 	wal_writer_save(s->writer, save, hard, entries, count);
@@ -190,7 +198,8 @@ static void port_members_committed(void *ctx, const struct raft_members *committ
 
 /* --- the loop --- */
 
-/* The process may have stood still since the turn began, and a promise must not count from before its request. */
+/* The process may have stood still since the turn began, and a promise must not count from before
+ * its request. */
 static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
@@ -200,7 +209,8 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 /* The handshake may end with this hello, and the next frame must count then. */
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
-	if (frame->kind != PEER_JOIN || !s->boots || !boots_take(s->boots, frame->payload, clock_mono_ns()))
+	if (frame->kind != PEER_JOIN || !s->boots ||
+	    !boots_take(s->boots, frame->payload, clock_mono_ns()))
 		return false;
 	loop_boots_run(s, clock_mono_ns());
 	return true;
@@ -209,7 +219,8 @@ static bool take_hello(struct store *s, const struct peer_frame *frame)
 static void take_frames(struct store *s)
 {
 	struct peer_frame frame;
-	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1; i++) {
+	for (int i = 0; s->net && i < FRAMES_AT_ONCE && peer_net_receive(s->net, &frame) == 1;
+	     i++) {
 		if (take_hello(s, &frame)) {
 			peer_frame_done(&frame);
 			continue;
@@ -259,15 +270,18 @@ static void take_fetched(struct store *s)
 static void publish_status(struct store *s, const struct raft_status *now)
 {
 	pthread_mutex_lock(&s->status_mutex);
-	bool changed = now->role != s->status.role || now->leader != s->status.leader || now->term != s->status.term;
+	bool changed = now->role != s->status.role || now->leader != s->status.leader ||
+		       now->term != s->status.term;
 	s->status = *now;
 	if (changed)
 		pthread_cond_broadcast(&s->status_changed);
 	pthread_mutex_unlock(&s->status_mutex);
 	if (changed) {
-		const struct member *leader = members_find(membership_now(s->membership), now->leader);
-		log_info("%s in term %llu, leader %s, commit %llu", raft_role_name(now->role), (unsigned long long)now->term,
-			 leader ? leader->who.name : "none", (unsigned long long)now->commit);
+		const struct member *leader =
+			members_find(membership_now(s->membership), now->leader);
+		log_info("%s in term %llu, leader %s, commit %llu", raft_role_name(now->role),
+			 (unsigned long long)now->term, leader ? leader->who.name : "none",
+			 (unsigned long long)now->commit);
 	}
 }
 
@@ -276,7 +290,8 @@ static void keep_house(struct store *s, const struct raft_status *status, uint64
 	struct mvcc_stats stats;
 	mvcc_stats(s->mvcc, &stats);
 	if (stats.error < 0 && atomic_exchange(&s->disk_error, stats.error) == 0)
-		log_error("the store cannot be written: %s; this node takes no more part", strerror(-stats.error));
+		log_error("the store cannot be written: %s; this node takes no more part",
+			  strerror(-stats.error));
 	loop_trim_log(s, status, trimmed);
 	dumps_expire(s->dumps, clock_mono_ns());
 	if (atomic_load(&s->disk_error) != 0)
@@ -297,12 +312,14 @@ static void shorten_log(struct store *s, const struct raft_status *status, uint6
 
 static bool wants_lease(struct store *s)
 {
-	return s->config.leased && s->replica && atomic_load(&s->disk_error) == 0 && !atomic_load(&s->closing);
+	return s->config.leased && s->replica && atomic_load(&s->disk_error) == 0 &&
+	       !atomic_load(&s->closing);
 }
 
 static void wait_for_work(struct store *s)
 {
-	struct pollfd fds[2] = {{.fd = s->wake_fd, .events = POLLIN}, {.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
+	struct pollfd fds[2] = {{.fd = s->wake_fd, .events = POLLIN},
+				{.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
 	int64_t due_ns = membership_deadline_ns(s->membership);
 	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
 		due_ns = replica_deadline_ns(s->replica);
@@ -310,7 +327,8 @@ static void wait_for_work(struct store *s)
 		due_ns = expiry_deadline_ns(s);
 	if (s->replica && s->net && s->contacts_due_ns < due_ns)
 		due_ns = s->contacts_due_ns;
-	if (s->boots && atomic_load(&s->boot_verdict) == BOOTS_OK && boots_deadline_ns(s->boots) < due_ns)
+	if (s->boots && atomic_load(&s->boot_verdict) == BOOTS_OK &&
+	    boots_deadline_ns(s->boots) < due_ns)
 		due_ns = boots_deadline_ns(s->boots);
 	if (s->replica && settle_deadline_ns(s) < due_ns)
 		due_ns = settle_deadline_ns(s);
@@ -367,8 +385,10 @@ static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;
 	if (!s->replica)
-		return reach_timed_out(&s->reach, &unknown, 0, s->identity.first_count / 2, s->config.timeout_ns);
-	return reach_timed_out(&s->reach, raft_members_now(s->raft), s->identity.id, 1, s->config.timeout_ns);
+		return reach_timed_out(&s->reach, &unknown, 0, s->identity.first_count / 2,
+				       s->config.timeout_ns);
+	return reach_timed_out(&s->reach, raft_members_now(s->raft), s->identity.id, 1,
+			       s->config.timeout_ns);
 }
 
 /* The next turn ends the operations. Writes fail in batches, because unlocks are repeated as soon
@@ -388,7 +408,9 @@ static void go_on_without_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
 	s->timed_out = leaderless && majority_timed_out(s);
-	bool lost = s->timed_out || (leaderless && reach_lost(&s->reach, raft_members_now(s->raft), s->identity.id, s->config.election_ms));
+	bool lost =
+		s->timed_out || (leaderless && reach_lost(&s->reach, raft_members_now(s->raft),
+							  s->identity.id, s->config.election_ms));
 
 	atomic_store(&s->cut_off, lost);
 	if (lost)
@@ -419,7 +441,9 @@ static void watch_disk(struct store *s)
 		return;
 	atomic_store(&s->disk_stalls, stalls);
 	if (stalls)
-		log_warn("the disk of %s has taken no write for %d s; check the device and its free space", s->config.data, STORE_STALL_S);
+		log_warn("the disk of %s has taken no write for %d s; check the device and its "
+			 "free space",
+			 s->config.data, STORE_STALL_S);
 	else
 		log_info("the disk of %s takes writes again", s->config.data);
 }

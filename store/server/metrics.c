@@ -4,13 +4,15 @@
 
 #include <stdio.h>
 
-static void describe_peers(const struct raft_status *raft, const struct members *members, struct store_figures *out)
+static void describe_peers(const struct raft_status *raft, const struct members *members,
+			   struct store_figures *out)
 {
 	for (uint32_t i = 0; i < raft->members_count && out->peers_count < STORE_MEMBERS_MAX; i++) {
 		const struct raft_progress *p = &raft->members[i];
 		const struct member *m = members_find(members, p->id);
 		struct store_peer *peer = &out->peers[out->peers_count++];
-		*peer = (struct store_peer){.voter = p->voter, .recent = p->recent, .match = p->match};
+		*peer = (struct store_peer){
+			.voter = p->voter, .recent = p->recent, .match = p->match};
 		snprintf(peer->name, sizeof(peer->name), "%s", m ? m->who.name : "?");
 	}
 }

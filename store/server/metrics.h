@@ -1,4 +1,5 @@
-/* metrics.h: what a node counts, for @metrics. Read at any time, without waiting for the cluster or the disk. */
+/* metrics.h: what a node counts, for @metrics. Read at any time, without waiting for the cluster or
+ * the disk. */
 #ifndef TALLY_STORE_SERVER_METRICS_H
 #define TALLY_STORE_SERVER_METRICS_H
 
@@ -39,9 +40,9 @@ struct store_figures {
 	uint64_t live_bytes;
 	uint64_t quota_bytes;
 	uint64_t watchers;
-	struct histogram_figures log_writes; /* a batch of saves, written and synced */
-	struct histogram_figures applies;    /* an entry */
-	struct histogram_figures commits;    /* to LMDB */
+	struct histogram_snapshot log_writes; /* a batch of saves, written and synced */
+	struct histogram_snapshot applies;    /* an entry */
+	struct histogram_snapshot commits;    /* to LMDB */
 };
 
 /* Any thread. */

@@ -4,7 +4,8 @@
 
 #define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
 #define RENEW_NS (LEASE_NS / 5)
-/* Writes wait for a holder even if its leases are over when they arrive. After so many of those in a row, it asks rarely. */
+/* Writes wait for a holder even if its leases are over when they arrive. After so many of those in
+ * a row, it asks rarely. */
 #define LATE_MAX 3
 #define LATE_RENEW_NS INT64_C(10000000000)
 

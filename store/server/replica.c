@@ -7,8 +7,8 @@
 #include <sys/param.h>
 
 #define PROBE_NS 250000000 /* The search for lost writes waits so long, before and after a probe. */
-#define TICK_NS 50000000   /* deadlines of operations are looked at this often while there are any */
-#define HELD_MAX 4096      /* while a disk hangs, candidates ask for votes again and again */
+#define TICK_NS 50000000 /* deadlines of operations are looked at this often while there are any */
+#define HELD_MAX 4096    /* while a disk hangs, candidates ask for votes again and again */
 #define FORWARD_BYTES_MAX (448u << 10)
 
 struct held {
@@ -23,8 +23,9 @@ struct held {
 struct probe {
 	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
 	uint64_t ticket;
-	uint64_t index;  /* The leader answered with this read index. */
-	uint64_t last;   /* The log ended here then. The writes that arrived lie below one of the two. */
+	uint64_t index; /* The leader answered with this read index. */
+	/* The log ended here then. The writes that arrived lie below one of the two. */
+	uint64_t last;
 	int64_t sent_ns; /* The probe follows the writes that were sent before this time. */
 	int64_t due_ns;  /* Apply has had time for those entries by then. */
 };
@@ -36,18 +37,20 @@ struct replica {
 	struct writer message;      /* scratch */
 	struct writer forward;      /* The next frame for the leader is built here (forward.h). */
 	struct raft_entry *entries; /* scratch for decoding */
-	struct held *held;          /* messages that promise what is not durable yet, by rising save */
+	struct held *held; /* messages that promise what is not durable yet, by rising save */
 	struct held *held_last;
 	uint32_t held_count;
-	uint64_t saved;      /* the last save asked for */
-	uint64_t stored;     /* the last save known to be durable */
-	uint64_t installing; /* the save that begins with a snapshot; UINT64_MAX: it was not asked for yet; 0: none */
-	uint64_t ticket;     /* the last one given to reads */
-	uint64_t leader;     /* Writes were last sent to this leader, of the following term. */
+	uint64_t saved;  /* the last save asked for */
+	uint64_t stored; /* the last save known to be durable */
+	/* the save that begins with a snapshot; UINT64_MAX: it was not asked for yet; 0: none */
+	uint64_t installing;
+	uint64_t ticket; /* the last one given to reads */
+	uint64_t leader; /* Writes were last sent to this leader, of the following term. */
 	uint64_t term;
 	struct probe probe;
 	struct forward_clock leader_clock;
-	int64_t disk_ns;    /* The disk last finished a save, or got one while it was idle, at this time. */
+	/* The disk last finished a save, or got one while it was idle, at this time. */
+	int64_t disk_ns;
 	int64_t overdue_ns; /* when deadlines were last looked at */
 	int64_t now_ns;
 	bool failed;
@@ -55,7 +58,8 @@ struct replica {
 	bool defers;
 };
 
-struct replica *replica_new(struct raft *raft, struct pending *pending, const struct replica_ports *ports)
+struct replica *replica_new(struct raft *raft, struct pending *pending,
+			    const struct replica_ports *ports)
 {
 	struct replica *r = calloc(1, sizeof(*r));
 	if (!r || !(r->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*r->entries))))
@@ -69,10 +73,12 @@ struct replica *replica_new(struct raft *raft, struct pending *pending, const st
 static bool replica_propose(void *ctx, struct span command)
 {
 	struct replica *r = ctx;
-	return r->ports.date(r->ports.ctx, command) && raft_propose(r->raft, command.data, (uint32_t)command.size) == 0;
+	return r->ports.date(r->ports.ctx, command) &&
+	       raft_propose(r->raft, command.data, (uint32_t)command.size) == 0;
 }
 
-/* Commands that another node took from its clients. What raft refuses is dropped: the sender sends it again. */
+/* Commands that another node took from its clients. What raft refuses is dropped: the sender sends
+ * it again. */
 static void take_forwarded(struct replica *r, struct span payload)
 {
 	struct raft_status status;
@@ -97,7 +103,8 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 			take_forwarded(r, payload);
 		return;
 	}
-	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 || m.from != from || !passes(r, &m))
+	if (kind != PEER_RAFT || raft_message_decode(payload, r->entries, &m) < 0 ||
+	    m.from != from || !passes(r, &m))
 		return;
 	if (m.term >= r->term)
 		forward_clock_note(&r->leader_clock, &m, r->now_ns);
@@ -111,8 +118,10 @@ static bool is_unwanted(const struct replica *r, const struct raft_message *m)
 	return (r->quiet && (m->type == RAFT_PREVOTE || m->type == RAFT_VOTE)) || !passes(r, m);
 }
 
-/* A promise of durability waits for the save that it is about; saves become durable in order. What is too many is lost, as in the network. */
-static void hold_messages(struct replica *r, uint64_t save, const struct raft_message *messages, uint32_t count)
+/* A promise of durability waits for the save that it is about; saves become durable in order. What
+ * is too many is lost, as in the network. */
+static void hold_messages(struct replica *r, uint64_t save, const struct raft_message *messages,
+			  uint32_t count)
 {
 	for (uint32_t i = 0; i < count && r->held_count < HELD_MAX; i++) {
 		if (is_unwanted(r, &messages[i]))
@@ -137,7 +146,8 @@ static void send_held(struct replica *r)
 	while (r->held && r->held->save <= r->stored) {
 		struct held *h = r->held;
 		if (!r->failed)
-			r->ports.send(r->ports.ctx, h->to, PEER_RAFT, (struct span){h->bytes.data, h->bytes.size});
+			r->ports.send(r->ports.ctx, h->to, PEER_RAFT,
+				      (struct span){h->bytes.data, h->bytes.size});
 		r->held = h->next;
 		if (!r->held)
 			r->held_last = NULL;
@@ -166,7 +176,8 @@ void replica_stored(struct replica *r, uint64_t save)
 	send_held(r);
 }
 
-void replica_fetched(struct replica *r, uint64_t to, const struct raft_entry *entries, uint32_t count)
+void replica_fetched(struct replica *r, uint64_t to, const struct raft_entry *entries,
+		     uint32_t count)
 {
 	raft_fetched(r->raft, to, entries, count);
 }
@@ -176,7 +187,8 @@ void replica_snapshot_over(struct replica *r, uint64_t to)
 	raft_snapshot_over(r->raft, to);
 }
 
-int replica_install(struct replica *r, uint64_t index, uint64_t term, const struct raft_members *members)
+int replica_install(struct replica *r, uint64_t index, uint64_t term,
+		    const struct raft_members *members)
 {
 	if (r->failed || r->installing != 0)
 		return -EBUSY;
@@ -218,7 +230,8 @@ static bool propose_here(void *ctx, struct span command, int64_t expires_ns)
 static void forward_now(struct replica *r)
 {
 	if (r->forward.size > 0)
-		r->ports.send(r->ports.ctx, r->leader, PEER_PROPOSE, (struct span){r->forward.data, r->forward.size});
+		r->ports.send(r->ports.ctx, r->leader, PEER_PROPOSE,
+			      (struct span){r->forward.data, r->forward.size});
 	writer_clear(&r->forward);
 }
 
@@ -238,8 +251,10 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 	/* The log may have been truncated since the answer. */
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
 	if (p->state == PROBE_NONE && pending_has_sent(r->pending, r->now_ns - PROBE_NS)) {
-		*p = (struct probe){.state = PROBE_ASKED, .ticket = raft_read(r->raft), .sent_ns = r->now_ns};
-	} else if (p->state == PROBE_ANSWERED && status->commit >= needed && status->stored >= needed) {
+		*p = (struct probe){
+			.state = PROBE_ASKED, .ticket = raft_read(r->raft), .sent_ns = r->now_ns};
+	} else if (p->state == PROBE_ANSWERED && status->commit >= needed &&
+		   status->stored >= needed) {
 		p->state = PROBE_COMMITTED;
 		p->due_ns = r->now_ns + PROBE_NS;
 	} else if (p->state == PROBE_COMMITTED && r->now_ns >= p->due_ns) {
@@ -305,7 +320,8 @@ static void send_messages(struct replica *r, const struct raft_message *messages
 		forward_clock_stamp(&m, r->now_ns);
 		writer_clear(&r->message);
 		raft_message_encode(&r->message, &m);
-		r->ports.send(r->ports.ctx, messages[i].to, PEER_RAFT, (struct span){r->message.data, r->message.size});
+		r->ports.send(r->ports.ctx, messages[i].to, PEER_RAFT,
+			      (struct span){r->message.data, r->message.size});
 	}
 }
 
@@ -329,7 +345,8 @@ static void tell_members(struct replica *r, const struct raft_ready *ready)
 		r->ports.members(r->ports.ctx, ready->members);
 	for (uint32_t i = 0; i < ready->committed_count; i++) {
 		const struct raft_entry *e = &ready->committed[i];
-		if (e->type == RAFT_ENTRY_CONFIG && raft_members_decode((struct span){e->data, e->size}, &members) == 0)
+		if (e->type == RAFT_ENTRY_CONFIG &&
+		    raft_members_decode((struct span){e->data, e->size}, &members) == 0)
 			r->ports.members_committed(r->ports.ctx, &members);
 	}
 }
@@ -344,12 +361,14 @@ static void carry_out(struct replica *r, const struct raft_ready *ready)
 			r->installing = ready->save;
 			r->ports.reset(r->ports.ctx, ready->install_index, ready->install_term);
 		}
-		r->ports.save(r->ports.ctx, ready->save, ready->hard_changed ? &ready->hard : NULL, ready->entries, ready->entries_count);
+		r->ports.save(r->ports.ctx, ready->save, ready->hard_changed ? &ready->hard : NULL,
+			      ready->entries, ready->entries_count);
 	}
 	/* What is committed stays so, whatever is sent: callers wait for it, so it goes first. */
 	if (ready->committed_count > 0)
 		r->ports.apply(r->ports.ctx, ready->committed, ready->committed_count);
-	if (ready->read_ready && pending_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
+	if (ready->read_ready &&
+	    pending_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
 		r->ports.reads_confirmed(r->ports.ctx);
 	if (ready->read_ready)
 		note_probe_answer(r, ready);
@@ -358,7 +377,8 @@ static void carry_out(struct replica *r, const struct raft_ready *ready)
 	hold_messages(r, r->saved, ready->send_stored, ready->send_stored_count);
 	send_held(r);
 	for (uint32_t i = 0; i < ready->fetch_count; i++)
-		r->ports.fetch(r->ports.ctx, ready->fetch[i].to, ready->fetch[i].lo, ready->fetch[i].hi);
+		r->ports.fetch(r->ports.ctx, ready->fetch[i].to, ready->fetch[i].lo,
+			       ready->fetch[i].hi);
 	for (uint32_t i = 0; i < ready->snapshot_count; i++)
 		r->ports.snapshot(r->ports.ctx, ready->snapshot[i]);
 }

@@ -1,7 +1,8 @@
 /* The node's side of store/monitor/report.h: sends its own report, and keeps those of the others.
  *
- * A report travels as a PEER_ROOM frame, and is always longer than the payload of disk_space.h. Versions without reports ignore such a
- * frame, whereas they would count a new kind of frame as malformed. */
+ * A report travels as a PEER_ROOM frame, and is always longer than the payload of disk_space.h.
+ * Versions without reports ignore such a frame, whereas they would count a new kind of frame as
+ * malformed. */
 #include "base/clock.h"
 #include "store/server/internal.h"
 
@@ -18,7 +19,9 @@ static void reporting_own(struct store *s, struct survey_report *r)
 	*r = (struct survey_report){.version = TALLYFS_VERSION,
 				    .complete = store_complete(s),
 				    .revision = status.revision,
-				    .commit_index = status.commit_index > status.applied_index ? status.commit_index : status.applied_index,
+				    .commit_index = status.commit_index > status.applied_index
+							    ? status.commit_index
+							    : status.applied_index,
 				    .applied_index = status.applied_index,
 				    .data_bytes = status.db_bytes + status.wal_bytes,
 				    .disk_free_bytes = atomic_load(&s->own_disk_free_bytes),
@@ -101,11 +104,15 @@ static const struct members *reporting_members(const struct store *s)
 static int64_t reporting_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
 {
 	int64_t agreed_ns = now.wall_ns, most_ns, wall_ns = now.wall_ns;
-	clocks_agree(&s->clocks_shown, &s->shown.members.raft, s->shown.id, now, &agreed_ns, &most_ns);
-	return id == s->shown.id || clocks_of(&s->clocks_shown, id, now.mono_ns, &wall_ns) ? wall_ns - agreed_ns : SURVEY_UNKNOWN;
+	clocks_agree(&s->clocks_shown, &s->shown.members.raft, s->shown.id, now, &agreed_ns,
+		     &most_ns);
+	return id == s->shown.id || clocks_of(&s->clocks_shown, id, now.mono_ns, &wall_ns)
+		       ? wall_ns - agreed_ns
+		       : SURVEY_UNKNOWN;
 }
 
-static void reporting_describe(struct store *s, const struct member *m, struct clocks_now now, struct survey_member *out)
+static void reporting_describe(struct store *s, const struct member *m, struct clocks_now now,
+			       struct survey_member *out)
 {
 	const struct reporter *r = reporting_find(s, m->id);
 	*out = (struct survey_member){.id = m->id,
@@ -135,7 +142,8 @@ void store_survey(struct store *s, struct survey *out)
 	const struct clocks_now now = {clock_mono_ns(), clock_wall_ns()};
 	const struct member *self = members_find(members, s->shown.id);
 	struct member stranger = {.id = s->shown.id};
-	*out = (struct survey){.cluster_id = s->shown.cluster_id, .leader = s->status.leader, .count = 1};
+	*out = (struct survey){
+		.cluster_id = s->shown.cluster_id, .leader = s->status.leader, .count = 1};
 	memcpy(out->node, s->shown.name, sizeof(out->node));
 	memcpy(stranger.who.name, s->shown.name, sizeof(stranger.who.name));
 	reporting_describe(s, self ? self : &stranger, now, &out->members[0]);

@@ -1,10 +1,12 @@
 #include "store/server/retention.h"
 
-/* Each compaction is a log entry and a pass over the store: one is made when it has something to do, or now and then. */
+/* Each compaction is a log entry and a pass over the store: one is made when it has something to
+ * do, or now and then. */
 #define STEP_REVISIONS 1000u
 #define STEP_SHARE 100u
 #define PATIENCE_NS INT64_C(5000000000)
-/* From 7/8 of the quota on, an eighth of the history goes at a time; above the quota, half of it. */
+/* From 7/8 of the quota on, an eighth of the history goes at a time; above the quota, half of
+ * it. */
 #define TIGHT_SHARE 8u
 #define OVER_SHARE 2u
 
@@ -41,10 +43,12 @@ static bool worth_it(const struct retention *r, const struct retention_view *v, 
 {
 	uint64_t gain = upto - v->floor;
 	uint64_t share = (v->revision - v->floor) / STEP_SHARE;
-	return gain >= (share > STEP_REVISIONS ? share : STEP_REVISIONS) || r->last_ns == 0 || v->now_ns - r->last_ns >= PATIENCE_NS;
+	return gain >= (share > STEP_REVISIONS ? share : STEP_REVISIONS) || r->last_ns == 0 ||
+	       v->now_ns - r->last_ns >= PATIENCE_NS;
 }
 
-uint64_t retention_due(struct retention *r, const struct retention_rules *rules, const struct retention_view *v)
+uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
+		       const struct retention_view *v)
 {
 	uint64_t upto = crowded_out(rules, v);
 	uint64_t old = aged(rules, v);

@@ -1,6 +1,8 @@
-/* retention.h: how much history the store keeps by itself: what retain= says, and less of it near quota=, the oldest first.
+/* retention.h: how much history the store keeps by itself: what retain= says, and less of it near
+ * quota=, the oldest first.
  *
- * Pure logic: the leader's housekeeping asks it ten times a second, and proposes what it says. Private to store/. */
+ * Pure logic: the leader's housekeeping asks it ten times a second, and proposes what it says.
+ * Private to store/. */
 #ifndef TALLY_STORE_SERVER_RETENTION_H
 #define TALLY_STORE_SERVER_RETENTION_H
 
@@ -28,7 +30,8 @@ struct retention {
 };
 
 /* The revision to compact up to now; 0: let it be. */
-uint64_t retention_due(struct retention *r, const struct retention_rules *rules, const struct retention_view *view);
+uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
+		       const struct retention_view *view);
 /* History yields once the store takes more than this. */
 uint64_t retention_tight_bytes(uint64_t quota);
 /* Is history to yield because the store is near its quota? */

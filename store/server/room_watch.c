@@ -1,4 +1,5 @@
-/* The loop's side of disk_space.h: looks at this node's disk, tells the others, and caps the quota. */
+/* The loop's side of disk_space.h: looks at this node's disk, tells the others, and caps the
+ * quota. */
 #include "store/datadir.h"
 #include "store/server/internal.h"
 
@@ -12,7 +13,8 @@
 #define PLENTY (UINT64_C(1) << 30) /* above this, the others need not be told of each change */
 #define ROOT_SHARE 32u             /* of what is spare, this part of a disk is for root */
 
-/* What LMDB's file takes on the disk. During a commit it has grown, and LMDB does not say so yet. */
+/* What LMDB's file takes on the disk. During a commit it has grown, and LMDB does not say so
+ * yet. */
 static uint64_t store_bytes(const struct store *s)
 {
 	char path[FOLDER_PATH_BYTES];
@@ -31,7 +33,8 @@ static bool look(struct store *s, const struct mvcc_stats *stats, struct room_di
 	wal_writer_stats(s->writer, &log);
 	*out = (struct room_disk){.size = st.f_blocks * st.f_frsize,
 				  .free = st.f_bavail * st.f_frsize,
-				  .reusable = bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
+				  .reusable =
+					  bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
 				  .buffered = stats->buffered_bytes,
 				  .deleting = stats->delete_bytes,
 				  .log = log.bytes,
@@ -43,7 +46,8 @@ static bool look(struct store *s, const struct mvcc_stats *stats, struct room_di
 
 static bool is_news(const struct room_bytes *told, const struct room_bytes *now)
 {
-	return now->left <= PLENTY && (now->spare != told->spare || now->compacted != told->compacted);
+	return now->left <= PLENTY &&
+	       (now->spare != told->spare || now->compacted != told->compacted);
 }
 
 static void tell(struct store *s, struct room_bytes bytes, int64_t now_ns)
@@ -56,7 +60,9 @@ static void tell(struct store *s, struct room_bytes bytes, int64_t now_ns)
 	s->room_told_ns = now_ns;
 	room_encode(&w, bytes);
 	for (uint32_t i = 0; i < members->voters_count + members->learners_count; i++) {
-		uint64_t id = i < members->voters_count ? members->voters[i] : members->learners[i - members->voters_count];
+		uint64_t id = i < members->voters_count
+				      ? members->voters[i]
+				      : members->learners[i - members->voters_count];
 		if (id != s->identity.id)
 			peer_net_send(s->net, id, PEER_ROOM, (struct span){w.data, w.size});
 	}
@@ -69,10 +75,12 @@ uint64_t room_used(const struct mvcc_stats *stats)
 }
 
 /* quota=, or less if a disk takes less. Disks count once their history is deleted up to `floor`. */
-static uint64_t room_capacity(const struct store *s, const struct mvcc_stats *stats, uint64_t floor, int64_t now_ns)
+static uint64_t room_capacity(const struct store *s, const struct mvcc_stats *stats, uint64_t floor,
+			      int64_t now_ns)
 {
 	uint64_t quota = s->config.quota;
-	uint64_t most = room_for_history(&s->room, stats->used_bytes + stats->buffered_bytes, floor, now_ns);
+	uint64_t most = room_for_history(&s->room, stats->used_bytes + stats->buffered_bytes, floor,
+					 now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
@@ -101,7 +109,8 @@ void room_watch(struct store *s, int64_t now_ns)
 	atomic_store(&s->room_under_way, atomic_exchange(&s->room_taken, 0));
 	uint64_t capacity = room_capacity(s, &stats, 0, now_ns);
 	atomic_store(&s->room_capacity, capacity);
-	s->room_capacities[s->room_looks++ % ROOM_LOOKS] = capacity == s->config.quota ? 0 : capacity;
+	s->room_capacities[s->room_looks++ % ROOM_LOOKS] =
+		capacity == s->config.quota ? 0 : capacity;
 	/* The other members have looked at their disks up to one period earlier. */
 	bool late = least->id != s->identity.id && atomic_load(&s->room_known);
 	uint64_t seen = late ? s->room_written_last : written;
@@ -142,16 +151,19 @@ uint64_t room_written_max(const struct store *s, uint32_t uid)
 uint64_t store_quota(const struct store *s, uint32_t uid)
 {
 	uint64_t quota = s->config.quota;
-	uint64_t most = atomic_load(&s->room_live) + atomic_load(uid == 0 ? &s->room_spare : &s->room_left) + 1;
+	uint64_t most = atomic_load(&s->room_live) +
+			atomic_load(uid == 0 ? &s->room_spare : &s->room_left) + 1;
 	return atomic_load(&s->room_known) && (quota == 0 || most < quota) ? most : quota;
 }
 
 /* `staged`: what other writes in pieces still take. */
 static bool has_room(const struct store *s, uint64_t bytes, uint64_t staged, uint32_t uid)
 {
-	/* What was admitted lately shows on no disk yet, and the other members may have admitted as much. */
+	/* What was admitted lately shows on no disk yet, and the other members may have admitted as
+	 * much. */
 	uint64_t under_way = atomic_load(&s->room_under_way) + atomic_load(&s->room_taken) + staged;
-	uint64_t held = uid == 0 ? 0 : atomic_load(&s->disk_bytes) / ROOT_SHARE + MEMBERS * under_way;
+	uint64_t held =
+		uid == 0 ? 0 : atomic_load(&s->disk_bytes) / ROOT_SHARE + MEMBERS * under_way;
 	return !atomic_load(&s->room_known) || bytes + held <= atomic_load(&s->room_spare);
 }
 

@@ -40,7 +40,8 @@ static int open_log(struct store *s, char *why, size_t why_size)
 {
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", s->config.data);
-	struct wal_config config = {.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
+	struct wal_config config = {
+		.dir = dir, .cluster_id = s->identity.cluster_id, .node_id = s->identity.id};
 	config.boot_random = (uint32_t)identity_draw() | 1;
 	struct statvfs disk;
 	if (statvfs(s->config.data, &disk) == 0)
@@ -63,7 +64,8 @@ static int open_apply(struct store *s, const char *dir, char *why, size_t why_si
 		rc = apply_share_locks(s->apply, s->locks);
 	if (rc == -EBADMSG)
 		snprintf(why, why_size,
-			 "%s/data.mdb: this version of tallyfs cannot decode a record that passes its checksum; "
+			 "%s/data.mdb: this version of tallyfs cannot decode a record that passes "
+			 "its checksum; "
 			 "see \"Damaged data\" in operations.md",
 			 dir);
 	else if (rc < 0)
@@ -76,7 +78,8 @@ static int open_mvcc(struct store *s, char *why, size_t why_size)
 	char dir[FOLDER_PATH_BYTES];
 	int rc = folders_settle(s->config.data);
 	if (rc < 0) {
-		snprintf(why, why_size, "%s: cannot put the store in its place: %s", s->config.data, strerror(-rc));
+		snprintf(why, why_size, "%s: cannot put the store in its place: %s", s->config.data,
+			 strerror(-rc));
 		return rc;
 	}
 	folder_path(s->config.data, FOLDER_STORE, dir);
@@ -95,7 +98,8 @@ static int restore_entry(void *ctx, const struct raft_entry *entry)
 	return raft_restore(ctx, entry);
 }
 
-static int open_raft(struct store *s, const struct raft_members *members, char *why, size_t why_size)
+static int open_raft(struct store *s, const struct raft_members *members, char *why,
+		     size_t why_size)
 {
 	struct raft_config config = {
 		.id = s->identity.id,
@@ -117,9 +121,11 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 	};
 	int rc = raft_new(&config, &s->raft);
 	if (rc == 0 && wal_last(s->wal) >= wal_first(s->wal))
-		rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX, restore_entry, s->raft);
+		rc = wal_read(s->wal, wal_first(s->wal), wal_last(s->wal) + 1, SIZE_MAX,
+			      restore_entry, s->raft);
 	if (rc < 0) {
-		snprintf(why, why_size, "%s/wal: the log cannot be replayed: %s", s->config.data, strerror(-rc));
+		snprintf(why, why_size, "%s/wal: the log cannot be replayed: %s", s->config.data,
+			 strerror(-rc));
 		return rc;
 	}
 	pthread_mutex_lock(&s->status_mutex);
@@ -154,7 +160,9 @@ static int check_data(struct store *s, char *why, size_t why_size)
 		return rc;
 	rc = identity_forget(&s->identity, &s->config, why, why_size);
 	if (rc == 0)
-		log_warn("%s has lost the data of this node: it asks the other members for a new place", s->config.data);
+		log_warn("%s has lost the data of this node: it asks the other members for a new "
+			 "place",
+			 s->config.data);
 	return rc;
 }
 
@@ -169,12 +177,14 @@ static int open_part(struct store *s, char *why, size_t why_size)
 	if (rc == 0 && (rc = identity_use(&s->identity, s->config.data)) < 0)
 		snprintf(why, why_size, "%s/node: %s", s->config.data, strerror(-rc));
 	if (rc == 0 && (rc = standing_members(s, &bytes, &members)) < 0)
-		snprintf(why, why_size, "%s/store: the members cannot be read: %s", s->config.data, strerror(-rc));
+		snprintf(why, why_size, "%s/store: the members cannot be read: %s", s->config.data,
+			 strerror(-rc));
 	if (rc == 0)
 		rc = open_raft(s, &members, why, why_size);
 	if (rc == 0) {
 		membership_start(s->membership, s->raft, &members);
-		s->alone = members.voters_count == 1 && members.outgoing_count == 0 && members.voters[0] == s->identity.id;
+		s->alone = members.voters_count == 1 && members.outgoing_count == 0 &&
+			   members.voters[0] == s->identity.id;
 	}
 	writer_free(&bytes);
 	return rc;
@@ -197,9 +207,15 @@ int store_take_part(struct store *s, char *why, size_t why_size)
 	if (rc < 0)
 		return rc;
 	pending_adopt(s->pending, s->identity.id, s->epoch);
-	s->snapshots = snapshots_start(&(struct snapshots_config){
-		.mvcc = s->mvcc, .data = s->config.data, .cluster_id = s->identity.cluster_id, .epoch = s->epoch, .ctx = s, .wake = wake});
-	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch, &applier_events);
+	s->snapshots =
+		snapshots_start(&(struct snapshots_config){.mvcc = s->mvcc,
+							   .data = s->config.data,
+							   .cluster_id = s->identity.cluster_id,
+							   .epoch = s->epoch,
+							   .ctx = s,
+							   .wake = wake});
+	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,
+				   &applier_events);
 	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->takes_part, true);
@@ -218,7 +234,7 @@ static void end_threads(struct store *s)
 		wal_writer_stop(s->writer);
 	loop_drop_fetched(s);
 	if (s->mvcc)
-		mvcc_give_up(s->mvcc);
+		mvcc_stop_waiting(s->mvcc);
 	applier_stop(s->applier);
 	if (s->pending)
 		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
@@ -292,14 +308,16 @@ static bool knows_others(const struct identity *i, const struct store_config *co
 	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
 }
 
-/* With its log and store aside, the node has lost its data: the others give it a new place and a copy. Under its old id it must not go on, for it may have
- * promised what cannot be read. */
-static int open_without_damaged(const struct store_config *config, struct store **out, char *why, size_t why_size)
+/* With its log and store aside, the node has lost its data: the others give it a new place and a
+ * copy. Under its old id it must not go on, for it may have promised what cannot be read. */
+static int open_without_damaged(const struct store_config *config, struct store **out, char *why,
+				size_t why_size)
 {
 	log_error("%s", why);
 	int rc = folders_set_aside(config->data);
 	if (rc < 0) {
-		snprintf(why, why_size, "%s: cannot set the damaged data aside: %s", config->data, strerror(-rc));
+		snprintf(why, why_size, "%s: cannot set the damaged data aside: %s", config->data,
+			 strerror(-rc));
 		return rc;
 	}
 	log_warn("the damaged data is now in %s/" FOLDER_STORE_ASIDE " and " FOLDER_LOG_ASIDE
@@ -311,7 +329,8 @@ static int open_without_damaged(const struct store_config *config, struct store 
 static void advise_recovery(const char *data, char *why, size_t why_size)
 {
 	size_t used = strlen(why);
-	snprintf(why + used, why_size - used, "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
+	snprintf(why + used, why_size - used,
+		 "; if this node is alone, `tallyctl recover %s` saves what can be read", data);
 }
 
 int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size)
@@ -340,7 +359,8 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 		struct identity identity = s->identity;
 		char *data = strdup(config->data);
 		s->identity.lock_fd = -1; /* DATA stays locked until it is as it was */
-		bool damaged = s->unreadable, replaceable = damaged && knows_others(&identity, config);
+		bool damaged = s->unreadable,
+		     replaceable = damaged && knows_others(&identity, config);
 		teardown(s);
 		identity_withdraw(&identity, data);
 		identity_close(&identity);
@@ -373,7 +393,9 @@ static void settled(struct store_op *op)
 
 void store_settle(struct store *s)
 {
-	struct settling w = {.op.done = settled, .mutex = PTHREAD_MUTEX_INITIALIZER, .over = PTHREAD_COND_INITIALIZER};
+	struct settling w = {.op.done = settled,
+			     .mutex = PTHREAD_MUTEX_INITIALIZER,
+			     .over = PTHREAD_COND_INITIALIZER};
 	if (!s->alone)
 		return;
 	store_barrier(s, &w.op);
@@ -385,7 +407,8 @@ void store_settle(struct store *s)
 	pthread_mutex_destroy(&w.mutex);
 }
 
-/* A leader that stops hands over first, so that nobody waits for an election; bounded, since the others may be gone. */
+/* A leader that stops hands over first, so that nobody waits for an election; bounded, since the
+ * others may be gone. */
 static void hand_over(struct store *s)
 {
 	struct timespec until;
@@ -430,12 +453,14 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
-/* As after any barrier, nothing is applied while `done` runs, and all that is applied was told to its callers. */
+/* As after any barrier, nothing is applied while `done` runs, and all that is applied was told to
+ * its callers. */
 static bool read_under_lease(struct store *s, struct store_op *op)
 {
 	uint64_t index;
 
-	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->disk_error) != 0 || !applier_hold(s->applier, index))
+	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->disk_error) != 0 ||
+	    !applier_hold(s->applier, index))
 		return false;
 	if (settle_needed(s, op)) {
 		applier_release(s->applier);
@@ -481,7 +506,8 @@ static bool dates_files(const struct command *c)
 	}
 }
 
-/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here. Root can set ACLs on a full disk. */
+/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here.
+ * Root can set ACLs on a full disk. */
 static size_t content_in_one_entry(const struct command *c)
 {
 	struct draft_step step;
@@ -489,11 +515,13 @@ static size_t content_in_one_entry(const struct command *c)
 		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->key2.size + c->value.size;
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c) ? stage_content_bytes(c) : 0;
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c)
+		       ? stage_content_bytes(c)
+		       : 0;
 }
 
-/* What makes the store larger is refused at the quota; what was written to a handle has been admitted at its write(2), unless a disk is full
- * by now. */
+/* What makes the store larger is refused at the quota; what was written to a handle has been
+ * admitted at its write(2), unless a disk is full by now. */
 static int admit(struct store *s, const struct command *c)
 {
 	int error = dates_files(c) ? store_writable(s) : 0;
@@ -505,13 +533,17 @@ static int admit(struct store *s, const struct command *c)
 		return error;
 	switch (c->type) {
 	case COMMAND_PUT:
-		return c->value.size > s->config.max_file ? -EFBIG : store_admit_value(s, c->key, c->value.size, c->uid);
+		return c->value.size > s->config.max_file
+			       ? -EFBIG
+			       : store_admit_value(s, c->key, c->value.size, c->uid);
 	case COMMAND_DRAFT:
 		return c->author.known ? 0 : -EPROTONOSUPPORT;
 	case COMMAND_TXN:
 		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
 	case COMMAND_LOAD:
-		return c->value.size > RAFT_ENTRY_BYTES_MAX - 4096 ? -EMSGSIZE : store_admit(s, c->value.size, c->uid);
+		return c->value.size > RAFT_ENTRY_BYTES_MAX - 4096
+			       ? -EMSGSIZE
+			       : store_admit(s, c->value.size, c->uid);
 	case COMMAND_MKDIR:
 	case COMMAND_SYMLINK:
 	case COMMAND_MKNOD:
@@ -532,7 +564,8 @@ static void store_stamp(struct store *s, struct command *c)
 	c->checked = format >= MVCC_FORMAT_CHECKS;
 	if (dates_files(c) || c->type == COMMAND_LEASE_REVOKE)
 		quota_stamp_budget(s, c);
-	a->known = format >= MVCC_FORMAT_AUTHORS && (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
+	a->known = format >= MVCC_FORMAT_AUTHORS &&
+		   (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
 	if (!a->known)
 		return;
 	if (!named)
@@ -544,7 +577,8 @@ static bool store_must_wait(struct store *s, const struct command *c, struct thr
 {
 	if (!dates_files(c))
 		return false;
-	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c), command_payer(c), c->type == COMMAND_DRAFT};
+	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c),
+				       command_payer(c), c->type == COMMAND_DRAFT};
 	return !throttle_passes(s, need);
 }
 
@@ -558,7 +592,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
 		pending_add_failed(s->pending, op, error);
-	} else if (!stage_submit(s, &stamped, store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
+	} else if (!stage_submit(s, &stamped, store_must_wait(s, &stamped, &need) ? &need : NULL,
+				 op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
 		if (!gather_add(&s->gather))
@@ -585,7 +620,8 @@ void store_expire(struct store *s, struct store_op *heir, int64_t began_ns)
 
 void store_cancel(struct store *s, struct store_op *op)
 {
-	/* Those of members are cancelled by the end of the endpoint alone, which wants all of them gone. */
+	/* Those of members are cancelled by the end of the endpoint alone, which wants all of them
+	 * gone. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->requests_dropped, true);
 	else

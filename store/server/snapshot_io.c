@@ -1,4 +1,5 @@
-/* What the replica loop has to do with snapshots: frames to and from their thread, a new one into raft, and the log trimmed as far as they allow. */
+/* What the replica loop has to do with snapshots: frames to and from their thread, a new one into
+ * raft, and the log trimmed as far as they allow. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -25,7 +26,8 @@ static void is_over(void *ctx, uint64_t to)
 /* Two that are both damaged do not give the lead to each other all the time. */
 #define GIVE_WAY_AGAIN_NS INT64_C(10000000000)
 
-/* It goes on for what can be read. But a member that needs a snapshot needs another leader; until there is one this is tried again. */
+/* It goes on for what can be read. But a member that needs a snapshot needs another leader; until
+ * there is one this is tried again. */
 static void is_damaged(void *ctx)
 {
 	struct store *s = ctx;
@@ -37,11 +39,13 @@ static void is_damaged(void *ctx)
 		s->gave_way_ns = now_ns;
 }
 
-/* The configuration as of the snapshot; one from before it was kept in the store has that of now. */
+/* The configuration as of the snapshot; one from before it was kept in the store has that of
+ * now. */
 static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft_members *out)
 {
 	size_t size = 0;
-	int rc = mvcc_get_meta(m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, bytes, &size);
+	int rc =
+		mvcc_get_meta(m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, bytes, &size);
 	if (rc == 0)
 		return raft_members_decode((struct span){*bytes, size}, out);
 	if (rc == -ENOENT)
@@ -103,7 +107,8 @@ int loop_switch_stores(void *ctx, uint64_t index, uint64_t term)
 }
 
 /* Who has what would be kept without them needs nothing held back. */
-static void note_caught_up(struct store *s, const struct raft_status *status, struct trim_facts facts)
+static void note_caught_up(struct store *s, const struct raft_status *status,
+			   struct trim_facts facts)
 {
 	if (facts.held == UINT64_MAX || status->role != RAFT_LEADER)
 		return;

@@ -17,27 +17,32 @@ static bool lately(const struct standing *shown, int64_t at_ns)
 }
 
 /* Two nodes with different keys refuse each other's frames. False: they do not. */
-static bool describe_keys(const struct store *s, const struct standing *shown, struct store_status *out)
+static bool describe_keys(const struct store *s, const struct standing *shown,
+			  struct store_status *out)
 {
 	const char *why = NULL;
 	if (lately(shown, shown->forged_ns))
 		why = "their secret= differs from the one of this node";
 	else if (lately(shown, shown->unsealed_ns))
-		why = s->config.secret ? "this node has a secret=, and they have none" : "they have a secret=, and this node has none";
+		why = s->config.secret ? "this node has a secret=, and they have none"
+				       : "they have a secret=, and this node has none";
 	if (why)
-		snprintf(out->health, sizeof(out->health), "no leader: other nodes refuse this node's messages: %s", why);
+		snprintf(out->health, sizeof(out->health),
+			 "no leader: other nodes refuse this node's messages: %s", why);
 	return why;
 }
 
 static const char *damage_advice(const struct store *s)
 {
-	return s->net ? STORE_DAMAGED_ADVICE : "stop this node and run `tallyctl recover DATA`, which names what is lost";
+	return s->net ? STORE_DAMAGED_ADVICE
+		      : "stop this node and run `tallyctl recover DATA`, which names what is lost";
 }
 
 void store_note_damage(struct store *s)
 {
 	if (!atomic_exchange(&s->damaged, true))
-		log_error("the store in %s is damaged: something in it fails its checks; %s", s->config.data, damage_advice(s));
+		log_error("the store in %s is damaged: something in it fails its checks; %s",
+			  s->config.data, damage_advice(s));
 }
 
 /* It goes on for what can be read. */
@@ -46,26 +51,31 @@ static bool describe_damage(struct store *s, struct store_status *out)
 	char key[MVCC_DAMAGED_BYTES];
 	bool found = mvcc_damaged(s->mvcc, key);
 	if (found)
-		snprintf(out->health, sizeof(out->health), "this node's store is damaged: '%s' fails its checks; %s", key,
+		snprintf(out->health, sizeof(out->health),
+			 "this node's store is damaged: '%s' fails its checks; %s", key,
 			 s->net ? STORE_DAMAGED_ADVICE : "delete it, or write it anew");
 	else if (atomic_load(&s->damaged))
-		snprintf(out->health, sizeof(out->health), "this node's store is damaged: something in it fails its checks; %s",
+		snprintf(out->health, sizeof(out->health),
+			 "this node's store is damaged: something in it fails its checks; %s",
 			 damage_advice(s));
 	return found || atomic_load(&s->damaged);
 }
 
-static void describe_room(const struct store *s, const struct standing *shown, struct store_status *out)
+static void describe_room(const struct store *s, const struct standing *shown,
+			  struct store_status *out)
 {
 	uint64_t id = atomic_load(&s->room_member);
 	const struct member *m = members_find(&shown->members, id);
 	const char *other = id == shown->id ? shown->name : "another member";
 	snprintf(out->health, sizeof(out->health),
 		 "disk is nearly full: %s has room for %" PRIu64
-		 " KiB of new data; remove other files from its disk, or files from this file system",
+		 " KiB of new data; remove other files from its disk, or files from this file "
+		 "system",
 		 m ? m->who.name : other, (uint64_t)atomic_load(&s->room_left) / 1024);
 }
 
-static void describe_health(struct store *s, const struct raft_status *raft, const struct standing *shown, const struct mvcc_stats *mvcc,
+static void describe_health(struct store *s, const struct raft_status *raft,
+			    const struct standing *shown, const struct mvcc_stats *mvcc,
 			    struct store_status *out)
 {
 	int error = atomic_load(&s->disk_error);
@@ -73,26 +83,32 @@ static void describe_health(struct store *s, const struct raft_status *raft, con
 	if (loop_boots_health(s, out->health, sizeof(out->health)))
 		return;
 	if (diverged != 0)
-		snprintf(out->health, sizeof(out->health),
-			 "diverged at index %" PRIu64 ": this node holds something else than the majority; it takes no more part",
-			 diverged);
+		snprintf(
+			out->health, sizeof(out->health),
+			"diverged at index %" PRIu64
+			": this node holds something else than the majority; it takes no more part",
+			diverged);
 	else if (describe_damage(s, out))
 		return;
 	else if (error < 0)
-		snprintf(out->health, sizeof(out->health), "this node's disk failed: %s; it takes no more part", strerror(-error));
+		snprintf(out->health, sizeof(out->health),
+			 "this node's disk failed: %s; it takes no more part", strerror(-error));
 	else if (atomic_load(&s->disk_stalls) && !room_is_short(s))
 		snprintf(out->health, sizeof(out->health),
-			 "this node's disk has stalled: it has taken no write for over %d s; check the device and its free space",
+			 "this node's disk has stalled: it has taken no write for over %d s; check "
+			 "the device and its free space",
 			 STORE_STALL_S);
 	else if (raft->leader == 0 && describe_keys(s, shown, out))
 		return;
 	else if (shown->unresolved[0])
-		snprintf(out->health, sizeof(out->health), "%sthe host name of the member address %s does not resolve",
+		snprintf(out->health, sizeof(out->health),
+			 "%sthe host name of the member address %s does not resolve",
 			 raft->leader == 0 ? "no leader: " : "", shown->unresolved);
 	else if (shown->health[0])
 		snprintf(out->health, sizeof(out->health), "%s", shown->health);
 	else if (raft->leader == 0)
-		snprintf(out->health, sizeof(out->health), "no leader: a majority of the %u members does not answer",
+		snprintf(out->health, sizeof(out->health),
+			 "no leader: a majority of the %u members does not answer",
 			 shown->members.raft.voters_count);
 	else if (catch_up_describe(s, raft, out->health, sizeof(out->health)))
 		return;
@@ -102,14 +118,16 @@ static void describe_health(struct store *s, const struct raft_status *raft, con
 		describe_room(s, shown, out);
 	else if (quota_is_reached(s, mvcc))
 		snprintf(out->health, sizeof(out->health),
-			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64 "; deleting works",
-			 mvcc->live_bytes + mvcc->held_bytes, s->config.quota);
+			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
+			 "; deleting works",
+			 mvcc->live_bytes + mvcc->pinned_bytes, s->config.quota);
 	else
 		snprintf(out->health, sizeof(out->health), "ok");
 }
 
 /* Whatever the reason is. */
-static void describe_reads(struct store *s, const struct raft_status *raft, struct store_status *out)
+static void describe_reads(struct store *s, const struct raft_status *raft,
+			   struct store_status *out)
 {
 	size_t used = strlen(out->health);
 	if (raft->leader == 0 && s->config.degraded_serial && store_cut_off(s))
@@ -187,7 +205,8 @@ static void status_unconfirmed(struct store *s, struct writer *out)
 	draft_cache_get(apply_drafts(s->apply), &drafts);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0)
-			size += (size_t)snprintf(list + size, sizeof(list) - size, " %" PRIu64, drafts.all[i].revision + 1);
+			size += (size_t)snprintf(list + size, sizeof(list) - size, " %" PRIu64,
+						 drafts.all[i].revision + 1);
 	if (size > 0)
 		writer_line(out, "unconfirmed:%s", list);
 }
@@ -229,7 +248,8 @@ void store_status_text(struct store *s, struct writer *out)
 	writer_line(out, "requests_refused: %" PRIu64, t.requests_refused);
 	writer_line(out, "requests_replayed: %" PRIu64, t.requests_replayed);
 	if (s->config.leased)
-		writer_line(out, "read_lease: %s", read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
+		writer_line(out, "read_lease: %s",
+			    read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
 	status_unconfirmed(s, out);
 	timekeeping_text(s, out);
 	writer_line(out, "silent: %s", t.silent);

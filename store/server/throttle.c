@@ -25,7 +25,8 @@ struct throttled {
 static bool throttle_awaits_log(struct store *s, const struct throttle_need *need)
 {
 	uint64_t taken = atomic_load(&s->log_taken), bytes = need->content;
-	if (!atomic_load(&s->room_known) || (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
+	if (!atomic_load(&s->room_known) ||
+	    (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
 		return false;
 	bool too_much = taken + bytes > atomic_load(&s->own_disk_free_bytes) / LOG_PART;
 	return atomic_load(&s->log_is_long) || (taken > SMALL_BYTES && too_much);

@@ -1,4 +1,5 @@
-/* timekeeping.c: the loop's hands for clock_skew.c: asks the others for their time, dates what this node proposes as the leader, and watches its own clock. */
+/* timekeeping.c: the loop's hands for clock_skew.c: asks the others for their time, dates what this
+ * node proposes as the leader, and watches its own clock. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/server/internal.h"
@@ -17,7 +18,8 @@ static struct clocks_now timekeeping_now(void)
 
 bool timekeeping_agree(struct store *s, int64_t *least_ns, int64_t *most_ns)
 {
-	return clocks_agree(&s->clocks, raft_members_now(s->raft), s->identity.id, timekeeping_now(), least_ns, most_ns);
+	return clocks_agree(&s->clocks, raft_members_now(s->raft), s->identity.id,
+			    timekeeping_now(), least_ns, most_ns);
 }
 
 bool timekeeping_date(void *ctx, struct span command)
@@ -45,7 +47,9 @@ static void timekeeping_ask(struct store *s, const struct raft_members *members)
 	struct writer w = {0};
 	clocks_encode(&w, &(struct clocks_note){.asked_ns = clock_mono_ns()});
 	for (uint32_t i = 0; i < members->voters_count + members->learners_count; i++) {
-		uint64_t id = i < members->voters_count ? members->voters[i] : members->learners[i - members->voters_count];
+		uint64_t id = i < members->voters_count
+				      ? members->voters[i]
+				      : members->learners[i - members->voters_count];
 		if (s->net && id != s->identity.id)
 			peer_net_send(s->net, id, PEER_CLOCK, (struct span){w.data, w.size});
 	}
@@ -93,10 +97,12 @@ static void timekeeping_settle(struct store *s, int64_t error_ns)
 	if (error_ns != 0 && before_ns == 0 && timekeeping_health(s, text, sizeof(text)))
 		log_error("%s", text);
 	if (error_ns == 0 && before_ns != 0)
-		log_info("this node's clock agrees with a majority of the members again; it takes writes");
+		log_info("this node's clock agrees with a majority of the members again; it takes "
+			 "writes");
 }
 
-/* When a machine has slept, its clock seems to be wrong until the others have answered: so two looks have to agree. */
+/* When a machine has slept, its clock seems to be wrong until the others have answered: so two
+ * looks have to agree. */
 void timekeeping_run(struct store *s, int64_t now_ns)
 {
 	int64_t least_ns, most_ns;
@@ -126,7 +132,8 @@ bool timekeeping_health(struct store *s, char *out, size_t size)
 	if (error_ns == 0)
 		return false;
 	snprintf(out, size,
-		 "this node's clock is %lld s %s a majority of the members, so it refuses writes: set the clock, and see that NTP runs",
+		 "this node's clock is %lld s %s a majority of the members, so it refuses writes: "
+		 "set the clock, and see that NTP runs",
 		 (llabs(error_ns) + 500000000) / 1000000000, error_ns > 0 ? "ahead of" : "behind");
 	return true;
 }
@@ -156,7 +163,8 @@ void timekeeping_text(struct store *s, struct writer *out)
 		uint64_t id = m->table[i].id;
 		if (id == shown.id)
 			timekeeping_line(out, m->table[i].who.name, now.wall_ns - least_ns);
-		else if (raft_members_has(&m->raft, id) && clocks_of(&clocks, id, now.mono_ns, &wall_ns))
+		else if (raft_members_has(&m->raft, id) &&
+			 clocks_of(&clocks, id, now.mono_ns, &wall_ns))
 			timekeeping_line(out, m->table[i].who.name, wall_ns - least_ns);
 	}
 	writer_u8(out, '\n');

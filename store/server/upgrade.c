@@ -10,7 +10,8 @@
 /* After this time the sender may run an older version again. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
 
-_Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_CHECKS, "frames can name each format");
+_Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_CHECKS,
+	       "frames can name each format");
 
 uint32_t store_format(struct store *s)
 {

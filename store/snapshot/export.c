@@ -69,7 +69,8 @@ int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *ma
 	struct slot *s = find(d, 0);
 	rc = s ? mvcc_dump_open(d->mvcc, &dump) : -EBUSY;
 	if (rc == 0) {
-		*s = (struct slot){.id = ++d->last_id, .dump = dump, .begun_ns = now_ns, .used_ns = now_ns};
+		*s = (struct slot){
+			.id = ++d->last_id, .dump = dump, .begun_ns = now_ns, .used_ns = now_ns};
 		*id = s->id;
 		writer_raw(manifest, mvcc_dump_manifest(dump).data, mvcc_dump_manifest(dump).size);
 	}
@@ -77,7 +78,8 @@ int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *ma
 	return rc;
 }
 
-static int read_page(struct slot *s, uint64_t number, struct dump_position *at, struct writer *chunk)
+static int read_page(struct slot *s, uint64_t number, struct dump_position *at,
+		     struct writer *chunk)
 {
 	size_t from = chunk->size;
 	if (number != s->pages && number + 1 != s->pages)
@@ -93,7 +95,8 @@ static int read_page(struct slot *s, uint64_t number, struct dump_position *at, 
 	return rc;
 }
 
-int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number, struct dump_position *at, struct writer *chunk, uint32_t *sum)
+int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
+	       struct dump_position *at, struct writer *chunk, uint32_t *sum)
 {
 	int rc = -ENOENT;
 	pthread_mutex_lock(&d->mutex);
@@ -122,7 +125,8 @@ void dumps_expire(struct dumps *d, int64_t now_ns)
 		return;
 	for (unsigned i = 0; i < DUMPS_MAX; i++) {
 		struct slot *s = &d->slots[i];
-		if (s->id && (now_ns - s->used_ns >= DUMPS_IDLE_NS || now_ns - s->begun_ns >= DUMPS_LIFE_NS))
+		if (s->id &&
+		    (now_ns - s->used_ns >= DUMPS_IDLE_NS || now_ns - s->begun_ns >= DUMPS_LIFE_NS))
 			end_slot(s);
 	}
 	pthread_mutex_unlock(&d->mutex);

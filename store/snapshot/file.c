@@ -7,7 +7,8 @@
  *	end     0 u32 0                  4 u32 sum: CRC32C of all chunks one after the other
  *	        8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
  *
- * Valid: nothing follows the end, and the chunks are all that the manifest says, in order, each entry good. */
+ * Valid: nothing follows the end, and the chunks are all that the manifest says, in order, each
+ * entry good. */
 #include "store/snapshot/file.h"
 
 #include "base/crc32c.h"
@@ -95,7 +96,8 @@ static bool put_head(struct snapshot_file *f)
 	return done;
 }
 
-int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out, char *why, size_t why_size)
+int snapshot_file_create(const char *path, struct span manifest, struct snapshot_file **out,
+			 char *why, size_t why_size)
 {
 	struct dump_manifest m;
 	if (strlen(path) >= PATH_MAX)
@@ -104,7 +106,8 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 		return refuse(why, why_size, -EBADMSG, path, "what was received is no snapshot");
 	struct snapshot_file *f = file_new(path);
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
-	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size}, &f->manifest);
+	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
+			     &f->manifest);
 	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || !put_head(f)) {
@@ -145,9 +148,10 @@ int snapshot_file_finish(struct snapshot_file *f, char *why, size_t why_size)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = refuse(why, why_size, -EBADMSG, f->path, "what was received is not the whole snapshot");
-	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 || rename(f->temporary, f->path) != 0 ||
-		 durable_name(f->path) < 0)
+		rc = refuse(why, why_size, -EBADMSG, f->path,
+			    "what was received is not the whole snapshot");
+	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 ||
+		 rename(f->temporary, f->path) != 0 || dir_sync_parent(f->path) < 0)
 		rc = failed(why, why_size, f->path);
 	if (rc < 0)
 		snapshot_file_abandon(f);
@@ -170,12 +174,14 @@ static bool get(struct snapshot_file *f, void *out, size_t size)
 	return fread(out, 1, size, f->stream) == size;
 }
 
-/* Does the checksum fit with our format number in place of the stored one? `size` bytes come before the checksum. */
+/* Does the checksum fit with our format number in place of the stored one? `size` bytes come before
+ * the checksum. */
 static bool head_is_ours(const uint8_t *bytes, size_t size)
 {
 	const uint32_t format = FORMAT;
 	struct reader end = reader_over(bytes + size, 4);
-	return reader_u32(&end) == crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
+	return reader_u32(&end) ==
+	       crc32c(crc32c(crc32c(0, bytes, 8), &format, 4), bytes + 12, size - 12);
 }
 
 static int read_head(struct snapshot_file *f, char *why, size_t why_size)
@@ -192,14 +198,17 @@ static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 	bool whole = size <= DUMP_MANIFEST_BYTES_MAX && get(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
 	if (format != FORMAT && !ours) {
-		snprintf(why, why_size, "%s is in format %u, this program knows format %u: use the version that wrote it", f->path, format,
-			 FORMAT);
+		snprintf(why, why_size,
+			 "%s is in format %u, this program knows format %u: use the version that "
+			 "wrote it",
+			 f->path, format, FORMAT);
 		return -EBADMSG;
 	}
 	if (!whole)
 		return damaged(f, why, why_size, "its head is not whole");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
-	if (format != FORMAT || !ours || dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
+	if (format != FORMAT || !ours ||
+	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
 		return damaged(f, why, why_size, "its head fails its check");
 	return 0;
 }
@@ -245,8 +254,8 @@ static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], char *why
 	uint32_t sum = reader_u32(&r);
 	uint64_t size = reader_u64(&r);
 	uint64_t chunks = reader_u64(&r);
-	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes || chunks != p->chunks ||
-	    dump_end_check(&f->manifest, p, sum))
+	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes ||
+	    chunks != p->chunks || dump_end_check(&f->manifest, p, sum))
 		return damaged(f, why, why_size, "the checksum of the whole is not right");
 	if (fgetc(f->stream) != EOF)
 		return damaged(f, why, why_size, "something follows its end");
@@ -269,7 +278,8 @@ int snapshot_file_next(struct snapshot_file *f, struct span *chunk, char *why, s
 	if (size > DUMP_CHUNK_BYTES_MAX || !get(f, f->chunk, size))
 		return damaged(f, why, why_size, "a chunk is cut off");
 	*chunk = (struct span){f->chunk, size};
-	if (crc32c(0, f->chunk, size) != crc || dump_chunk_check(&f->manifest, *chunk, &f->progress))
+	if (crc32c(0, f->chunk, size) != crc ||
+	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
 		return damaged(f, why, why_size, "a chunk fails its check");
 	return 1;
 }

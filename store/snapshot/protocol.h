@@ -1,10 +1,11 @@
-/* protocol.h: what two members say to each other while one gives the other a snapshot: the payload of a PEER_SNAPSHOT frame. Private to store/.
+/* protocol.h: what two members say to each other while one gives the other a snapshot: the payload
+ * of a PEER_SNAPSHOT frame. Private to store/.
  *
  *	source -> sink  OFFER   I have one for you                sink -> source  PULL  send chunks, from here to there
  *	source -> sink  CHUNK   one of them                       either way      OVER  that is the end of it
  *
- * The sink asks, a few chunks ahead, so it sets the pace, and asks again for what got lost. The source keeps a read transaction, and where it stands.
- * The table stands in protocol.c. */
+ * The sink asks, a few chunks ahead, so it sets the pace, and asks again for what got lost. The
+ * source keeps a read transaction, and where it stands. The table stands in protocol.c. */
 #ifndef TALLY_STORE_SNAPSHOT_PROTOCOL_H
 #define TALLY_STORE_SNAPSHOT_PROTOCOL_H
 
@@ -26,7 +27,9 @@ struct transfer_frame {
 	struct span manifest; /* OFFER */
 	uint64_t number;      /* PULL: the first chunk wanted; CHUNK: which it is, from 0 */
 	uint64_t until;       /* PULL: chunks below this one may be sent */
-	bool again;           /* PULL: something was lost: begin at `number`, which lies behind `at`, even if it was sent before */
+	/* PULL: something was lost: begin at `number`, which lies behind `at`, even if it was sent
+	 * before */
+	bool again;
 	struct dump_position at;
 	bool last;    /* CHUNK */
 	uint32_t sum; /* CHUNK: of all chunks up to this one */

@@ -79,8 +79,12 @@ static void pull(struct sink *k, bool again, int64_t now_ns)
 	k->until = p->chunks + SINK_AHEAD;
 	k->again_ns = now_ns + SINK_AGAIN_NS;
 	send(k, k->from,
-	     &(struct transfer_frame){
-		     .kind = TRANSFER_PULL, .id = k->id, .number = p->chunks, .until = k->until, .again = again, .at = p->at});
+	     &(struct transfer_frame){.kind = TRANSFER_PULL,
+				      .id = k->id,
+				      .number = p->chunks,
+				      .until = k->until,
+				      .again = again,
+				      .at = p->at});
 }
 
 static void become_idle(struct sink *k)
@@ -106,7 +110,8 @@ static void fail(struct sink *k, int error)
 	discard(k, TRANSFER_FAILED);
 }
 
-/* Sessions and the like are read when the store is put in place; what cannot be read then must be known before. */
+/* Sessions and the like are read when the store is put in place; what cannot be read then must be
+ * known before. */
 static int try_apply(struct mvcc *m)
 {
 	struct apply *a;
@@ -118,8 +123,10 @@ static int try_apply(struct mvcc *m)
 
 static void hand_over(struct sink *k)
 {
-	struct mvcc_config config = {
-		.dir = k->dir, .cluster_id = k->config.cluster_id, .map_bytes = k->config.map_bytes, .no_sync = k->config.no_sync};
+	struct mvcc_config config = {.dir = k->dir,
+				     .cluster_id = k->config.cluster_id,
+				     .map_bytes = k->config.map_bytes,
+				     .no_sync = k->config.no_sync};
 	struct mvcc *store = NULL;
 	mvcc_load_close(k->load);
 	k->load = NULL;
@@ -150,8 +157,10 @@ static void complete(struct sink *k, uint32_t sum)
 static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
 {
 	struct writer name = {0};
-	struct mvcc_load_config config = {
-		.dir = k->dir, .cluster_id = k->config.cluster_id, .map_bytes = k->config.map_bytes, .no_sync = k->config.no_sync};
+	struct mvcc_load_config config = {.dir = k->dir,
+					  .cluster_id = k->config.cluster_id,
+					  .map_bytes = k->config.map_bytes,
+					  .no_sync = k->config.no_sync};
 	k->from = from;
 	k->id = f->id;
 	k->attempts = 0;
@@ -159,7 +168,8 @@ static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f,
 	k->why[0] = '\0';
 	writer_u64(&name, from);
 	writer_u64(&name, f->id);
-	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load, k->why, sizeof(k->why));
+	int rc = mvcc_load_open(&config, (struct span){name.data, name.size}, f->manifest, &k->load,
+				k->why, sizeof(k->why));
 	writer_free(&name);
 	if (rc < 0) {
 		fail(k, rc);
@@ -167,15 +177,17 @@ static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f,
 	}
 	k->state = PULLING;
 	k->resumed_bytes = mvcc_load_progress(k->load)->bytes;
-	say(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on", (unsigned long long)k->manifest.index,
-	    (unsigned long long)k->manifest.bytes, (unsigned long long)k->resumed_bytes);
+	say(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on",
+	    (unsigned long long)k->manifest.index, (unsigned long long)k->manifest.bytes,
+	    (unsigned long long)k->resumed_bytes);
 	if (mvcc_load_is_complete(k->load))
 		complete(k, mvcc_load_progress(k->load)->sum);
 	else
 		pull(k, true, now_ns);
 }
 
-static void take_offer(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
+static void take_offer(struct sink *k, uint64_t from, const struct transfer_frame *f,
+		       int64_t now_ns)
 {
 	struct dump_manifest m;
 	if (k->state != IDLE && from == k->from && f->id == k->id)

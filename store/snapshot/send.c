@@ -21,7 +21,8 @@ struct session {
 	uint64_t id;
 	struct mvcc_dump *dump; /* while OFFERED or SENDING */
 	uint64_t index;         /* of the snapshot */
-	int64_t due_ns;         /* WAITING: not before; OFFERED, SENDING: the next offer; LINGERING: the end */
+	/* WAITING: not before; OFFERED, SENDING: the next offer; LINGERING: the end */
+	int64_t due_ns;
 	int64_t heard_ns;
 	uint64_t next; /* the chunk to be sent next, and where it begins */
 	struct dump_position at;
@@ -106,7 +107,8 @@ static struct session *make_room(struct source *s)
 {
 	struct session *oldest = NULL;
 	for (size_t i = 0; i < SESSIONS_MAX; i++)
-		if (s->sessions[i].state == LINGERING && (!oldest || s->sessions[i].due_ns < oldest->due_ns))
+		if (s->sessions[i].state == LINGERING &&
+		    (!oldest || s->sessions[i].due_ns < oldest->due_ns))
 			oldest = &s->sessions[i];
 	return oldest;
 }
@@ -133,11 +135,14 @@ void source_lead(struct source *s, bool leads)
 static void offer(struct source *s, struct session *x, int64_t now_ns)
 {
 	x->due_ns = now_ns + SOURCE_OFFER_NS;
-	send(s, x->to, &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = x->id, .manifest = mvcc_dump_manifest(x->dump)});
+	send(s, x->to,
+	     &(struct transfer_frame){
+		     .kind = TRANSFER_OFFER, .id = x->id, .manifest = mvcc_dump_manifest(x->dump)});
 }
 
-/* Back to the end of the line, without a picture of a state that grows old. A new one is for the leader to take: in one that another member takes
- * may be what was committed in terms that `to` has not heard of, and it would vouch for that to the leader whom it still follows. */
+/* Back to the end of the line, without a picture of a state that grows old. A new one is for the
+ * leader to take: in one that another member takes may be what was committed in terms that `to` has
+ * not heard of, and it would vouch for that to the leader whom it still follows. */
 static void put_off(struct source *s, struct session *x, int64_t until_ns)
 {
 	uint64_t to = x->to;
@@ -172,12 +177,16 @@ static void finish(struct source *s, struct session *x, int64_t now_ns, uint8_t 
 {
 	uint64_t to = x->to;
 	if (outcome == TRANSFER_BUSY || outcome == TRANSFER_FAILED) {
-		put_off(s, x, now_ns + (outcome == TRANSFER_BUSY ? SOURCE_RETRY_NS : SOURCE_FAILED_NS));
+		put_off(s, x,
+			now_ns + (outcome == TRANSFER_BUSY ? SOURCE_RETRY_NS : SOURCE_FAILED_NS));
 		return;
 	}
 	close_dump(x);
 	if (outcome == TRANSFER_TAKEN)
-		*x = (struct session){.state = LINGERING, .to = to, .index = x->index, .due_ns = now_ns + SOURCE_IDLE_NS};
+		*x = (struct session){.state = LINGERING,
+				      .to = to,
+				      .index = x->index,
+				      .due_ns = now_ns + SOURCE_IDLE_NS};
 	else
 		end_session(x);
 	s->ports.over(s->ports.ctx, to);
@@ -220,7 +229,9 @@ void source_frame(struct source *s, uint64_t from, const struct transfer_frame *
 	if (f->kind != TRANSFER_PULL)
 		return;
 	if (!known || !pull(x, f)) {
-		send(s, from, &(struct transfer_frame){.kind = TRANSFER_OVER, .id = f->id, .outcome = TRANSFER_GONE});
+		send(s, from,
+		     &(struct transfer_frame){
+			     .kind = TRANSFER_OVER, .id = f->id, .outcome = TRANSFER_GONE});
 		return;
 	}
 	x->state = SENDING;
@@ -238,7 +249,9 @@ static void send_chunk(struct source *s, struct session *x, int64_t now_ns)
 	writer_clear(&s->chunk);
 	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
 	if (rc < 0) {
-		send(s, x->to, &(struct transfer_frame){.kind = TRANSFER_OVER, .id = x->id, .outcome = TRANSFER_GONE});
+		send(s, x->to,
+		     &(struct transfer_frame){
+			     .kind = TRANSFER_OVER, .id = x->id, .outcome = TRANSFER_GONE});
 		put_off(s, x, now_ns + SOURCE_FAILED_NS);
 		if (rc == -EIO)
 			s->ports.damaged(s->ports.ctx);

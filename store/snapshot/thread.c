@@ -158,9 +158,10 @@ static int64_t deadline_of(const struct snapshots *t)
 static bool await(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
-	struct timespec until = {.tv_sec = deadline_ns / 1000000000, .tv_nsec = deadline_ns % 1000000000};
-	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 && !t->lost_lead && !t->settled &&
-	       clock_mono_ns() < deadline_ns) {
+	struct timespec until = {.tv_sec = deadline_ns / 1000000000,
+				 .tv_nsec = deadline_ns % 1000000000};
+	while (!t->stop && t->in.count == 0 && t->wanted_count == 0 && t->caught_up_count == 0 &&
+	       !t->lost_lead && !t->settled && clock_mono_ns() < deadline_ns) {
 		if (deadline_ns == INT64_MAX)
 			pthread_cond_wait(&t->work, &t->mutex);
 		else

@@ -1,7 +1,8 @@
-/* thread.h: the thread that gives and takes snapshots: its disk reads and writes hold up neither the replica loop nor apply. Private to store/.
+/* thread.h: the thread that gives and takes snapshots: its disk reads and writes hold up neither
+ * the replica loop nor apply. Private to store/.
  *
- * It runs a source and a sink (send.h, receive.h). Frames come from the loop and go back to it, through two short queues that drop what is too much, as
- * the network does. */
+ * It runs a source and a sink (send.h, receive.h). Frames come from the loop and go back to it,
+ * through two short queues that drop what is too much, as the network does. */
 #ifndef TALLY_STORE_SNAPSHOT_THREAD_H
 #define TALLY_STORE_SNAPSHOT_THREAD_H
 
@@ -34,7 +35,8 @@ void snapshots_caught_up(struct snapshots *t, uint64_t member);
 /* source_floor, as of late. */
 uint64_t snapshots_floor(const struct snapshots *t);
 
-/* How much of a snapshot this node has taken, and of how many bytes, about; 0 of 0: it takes none. Any thread. */
+/* How much of a snapshot this node has taken, and of how many bytes, about; 0 of 0: it takes none.
+ * Any thread. */
 void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total);
 
 /* What the thread has for the loop. */
@@ -49,7 +51,8 @@ struct snapshots_events {
 };
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events);
 
-/* The store that was ready is in place (NULL), or was not wanted: it is closed and removed. Any thread. */
+/* The store that was ready is in place (NULL), or was not wanted: it is closed and removed. Any
+ * thread. */
 void snapshots_settled(struct snapshots *t, struct mvcc *unwanted);
 
 #endif

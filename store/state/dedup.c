@@ -70,7 +70,8 @@ bool session_has_seen(const struct session *s, uint64_t epoch, uint64_t sequence
 {
 	if (epoch != s->epoch || sequence < s->floor)
 		return epoch <= s->epoch;
-	return sequence < s->end && (s->seen[sequence / 64 % SESSION_WORDS] & (uint64_t)1 << (sequence % 64));
+	return sequence < s->end &&
+	       (s->seen[sequence / 64 % SESSION_WORDS] & (uint64_t)1 << (sequence % 64));
 }
 
 void session_give(struct session *s, uint64_t first)
@@ -189,7 +190,8 @@ struct session *sessions_of(struct sessions *s, uint64_t origin)
 	made->origin = origin;
 	snprintf(made->name, sizeof(made->name), PREFIX "%llu", (unsigned long long)origin);
 	s->items = items;
-	/* By rising origin: what is done for each of them is done in the same order on all nodes. */
+	/* By rising origin: what is done for each of them is done in the same order on all
+	 * nodes. */
 	size_t at = s->count++;
 	for (; at > 0 && s->items[at - 1]->origin > origin; at--)
 		s->items[at] = s->items[at - 1];
@@ -243,7 +245,8 @@ void sessions_keep(struct sessions *s, struct mvcc *m, const struct raft_members
 		}
 		const struct stage_id all = {one->origin, UINT64_MAX, 0};
 		mvcc_stage_drop(m, &all);
-		mvcc_put_meta(m, (struct span){one->name, strlen(one->name)}, (struct span){NULL, 0});
+		mvcc_put_meta(m, (struct span){one->name, strlen(one->name)},
+			      (struct span){NULL, 0});
 		free(one);
 	}
 	s->count = kept;

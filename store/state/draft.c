@@ -3,7 +3,8 @@
  * outcome  u64 left_bytes, added, changed, deleted
  * drafts   the meta "drafts": for each, the fields of struct draft in their order; `restores` is a u8
  *
- * Valid is a known verb, a path that is a key or empty, sizes within their limits, and no byte left over. */
+ * Valid is a known verb, a path that is a key or empty, sizes within their limits, and no byte left
+ * over. */
 #include "store/state/draft.h"
 
 #include "store/command/command.h"
@@ -44,7 +45,8 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 	s.growth = reader_u64(&r);
 	s.path = draft_path_decode(&r);
 	s.data = reader_bytes(&r, DRAFT_DATA_MAX);
-	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_CONFIRM || s.confirm_s > LEASE_TTL_S_MAX)
+	if (!reader_done(&r) || s.verb < DRAFT_PUBLISH || s.verb > DRAFT_CONFIRM ||
+	    s.confirm_s > LEASE_TTL_S_MAX)
 		return -EBADMSG;
 	*out = s;
 	return 0;
@@ -53,7 +55,8 @@ int draft_step_decode(struct span bytes, struct draft_step *out)
 void draft_block_encode(struct writer *w, const struct draft_block *b)
 {
 	const uint8_t *data = b->data.data;
-	bool hole = b->data.size == 0 || (data[0] == 0 && memcmp(data, data + 1, b->data.size - 1) == 0);
+	bool hole = b->data.size == 0 ||
+		    (data[0] == 0 && memcmp(data, data + 1, b->data.size - 1) == 0);
 	writer_u32(w, b->entry);
 	writer_u32(w, b->number);
 	writer_bytes(w, data, hole ? 0 : b->data.size);

@@ -65,7 +65,8 @@ static int hold_load(void *ctx, struct span name, struct span value)
 	h->bytes = reader_u64(&r);
 	h->growth = reader_u64(&r);
 	if (!r.failed)
-		writer_raw(&h->encoded, (const char *)value.data + value.size - reader_left(&r), reader_left(&r));
+		writer_raw(&h->encoded, (const char *)value.data + value.size - reader_left(&r),
+			   reader_left(&r));
 	if (r.failed || hold_decode_command(h) < 0) {
 		hold_free(h);
 		return -EBADMSG;
@@ -110,7 +111,8 @@ static struct span hold_last_name(struct span key)
 int hold_key(const struct hold_entry *h, struct mvcc *m, char *key)
 {
 	const struct span name = hold_last_name(h->command.key);
-	int size = h->command.dir_ino == MVCC_ROOT_INO ? 0 : mvcc_key_of(m, h->command.dir_ino, key);
+	int size =
+		h->command.dir_ino == MVCC_ROOT_INO ? 0 : mvcc_key_of(m, h->command.dir_ino, key);
 	if (size < 0)
 		return size;
 	if ((size_t)size + (size > 0) + name.size > MVCC_KEY_MAX)
@@ -123,7 +125,8 @@ int hold_key(const struct hold_entry *h, struct mvcc *m, char *key)
 
 bool hold_affects_ino(const struct hold_entry *h, uint64_t ino)
 {
-	return ino != 0 && (h->command.ino == ino || (hold_creates(h) && h->command.dir_ino == ino));
+	return ino != 0 &&
+	       (h->command.ino == ino || (hold_creates(h) && h->command.dir_ino == ino));
 }
 
 bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span key)
@@ -131,7 +134,7 @@ bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span ke
 	char own[MVCC_KEY_MAX];
 	struct rev stored;
 	uint64_t ino = MVCC_ROOT_INO;
-	if ((key.size == 0 || mvcc_look(m, key, &ino, &stored) == 0) && hold_affects_ino(h, ino))
+	if ((key.size == 0 || mvcc_locate(m, key, &ino, &stored) == 0) && hold_affects_ino(h, ino))
 		return true;
 	if (!hold_creates(h) || !span_equal(hold_last_name(key), hold_last_name(h->command.key)))
 		return false;
@@ -157,7 +160,8 @@ static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const str
 	case COMMAND_RENAME:
 		return hold_affects_key(h, m, c->key) || hold_affects_key(h, m, c->key2);
 	default:
-		return hold_affects_ino(h, c->ino) || (c->key.size > 0 && hold_affects_key(h, m, c->key));
+		return hold_affects_ino(h, c->ino) ||
+		       (c->key.size > 0 && hold_affects_key(h, m, c->key));
 	}
 }
 
@@ -185,14 +189,17 @@ static int hold_join_chunk(void *ctx, struct span chunk)
 
 int hold_read(const struct hold_entry *h, struct mvcc *m, struct writer *out)
 {
-	return h->chunks ? mvcc_stage_read(m, &(struct stage_id){.number = h->stage}, hold_join_chunk, out) : 0;
+	return h->chunks ? mvcc_stage_read(m, &(struct stage_id){.number = h->stage},
+					   hold_join_chunk, out)
+			 : 0;
 }
 
 static void hold_put_meta(struct mvcc *m, uint32_t slot, const struct writer *value)
 {
 	char name[NAME_BYTES];
 	snprintf(name, sizeof(name), PREFIX "%u", slot);
-	mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){value->data, value->size});
+	mvcc_put_meta(m, (struct span){name, strlen(name)},
+		      (struct span){value->data, value->size});
 }
 
 static void hold_persist(const struct hold_entry *h, struct mvcc *m)
@@ -252,7 +259,8 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 {
 	struct command c = *part->command;
 	struct rev stored;
-	struct hold_entry *old = hold_find(t, &(struct hold_id){c.id.origin, c.id.epoch, c.hold.number});
+	struct hold_entry *old =
+		hold_find(t, &(struct hold_id){c.id.origin, c.id.epoch, c.hold.number});
 	struct hold_entry *h = hold_new(old ? old->slot : hold_free_slot(t));
 	h->index = h->stage = part->index;
 	h->growth = part->growth;
@@ -268,7 +276,8 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	if (!(c.write_flags & WRITE_MARK))
 		hold_add_ranges(h, m, part);
 	/* The command was sent right behind the publication that has made the present version. */
-	if (c.base == 0 && !(c.write_flags & WRITE_NUMBERED) && mvcc_look_inode(m, c.ino, &stored) == 0) {
+	if (c.base == 0 && !(c.write_flags & WRITE_NUMBERED) &&
+	    mvcc_locate_inode(m, c.ino, &stored) == 0) {
 		c.base = stored.main;
 		c.base_size = INT64_MAX;
 	}

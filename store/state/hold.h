@@ -9,6 +9,7 @@
 #ifndef TALLY_STORE_STATE_HOLD_H
 #define TALLY_STORE_STATE_HOLD_H
 
+#include "store/command/command.h"
 #include "store/config.h"
 
 #include <pthread.h>
@@ -32,20 +33,23 @@ struct hold_entry {
 	struct command command; /* the same, decoded */
 
 	/* The rest is not replicated. hold_sync.c owns it, under the mutex. */
-	uint64_t wanted;   /* an operation waits for the answer to the question with this ticket */
-	uint64_t answered; /* the answer to the question with this ticket said that the file is open */
-	uint32_t waited;   /* the ticks for which `wanted` has been above `answered` */
-	uint32_t age;      /* the ticks since its last part */
-	bool urgent;       /* a caller waits, and not only the leader's periodic check */
+	uint64_t wanted; /* an operation waits for the answer to the question with this ticket */
+	/* the answer to the question with this ticket said that the file is open */
+	uint64_t answered;
+	uint32_t waited; /* the ticks for which `wanted` has been above `answered` */
+	uint32_t age;    /* the ticks since its last part */
+	bool urgent;     /* a caller waits, and not only the leader's periodic check */
 };
 
 struct hold_table {
 	pthread_mutex_t mutex;
-	_Atomic uint32_t count;                      /* Any thread may read this without the mutex. */
-	struct hold_entry *entries[STORE_HOLDS_MAX]; /* The first `count` are in use, in no order. */
+	_Atomic uint32_t count; /* Any thread may read this without the mutex. */
+	/* The first `count` are in use, in no order. */
+	struct hold_entry *entries[STORE_HOLDS_MAX];
 };
 
-/* Replaces the entries by what the store has. Returns -EBADMSG, or an error of store/mvcc/mvcc.h. */
+/* Replaces the entries by what the store has. Returns -EBADMSG, or an error of
+ * store/mvcc/mvcc.h. */
 int hold_table_load(struct hold_table *t, struct mvcc *m);
 void hold_table_clear(struct hold_table *t);
 /* Returns NULL if there is no such hold. */

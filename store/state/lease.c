@@ -3,8 +3,8 @@
  *   name   lease/ID in 16 hex digits          value  u32 ttl_s, u64 renewals
  *   name   lease/ID/SLOT, in decimal          value  a key that is attached to it
  *
- * Valid: ID not 0, 1 <= ttl_s <= LEASE_TTL_S_MAX, renewals > 0, keys as command_key_valid has them, each once, and a lease for each key. A new key takes the
- * lowest slot that is free. */
+ * Valid: ID not 0, 1 <= ttl_s <= LEASE_TTL_S_MAX, renewals > 0, keys as command_key_valid has them,
+ * each once, and a lease for each key. A new key takes the lowest slot that is free. */
 #include "store/state/lease.h"
 
 #include "base/crc32c.h"
@@ -105,7 +105,8 @@ static struct lease *add(struct leases *l, uint64_t id)
 	uint32_t at = place_of(l, id);
 	if (l->has.count == l->has.capacity)
 		l->has.items = grown(l->has.items, &l->has.capacity, sizeof(struct lease *));
-	memmove(&l->has.items[at + 1], &l->has.items[at], (l->has.count - at) * sizeof(struct lease *));
+	memmove(&l->has.items[at + 1], &l->has.items[at],
+		(l->has.count - at) * sizeof(struct lease *));
 	struct lease *one = calloc(1, sizeof(*one));
 	if (!one)
 		abort();
@@ -131,7 +132,8 @@ static struct attached *find_key(const struct leases *l, struct span key)
 		return NULL;
 	uint32_t hash = hash_of(key);
 	for (struct attached *a = *bucket_of(l, hash); a; a = a->next)
-		if (a->hash == hash && a->size == key.size && memcmp(a->key, key.data, key.size) == 0)
+		if (a->hash == hash && a->size == key.size &&
+		    memcmp(a->key, key.data, key.size) == 0)
 			return a;
 	return NULL;
 }
@@ -195,7 +197,8 @@ static void drop(struct leases *l, struct lease *one)
 	uint32_t at = place_of(l, one->id);
 	while (one->slots_count > 0)
 		drop_key(l, one->slots[one->slots_count - 1]);
-	memmove(&l->has.items[at], &l->has.items[at + 1], (l->has.count - at - 1) * sizeof(struct lease *));
+	memmove(&l->has.items[at], &l->has.items[at + 1],
+		(l->has.count - at - 1) * sizeof(struct lease *));
 	l->has.count--;
 	free(one->slots);
 	free(one);
@@ -252,7 +255,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	struct lease *one = find(l, id);
 	one = one ? one : add(l, id);
 	if (slot >= 0) {
-		if (!command_key_valid(value) || find_key(l, value) || (slot < one->slots_count && one->slots[slot]))
+		if (!command_key_valid(value) || find_key(l, value) ||
+		    (slot < one->slots_count && one->slots[slot]))
 			return -EBADMSG;
 		put_key(l, one, (uint32_t)slot, value);
 		return 0;
@@ -260,7 +264,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	struct reader in = reader_over(value.data, value.size);
 	one->ttl_s = reader_u32(&in);
 	one->renewals = reader_u64(&in);
-	bool valid = reader_done(&in) && one->ttl_s > 0 && one->ttl_s <= LEASE_TTL_S_MAX && one->renewals > 0;
+	bool valid = reader_done(&in) && one->ttl_s > 0 && one->ttl_s <= LEASE_TTL_S_MAX &&
+		     one->renewals > 0;
 	return valid ? 0 : -EBADMSG;
 }
 
@@ -396,7 +401,8 @@ static void begin_anew(struct lease *one, int64_t now_ns)
 	one->asked_ns = now_ns - LEASE_AGAIN_NS;
 }
 
-uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads, struct lease_due *due, uint32_t max)
+uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
+		     struct lease_due *due, uint32_t max)
 {
 	uint32_t count = 0;
 	pthread_mutex_lock(&l->lock);
@@ -404,7 +410,8 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 		struct lease *one = l->has.items[i];
 		if (one->noted != one->renewals || term != l->term)
 			begin_anew(one, now_ns);
-		if (!leads || count == max || now_ns < one->until_ns || now_ns - one->asked_ns < LEASE_AGAIN_NS)
+		if (!leads || count == max || now_ns < one->until_ns ||
+		    now_ns - one->asked_ns < LEASE_AGAIN_NS)
 			continue;
 		due[count++] = (struct lease_due){one->id, one->renewals};
 		one->asked_ns = now_ns;
@@ -414,14 +421,17 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 	return count;
 }
 
-int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s, int64_t *remaining_ns, struct writer *keys)
+int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
+		int64_t *remaining_ns, struct writer *keys)
 {
 	pthread_mutex_lock(&l->lock);
 	const struct lease *one = find(l, id);
 	if (one) {
 		bool noted = one->noted == one->renewals;
 		*ttl_s = one->ttl_s;
-		*remaining_ns = !noted ? (int64_t)one->ttl_s * 1000000000 : one->until_ns > now_ns ? one->until_ns - now_ns : 0;
+		*remaining_ns = !noted                   ? (int64_t)one->ttl_s * 1000000000
+				: one->until_ns > now_ns ? one->until_ns - now_ns
+							 : 0;
 		for (uint32_t i = 0; keys && i < one->slots_count; i++)
 			if (one->slots[i])
 				writer_bytes(keys, one->slots[i]->key, one->slots[i]->size);

@@ -96,7 +96,7 @@ bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_
 	uint64_t own = place < l->count ? l->accounts[place].bytes : 0, others = 0;
 	for (uint32_t i = 0; i < l->count; i++)
 		others += i == place ? 0 : MIN(l->accounts[i].bytes, (room - others) / 2);
-	return share_allows(uid, own, own + others, room, bytes);
+	return user_share_allows(uid, own, own + others, room, bytes);
 }
 
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most, uint64_t revision)

@@ -38,10 +38,12 @@ void ledger_save(struct mvcc *m, const struct ledger *l);
 /* Lowers the accounts for the time that has passed, where history has `room` bytes. An account
  * ends when compaction to `floor` has taken all its history. */
 void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
-/* May the user make so much more history? The accounts share `room` as store/state/user_share.h says. */
+/* May the user make so much more history? The accounts share `room` as store/state/user_share.h
+ * says. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room);
 /* The user's account rises by `bytes`, to `most` at most. */
-void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most, uint64_t revision);
+void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most,
+		   uint64_t revision);
 
 /* The user has replaced or deleted a file in this revision. */
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);

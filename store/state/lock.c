@@ -36,8 +36,9 @@ static bool has_room(const struct table *t, const struct lock *want)
 		own += c->uid == want->uid ? c->count : 0;
 		own_here += c->uid == want->uid && c->session == want->session ? c->count : 0;
 	}
-	return share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
-	       share_allows(want->uid, own_here, table_count_of(t, want->session), LOCKS_PER_SESSION_MAX, 2);
+	return user_share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
+	       user_share_allows(want->uid, own_here, table_count_of(t, want->session),
+				 LOCKS_PER_SESSION_MAX, 2);
 }
 
 /* A lock that is taken may leave two pieces of what it is laid over. */
@@ -101,12 +102,14 @@ static void cut(struct locks *l, const struct lock *range)
 
 static bool joins(const struct lock *a, const struct lock *b)
 {
-	bool touch =
-		lock_overlaps(a, b) || (a->end != UINT64_MAX && a->end + 1 == b->start) || (b->end != UINT64_MAX && b->end + 1 == a->start);
-	return lock_same_owner(a, b) && a->exclusive == b->exclusive && a->handle == b->handle && touch;
+	bool touch = lock_overlaps(a, b) || (a->end != UINT64_MAX && a->end + 1 == b->start) ||
+		     (b->end != UINT64_MAX && b->end + 1 == a->start);
+	return lock_same_owner(a, b) && a->exclusive == b->exclusive && a->handle == b->handle &&
+	       touch;
 }
 
-/* Laid over what the owner holds, and joined with what it touches and is like. A file goes with its last entry, so it is looked up after each that goes. */
+/* Laid over what the owner holds, and joined with what it touches and is like. A file goes with its
+ * last entry, so it is looked up after each that goes. */
 static void lay(struct locks *l, struct lock lock)
 {
 	struct locked_file *f;
@@ -127,7 +130,8 @@ static void lay(struct locks *l, struct lock lock)
 	table_add(l, &lock, 0, 0);
 }
 
-/* Grants whom nothing stands in the way of any more, in order; what one is granted may make room for an earlier one, if it was exclusive before. */
+/* Grants whom nothing stands in the way of any more, in order; what one is granted may make room
+ * for an earlier one, if it was exclusive before. */
 static void turn(struct locks *l, uint64_t ino)
 {
 	bool granted = true;
@@ -207,7 +211,8 @@ static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t sessio
 {
 	const struct locked_file *f = table_file(&l->has, ino);
 	for (uint32_t i = 0; f && i < f->waiting.count; i++)
-		if (f->waiting.items[i]->request == request && f->waiting.items[i]->lock.session == session)
+		if (f->waiting.items[i]->request == request &&
+		    f->waiting.items[i]->lock.session == session)
 			return f->waiting.items[i];
 	return NULL;
 }
@@ -225,16 +230,20 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 	return holds;
 }
 
-/* From the highest slot down, so that what is granted meanwhile needs no second look: it takes lower ones, and is nobody's who is gone. */
+/* From the highest slot down, so that what is granted meanwhile needs no second look: it takes
+ * lower ones, and is nobody's who is gone. */
 void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session)
 {
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;
 	uint32_t count = 0;
-	if (table_count_of(&l->has, session) > 0 && !(touched = malloc(table_count_of(&l->has, session) * sizeof(*touched))))
+	if (table_count_of(&l->has, session) > 0 &&
+	    !(touched = malloc(table_count_of(&l->has, session) * sizeof(*touched))))
 		abort();
-	for (uint32_t slot = l->has.slots_count; slot-- > 0 && table_count_of(&l->has, session) > 0;) {
-		if (slot >= l->has.slots_count || !l->has.slots[slot] || l->has.slots[slot]->lock.session != session)
+	for (uint32_t slot = l->has.slots_count;
+	     slot-- > 0 && table_count_of(&l->has, session) > 0;) {
+		if (slot >= l->has.slots_count || !l->has.slots[slot] ||
+		    l->has.slots[slot]->lock.session != session)
 			continue;
 		touched[count++] = l->has.slots[slot]->lock.ino;
 		table_drop(l, l->has.slots[slot]);

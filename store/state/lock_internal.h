@@ -1,7 +1,9 @@
-/* lock_internal.h: the table of locks, as lock.c, lock_rules.c and lock_persist.c share it. Private to them.
+/* lock_internal.h: the table of locks, as lock.c, lock_rules.c and lock_persist.c share it. Private
+ * to them.
  *
- * All orders in it follow from what is kept: files by number, locks of a file by slot, waiters by order, and a new entry takes the lowest free slot. So a
- * table that was loaded goes on exactly like one that was not. */
+ * All orders in it follow from what is kept: files by number, locks of a file by slot, waiters by
+ * order, and a new entry takes the lowest free slot. So a table that was loaded goes on exactly
+ * like one that was not. */
 #ifndef TALLY_STORE_STATE_LOCK_INTERNAL_H
 #define TALLY_STORE_STATE_LOCK_INTERNAL_H
 
@@ -80,8 +82,10 @@ bool lock_same_owner(const struct lock *a, const struct lock *b);
 bool lock_overlaps(const struct lock *a, const struct lock *b);
 /* Both cannot be had at the same time. */
 bool lock_conflicts(const struct lock *a, const struct lock *b);
-/* What stands in the way of `want`, the waiters before `upto` included; NULL: nothing. From `*at` on, which is then behind it; start with 0. */
-const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want, uint32_t upto, uint32_t *at);
+/* What stands in the way of `want`, the waiters before `upto` included; NULL: nothing. From `*at`
+ * on, which is then behind it; start with 0. */
+const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
+				  uint32_t upto, uint32_t *at);
 bool rules_deadlock(const struct table *t, const struct lock *want);
 bool rules_covered(const struct locked_file *f, const struct lock *want);
 

@@ -4,7 +4,8 @@
  *   value  u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u64 request, u64 order, u32 uid (older
  *          ones end before it: 0)
  *
- * Valid: as struct lock has it; request and order both 0 (held) or neither (a waiter); no order twice in a file. */
+ * Valid: as struct lock has it; request and order both 0 (held) or neither (a waiter); no order
+ * twice in a file. */
 #include "store/state/lock_internal.h"
 
 #include <assert.h>
@@ -52,7 +53,8 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 		return t->files[at];
 	if (t->files_count == t->files_capacity)
 		t->files = grown(t->files, &t->files_capacity, sizeof(struct locked_file *));
-	memmove(&t->files[at + 1], &t->files[at], (t->files_count - at) * sizeof(struct locked_file *));
+	memmove(&t->files[at + 1], &t->files[at],
+		(t->files_count - at) * sizeof(struct locked_file *));
 	struct locked_file *f = calloc(1, sizeof(*f));
 	if (!f)
 		abort();
@@ -67,7 +69,8 @@ static void drop_file(struct table *t, struct locked_file *f)
 	uint32_t at = place_of(t, f->ino);
 	if (f->held.count + f->waiting.count > 0)
 		return;
-	memmove(&t->files[at], &t->files[at + 1], (t->files_count - at - 1) * sizeof(struct locked_file *));
+	memmove(&t->files[at], &t->files[at + 1],
+		(t->files_count - at - 1) * sizeof(struct locked_file *));
 	t->files_count--;
 	free(f->held.items);
 	free(f->waiting.items);
@@ -95,7 +98,8 @@ static void list_remove(struct list *list, struct entry *e)
 	uint32_t at = 0;
 	while (list->items[at] != e)
 		at++;
-	memmove(&list->items[at], &list->items[at + 1], (list->count - at - 1) * sizeof(struct entry *));
+	memmove(&list->items[at], &list->items[at + 1],
+		(list->count - at - 1) * sizeof(struct entry *));
 	list->count--;
 }
 
@@ -106,7 +110,8 @@ static struct lock_count *count_of(struct table *t, const struct lock *lock)
 			return &t->counts[i];
 	if (t->counts_count == t->counts_capacity)
 		t->counts = grown(t->counts, &t->counts_capacity, sizeof(struct lock_count));
-	t->counts[t->counts_count] = (struct lock_count){.session = lock->session, .uid = lock->uid};
+	t->counts[t->counts_count] =
+		(struct lock_count){.session = lock->session, .uid = lock->uid};
 	return &t->counts[t->counts_count++];
 }
 
@@ -224,7 +229,8 @@ static int by_number(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Each slot once, as it stands at the end. Nobody but apply changes the table, and this is apply. */
+/* Each slot once, as it stands at the end. Nobody but apply changes the table, and this is
+ * apply. */
 void table_keep(struct locks *l, struct mvcc *m)
 {
 	char name[NAME_BYTES];
@@ -256,7 +262,8 @@ static bool slot_of(struct span name, uint32_t *slot)
 	char *end;
 	unsigned long number = strtoul(text + prefix, &end, 10);
 	*slot = (uint32_t)number;
-	return text[prefix] >= '0' && text[prefix] <= '9' && *end == '\0' && number < UINT32_MAX / 2;
+	return text[prefix] >= '0' && text[prefix] <= '9' && *end == '\0' &&
+	       number < UINT32_MAX / 2;
 }
 
 static bool decode(struct span value, struct entry *e)
@@ -275,8 +282,10 @@ static bool decode(struct span value, struct entry *e)
 	e->request = reader_u64(&in);
 	e->order = reader_u64(&in);
 	e->lock.uid = reader_left(&in) > 0 ? reader_u32(&in) : 0;
-	return reader_done(&in) && exclusive <= 1 && e->lock.session != 0 && e->lock.ino != 0 && e->lock.start <= e->lock.end &&
-	       (e->lock.kind == LOCK_KIND_FLOCK || e->lock.kind == LOCK_KIND_POSIX) && (e->request == 0) == (e->order == 0);
+	return reader_done(&in) && exclusive <= 1 && e->lock.session != 0 && e->lock.ino != 0 &&
+	       e->lock.start <= e->lock.end &&
+	       (e->lock.kind == LOCK_KIND_FLOCK || e->lock.kind == LOCK_KIND_POSIX) &&
+	       (e->request == 0) == (e->order == 0);
 }
 
 static int load_one(void *ctx, struct span name, struct span value)
@@ -285,7 +294,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	struct entry e = {0};
 	if (name.size < strlen(PREFIX) || memcmp(name.data, PREFIX, strlen(PREFIX)) != 0)
 		return 0;
-	if (!slot_of(name, &e.slot) || !decode(value, &e) || (e.slot < t->slots_count && t->slots[e.slot]))
+	if (!slot_of(name, &e.slot) || !decode(value, &e) ||
+	    (e.slot < t->slots_count && t->slots[e.slot]))
 		return -EBADMSG;
 	const struct locked_file *f = table_file(t, e.lock.ino);
 	for (uint32_t i = 0; f && e.request && i < f->waiting.count; i++)

@@ -1,4 +1,5 @@
-/* lock_rules.c: which locks exclude each other, who waits for whom. Nothing here changes anything. */
+/* lock_rules.c: which locks exclude each other, who waits for whom. Nothing here changes
+ * anything. */
 #include "store/state/lock_internal.h"
 
 bool lock_same_owner(const struct lock *a, const struct lock *b)
@@ -13,19 +14,23 @@ bool lock_overlaps(const struct lock *a, const struct lock *b)
 
 bool lock_conflicts(const struct lock *a, const struct lock *b)
 {
-	return a->kind == b->kind && (a->exclusive || b->exclusive) && lock_overlaps(a, b) && !lock_same_owner(a, b);
+	return a->kind == b->kind && (a->exclusive || b->exclusive) && lock_overlaps(a, b) &&
+	       !lock_same_owner(a, b);
 }
 
-/* Who holds a part of it need not stand behind those who may be waiting for that very part; but an flock that is to become exclusive is given up first. */
+/* Who holds a part of it need not stand behind those who may be waiting for that very part; but an
+ * flock that is to become exclusive is given up first. */
 static bool stands_in_line(const struct locked_file *f, const struct lock *want)
 {
 	for (uint32_t i = 0; i < f->held.count; i++)
-		if (lock_same_owner(&f->held.items[i]->lock, want) && lock_overlaps(&f->held.items[i]->lock, want))
+		if (lock_same_owner(&f->held.items[i]->lock, want) &&
+		    lock_overlaps(&f->held.items[i]->lock, want))
 			return want->kind == LOCK_KIND_FLOCK && !f->held.items[i]->lock.exclusive;
 	return true;
 }
 
-const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want, uint32_t upto, uint32_t *at)
+const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
+				  uint32_t upto, uint32_t *at)
 {
 	for (; *at < f->held.count; ++*at)
 		if (lock_conflicts(&f->held.items[*at]->lock, want))
@@ -44,18 +49,21 @@ static bool list_has_other_owner(const struct list *l, const struct lock *of)
 {
 	for (uint32_t i = 0; i < l->count; i++) {
 		const struct lock *other = &l->items[i]->lock;
-		if (other->kind == of->kind && other->session == of->session && other->pid == of->pid && other->owner != of->owner)
+		if (other->kind == of->kind && other->session == of->session &&
+		    other->pid == of->pid && other->owner != of->owner)
 			return true;
 	}
 	return false;
 }
 
-/* A process is one owner, and each open file description that it locks by F_OFD_SETLKW is another; the kernel does not tell which is which. What a description
- * holds any thread may give back, so to wait for it is no deadlock. */
+/* A process is one owner, and each open file description that it locks by F_OFD_SETLKW is another;
+ * the kernel does not tell which is which. What a description holds any thread may give back, so to
+ * wait for it is no deadlock. */
 static bool may_be_description(const struct table *t, const struct lock *of)
 {
 	for (uint32_t i = 0; i < t->files_count; i++)
-		if (list_has_other_owner(&t->files[i]->held, of) || list_has_other_owner(&t->files[i]->waiting, of))
+		if (list_has_other_owner(&t->files[i]->held, of) ||
+		    list_has_other_owner(&t->files[i]->waiting, of))
 			return true;
 	return false;
 }
@@ -68,7 +76,8 @@ struct search {
 };
 
 /* Adds the owners that `want` waits for. Is one of them who asks? */
-static bool follow(struct search *s, const struct locked_file *f, const struct lock *want, uint32_t upto)
+static bool follow(struct search *s, const struct locked_file *f, const struct lock *want,
+		   uint32_t upto)
 {
 	const struct entry *e;
 	uint32_t at = 0;
@@ -89,7 +98,8 @@ static bool follow_waiters_of(struct search *s, const struct lock *owner)
 	for (uint32_t i = 0; i < s->t->files_count; i++) {
 		const struct locked_file *f = s->t->files[i];
 		for (uint32_t k = 0; k < f->waiting.count; k++)
-			if (lock_same_owner(&f->waiting.items[k]->lock, owner) && follow(s, f, &f->waiting.items[k]->lock, k))
+			if (lock_same_owner(&f->waiting.items[k]->lock, owner) &&
+			    follow(s, f, &f->waiting.items[k]->lock, k))
 				return true;
 	}
 	return false;
@@ -107,14 +117,16 @@ bool rules_deadlock(const struct table *t, const struct lock *want)
 	return found;
 }
 
-/* Pieces of an owner do not overlap, so bytes can be counted; all 2^64 of them are one too many for that. */
+/* Pieces of an owner do not overlap, so bytes can be counted; all 2^64 of them are one too many for
+ * that. */
 bool rules_covered(const struct locked_file *f, const struct lock *want)
 {
 	uint64_t missing = want->end - want->start;
 	bool one = false;
 	for (uint32_t i = 0; f && i < f->held.count; i++) {
 		const struct lock *has = &f->held.items[i]->lock;
-		if (!lock_same_owner(has, want) || !lock_overlaps(has, want) || has->exclusive != want->exclusive)
+		if (!lock_same_owner(has, want) || !lock_overlaps(has, want) ||
+		    has->exclusive != want->exclusive)
 			continue;
 		uint64_t from = has->start > want->start ? has->start : want->start;
 		uint64_t to = has->end < want->end ? has->end : want->end;

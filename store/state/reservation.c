@@ -60,8 +60,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	one.time_ns = (int64_t)reader_u64(&r);
 	one.key = reader_bytes(&r, MVCC_KEY_MAX);
 	one.uid = reader_left(&r) > 0 ? reader_u32(&r) : 0;
-	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data || !reader_done(&r) ||
-	    !command_key_valid(one.key))
+	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data ||
+	    !reader_done(&r) || !command_key_valid(one.key))
 		return -EBADMSG;
 	set(all, (uint32_t)slot, &one);
 	return 0;
@@ -88,7 +88,8 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 	uint32_t hash = hash_of(key);
 	for (uint32_t slot = from; slot < r->end; slot++) {
 		const struct reservation *one = &r->slots[slot];
-		if (one->key.data && one->hash == hash && one->key.size == key.size && memcmp(one->key.data, key.data, key.size) == 0)
+		if (one->key.data && one->hash == hash && one->key.size == key.size &&
+		    memcmp(one->key.data, key.data, key.size) == 0)
 			return slot;
 	}
 	return RESERVATIONS_MAX;
@@ -96,10 +97,12 @@ uint32_t reservations_find(const struct reservations *r, struct span key, uint32
 
 bool reservation_is_own(const struct reservation *r, const struct command *c)
 {
-	return r->sequence == c->reservation && r->origin == c->id.origin && r->epoch == c->id.epoch;
+	return r->sequence == c->reservation && r->origin == c->id.origin &&
+	       r->epoch == c->id.epoch;
 }
 
-bool reservation_is_live(const struct reservation *r, const struct sessions *sessions, int64_t now_ns)
+bool reservation_is_live(const struct reservation *r, const struct sessions *sessions,
+			 int64_t now_ns)
 {
 	const struct session *origin = sessions_find(sessions, r->origin);
 	return now_ns - r->time_ns < RESERVATION_NS && origin && origin->epoch == r->epoch;
@@ -122,10 +125,15 @@ static void keep(struct mvcc *m, uint32_t slot, const struct reservation *one)
 	writer_free(&w);
 }
 
-void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c, int64_t time_ns)
+void reservations_add(struct reservations *r, struct mvcc *m, const struct command *c,
+		      int64_t time_ns)
 {
-	const struct reservation one = {
-		.origin = c->id.origin, .epoch = c->id.epoch, .sequence = c->id.sequence, .time_ns = time_ns, .uid = c->uid, .key = c->key};
+	const struct reservation one = {.origin = c->id.origin,
+					.epoch = c->id.epoch,
+					.sequence = c->id.sequence,
+					.time_ns = time_ns,
+					.uid = c->uid,
+					.key = c->key};
 	uint32_t slot = 0;
 	while (slot < r->end && r->slots[slot].key.data)
 		slot++;

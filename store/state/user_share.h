@@ -12,8 +12,8 @@
  * Root may take all that is free. Any other user may have at most as much as remains free
  * afterwards. So the first user can get half, the next user a quarter, and something remains for
  * newcomers and root. A request for 0 units always succeeds. */
-static inline bool share_allows(uint32_t uid, uint64_t own, uint64_t used, uint64_t total,
-				uint64_t more)
+static inline bool user_share_allows(uint32_t uid, uint64_t own, uint64_t used, uint64_t total,
+				     uint64_t more)
 {
 	uint64_t available = used < total ? total - used : 0;
 	return more == 0 || (more <= available && (uid == 0 || own + more <= available - more));

@@ -7,7 +7,9 @@
 
 void watch_format_line(struct writer *out, const struct mvcc_event *e)
 {
-	static const char *const names[] = {[MVCC_EVENT_PUT] = "put", [MVCC_EVENT_DELETE] = "delete", [MVCC_EVENT_RENAME] = "rename"};
+	static const char *const names[] = {[MVCC_EVENT_PUT] = "put",
+					    [MVCC_EVENT_DELETE] = "delete",
+					    [MVCC_EVENT_RENAME] = "rename"};
 	char head[48];
 	snprintf(head, sizeof(head), "%llu\t%s\t", (unsigned long long)e->rev.main, names[e->type]);
 	writer_raw(out, head, strlen(head));

@@ -7,7 +7,8 @@
 #include <string.h>
 
 #define BATCH_RECORDS 1024u
-/* The ring follows the store when somebody reads. If nobody did for longer than this, it starts anew. */
+/* The ring follows the store when somebody reads. If nobody did for longer than this, it starts
+ * anew. */
 #define FOLLOW_REVISIONS_MAX 65536u
 
 struct kept {
@@ -141,7 +142,8 @@ void watch_unlisten(struct watch_hub *h, struct watch_listener *l)
 
 void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool prefix, uint64_t rev)
 {
-	/* Revision 1 is the empty store: no change was made by it, so none of it was ever compacted. */
+	/* Revision 1 is the empty store: no change was made by it, so none of it was ever
+	 * compacted. */
 	uint64_t from = rev == 0 ? mvcc_revision(h->m) + 1 : rev == 1 ? 2 : rev;
 	*w = (struct watch){.next = {from, 0}, .prefix = prefix, .key_size = key.size, .hub = h};
 	atomic_fetch_add(&h->watches, 1);
@@ -239,7 +241,8 @@ static void follow(struct watch_hub *h)
 	uint64_t revision = mvcc_revision(h->m);
 	if (h->next.main > revision)
 		return;
-	if (revision - h->next.main > FOLLOW_REVISIONS_MAX || mvcc_events(h->m, &h->next, BATCH_RECORDS, ring_add, h) < 0)
+	if (revision - h->next.main > FOLLOW_REVISIONS_MAX ||
+	    mvcc_events(h->m, &h->next, BATCH_RECORDS, ring_add, h) < 0)
 		ring_restart(h);
 }
 
@@ -290,7 +293,8 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 		pthread_rwlock_rdlock(&h->lock);
 		here = ring_has(h, w->next);
 	}
-	/* In the ring even if compaction has removed it from the store: who sees it sees it whole. */
+	/* In the ring even if compaction has removed it from the store: who sees it sees it
+	 * whole. */
 	if (here)
 		read_ring(h, w, &r);
 	bool to_come = !here && !rev_less(w->next, h->next);

@@ -1,10 +1,12 @@
-/* bench: the program behind `make bench`: bench [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]..., all but the last without an
- * argument.
+/* bench: the program behind `make bench`: bench
+ * [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]..., all but
+ * the last without an argument.
  *
- * For every case one line, `bench NAME ...`, for what the machine allows `limit NAME ...`, and then `floor NAME value=X bound=X
- * met|MISSED`. A floor that is missed is a result, not a failure: the exit status is 0 when everything could be measured.
- * BENCH_SECONDS is the time of each case (2), BENCH_KEYS the number of keys (1000000), BENCH_VERSIONS that of versions (1000000), SOAK_MINUTES the
- * length of the long run (2), BENCH_SNAPSHOT_MIB the size of a snapshot (1024). */
+ * For every case one line, `bench NAME ...`, for what the machine allows `limit NAME ...`, and then
+ * `floor NAME value=X bound=X met|MISSED`. A floor that is missed is a result, not a failure: the
+ * exit status is 0 when everything could be measured. BENCH_SECONDS is the time of each case (2),
+ * BENCH_KEYS the number of keys (1000000), BENCH_VERSIONS that of versions (1000000), SOAK_MINUTES
+ * the length of the long run (2), BENCH_SNAPSHOT_MIB the size of a snapshot (1024). */
 #include "tests/bench/cache.h"
 #include "tests/bench/cases.h"
 #include "tests/bench/compaction.h"
@@ -117,7 +119,8 @@ static int work_snapshot(const char *root)
 static int work_compaction(const char *root)
 {
 	(void)root;
-	return end_part(bench_compaction_run((unsigned)setting("BENCH_VERSIONS", 1000000), 2 * setting("BENCH_SECONDS", 2)));
+	return end_part(bench_compaction_run((unsigned)setting("BENCH_VERSIONS", 1000000),
+					     2 * setting("BENCH_SECONDS", 2)));
 }
 
 static int work_soak(const char *root)
@@ -161,17 +164,21 @@ int main(int argc, char **argv)
 	int rc = 0;
 	for (int i = 1; i < argc; i++) {
 		if (!known(argv[i])) {
-			fprintf(stderr,
-				"usage: bench [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]...\n");
+			fprintf(stderr, "usage: bench "
+					"[serial|linearizable|failover|inotify|cache|keys|publish|"
+					"snapshot|compaction|soak]...\n");
 			return 2;
 		}
 	}
 	for (size_t i = 0; i < PARTS && rc != BENCH_GUARD_INTERRUPTED; i++) {
 		if (!wanted(&parts[i], argv + 1))
 			continue;
-		int part = bench_guard_run(parts[i].work, PART_SECONDS_MAX + (unsigned)(60 * setting("SOAK_MINUTES", 2)));
+		int part = bench_guard_run(parts[i].work,
+					   PART_SECONDS_MAX +
+						   (unsigned)(60 * setting("SOAK_MINUTES", 2)));
 		if (part != 0)
-			fprintf(stderr, "bench: %s: not everything could be measured (%d)\n", parts[i].name, part);
+			fprintf(stderr, "bench: %s: not everything could be measured (%d)\n",
+				parts[i].name, part);
 		rc = part == BENCH_GUARD_INTERRUPTED || rc == 0 ? part : rc;
 	}
 	return rc;

@@ -20,16 +20,20 @@
 
 /* --- directories --- */
 
-static void make_batch(const struct cluster *c, const char *directory, unsigned first, unsigned count)
+static void make_batch(const struct cluster *c, const char *directory, unsigned first,
+		       unsigned count)
 {
 	struct run_result r;
 	struct writer text = {0};
 	char line[96];
 	writer_raw(&text, "\n", 1);
 	for (unsigned i = first; i < first + count; i++)
-		writer_raw(&text, line, (size_t)snprintf(line, sizeof(line), "put %s/file-%06u \"%u\"\n", directory, i, i));
+		writer_raw(&text, line,
+			   (size_t)snprintf(line, sizeof(line), "put %s/file-%06u \"%u\"\n",
+					    directory, i, i));
 	writer_raw(&text, "\n", 1);
-	const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "txn", NULL};
+	const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "txn",
+				    NULL};
 	run_command(&r, argv, text.data, text.size, CLUSTER_WAIT_MS);
 	if (r.status != 0)
 		cluster_fail("%s cannot be filled: %s", directory, r.err);
@@ -84,8 +88,9 @@ static double directory(const struct cluster *c, const char *consistency, unsign
 	double names = list_median(where, count, false);
 	double first = list(where, count, true), again = list(where, count, true);
 	double us = names / count * 1e6;
-	bench_report_line("bench %s_readdir_%u seconds=%.4f us_per_entry=%.3f with_attributes_seconds=%.3f again_seconds=%.3f", consistency,
-			  count, names, us, first, again);
+	bench_report_line("bench %s_readdir_%u seconds=%.4f us_per_entry=%.3f "
+			  "with_attributes_seconds=%.3f again_seconds=%.3f",
+			  consistency, count, names, us, first, again);
 	return us;
 }
 
@@ -135,10 +140,12 @@ static bool read_it(const char *name)
 	return whole;
 }
 
-/* What one open, read and close comes to. The looking itself is a request or two of a thousand reads, and is rounded away. */
+/* What one open, read and close comes to. The looking itself is a request or two of a thousand
+ * reads, and is rounded away. */
 static unsigned requests(const char *consistency, bool allow_other)
 {
-	struct cluster *c = cluster_up(3, path("consistency=%s%s", consistency, allow_other ? ",allow_other" : ""));
+	struct cluster *c = cluster_up(
+		3, path("consistency=%s%s", consistency, allow_other ? ",allow_other" : ""));
 	char name[160], mount[40];
 	bool whole = true;
 	snprintf(mount, sizeof(mount), "%s%s", consistency, allow_other ? "_allow_other" : "");
@@ -154,10 +161,13 @@ static unsigned requests(const char *consistency, bool allow_other)
 	for (int i = 0; i < READS; i++)
 		whole = whole && read_it(name);
 	struct counted after = count(c);
-	double read = round((after.read - before.read) / READS * 50) / 50, lookup = round((after.lookup - before.lookup) / READS * 50) / 50;
+	double read = round((after.read - before.read) / READS * 50) / 50,
+	       lookup = round((after.lookup - before.lookup) / READS * 50) / 50;
 	double rounds_each = round((after.rounds - before.rounds) / READS * 50) / 50;
-	bench_report_line("bench %s_requests_per_read open=%.2f read=%.2f lookup=%.2f getattr=%.2f flush=%.2f rounds=%.2f", mount,
-			  (after.open - before.open) / READS, read, lookup, (after.getattr - before.getattr) / READS,
+	bench_report_line("bench %s_requests_per_read open=%.2f read=%.2f lookup=%.2f getattr=%.2f "
+			  "flush=%.2f rounds=%.2f",
+			  mount, (after.open - before.open) / READS, read, lookup,
+			  (after.getattr - before.getattr) / READS,
 			  (after.flush - before.flush) / READS, rounds_each);
 	bool serial = strcmp(consistency, "serial") == 0;
 	bench_floor_most(path("%s_lookups_per_read", mount), lookup, serial ? 0 : 1);
@@ -169,6 +179,7 @@ static unsigned requests(const char *consistency, bool allow_other)
 
 unsigned bench_cache_run(void)
 {
-	return directories("linearizable") + directories("serial") + requests("linearizable", false) + requests("linearizable", true) +
+	return directories("linearizable") + directories("serial") +
+	       requests("linearizable", false) + requests("linearizable", true) +
 	       requests("serial", false);
 }

@@ -30,10 +30,12 @@ static double load_meanwhile(struct cluster *c, uint64_t revision, struct bench_
 {
 	double begin = now_seconds();
 	do {
-		int error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS, PIECE_SECONDS, r);
+		int error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS,
+					   PIECE_SECONDS, r);
 		if (error)
 			cluster_fail("the load failed: %s", strerror(-error));
-	} while (node_number(c, 0, "deleted_revision") < revision && now_seconds() - begin < COMPACTION_SECONDS_MAX);
+	} while (node_number(c, 0, "deleted_revision") < revision &&
+		 now_seconds() - begin < COMPACTION_SECONDS_MAX);
 	return now_seconds() - begin;
 }
 
@@ -45,7 +47,8 @@ unsigned bench_compaction_run(unsigned versions, double seconds)
 		bench_keys_load(c, versions / ROUNDS);
 	int error = bench_load_prepare(c->nodes[0].mount);
 	if (!error)
-		error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS, seconds, &without);
+		error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS, seconds,
+				       &without);
 	if (error)
 		cluster_fail("the load failed: %s", strerror(-error));
 	uint64_t revision = node_number(c, 0, "revision");
@@ -53,9 +56,11 @@ unsigned bench_compaction_run(unsigned versions, double seconds)
 	double took = load_meanwhile(c, revision, &with);
 	double ratio = bench_result_us(&with, 0.99) / bench_result_us(&without, 0.99);
 	bool over = node_number(c, 0, "deleted_revision") >= revision;
-	bench_report_line("bench compaction_%u clients=%u seconds=%.1f p50_us=%.0f p50_meanwhile_us=%.0f p99_us=%.0f p99_meanwhile_us=%.0f "
+	bench_report_line("bench compaction_%u clients=%u seconds=%.1f p50_us=%.0f "
+			  "p50_meanwhile_us=%.0f p99_us=%.0f p99_meanwhile_us=%.0f "
 			  "ratio=%.2f",
-			  versions / ROUNDS * (ROUNDS - 1), CLIENTS, took, bench_result_us(&without, 0.5), bench_result_us(&with, 0.5),
+			  versions / ROUNDS * (ROUNDS - 1), CLIENTS, took,
+			  bench_result_us(&without, 0.5), bench_result_us(&with, 0.5),
 			  bench_result_us(&without, 0.99), bench_result_us(&with, 0.99), ratio);
 	bench_floor_most("compaction_p99_ratio", ratio, 2);
 	return !over + (cluster_teardown(NULL) != 0);
@@ -81,12 +86,17 @@ struct footprint {
 
 static struct footprint look(struct cluster *c, double minutes, const struct bench_result *r)
 {
-	struct footprint f = {bench_keys_anonymous_mb(c), (double)node_number(c, 0, "db_bytes") / 1e6};
-	bench_report_line("bench soak minutes=%.1f ops=%llu revision=%llu compact_revision=%llu keys=%llu anonymous_mb=%.1f db_mb=%.1f "
+	struct footprint f = {bench_keys_anonymous_mb(c),
+			      (double)node_number(c, 0, "db_bytes") / 1e6};
+	bench_report_line("bench soak minutes=%.1f ops=%llu revision=%llu compact_revision=%llu "
+			  "keys=%llu anonymous_mb=%.1f db_mb=%.1f "
 			  "used_mb=%.1f wal_mb=%.1f",
-			  minutes, (unsigned long long)r->ops, (unsigned long long)node_number(c, 0, "revision"),
-			  (unsigned long long)node_number(c, 0, "compact_revision"), (unsigned long long)node_number(c, 0, "keys"), f.mb,
-			  f.db_mb, (double)node_number(c, 0, "used_bytes") / 1e6, (double)node_number(c, 0, "wal_bytes") / 1e6);
+			  minutes, (unsigned long long)r->ops,
+			  (unsigned long long)node_number(c, 0, "revision"),
+			  (unsigned long long)node_number(c, 0, "compact_revision"),
+			  (unsigned long long)node_number(c, 0, "keys"), f.mb, f.db_mb,
+			  (double)node_number(c, 0, "used_bytes") / 1e6,
+			  (double)node_number(c, 0, "wal_bytes") / 1e6);
 	return f;
 }
 
@@ -98,7 +108,8 @@ unsigned bench_soak_run(double minutes)
 	double begin = now_seconds();
 	int error = bench_load_prepare(c->nodes[0].mount);
 	for (unsigned turn = 0; !error && now_seconds() - begin < minutes * 60; turn++) {
-		error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS, SOAK_PIECE_SECONDS, &all);
+		error = bench_load_run(c->nodes[0].mount, BENCH_OVERWRITE, CLIENTS,
+				       SOAK_PIECE_SECONDS, &all);
 		save_by_renaming(c, turn);
 		double passed = (now_seconds() - begin) / 60;
 		now = look(c, passed, &all);

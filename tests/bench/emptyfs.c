@@ -1,11 +1,13 @@
 /* emptyfs: a FUSE file system that does nothing, as the limit that tallyfs is measured against.
  *
- * usage: emptyfs MOUNTPOINT. Stays in front, prints "ready" once the kernel has connected, ends on SIGTERM, SIGINT or an unmount.
+ * usage: emptyfs MOUNTPOINT. Stays in front, prints "ready" once the kernel has connected, ends on
+ * SIGTERM, SIGINT or an unmount.
  *
- * It answers the requests that a file of 256 bytes makes, with constants: no table, no lock, no allocation of its own. A name that begins
- * with 'd' is a directory of 1,000 entries, one that begins with "new-" does not exist yet, any other is a file. An inode number is a
- * hash of the parent's number and the name, odd for directories (the root is 1). Nothing is cached: timeouts are 0 and files are
- * direct_io, so every operation reaches this process. */
+ * It answers the requests that a file of 256 bytes makes, with constants: no table, no lock, no
+ * allocation of its own. A name that begins with 'd' is a directory of 1,000 entries, one that
+ * begins with "new-" does not exist yet, any other is a file. An inode number is a hash of the
+ * parent's number and the name, odd for directories (the root is 1). Nothing is cached: timeouts
+ * are 0 and files are direct_io, so every operation reaches this process. */
 #include <errno.h>
 #include <fuse3/fuse_lowlevel.h>
 #include <stdbool.h>
@@ -20,7 +22,8 @@
 #define WORKERS 4
 
 static char content[FILE_BYTES];
-/* All entries of any directory, encoded; they have one size, so that a slice of it answers a readdir. */
+/* All entries of any directory, encoded; they have one size, so that a slice of it answers a
+ * readdir. */
 static char listing[DIR_ENTRIES * 64];
 static size_t listing_bytes;
 static size_t entry_bytes;
@@ -37,7 +40,9 @@ static fuse_ino_t number_of(fuse_ino_t parent, const char *name)
 static void fill_attr(fuse_ino_t ino, struct stat *st)
 {
 	bool dir = ino & 1;
-	*st = (struct stat){.st_ino = ino, .st_mode = dir ? S_IFDIR | 0755 : S_IFREG | 0644, .st_nlink = dir ? 2 : 1};
+	*st = (struct stat){.st_ino = ino,
+			    .st_mode = dir ? S_IFDIR | 0755 : S_IFREG | 0644,
+			    .st_nlink = dir ? 2 : 1};
 	st->st_size = dir ? 0 : FILE_BYTES;
 }
 
@@ -88,7 +93,8 @@ static void on_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 	fuse_reply_attr(req, &st, 0);
 }
 
-static void on_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
+static void on_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
+		       struct fuse_file_info *fi)
 {
 	(void)attr;
 	(void)to_set;
@@ -123,7 +129,8 @@ static void on_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	fuse_reply_open(req, fi);
 }
 
-static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+		      struct fuse_file_info *fi)
 {
 	(void)mode;
 	struct fuse_entry_param e;
@@ -132,7 +139,8 @@ static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 	fuse_reply_create(req, &e, fi);
 }
 
-static void on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *fi)
+static void on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		    struct fuse_file_info *fi)
 {
 	(void)ino;
 	(void)fi;
@@ -141,7 +149,8 @@ static void on_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, s
 	fuse_reply_buf(req, content + start, size < left ? size : left);
 }
 
-static void on_write(fuse_req_t req, fuse_ino_t ino, const char *bytes, size_t size, off_t offset, struct fuse_file_info *fi)
+static void on_write(fuse_req_t req, fuse_ino_t ino, const char *bytes, size_t size, off_t offset,
+		     struct fuse_file_info *fi)
 {
 	(void)ino;
 	(void)bytes;
@@ -171,7 +180,8 @@ static void on_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 }
 
 /* An entry's offset is the number of entries up to and with it. */
-static void on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct fuse_file_info *fi)
+static void on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+		       struct fuse_file_info *fi)
 {
 	(void)ino;
 	(void)fi;
@@ -222,7 +232,9 @@ static void build_listing(void)
 		snprintf(name, sizeof(name), "e%04u", i);
 		struct stat st;
 		fill_attr(number_of(FUSE_ROOT_ID, name), &st);
-		entry_bytes = fuse_add_direntry(NULL, listing + listing_bytes, sizeof(listing) - listing_bytes, name, &st, (off_t)i + 1);
+		entry_bytes =
+			fuse_add_direntry(NULL, listing + listing_bytes,
+					  sizeof(listing) - listing_bytes, name, &st, (off_t)i + 1);
 		listing_bytes += entry_bytes;
 	}
 }
@@ -251,7 +263,8 @@ int main(int argc, char **argv)
 	char *fuse_argv[] = {argv[0], option_flag, options, NULL};
 	struct fuse_args args = FUSE_ARGS_INIT(3, fuse_argv);
 	int rc = 1;
-	struct fuse_session *session = fuse_session_new(&args, &operations, sizeof(operations), NULL);
+	struct fuse_session *session =
+		fuse_session_new(&args, &operations, sizeof(operations), NULL);
 	if (!session)
 		goto out;
 	if (fuse_set_signal_handlers(session) != 0)

@@ -20,7 +20,8 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Seconds from the kill to the first write that another mount accepts; NAN when none did in time. */
+/* Seconds from the kill to the first write that another mount accepts; NAN when none did in
+ * time. */
 static double kill_leader(struct cluster *c, unsigned round)
 {
 	int leader = cluster_leader(c);
@@ -57,7 +58,8 @@ unsigned bench_failover_run(void)
 	}
 	qsort(took, done, sizeof(took[0]), compare);
 	double median = done ? took[done / 2] : NAN, most = failed || !done ? NAN : took[done - 1];
-	bench_report_line("bench failover_s median=%.3f max=%.3f bound=1.5 rounds=%u failed=%u", median, most, ROUNDS, failed);
+	bench_report_line("bench failover_s median=%.3f max=%.3f bound=1.5 rounds=%u failed=%u",
+			  median, most, ROUNDS, failed);
 	bench_floor_most("failover_s", most, 1.5);
 	return failed + (cluster_teardown(NULL) != 0);
 }

@@ -26,7 +26,8 @@ static int remove_entry(const char *path, const struct stat *st, int flag, struc
 	return 0;
 }
 
-/* Unmounts the last one found below `root`, so that those on top go first. False when there is none. */
+/* Unmounts the last one found below `root`, so that those on top go first. False when there is
+ * none. */
 static bool unmount_one(const char *root)
 {
 	char line[4096], path[4096], found[4096] = "";
@@ -34,7 +35,8 @@ static bool unmount_one(const char *root)
 	if (!f)
 		return false;
 	while (fgets(line, sizeof(line), f))
-		if (sscanf(line, "%*s %*s %*s %*s %4095s", path) == 1 && strncmp(path, root, strlen(root)) == 0)
+		if (sscanf(line, "%*s %*s %*s %*s %4095s", path) == 1 &&
+		    strncmp(path, root, strlen(root)) == 0)
 			snprintf(found, sizeof(found), "%s", path);
 	fclose(f);
 	return *found && umount2(found, MNT_DETACH) == 0;
@@ -77,11 +79,13 @@ static void sweep_files(const char *root)
 	nftw(root, remove_entry, 32, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
-static _Noreturn void run_child(int (*work)(const char *root), const char *root, const sigset_t *mask)
+static _Noreturn void run_child(int (*work)(const char *root), const char *root,
+				const sigset_t *mask)
 {
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	sigprocmask(SIG_SETMASK, mask, NULL);
-	/* Mounts then vanish with the processes, even when the parent is killed too. Not allowed everywhere, and not needed. */
+	/* Mounts then vanish with the processes, even when the parent is killed too. Not allowed
+	 * everywhere, and not needed. */
 	if (unshare(CLONE_NEWNS) == 0)
 		mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL);
 	setenv("TMPDIR", root, 1);

@@ -26,8 +26,8 @@ static double event_ms(const char *there, int watch, unsigned round)
 	char events[4096] __attribute__((aligned(__alignof__(struct inotify_event))));
 	struct pollfd p = {.fd = watch, .events = POLLIN};
 	double start = now_seconds();
-	if (file_write(there, round % 2 ? "even\n" : "odd\n") != 0 || poll(&p, 1, EVENT_MS_MAX) != 1 ||
-	    read(watch, events, sizeof(events)) < 0)
+	if (file_write(there, round % 2 ? "even\n" : "odd\n") != 0 ||
+	    poll(&p, 1, EVENT_MS_MAX) != 1 || read(watch, events, sizeof(events)) < 0)
 		return NAN;
 	return (now_seconds() - start) * 1e3;
 }
@@ -54,8 +54,11 @@ unsigned bench_inotify_run(void)
 	}
 	close(watch);
 	qsort(took, done, sizeof(took[0]), compare);
-	double median = done ? took[done / 2] : NAN, p99 = done && !failed ? took[done * 99 / 100] : NAN;
-	bench_report_line("bench inotify_event_ms median=%.3f p99=%.3f bound=100 events=%u failed=%u", median, p99, done, failed);
+	double median = done ? took[done / 2] : NAN,
+	       p99 = done && !failed ? took[done * 99 / 100] : NAN;
+	bench_report_line(
+		"bench inotify_event_ms median=%.3f p99=%.3f bound=100 events=%u failed=%u", median,
+		p99, done, failed);
 	bench_floor_most("inotify_event_p99_ms", p99, 100);
 	return failed + (cluster_teardown(NULL) != 0);
 }

@@ -69,11 +69,13 @@ static int take_reply(int socket, unsigned count)
 	return error;
 }
 
-static int load_batch(int socket, struct writer *pairs, struct writer *message, unsigned first, unsigned count)
+static int load_batch(int socket, struct writer *pairs, struct writer *message, unsigned first,
+		      unsigned count)
 {
 	encode_batch(pairs, first, count);
 	writer_clear(message);
-	request_encode(message, &(struct rpc_request){.type = REQUEST_LOAD, .value = {pairs->data, pairs->size}});
+	request_encode(message, &(struct rpc_request){.type = REQUEST_LOAD,
+						      .value = {pairs->data, pairs->size}});
 	if (nn_send(socket, message->data, message->size, 0) < 0)
 		return -nn_errno();
 	return take_reply(socket, count);
@@ -91,7 +93,8 @@ void bench_keys_load(struct cluster *c, unsigned count)
 	if (socket < 0 || nn_connect(socket, path("ipc://%s/ctl", c->nodes[0].data)) < 0)
 		error = -nn_errno();
 	for (unsigned first = 0; first < count && !error; first += BATCH)
-		error = load_batch(socket, &pairs, &message, first, count - first < BATCH ? count - first : BATCH);
+		error = load_batch(socket, &pairs, &message, first,
+				   count - first < BATCH ? count - first : BATCH);
 	nn_close(socket);
 	writer_free(&pairs);
 	writer_free(&message);
@@ -146,9 +149,11 @@ static unsigned measure(struct cluster *c, unsigned count, double before_mb)
 	node_kill(c, 0);
 	double seconds_killed = start_and_read(c, count - 1);
 	double mb_killed = bench_keys_anonymous_mb(c);
-	bench_report_line("bench keys_%u anonymous_mb=%.1f bound=200 before_restart_mb=%.1f after_kill_mb=%.1f", count, mb, before_mb,
-			  mb_killed);
-	bench_report_line("bench start_%u seconds=%.3f bound=3 after_kill_seconds=%.3f", count, seconds, seconds_killed);
+	bench_report_line("bench keys_%u anonymous_mb=%.1f bound=200 before_restart_mb=%.1f "
+			  "after_kill_mb=%.1f",
+			  count, mb, before_mb, mb_killed);
+	bench_report_line("bench start_%u seconds=%.3f bound=3 after_kill_seconds=%.3f", count,
+			  seconds, seconds_killed);
 	bench_floor_most(path("keys_%u_anonymous_mb", count), mb, 200);
 	bench_floor_most(path("start_%u_seconds", count), seconds, 3);
 	return isnan(seconds) + isnan(seconds_killed);

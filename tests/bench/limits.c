@@ -103,7 +103,8 @@ int bench_limit_round_trip(struct bench_echo *e, unsigned count, struct bench_re
 	int64_t begin = clock_mono_ns();
 	for (unsigned i = 0; i < count; i++) {
 		int64_t start = clock_mono_ns();
-		if (nn_send(e->push, message, sizeof(message), 0) < 0 || nn_recv(e->pull, message, sizeof(message), 0) < 0)
+		if (nn_send(e->push, message, sizeof(message), 0) < 0 ||
+		    nn_recv(e->pull, message, sizeof(message), 0) < 0)
 			return -EIO;
 		bench_result_record(r, clock_mono_ns() - start);
 	}
@@ -157,7 +158,8 @@ int bench_empty_start(const char *program, const char *mount_point, struct bench
 	int error = e->pid < 0 ? -errno : 0;
 	close(ready[1]);
 	struct pollfd p = {.fd = ready[0], .events = POLLIN};
-	if (!error && (poll(&p, 1, READY_TIMEOUT_MS) != 1 || read(ready[0], line, sizeof(line)) <= 0))
+	if (!error &&
+	    (poll(&p, 1, READY_TIMEOUT_MS) != 1 || read(ready[0], line, sizeof(line)) <= 0))
 		error = -EIO;
 	close(ready[0]);
 	if (error)

@@ -139,8 +139,10 @@ static int operate(struct client *c)
 	case BENCH_READ:
 		return read_file(c, name);
 	case BENCH_CREATE:
-		snprintf(name, sizeof(name), "new-%d-%u-%llu", (int)getpid(), c->serial, (unsigned long long)c->count);
-		return write_and_close(openat(c->dir, name, O_WRONLY | O_CREAT, 0644), BENCH_FILE_BYTES);
+		snprintf(name, sizeof(name), "new-%d-%u-%llu", (int)getpid(), c->serial,
+			 (unsigned long long)c->count);
+		return write_and_close(openat(c->dir, name, O_WRONLY | O_CREAT, 0644),
+				       BENCH_FILE_BYTES);
 	case BENCH_OVERWRITE:
 		return write_and_close(openat(c->dir, name, O_WRONLY | O_TRUNC), BENCH_FILE_BYTES);
 	case BENCH_STAT:
@@ -230,19 +232,24 @@ static int gather(const struct client *clients, unsigned count, struct bench_res
 	return 0;
 }
 
-int bench_load_run(const char *mount, enum bench_op op, unsigned clients, double seconds, struct bench_result *r)
+int bench_load_run(const char *mount, enum bench_op op, unsigned clients, double seconds,
+		   struct bench_result *r)
 {
 	static unsigned serial;
 	assert(clients > 0 && clients <= BENCH_CLIENTS_MAX && seconds > 0);
 	double warm = seconds / 10 < WARMUP_SECONDS_MAX ? seconds / 10 : WARMUP_SECONDS_MAX;
-	struct load l = {.mount = mount, .op = op, .warm_ns = (int64_t)(warm * 1e9), .run_ns = (int64_t)(seconds * 1e9)};
+	struct load l = {.mount = mount,
+			 .op = op,
+			 .warm_ns = (int64_t)(warm * 1e9),
+			 .run_ns = (int64_t)(seconds * 1e9)};
 	struct client *all = calloc(clients, sizeof(*all));
 	pthread_t threads[BENCH_CLIENTS_MAX];
 	if (!all || pthread_barrier_init(&l.barrier, NULL, clients) != 0)
 		abort();
 	serial++;
 	for (unsigned i = 0; i < clients; i++) {
-		all[i] = (struct client){.load = &l, .number = i, .serial = serial, .root = -1, .dir = -1};
+		all[i] = (struct client){
+			.load = &l, .number = i, .serial = serial, .root = -1, .dir = -1};
 		if (pthread_create(&threads[i], NULL, client_main, &all[i]) != 0)
 			abort();
 	}

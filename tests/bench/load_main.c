@@ -1,4 +1,5 @@
-/* load: the load generator by hand: load DIR, on a directory of any file system. BENCH_SECONDS is the time of each case. */
+/* load: the load generator by hand: load DIR, on a directory of any file system. BENCH_SECONDS is
+ * the time of each case. */
 #include "tests/bench/load.h"
 
 #include <stdio.h>
@@ -19,11 +20,12 @@ static int run(const char *mount, unsigned op, unsigned clients, double seconds)
 	memset(&r, 0, sizeof(r));
 	int error = bench_load_run(mount, operations[op].op, clients, seconds, &r);
 	if (error) {
-		fprintf(stderr, "load: %s clients=%u: %s\n", operations[op].name, clients, strerror(-error));
+		fprintf(stderr, "load: %s clients=%u: %s\n", operations[op].name, clients,
+			strerror(-error));
 		return 1;
 	}
-	printf("load %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f\n", operations[op].name, clients, bench_result_rate(&r),
-	       bench_result_us(&r, 0.5), bench_result_us(&r, 0.99));
+	printf("load %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f\n", operations[op].name,
+	       clients, bench_result_rate(&r), bench_result_us(&r, 0.5), bench_result_us(&r, 0.99));
 	fflush(stdout);
 	return 0;
 }

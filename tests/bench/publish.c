@@ -12,7 +12,8 @@
 #define DIRECTORIES 50
 #define COMMAND_MS_MAX 180000
 
-/* Every file differs between the two versions, and a tenth has another name. Every tenth file is too large for its record. */
+/* Every file differs between the two versions, and a tenth has another name. Every tenth file is
+ * too large for its record. */
 static void make_tree(const struct cluster *c, int version)
 {
 	char content[8192];
@@ -21,7 +22,8 @@ static void make_tree(const struct cluster *c, int version)
 	for (int i = version * FILES / 10, end = i + FILES; i < end; i++) {
 		const char *dir = path("%s/v%d/%d", c->dir, version, i % DIRECTORIES);
 		mkdir(dir, 0755);
-		if (file_put(path("%s/%d.conf", dir, i), 0, content, (size_t)(i % 10 ? 1000 : 8000) + (size_t)version) != 0)
+		if (file_put(path("%s/%d.conf", dir, i), 0, content,
+			     (size_t)(i % 10 ? 1000 : 8000) + (size_t)version) != 0)
 			cluster_fail("%s cannot be filled", dir);
 	}
 }
@@ -38,19 +40,31 @@ static double seconds_of(const char *const argv[])
 }
 
 /* Both ways lead to this version. With a revision, tallyctl rolls back. */
-static void compare(struct cluster *c, const char *name, const char *floor, int version, const char *revision)
+static void compare(struct cluster *c, const char *name, const char *floor, int version,
+		    const char *revision)
 {
 	char source[128];
 	snprintf(source, sizeof(source), "%s/v%d/", c->dir, version);
-	const char *const publish[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "publish", source, "tree", NULL};
-	const char *const rollback[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "rollback", "tree", revision, NULL};
+	const char *const publish[] = {tallyctl_binary(),
+				       "--endpoints",
+				       c->nodes[0].data,
+				       "publish",
+				       source,
+				       "tree",
+				       NULL};
+	const char *const rollback[] = {
+		tallyctl_binary(), "--endpoints", c->nodes[0].data, "rollback", "tree",
+		revision,          NULL};
 	uint64_t before = node_number(c, 0, "revision");
 	double ours = seconds_of(revision ? rollback : publish);
 	unsigned revisions = (unsigned)(node_number(c, 0, "revision") - before);
-	seconds_of((const char *[]){"diff", "-r", source, path("%s/tree", c->nodes[1].mount), NULL});
-	double rsync = seconds_of((const char *[]){"rsync", "-a", "--delete", source, path("%s/copy", c->nodes[0].mount), NULL});
-	bench_report_line("bench %s files=%d revisions=%u seconds=%.3f rsync_seconds=%.3f ratio=%.1f", name, FILES, revisions, ours, rsync,
-			  rsync / ours);
+	seconds_of(
+		(const char *[]){"diff", "-r", source, path("%s/tree", c->nodes[1].mount), NULL});
+	double rsync = seconds_of((const char *[]){"rsync", "-a", "--delete", source,
+						   path("%s/copy", c->nodes[0].mount), NULL});
+	bench_report_line(
+		"bench %s files=%d revisions=%u seconds=%.3f rsync_seconds=%.3f ratio=%.1f", name,
+		FILES, revisions, ours, rsync, rsync / ours);
 	bench_floor_least(floor, rsync / ours, 10);
 }
 

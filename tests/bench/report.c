@@ -17,18 +17,22 @@ struct floor_line {
 static struct floor_line floors[FLOORS_MAX];
 static unsigned floors_count;
 
-double bench_report_case(const char *name, unsigned clients, const struct bench_result *r, const struct bench_result *limit)
+double bench_report_case(const char *name, unsigned clients, const struct bench_result *r,
+			 const struct bench_result *limit)
 {
 	double ratio = limit->ops ? bench_result_rate(r) / bench_result_rate(limit) : 0;
-	bench_report_line("bench %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f limit_ops_per_s=%.0f ratio=%.3f", name, clients,
-			  bench_result_rate(r), bench_result_us(r, 0.5), bench_result_us(r, 0.99), bench_result_rate(limit), ratio);
+	bench_report_line("bench %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f "
+			  "limit_ops_per_s=%.0f ratio=%.3f",
+			  name, clients, bench_result_rate(r), bench_result_us(r, 0.5),
+			  bench_result_us(r, 0.99), bench_result_rate(limit), ratio);
 	return ratio;
 }
 
 void bench_report_limit(const char *name, unsigned clients, const struct bench_result *r)
 {
-	bench_report_line("limit %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f", name, clients, bench_result_rate(r),
-			  bench_result_us(r, 0.5), bench_result_us(r, 0.99));
+	bench_report_line("limit %s clients=%u ops_per_s=%.0f p50_us=%.1f p99_us=%.1f", name,
+			  clients, bench_result_rate(r), bench_result_us(r, 0.5),
+			  bench_result_us(r, 0.99));
 }
 
 void bench_report_line(const char *format, ...)
@@ -65,7 +69,8 @@ unsigned bench_floors_print(void)
 	for (unsigned i = 0; i < floors_count; i++) {
 		const struct floor_line *f = &floors[i];
 		bool met = f->least ? f->value >= f->bound : f->value <= f->bound;
-		bench_report_line("floor %s value=%.3f bound=%.3f %s", f->name, f->value, f->bound, met ? "met" : "MISSED");
+		bench_report_line("floor %s value=%.3f bound=%.3f %s", f->name, f->value, f->bound,
+				  met ? "met" : "MISSED");
 		missed += !met;
 	}
 	return missed;

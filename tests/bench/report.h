@@ -6,8 +6,10 @@
 
 #include <stdbool.h>
 
-/* bench NAME clients=N ops_per_s=X p50_us=X p99_us=X limit_ops_per_s=X ratio=X. Returns the ratio. */
-double bench_report_case(const char *name, unsigned clients, const struct bench_result *r, const struct bench_result *limit);
+/* bench NAME clients=N ops_per_s=X p50_us=X p99_us=X limit_ops_per_s=X ratio=X. Returns the
+ * ratio. */
+double bench_report_case(const char *name, unsigned clients, const struct bench_result *r,
+			 const struct bench_result *limit);
 /* limit NAME clients=N ops_per_s=X p50_us=X p99_us=X */
 void bench_report_limit(const char *name, unsigned clients, const struct bench_result *r);
 /* Any other line, printed at once. */
@@ -16,7 +18,8 @@ void bench_report_line(const char *format, ...) __attribute__((format(printf, 1,
 /* Notes that NAME must be at least, or at most, `bound`. */
 void bench_floor_least(const char *name, double value, double bound);
 void bench_floor_most(const char *name, double value, double bound);
-/* floor NAME value=X bound=X met|MISSED, a line for each, in the order in which they were noted. Returns how many were missed. */
+/* floor NAME value=X bound=X met|MISSED, a line for each, in the order in which they were noted.
+ * Returns how many were missed. */
 unsigned bench_floors_print(void);
 
 #endif

@@ -111,7 +111,8 @@ static bool has_part(void *ctx)
 {
 	const struct asked *a = ctx;
 	struct stat st;
-	return stat(path("%s/store.new/data.mdb", a->c->nodes[a->node].data), &st) == 0 && st.st_size >= a->bytes;
+	return stat(path("%s/store.new/data.mdb", a->c->nodes[a->node].data), &st) == 0 &&
+	       st.st_size >= a->bytes;
 }
 
 static double resumed_from_mib(const struct cluster *c, int node)
@@ -161,13 +162,14 @@ unsigned bench_snapshot_run(unsigned mib)
 	writing_start(&w, c->nodes[leader].mount);
 	double seconds = catch_up(c, away, mib, false);
 	double with = writing_end(&w);
-	bench_report_line(
-		"bench snapshot_%u seconds=%.1f mib_per_s=%.1f write_p99_us_without=%.0f write_p99_us_with=%.0f ratio=%.2f bound=3", mib,
-		seconds, mib / seconds, without, with, with / without);
+	bench_report_line("bench snapshot_%u seconds=%.1f mib_per_s=%.1f write_p99_us_without=%.0f "
+			  "write_p99_us_with=%.0f ratio=%.2f bound=3",
+			  mib, seconds, mib / seconds, without, with, with / without);
 	bench_floor_most("snapshot_write_p99_ratio", with / without, 3);
 	leave_behind(c, away, leader, mib);
 	double killed = catch_up(c, away, mib, true);
-	bench_report_line("bench snapshot_killed_%u seconds=%.1f resumed_from_mib=%.1f", 2 * mib, killed, resumed_from_mib(c, away));
+	bench_report_line("bench snapshot_killed_%u seconds=%.1f resumed_from_mib=%.1f", 2 * mib,
+			  killed, resumed_from_mib(c, away));
 	cluster_agree(c);
 	return isnan(seconds) + isnan(killed) + (cluster_teardown(NULL) != 0);
 }

@@ -1,4 +1,5 @@
-/* Loaded into a daemon before libc (LD_PRELOAD): its date is ahead by as many seconds as the file WRONG_CLOCK says at that time. */
+/* Loaded into a daemon before libc (LD_PRELOAD): its date is ahead by as many seconds as the file
+ * WRONG_CLOCK says at that time. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/syscall.h>

@@ -40,7 +40,8 @@ static void remove_folder(void)
 const char *fuzz_folder(void)
 {
 	if (!folder[0]) {
-		snprintf(folder, sizeof(folder), "%s/tally-fuzz-XXXXXX", access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
+		snprintf(folder, sizeof(folder), "%s/tally-fuzz-XXXXXX",
+			 access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
 		FUZZ_CHECK(mkdtemp(folder) != NULL);
 		atexit(remove_folder);
 	}

@@ -1,4 +1,5 @@
-/* What clients and endpoints say: requests decoded, handled by a node of one, and answered, the answer decoded again; responses; sealed messages, at the gate and at the client. */
+/* What clients and endpoints say: requests decoded, handled by a node of one, and answered, the
+ * answer decoded again; responses; sealed messages, at the gate and at the client. */
 #include "tests/fuzz/fuzz.h"
 
 #include "store/api/handler.h"
@@ -82,11 +83,12 @@ static void check_answer(const struct rpc_request *r, const struct answer *a)
 	writer_free(&w);
 }
 
-/* What a request is for, the endpoint decides; snapshots and watches keep something there, and are left to it. */
+/* What a request is for, the endpoint decides; snapshots and watches keep something there, and are
+ * left to it. */
 static bool reads_at_once(const struct rpc_request *r)
 {
-	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS || r->type == REQUEST_HEALTH ||
-	       handler_is_history(r->type);
+	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS ||
+	       r->type == REQUEST_HEALTH || handler_is_history(r->type);
 }
 
 static void handle(struct span bytes)
@@ -127,26 +129,33 @@ static void gate(struct reader in)
 	bool known = false;
 
 	while (reader_left(&in) > 0) {
-		struct sealed_head asked, got, h = {.kind = (uint8_t)(1 + reader_u8(&in) % 4), .seq = reader_u8(&in)};
+		struct sealed_head asked, got,
+			h = {.kind = (uint8_t)(1 + reader_u8(&in) % 4), .seq = reader_u8(&in)};
 		struct span body, text = reader_bytes(&in, 1 << 12);
 		static uint8_t copy[1 << 14];
 		memcpy(h.session, session, sizeof(session));
 		if (reader_u8(&in) % 4 == 0) {
 			/* As it comes: nobody passes a gate by chance. */
 			memcpy(copy, text.data ? text.data : "", text.size);
-			FUZZ_CHECK(replay_guard_check(g, copy, text.size, &asked, &body, &reply) == REPLAY_GUARD_REFUSED);
+			FUZZ_CHECK(replay_guard_check(g, copy, text.size, &asked, &body, &reply) ==
+				   REPLAY_GUARD_REFUSED);
 			continue;
 		}
 		sealed_encode(secret(), &h, NULL, text, (struct span){NULL, 0}, &made);
 		memcpy(copy, made.data, made.size);
-		enum replay_guard_verdict verdict = replay_guard_check(g, copy, made.size, &asked, &body, &reply);
-		FUZZ_CHECK((verdict == REPLAY_GUARD_PASS) == (h.kind == SEALED_REQUEST && known && h.seq > last));
+		enum replay_guard_verdict verdict =
+			replay_guard_check(g, copy, made.size, &asked, &body, &reply);
+		FUZZ_CHECK((verdict == REPLAY_GUARD_PASS) ==
+			   (h.kind == SEALED_REQUEST && known && h.seq > last));
 		if (verdict == REPLAY_GUARD_PASS) {
-			FUZZ_CHECK(body.size == text.size && (text.size == 0 || memcmp(body.data, text.data, text.size) == 0));
+			FUZZ_CHECK(
+				body.size == text.size &&
+				(text.size == 0 || memcmp(body.data, text.data, text.size) == 0));
 			last = h.seq;
 		}
 		if (verdict == REPLAY_GUARD_REPLY) {
-			FUZZ_CHECK(sealed_decode(secret(), reply.data, reply.size, h.nonce, &got, &body) == 0 &&
+			FUZZ_CHECK(sealed_decode(secret(), reply.data, reply.size, h.nonce, &got,
+						 &body) == 0 &&
 				   got.kind == SEALED_SESSION);
 			memcpy(session, got.session, sizeof(session));
 			known = true;

@@ -1,5 +1,6 @@
-/* Commands: decoded and encoded again; and lists of them, as bytes or as the input draws them, applied to two stores, of which one is closed and opened again in between. Apply
- * never fails but by the command's own error, and both stores end with the same hash. */
+/* Commands: decoded and encoded again; and lists of them, as bytes or as the input draws them,
+ * applied to two stores, of which one is closed and opened again in between. Apply never fails but
+ * by the command's own error, and both stores end with the same hash. */
 #include "tests/fuzz/fuzz.h"
 
 #include "store/apply/apply.h"
@@ -18,7 +19,8 @@ static void round_trip(struct span bytes)
 
 	if (command_decode(bytes, &c) != 0)
 		return;
-	FUZZ_CHECK(command_peek_id(bytes, &id) == 0 && id.sequence == c.id.sequence && id.origin == c.id.origin);
+	FUZZ_CHECK(command_peek_id(bytes, &id) == 0 && id.sequence == c.id.sequence &&
+		   id.origin == c.id.origin);
 	command_encode(&w, &c);
 	FUZZ_CHECK(command_decode((struct span){w.data, w.size}, &again) == 0);
 	command_encode(&w2, &again);
@@ -38,7 +40,8 @@ struct world {
 static void world_open(struct world *w)
 {
 	char why[256];
-	struct mvcc_config config = {.dir = w->dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
+	struct mvcc_config config = {
+		.dir = w->dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
 	FUZZ_CHECK(mvcc_open(&config, &w->m, why, sizeof(why)) == 0);
 	FUZZ_CHECK(apply_open(w->m, &w->a) == 0);
 }
@@ -53,8 +56,9 @@ static void world_close(struct world *w)
 
 static struct span draw_key(struct reader *in)
 {
-	static const char *const keys[] = {"a", "b",    "a/b", "a/c", "d",       "d/e", "d/e/f", "g",
-					   "",  "a//b", "..",  "a/",  "d/e/f/g", "h@1", "x",     "y"};
+	static const char *const keys[] = {"a",       "b",   "a/b", "a/c",  "d",  "d/e",
+					   "d/e/f",   "g",   "",    "a//b", "..", "a/",
+					   "d/e/f/g", "h@1", "x",   "y"};
 	const char *key = keys[reader_u8(in) % 16];
 	return (struct span){key, strlen(key)};
 }
@@ -90,7 +94,9 @@ static struct span draw_txn(struct reader *in)
 	t.compares_count = reader_u8(in) % 3u;
 	for (uint32_t i = 0; i < t.compares_count; i++) {
 		uint8_t kind = reader_u8(in);
-		compares[i] = (struct txn_compare){.target = 1 + kind % 4u, .relation = 1 + kind / 4u % 4u, .number = reader_u8(in) % 4u};
+		compares[i] = (struct txn_compare){.target = 1 + kind % 4u,
+						   .relation = 1 + kind / 4u % 4u,
+						   .number = reader_u8(in) % 4u};
 		compares[i].key = draw_key(in);
 		compares[i].value = draw_bytes(in);
 	}
@@ -98,9 +104,11 @@ static struct span draw_txn(struct reader *in)
 		t.ops_count[branch] = reader_u8(in) % 8u;
 		for (uint32_t i = 0; i < t.ops_count[branch]; i++) {
 			uint8_t kind = reader_u8(in);
-			ops[branch][i] = (struct txn_op){.type = 1 + kind % 3u, .key = draw_key(in)};
+			ops[branch][i] =
+				(struct txn_op){.type = 1 + kind % 3u, .key = draw_key(in)};
 			ops[branch][i].prefix = ops[branch][i].type == TXN_DELETE && kind >= 192;
-			ops[branch][i].recursive = ops[branch][i].type == TXN_DELETE && kind >= 128 && kind < 192;
+			ops[branch][i].recursive =
+				ops[branch][i].type == TXN_DELETE && kind >= 128 && kind < 192;
 			ops[branch][i].lease = kind / 4u % 4u;
 			ops[branch][i].value = draw_bytes(in);
 		}
@@ -120,11 +128,15 @@ static void draw_lease(struct reader *in, struct command *c)
 		c->write_flags |= WRITE_LEASED;
 }
 
-/* Of few owners on two files, so that they stand in each other's way; their sessions are the leases of draw_lease. */
+/* Of few owners on two files, so that they stand in each other's way; their sessions are the leases
+ * of draw_lease. */
 static void draw_lock(struct reader *in, struct command *c)
 {
 	uint8_t who = reader_u8(in), how = reader_u8(in);
-	c->lock = (struct lock){.session = 1 + who % 3u, .ino = 1 + who / 4u % 2u, .owner = who / 8u % 4u, .handle = who / 32u % 4u};
+	c->lock = (struct lock){.session = 1 + who % 3u,
+				.ino = 1 + who / 4u % 2u,
+				.owner = who / 8u % 4u,
+				.handle = who / 32u % 4u};
 	c->lock.start = reader_u8(in) % 8u;
 	c->lock.end = how % 8u == 7 ? UINT64_MAX : c->lock.start + how % 8u;
 	c->lock.kind = how & 8 ? LOCK_KIND_POSIX : LOCK_KIND_FLOCK;
@@ -136,8 +148,9 @@ static void draw_lock(struct reader *in, struct command *c)
 /* An access ACL or a default one, which is valid unless its permissions are not. */
 static void draw_acl(struct reader *in, struct command *c)
 {
-	static uint8_t acl[] = {2, 0, 0,   0,   1,   0,   0,  0, 255, 255, 255, 255, 2,   0,   0,  0, 1, 0, 0,   0,   4,   0,
-				0, 0, 255, 255, 255, 255, 16, 0, 0,   0,   255, 255, 255, 255, 32, 0, 0, 0, 255, 255, 255, 255};
+	static uint8_t acl[] = {2, 0, 0,   0,   1,   0,   0,  0, 255, 255, 255, 255, 2,   0,  0,
+				0, 1, 0,   0,   0,   4,   0,  0, 0,   255, 255, 255, 255, 16, 0,
+				0, 0, 255, 255, 255, 255, 32, 0, 0,   0,   255, 255, 255, 255};
 	const char *name = reader_u8(in) % 2 ? ACL_ACCESS : ACL_DEFAULT;
 	c->key2 = (struct span){name, strlen(name)};
 	for (size_t at = 6; at < sizeof(acl); at += 8)
@@ -150,7 +163,10 @@ static void draw_draft_data(struct reader *in, uint8_t verb, struct writer *out)
 {
 	static const uint32_t types[] = {S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO};
 	uint8_t how = reader_u8(in);
-	struct tree_entry e = {.key = draw_key(in), .mode = types[how % 4] | 0644, .source = how / 4 % 4, .file = how / 64};
+	struct tree_entry e = {.key = draw_key(in),
+			       .mode = types[how % 4] | 0644,
+			       .source = how / 4 % 4,
+			       .file = how / 64};
 	struct span content = draw_bytes(in);
 	e.size = content.size;
 	if (e.source == TREE_INLINE)
@@ -165,7 +181,8 @@ static struct command draw_draft(struct reader *in, uint64_t revision)
 {
 	static struct writer value, data;
 	uint8_t how = reader_u8(in);
-	struct draft_step s = {.verb = 1 + reader_u8(in) % 6, .count = 1 + how % 4u, .confirm_s = how / 4u % 2u};
+	struct draft_step s = {
+		.verb = 1 + reader_u8(in) % 6, .count = 1 + how % 4u, .confirm_s = how / 4u % 2u};
 	s.revision = revision - reader_u8(in) % 8u;
 	s.path = draw_key(in);
 	writer_clear(&value);
@@ -183,7 +200,8 @@ static struct command draw_draft(struct reader *in, uint64_t revision)
 
 static struct command draw_command(struct reader *in, uint64_t revision)
 {
-	struct command c = {.type = (uint8_t)(1 + reader_u8(in) % 25), .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = (uint8_t)(1 + reader_u8(in) % 25),
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	c.key = draw_key(in);
 	c.key2 = draw_key(in);
 	c.mode = reader_u16(in);
@@ -201,7 +219,8 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 	c.size = reader_u16(in);
 	if (c.type == COMMAND_WRITE)
 		draw_content(in, &c);
-	if (c.type == COMMAND_PUT || (c.type >= COMMAND_LEASE_GRANT && c.type <= COMMAND_LEASE_KEEPALIVE))
+	if (c.type == COMMAND_PUT ||
+	    (c.type >= COMMAND_LEASE_GRANT && c.type <= COMMAND_LEASE_KEEPALIVE))
 		draw_lease(in, &c);
 	if (c.type >= COMMAND_LOCK && c.type <= COMMAND_LOCK_CANCEL)
 		draw_lock(in, &c);
@@ -224,7 +243,8 @@ static struct command draw_command(struct reader *in, uint64_t revision)
 static void draw_budget(struct reader *in, struct command *c)
 {
 	struct command_budget *b = &c->budget;
-	uint64_t *const limits[] = {&b->live_max, &b->shared, &b->revision_max, &b->written_max, &b->capacity, &b->written_free};
+	uint64_t *const limits[] = {&b->live_max,    &b->shared,   &b->revision_max,
+				    &b->written_max, &b->capacity, &b->written_free};
 	uint8_t which = reader_u8(in);
 	c->checked = true;
 	c->uid = which / 64u;
@@ -289,7 +309,8 @@ static void check_equal(const struct world *a, const struct world *b)
 	struct mvcc_hash ha, hb;
 	mvcc_hash_now(a->m, &ha);
 	mvcc_hash_now(b->m, &hb);
-	FUZZ_CHECK(ha.hash == hb.hash && ha.revision == hb.revision && mvcc_revision(a->m) == mvcc_revision(b->m));
+	FUZZ_CHECK(ha.hash == hb.hash && ha.revision == hb.revision &&
+		   mvcc_revision(a->m) == mvcc_revision(b->m));
 }
 
 /* Two stores cost twice the time, so most inputs go to one. */
@@ -311,7 +332,10 @@ static void apply_all(struct reader in, bool twice)
 		index++;
 		if (command_peek_id(command, &id) == 0) {
 			/* Nearly each one is fresh. */
-			id = (struct command_id){.origin = 1, .epoch = 1, .sequence = index - (reader_u8(&in) % 16 == 0), .floor = 1};
+			id = (struct command_id){.origin = 1,
+						 .epoch = 1,
+						 .sequence = index - (reader_u8(&in) % 16 == 0),
+						 .floor = 1};
 			command_stamp_id(bytes.data, &id);
 			command_stamp_time(bytes.data, (int64_t)index * 1000);
 		}

@@ -1,4 +1,5 @@
-/* What log entries hold besides commands: transactions and configurations; and what users type: cluster=, transactions as text. */
+/* What log entries hold besides commands: transactions and configurations; and what users type:
+ * cluster=, transactions as text. */
 #include "tests/fuzz/fuzz.h"
 
 #include "cmd/lib/cluster_option.h"
@@ -13,7 +14,8 @@ static void transaction(struct span bytes)
 
 	if (txn_decode(bytes, &t) != 0)
 		return;
-	FUZZ_CHECK(t.compares_count <= TXN_OPS_MAX && t.ops_count[0] <= TXN_OPS_MAX && t.ops_count[1] <= TXN_OPS_MAX);
+	FUZZ_CHECK(t.compares_count <= TXN_OPS_MAX && t.ops_count[0] <= TXN_OPS_MAX &&
+		   t.ops_count[1] <= TXN_OPS_MAX);
 	txn_encode(&w, &t);
 	FUZZ_CHECK(w.size == bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
 	txn_done(&t);
@@ -34,7 +36,8 @@ static void configuration(struct span bytes)
 
 	if (raft_members_decode(bytes, &m) != 0)
 		return;
-	FUZZ_CHECK(m.voters_count + m.learners_count <= RAFT_MEMBERS_MAX && m.context_size <= RAFT_CONTEXT_BYTES_MAX);
+	FUZZ_CHECK(m.voters_count + m.learners_count <= RAFT_MEMBERS_MAX &&
+		   m.context_size <= RAFT_CONTEXT_BYTES_MAX);
 	raft_members_encode(&w, &m);
 	FUZZ_CHECK(w.size == bytes.size && memcmp(w.data, bytes.data, w.size) == 0);
 	writer_free(&w);
@@ -47,7 +50,8 @@ static void typed(struct span bytes)
 	int64_t ns;
 	uint64_t size;
 
-	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 1000 ? bytes.size : 1000), (const char *)bytes.data);
+	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 1000 ? bytes.size : 1000),
+		 (const char *)bytes.data);
 	FUZZ_CHECK(cluster_option_parse(text, &c, why, sizeof(why)) == 0 || why[0]);
 	FUZZ_CHECK(c.members_count <= STORE_MEMBERS_MAX);
 	if (quantity_duration(text, &ns) == 0)

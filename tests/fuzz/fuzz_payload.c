@@ -1,5 +1,7 @@
-/* What frames between members carry besides raft messages: proposals into a replica that leads, questions and answers of nodes that join, tables of members, requests about them, the time, what is
- * said about snapshots and a node that takes one; and what the store keeps of sessions, and names with marks. */
+/* What frames between members carry besides raft messages: proposals into a replica that leads,
+ * questions and answers of nodes that join, tables of members, requests about them, the time, what
+ * is said about snapshots and a node that takes one; and what the store keeps of sessions, and
+ * names with marks. */
 #include "tests/fuzz/fuzz.h"
 
 #include "fs/inode/path.h"
@@ -43,7 +45,8 @@ static void members(struct span bytes)
 		return;
 	FUZZ_CHECK(m.count <= STORE_MEMBERS_MAX);
 	raft = members_raft(&m, &w);
-	FUZZ_CHECK(members_decode(&raft, &again) == 0 && again.count == m.count && again.version == m.version);
+	FUZZ_CHECK(members_decode(&raft, &again) == 0 && again.count == m.count &&
+		   again.version == m.version);
 	writer_free(&w);
 }
 
@@ -122,8 +125,13 @@ static void transfer(struct reader in)
 {
 	bool ready = false;
 	const char *data = fuzz_path("data");
-	struct sink_config config = {.data = data, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
-	struct sink_ports ports = {.ctx = &ready, .send = sink_send, .applied = sink_applied, .ready = sink_ready, .say = sink_say};
+	struct sink_config config = {
+		.data = data, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
+	struct sink_ports ports = {.ctx = &ready,
+				   .send = sink_send,
+				   .applied = sink_applied,
+				   .ready = sink_ready,
+				   .say = sink_say};
 	int64_t now = 1;
 
 	fuzz_remove(data);
@@ -163,7 +171,8 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 	FUZZ_CHECK(to != 1 && payload.size <= PEER_PAYLOAD_MAX);
 }
 
-static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+		      const struct raft_entry *entries, uint32_t count)
 {
 	(void)hard, (void)entries, (void)count;
 	((struct leading *)ctx)->saved = save;
@@ -267,10 +276,12 @@ static void proposals(struct reader in)
 static void name(struct span bytes)
 {
 	char text[256];
-	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 255 ? bytes.size : 255), (const char *)bytes.data);
+	snprintf(text, sizeof(text), "%.*s", (int)(bytes.size < 255 ? bytes.size : 255),
+		 (const char *)bytes.data);
 	for (int in_root = 0; in_root < 2; in_root++) {
 		struct path_name p = path_parse(text, in_root, PATH_MARK);
-		FUZZ_CHECK(p.base_len <= strlen(text) && (p.shape != PATH_PLAIN || p.base_len == strlen(text)));
+		FUZZ_CHECK(p.base_len <= strlen(text) &&
+			   (p.shape != PATH_PLAIN || p.base_len == strlen(text)));
 		FUZZ_CHECK(p.shape == PATH_PLAIN || text[p.base_len] == PATH_MARK);
 		FUZZ_CHECK(!p.no_date || (p.shape == PATH_TIME && p.time_ns == 0));
 	}

@@ -1,4 +1,5 @@
-/* Frames between members: bytes as they come, bytes whose CRC is right, bytes that were sealed; and the window against repetitions. */
+/* Frames between members: bytes as they come, bytes whose CRC is right, bytes that were sealed; and
+ * the window against repetitions. */
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
@@ -39,10 +40,12 @@ static void window(struct reader in)
 {
 	struct peer_window w = {0};
 	while (reader_left(&in) > 0) {
-		uint64_t epoch = reader_u8(&in) % 4, seq = reader_u16(&in), top = w.epoch == epoch ? w.top : 0, before = w.epoch;
+		uint64_t epoch = reader_u8(&in) % 4, seq = reader_u16(&in),
+			 top = w.epoch == epoch ? w.top : 0, before = w.epoch;
 		enum peer_window_verdict verdict = peer_window_take(&w, epoch, seq);
 		FUZZ_CHECK((verdict == PEER_WINDOW_OLD_EPOCH) == (epoch < before));
-		FUZZ_CHECK(verdict == PEER_WINDOW_OLD_EPOCH || peer_window_take(&w, epoch, seq) == PEER_WINDOW_SEEN);
+		FUZZ_CHECK(verdict == PEER_WINDOW_OLD_EPOCH ||
+			   peer_window_take(&w, epoch, seq) == PEER_WINDOW_SEEN);
 		FUZZ_CHECK(verdict != PEER_WINDOW_SEEN || seq <= top);
 	}
 }

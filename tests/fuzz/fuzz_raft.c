@@ -1,5 +1,6 @@
-/* Raft messages: decoded and encoded again; and streams of them, with time and saves between, into a member that must keep what always holds: terms, commit and what it
- * has applied never go back, and nothing is committed that is not in the log. */
+/* Raft messages: decoded and encoded again; and streams of them, with time and saves between, into
+ * a member that must keep what always holds: terms, commit and what it has applied never go back,
+ * and nothing is committed that is not in the log. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raft/raft.h"
@@ -65,12 +66,14 @@ static void member_ready(struct member *m, bool stores)
 	if (stores)
 		raft_stored(m->raft, m->saved);
 	raft_status(m->raft, &s);
-	FUZZ_CHECK(s.term >= m->term && s.commit >= m->commit && s.commit <= s.log_last && m->listed <= s.commit);
+	FUZZ_CHECK(s.term >= m->term && s.commit >= m->commit && s.commit <= s.log_last &&
+		   m->listed <= s.commit);
 	m->term = s.term;
 	m->commit = s.commit;
 }
 
-/* A leader that is not lying never asks a member to drop what is committed, so such appends are left out: they would be a broken cluster, not a broken network. */
+/* A leader that is not lying never asks a member to drop what is committed, so such appends are
+ * left out: they would be a broken cluster, not a broken network. */
 static bool is_possible(const struct member *m, const struct raft_message *msg)
 {
 	if (msg->term > UINT64_MAX / 2 || msg->log_index > UINT64_MAX / 2)
@@ -78,7 +81,8 @@ static bool is_possible(const struct member *m, const struct raft_message *msg)
 	if (msg->type != RAFT_APPEND)
 		return true;
 	for (uint32_t i = 0; i < msg->entries_count; i++)
-		if (msg->entries[i].index <= m->commit && raft_term_at(m->raft, msg->entries[i].index) != msg->entries[i].term)
+		if (msg->entries[i].index <= m->commit &&
+		    raft_term_at(m->raft, msg->entries[i].index) != msg->entries[i].term)
 			return false;
 	return msg->log_index > m->commit || raft_term_at(m->raft, msg->log_index) == msg->log_term;
 }

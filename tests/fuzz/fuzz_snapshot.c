@@ -1,4 +1,5 @@
-/* Snapshots: files of them, and streams of chunks into a new store. What is taken to the end opens as a store; what is refused leaves nothing behind but what was taken before. Checksums are weak
+/* Snapshots: files of them, and streams of chunks into a new store. What is taken to the end opens
+ * as a store; what is refused leaves nothing behind but what was taken before. Checksums are weak
  * in half of the inputs, so that what lies behind them is reached. */
 #include "tests/fuzz/fuzz.h"
 
@@ -48,14 +49,16 @@ static void open_store(const char *dir, uint64_t cluster_id)
 {
 	struct mvcc *m;
 	char why[512] = "";
-	struct mvcc_config config = {.dir = dir, .cluster_id = cluster_id, .map_bytes = 64u << 20, .no_sync = true};
+	struct mvcc_config config = {
+		.dir = dir, .cluster_id = cluster_id, .map_bytes = 64u << 20, .no_sync = true};
 	if (mvcc_open(&config, &m, why, sizeof(why)) == 0)
 		mvcc_close(m);
 	else
 		FUZZ_CHECK(why[0]);
 }
 
-/* A manifest and chunks, each with its length before it; the sum is theirs, so that it is never the reason. */
+/* A manifest and chunks, each with its length before it; the sum is theirs, so that it is never the
+ * reason. */
 static void stream(struct reader in)
 {
 	struct mvcc_load *l;
@@ -67,7 +70,8 @@ static void stream(struct reader in)
 
 	if (in.failed || dump_manifest_decode(head, &m) != 0)
 		return;
-	struct mvcc_load_config config = {.dir = dir, .cluster_id = m.cluster_id, .map_bytes = 64u << 20, .no_sync = true};
+	struct mvcc_load_config config = {
+		.dir = dir, .cluster_id = m.cluster_id, .map_bytes = 64u << 20, .no_sync = true};
 	fuzz_remove(dir);
 	if (mvcc_load_open(&config, (struct span){"name", 4}, head, &l, why, sizeof(why)) != 0)
 		return;

@@ -1,5 +1,7 @@
-/* The log: a good one is made, then bytes of it are changed, cut or moved as the input says. It may be refused; if it opens, it holds what was saved, and lacks at most
- * what the frame at its very end held. With weak checksums, which forgive any change, it must only not crash; nor may the decoder of records. */
+/* The log: a good one is made, then bytes of it are changed, cut or moved as the input says. It may
+ * be refused; if it opens, it holds what was saved, and lacks at most what the frame at its very
+ * end held. With weak checksums, which forgive any change, it must only not crash; nor may the
+ * decoder of records. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raft/wal/record.h"
@@ -25,7 +27,10 @@ struct image {
 static int open_log(struct wal **out)
 {
 	char why[512];
-	struct wal_config config = {.dir = fuzz_path("wal"), .cluster_id = 1, .node_id = 2, .segment_bytes = SEGMENT_BYTES};
+	struct wal_config config = {.dir = fuzz_path("wal"),
+				    .cluster_id = 1,
+				    .node_id = 2,
+				    .segment_bytes = SEGMENT_BYTES};
 	return wal_open(&config, out, why, sizeof(why));
 }
 
@@ -130,13 +135,16 @@ static bool change(struct image *m, struct reader *in)
 	else if (what < 0xb0)
 		m->sizes[file] = at;
 	else if (what < 0xc0)
-		memmove(m->bytes[file] + at, m->bytes[file] + (at + value * 64u) % (size - count + 1), count);
+		memmove(m->bytes[file] + at,
+			m->bytes[file] + (at + value * 64u) % (size - count + 1), count);
 	else if (what < 0xd0)
 		memset(m->bytes[file] + at, value, count);
 	else if (what < 0xe0)
-		memcpy(m->bytes[file], m->bytes[what % m->count], size < m->sizes[what % m->count] ? size : m->sizes[what % m->count]);
+		memcpy(m->bytes[file], m->bytes[what % m->count],
+		       size < m->sizes[what % m->count] ? size : m->sizes[what % m->count]);
 	else
-		m->names[file][at % 29] = value % 16 < 10 ? (char)('0' + value % 16) : (char)('a' + value % 16 - 10);
+		m->names[file][at % 29] =
+			value % 16 < 10 ? (char)('0' + value % 16) : (char)('a' + value % 16 - 10);
 	return what < 0x80 || what >= 0xa0;
 }
 
@@ -180,8 +188,10 @@ static void check_log(const struct image *original, bool strict, bool whole)
 	if (wal_last(w) >= wal_first(w))
 		(void)wal_read(w, wal_first(w), wal_last(w) + 1, SIZE_MAX, see_entry, &s);
 	if (strict)
-		FUZZ_CHECK(s.next == wal_last(w) + 1 && wal_first(w) == 1 && wal_last(w) <= original->last);
-	/* Of one change alone: only the last save may be missing, the one whose frame could have been torn. */
+		FUZZ_CHECK(s.next == wal_last(w) + 1 && wal_first(w) == 1 &&
+			   wal_last(w) <= original->last);
+	/* Of one change alone: only the last save may be missing, the one whose frame could have
+	 * been torn. */
 	if (strict && whole)
 		FUZZ_CHECK(wal_last(w) + 4 >= original->last);
 	wal_close(w);
@@ -213,7 +223,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	for (; reader_left(&in) >= 5; changes++)
 		whole = change(&m, &in) && whole;
 	write_image(&m);
-	check_log(good, !fuzz_weak_crc && memcmp(m.names, good->names, sizeof(m.names)) == 0, whole && changes < 2);
+	check_log(good, !fuzz_weak_crc && memcmp(m.names, good->names, sizeof(m.names)) == 0,
+		  whole && changes < 2);
 	fuzz_weak_crc = false;
 	return 0;
 }

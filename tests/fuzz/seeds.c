@@ -46,7 +46,13 @@ static void seed_writer(const char *target, uint8_t mode, struct writer *w)
 static void peer(void)
 {
 	uint8_t frame[256];
-	struct peer_frame_head h = {.kind = PEER_RAFT, .size = 5, .cluster_id = 1, .from = 1, .to = 2, .epoch = 3, .seq = 4};
+	struct peer_frame_head h = {.kind = PEER_RAFT,
+				    .size = 5,
+				    .cluster_id = 1,
+				    .from = 1,
+				    .to = 2,
+				    .epoch = 3,
+				    .seq = 4};
 	for (int weak = 0; weak < 2; weak++) {
 		fuzz_weak_crc = weak;
 		memcpy(frame + PEER_FRAME_HEAD_BYTES, "hello", 5);
@@ -65,8 +71,9 @@ static void peer(void)
 
 static void raft(void)
 {
-	static const struct raft_entry entries[] = {{.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "one"},
-						    {.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "two"}};
+	static const struct raft_entry entries[] = {
+		{.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "one"},
+		{.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "two"}};
 	struct writer all = {0}, one = {0};
 	for (uint8_t type = RAFT_PREVOTE; type <= RAFT_LEASE_REPLY; type++) {
 		struct raft_message m = {.type = type, .from = 2, .to = 1, .term = 1, .round = 1};
@@ -85,13 +92,17 @@ static void raft(void)
 	/* A candidate that wins: time passes, then both kinds of votes arrive. */
 	writer_raw(&all, "\x0f\x0f\x0f", 3);
 	for (uint8_t type = RAFT_PREVOTE_REPLY; type <= RAFT_VOTE_REPLY; type += 2) {
-		raft_message_encode(&one, &(struct raft_message){.type = type, .from = 2, .to = 1, .term = 1});
+		raft_message_encode(
+			&one, &(struct raft_message){.type = type, .from = 2, .to = 1, .term = 1});
 		writer_u8(&all, 0xff);
 		writer_bytes(&all, one.data, one.size);
 		writer_clear(&one);
 	}
 	writer_raw(&all, "\x19\x19\x11\x03\x03", 5);
-	raft_message_encode(&one, &(struct raft_message){.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = 1, .log_index = 1});
+	raft_message_encode(
+		&one,
+		&(struct raft_message){
+			.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = 1, .log_index = 1});
 	writer_u8(&all, 0xff);
 	writer_bytes(&all, one.data, one.size);
 	seed_writer("raft", 1, &all);
@@ -110,17 +121,23 @@ static void wal(void)
 		}
 	wal_record_hard(&w, &(struct raft_hard_state){.term = 3, .vote = 1, .commit = 2});
 	wal_record_epoch(&w, 4);
-	wal_record_entry(&w, &(struct raft_entry){.term = 3, .index = 3, .type = RAFT_ENTRY_COMMAND, .size = 3, .data = "abc"});
+	wal_record_entry(&w, &(struct raft_entry){.term = 3,
+						  .index = 3,
+						  .type = RAFT_ENTRY_COMMAND,
+						  .size = 3,
+						  .data = "abc"});
 	seed_writer("wal", 3, &w);
 	writer_free(&w);
 }
 
 static void command(void)
 {
-	static const uint8_t kinds[] = {COMMAND_WRITE,   COMMAND_MKDIR, COMMAND_RMDIR,   COMMAND_UNLINK,   COMMAND_RENAME,
-					COMMAND_SYMLINK, COMMAND_MKNOD, COMMAND_SETATTR, COMMAND_SETXATTR, COMMAND_REMOVEXATTR,
-					COMMAND_STAGE,   COMMAND_PUT,   COMMAND_DELETE,  COMMAND_RESERVE,  COMMAND_COMPACT,
-					COMMAND_NUMBERS, COMMAND_LINK};
+	static const uint8_t kinds[] = {COMMAND_WRITE,       COMMAND_MKDIR,   COMMAND_RMDIR,
+					COMMAND_UNLINK,      COMMAND_RENAME,  COMMAND_SYMLINK,
+					COMMAND_MKNOD,       COMMAND_SETATTR, COMMAND_SETXATTR,
+					COMMAND_REMOVEXATTR, COMMAND_STAGE,   COMMAND_PUT,
+					COMMAND_DELETE,      COMMAND_RESERVE, COMMAND_COMPACT,
+					COMMAND_NUMBERS,     COMMAND_LINK};
 	const struct command_range range = {3, {"content", 7}};
 	struct writer w = {0}, all = {0};
 	for (size_t i = 0; i < sizeof(kinds); i++) {
@@ -169,11 +186,15 @@ static void command(void)
 
 static void transaction(struct writer *w)
 {
-	struct txn_compare compare = {.target = TXN_VERSION, .relation = TXN_EQUAL, .key = {"a", 1}, .number = 1};
+	struct txn_compare compare = {
+		.target = TXN_VERSION, .relation = TXN_EQUAL, .key = {"a", 1}, .number = 1};
 	struct txn_op ops[] = {{.type = TXN_PUT, .key = {"a", 1}, .value = {"x", 1}},
 			       {.type = TXN_DELETE, .key = {"b", 1}},
 			       {.type = TXN_GET, .key = {"c", 1}}};
-	txn_encode(w, &(struct txn){.compares = &compare, .compares_count = 1, .ops = {ops, ops}, .ops_count = {1, 3}});
+	txn_encode(w, &(struct txn){.compares = &compare,
+				    .compares_count = 1,
+				    .ops = {ops, ops},
+				    .ops_count = {1, 3}});
 }
 
 static void entry(void)
@@ -188,12 +209,18 @@ static void entry(void)
 						       .context = "names",
 						       .context_size = 5});
 	seed_writer("entry", 1, &w);
-	raft_members_encode(&w, &(struct raft_members){.voters = {1, 2}, .voters_count = 2, .outgoing = {2, 3}, .outgoing_count = 2});
+	raft_members_encode(&w, &(struct raft_members){.voters = {1, 2},
+						       .voters_count = 2,
+						       .outgoing = {2, 3},
+						       .outgoing_count = 2});
 	seed_writer("entry", 1, &w);
-	memcpy(txn_result_encode(&w, &(struct txn_result){.type = TXN_GET, .found = true, .version = 1}, 1), "v", 1);
+	memcpy(txn_result_encode(
+		       &w, &(struct txn_result){.type = TXN_GET, .found = true, .version = 1}, 1),
+	       "v", 1);
 	txn_result_encode(&w, &(struct txn_result){.type = TXN_DELETE, .deleted = 2}, 0);
 	seed_writer("entry", 2, &w);
-	static const char *const typed[] = {"n1=10.0.0.1:7701/n2=10.0.0.2:7701", "n1=[::1]:1", "50ms", "7d", "64M"};
+	static const char *const typed[] = {"n1=10.0.0.1:7701/n2=10.0.0.2:7701", "n1=[::1]:1",
+					    "50ms", "7d", "64M"};
 	for (size_t i = 0; i < sizeof(typed) / sizeof(typed[0]); i++)
 		seed("entry", 3, typed[i], strlen(typed[i]));
 	writer_free(&w);
@@ -204,9 +231,13 @@ static void draft(void)
 {
 	struct writer entries = {0}, block = {0}, value = {0}, w = {0}, all = {0};
 	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a", 1}, .mode = S_IFDIR});
+	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a/b", 3},
+							 .mode = S_IFREG,
+							 .source = TREE_BLOCKS,
+							 .size = 5000,
+							 .file = 1});
 	tree_entry_encode(&entries,
-			  &(struct tree_entry){.key = {"a/b", 3}, .mode = S_IFREG, .source = TREE_BLOCKS, .size = 5000, .file = 1});
-	tree_entry_encode(&entries, &(struct tree_entry){.key = {"a/c", 3}, .mode = S_IFREG, .file = 1});
+			  &(struct tree_entry){.key = {"a/c", 3}, .mode = S_IFREG, .file = 1});
 	draft_block_encode(&block, &(struct draft_block){1, 0, {"content", 7}});
 	const struct draft_step steps[] = {
 		{.verb = DRAFT_PUBLISH, .path = {"a", 1}, .revision = 1, .count = 3},
@@ -224,10 +255,14 @@ static void draft(void)
 		writer_clear(&value);
 		draft_step_encode(&value, &steps[i]);
 		const struct span step = {value.data, value.size};
-		request_encode(&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
+		request_encode(
+			&w, &(struct rpc_request){.type = REQUEST_DRAFT, .rev = 1, .value = step});
 		seed_writer("client", 0, &w);
-		command_encode(&w,
-			       &(struct command){.type = COMMAND_DRAFT, .lease = 1, .value = step, .room = 1u << 20, .author.known = true});
+		command_encode(&w, &(struct command){.type = COMMAND_DRAFT,
+						     .lease = 1,
+						     .value = step,
+						     .room = 1u << 20,
+						     .author.known = true});
 		writer_raw(&all, "\1\4", 2);
 		writer_bytes(&all, w.data, w.size);
 		writer_u8(&all, 1);
@@ -244,13 +279,16 @@ static void client(void)
 	struct writer w = {0}, t = {0};
 	transaction(&t);
 	for (uint8_t type = 1; type < REQUEST_TYPES; type++) {
-		struct rpc_request r = {.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
+		struct rpc_request r = {
+			.type = type, .key = {"d/", 2}, .flags = REQUEST_PREFIX, .value = {"v", 1}};
 		if (type == REQUEST_TXN)
 			r.value = (struct span){t.data, t.size};
 		request_encode(&w, &r);
 		seed_writer("client", 0, &w);
 	}
-	response_encode_head(&w, &(struct response){.type = REQUEST_GET, .revision = 7, .kvs_count = 1, .text = {"ok", 2}});
+	response_encode_head(
+		&w, &(struct response){
+			    .type = REQUEST_GET, .revision = 7, .kvs_count = 1, .text = {"ok", 2}});
 	memcpy(kv_encode(&w, &(struct kv){.key = {"a", 1}, .version = 1}, 1), "v", 1);
 	seed_writer("client", 2, &w);
 	for (int i = 0; i < 6; i++) {
@@ -267,7 +305,11 @@ static void client(void)
 static void payload(void)
 {
 	struct writer w = {0}, all = {0}, members = {0};
-	struct join_ask ask = {.incarnation = 5, .origin = 7, .cluster_id = 7, .wants_place = true, .who = {"n1", "10.0.0.1:7701"}};
+	struct join_ask ask = {.incarnation = 5,
+			       .origin = 7,
+			       .cluster_id = 7,
+			       .wants_place = true,
+			       .who = {"n1", "10.0.0.1:7701"}};
 	struct members m;
 
 	join_ask_encode(&ask, &w);
@@ -275,22 +317,29 @@ static void payload(void)
 	members_first(&(struct store_member){"n1", "10.0.0.1:7701"}, 1, &m);
 	struct raft_members raft = members_raft(&m, &members);
 	raft_members_encode(&w, &raft);
-	join_answer_encode(
-		&(struct join_answer){.asked = 5, .incarnation = 6, .verdict = JOIN_NOTED, .name = "n2", .members = {w.data, w.size}},
-		&all);
+	join_answer_encode(&(struct join_answer){.asked = 5,
+						 .incarnation = 6,
+						 .verdict = JOIN_NOTED,
+						 .name = "n2",
+						 .members = {w.data, w.size}},
+			   &all);
 	seed_writer("payload", 0, &all);
 	seed_writer("payload", 1, &w);
-	member_request_encode(&(struct member_request){.type = MEMBER_ADD, .id = 9, .who = {"n4", "10.0.0.4:7701"}}, &w);
+	member_request_encode(&(struct member_request){.type = MEMBER_ADD,
+						       .id = 9,
+						       .who = {"n4", "10.0.0.4:7701"}},
+			      &w);
 	seed_writer("payload", 2, &w);
 	member_request_encode(&(struct member_request){.type = MEMBER_REMOVE, .target = "n1"}, &w);
 	seed_writer("payload", 2, &w);
 	session_encode(&(struct session){.origin = 1, .epoch = 2, .floor = 3, .end = 4}, &w);
 	seed_writer("payload", 3, &w);
 	/* Proposals: of a command, twice. */
-	command_encode(&w, &(struct command){.type = COMMAND_MKDIR,
-					     .id = {.origin = 2, .epoch = 1, .sequence = 1, .floor = 1},
-					     .key = {"a", 1},
-					     .truncate_to = COMMAND_NO_TRUNCATE});
+	command_encode(&w,
+		       &(struct command){.type = COMMAND_MKDIR,
+					 .id = {.origin = 2, .epoch = 1, .sequence = 1, .floor = 1},
+					 .key = {"a", 1},
+					 .truncate_to = COMMAND_NO_TRUNCATE});
 	for (int i = 0; i < 2; i++) {
 		writer_u8(&all, 1);
 		writer_u8(&all, PEER_PROPOSE);
@@ -298,7 +347,9 @@ static void payload(void)
 		writer_u8(&all, 200);
 	}
 	seed_writer("payload", 6, &all);
-	static const char *const names[] = {"a@120", "@120", "a@-2", "a@", "a@2026-11-22T10:00:00Z", "@status", "bob@example.com"};
+	static const char *const names[] = {
+		"a@120",   "@120",           "a@-2", "a@", "a@2026-11-22T10:00:00Z",
+		"@status", "bob@example.com"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
 		seed("payload", 7, names[i], strlen(names[i]));
 	writer_free(&w);
@@ -334,7 +385,8 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 	snprintf(path, sizeof(path), "%s/file", top);
 	FUZZ_CHECK(snapshot_file_create(path, manifest, &f, why, sizeof(why)) == 0);
 	writer_bytes(&stream, manifest.data, manifest.size);
-	add_frame(&frames, &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = 3, .manifest = manifest});
+	add_frame(&frames,
+		  &(struct transfer_frame){.kind = TRANSFER_OFFER, .id = 3, .manifest = manifest});
 	while (more) {
 		writer_clear(&chunk);
 		more = mvcc_dump_read(d, &at, &chunk);
@@ -349,7 +401,8 @@ static void snapshot_of(struct mvcc *m, uint8_t weak)
 							    .last = more == 0,
 							    .sum = sum,
 							    .chunk = {chunk.data, chunk.size}});
-		FUZZ_CHECK(snapshot_file_add(f, (struct span){chunk.data, chunk.size}, why, sizeof(why)) == 0);
+		FUZZ_CHECK(snapshot_file_add(f, (struct span){chunk.data, chunk.size}, why,
+					     sizeof(why)) == 0);
 	}
 	FUZZ_CHECK(snapshot_file_finish(f, why, sizeof(why)) == 0);
 	seed("snapshot", (uint8_t)(4 + weak), stream.data, stream.size);
@@ -379,18 +432,21 @@ static void snapshot(uint8_t weak)
 
 	fuzz_weak_crc = weak;
 	snprintf(dir, sizeof(dir), "%s/store", top);
-	struct mvcc_config config = {.dir = dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
+	struct mvcc_config config = {
+		.dir = dir, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
 	FUZZ_CHECK(mvcc_open(&config, &m, why, sizeof(why)) == 0 && apply_open(m, &a) == 0);
 	for (size_t i = 0; i < 6; i++) {
 		const char *key = keys[i % 3];
 		writer_clear(&w);
-		command_encode(&w, &(struct command){.type = COMMAND_PUT,
-						     .id = {.origin = 1, .epoch = 1, .sequence = i + 1, .floor = 1},
-						     .time_ns = (int64_t)i + 1,
-						     .key = {key, strlen(key)},
-						     .value = {big, i == 4 ? sizeof(big) : i},
-						     .mode = 0644,
-						     .truncate_to = COMMAND_NO_TRUNCATE});
+		command_encode(
+			&w, &(struct command){
+				    .type = COMMAND_PUT,
+				    .id = {.origin = 1, .epoch = 1, .sequence = i + 1, .floor = 1},
+				    .time_ns = (int64_t)i + 1,
+				    .key = {key, strlen(key)},
+				    .value = {big, i == 4 ? sizeof(big) : i},
+				    .mode = 0644,
+				    .truncate_to = COMMAND_NO_TRUNCATE});
 		apply_entry(a, i + 1, 1, (struct span){w.data, w.size}, &out);
 		FUZZ_CHECK(out.result.error == 0);
 	}

@@ -27,7 +27,8 @@ static void end_now(int sig)
 		if (live->nodes[i].pid > 0)
 			kill(live->nodes[i].pid, SIGKILL);
 		umount2(live->nodes[i].mount, MNT_DETACH);
-		umount2(live->nodes[i].data, MNT_DETACH); /* where a test gave it a disk of its own */
+		/* where a test gave it a disk of its own */
+		umount2(live->nodes[i].data, MNT_DETACH);
 	}
 	if (live && live->on_end)
 		live->on_end();
@@ -123,12 +124,15 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 	const struct cluster_node *n = &c->nodes[i];
 	size_t at = (size_t)snprintf(options, sizeof(options), "name=%s", n->name);
 	if (n->cluster[0])
-		at += (size_t)snprintf(options + at, sizeof(options) - at, ",cluster=%s", n->cluster);
+		at += (size_t)snprintf(options + at, sizeof(options) - at, ",cluster=%s",
+				       n->cluster);
 	for (int m = 0; !n->cluster[0] && c->count > 1 && m < c->count; m++)
-		at += (size_t)snprintf(options + at, sizeof(options) - at, "%s%s=%s:%d", m == 0 ? ",cluster=" : "/", c->nodes[m].name,
+		at += (size_t)snprintf(options + at, sizeof(options) - at, "%s%s=%s:%d",
+				       m == 0 ? ",cluster=" : "/", c->nodes[m].name,
 				       c->nodes[m].host, c->nodes[m].port);
 	if (n->client_port)
-		at += (size_t)snprintf(options + at, sizeof(options) - at, ",client=%s:%d", n->host, n->client_port);
+		at += (size_t)snprintf(options + at, sizeof(options) - at, ",client=%s:%d", n->host,
+				       n->client_port);
 	if (n->nomount)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",nomount");
 	if (c->options[0])
@@ -137,7 +141,8 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", n->options);
 	int k = 0;
 	if (n->netns[0]) {
-		/* Not `ip netns exec`: that would hide the mount from us in a mount namespace of its own. */
+		/* Not `ip netns exec`: that would hide the mount from us in a mount namespace of
+		 * its own. */
 		argv[k++] = "nsenter";
 		argv[k++] = path("--net=%s", n->netns);
 		argv[k++] = "--";
@@ -187,7 +192,8 @@ static bool node_ready(void *ctx)
 	const struct cluster_node *n = &s->c->nodes[s->i];
 	int status;
 	s->ended = waitpid(n->pid, &status, WNOHANG) != 0;
-	return s->ended || (n->nomount ? access(path("%s/ctl", n->data), F_OK) == 0 : mount_answers(n->mount));
+	return s->ended ||
+	       (n->nomount ? access(path("%s/ctl", n->data), F_OK) == 0 : mount_answers(n->mount));
 }
 
 void node_wait(struct cluster *c, int i)
@@ -197,7 +203,8 @@ void node_wait(struct cluster *c, int i)
 	if (s.ended)
 		c->nodes[i].pid = 0;
 	if (!ready || s.ended)
-		cluster_fail("%s %s", c->nodes[i].name, s.ended ? "ended at its start" : "did not mount in time");
+		cluster_fail("%s %s", c->nodes[i].name,
+			     s.ended ? "ended at its start" : "did not mount in time");
 }
 
 void node_start(struct cluster *c, int i)
@@ -217,7 +224,8 @@ void node_kill(struct cluster *c, int i)
 	n->pid = 0;
 	n->stopped = false;
 	if (n->nomount)
-		unlink(path("%s/ctl", n->data)); /* so that node_wait cannot take the dead one's for the next one's */
+		/* so that node_wait cannot take the dead one's for the next one's */
+		unlink(path("%s/ctl", n->data));
 }
 
 /* True once it has ended by itself; else it is killed. */
@@ -252,7 +260,8 @@ void node_stop(struct cluster *c, int i)
 {
 	struct cluster_node *n = &c->nodes[i];
 	kill(n->pid, SIGSTOP);
-	/* Its threads stop one after another: until the last one has, it may still answer the others. */
+	/* Its threads stop one after another: until the last one has, it may still answer the
+	 * others. */
 	bool stopped = wait_until(has_stopped, n, CLUSTER_WAIT_MS);
 	n->stopped = true;
 	if (!stopped)
@@ -272,7 +281,8 @@ bool node_field(const struct cluster *c, int i, const char *field, char *out, si
 	size_t length = strlen(field);
 	if (n->pid <= 0 || n->stopped || !mount_answers(n->mount))
 		return false;
-	/* Asked over and over by those who wait: path() would hand out again what the test still holds. */
+	/* Asked over and over by those who wait: path() would hand out again what the test still
+	 * holds. */
 	snprintf(name, sizeof(name), "%s/@status", n->mount);
 	if (file_read(name, text, sizeof(text)) < 0)
 		return false;
@@ -296,7 +306,8 @@ uint64_t node_number(const struct cluster *c, int i, const char *field)
 		cluster_fail("@status of %s has no %s", c->nodes[i].name, field);
 	uint64_t value = strtoull(text, &end, 10);
 	if (end == text || *end)
-		cluster_fail("@status of %s: %s is not a number: %s", c->nodes[i].name, field, text);
+		cluster_fail("@status of %s: %s is not a number: %s", c->nodes[i].name, field,
+			     text);
 	return value;
 }
 
@@ -310,7 +321,8 @@ static bool runs(const struct cluster_node *n)
 	return n->pid > 0 && !n->stopped;
 }
 
-/* A node that runs, whom every node that runs and is mounted calls its leader; if it is mounted, it says so itself. */
+/* A node that runs, whom every node that runs and is mounted calls its leader; if it is mounted, it
+ * says so itself. */
 static bool leader_known(void *ctx)
 {
 	struct leading *l = ctx;
@@ -331,7 +343,8 @@ static bool leader_known(void *ctx)
 		const struct cluster_node *n = &l->c->nodes[k];
 		if (votes[k] != voters || !runs(n))
 			continue;
-		if (n->nomount || (node_field(l->c, k, "role", text, sizeof(text)) && strcmp(text, "leader") == 0))
+		if (n->nomount || (node_field(l->c, k, "role", text, sizeof(text)) &&
+				   strcmp(text, "leader") == 0))
 			l->leader = k;
 	}
 	return l->leader >= 0;
@@ -362,7 +375,8 @@ static bool all_agree(void *ctx)
 		if (!node_field(c, i, "applied_index", applied, sizeof(applied)) ||
 		    !node_field(c, i, "revision", revision, sizeof(revision)))
 			return false;
-		if (first[0][0] && (strcmp(first[0], applied) != 0 || strcmp(first[1], revision) != 0))
+		if (first[0][0] &&
+		    (strcmp(first[0], applied) != 0 || strcmp(first[1], revision) != 0))
 			return false;
 		snprintf(first[0], sizeof(first[0]), "%s", applied);
 		snprintf(first[1], sizeof(first[1]), "%s", revision);
@@ -384,7 +398,8 @@ static void unmount_below(const char *dir)
 	int count = 0;
 	FILE *f = fopen("/proc/self/mounts", "re");
 	while (f && count < 16 && fgets(line, sizeof(line), f))
-		if (sscanf(line, "%*s %511s", where[count]) == 1 && strncmp(where[count], dir, strlen(dir)) == 0)
+		if (sscanf(line, "%*s %511s", where[count]) == 1 &&
+		    strncmp(where[count], dir, strlen(dir)) == 0)
 			count++;
 	if (f)
 		fclose(f);
@@ -394,7 +409,8 @@ static void unmount_below(const char *dir)
 
 static bool log_complains(const struct cluster_node *n)
 {
-	static const char *const signs[] = {"ERROR: AddressSanitizer", "ERROR: LeakSanitizer", "WARNING: ThreadSanitizer",
+	static const char *const signs[] = {"ERROR: AddressSanitizer", "ERROR: LeakSanitizer",
+					    "WARNING: ThreadSanitizer",
 					    "runtime error:", "Assertion"};
 	size_t size;
 	bool bad = false;
@@ -430,7 +446,8 @@ int cluster_teardown(void **state)
 		if (c->nodes[i].pid <= 0)
 			continue;
 		if (!node_reap(&c->nodes[i], &status) || status != 0) {
-			fprintf(stderr, "%s did not end well after SIGTERM: status %d\n", c->nodes[i].name, status);
+			fprintf(stderr, "%s did not end well after SIGTERM: status %d\n",
+				c->nodes[i].name, status);
 			bad = -1;
 		}
 	}

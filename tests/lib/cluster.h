@@ -1,10 +1,12 @@
 /* cluster.h: real daemons with real mounts on loopback, for tests.
  *
- * Each test makes its cluster with cluster_new, and is registered with cluster_teardown, which ends every daemon that still runs (SIGTERM, and
- * within CLUSTER_END_MS, or the test fails), unmounts and removes everything, and fails the test if a sanitizer complained in a daemon's log.
- * It happens after failures too; a signal that ends the test program cleans up likewise.
+ * Each test makes its cluster with cluster_new, and is registered with cluster_teardown, which ends
+ * every daemon that still runs (SIGTERM, and within CLUSTER_END_MS, or the test fails), unmounts
+ * and removes everything, and fails the test if a sanitizer complained in a daemon's log. It
+ * happens after failures too; a signal that ends the test program cleans up likewise.
  *
- * Functions here fail the running test when a wait passes its limit, so only the main thread may call them, unless it says otherwise. */
+ * Functions here fail the running test when a wait passes its limit, so only the main thread may
+ * call them, unless it says otherwise. */
 #ifndef TALLY_TESTS_LIB_CLUSTER_H
 #define TALLY_TESTS_LIB_CLUSTER_H
 
@@ -40,19 +42,23 @@ struct cluster_node {
 
 struct cluster {
 	char dir[96];
-	char options[256];            /* of every node */
-	char secret[112];             /* cluster_secret */
-	char clock_library[PATH_MAX]; /* loaded into each daemon to set its clock (wall_clock.h); empty: none */
-	void (*on_end)(void);         /* NULL; or called once all daemons have ended, also from a signal handler */
+	char options[256]; /* of every node */
+	char secret[112];  /* cluster_secret */
+	/* loaded into each daemon to set its clock (wall_clock.h); empty: none */
+	char clock_library[PATH_MAX];
+	/* NULL; or called once all daemons have ended, also from a signal handler */
+	void (*on_end)(void);
 	int count;
 	struct cluster_node nodes[CLUSTER_NODES_MAX];
 };
 
 /* Skips the running test, saying why, unless this machine can mount (root and /dev/fuse). */
 void cluster_require(void);
-/* Folders and free ports for `count` nodes; starts nothing. One cluster lives at a time. A cluster of one listens on no network. */
+/* Folders and free ports for `count` nodes; starts nothing. One cluster lives at a time. A cluster
+ * of one listens on no network. */
 struct cluster *cluster_new(int count, const char *options);
-/* Before the start: all nodes have secret=, which client_port needs. Returns the key's file, valid as long as the cluster is. */
+/* Before the start: all nodes have secret=, which client_port needs. Returns the key's file, valid
+ * as long as the cluster is. */
 const char *cluster_secret(struct cluster *c);
 /* Starts every node and waits until all are mounted and one leads. */
 void cluster_start(struct cluster *c);

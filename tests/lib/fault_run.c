@@ -38,7 +38,8 @@ void fault_run_up(struct fault_run *r, int nodes)
 	snprintf(c->options, sizeof(c->options), "secret=%s", secret);
 	for (int i = 0; i < nodes; i++)
 		if (r->leased >> i & 1)
-			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "consistency=leased");
+			snprintf(c->nodes[i].options, sizeof(c->nodes[i].options),
+				 "consistency=leased");
 	netns_up(c);
 	why = faults_disks(c, DISK_MEGABYTES);
 	if (why)
@@ -49,14 +50,17 @@ void fault_run_up(struct fault_run *r, int nodes)
 
 /* --- are they equal? --- */
 
-/* Everything in one round's folder, as one node holds it: a hash over keys, revisions and values. */
-static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *hash, uint64_t *keys)
+/* Everything in one round's folder, as one node holds it: a hash over keys, revisions and
+ * values. */
+static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *hash,
+			uint64_t *keys)
 {
 	char prefix[32], why[256];
 	char from[PROTOCOL_KEY_MAX];
 	size_t from_size = 0;
 	struct client *client;
-	const struct client_config config = {.endpoints = c->nodes[node].data, .timeout_ns = ASK_TIMEOUT_NS};
+	const struct client_config config = {.endpoints = c->nodes[node].data,
+					     .timeout_ns = ASK_TIMEOUT_NS};
 	bool more = true;
 
 	*hash = UINT64_C(14695981039346656037);
@@ -67,9 +71,9 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 	while (more) {
 		struct client_call call = {.endpoint = CLIENT_ANY};
 		const struct rpc_request r = {.type = REQUEST_GET,
-					  .flags = REQUEST_SERIAL | REQUEST_PREFIX,
-					  .key = {prefix, (size_t)prefix_size},
-					  .from = {from, from_size}};
+					      .flags = REQUEST_SERIAL | REQUEST_PREFIX,
+					      .key = {prefix, (size_t)prefix_size},
+					      .from = {from, from_size}};
 		if (client_call(client, &call, &r) != 0 || call.response.error != 0) {
 			client_call_done(&call);
 			client_close(client);
@@ -77,11 +81,15 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 		}
 		for (uint32_t i = 0; i < call.response.kvs_count; i++) {
 			const struct kv *kv = &call.response.kvs[i];
-			const struct span parts[] = {
-				kv->key, {&kv->mod_revision, 8}, {&kv->create_revision, 8}, {&kv->version, 4}, kv->value};
+			const struct span parts[] = {kv->key,
+						     {&kv->mod_revision, 8},
+						     {&kv->create_revision, 8},
+						     {&kv->version, 4},
+						     kv->value};
 			for (size_t p = 0; p < sizeof(parts) / sizeof(parts[0]); p++)
 				for (size_t b = 0; b < parts[p].size; b++)
-					*hash = (*hash ^ ((const uint8_t *)parts[p].data)[b]) * UINT64_C(1099511628211);
+					*hash = (*hash ^ ((const uint8_t *)parts[p].data)[b]) *
+						UINT64_C(1099511628211);
 			++*keys;
 		}
 		more = call.response.flags & PROTOCOL_MORE;
@@ -93,20 +101,24 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 	return true;
 }
 
-/* What `tallyctl endpoint hash` tells of a node: a hash over all that was ever put, with the revision and the index that it stands for. */
+/* What `tallyctl endpoint hash` tells of a node: a hash over all that was ever put, with the
+ * revision and the index that it stands for. */
 static bool ask_hash(const struct cluster *c, int node, char out[128])
 {
 	char why[256];
 	struct client *client;
-	const struct client_config config = {.endpoints = c->nodes[node].data, .timeout_ns = ASK_TIMEOUT_NS};
+	const struct client_config config = {.endpoints = c->nodes[node].data,
+					     .timeout_ns = ASK_TIMEOUT_NS};
 	const struct rpc_request r = {.type = REQUEST_HASH, .flags = REQUEST_SERIAL};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
 	if (client_open(&config, &client, why, sizeof(why)) != 0)
 		return false;
-	bool ok = client_call(client, &call, &r) == 0 && call.response.error == 0 && call.response.text.size > 0;
+	bool ok = client_call(client, &call, &r) == 0 && call.response.error == 0 &&
+		  call.response.text.size > 0;
 	if (ok)
-		snprintf(out, 128, "%.*s", (int)call.response.text.size, (const char *)call.response.text.data);
+		snprintf(out, 128, "%.*s", (int)call.response.text.size,
+			 (const char *)call.response.text.data);
 	client_call_done(&call);
 	client_close(client);
 	return ok;
@@ -119,7 +131,8 @@ static bool hashes_agree(const struct cluster *c)
 		/* One that came back with nothing has to be a voter again, too. */
 		if (!node_field(c, i, "role", role, sizeof(role)) || strcmp(role, "learner") == 0)
 			return false;
-		if (!node_field(c, i, "health", health, sizeof(health)) || strcmp(health, "ok") != 0)
+		if (!node_field(c, i, "health", health, sizeof(health)) ||
+		    strcmp(health, "ok") != 0)
 			return false;
 		if (!ask_hash(c, i, now) || (i > 0 && strcmp(first, now) != 0))
 			return false;
@@ -157,12 +170,14 @@ static bool nodes_equal(void *ctx)
 
 /* --- a round --- */
 
-static void fail_if_broken(const struct fault_run *r, const struct fault *f, const struct mixed_result *m)
+static void fail_if_broken(const struct fault_run *r, const struct fault *f,
+			   const struct mixed_result *m)
 {
 	if (m->lost + m->stale + m->duplicated + m->serial_broken > 0 || m->first[0])
-		cluster_fail("round %d, %s: lost %" PRIu64 ", stale %" PRIu64 ", duplicated %" PRIu64 ", serial %" PRIu64
-			     "; the first: %.300s",
-			     r->rounds, f->what, m->lost, m->stale, m->duplicated, m->serial_broken, m->first);
+		cluster_fail("round %d, %s: lost %" PRIu64 ", stale %" PRIu64
+			     ", duplicated %" PRIu64 ", serial %" PRIu64 "; the first: %.300s",
+			     r->rounds, f->what, m->lost, m->stale, m->duplicated, m->serial_broken,
+			     m->first);
 	if (!m->linearizable) {
 		fprintf(stderr, "%s\n", m->report);
 		cluster_fail("round %d, %s: the history is not linearizable", r->rounds, f->what);
@@ -180,7 +195,8 @@ static void add_up(struct fault_run *r, const struct mixed_result *m, double con
 	r->lost += m->lost;
 	r->stale += m->stale;
 	r->duplicated += m->duplicated;
-	r->longest_convergence = convergence > r->longest_convergence ? convergence : r->longest_convergence;
+	r->longest_convergence =
+		convergence > r->longest_convergence ? convergence : r->longest_convergence;
 }
 
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
@@ -209,15 +225,17 @@ void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random)
 	double convergence = now_seconds() - healed;
 	cluster_leader(r->cluster);
 	mixed_check(load, &m);
-	note("%2d %-42s %5.1f s: %6" PRIu64 " writes (%" PRIu64 " under it), %5" PRIu64 " reads (%" PRIu64 "), %3" PRIu64
-	     " unknown; gap %4.1f s; lost %" PRIu64 ", stale %" PRIu64 ", duplicated %" PRIu64 "; equal after %.1f s (%" PRIu64 " keys)",
-	     r->rounds, f.what, lasted, m.writes, during, m.reads, reads, m.unknown, (double)m.longest_gap_ms / 1e3, m.lost, m.stale,
-	     m.duplicated, convergence, e.keys);
+	note("%2d %-42s %5.1f s: %6" PRIu64 " writes (%" PRIu64 " under it), %5" PRIu64
+	     " reads (%" PRIu64 "), %3" PRIu64 " unknown; gap %4.1f s; lost %" PRIu64
+	     ", stale %" PRIu64 ", duplicated %" PRIu64 "; equal after %.1f s (%" PRIu64 " keys)",
+	     r->rounds, f.what, lasted, m.writes, during, m.reads, reads, m.unknown,
+	     (double)m.longest_gap_ms / 1e3, m.lost, m.stale, m.duplicated, convergence, e.keys);
 	fail_if_broken(r, &f, &m);
 	if (reads == 0 && fault_lets_read(kind))
 		cluster_fail("round %d, %s: nothing could be read meanwhile", r->rounds, f.what);
 	if (!equal || convergence * 1e3 > CONVERGE_MS)
-		cluster_fail("round %d, %s: the nodes are not equal %.1f s after the healing%s", r->rounds, f.what, convergence,
+		cluster_fail("round %d, %s: the nodes are not equal %.1f s after the healing%s",
+			     r->rounds, f.what, convergence,
 			     e.contents_differ ? ": same hash, another content" : "");
 	add_up(r, &m, convergence);
 	r->rounds++;

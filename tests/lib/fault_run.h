@@ -1,4 +1,5 @@
-/* fault_run.h: a cluster on hosts of its own, a mixed load, and one fault after another; after each everything is checked. Used by test_faults and by `make faults`. */
+/* fault_run.h: a cluster on hosts of its own, a mixed load, and one fault after another; after each
+ * everything is checked. Used by test_faults and by `make faults`. */
 #ifndef TALLY_TESTS_LIB_FAULT_RUN_H
 #define TALLY_TESTS_LIB_FAULT_RUN_H
 
@@ -23,8 +24,9 @@ struct fault_run {
 
 /* Hosts, disks and daemons, with a secret. Skips the test, saying why, if this machine cannot. */
 void fault_run_up(struct fault_run *r, int nodes);
-/* One fault under load. Fails the test if anything acknowledged was lost, a read was stale, a line was doubled, the history is not linearizable, or the
- * nodes are not equal within CONVERGE_MS after the healing. */
+/* One fault under load. Fails the test if anything acknowledged was lost, a read was stale, a line
+ * was doubled, the history is not linearizable, or the nodes are not equal within CONVERGE_MS after
+ * the healing. */
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random);
 
 #endif

@@ -64,7 +64,8 @@ const char *faults_disks(struct cluster *c, int megabytes)
 	for (int i = 0; i < c->count; i++) {
 		const char *data = c->nodes[i].data;
 		run_shell(&r,
-			  "truncate -s %dM %s.img && mkfs.ext4 -q -F -m 0 -E nodiscard %s.img && mount -o loop %s.img %s && rmdir "
+			  "truncate -s %dM %s.img && mkfs.ext4 -q -F -m 0 -E nodiscard %s.img && "
+			  "mount -o loop %s.img %s && rmdir "
 			  "%s/lost+found",
 			  megabytes, data, data, data, data, data);
 		if (r.status != 0)
@@ -127,7 +128,8 @@ static void fill_disk(struct cluster *c, int node)
 	int fd = open(ballast(c, node), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	assert_true(fd >= 0);
 	assert_int_equal(statvfs(c->nodes[node].data, &st), 0);
-	/* Nearly all of it at once, and the rest byte by byte: what is written beside us takes its part too. */
+	/* Nearly all of it at once, and the rest byte by byte: what is written beside us takes its
+	 * part too. */
 	off_t size = (off_t)(st.f_bavail * st.f_frsize) - FILL_BYTES;
 	if (size > 0 && posix_fallocate(fd, 0, size) != 0)
 		size = 0;
@@ -157,7 +159,8 @@ static void take_snapshot(const struct cluster_node *n)
 {
 	struct run_result r;
 	run_shell(&r,
-		  "kill -STOP %d; while grep -L '^State:.[TZ]' /proc/%d/task/*/status | grep -q .; do :; done; "
+		  "kill -STOP %d; while grep -L '^State:.[TZ]' /proc/%d/task/*/status | grep -q .; "
+		  "do :; done; "
 		  "cp -a --sparse=always -T %s %s.snapshot; copied=$?; kill -CONT %d; exit $copied",
 		  n->pid, n->pid, n->data, n->data, n->pid);
 	assert_int_equal(r.status, 0);
@@ -166,7 +169,8 @@ static void take_snapshot(const struct cluster_node *n)
 
 static bool is_filled(const struct fault *f, int node)
 {
-	return f->kind == FAULT_DISK_FULL ? node == f->victim : f->kind == FAULT_DISKS_FULL && node != f->victim;
+	return f->kind == FAULT_DISK_FULL ? node == f->victim
+					  : f->kind == FAULT_DISKS_FULL && node != f->victim;
 }
 
 struct filling {
@@ -184,7 +188,8 @@ static bool say_disk_full(void *ctx)
 		if (!is_filled(w->f, i))
 			continue;
 		fill_disk(w->c, i);
-		all = all && node_field(w->c, i, "health", health, sizeof(health)) && strstr(health, "disk is nearly full: ");
+		all = all && node_field(w->c, i, "health", health, sizeof(health)) &&
+		      strstr(health, "disk is nearly full: ");
 	}
 	return all;
 }
@@ -197,7 +202,8 @@ static uint64_t applied_with_full_disks(const struct cluster *c, const struct fa
 	return sum;
 }
 
-/* Attributes are taken until the log has no room left, either. Then the nodes with full disks stand still; if they are the majority, nothing more is taken. */
+/* Attributes are taken until the log has no room left, either. Then the nodes with full disks stand
+ * still; if they are the majority, nothing more is taken. */
 static void fill_log(struct cluster *c, const struct fault *f)
 {
 	static char value[ATTRIBUTE_BYTES];
@@ -367,7 +373,8 @@ static void roll_back(struct cluster *c, const struct fault *f, struct mixed_loa
 
 void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *load)
 {
-	/* First of all: a program that is started from here closes what our threads have open on the mounts, and would wait for a node that is stopped. */
+	/* First of all: a program that is started from here closes what our threads have open on
+	 * the mounts, and would wait for a node that is stopped. */
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].stopped)
 			node_continue(c, i);

@@ -1,4 +1,5 @@
-/* The history, and how it is cut into components for the search. What is done to it first, and why that loses nothing:
+/* The history, and how it is cut into components for the search. What is done to it first, and why
+ * that loses nothing:
  *   - reads of unknown outcome and what surely failed are left out: they tell nothing;
  *   - an operation of unknown outcome whose id was seen by a read took effect before that read returned, if no other operation carries the id;
  *   - contents that nobody saw, whole or as the beginning of more, cannot be told from one another but by their being there. */
@@ -69,7 +70,8 @@ static struct carried *carried(struct lin_history *h, uint64_t id)
 {
 	uint64_t *number = lin_map_put(&h->ids, id, 0, h->carried_count);
 	if (*number == h->carried_count) {
-		h->carried = more(h->carried, h->carried_count, &h->carried_capacity, sizeof(*h->carried));
+		h->carried = more(h->carried, h->carried_count, &h->carried_capacity,
+				  sizeof(*h->carried));
 		h->carried[h->carried_count++] = (struct carried){0, false, INT64_MAX};
 	}
 	return &h->carried[*number];
@@ -77,7 +79,8 @@ static struct carried *carried(struct lin_history *h, uint64_t id)
 
 static bool has_value(const struct lin_op *op)
 {
-	return op->kind == LIN_WRITE || op->kind == LIN_APPEND || op->kind == LIN_CREATE || op->kind == LIN_SWAP;
+	return op->kind == LIN_WRITE || op->kind == LIN_APPEND || op->kind == LIN_CREATE ||
+	       op->kind == LIN_SWAP;
 }
 
 static bool has_seen(const struct lin_op *op)
@@ -92,7 +95,8 @@ static uint32_t node_of(struct lin_history *h, const struct lin_op *op)
 	if (op->seen_count == LIN_ABSENT)
 		return LIN_NODE_ABSENT;
 	for (uint32_t i = 0; i < op->seen_count; i++) {
-		uint64_t *next = lin_map_put(&h->contents.children, node, op->seen[i], h->contents.count);
+		uint64_t *next =
+			lin_map_put(&h->contents.children, node, op->seen[i], h->contents.count);
 		if (*next == h->contents.count)
 			h->contents.count++;
 		node = (uint32_t)*next;
@@ -182,7 +186,8 @@ static void join_keys(const struct lin_history *h, struct keys *k)
 /* A success of unknown time whose id was seen is a success of bounded time. */
 static void bound_by_sight(const struct lin_history *h, const struct lin_op *op, struct lin_step *s)
 {
-	const uint64_t *number = has_value(op) && op->value != 0 ? lin_map_get(&h->ids, op->value, 0) : NULL;
+	const uint64_t *number =
+		has_value(op) && op->value != 0 ? lin_map_get(&h->ids, op->value, 0) : NULL;
 	if (!number || h->carried[*number].carriers != 1 || h->carried[*number].seen == INT64_MAX)
 		return;
 	s->open = false;
@@ -206,7 +211,9 @@ static void hash_effect(const struct lin_op *op, struct lin_step *s)
 /* What an append adds, nobody saw: then nobody can tell what it was added to. */
 static bool adds_unseen(const struct lin_history *h, const struct lin_op *op)
 {
-	const uint64_t *number = op->kind == LIN_APPEND && op->outcome != LIN_REFUSED ? lin_map_get(&h->ids, op->value, 0) : NULL;
+	const uint64_t *number = op->kind == LIN_APPEND && op->outcome != LIN_REFUSED
+					 ? lin_map_get(&h->ids, op->value, 0)
+					 : NULL;
 	return number && !h->carried[*number].in_contents;
 }
 
@@ -214,16 +221,18 @@ static struct lin_step step_of(const struct lin_history *h, const struct keys *k
 {
 	const struct recorded *r = &h->ops[number];
 	const struct lin_op *op = &r->op;
-	struct lin_step s = {.kind = op->kind,
-			     .refused = op->outcome == LIN_REFUSED,
-			     .open = op->outcome == LIN_UNKNOWN,
-			     .key = k->place[*lin_map_get(&k->numbers, op->key, 0)],
-			     .seen = r->seen,
-			     .value = op->value,
-			     .node = op->value == 0 ? LIN_NODE_EMPTY : lin_contents_next(&h->contents, LIN_NODE_EMPTY, op->value),
-			     .number = number,
-			     .called = op->called,
-			     .returned = op->returned < op->called ? op->called : op->returned};
+	struct lin_step s = {
+		.kind = op->kind,
+		.refused = op->outcome == LIN_REFUSED,
+		.open = op->outcome == LIN_UNKNOWN,
+		.key = k->place[*lin_map_get(&k->numbers, op->key, 0)],
+		.seen = r->seen,
+		.value = op->value,
+		.node = op->value == 0 ? LIN_NODE_EMPTY
+				       : lin_contents_next(&h->contents, LIN_NODE_EMPTY, op->value),
+		.number = number,
+		.called = op->called,
+		.returned = op->returned < op->called ? op->called : op->returned};
 	if (op->kind == LIN_RENAME)
 		s.other = k->place[*lin_map_get(&k->numbers, op->other, 0)];
 	if (s.open) {
@@ -240,7 +249,8 @@ static struct lin_step step_of(const struct lin_history *h, const struct keys *k
 
 /* --- the verdict --- */
 
-static const char *const kinds[] = {"read", "write", "append", "create", "delete", "rename", "swap"};
+static const char *const kinds[] = {"read",   "write",  "append", "create",
+				    "delete", "rename", "swap"};
 static const char *const outcomes[] = {"", ", refused", ", outcome unknown", ", failed"};
 
 struct report {
@@ -264,7 +274,8 @@ static void say(struct report *r, const char *format, ...)
 static void say_op(struct report *r, const struct lin_history *h, uint32_t number)
 {
 	const struct lin_op *op = &h->ops[number].op;
-	say(r, "  #%" PRIu32 " client %" PRIu32 ": %s of key %" PRIu64, number, op->client, kinds[op->kind], op->key);
+	say(r, "  #%" PRIu32 " client %" PRIu32 ": %s of key %" PRIu64, number, op->client,
+	    kinds[op->kind], op->key);
 	if (op->kind == LIN_RENAME)
 		say(r, " to key %" PRIu64, op->other);
 	if (has_value(op))
@@ -289,7 +300,8 @@ static int by_return(const void *a, const void *b)
 }
 
 /* What was under way with the culprit, what ended last before it, and who made what it saw. */
-static void say_window(struct report *r, const struct lin_history *h, struct lin_component *c, const struct lin_step *culprit)
+static void say_window(struct report *r, const struct lin_history *h, struct lin_component *c,
+		       const struct lin_step *culprit)
 {
 	uint32_t before = 0, within = 0, end = c->steps_count;
 	uint64_t last = h->ops[culprit->number].last;
@@ -297,7 +309,8 @@ static void say_window(struct report *r, const struct lin_history *h, struct lin
 	say(r, "it ran with:\n");
 	for (uint32_t i = 0; i < c->steps_count && within < WITHIN_MAX; i++) {
 		const struct lin_step *s = &c->steps[i];
-		if (s->number == culprit->number || s->called > culprit->returned || s->returned < culprit->called)
+		if (s->number == culprit->number || s->called > culprit->returned ||
+		    s->returned < culprit->called)
 			continue;
 		r->out->from = s->called < r->out->from ? s->called : r->out->from;
 		say_op(r, h, s->number);
@@ -319,25 +332,29 @@ static void say_window(struct report *r, const struct lin_history *h, struct lin
 		}
 }
 
-static void tell(const struct lin_history *h, struct lin_component *c, const struct lin_found *found, struct lin_result *out)
+static void tell(const struct lin_history *h, struct lin_component *c,
+		 const struct lin_found *found, struct lin_result *out)
 {
 	struct report r = {out, 0};
 	const struct lin_step culprit = c->steps[found->culprit];
 
-	if (out->verdict == LIN_BAD || (out->verdict == LIN_GAVE_UP && found->verdict == LIN_GAVE_UP))
+	if (out->verdict == LIN_BAD ||
+	    (out->verdict == LIN_GAVE_UP && found->verdict == LIN_GAVE_UP))
 		return;
 	out->verdict = found->verdict;
 	out->op = culprit.number;
 	out->key = h->ops[culprit.number].op.key;
 	out->from = culprit.called;
 	out->to = culprit.returned;
-	say(&r, found->verdict == LIN_BAD ? "no order of the operations explains, by its return:\n" : "gave up, and came as far as:\n");
+	say(&r, found->verdict == LIN_BAD ? "no order of the operations explains, by its return:\n"
+					  : "gave up, and came as far as:\n");
 	say_op(&r, h, culprit.number);
 	qsort(c->steps, c->steps_count, sizeof(*c->steps), by_return);
 	say_window(&r, h, c, &culprit);
 }
 
-static void check_component(const struct lin_history *h, struct lin_component *c, const struct lin_limits *limits, struct lin_result *out)
+static void check_component(const struct lin_history *h, struct lin_component *c,
+			    const struct lin_limits *limits, struct lin_result *out)
 {
 	struct lin_found found = {0};
 	uint64_t steps_max = limits && limits->steps_max ? limits->steps_max : LIN_STEPS_MAX;
@@ -372,7 +389,10 @@ static struct item *list_items(const struct lin_history *h, const struct keys *k
 	*count = 0;
 	for (uint32_t i = 0; i < h->count; i++)
 		if (!left_out(&h->ops[i].op))
-			items[(*count)++] = (struct item){root_of(k, (uint32_t)*lin_map_get(&k->numbers, h->ops[i].op.key, 0)), i};
+			items[(*count)++] = (struct item){
+				root_of(k,
+					(uint32_t)*lin_map_get(&k->numbers, h->ops[i].op.key, 0)),
+				i};
 	qsort(items, *count, sizeof(*items), by_root);
 	return items;
 }

@@ -1,14 +1,17 @@
 /* lincheck.h: is a recorded history of operations on files linearizable?
  *
- * After Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's just-in-time linearization and cache of configurations
- * ("Testing for linearizability", 2017). Keys are checked one by one (linearizability is local); keys joined by a rename are checked together.
+ * After Wing and Gong ("Testing and verifying concurrent objects", 1993) with Lowe's just-in-time
+ * linearization and cache of configurations ("Testing for linearizability", 2017). Keys are checked
+ * one by one (linearizability is local); keys joined by a rename are checked together.
  *
- * Contents are sequences of ids: a write makes the sequence of its one id, an append adds its id, a read saw a sequence. Ids should be unique:
- * an id carried by one operation alone lets the checker date an operation of unknown outcome by the first read that saw it. Id 0 as a write's
- * value is the empty file.
+ * Contents are sequences of ids: a write makes the sequence of its one id, an append adds its id, a
+ * read saw a sequence. Ids should be unique: an id carried by one operation alone lets the checker
+ * date an operation of unknown outcome by the first read that saw it. Id 0 as a write's value is
+ * the empty file.
  *
- * The search is bounded by its limits. What they do not suffice for is LIN_GAVE_UP, which is no success.
- * Not thread-safe: whoever records from several threads locks, or gathers first and adds afterwards, in any order. */
+ * The search is bounded by its limits. What they do not suffice for is LIN_GAVE_UP, which is no
+ * success. Not thread-safe: whoever records from several threads locks, or gathers first and adds
+ * afterwards, in any order. */
 #ifndef TALLY_TESTS_LIB_LINCHECK_H
 #define TALLY_TESTS_LIB_LINCHECK_H
 
@@ -22,7 +25,9 @@ enum lin_kind {
 	LIN_CREATE, /* exclusive: made with `value`. REFUSED: there was one already */
 	LIN_DELETE, /* REFUSED: there was no file */
 	LIN_RENAME, /* `key` to `other`, whatever was there. REFUSED: there was no `key` */
-	LIN_SWAP /* compare and set: held `seen` (never LIN_ABSENT: that is LIN_CREATE), now holds `value`. REFUSED: it held something else, or nothing */
+	/* compare and set: held `seen` (never LIN_ABSENT: that is LIN_CREATE), now holds `value`.
+	 * REFUSED: it held something else, or nothing */
+	LIN_SWAP
 };
 
 enum lin_outcome {
@@ -43,7 +48,9 @@ struct lin_op {
 	uint64_t value;       /* LIN_WRITE, LIN_APPEND, LIN_CREATE, LIN_SWAP */
 	const uint64_t *seen; /* LIN_READ, LIN_SWAP; borrowed for the call */
 	uint32_t seen_count;
-	int64_t called;   /* any clock that all clients share. Operations that touch in one instant count as concurrent. */
+	/* any clock that all clients share. Operations that touch in one instant count as
+	 * concurrent. */
+	int64_t called;
 	int64_t returned; /* not used when unknown or failed */
 };
 
@@ -67,10 +74,13 @@ struct lin_limits {
 enum lin_verdict { LIN_GOOD, LIN_BAD, LIN_GAVE_UP };
 
 struct lin_result {
-	enum lin_verdict verdict; /* LIN_BAD if any key is, else LIN_GAVE_UP if any key was too much */
+	/* LIN_BAD if any key is, else LIN_GAVE_UP if any key was too much */
+	enum lin_verdict verdict;
 	uint64_t steps;
-	uint32_t keys;     /* checked separately */
-	uint64_t key;      /* unless LIN_GOOD: that of the culprit. All before its return can be explained, but not with it. */
+	uint32_t keys; /* checked separately */
+	/* unless LIN_GOOD: that of the culprit. All before its return can be explained, but not
+	 * with it. */
+	uint64_t key;
 	uint32_t op;       /* the culprit's number */
 	int64_t from;      /* the window: from the first call of what was under way with it ... */
 	int64_t to;        /* ... to its return */
@@ -78,6 +88,7 @@ struct lin_result {
 };
 
 /* The file of each key is absent at the beginning. `limits` may be NULL. */
-void lin_check(const struct lin_history *h, const struct lin_limits *limits, struct lin_result *out);
+void lin_check(const struct lin_history *h, const struct lin_limits *limits,
+	       struct lin_result *out);
 
 #endif

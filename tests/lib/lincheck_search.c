@@ -1,6 +1,7 @@
-/* Just-in-time linearization, depth first: calls and returns are walked in time order, and an operation takes effect only when a return asks
- * for it. A configuration is the state and the set of operations under way that have taken effect; one that was met before at the same place is
- * not tried again. What keeps the search small without losing an answer:
+/* Just-in-time linearization, depth first: calls and returns are walked in time order, and an
+ * operation takes effect only when a return asks for it. A configuration is the state and the set
+ * of operations under way that have taken effect; one that was met before at the same place is not
+ * tried again. What keeps the search small without losing an answer:
  *   - an operation that changes nothing (a read, a refusal) takes effect at the first moment at which it fits;
  *   - of operations under way with equal effect, the one that returns first takes effect first; one of unknown outcome never returns. */
 #include "tests/lib/lincheck_search.h"
@@ -15,8 +16,8 @@ struct event {
 	bool is_return;
 };
 
-/* Where a return finds its step without effect yet. The steps that may take effect there: those under way, by return, and the open ones that
- * have been called, which are the first of `open`. */
+/* Where a return finds its step without effect yet. The steps that may take effect there: those
+ * under way, by return, and the open ones that have been called, which are the first of `open`. */
 struct junction {
 	size_t known;
 	uint32_t known_count;
@@ -36,7 +37,8 @@ struct search {
 	uint32_t words;  /* of a set */
 	uint32_t config; /* 64-bit words of a configuration: the place, the set, the state */
 
-	uint64_t *stack; /* configurations, the first word of each with the next candidate above the place */
+	/* configurations, the first word of each with the next candidate above the place */
+	uint64_t *stack;
 	size_t depth;
 	size_t stack_capacity;
 	uint64_t *met; /* the cache's configurations */
@@ -60,7 +62,8 @@ uint32_t lin_contents_next(const struct lin_contents *c, uint32_t node, uint64_t
 {
 	if (node == LIN_NODE_OTHER)
 		return node;
-	const uint64_t *next = lin_map_get(&c->children, node == LIN_NODE_ABSENT ? LIN_NODE_EMPTY : node, id);
+	const uint64_t *next =
+		lin_map_get(&c->children, node == LIN_NODE_ABSENT ? LIN_NODE_EMPTY : node, id);
 	return next ? (uint32_t)*next : LIN_NODE_OTHER;
 }
 
@@ -89,7 +92,8 @@ static bool fits(const struct lin_step *s, const uint32_t *state)
 	return now == LIN_NODE_ABSENT;
 }
 
-/* Takes effect on the state; false, with the state unchanged, if it could not have been a success there. */
+/* Takes effect on the state; false, with the state unchanged, if it could not have been a success
+ * there. */
 static bool take_effect(const struct lin_contents *c, const struct lin_step *s, uint32_t *state)
 {
 	uint32_t now = state[s->key], next = s->node;
@@ -208,7 +212,8 @@ static void note_return(uint32_t *under_way, uint32_t *count, uint32_t step)
 	memmove(&under_way[at], &under_way[at + 1], (*count - at) * sizeof(*under_way));
 }
 
-static void note_junction(struct search *s, uint32_t event, const uint32_t *under_way, uint32_t count, uint32_t open_count)
+static void note_junction(struct search *s, uint32_t event, const uint32_t *under_way,
+			  uint32_t count, uint32_t open_count)
 {
 	if (s->known_size + count > s->known_capacity) {
 		s->known_capacity = 2 * (s->known_size + count);
@@ -260,7 +265,8 @@ static uint64_t hash_of(const struct search *s, const uint64_t *config)
 
 static bool same(const struct search *s, const uint64_t *a, const uint64_t *b)
 {
-	return (uint32_t)a[0] == (uint32_t)b[0] && memcmp(a + 1, b + 1, (s->config - 1) * sizeof(*a)) == 0;
+	return (uint32_t)a[0] == (uint32_t)b[0] &&
+	       memcmp(a + 1, b + 1, (s->config - 1) * sizeof(*a)) == 0;
 }
 
 static uint32_t *cache_slot(const struct search *s, const uint64_t *config)
@@ -301,19 +307,22 @@ static bool remember(struct search *s, const uint64_t *config)
 
 static size_t bytes_used(const struct search *s)
 {
-	return (s->met_capacity + s->stack_capacity) * s->config * sizeof(*s->met) + s->table_size * sizeof(*s->table);
+	return (s->met_capacity + s->stack_capacity) * s->config * sizeof(*s->met) +
+	       s->table_size * sizeof(*s->table);
 }
 
 /* --- the walk --- */
 
-/* Walks on from the configuration's place to the next return that finds its step without effect. False at the end of the history. */
+/* Walks on from the configuration's place to the next return that finds its step without effect.
+ * False at the end of the history. */
 static bool walk(const struct search *s, uint64_t *config)
 {
 	uint64_t *set = set_of(config);
 	for (uint32_t i = (uint32_t)config[0]; i < s->events_count; i++) {
 		const struct lin_step *step = &s->c->steps[s->events[i].step];
 		if (!s->events[i].is_return) {
-			put(set, step->slot, changes_nothing(step) && fits(step, state_of(s, config)));
+			put(set, step->slot,
+			    changes_nothing(step) && fits(step, state_of(s, config)));
 		} else if (is_set(set, step->slot)) {
 			put(set, step->slot, false);
 		} else {
@@ -329,13 +338,15 @@ static void let_readers_read(const struct search *s, const struct junction *j, u
 {
 	for (uint32_t i = 0; i < j->known_count; i++) {
 		const struct lin_step *step = &s->c->steps[s->known[j->known + i]];
-		if (changes_nothing(step) && !is_set(set_of(config), step->slot) && fits(step, state_of(s, config)))
+		if (changes_nothing(step) && !is_set(set_of(config), step->slot) &&
+		    fits(step, state_of(s, config)))
 			put(set_of(config), step->slot, true);
 	}
 }
 
 /* Is there one of the same effect that goes first? */
-static bool comes_later(const struct search *s, const struct junction *j, const uint64_t *set, uint32_t candidate, uint64_t effect)
+static bool comes_later(const struct search *s, const struct junction *j, const uint64_t *set,
+			uint32_t candidate, uint64_t effect)
 {
 	uint32_t known_count = candidate < j->known_count ? candidate : j->known_count;
 	for (uint32_t i = 0; i < known_count; i++) {
@@ -350,13 +361,16 @@ static bool comes_later(const struct search *s, const struct junction *j, const 
 }
 
 /* Makes `next` from `config` by the candidate's effect; false if there is nothing to try. */
-static bool try_candidate(const struct search *s, const struct junction *j, uint64_t *config, uint32_t candidate, uint64_t *next)
+static bool try_candidate(const struct search *s, const struct junction *j, uint64_t *config,
+			  uint32_t candidate, uint64_t *next)
 {
-	uint32_t at = candidate < j->known_count ? s->known[j->known + candidate] : s->open[candidate - j->known_count];
+	uint32_t at = candidate < j->known_count ? s->known[j->known + candidate]
+						 : s->open[candidate - j->known_count];
 	const struct lin_step *step = &s->c->steps[at];
 	uint64_t *set = set_of(config);
 
-	if (changes_nothing(step) || is_set(set, step->slot) || comes_later(s, j, set, candidate, step->effect))
+	if (changes_nothing(step) || is_set(set, step->slot) ||
+	    comes_later(s, j, set, candidate, step->effect))
 		return false;
 	memcpy(next, config, s->config * sizeof(*next));
 	if (!take_effect(s->c->contents, step, state_of(s, next)))
@@ -428,7 +442,8 @@ static enum lin_verdict explore(struct search *s, uint64_t steps_max, size_t byt
 	return verdict;
 }
 
-void lin_search(struct lin_component *c, uint64_t steps_max, size_t bytes_max, struct lin_found *out)
+void lin_search(struct lin_component *c, uint64_t steps_max, size_t bytes_max,
+		struct lin_found *out)
 {
 	struct search s = {.c = c};
 

@@ -7,8 +7,8 @@
 
 #include <stdbool.h>
 
-/* A file's content as the search knows it: nodes of a tree of the sequences that were seen, and of what they begin with. Whatever nobody ever
- * saw is one content: LIN_NODE_OTHER. */
+/* A file's content as the search knows it: nodes of a tree of the sequences that were seen, and of
+ * what they begin with. Whatever nobody ever saw is one content: LIN_NODE_OTHER. */
 #define LIN_NODE_ABSENT 0u
 #define LIN_NODE_OTHER 1u
 #define LIN_NODE_EMPTY 2u
@@ -33,9 +33,11 @@ struct lin_step {
 	uint64_t value;  /* LIN_APPEND */
 	uint32_t node;   /* what a write, create or swap makes */
 	uint32_t number; /* in the history */
-	uint64_t effect; /* a hash: steps of equal effect are interchangeable, but for their returns */
-	uint32_t before; /* open: the one of the same effect that was called last before it; UINT32_MAX: none */
-	uint32_t slot;   /* its bit while it is under way */
+	/* a hash: steps of equal effect are interchangeable, but for their returns */
+	uint64_t effect;
+	/* open: the one of the same effect that was called last before it; UINT32_MAX: none */
+	uint32_t before;
+	uint32_t slot; /* its bit while it is under way */
 	int64_t called;
 	int64_t returned;
 };
@@ -54,6 +56,7 @@ struct lin_found {
 };
 
 /* Orders the steps by their calls. */
-void lin_search(struct lin_component *c, uint64_t steps_max, size_t bytes_max, struct lin_found *out);
+void lin_search(struct lin_component *c, uint64_t steps_max, size_t bytes_max,
+		struct lin_found *out);
 
 #endif

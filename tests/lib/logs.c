@@ -16,7 +16,8 @@ static struct {
 
 void tail_begin(const char *option, const char *lines)
 {
-	snprintf(tail.log, sizeof(tail.log), "%s.tail", path("%s/out%d", shape_cluster()->dir, rand()));
+	snprintf(tail.log, sizeof(tail.log), "%s.tail",
+		 path("%s/out%d", shape_cluster()->dir, rand()));
 	const char *const argv[] = {"tail", option, "-s", "0.02", "-n", lines, there("log"), NULL};
 	tail.pid = run_spawn(argv, tail.log);
 	assert_true(tail.pid > 0);
@@ -46,10 +47,14 @@ static bool descriptor_is_at(int descriptor, int offset)
 {
 	char target[512] = "", text[256], pos[32];
 
-	if (readlink(path("/proc/%d/fd/%d", tail.pid, descriptor), target, sizeof(target) - 1) < 0 || strcmp(target, there("log")) != 0)
+	if (readlink(path("/proc/%d/fd/%d", tail.pid, descriptor), target, sizeof(target) - 1) <
+		    0 ||
+	    strcmp(target, there("log")) != 0)
 		return false;
 	snprintf(pos, sizeof(pos), "pos:\t%d\n", offset);
-	return file_read(path("/proc/%d/fdinfo/%d", tail.pid, descriptor), text, sizeof(text)) > 0 && strstr(text, pos);
+	return file_read(path("/proc/%d/fdinfo/%d", tail.pid, descriptor), text, sizeof(text)) >
+		       0 &&
+	       strstr(text, pos);
 }
 
 /* It inherits some, too. */
@@ -127,5 +132,7 @@ void tail_expect_said(const char *what)
 void log_rotate(const char *how)
 {
 	shell(0, NULL,
-	      path("printf '%%s/log {\\nrotate 3\\n%s\\n}\\n' $HERE > $BESIDE/conf && logrotate -f -s $BESIDE/state $BESIDE/conf", how));
+	      path("printf '%%s/log {\\nrotate 3\\n%s\\n}\\n' $HERE > $BESIDE/conf && logrotate -f "
+		   "-s $BESIDE/state $BESIDE/conf",
+		   how));
 }

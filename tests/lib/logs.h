@@ -1,5 +1,6 @@
-/* logs.h: a log on a mount: "log" in the test's directory (shape.h), which is appended to and rotated here, and followed there by tail(1). One tail runs at a time.
- * The functions fail the running test. Main thread. */
+/* logs.h: a log on a mount: "log" in the test's directory (shape.h), which is appended to and
+ * rotated here, and followed there by tail(1). One tail runs at a time. The functions fail the
+ * running test. Main thread. */
 #ifndef TALLY_TESTS_LIB_LOGS_H
 #define TALLY_TESTS_LIB_LOGS_H
 
@@ -21,7 +22,8 @@ int tail_teardown(void **state);
 void tail_expect(const char *text);
 /* Of its complaints one, between what it printed before and after. */
 const char *tail_said(const char *before, const char *what, const char *after);
-/* The same without its complaints: of what it says about the change of files, the words differ with the moment at which it looks. */
+/* The same without its complaints: of what it says about the change of files, the words differ with
+ * the moment at which it looks. */
 void tail_expect_lines(const char *text);
 /* Among its complaints is this. */
 void tail_expect_said(const char *what);

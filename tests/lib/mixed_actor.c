@@ -77,7 +77,8 @@ static void acknowledge(struct actor *a)
 
 	atomic_fetch_add(&a->writes, 1);
 	/* When it is over, the ones that still wait are no gap. */
-	while (gap > longest && !atomic_load(&l->stop) && !atomic_compare_exchange_weak(&l->longest_gap_ns, &longest, gap))
+	while (gap > longest && !atomic_load(&l->stop) &&
+	       !atomic_compare_exchange_weak(&l->longest_gap_ns, &longest, gap))
 		;
 }
 
@@ -97,8 +98,9 @@ static bool is_refusal(int error)
 	return error == -ENOSPC || error == -EDQUOT || error == -EIO;
 }
 
-/* open, write, close. FAILED: surely nothing was published. What was appended, and refused at the close, other threads of this machine may still publish with what
- * they append. All ids are as long: room for one is room for the next. */
+/* open, write, close. FAILED: surely nothing was published. What was appended, and refused at the
+ * close, other threads of this machine may still publish with what they append. All ids are as
+ * long: room for one is room for the next. */
 static enum lin_outcome put(struct actor *a, const char *name, int flags, uint64_t id)
 {
 	char text[32];
@@ -116,7 +118,8 @@ static enum lin_outcome put(struct actor *a, const char *name, int flags, uint64
 	return refused ? LIN_FAILED : error ? LIN_UNKNOWN : LIN_OK;
 }
 
-static enum lin_outcome put_and_remember(struct actor *a, enum lin_kind kind, uint64_t key, const char *name, int flags, uint64_t id)
+static enum lin_outcome put_and_remember(struct actor *a, enum lin_kind kind, uint64_t key,
+					 const char *name, int flags, uint64_t id)
 {
 	struct lin_op op = {.kind = kind, .key = key, .value = id, .called = clock_mono_ns()};
 
@@ -162,11 +165,13 @@ int mixed_read(int dir_fd, const char *name, uint64_t *ids)
 /* Reads a file and remembers it; the count of ids, or a negative errno. */
 static int read_and_remember(struct actor *a, uint64_t key, const char *name, uint64_t *ids)
 {
-	struct lin_op op = {.kind = LIN_READ, .outcome = LIN_OK, .key = key, .called = clock_mono_ns()};
+	struct lin_op op = {
+		.kind = LIN_READ, .outcome = LIN_OK, .key = key, .called = clock_mono_ns()};
 	int count = mixed_read(a->dir_fd, name, ids);
 
 	if (count == -EBADMSG || count == -EFBIG)
-		actor_complains(a, "%s on n%d is not made of lines with numbers, or has too many", name, a->node + 1);
+		actor_complains(a, "%s on n%d is not made of lines with numbers, or has too many",
+				name, a->node + 1);
 	if (count == -ENOENT) {
 		op.seen_count = LIN_ABSENT;
 	} else if (count < 0) {
@@ -195,7 +200,8 @@ static void name_of(char name[MIXED_NAME_MAX], char kind, uint32_t number, uint6
 		snprintf(name, MIXED_NAME_MAX, "%c%u", kind, number);
 }
 
-/* Its own counter goes up. When an outcome is not known a new file is begun, since the old one may yet change. */
+/* Its own counter goes up. When an outcome is not known a new file is begun, since the old one may
+ * yet change. */
 static void count_up(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
@@ -264,7 +270,10 @@ static void overwrite(struct actor *a)
 
 static enum lin_outcome outcome_of(int error)
 {
-	return error == 0 ? LIN_OK : error == -ENOENT ? LIN_REFUSED : is_refusal(error) ? LIN_FAILED : LIN_UNKNOWN;
+	return error == 0          ? LIN_OK
+	       : error == -ENOENT  ? LIN_REFUSED
+	       : is_refusal(error) ? LIN_FAILED
+				   : LIN_UNKNOWN;
 }
 
 static void rename_or_delete(struct actor *a, uint32_t number)
@@ -284,7 +293,8 @@ static void rename_or_delete(struct actor *a, uint32_t number)
 	settle(a, op.outcome);
 }
 
-/* An exclusive creation that is refused tells the checker nothing: the name may be reserved for a file that is not published yet. */
+/* An exclusive creation that is refused tells the checker nothing: the name may be reserved for a
+ * file that is not published yet. */
 static void use_exclusive(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
@@ -292,12 +302,14 @@ static void use_exclusive(struct actor *a)
 
 	name_of(name, 'x', number, 0);
 	if (draw(a, 2) == 0)
-		put_and_remember(a, LIN_CREATE, MIXED_KEY('x', number, 0), name, O_CREAT | O_EXCL, new_id(a));
+		put_and_remember(a, LIN_CREATE, MIXED_KEY('x', number, 0), name, O_CREAT | O_EXCL,
+				 new_id(a));
 	else
 		rename_or_delete(a, number);
 }
 
-/* What was acknowledged before a read begins, the read has to show. On the writer's machine the file may be empty while it is written. */
+/* What was acknowledged before a read begins, the read has to show. On the writer's machine the
+ * file may be empty while it is written. */
 static void read_counter(struct actor *a, uint64_t *ids)
 {
 	char name[MIXED_NAME_MAX];
@@ -310,14 +322,16 @@ static void read_counter(struct actor *a, uint64_t *ids)
 	if (acked == 0)
 		return;
 	name_of(name, 'c', whose, generation);
-	int count = local ? mixed_read(a->dir_fd, name, ids) : read_and_remember(a, MIXED_KEY('c', whose, generation), name, ids);
+	int count = local ? mixed_read(a->dir_fd, name, ids)
+			  : read_and_remember(a, MIXED_KEY('c', whose, generation), name, ids);
 	if (count < 0 && count != -ENOENT)
 		return;
 	if ((count == 1 && ids[0] >= floor) || (local && count == 0))
 		return;
 	a->stale++;
-	actor_complains(a, "stale: %s read on n%d as %" PRIu64 " (%d) after %" PRIu64 " was acknowledged", name, a->node + 1,
-			count > 0 ? ids[0] : 0, count, floor);
+	actor_complains(
+		a, "stale: %s read on n%d as %" PRIu64 " (%d) after %" PRIu64 " was acknowledged",
+		name, a->node + 1, count > 0 ? ids[0] : 0, count, floor);
 }
 
 static void read_something(struct actor *a)
@@ -337,7 +351,8 @@ static void read_something(struct actor *a)
 
 /* --- serial reads, over the local endpoint --- */
 
-static void serial_answered(struct actor *a, const struct client_call *call, uint64_t counted, uint32_t generation)
+static void serial_answered(struct actor *a, const struct client_call *call, uint64_t counted,
+			    uint32_t generation)
 {
 	const struct response *r = &call->response;
 	uint64_t id = r->kvs_count == 1 ? strtoull(r->kvs[0].value.data, NULL, 10) : 0;
@@ -345,25 +360,32 @@ static void serial_answered(struct actor *a, const struct client_call *call, uin
 	a->serial_reads++;
 	if (r->revision < a->serial_revision || id < counted) {
 		a->serial_broken++;
-		actor_complains(a, "serial: c%d-%u on n%d: revision %" PRIu64 " after %" PRIu64 ", value %" PRIu64 " after %" PRIu64,
-				a->number, generation, a->node + 1, r->revision, a->serial_revision, id, counted);
+		actor_complains(a,
+				"serial: c%d-%u on n%d: revision %" PRIu64 " after %" PRIu64
+				", value %" PRIu64 " after %" PRIu64,
+				a->number, generation, a->node + 1, r->revision, a->serial_revision,
+				id, counted);
 	}
 	a->serial_revision = r->revision;
 }
 
-/* Its own counter, through its own node: never older than what it was told, and the store never goes back. */
+/* Its own counter, through its own node: never older than what it was told, and the store never
+ * goes back. */
 static void read_serially(struct actor *a)
 {
 	char name[MIXED_NAME_MAX], key[64], why[256];
 	unsigned boot = atomic_load(&a->load->boots[a->node]);
-	const struct client_config config = {.endpoints = a->load->cluster->nodes[a->node].data, .timeout_ns = SERIAL_TIMEOUT_NS};
+	const struct client_config config = {.endpoints = a->load->cluster->nodes[a->node].data,
+					     .timeout_ns = SERIAL_TIMEOUT_NS};
 	struct client_call call = {.endpoint = CLIENT_ANY};
 
-	if (a->counted == 0 || (!a->client && client_open(&config, &a->client, why, sizeof(why)) != 0))
+	if (a->counted == 0 ||
+	    (!a->client && client_open(&config, &a->client, why, sizeof(why)) != 0))
 		return;
 	name_of(name, 'c', (uint32_t)a->number, a->generation);
 	int size = snprintf(key, sizeof(key), "r%d/%s", a->load->round, name);
-	const struct rpc_request r = {.type = REQUEST_GET, .flags = REQUEST_SERIAL, .key = {key, (size_t)size}};
+	const struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_SERIAL, .key = {key, (size_t)size}};
 	int rc = client_call(a->client, &call, &r);
 	bool same_boot = boot == a->boot && boot == atomic_load(&a->load->boots[a->node]);
 	if (!same_boot) {
@@ -387,7 +409,8 @@ static bool has_folder(struct actor *a)
 		return true;
 	if (a->dir_fd >= 0)
 		close(a->dir_fd);
-	a->dir_fd = open(path("%s/r%d", n->mount, a->load->round), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	a->dir_fd =
+		open(path("%s/r%d", n->mount, a->load->round), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	return a->dir_fd >= 0 && fstatfs(a->dir_fd, &st) == 0 && st.f_type == FUSE_MAGIC;
 }
 

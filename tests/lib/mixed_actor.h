@@ -1,4 +1,5 @@
-/* mixed_actor.h: what a thread of the mixed load does and remembers. Private to tests/lib/mixed_*.c. */
+/* mixed_actor.h: what a thread of the mixed load does and remembers. Private to
+ * tests/lib/mixed_*.c. */
 #ifndef TALLY_TESTS_LIB_MIXED_ACTOR_H
 #define TALLY_TESTS_LIB_MIXED_ACTOR_H
 
@@ -9,15 +10,19 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#define MIXED_SHARED 6 /* files of each kind that several threads use; node i only reads those whose number modulo the nodes is i */
+/* files of each kind that several threads use; node i only reads those whose number modulo the
+ * nodes is i */
+#define MIXED_SHARED 6
 #define MIXED_ACTORS_MAX 64
 #define MIXED_NAME_MAX 32
 #define MIXED_IDS_MAX 16384 /* in one file */
 
 /* A key of the checker: kind, then number, then generation. */
-#define MIXED_KEY(kind, number, generation) ((uint64_t)(kind) << 48 | (uint64_t)(number) << 32 | (uint64_t)(generation))
+#define MIXED_KEY(kind, number, generation)                                                        \
+	((uint64_t)(kind) << 48 | (uint64_t)(number) << 32 | (uint64_t)(generation))
 
-/* The counter that an actor writes now, for those who read it: (generation << 32 | value) of the last acknowledged write; 0: none of this generation. */
+/* The counter that an actor writes now, for those who read it: (generation << 32 | value) of the
+ * last acknowledged write; 0: none of this generation. */
 struct mixed_counter {
 	_Atomic uint64_t acked;
 };
@@ -31,9 +36,13 @@ struct actor {
 	struct mixed_load *load;
 	int number;
 	int node;
-	bool exclusive; /* writes w, x and y: one thread of each node, as a machine sees its own files before they are published */
+	/* writes w, x and y: one thread of each node, as a machine sees its own files before they
+	 * are published */
+	bool exclusive;
 	pthread_t thread;
-	int dir_fd; /* of the round's folder on the node's mount: unlike a path it never leads below a dead mount */
+	/* of the round's folder on the node's mount: unlike a path it never leads below a dead
+	 * mount */
+	int dir_fd;
 	uint32_t random;
 	uint64_t last_id;
 
@@ -71,8 +80,10 @@ struct mixed_load {
 
 void *actor_run(void *ctx);
 /* Remembers the first thing that is wrong. */
-void actor_complains(struct actor *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The ids that a file holds, a line each, into ids[MIXED_IDS_MAX]. The count; -EBADMSG if it is anything else; -EFBIG; or what open or read said. */
+void actor_complains(struct actor *a, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
+/* The ids that a file holds, a line each, into ids[MIXED_IDS_MAX]. The count; -EBADMSG if it is
+ * anything else; -EFBIG; or what open or read said. */
 int mixed_read(int dir_fd, const char *name, uint64_t *ids);
 
 #endif

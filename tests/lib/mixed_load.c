@@ -51,8 +51,13 @@ struct mixed_load *mixed_begin(struct cluster *c, const struct mixed_config *con
 	atomic_store(&l->acknowledged_ns, clock_mono_ns());
 	for (int i = 0; i < l->count; i++) {
 		struct actor *a = &l->actors[i];
-		*a = (struct actor){.load = l, .number = i, .node = i % c->count, .exclusive = i < c->count, .dir_fd = -1};
-		a->random = (config->seed + 1) * 2654435761u ^ (uint32_t)(i + 1 + 100 * round) * 40503u;
+		*a = (struct actor){.load = l,
+				    .number = i,
+				    .node = i % c->count,
+				    .exclusive = i < c->count,
+				    .dir_fd = -1};
+		a->random =
+			(config->seed + 1) * 2654435761u ^ (uint32_t)(i + 1 + 100 * round) * 40503u;
 		a->random = a->random ? a->random : 1;
 		assert_int_equal(pthread_create(&a->thread, NULL, actor_run, a), 0);
 	}
@@ -102,13 +107,18 @@ static void complain(struct check *k, uint64_t *counter, const char *what, const
 {
 	++*counter;
 	if (!k->out->first[0])
-		snprintf(k->out->first, sizeof(k->out->first), "%s: %s in round %d, on n%d", what, name, k->l->round, k->node + 1);
+		snprintf(k->out->first, sizeof(k->out->first), "%s: %s in round %d, on n%d", what,
+			 name, k->l->round, k->node + 1);
 }
 
 /* The final content of a file, as one more read of the history. */
 static int read_back(struct check *k, uint64_t key, const char *name)
 {
-	struct lin_op op = {.kind = LIN_READ, .outcome = LIN_OK, .client = 1000, .key = key, .called = clock_mono_ns()};
+	struct lin_op op = {.kind = LIN_READ,
+			    .outcome = LIN_OK,
+			    .client = 1000,
+			    .key = key,
+			    .called = clock_mono_ns()};
 	int count = mixed_read(k->dir_fd, name, k->ids);
 
 	if (count < 0 && count != -ENOENT) {
@@ -179,7 +189,8 @@ static void check_through(struct check *k, int node)
 {
 	char name[MIXED_NAME_MAX];
 	k->node = node;
-	k->dir_fd = open(path("%s/r%d", k->l->cluster->nodes[node].mount, k->l->round), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	k->dir_fd = open(path("%s/r%d", k->l->cluster->nodes[node].mount, k->l->round),
+			 O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (k->dir_fd < 0) {
 		complain(k, &k->out->lost, strerror(errno), "the folder");
 		return;
@@ -194,7 +205,8 @@ static void check_through(struct check *k, int node)
 	}
 	for (int i = 0; i < k->l->count; i++) {
 		check_counter(k, &k->l->actors[i]);
-		/* The store is the same on all nodes: that is compared elsewhere. Each file is looked up on one of them. */
+		/* The store is the same on all nodes: that is compared elsewhere. Each file is
+		 * looked up on one of them. */
 		if (i % k->l->cluster->count == node)
 			check_uniques(k, &k->l->actors[i]);
 	}
@@ -236,7 +248,8 @@ static void check_history(struct check *k)
 	lin_check(k->history, NULL, &verdict);
 	k->out->linearizable = verdict.verdict == LIN_GOOD;
 	if (verdict.verdict == LIN_GAVE_UP)
-		snprintf(k->out->report, sizeof(k->out->report), "the checker gave up after %" PRIu64 " steps: %.4000s", verdict.steps,
+		snprintf(k->out->report, sizeof(k->out->report),
+			 "the checker gave up after %" PRIu64 " steps: %.4000s", verdict.steps,
 			 verdict.report);
 	else
 		snprintf(k->out->report, sizeof(k->out->report), "%s", verdict.report);
@@ -257,7 +270,10 @@ static void load_free(struct mixed_load *l)
 
 void mixed_check(struct mixed_load *l, struct mixed_result *out)
 {
-	struct check k = {.l = l, .out = out, .history = lin_new(), .ids = malloc(MIXED_IDS_MAX * sizeof(uint64_t))};
+	struct check k = {.l = l,
+			  .out = out,
+			  .history = lin_new(),
+			  .ids = malloc(MIXED_IDS_MAX * sizeof(uint64_t))};
 	assert_non_null(k.ids);
 	memset(out, 0, sizeof(*out));
 	out->longest_gap_ms = (uint64_t)(atomic_load(&l->longest_gap_ns) / 1000000);

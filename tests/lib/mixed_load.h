@@ -1,13 +1,15 @@
-/* mixed_load.h: threads that use a cluster through its mounts as many programs would, remember what they were told, and hold it against what is there.
+/* mixed_load.h: threads that use a cluster through its mounts as many programs would, remember what
+ * they were told, and hold it against what is there.
  *
  * Four kinds of files, each under a folder of its own for each round:
  *   c  counters: each is written by one thread, in turn, and read by all        (stale: a read below what was acknowledged before it began)
  *   u  exclusive creations with a name of their own                             (lost: acknowledged and not there)
  *   a  logs to which all append lines                                           (lost, or there twice)
  *   w  files that all nodes overwrite, and x  files that they create exclusively, rename to y and delete   (the checker of histories)
- * On the machine where a file is written others may see it half-written, or not committed yet. So each shared file has a node that only reads it, and that alone
- * does; a counter is read on all nodes, and judged on those where it is not written.
- * Everything but u goes through lincheck.h besides. Counters are read serially too, over each node's local endpoint: such a read must not go
+ * On the machine where a file is written others may see it half-written, or not committed yet. So
+ * each shared file has a node that only reads it, and that alone does; a counter is read on all
+ * nodes, and judged on those where it is not written. Everything but u goes through lincheck.h
+ * besides. Counters are read serially too, over each node's local endpoint: such a read must not go
  * back on one boot of a node, nor behind what was acknowledged through that node's mount. */
 #ifndef TALLY_TESTS_LIB_MIXED_LOAD_H
 #define TALLY_TESTS_LIB_MIXED_LOAD_H
@@ -18,7 +20,8 @@ struct mixed_load;
 
 struct mixed_config {
 	int threads_per_node;
-	int writes_per_second; /* of all threads together, as far as the cluster can; 0: as fast as it goes */
+	/* of all threads together, as far as the cluster can; 0: as fast as it goes */
+	int writes_per_second;
 	uint32_t seed;
 };
 
@@ -33,9 +36,10 @@ struct mixed_result {
 	uint64_t duplicated;
 	uint64_t serial_broken;  /* serial reads that went back, or behind their own writes */
 	uint64_t longest_gap_ms; /* the longest time in which nothing was acknowledged anywhere */
-	bool linearizable;       /* what the checker said; if false `report` tells, also if it gave up */
+	bool linearizable; /* what the checker said; if false `report` tells, also if it gave up */
 	char report[4096];
-	char first[512]; /* the first of lost, stale, duplicated or serial_broken, in words; empty: none */
+	/* the first of lost, stale, duplicated or serial_broken, in words; empty: none */
+	char first[512];
 };
 
 /* Makes the round's folders (the cluster must be well) and starts the threads. */
@@ -48,7 +52,8 @@ uint64_t mixed_acknowledged(const struct mixed_load *l);
 uint64_t mixed_reads(const struct mixed_load *l);
 /* Ends the threads, once their operations are done. The cluster need not be well. */
 void mixed_stop(struct mixed_load *l);
-/* Reads everything back through every mount that runs (the cluster must be well), checks, and frees. */
+/* Reads everything back through every mount that runs (the cluster must be well), checks, and
+ * frees. */
 void mixed_check(struct mixed_load *l, struct mixed_result *out);
 
 #endif

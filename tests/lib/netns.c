@@ -78,9 +78,11 @@ const char *netns_netem_missing(void)
 {
 	char script[256];
 	snprintf(script, sizeof(script),
-		 "ip netns exec %s tc qdisc add dev eth0 root netem delay 1ms && ip netns exec %s tc qdisc del dev eth0 root",
+		 "ip netns exec %s tc qdisc add dev eth0 root netem delay 1ms && ip netns exec %s "
+		 "tc qdisc del dev eth0 root",
 		 netns_name(0), netns_name(0));
-	return runs(script) ? NULL : "the kernel has no netem (CONFIG_NET_SCH_NETEM) or there is no tc";
+	return runs(script) ? NULL
+			    : "the kernel has no netem (CONFIG_NET_SCH_NETEM) or there is no tc";
 }
 
 /* Of a signal handler too: it only starts a program and waits for it. */
@@ -105,7 +107,8 @@ static void prepare_removal(int hosts)
 {
 	size_t at = 0;
 	for (int i = 0; i <= hosts; i++)
-		at += (size_t)snprintf(net.remove + at, sizeof(net.remove) - at, "ip netns del %s; ", netns_name(i));
+		at += (size_t)snprintf(net.remove + at, sizeof(net.remove) - at,
+				       "ip netns del %s; ", netns_name(i));
 	snprintf(net.remove + at, sizeof(net.remove) - at, "true");
 }
 
@@ -115,8 +118,11 @@ static void add_host(int host, const char *bridge)
 	must("ip netns add %s; ip -n %s link set lo up", name, name);
 	must("ip -n %s link add name port%d type veth peer name eth0 netns %s", bridge, host, name);
 	must("ip -n %s link set port%d master br0 up", bridge, host);
-	must("ip -n %s addr add %s/24 dev eth0; ip -n %s link set eth0 up", name, netns_address(host), name);
-	must("ip netns exec %s nft 'add table ip tally; add chain ip tally in { type filter hook input priority 0; }'", name);
+	must("ip -n %s addr add %s/24 dev eth0; ip -n %s link set eth0 up", name,
+	     netns_address(host), name);
+	must("ip netns exec %s nft 'add table ip tally; add chain ip tally in { type filter hook "
+	     "input priority 0; }'",
+	     name);
 }
 
 void netns_up(struct cluster *c)
@@ -127,7 +133,8 @@ void netns_up(struct cluster *c)
 	memset(net.netem, 0, sizeof(net.netem));
 	net.hosts = c->count;
 	c->on_end = netns_down;
-	must("ip netns add %s; ip -n %s link add name br0 type bridge; ip -n %s link set br0 up", bridge, bridge, bridge);
+	must("ip netns add %s; ip -n %s link add name br0 type bridge; ip -n %s link set br0 up",
+	     bridge, bridge, bridge);
 	for (int i = 0; i < c->count; i++) {
 		struct cluster_node *n = &c->nodes[i];
 		add_host(i, bridge);
@@ -138,12 +145,15 @@ void netns_up(struct cluster *c)
 
 void netns_cut(int from, int to)
 {
-	must("ip netns exec %s nft add rule ip tally in ip saddr %s drop", netns_name(to), netns_address(from));
+	must("ip netns exec %s nft add rule ip tally in ip saddr %s drop", netns_name(to),
+	     netns_address(from));
 }
 
 void netns_lose(int host, int percent)
 {
-	must("ip netns exec %s nft add rule ip tally in iifname eth0 numgen random mod 100 '<' %d drop", netns_name(host), percent);
+	must("ip netns exec %s nft add rule ip tally in iifname eth0 numgen random mod 100 '<' %d "
+	     "drop",
+	     netns_name(host), percent);
 }
 
 void netns_link(int host, bool up)

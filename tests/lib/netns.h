@@ -1,7 +1,10 @@
-/* netns.h: hosts on this machine: network namespaces joined by a bridge, each with an address of its own, whose network can be broken as a real one breaks.
+/* netns.h: hosts on this machine: network namespaces joined by a bridge, each with an address of
+ * its own, whose network can be broken as a real one breaks.
  *
- * The bridge stands in a namespace of its own, so nothing of this machine's own network is touched. Names carry this process's id. What netns_up made is
- * removed by netns_down, which cluster_teardown calls, and by a signal that ends the test. Main thread only, but for netns_address and netns_name. */
+ * The bridge stands in a namespace of its own, so nothing of this machine's own network is touched.
+ * Names carry this process's id. What netns_up made is removed by netns_down, which
+ * cluster_teardown calls, and by a signal that ends the test. Main thread only, but for
+ * netns_address and netns_name. */
 #ifndef TALLY_TESTS_LIB_NETNS_H
 #define TALLY_TESTS_LIB_NETNS_H
 
@@ -15,7 +18,8 @@ const char *netns_missing(void);
 const char *netns_netem_missing(void);
 
 struct cluster;
-/* Makes a host for each node of the cluster, and moves the nodes there: call it before they are started. Fails the test if it cannot. */
+/* Makes a host for each node of the cluster, and moves the nodes there: call it before they are
+ * started. Fails the test if it cannot. */
 void netns_up(struct cluster *c);
 void netns_down(void);
 const char *netns_name(int host);

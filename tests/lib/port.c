@@ -13,15 +13,18 @@
 
 #include <cmocka.h>
 
-/* Below the range of outgoing connections: a peer that redials a dead node must not end up on the port that the node needs again. */
+/* Below the range of outgoing connections: a peer that redials a dead node must not end up on the
+ * port that the node needs again. */
 #define PORT_MIN 20000
 #define PORT_MAX 32000
 
-/* An abstract socket named after the port is the reservation: one process can bind it, and the kernel removes it when that process ends. */
+/* An abstract socket named after the port is the reservation: one process can bind it, and the
+ * kernel removes it when that process ends. */
 static bool port_reserve(int port)
 {
 	struct sockaddr_un name = {.sun_family = AF_UNIX};
-	int length = snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "tallyfs-test-port-%d", port);
+	int length = snprintf(name.sun_path + 1, sizeof(name.sun_path) - 1, "tallyfs-test-port-%d",
+			      port);
 	socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)length);
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	bool reserved = fd >= 0 && bind(fd, (struct sockaddr *)&name, size) == 0;
@@ -32,7 +35,9 @@ static bool port_reserve(int port)
 
 static int port_bind(int port)
 {
-	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct sockaddr_in at = {.sin_family = AF_INET,
+				 .sin_port = htons((uint16_t)port),
+				 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (fd >= 0 && bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0)
 		return fd;

@@ -49,7 +49,8 @@ void posix_about(const char *format, ...)
 static void failed(const char *file, int line, const char *what, const char *how)
 {
 	if (failures++ < TOLD_MAX)
-		printf("# %s:%d: %s%s%s %s\n", file, line, what, about[0] ? ", about " : ":", about, how);
+		printf("# %s:%d: %s%s%s %s\n", file, line, what, about[0] ? ", about " : ":", about,
+		       how);
 	fflush(stdout);
 }
 
@@ -65,15 +66,16 @@ long posix_works(long result, const char *what, const char *file, int line)
 	return result;
 }
 
-void posix_refused(long result, int error, const char *error_name, const char *what, const char *file, int line)
+void posix_refused(long result, int error, const char *error_name, const char *what,
+		   const char *file, int line)
 {
 	char how[100];
 
 	checks++;
 	if (result < 0 && errno == error)
 		return;
-	snprintf(how, sizeof(how), "%s%s, not %s", result < 0 ? "failed with " : "succeeded", result < 0 ? strerrorname_np(errno) : "",
-		 error_name);
+	snprintf(how, sizeof(how), "%s%s, not %s", result < 0 ? "failed with " : "succeeded",
+		 result < 0 ? strerrorname_np(errno) : "", error_name);
 	failed(file, line, what, how);
 }
 
@@ -84,7 +86,8 @@ void posix_equal(long long a, long long b, const char *what, const char *file, i
 	checks++;
 	if (a == b)
 		return;
-	snprintf(how, sizeof(how), "but it is %lld (0%llo), not %lld (0%llo)", a, (unsigned long long)a, b, (unsigned long long)b);
+	snprintf(how, sizeof(how), "but it is %lld (0%llo), not %lld (0%llo)", a,
+		 (unsigned long long)a, b, (unsigned long long)b);
 	failed(file, line, what, how);
 }
 
@@ -134,8 +137,12 @@ static const struct {
 	const char *name;
 	mode_t mode;
 } types[POSIX_TYPES] = {
-	[REGULAR] = {"a regular file", S_IFREG},      [DIRECTORY] = {"a directory", S_IFDIR},     [FIFO] = {"a fifo", S_IFIFO},
-	[BLOCK_DEVICE] = {"a block device", S_IFBLK}, [CHAR_DEVICE] = {"a char device", S_IFCHR}, [SOCKET] = {"a socket", S_IFSOCK},
+	[REGULAR] = {"a regular file", S_IFREG},
+	[DIRECTORY] = {"a directory", S_IFDIR},
+	[FIFO] = {"a fifo", S_IFIFO},
+	[BLOCK_DEVICE] = {"a block device", S_IFBLK},
+	[CHAR_DEVICE] = {"a char device", S_IFCHR},
+	[SOCKET] = {"a socket", S_IFSOCK},
 	[SYMLINK] = {"a symbolic link", S_IFLNK},
 };
 
@@ -279,7 +286,9 @@ static void run_rule(void **state)
 	const struct posix_rule *rule = *state;
 
 	if (!cluster)
-		cluster = cluster_up(1, serial ? "consistency=serial,allow_other,default_permissions" : "allow_other,default_permissions");
+		cluster =
+			cluster_up(1, serial ? "consistency=serial,allow_other,default_permissions"
+					     : "allow_other,default_permissions");
 	posix_start();
 	assert_int_equal(chdir(cluster->nodes[0].mount), 0);
 	assert_int_equal(mkdir(rule->name, 0755), 0);

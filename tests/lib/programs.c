@@ -57,7 +57,8 @@ void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)
 	run_command(r, argv, NULL, 0, TALLYCTL_LIMIT_MS);
 }
 
-/* Asks for the name first: the arguments of a process that waits for a file system in the middle of its start cannot be read. */
+/* Asks for the name first: the arguments of a process that waits for a file system in the middle of
+ * its start cannot be read. */
 static bool is_tallyfs(const char *pid)
 {
 	char comm[32];
@@ -82,7 +83,8 @@ int process_with(const char *word)
 	int found = 0;
 	DIR *d = opendir("/proc");
 	for (struct dirent *e; d && found == 0 && (e = readdir(d)) != NULL;)
-		if (isdigit((unsigned char)e->d_name[0]) && is_tallyfs(e->d_name) && has_argument(e->d_name, word))
+		if (isdigit((unsigned char)e->d_name[0]) && is_tallyfs(e->d_name) &&
+		    has_argument(e->d_name, word))
 			found = (int)strtoull(e->d_name, NULL, 10);
 	if (d)
 		closedir(d);

@@ -45,7 +45,8 @@ bool wait_until(bool (*condition)(void *ctx), void *ctx, int limit_ms)
 	return false;
 }
 
-/* In the child: nothing here may allocate, other threads of the parent may have held the allocator's lock. */
+/* In the child: nothing here may allocate, other threads of the parent may have held the
+ * allocator's lock. */
 static void become(const char *const argv[], int in, int out, int err)
 {
 	sigset_t none;
@@ -114,7 +115,8 @@ static char *take(int fd, size_t *size)
 	return text;
 }
 
-void run_command(struct run_result *r, const char *const argv[], const void *input, size_t input_size, int limit_ms)
+void run_command(struct run_result *r, const char *const argv[], const void *input,
+		 size_t input_size, int limit_ms)
 {
 	int in = memfd_create("in", MFD_CLOEXEC);
 	int out = memfd_create("out", MFD_CLOEXEC);

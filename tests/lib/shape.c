@@ -41,14 +41,17 @@ int shape_run(const struct CMUnitTest *tests, size_t count)
 	int failed = 0;
 
 	for (current = rounds(2 * SHAPES) == 1 ? SHAPES / 2 : 0; current < SHAPES; current++)
-		failed += _cmocka_run_group_tests(shapes[current].name, tests, count, NULL, shape_end);
+		failed += _cmocka_run_group_tests(shapes[current].name, tests, count, NULL,
+						  shape_end);
 	return failed;
 }
 
 struct cluster *shape_cluster(void)
 {
 	if (!cluster)
-		cluster = cluster_up(shapes[current].nodes, shape_serial() ? "consistency=serial" : "consistency=linearizable");
+		cluster = cluster_up(shapes[current].nodes, shape_serial()
+								    ? "consistency=serial"
+								    : "consistency=linearizable");
 	return cluster;
 }
 
@@ -93,10 +96,12 @@ void shell(int status, const char *output, const char *script)
 {
 	struct run_result r;
 
-	run_shell(&r, "cd %s && export LC_ALL=C HERE=%s THERE=%s BESIDE=%s/%s HOME=%s && %s", here("%s", ""), here("%s", ""),
-		  there("%s", ""), cluster->dir, directory, here("home"), script);
+	run_shell(&r, "cd %s && export LC_ALL=C HERE=%s THERE=%s BESIDE=%s/%s HOME=%s && %s",
+		  here("%s", ""), here("%s", ""), there("%s", ""), cluster->dir, directory,
+		  here("home"), script);
 	if (r.status != status || (output && strcmp(r.out, output) != 0))
-		cluster_fail("status %d, not %d: %.200s%.200s\n%s", r.status, status, r.out, r.err, script);
+		cluster_fail("status %d, not %d: %.200s%.200s\n%s", r.status, status, r.out, r.err,
+			     script);
 	run_done(&r);
 }
 
@@ -112,7 +117,8 @@ static void expect_at(const char *name, const char *text)
 
 	if (!file_is(name, text)) {
 		ssize_t got = file_read(name, found, sizeof(found));
-		cluster_fail("%s holds %s (%zd), not %s", name, got < 0 ? "nothing" : found, got, text);
+		cluster_fail("%s holds %s (%zd), not %s", name, got < 0 ? "nothing" : found, got,
+			     text);
 	}
 }
 
@@ -135,7 +141,8 @@ static void expect_stat_at(const char *name, const char *format, const char *out
 	struct run_result r;
 
 	run_shell(&r, "stat -c '%s' %s", format, name);
-	if (r.status != 0 || strncmp(r.out, output, strlen(output)) != 0 || r.out[strlen(output)] != '\n')
+	if (r.status != 0 || strncmp(r.out, output, strlen(output)) != 0 ||
+	    r.out[strlen(output)] != '\n')
 		cluster_fail("%s is %s%s, not %s", name, r.out, r.err, output);
 	run_done(&r);
 }
@@ -201,10 +208,12 @@ void expect_versions(const char *name, int revisions, ...)
 	va_start(args, revisions);
 	for (; (want = va_arg(args, const char *)) != NULL; at++)
 		if (at >= count || strcmp(contents[at], want) != 0)
-			cluster_fail("version %d of %s is %s, not %s", at + 1, name, at < count ? contents[at] : "not there", want);
+			cluster_fail("version %d of %s is %s, not %s", at + 1, name,
+				     at < count ? contents[at] : "not there", want);
 	va_end(args);
 	if (at != count)
-		cluster_fail("%s has %d contents, not %d: the last is %s", name, count, at, contents[count - 1]);
+		cluster_fail("%s has %d contents, not %d: the last is %s", name, count, at,
+			     contents[count - 1]);
 	if (listed > revisions)
 		cluster_fail("%s has %d revisions, not %d", name, listed, revisions);
 	while (count > 0)

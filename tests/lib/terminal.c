@@ -22,13 +22,15 @@ static void become(const char *directory, const char *home, const char *const ar
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (chdir(directory) != 0 || setenv("HOME", home, 1) != 0 || setenv("TERM", "vt100", 1) != 0)
+	if (chdir(directory) != 0 || setenv("HOME", home, 1) != 0 ||
+	    setenv("TERM", "vt100", 1) != 0)
 		_exit(126);
 	execvp(argv[0], (char *const *)argv);
 	_exit(127);
 }
 
-int terminal_start(struct terminal *t, const char *directory, const char *home, const char *const argv[])
+int terminal_start(struct terminal *t, const char *directory, const char *home,
+		   const char *const argv[])
 {
 	struct winsize size = {.ws_row = 24, .ws_col = 80};
 
@@ -90,7 +92,9 @@ static bool is_shown(void *ctx)
 {
 	struct wanted *w = ctx;
 	struct terminal *t = w->terminal;
-	const char *at = t->size > t->seen ? memmem(t->text + t->seen, t->size - t->seen, w->text, strlen(w->text)) : NULL;
+	const char *at = t->size > t->seen ? memmem(t->text + t->seen, t->size - t->seen, w->text,
+						    strlen(w->text))
+					   : NULL;
 
 	if (at)
 		t->seen = (size_t)(at - t->text) + strlen(w->text);

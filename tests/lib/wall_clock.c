@@ -9,10 +9,13 @@
 
 void wall_clocks(struct cluster *c)
 {
-	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'), *asan = getenv("ASAN_OPTIONS");
+	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/'),
+		   *asan = getenv("ASAN_OPTIONS");
 	if (asan)
 		setenv("ASAN_OPTIONS", path("%s:verify_asan_link_order=0", asan), 1);
-	assert_non_null(realpath(path("%.*s/tests/cluster/wrong_clock.so", (int)(slash - binary), binary), c->clock_library));
+	assert_non_null(
+		realpath(path("%.*s/tests/cluster/wrong_clock.so", (int)(slash - binary), binary),
+			 c->clock_library));
 	for (int i = 0; i < c->count; i++)
 		wall_clock_set(c, i, 0);
 }

@@ -261,11 +261,12 @@ static void feed_content(struct disk *d, const struct event *e, uint32_t number)
 	if (!o)
 		abort();
 	o->changes = room(o->changes, o->changes_count, &o->changes_capacity, sizeof(*o->changes));
-	o->changes[o->changes_count++] = (struct change){.event = number,
-							 .resize = e->kind == RECORD_TRUNCATE,
-							 .offset = e->offset,
-							 .size = e->size,
-							 .data = e->kind == RECORD_WRITE ? e->data : NULL};
+	o->changes[o->changes_count++] =
+		(struct change){.event = number,
+				.resize = e->kind == RECORD_TRUNCATE,
+				.offset = e->offset,
+				.size = e->size,
+				.data = e->kind == RECORD_WRITE ? e->data : NULL};
 }
 
 /* What happened before the sync began is certain. */
@@ -275,11 +276,13 @@ static void settle(struct disk *d, struct object *o, uint32_t begun)
 	while (done < o->changes_count && o->changes[done].event < begun)
 		do_change(o, &o->changes[done++]);
 	if (done > 0)
-		memmove(o->changes, o->changes + done, (o->changes_count - done) * sizeof(*o->changes));
+		memmove(o->changes, o->changes + done,
+			(o->changes_count - done) * sizeof(*o->changes));
 	o->changes_count -= done;
 	for (uint32_t i = 0; i < d->names_count; i++) {
 		const struct naming *n = &d->names[i];
-		bool mine = n->kind == NAME_MOVED || n->kind == NAME_EXCHANGED ? n->dir2 == dir : n->what.dir == dir;
+		bool mine = n->kind == NAME_MOVED || n->kind == NAME_EXCHANGED ? n->dir2 == dir
+									       : n->what.dir == dir;
 		if (o->is_dir && mine && n->event < begun)
 			do_naming(&d->certain, n);
 		else
@@ -359,7 +362,8 @@ static uint32_t roll(struct dice *dice, uint32_t n)
 }
 
 /* Is number `i` of `count` things chosen, as far as that is decided whole? */
-static bool chosen(enum disk_part part, uint32_t event, uint32_t cut, struct dice *dice, uint32_t percent)
+static bool chosen(enum disk_part part, uint32_t event, uint32_t cut, struct dice *dice,
+		   uint32_t percent)
 {
 	switch (part) {
 	case DISK_NONE:
@@ -375,15 +379,18 @@ static bool chosen(enum disk_part part, uint32_t event, uint32_t cut, struct dic
 	return roll(dice, 100) < percent;
 }
 
-/* Has change number `change` of an object's `count` reached this sector? What reached it is what was written to it up to some moment: a later write
- * is not there without the earlier ones. */
-static bool reached(const struct disk_choice *c, uint32_t object, uint64_t sector, uint32_t change, uint32_t count)
+/* Has change number `change` of an object's `count` reached this sector? What reached it is what
+ * was written to it up to some moment: a later write is not there without the earlier ones. */
+static bool reached(const struct disk_choice *c, uint32_t object, uint64_t sector, uint32_t change,
+		    uint32_t count)
 {
-	struct dice dice = {c->seed ^ (sector + 1) * 0xff51afd7ed558ccdu ^ (object + 1) * UINT64_C(0xc4ceb9fe1a85ec53)};
+	struct dice dice = {c->seed ^ (sector + 1) * 0xff51afd7ed558ccdu ^
+			    (object + 1) * UINT64_C(0xc4ceb9fe1a85ec53)};
 	return roll(&dice, 100) < c->percent || change < roll(&dice, count + 1);
 }
 
-static void do_pieces(struct object *o, const struct object *from, uint32_t number, const struct disk_choice *choice, uint32_t i)
+static void do_pieces(struct object *o, const struct object *from, uint32_t number,
+		      const struct disk_choice *choice, uint32_t i)
 {
 	const struct change *c = &from->changes[i];
 	uint32_t grain = choice->writes == DISK_SECTORS ? SECTOR : PAGE;
@@ -401,8 +408,8 @@ static void do_pieces(struct object *o, const struct object *from, uint32_t numb
 }
 
 /* The object with what was chosen of its changes; its bytes are a copy. */
-static struct object developed(const struct object *from, uint32_t number, const struct disk_choice *choice, uint32_t cut,
-			       struct dice *dice)
+static struct object developed(const struct object *from, uint32_t number,
+			       const struct disk_choice *choice, uint32_t cut, struct dice *dice)
 {
 	struct object o = {.size = from->size};
 	use(&o, from->used);
@@ -410,7 +417,8 @@ static struct object developed(const struct object *from, uint32_t number, const
 		memcpy(o.bytes, from->bytes, from->used);
 	for (uint32_t i = 0; i < from->changes_count; i++) {
 		const struct change *c = &from->changes[i];
-		bool pieces = (choice->writes == DISK_SECTORS || choice->writes == DISK_PAGES) && !c->resize;
+		bool pieces = (choice->writes == DISK_SECTORS || choice->writes == DISK_PAGES) &&
+			      !c->resize;
 		if (pieces)
 			do_pieces(&o, from, number, choice, i);
 		else if (chosen(choice->writes, c->event, cut, dice, choice->percent))
@@ -427,7 +435,8 @@ static void write_file(const struct object *o, const char *name)
 	for (uint64_t at = 0; at < o->used; at += PAGE) {
 		static const uint8_t zeros[PAGE];
 		uint64_t size = o->used - at < PAGE ? o->used - at : PAGE;
-		if (memcmp(o->bytes + at, zeros, size) != 0 && pwrite(fd, o->bytes + at, size, (off_t)at) != (ssize_t)size)
+		if (memcmp(o->bytes + at, zeros, size) != 0 &&
+		    pwrite(fd, o->bytes + at, size, (off_t)at) != (ssize_t)size)
 			abort();
 	}
 	if (ftruncate(fd, (off_t)o->size) != 0)
@@ -435,7 +444,8 @@ static void write_file(const struct object *o, const char *name)
 	close(fd);
 }
 
-static void write_tree(const struct tree *t, struct object *developed, uint32_t dir, const char *name)
+static void write_tree(const struct tree *t, struct object *developed, uint32_t dir,
+		       const char *name)
 {
 	for (uint32_t i = 0; i < t->count; i++) {
 		const struct entry *e = &t->entries[i];
@@ -455,7 +465,9 @@ static void write_tree(const struct tree *t, struct object *developed, uint32_t 
 
 static struct tree tree_copy(const struct tree *t)
 {
-	struct tree copy = {.entries = calloc(t->count + 1, sizeof(*t->entries)), .count = t->count, .capacity = t->count + 1};
+	struct tree copy = {.entries = calloc(t->count + 1, sizeof(*t->entries)),
+			    .count = t->count,
+			    .capacity = t->count + 1};
 	if (!copy.entries)
 		abort();
 	if (t->count > 0)
@@ -471,11 +483,15 @@ static uint32_t draw_cut(const struct disk *d, struct dice *dice)
 		if (d->objects[i].changes_count > 0) {
 			const struct object *o = &d->objects[i];
 			lowest = o->changes[0].event < lowest ? o->changes[0].event : lowest;
-			highest = o->changes[o->changes_count - 1].event > highest ? o->changes[o->changes_count - 1].event : highest;
+			highest = o->changes[o->changes_count - 1].event > highest
+					  ? o->changes[o->changes_count - 1].event
+					  : highest;
 		}
 	if (d->names_count > 0) {
 		lowest = d->names[0].event < lowest ? d->names[0].event : lowest;
-		highest = d->names[d->names_count - 1].event > highest ? d->names[d->names_count - 1].event : highest;
+		highest = d->names[d->names_count - 1].event > highest
+				  ? d->names[d->names_count - 1].event
+				  : highest;
 	}
 	return lowest > highest ? 0 : lowest + roll(dice, highest - lowest + 1);
 }

@@ -1,8 +1,10 @@
 /* disk.h: the disk under a recorded daemon, as a power cut at any moment may leave it.
  *
- * Events of the journal (record.h) are fed in one after another. What a sync has covered is certain. Of the rest, an image holds none, all, the
- * first so many, or any part: of writes, any sectors of 512 bytes or pages of 4096; of names made, changed and removed in a directory that was
- * not synced since, any that are possible one after another. A file's content and its name are separate things. */
+ * Events of the journal (record.h) are fed in one after another. What a sync has covered is
+ * certain. Of the rest, an image holds none, all, the first so many, or any part: of writes, any
+ * sectors of 512 bytes or pages of 4096; of names made, changed and removed in a directory that was
+ * not synced since, any that are possible one after another. A file's content and its name are
+ * separate things. */
 #ifndef TALLY_TESTS_POWER_DISK_H
 #define TALLY_TESTS_POWER_DISK_H
 

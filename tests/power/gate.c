@@ -15,7 +15,8 @@ pthread_rwlock_t *gate_new(const char *file)
 	int fd = open(file, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0 || ftruncate(fd, sizeof(pthread_rwlock_t)) != 0)
 		abort();
-	pthread_rwlock_t *gate = mmap(NULL, sizeof(*gate), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+	pthread_rwlock_t *gate =
+		mmap(NULL, sizeof(*gate), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	close(fd);
 	if (gate == MAP_FAILED)
 		abort();

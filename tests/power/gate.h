@@ -1,8 +1,9 @@
-/* gate.h: a recorded daemon is killed between two calls, never between one and its record: it would have done what no record tells of, and the next
- * start, which finds it on the disk, would be recorded on top of something else.
+/* gate.h: a recorded daemon is killed between two calls, never between one and its record: it would
+ * have done what no record tells of, and the next start, which finds it on the disk, would be
+ * recorded on top of something else.
  *
- * A gate is a lock in a file that both map. The daemon (record.c) holds it for reading in each call that it records; who kills it has it for writing first.
- * One gate for one life of a daemon. */
+ * A gate is a lock in a file that both map. The daemon (record.c) holds it for reading in each call
+ * that it records; who kills it has it for writing first. One gate for one life of a daemon. */
 #ifndef TALLY_TESTS_POWER_GATE_H
 #define TALLY_TESTS_POWER_GATE_H
 

@@ -37,7 +37,10 @@ void journal_load(struct journal *j, const char *file)
 				abort();
 		}
 		struct event *e = &j->events[j->count++];
-		*e = (struct event){.kind = h.kind, .ino = h.ino, .offset = h.offset, .size = h.data_size ? h.data_size : h.size};
+		*e = (struct event){.kind = h.kind,
+				    .ino = h.ino,
+				    .offset = h.offset,
+				    .size = h.data_size ? h.data_size : h.size};
 		take_name(e->name, sizeof(e->name), j->bytes + at, h.name_size);
 		take_name(e->name2, sizeof(e->name2), j->bytes + at + h.name_size, h.name2_size);
 		e->data = j->bytes + at + h.name_size + h.name2_size;

@@ -67,9 +67,11 @@ static void plan(struct load_worker *w, uint32_t ops, uint32_t large_every)
 	uint64_t dice = w->number * 977 + 5;
 	w->ops[w->ops_count++] = (struct load_op){.kind = LOAD_MKDIR};
 	while (w->ops_count < ops && w->ops_count < LOAD_OPS_MAX) {
-		static const enum load_kind kinds[] = {LOAD_WRITE,  LOAD_WRITE,  LOAD_FSYNC,  LOAD_CREATE,
-						       LOAD_RENAME, LOAD_UNLINK, LOAD_APPEND, LOAD_APPEND};
-		struct load_op op = {.kind = kinds[next(&dice, 8)], .slot = (uint8_t)next(&dice, LOAD_SLOTS)};
+		static const enum load_kind kinds[] = {LOAD_WRITE,  LOAD_WRITE,  LOAD_FSYNC,
+						       LOAD_CREATE, LOAD_RENAME, LOAD_UNLINK,
+						       LOAD_APPEND, LOAD_APPEND};
+		struct load_op op = {.kind = kinds[next(&dice, 8)],
+				     .slot = (uint8_t)next(&dice, LOAD_SLOTS)};
 		bool there = s.files[op.slot].there;
 		op.slot2 = (uint8_t)((op.slot + 1 + next(&dice, LOAD_SLOTS - 1)) % LOAD_SLOTS);
 		op.seed = w->number * 100000 + w->ops_count;
@@ -126,7 +128,8 @@ static bool do_op(const struct load *l, const struct load_worker *w, uint32_t i)
 		return unlink(name) == 0;
 	case LOAD_APPEND:
 		load_line(w->number, i, line);
-		return put(path("%s/" LOAD_SHARED, l->mount), O_APPEND, line, LOAD_LINE_BYTES, false);
+		return put(path("%s/" LOAD_SHARED, l->mount), O_APPEND, line, LOAD_LINE_BYTES,
+			   false);
 	}
 	return false;
 }
@@ -153,7 +156,8 @@ static void *work(void *arg)
 		if (!do_op(j->load, j->worker, i))
 			return NULL;
 		mark(j->load, RECORD_DONE, j->worker->number, i);
-		if (atomic_fetch_add(j->done, 1) + 1 == j->load->kill_after && j->load->kill_pid > 0)
+		if (atomic_fetch_add(j->done, 1) + 1 == j->load->kill_after &&
+		    j->load->kill_pid > 0)
 			gate_kill(j->load->gate, j->load->kill_pid);
 	}
 	return NULL;

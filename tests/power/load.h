@@ -1,8 +1,10 @@
-/* load.h: workers that use a mount, each in a directory of its own, and what must be found of their work after a power cut.
+/* load.h: workers that use a mount, each in a directory of its own, and what must be found of their
+ * work after a power cut.
  *
- * A worker has one operation under way at a time. Before it and after its success it marks the journal. After a cut, its files are as its
- * operations that were done left them, or as the one that was under way left them then, and nothing else. All workers also append to one file:
- * each line that was done is there exactly once, one that was under way at most once. */
+ * A worker has one operation under way at a time. Before it and after its success it marks the
+ * journal. After a cut, its files are as its operations that were done left them, or as the one
+ * that was under way left them then, and nothing else. All workers also append to one file: each
+ * line that was done is there exactly once, one that was under way at most once. */
 #ifndef TALLY_TESTS_POWER_LOAD_H
 #define TALLY_TESTS_POWER_LOAD_H
 
@@ -18,7 +20,15 @@
 #define LOAD_SHARED "shared"
 #define LOAD_LINE_BYTES 16u
 
-enum load_kind { LOAD_MKDIR, LOAD_WRITE, LOAD_FSYNC, LOAD_CREATE, LOAD_RENAME, LOAD_UNLINK, LOAD_APPEND };
+enum load_kind {
+	LOAD_MKDIR,
+	LOAD_WRITE,
+	LOAD_FSYNC,
+	LOAD_CREATE,
+	LOAD_RENAME,
+	LOAD_UNLINK,
+	LOAD_APPEND
+};
 
 struct load_op {
 	enum load_kind kind;
@@ -45,8 +55,8 @@ struct load {
 	pthread_rwlock_t *gate; /* ... through its gate */
 };
 
-/* Runs `count` new workers with `ops` operations each, until they are done or one fails (the daemon is gone). Returns how
- * many of their operations were done. */
+/* Runs `count` new workers with `ops` operations each, until they are done or one fails (the daemon
+ * is gone). Returns how many of their operations were done. */
 uint32_t load_run(struct load *l, uint32_t count, uint32_t ops);
 void load_free(struct load *l);
 

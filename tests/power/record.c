@@ -1,7 +1,9 @@
-/* Loaded into a daemon before libc (LD_PRELOAD): records what it does to the files below one directory. See record.h.
+/* Loaded into a daemon before libc (LD_PRELOAD): records what it does to the files below one
+ * directory. See record.h.
  *
- * What is mapped shared is not seen: LMDB maps its lock file so, whose content does not matter after a crash. Nor is what libc writes within
- * stdio: a file that was opened by fopen is recorded whole when it is synced or closed. */
+ * What is mapped shared is not seen: LMDB maps its lock file so, whose content does not matter
+ * after a crash. Nor is what libc writes within stdio: a file that was opened by fopen is recorded
+ * whole when it is synced or closed. */
 #include "tests/power/record.h"
 
 #include <dlfcn.h>
@@ -49,7 +51,8 @@ static void *real(const char *name)
 
 __attribute__((constructor)) static void start(void)
 {
-	const char *dir = getenv(RECORD_ENV_ROOT), *log = getenv(RECORD_ENV_LOG), *gate_file = getenv(RECORD_ENV_GATE);
+	const char *dir = getenv(RECORD_ENV_ROOT), *log = getenv(RECORD_ENV_LOG),
+		   *gate_file = getenv(RECORD_ENV_GATE);
 	if (!dir || !log || !gate_file)
 		return;
 	int fd = REAL(open)(gate_file, O_RDWR | O_CLOEXEC);
@@ -71,7 +74,10 @@ static void emit(struct record_head h, const char *name, const char *name2, cons
 	h.magic = RECORD_MAGIC;
 	h.name_size = name ? (uint32_t)strlen(name) : 0;
 	h.name2_size = name2 ? (uint32_t)strlen(name2) : 0;
-	struct iovec iov[] = {{&h, sizeof(h)}, {(void *)name, h.name_size}, {(void *)name2, h.name2_size}, {(void *)data, h.data_size}};
+	struct iovec iov[] = {{&h, sizeof(h)},
+			      {(void *)name, h.name_size},
+			      {(void *)name2, h.name2_size},
+			      {(void *)data, h.data_size}};
 	size_t all = sizeof(h) + h.name_size + h.name2_size + h.data_size;
 	if (REAL(writev)(log_fd, iov, 4) != (ssize_t)all)
 		abort();
@@ -82,9 +88,16 @@ static void emit_write(ino_t ino, uint64_t offset, const uint8_t *data, size_t s
 {
 	bool zeros = size > 0 && data[0] == 0 && memcmp(data, data + 1, size - 1) == 0;
 	if (size > 0 && zeros)
-		emit((struct record_head){.kind = RECORD_ZEROS, .ino = ino, .offset = offset, .size = size}, NULL, NULL, NULL);
+		emit(
+			(struct record_head){
+				.kind = RECORD_ZEROS, .ino = ino, .offset = offset, .size = size},
+			NULL, NULL, NULL);
 	else if (size > 0)
-		emit((struct record_head){.kind = RECORD_WRITE, .ino = ino, .offset = offset, .data_size = size}, NULL, NULL, data);
+		emit((struct record_head){.kind = RECORD_WRITE,
+					  .ino = ino,
+					  .offset = offset,
+					  .data_size = size},
+		     NULL, NULL, data);
 }
 
 /* --- which files --- */
@@ -99,7 +112,8 @@ static const char *below_root(int dir_fd, const char *name, char *path)
 		return NULL;
 	if (name[0] != '/') {
 		snprintf(link, sizeof(link), "/proc/self/fd/%d", dir_fd);
-		ssize_t n = readlink(dir_fd == AT_FDCWD ? "/proc/self/cwd" : link, path, PATH_MAX - 1);
+		ssize_t n =
+			readlink(dir_fd == AT_FDCWD ? "/proc/self/cwd" : link, path, PATH_MAX - 1);
 		size = n < 0 ? 0 : (size_t)n;
 	}
 	snprintf(path + size, PATH_MAX - size, "%s%s", size > 0 ? "/" : "", name);
@@ -113,10 +127,12 @@ static const char *below_root(int dir_fd, const char *name, char *path)
 static bool is_root(const struct stat *st)
 {
 	struct stat top;
-	return log_fd >= 0 && S_ISDIR(st->st_mode) && stat(root, &top) == 0 && top.st_ino == st->st_ino && top.st_dev == st->st_dev;
+	return log_fd >= 0 && S_ISDIR(st->st_mode) && stat(root, &top) == 0 &&
+	       top.st_ino == st->st_ino && top.st_dev == st->st_dev;
 }
 
-/* The descriptor's file, if it is one of ours; numbers are used again without our hearing of each close. */
+/* The descriptor's file, if it is one of ours; numbers are used again without our hearing of each
+ * close. */
 static const struct tracked *tracked(int fd)
 {
 	struct stat st;
@@ -158,9 +174,11 @@ static void opened(int fd, const char *name, bool existed, int flags, bool stdio
 	}
 	fds[fd] = (struct tracked){true, (flags & O_DSYNC) != 0, stdio, st.st_dev, st.st_ino};
 	if (!existed)
-		emit((struct record_head){.kind = RECORD_CREATE, .ino = st.st_ino}, name, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_CREATE, .ino = st.st_ino}, name, NULL,
+		     NULL);
 	else if (flags & O_TRUNC)
-		emit((struct record_head){.kind = RECORD_TRUNCATE, .ino = st.st_ino}, NULL, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_TRUNCATE, .ino = st.st_ino}, NULL, NULL,
+		     NULL);
 }
 
 static int open_at(int dir_fd, const char *name, int flags, mode_t mode)
@@ -178,13 +196,13 @@ static int open_at(int dir_fd, const char *name, int flags, mode_t mode)
 	return fd;
 }
 
-#define MODE_OF(flags)                                                                                                                     \
-	({                                                                                                                                 \
-		va_list args;                                                                                                              \
-		va_start(args, flags);                                                                                                     \
-		mode_t m = (flags)&O_CREAT ? va_arg(args, mode_t) : 0;                                                                     \
-		va_end(args);                                                                                                              \
-		m;                                                                                                                         \
+#define MODE_OF(flags)                                                                             \
+	({                                                                                         \
+		va_list args;                                                                      \
+		va_start(args, flags);                                                             \
+		mode_t m = (flags)&O_CREAT ? va_arg(args, mode_t) : 0;                             \
+		va_end(args);                                                                      \
+		m;                                                                                 \
 	})
 
 int open(const char *name, int flags, ...)
@@ -207,7 +225,8 @@ int openat64(int dir_fd, const char *name, int flags, ...)
 	return open_at(dir_fd, name, flags | O_LARGEFILE, MODE_OF(flags));
 }
 
-static FILE *open_stream(const char *name, const char *mode, FILE *(*real_fopen)(const char *, const char *))
+static FILE *open_stream(const char *name, const char *mode,
+			 FILE *(*real_fopen)(const char *, const char *))
 {
 	char path[2 * PATH_MAX];
 	const char *below = below_root(AT_FDCWD, name, path);
@@ -253,8 +272,12 @@ static void wrote(int fd, int64_t offset, const struct iovec *iov, int count, ss
 		free(all);
 	if (t->dsync) {
 		uint64_t number = atomic_fetch_add(&syncs, 1);
-		emit((struct record_head){.kind = RECORD_SYNC_BEGIN, .ino = t->ino, .offset = number}, NULL, NULL, NULL);
-		emit((struct record_head){.kind = RECORD_SYNC_END, .ino = t->ino, .offset = number}, NULL, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_SYNC_BEGIN,
+					  .ino = t->ino,
+					  .offset = number},
+		     NULL, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_SYNC_END, .ino = t->ino, .offset = number},
+		     NULL, NULL, NULL);
 	}
 }
 
@@ -317,7 +340,10 @@ int ftruncate(int fd, off_t size)
 	int rc = REAL(ftruncate)(fd, size);
 	const struct tracked *t = rc == 0 ? tracked(fd) : NULL;
 	if (t)
-		emit((struct record_head){.kind = RECORD_TRUNCATE, .ino = t->ino, .size = (uint64_t)size}, NULL, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_TRUNCATE,
+					  .ino = t->ino,
+					  .size = (uint64_t)size},
+		     NULL, NULL, NULL);
 	return rc;
 }
 
@@ -336,7 +362,10 @@ int fallocate(int fd, int mode, off_t offset, off_t size)
 	if (t && mode != 0 && mode != FALLOC_FL_KEEP_SIZE)
 		abort();
 	if (t && mode == 0 && fstat(fd, &st) == 0)
-		emit((struct record_head){.kind = RECORD_TRUNCATE, .ino = t->ino, .size = (uint64_t)st.st_size}, NULL, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_TRUNCATE,
+					  .ino = t->ino,
+					  .size = (uint64_t)st.st_size},
+		     NULL, NULL, NULL);
 	return rc;
 }
 
@@ -352,7 +381,8 @@ static void emit_whole(int fd, const struct tracked *t)
 	char path[64];
 	snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
 	int reader = REAL(open)(path, O_RDONLY | O_CLOEXEC);
-	for (ssize_t n; reader >= 0 && (n = pread(reader, data, sizeof(data), (off_t)at)) > 0; at += (uint64_t)n)
+	for (ssize_t n; reader >= 0 && (n = pread(reader, data, sizeof(data), (off_t)at)) > 0;
+	     at += (uint64_t)n)
 		emit_write(t->ino, at, data, (size_t)n);
 	if (reader >= 0)
 		close(reader);
@@ -374,7 +404,8 @@ static int sync_with(int fd, int (*real_sync)(int))
 	GATED(t != NULL);
 	if (!t)
 		return real_sync(fd);
-	struct record_head h = {.kind = RECORD_SYNC_BEGIN, .ino = t->ino, .offset = atomic_fetch_add(&syncs, 1)};
+	struct record_head h = {
+		.kind = RECORD_SYNC_BEGIN, .ino = t->ino, .offset = atomic_fetch_add(&syncs, 1)};
 	if (t->stdio)
 		emit_whole(fd, t);
 	emit(h, NULL, NULL, NULL);
@@ -406,7 +437,8 @@ static int renamed(int from_fd, const char *from, int to_fd, const char *to, uns
 	if (rc == 0 && (below != NULL) != (below2 != NULL))
 		abort();
 	if (rc == 0 && below)
-		emit((struct record_head){.kind = RECORD_RENAME, .offset = flags}, below, below2, NULL);
+		emit((struct record_head){.kind = RECORD_RENAME, .offset = flags}, below, below2,
+		     NULL);
 	return rc;
 }
 
@@ -455,7 +487,8 @@ int remove(const char *name)
 int link(const char *from, const char *to)
 {
 	char path[2 * PATH_MAX], path2[2 * PATH_MAX];
-	const char *below = below_root(AT_FDCWD, from, path), *below2 = below_root(AT_FDCWD, to, path2);
+	const char *below = below_root(AT_FDCWD, from, path),
+		   *below2 = below_root(AT_FDCWD, to, path2);
 	GATED(below && below2);
 	int rc = REAL(link)(from, to);
 	if (rc == 0 && below && below2)
@@ -471,7 +504,8 @@ int mkdirat(int dir_fd, const char *name, mode_t mode)
 	GATED(below != NULL);
 	int rc = REAL(mkdirat)(dir_fd, name, mode);
 	if (rc == 0 && below && fstatat(dir_fd, name, &st, 0) == 0)
-		emit((struct record_head){.kind = RECORD_MKDIR, .ino = st.st_ino}, below, NULL, NULL);
+		emit((struct record_head){.kind = RECORD_MKDIR, .ino = st.st_ino}, below, NULL,
+		     NULL);
 	return rc;
 }
 

@@ -1,7 +1,9 @@
-/* record.h: the journal of what one daemon did to the files under DATA, in order, with the marks of a load in between.
+/* record.h: the journal of what one daemon did to the files under DATA, in order, with the marks of
+ * a load in between.
  *
- * Written by record.c, which is loaded into the daemon (LD_PRELOAD), and by the load; both append whole records, so their order is the order
- * of events. A write is recorded when the call has returned, a sync when it begins and when it has returned; who kills the daemon does so between
+ * Written by record.c, which is loaded into the daemon (LD_PRELOAD), and by the load; both append
+ * whole records, so their order is the order of events. A write is recorded when the call has
+ * returned, a sync when it begins and when it has returned; who kills the daemon does so between
  * calls (gate.h). Read on the machine that wrote it:
  *
  *	head (struct record_head) | name | name2 | data
@@ -28,8 +30,9 @@ enum record_kind {
 	RECORD_RENAME, /* name to name2; offset: the flags of renameat2 */
 	RECORD_UNLINK, /* name; of an empty directory, too */
 	RECORD_LINK,   /* name also gets name2 */
-	RECORD_BEGUN,  /* by the load: ino: the worker, offset: which of its operations it calls now */
-	RECORD_DONE    /* ... and which has returned with success: from here on it must survive */
+	/* by the load: ino: the worker, offset: which of its operations it calls now */
+	RECORD_BEGUN,
+	RECORD_DONE /* ... and which has returned with success: from here on it must survive */
 };
 
 struct record_head {

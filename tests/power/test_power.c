@@ -1,8 +1,10 @@
-/* Power loss: a real daemon is recorded while it works, is killed and starts again; then the power is cut after every event of interest, as often
- * as there are ways in which the disk could have kept what was not synced, and a node must start on what is left with all that was acknowledged.
+/* Power loss: a real daemon is recorded while it works, is killed and starts again; then the power
+ * is cut after every event of interest, as often as there are ways in which the disk could have
+ * kept what was not synced, and a node must start on what is left with all that was acknowledged.
  *
- * POWER_CUTS (moments), POWER_IMAGES (of each), POWER_OPS (of each worker) and POWER_SEED make longer runs and other ones; `make power` is one.
- * POWER_KEEP=1 keeps the directory of an image that failed. */
+ * POWER_CUTS (moments), POWER_IMAGES (of each), POWER_OPS (of each worker) and POWER_SEED make
+ * longer runs and other ones; `make power` is one. POWER_KEEP=1 keeps the directory of an image
+ * that failed. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -53,7 +55,8 @@ static void start_recorded(struct recording *r)
 	char library[PATH_MAX];
 	const char *binary = tallyfs_binary(), *slash = strrchr(binary, '/');
 	assert_non_null(slash);
-	assert_non_null(realpath(path("%.*s/tests/power/record.so", (int)(slash - binary), binary), library));
+	assert_non_null(realpath(path("%.*s/tests/power/record.so", (int)(slash - binary), binary),
+				 library));
 	gate_free(r->load.gate);
 	r->load.gate = gate_new(r->gate);
 	setenv(RECORD_ENV_GATE, r->gate, 1);
@@ -103,10 +106,12 @@ static void run_trial(const struct trial *t, const char *what)
 	struct trial_result result;
 	double begin = now_seconds();
 	trial_run(t, &result);
-	note("%s: %u events recorded, %u cuts, %u images (%u in part), %u failed, %.1f s", what, t->journal->count, result.cuts,
-	     result.images, result.partial, result.failures, now_seconds() - begin);
+	note("%s: %u events recorded, %u cuts, %u images (%u in part), %u failed, %.1f s", what,
+	     t->journal->count, result.cuts, result.images, result.partial, result.failures,
+	     now_seconds() - begin);
 	if (result.failures > 0)
-		fail_msg("%u of %u images failed; %s", result.failures, result.images, result.first);
+		fail_msg("%u of %u images failed; %s", result.failures, result.images,
+			 result.first);
 	assert_true(result.images > 0 && result.partial > 0);
 }
 
@@ -114,7 +119,8 @@ static struct recording recorded;
 static const struct progress nothing = {.load = &recorded.load};
 static struct trial whole_life;
 
-/* A first start, a kill in the middle of work, a start, the change of segments, the trim of the first, a clean end, one more start. */
+/* A first start, a kill in the middle of work, a start, the change of segments, the trim of the
+ * first, a clean end, one more start. */
 static void record_whole_life(struct recording *r)
 {
 	uint32_t ops = setting("POWER_OPS", 56);
@@ -178,8 +184,12 @@ static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged, cluster_teardown),
-		cmocka_unit_test_teardown(a_power_cut_during_the_recovery_from_another_loses_nothing, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_power_cut_during_the_recovery_from_another_loses_nothing,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

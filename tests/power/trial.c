@@ -31,8 +31,9 @@ struct board {
 	char current[WORKERS_MAX][512]; /* what a process tries now */
 };
 
-static const char *const kinds[] = {"",          "create", "mkdir",  "write", "zeros",           "truncate",      "sync begins",
-				    "sync done", "rename", "unlink", "link",  "operation begun", "operation done"};
+static const char *const kinds[] = {
+	"",          "create", "mkdir",  "write", "zeros",           "truncate",      "sync begins",
+	"sync done", "rename", "unlink", "link",  "operation begun", "operation done"};
 static const char *const parts[] = {"none", "all", "the first", "sectors", "pages"};
 
 static uint64_t mix(uint64_t x)
@@ -46,8 +47,8 @@ static uint64_t mix(uint64_t x)
 
 static bool names_change(const struct event *e)
 {
-	return e->kind == RECORD_CREATE || e->kind == RECORD_MKDIR || e->kind == RECORD_RENAME || e->kind == RECORD_UNLINK ||
-	       e->kind == RECORD_LINK;
+	return e->kind == RECORD_CREATE || e->kind == RECORD_MKDIR || e->kind == RECORD_RENAME ||
+	       e->kind == RECORD_UNLINK || e->kind == RECORD_LINK;
 }
 
 static uint32_t mark(bool *chosen, uint32_t i, uint32_t count)
@@ -88,7 +89,8 @@ static bool *choose_cuts(const struct trial *t, uint32_t *count)
 	for (uint32_t i = 0; i < j->count && i < FIRST_EVENTS; i++)
 		*count += mark(chosen, i, j->count);
 	for (uint32_t i = 0; i < j->count; i++)
-		for (uint32_t k = i < NEXT_TO ? 0 : i - NEXT_TO; names_change(&j->events[i]) && k <= i + NEXT_TO; k++)
+		for (uint32_t k = i < NEXT_TO ? 0 : i - NEXT_TO;
+		     names_change(&j->events[i]) && k <= i + NEXT_TO; k++)
 			*count += mark(chosen, k, j->count);
 	for (uint32_t i = 0; i < j->count; i++)
 		rest += is_moment(&j->events[i]) && !chosen[i];
@@ -106,24 +108,31 @@ static bool *choose_cuts(const struct trial *t, uint32_t *count)
 /* Number 0: nothing of what is uncertain; 1: all; the others: something. */
 static struct disk_choice choice_of(const struct trial *t, uint32_t event, uint32_t number)
 {
-	static const enum disk_part writes[] = {DISK_SECTORS, DISK_FIRST, DISK_PAGES, DISK_SECTORS, DISK_ALL, DISK_NONE};
-	static const enum disk_part names[] = {DISK_SECTORS, DISK_FIRST, DISK_ALL, DISK_NONE, DISK_SECTORS, DISK_SECTORS};
+	static const enum disk_part writes[] = {DISK_SECTORS, DISK_FIRST, DISK_PAGES,
+						DISK_SECTORS, DISK_ALL,   DISK_NONE};
+	static const enum disk_part names[] = {DISK_SECTORS, DISK_FIRST,   DISK_ALL,
+					       DISK_NONE,    DISK_SECTORS, DISK_SECTORS};
 	static const uint32_t percents[] = {50, 10, 90};
 	uint64_t seed = mix(t->seed * 1000003 + event * UINT64_C(64) + number);
 	if (number < 2)
-		return (struct disk_choice){.writes = number ? DISK_ALL : DISK_NONE, .names = number ? DISK_ALL : DISK_NONE};
+		return (struct disk_choice){.writes = number ? DISK_ALL : DISK_NONE,
+					    .names = number ? DISK_ALL : DISK_NONE};
 	uint64_t k = (seed >> 8) % 6;
-	return (struct disk_choice){
-		.writes = writes[k], .names = names[k], .percent = percents[seed >> 32 & 1 ? 0 : (seed >> 33) % 3], .seed = seed};
+	return (struct disk_choice){.writes = writes[k],
+				    .names = names[k],
+				    .percent = percents[seed >> 32 & 1 ? 0 : (seed >> 33) % 3],
+				    .seed = seed};
 }
 
-static void describe(const struct trial *t, uint32_t event, const struct disk_choice *c, char *out, size_t size)
+static void describe(const struct trial *t, uint32_t event, const struct disk_choice *c, char *out,
+		     size_t size)
 {
 	const struct event *e = &t->journal->events[event];
 	snprintf(out, size,
-		 "cut after event %" PRIu32 " (%s %s %s, file %" PRIu64 " at %" PRIu64 "), writes: %s, names: %s, %" PRIu32
-		 "%%, seed %" PRIu64,
-		 event, kinds[e->kind], e->name, e->name2, e->ino, e->offset, parts[c->writes], parts[c->names], c->percent, c->seed);
+		 "cut after event %" PRIu32 " (%s %s %s, file %" PRIu64 " at %" PRIu64
+		 "), writes: %s, names: %s, %" PRIu32 "%%, seed %" PRIu64,
+		 event, kinds[e->kind], e->name, e->name2, e->ino, e->offset, parts[c->writes],
+		 parts[c->names], c->percent, c->seed);
 }
 
 static void fail(struct board *b, const char *what, const char *why)
@@ -154,7 +163,8 @@ struct worker {
 	struct progress progress;
 };
 
-static void try_image(struct worker *w, const struct disk *d, uint32_t event, const struct disk_choice *c)
+static void try_image(struct worker *w, const struct disk *d, uint32_t event,
+		      const struct disk_choice *c)
 {
 	char *what = w->board->current[w->number];
 	char why[1024] = "";
@@ -185,7 +195,8 @@ static void work(struct worker *w, const bool *chosen, uint32_t workers)
 	uint32_t turn = 0;
 
 	w->progress = *t->start;
-	for (uint32_t i = 0; i < t->journal->count && atomic_load(&w->board->failures) < FAILURES_MAX; i++) {
+	for (uint32_t i = 0;
+	     i < t->journal->count && atomic_load(&w->board->failures) < FAILURES_MAX; i++) {
 		disk_feed(d, &t->journal->events[i], i);
 		progress_feed(&w->progress, &t->journal->events[i]);
 		uint32_t images = disk_uncertain(d) > 0 ? 2 + t->images : 1;
@@ -198,7 +209,8 @@ static void work(struct worker *w, const bool *chosen, uint32_t workers)
 	disk_free(d);
 }
 
-/* Memory holds the images, if there is such a place: a sync costs nothing there, and cuts are our own. */
+/* Memory holds the images, if there is such a place: a sync costs nothing there, and cuts are our
+ * own. */
 static void place(struct worker *w)
 {
 	const char *tmp = getenv("TMPDIR");
@@ -206,7 +218,8 @@ static void place(struct worker *w)
 	snprintf(w->dir, sizeof(w->dir), "%s/tally-power-%d-%u", top, (int)getpid(), w->number);
 }
 
-static pid_t start_worker(const struct trial *t, struct board *b, const bool *chosen, uint32_t number, uint32_t workers)
+static pid_t start_worker(const struct trial *t, struct board *b, const bool *chosen,
+			  uint32_t number, uint32_t workers)
 {
 	pid_t pid = fork();
 	if (pid < 0)
@@ -238,9 +251,12 @@ static void wait_for_worker(struct board *b, pid_t pid, uint32_t number)
 
 void trial_run(const struct trial *t, struct trial_result *out)
 {
-	struct board *b = mmap(NULL, sizeof(*b), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct board *b =
+		mmap(NULL, sizeof(*b), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	long processors = sysconf(_SC_NPROCESSORS_ONLN);
-	uint32_t workers = processors < 1 ? 1 : processors > (long)WORKERS_MAX ? WORKERS_MAX : (uint32_t)processors;
+	uint32_t workers = processors < 1                   ? 1
+			   : processors > (long)WORKERS_MAX ? WORKERS_MAX
+							    : (uint32_t)processors;
 	pid_t pids[WORKERS_MAX];
 
 	if (b == MAP_FAILED)
@@ -273,7 +289,10 @@ void trial_image(const struct trial *t, uint32_t percent, const char *dir, struc
 		if (i >= end && e->kind == RECORD_WRITE && e->size > SMALL_WRITE)
 			break;
 	}
-	struct disk_choice c = {.writes = DISK_SECTORS, .names = DISK_SECTORS, .percent = 50, .seed = mix(t->seed + percent)};
+	struct disk_choice c = {.writes = DISK_SECTORS,
+				.names = DISK_SECTORS,
+				.percent = 50,
+				.seed = mix(t->seed + percent)};
 	disk_image(d, &c, dir);
 	disk_free(d);
 }

@@ -1,5 +1,5 @@
-/* trial.h: the power is cut again and again: after every event of a journal, or a sample of them, images of the disk are made and a node is
- * started on each. */
+/* trial.h: the power is cut again and again: after every event of a journal, or a sample of them,
+ * images of the disk are made and a node is started on each. */
 #ifndef TALLY_TESTS_POWER_TRIAL_H
 #define TALLY_TESTS_POWER_TRIAL_H
 
@@ -7,11 +7,14 @@
 
 struct trial {
 	const struct journal *journal;
-	struct disk *base;            /* the directory that was recorded, as it was before; NULL: it was empty */
+	/* the directory that was recorded, as it was before; NULL: it was empty */
+	struct disk *base;
 	const char *data;             /* DATA, relative to it */
 	const struct progress *start; /* what was done before the journal */
-	uint32_t cuts_max;            /* moments; those next to changes of names, and the first ones, come first */
-	uint32_t images;              /* of each moment, besides the two with none and all of what is uncertain */
+	/* moments; those next to changes of names, and the first ones, come first */
+	uint32_t cuts_max;
+	/* of each moment, besides the two with none and all of what is uncertain */
+	uint32_t images;
 	uint64_t seed;
 };
 
@@ -26,8 +29,8 @@ struct trial_result {
 /* Runs in child processes, on all processors. */
 void trial_run(const struct trial *t, struct trial_result *out);
 
-/* Writes one image into the empty directory `dir`: a cut at about `percent` of the journal with torn writes under way. Gives the progress at that
- * moment. For a trial without a base. */
+/* Writes one image into the empty directory `dir`: a cut at about `percent` of the journal with
+ * torn writes under way. Gives the progress at that moment. For a trial without a base. */
 void trial_image(const struct trial *t, uint32_t percent, const char *dir, struct progress *out);
 
 #endif

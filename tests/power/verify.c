@@ -38,7 +38,9 @@ static void wake(struct store_op *op)
 
 static int barrier(struct store *s)
 {
-	struct waiting w = {.op = {.done = wake}, .mutex = PTHREAD_MUTEX_INITIALIZER, .done = PTHREAD_COND_INITIALIZER};
+	struct waiting w = {.op = {.done = wake},
+			    .mutex = PTHREAD_MUTEX_INITIALIZER,
+			    .done = PTHREAD_COND_INITIALIZER};
 	store_barrier(s, &w.op);
 	pthread_mutex_lock(&w.mutex);
 	while (!w.over)
@@ -108,7 +110,8 @@ static int differs(struct store *s, uint32_t worker, const struct load_state *st
 	return -1;
 }
 
-static bool check_worker(const struct progress *p, struct store *s, uint32_t worker, char *why, size_t why_size)
+static bool check_worker(const struct progress *p, struct store *s, uint32_t worker, char *why,
+			 size_t why_size)
 {
 	int slot = differs(s, worker, &p->states[worker]);
 	if (slot >= 0 && p->begun[worker] > p->done[worker]) {
@@ -118,24 +121,29 @@ static bool check_worker(const struct progress *p, struct store *s, uint32_t wor
 			return true;
 	}
 	if (slot >= 0)
-		snprintf(why, why_size, "w%u/f%d is not as operation %u of worker %u left it%s", worker, slot, p->done[worker], worker,
+		snprintf(why, why_size, "w%u/f%d is not as operation %u of worker %u left it%s",
+			 worker, slot, p->done[worker], worker,
 			 p->begun[worker] > p->done[worker] ? ", nor as the next one does" : "");
 	return slot < 0;
 }
 
 /* What a line of the shared file means; false if no worker could have written it. */
-static bool parse_line(const struct progress *p, const uint8_t *line, uint32_t *worker, uint32_t *op)
+static bool parse_line(const struct progress *p, const uint8_t *line, uint32_t *worker,
+		       uint32_t *op)
 {
 	char text[LOAD_LINE_BYTES + 1], expected[LOAD_LINE_BYTES + 1];
 	memcpy(text, line, LOAD_LINE_BYTES);
 	text[LOAD_LINE_BYTES] = '\0';
-	if (sscanf(text, "w%4u-%8u.", worker, op) != 2 || *worker >= p->load->workers_count || *op >= p->begun[*worker])
+	if (sscanf(text, "w%4u-%8u.", worker, op) != 2 || *worker >= p->load->workers_count ||
+	    *op >= p->begun[*worker])
 		return false;
 	load_line(*worker, *op, expected);
-	return memcmp(text, expected, LOAD_LINE_BYTES) == 0 && p->load->workers[*worker]->ops[*op].kind == LOAD_APPEND;
+	return memcmp(text, expected, LOAD_LINE_BYTES) == 0 &&
+	       p->load->workers[*worker]->ops[*op].kind == LOAD_APPEND;
 }
 
-static bool check_lines(const struct progress *p, const uint8_t *data, size_t size, uint8_t *seen, char *why, size_t why_size)
+static bool check_lines(const struct progress *p, const uint8_t *data, size_t size, uint8_t *seen,
+			char *why, size_t why_size)
 {
 	if (size % LOAD_LINE_BYTES != 0) {
 		snprintf(why, why_size, "the shared file ends within a line");
@@ -144,15 +152,19 @@ static bool check_lines(const struct progress *p, const uint8_t *data, size_t si
 	for (size_t at = 0; at < size; at += LOAD_LINE_BYTES) {
 		uint32_t worker, op;
 		if (!parse_line(p, data + at, &worker, &op) || seen[worker * LOAD_OPS_MAX + op]++) {
-			snprintf(why, why_size, "a line of the shared file is torn, doubled or from nowhere: %.16s",
-				 (const char *)data + at);
+			snprintf(
+				why, why_size,
+				"a line of the shared file is torn, doubled or from nowhere: %.16s",
+				(const char *)data + at);
 			return false;
 		}
 	}
 	for (uint32_t w = 0; w < p->load->workers_count; w++)
 		for (uint32_t op = 0; op < p->done[w]; op++)
-			if (p->load->workers[w]->ops[op].kind == LOAD_APPEND && !seen[w * LOAD_OPS_MAX + op]) {
-				snprintf(why, why_size, "the line of operation %u of worker %u is lost", op, w);
+			if (p->load->workers[w]->ops[op].kind == LOAD_APPEND &&
+			    !seen[w * LOAD_OPS_MAX + op]) {
+				snprintf(why, why_size,
+					 "the line of operation %u of worker %u is lost", op, w);
 				return false;
 			}
 	return true;

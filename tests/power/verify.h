@@ -15,7 +15,8 @@ struct progress {
 
 void progress_feed(struct progress *p, const struct event *e);
 
-/* False with one line in `why` if the node does not start on `data`, lost what was done, or shows what never was. */
+/* False with one line in `why` if the node does not start on `data`, lost what was done, or shows
+ * what never was. */
 bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size);
 
 #endif

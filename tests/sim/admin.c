@@ -63,7 +63,8 @@ void admin_look(void)
 {
 	const struct store *s = leader();
 	const struct members *t = s ? &s->shown.members : NULL;
-	if (!s || !membership_is_committed(s->membership) || membership_now(s->membership)->version != t->version)
+	if (!s || !membership_is_committed(s->membership) ||
+	    membership_now(s->membership)->version != t->version)
 		return;
 	for (uint32_t i = 0; i < machines_count; i++) {
 		struct machine *m = &machines[i];
@@ -195,8 +196,9 @@ static void move_leader(struct machine *asks, struct machine *m)
 	ask(asks, &q);
 }
 
-/* Two changes in one step, through a joint configuration: one member goes and another becomes a learner or a voter. Nobody asks the store for that
- * yet, so it is done between two turns of the loop. */
+/* Two changes in one step, through a joint configuration: one member goes and another becomes a
+ * learner or a voter. Nobody asks the store for that yet, so it is done between two turns of the
+ * loop. */
 static void change_two(struct machine *m)
 {
 	struct store *s = m->store;
@@ -205,8 +207,10 @@ static void change_two(struct machine *m)
 	struct writer context = {0};
 	if (!checks_leads(m) || !m->polls.first || !t || t->count < 4)
 		return;
-	const struct member *a = &t->table[draw_below(t->count)], *b = &t->table[draw_below(t->count)];
-	if (a == b || members_remove(t, a->id, &next) < 0 || members_promote(&next, b->id, &after) < 0)
+	const struct member *a = &t->table[draw_below(t->count)],
+			    *b = &t->table[draw_below(t->count)];
+	if (a == b || members_remove(t, a->id, &next) < 0 ||
+	    members_promote(&next, b->id, &after) < 0)
 		return;
 	struct raft_members raft = members_raft(&after, &context);
 	int error = raft_change(s->raft, &raft);
@@ -248,7 +252,8 @@ static void next(void *arg, uint64_t tag)
 		admin_replace(m);
 		machine_start_later(m);
 	}
-	at(world_now() + 1 + (int64_t)draw_below(2 * APART_NS * (mode == ADMIN_WIPES ? 3 : 1)), next, NULL, 0);
+	at(world_now() + 1 + (int64_t)draw_below(2 * APART_NS * (mode == ADMIN_WIPES ? 3 : 1)),
+	   next, NULL, 0);
 }
 
 void admin_begin(enum admin_mode wanted, int64_t until_ns)

@@ -68,7 +68,8 @@ void campaign_run(struct campaign *c, uint64_t from, uint64_t runs, uint32_t job
 	*c = (struct campaign){.jobs = jobs ? jobs : processors > 0 ? (uint32_t)processors : 1};
 	if (c->jobs > JOBS_MAX)
 		c->jobs = JOBS_MAX;
-	struct part *parts = mmap(NULL, JOBS_MAX * sizeof(*parts), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct part *parts = mmap(NULL, JOBS_MAX * sizeof(*parts), PROT_READ | PROT_WRITE,
+				  MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (parts == MAP_FAILED)
 		abort();
 	fflush(stdout);
@@ -89,13 +90,13 @@ void campaign_run(struct campaign *c, uint64_t from, uint64_t runs, uint32_t job
 void campaign_print(const struct campaign *c, FILE *out)
 {
 	uint32_t column = 0;
-	fprintf(out, "%llu schedules in %.1f s, %.1f a second on %u processors; exercised:\n", (unsigned long long)c->runs, c->seconds,
-		(double)c->runs / c->seconds, c->jobs);
+	fprintf(out, "%llu schedules in %.1f s, %.1f a second on %u processors; exercised:\n",
+		(unsigned long long)c->runs, c->seconds, (double)c->runs / c->seconds, c->jobs);
 	for (uint32_t k = 0; k < HAPPENINGS_COUNT; k++) {
 		if (!happening_name((enum happening)k))
 			continue;
-		fprintf(out, "  %-16s %10llu%s", happening_name((enum happening)k), (unsigned long long)c->counts[k],
-			++column % 4 == 0 ? "\n" : "");
+		fprintf(out, "  %-16s %10llu%s", happening_name((enum happening)k),
+			(unsigned long long)c->counts[k], ++column % 4 == 0 ? "\n" : "");
 	}
 	fprintf(out, "%s", column % 4 == 0 ? "" : "\n");
 	if (c->failed)

@@ -15,7 +15,8 @@ struct campaign {
 	uint64_t counts[HAPPENINGS_COUNT];
 };
 
-/* The seeds from `from` on. jobs 0: a process for each processor. Stops a process at its first failure. */
+/* The seeds from `from` on. jobs 0: a process for each processor. Stops a process at its first
+ * failure. */
 void campaign_run(struct campaign *c, uint64_t from, uint64_t runs, uint32_t jobs);
 void campaign_print(const struct campaign *c, FILE *out);
 

@@ -97,8 +97,10 @@ static int audit_record(void *ctx, const struct record *r)
 	if (r->key.size == 5 && memcmp(r->key.data, "k10", 3) == 0)
 		checks_note_late_file(machine_now(), r);
 	a->hash = checks_hash(a->hash, r->key.data, r->key.size);
-	a->hash = checks_hash_number(checks_hash_number(checks_hash_number(a->hash, r->modified.main), r->ino), r->size);
-	a->hash = checks_hash_number(checks_hash_number(a->hash, (uint64_t)r->mtime_ns), r->version);
+	a->hash = checks_hash_number(
+		checks_hash_number(checks_hash_number(a->hash, r->modified.main), r->ino), r->size);
+	a->hash =
+		checks_hash_number(checks_hash_number(a->hash, (uint64_t)r->mtime_ns), r->version);
 	for (uint64_t at_byte = 0; got > 0; at_byte += (uint64_t)got) {
 		got = mvcc_read(a->mvcc, r, at_byte, bytes, sizeof(bytes));
 		if (got < 0)
@@ -111,7 +113,8 @@ static int audit_record(void *ctx, const struct record *r)
 static int audit_meta(void *ctx, struct span name, struct span value)
 {
 	struct audit *a = ctx;
-	a->hash += checks_hash(checks_hash(1, name.data, name.size), value.data, value.size); /* they come in no order */
+	/* they come in no order */
+	a->hash += checks_hash(checks_hash(1, name.data, name.size), value.data, value.size);
 	return 0;
 }
 
@@ -119,7 +122,8 @@ static void *audit_main(void *arg)
 {
 	struct machine *m = arg;
 	struct audit a = {store_mvcc(m->store), 1};
-	int error = mvcc_range(a.mvcc, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0, audit_record, &a);
+	int error = mvcc_range(a.mvcc, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, 0,
+			       audit_record, &a);
 	if (error == 0)
 		error = mvcc_each_meta(a.mvcc, audit_meta, &a);
 	if (error && !m->damaged)
@@ -135,7 +139,8 @@ bool checks_at_rest(void)
 {
 	for (uint32_t i = 0; i < machines_count; i++) {
 		struct machine *m = &machines[i];
-		if (m->store && !m->damaged && !m->idle && admin_is_member(m) && mvcc_applied(m->store->mvcc) != checks.committed_last)
+		if (m->store && !m->damaged && !m->idle && admin_is_member(m) &&
+		    mvcc_applied(m->store->mvcc) != checks.committed_last)
 			return false;
 	}
 	return true;
@@ -162,7 +167,8 @@ void checks_converged(void)
 		if (m->damaged || m->idle)
 			continue;
 		if (m->rejoins)
-			violated("machine %u did not get a place again after it had lost its data", m->number);
+			violated("machine %u did not get a place again after it had lost its data",
+				 m->number);
 		if (m->store && !admin_is_member(m))
 			continue;
 		if (!m->store) {
@@ -171,12 +177,16 @@ void checks_converged(void)
 		}
 		uint64_t applied = mvcc_applied(m->store->mvcc);
 		if (applied != checks.committed_last)
-			violated("machine %u has applied %llu of %llu entries, long after all has been healed", m->number,
-				 (unsigned long long)applied, (unsigned long long)checks.committed_last);
+			violated("machine %u has applied %llu of %llu entries, long after all has "
+				 "been healed",
+				 m->number, (unsigned long long)applied,
+				 (unsigned long long)checks.committed_last);
 		if (!first)
 			first = m;
 		else if (checks_view(m)->audited != checks_view(first)->audited)
-			violated("machines %u and %u have applied the same entries and hold different data", first->number, m->number);
+			violated("machines %u and %u have applied the same entries and hold "
+				 "different data",
+				 first->number, m->number);
 	}
 }
 

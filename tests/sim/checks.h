@@ -1,5 +1,6 @@
-/* checks.h: what must always hold, looked at wherever the production code passes by (the linker sends its calls through __wrap_... here):
- * election safety, log matching, leader completeness, state-machine safety (equal hashes of what each entry put), applied <= committed <= durable on a
+/* checks.h: what must always hold, looked at wherever the production code passes by (the linker
+ * sends its calls through __wrap_... here): election safety, log matching, leader completeness,
+ * state-machine safety (equal hashes of what each entry put), applied <= committed <= durable on a
  * quorum, and that what was made durable is found again. */
 #ifndef TALLY_TESTS_SIM_CHECKS_H
 #define TALLY_TESTS_SIM_CHECKS_H

@@ -16,12 +16,14 @@ int __wrap_wal_reset(struct wal *w, uint64_t index, uint64_t term);
 int __wrap_raft_new(const struct raft_config *config, struct raft **out);
 int __wrap_raft_restore(struct raft *r, const struct raft_entry *entry);
 
-/* A save without entries leaves it as it is: the log is opened with one, before what it holds is looked at. */
+/* A save without entries leaves it as it is: the log is opened with one, before what it holds is
+ * looked at. */
 static void note_replacing(struct view *v, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);
 	struct wal_record record;
-	uint64_t lowest = UINT64_MAX; /* one write can hold several saves, so this need not be the first */
+	/* one write can hold several saves, so this need not be the first */
+	uint64_t lowest = UINT64_MAX;
 	while (wal_record_next(&r, &record))
 		if (record.kind == WAL_RECORD_ENTRY && record.entry.index < lowest)
 			lowest = record.entry.index;
@@ -42,7 +44,8 @@ int __wrap_wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done
 			v->hard = record.hard;
 		if (record.kind != WAL_RECORD_ENTRY)
 			continue;
-		v->terms = checks_reach(v->terms, &v->terms_capacity, record.entry.index, sizeof(*v->terms));
+		v->terms = checks_reach(v->terms, &v->terms_capacity, record.entry.index,
+					sizeof(*v->terms));
 		v->terms[record.entry.index] = record.entry.term;
 		v->last = record.entry.index;
 		v->replacing = 0;
@@ -75,15 +78,18 @@ int __wrap_wal_open(const struct wal_config *config, struct wal **out, char *why
 	uint64_t last = wal_last(*out);
 	bool replaced = v->replacing != 0 && last >= v->replacing && last < v->last;
 	if (last < v->last && !replaced)
-		violated("machine %u had entries up to %llu durable, and has them up to %llu now", m->number, (unsigned long long)v->last,
-			 (unsigned long long)last);
+		violated("machine %u had entries up to %llu durable, and has them up to %llu now",
+			 m->number, (unsigned long long)v->last, (unsigned long long)last);
 	if (replaced)
 		v->last = last;
 	if (hard.term < v->hard.term)
-		violated("machine %u was in term %llu, and has forgotten it", m->number, (unsigned long long)v->hard.term);
-	if (hard.term < v->promised.term || (hard.term == v->promised.term && hard.vote != v->promised.candidate))
-		violated("machine %u voted for %016llx in term %llu, and has forgotten it", m->number,
-			 (unsigned long long)v->promised.candidate, (unsigned long long)v->promised.term);
+		violated("machine %u was in term %llu, and has forgotten it", m->number,
+			 (unsigned long long)v->hard.term);
+	if (hard.term < v->promised.term ||
+	    (hard.term == v->promised.term && hard.vote != v->promised.candidate))
+		violated("machine %u voted for %016llx in term %llu, and has forgotten it",
+			 m->number, (unsigned long long)v->promised.candidate,
+			 (unsigned long long)v->promised.term);
 	return 0;
 }
 
@@ -92,10 +98,14 @@ int __wrap_raft_restore(struct raft *r, const struct raft_entry *e)
 {
 	struct machine *m = machine_now();
 	struct view *v = checks_view(m);
-	if (!m->damaged && e->index > v->base && e->index <= v->last && v->terms[e->index] != e->term) {
+	if (!m->damaged && e->index > v->base && e->index <= v->last &&
+	    v->terms[e->index] != e->term) {
 		if (v->replacing == 0 || e->index < v->replacing)
-			violated("machine %u had entry %llu of term %llu durable, and has it of term %llu now", m->number,
-				 (unsigned long long)e->index, (unsigned long long)v->terms[e->index], (unsigned long long)e->term);
+			violated("machine %u had entry %llu of term %llu durable, and has it of "
+				 "term %llu now",
+				 m->number, (unsigned long long)e->index,
+				 (unsigned long long)v->terms[e->index],
+				 (unsigned long long)e->term);
 		v->last = e->index - 1;
 	}
 	if (e->index > v->last) {
@@ -128,7 +138,8 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 		c.pace_ms = (uint32_t)draw_between(20, 80);
 	/* A late answer to a read of an earlier boot must not fit one of this boot. */
 	if (c.ticket_base <= v->ticket_base)
-		violated("read tickets from %llu on, which an earlier boot has given out", (unsigned long long)c.ticket_base);
+		violated("read tickets from %llu on, which an earlier boot has given out",
+			 (unsigned long long)c.ticket_base);
 	v->ticket_base = c.ticket_base;
 	v->listed = c.applied;
 	v->votes_count = 0;

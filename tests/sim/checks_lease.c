@@ -10,7 +10,9 @@ void checks_leases(void)
 		const struct machine *m = &machines[i];
 		const struct read_lease *l = m->store ? &m->store->read_lease : NULL;
 		if (l && machine_mono_ns(m) < l->end_ns && l->index < checks.committed_last)
-			violated("machine %u would read at entry %llu under its lease, but %llu is committed", m->number,
-				 (unsigned long long)l->index, (unsigned long long)checks.committed_last);
+			violated("machine %u would read at entry %llu under its lease, but %llu is "
+				 "committed",
+				 m->number, (unsigned long long)l->index,
+				 (unsigned long long)checks.committed_last);
 	}
 }

@@ -24,21 +24,24 @@ struct committed {
 	int64_t logged_ns;
 };
 
-/* A vote that was granted, or asked for on one's own behalf; a promise once the save before it is durable. */
+/* A vote that was granted, or asked for on one's own behalf; a promise once the save before it is
+ * durable. */
 struct vote {
 	uint64_t save;
 	uint64_t term;
 	uint64_t candidate;
 };
 
-/* What the log of a member was told to be durable, and what its raft said last. A machine that lost its data is another member afterwards. */
+/* What the log of a member was told to be durable, and what its raft said last. A machine that lost
+ * its data is another member afterwards. */
 struct view {
 	uint64_t id;
 	uint64_t *terms; /* of durable entries, by index */
 	size_t terms_capacity;
 	uint64_t base;
 	uint64_t last;
-	uint64_t replacing; /* the first durable entry that the save under way replaces, with all behind it; 0: none */
+	/* the first durable entry that the save under way replaces, with all behind it; 0: none */
+	uint64_t replacing;
 	struct raft_hard_state hard;
 	struct vote promised;
 	struct vote votes[VOTES_MAX]; /* not promised yet */
@@ -52,7 +55,9 @@ struct view {
 	enum raft_role role;
 	uint64_t put_hash;          /* of the command that is being applied */
 	struct raft_members before; /* in force when raft was last asked what there is to do */
-	struct raft_members led;    /* in force when it was last asked as the leader, of term led_term; it may have died since */
+	/* in force when it was last asked as the leader, of term led_term; it may have died
+	 * since */
+	struct raft_members led;
 	uint64_t led_term;
 	uint64_t audited;     /* the hash of all that its store holds; 0: not looked at */
 	uint64_t ticket_base; /* of the last boot */
@@ -65,7 +70,8 @@ struct checks {
 	struct committed *committed; /* by index */
 	size_t committed_capacity;
 	uint64_t committed_last;
-	uint64_t audit_began; /* committed_last when the audit began, and when its last reader ended */
+	/* committed_last when the audit began, and when its last reader ended */
+	uint64_t audit_began;
 	uint64_t audit_ended;
 	uint64_t *leaders; /* by term */
 	size_t leaders_capacity;
@@ -73,7 +79,8 @@ struct checks {
 	uint32_t views_count;
 	struct view *of_machine[MACHINES_MAX];
 	struct view nobody; /* of a machine that is no member yet */
-	int64_t *logged;    /* by revision: when its entry was first in a log; 0: nobody has applied it yet */
+	/* by revision: when its entry was first in a log; 0: nobody has applied it yet */
+	int64_t *logged;
 	size_t logged_capacity;
 	uint64_t floor; /* the highest of any store */
 };

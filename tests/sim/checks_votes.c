@@ -9,8 +9,9 @@ void __wrap_raft_status(const struct raft *r, struct raft_status *out);
 static void promise(const struct machine *m, struct view *v, const struct vote *vote)
 {
 	if (vote->term == v->promised.term && vote->candidate != v->promised.candidate)
-		violated("machine %u votes in term %llu for %016llx and for %016llx", m->number, (unsigned long long)vote->term,
-			 (unsigned long long)v->promised.candidate, (unsigned long long)vote->candidate);
+		violated("machine %u votes in term %llu for %016llx and for %016llx", m->number,
+			 (unsigned long long)vote->term, (unsigned long long)v->promised.candidate,
+			 (unsigned long long)vote->candidate);
 	if (vote->term >= v->promised.term)
 		v->promised = *vote;
 }
@@ -35,7 +36,8 @@ void checks_note_votes(const struct machine *m, const struct raft_ready *ready)
 	for (uint32_t i = 0; i < ready->send_stored_count && v->votes_count < VOTES_MAX; i++) {
 		const struct raft_message *sent = &ready->send_stored[i];
 		if (sent->type == RAFT_VOTE)
-			v->votes[v->votes_count++] = (struct vote){v->saved, sent->term, sent->from};
+			v->votes[v->votes_count++] =
+				(struct vote){v->saved, sent->term, sent->from};
 		else if (sent->type == RAFT_VOTE_REPLY && !sent->reject)
 			v->votes[v->votes_count++] = (struct vote){v->saved, sent->term, sent->to};
 	}
@@ -55,11 +57,13 @@ void __wrap_raft_stored(struct raft *r, uint64_t save)
 static void note_leader(const struct machine *m, const struct raft *r, const struct raft_status *s)
 {
 	happened(HAPPENED_leader, m->number, s->term, s->log_last);
-	checks.leaders = checks_reach(checks.leaders, &checks.leaders_capacity, s->term, sizeof(*checks.leaders));
+	checks.leaders = checks_reach(checks.leaders, &checks.leaders_capacity, s->term,
+				      sizeof(*checks.leaders));
 	uint64_t *leader = &checks.leaders[s->term];
 	if (*leader != 0 && *leader != s->id)
-		violated("election safety: %016llx and %016llx (machine %u) both lead term %llu", (unsigned long long)*leader,
-			 (unsigned long long)s->id, m->number, (unsigned long long)s->term);
+		violated("election safety: %016llx and %016llx (machine %u) both lead term %llu",
+			 (unsigned long long)*leader, (unsigned long long)s->id, m->number,
+			 (unsigned long long)s->term);
 	*leader = s->id;
 	for (uint32_t i = 0; i < machines_count; i++)
 		if (&machines[i] != m && checks_leads(&machines[i]))
@@ -67,8 +71,10 @@ static void note_leader(const struct machine *m, const struct raft *r, const str
 	for (uint64_t i = s->log_first; i <= checks.committed_last; i++) {
 		const struct committed *c = &checks.committed[i];
 		if (c->term != 0 && c->seen_in_term < s->term && raft_term_at(r, i) != c->term)
-			violated("leader completeness: machine %u leads term %llu without entry %llu of term %llu, which was committed",
-				 m->number, (unsigned long long)s->term, (unsigned long long)i, (unsigned long long)c->term);
+			violated("leader completeness: machine %u leads term %llu without entry "
+				 "%llu of term %llu, which was committed",
+				 m->number, (unsigned long long)s->term, (unsigned long long)i,
+				 (unsigned long long)c->term);
 	}
 }
 
@@ -81,11 +87,11 @@ void __wrap_raft_status(const struct raft *r, struct raft_status *out)
 	struct view *v = checks_view(m);
 	bool leads = out->role == RAFT_LEADER && (v->role != RAFT_LEADER || v->term != out->term);
 	if (out->commit < v->commit)
-		violated("machine %u's commit went back from %llu to %llu", m->number, (unsigned long long)v->commit,
-			 (unsigned long long)out->commit);
+		violated("machine %u's commit went back from %llu to %llu", m->number,
+			 (unsigned long long)v->commit, (unsigned long long)out->commit);
 	if (out->term < v->term)
-		violated("machine %u's term went back from %llu to %llu", m->number, (unsigned long long)v->term,
-			 (unsigned long long)out->term);
+		violated("machine %u's term went back from %llu to %llu", m->number,
+			 (unsigned long long)v->term, (unsigned long long)out->term);
 	if (out->role != v->role || out->term != v->term)
 		happened(HAPPENED_role, m->number, out->role, out->term);
 	if (out->log_first > v->first)

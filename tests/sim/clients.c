@@ -92,12 +92,13 @@ static void answered(struct client *c, enum lin_outcome outcome, int error)
 	o->returned = ++W->tick;
 	happened(HAPPENED_answered, c->machine->number, c->op, (uint64_t)(int64_t)error);
 	if (o->kind == LIN_READ)
-		happened(outcome == LIN_OK ? HAPPENED_read_done : HAPPENED_read_unanswered, c->machine->number, c->op, 0);
+		happened(outcome == LIN_OK ? HAPPENED_read_done : HAPPENED_read_unanswered,
+			 c->machine->number, c->op, 0);
 	else if (outcome == LIN_UNKNOWN)
 		happened(HAPPENED_write_unknown, c->machine->number, c->op, 0);
 	else
-		happened(outcome == LIN_OK ? HAPPENED_write_done : HAPPENED_write_refused, c->machine->number, c->op,
-			 (uint64_t)(int64_t)error);
+		happened(outcome == LIN_OK ? HAPPENED_write_done : HAPPENED_write_refused,
+			 c->machine->number, c->op, (uint64_t)(int64_t)error);
 	c->op = NO_OP;
 }
 
@@ -114,13 +115,15 @@ static void on_done(struct store_op *op)
 static void await(struct call *call, struct store *s)
 {
 	bool cancels = one_in(200);
-	if (cancels && !call->done && !fiber_wait(&call->waiter, world_now() + draw_between(0, 50) * MS) && !call->done)
+	if (cancels && !call->done &&
+	    !fiber_wait(&call->waiter, world_now() + draw_between(0, 50) * MS) && !call->done)
 		store_cancel(s, &call->op);
 	while (!call->done)
 		fiber_wait(&call->waiter, NEVER);
 }
 
-int clients_submit(struct machine *m, const struct command *command, struct command_result *result, uint64_t *sequence)
+int clients_submit(struct machine *m, const struct command *command, struct command_result *result,
+		   uint64_t *sequence)
 {
 	struct call *call = calloc(1, sizeof(*call));
 	struct store *s = m->store;
@@ -156,7 +159,8 @@ int clients_read(struct machine *m)
 
 /* --- reading --- */
 
-static struct version_seen *version_slot(struct version_seen *table, size_t slots, uint64_t key, uint64_t revision)
+static struct version_seen *version_slot(struct version_seen *table, size_t slots, uint64_t key,
+					 uint64_t revision)
 {
 	size_t i = (size_t)((key * 31 + revision) * 0x9e3779b97f4a7c15u >> 20) & (slots - 1);
 	while (table[i].revision != 0 && (table[i].key != key || table[i].revision != revision))
@@ -170,13 +174,15 @@ static void grow_versions(void)
 	struct version_seen *table = world_zalloc(slots * sizeof(*table));
 	for (size_t i = 0; i < W->versions_slots; i++)
 		if (W->versions[i].revision != 0)
-			*version_slot(table, slots, W->versions[i].key, W->versions[i].revision) = W->versions[i];
+			*version_slot(table, slots, W->versions[i].key, W->versions[i].revision) =
+				W->versions[i];
 	heap_free(W->versions);
 	W->versions = table;
 	W->versions_slots = slots;
 }
 
-static void note_version(struct client *c, uint64_t key, uint64_t revision, const uint64_t *seen, uint32_t count)
+static void note_version(struct client *c, uint64_t key, uint64_t revision, const uint64_t *seen,
+			 uint32_t count)
 {
 	uint64_t hash = count + 1;
 	for (uint32_t i = 0; i < count; i++)
@@ -188,8 +194,9 @@ static void note_version(struct client *c, uint64_t key, uint64_t revision, cons
 		*v = (struct version_seen){key, revision, hash};
 		W->versions_count++;
 	} else if (v->hash != hash) {
-		violated("machine %u reads another content of key %llu at revision %llu than was read before", c->machine->number,
-			 (unsigned long long)key, (unsigned long long)revision);
+		violated("machine %u reads another content of key %llu at revision %llu than was "
+			 "read before",
+			 c->machine->number, (unsigned long long)key, (unsigned long long)revision);
 	}
 }
 
@@ -208,7 +215,8 @@ static struct span key_text(uint64_t key, char *text)
 	return (struct span){text, (size_t)snprintf(text, 16, "k%llu", (unsigned long long)key)};
 }
 
-/* What this machine has of the key now. count LIN_ABSENT: nothing. `seen` is the world's to keep. */
+/* What this machine has of the key now. count LIN_ABSENT: nothing. `seen` is the world's to
+ * keep. */
 static int look(struct client *c, uint64_t key, uint64_t **seen, uint32_t *count)
 {
 	struct mvcc *m = store_mvcc(c->machine->store);
@@ -229,7 +237,8 @@ static int look(struct client *c, uint64_t key, uint64_t **seen, uint32_t *count
 		*count = parse(words, size / 8, *seen);
 		note_version(c, key, revision, *seen, *count);
 	} else if (got >= 0) {
-		violated("machine %u reads %zd of %zu bytes of key %llu", c->machine->number, got, size, (unsigned long long)key);
+		violated("machine %u reads %zd of %zu bytes of key %llu", c->machine->number, got,
+			 size, (unsigned long long)key);
 	}
 	free(words);
 	return got < 0 ? (int)got : 0;
@@ -269,8 +278,9 @@ static void read_serial(struct client *c, uint64_t key)
 	uint32_t count;
 	uint64_t revision = mvcc_revision(store_mvcc(c->machine->store));
 	if (revision < c->serial_revision)
-		violated("machine %u's serial reads go back from revision %llu to %llu", c->machine->number,
-			 (unsigned long long)c->serial_revision, (unsigned long long)revision);
+		violated("machine %u's serial reads go back from revision %llu to %llu",
+			 c->machine->number, (unsigned long long)c->serial_revision,
+			 (unsigned long long)revision);
 	c->serial_revision = revision;
 	if (look(c, key, &seen, &count) == 0)
 		heap_free(seen);
@@ -305,14 +315,15 @@ static void run(struct client *c, const struct lin_op *op, struct command *comma
 	int error = clients_submit(c->machine, command, &result, NULL);
 	bool held = result.count == 1; /* of a transaction: all its comparisons */
 	writer_free(&result.reply);
-	if (error != 0 && error != -ENOENT && error != -EEXIST && error != -ETIMEDOUT && error != -EINTR && error != -ESHUTDOWN &&
-	    error != -EIO && error != -ENOSPC)
+	if (error != 0 && error != -ENOENT && error != -EEXIST && error != -ETIMEDOUT &&
+	    error != -EINTR && error != -ESHUTDOWN && error != -EIO && error != -ENOSPC)
 		violated("machine %u answers a write with error %d", c->machine->number, error);
 	if (error == 0 && result.revision > mvcc_revision(store_mvcc(c->machine->store)))
 		violated("machine %u answers a write before it has applied it", c->machine->number);
 	if (error == 0 && c->serial_revision < result.revision)
 		c->serial_revision = result.revision;
-	answered(c, op->kind == LIN_SWAP && error == 0 && !held ? LIN_REFUSED : outcome_of(error), error);
+	answered(c, op->kind == LIN_SWAP && error == 0 && !held ? LIN_REFUSED : outcome_of(error),
+		 error);
 }
 
 /* The id, and zeros behind it. */
@@ -328,7 +339,8 @@ static uint64_t *content_of(uint64_t id, size_t *size)
 	return words;
 }
 
-static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uint32_t flags, bool cut)
+static void write_ranges(struct client *c, enum lin_kind kind, uint64_t key, uint32_t flags,
+			 bool cut)
 {
 	uint64_t id = ++W->values;
 	size_t size;
@@ -348,7 +360,8 @@ static void put(struct client *c, uint64_t key)
 	uint64_t id = ++W->values;
 	size_t size;
 	uint64_t *words = content_of(id, &size);
-	struct command command = {.type = COMMAND_PUT, .truncate_to = COMMAND_NO_TRUNCATE, .value = {words, size}};
+	struct command command = {
+		.type = COMMAND_PUT, .truncate_to = COMMAND_NO_TRUNCATE, .value = {words, size}};
 	run(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = id}, &command);
 	free(words);
 }
@@ -372,15 +385,25 @@ static void swap(struct client *c, uint64_t key)
 	uint32_t count;
 	char name[16];
 	struct writer w = {0};
-	if (look(c, key, &seen, &count) != 0 || count == LIN_ABSENT || count > SWAP_IDS_MAX || seen_is_padded(c, key, count))
+	if (look(c, key, &seen, &count) != 0 || count == LIN_ABSENT || count > SWAP_IDS_MAX ||
+	    seen_is_padded(c, key, count))
 		return;
-	struct txn_compare compare = {
-		.target = TXN_VALUE, .relation = TXN_EQUAL, .key = key_text(key, name), .value = {seen, count * sizeof(*seen)}};
+	struct txn_compare compare = {.target = TXN_VALUE,
+				      .relation = TXN_EQUAL,
+				      .key = key_text(key, name),
+				      .value = {seen, count * sizeof(*seen)}};
 	struct txn_op put_new = {.type = TXN_PUT, .key = compare.key, .value = {&id, sizeof(id)}};
-	struct txn t = {.compares = &compare, .compares_count = 1, .ops = {NULL, &put_new}, .ops_count = {0, 1}};
+	struct txn t = {.compares = &compare,
+			.compares_count = 1,
+			.ops = {NULL, &put_new},
+			.ops_count = {0, 1}};
 	txn_encode(&w, &t);
-	struct command command = {.type = COMMAND_TXN, .truncate_to = COMMAND_NO_TRUNCATE, .value = {w.data, w.size}};
-	run(c, &(struct lin_op){.kind = LIN_SWAP, .key = key, .value = id, .seen = seen, .seen_count = count}, &command);
+	struct command command = {
+		.type = COMMAND_TXN, .truncate_to = COMMAND_NO_TRUNCATE, .value = {w.data, w.size}};
+	run(c,
+	    &(struct lin_op){
+		    .kind = LIN_SWAP, .key = key, .value = id, .seen = seen, .seen_count = count},
+	    &command);
 	writer_free(&w);
 }
 
@@ -431,7 +454,11 @@ static void save_held(struct client *c, uint64_t key)
 		invoke(c, &(struct lin_op){.kind = LIN_WRITE, .key = key, .value = whole});
 		command.hold_parts = 1;
 		error = submit_held(c, command, WRITE_HOLD, whole);
-		answered(c, error == 0 ? LIN_OK : error == -ERANGE ? LIN_FAILED : LIN_UNKNOWN, error);
+		answered(c,
+			 error == 0         ? LIN_OK
+			 : error == -ERANGE ? LIN_FAILED
+					    : LIN_UNKNOWN,
+			 error);
 	}
 	c->open_hold = 0;
 	if (error != 0)
@@ -450,7 +477,8 @@ static void change(struct client *c, uint64_t key)
 	uint64_t what = draw_below(100);
 	if (what < 10 && W->habits.uses_more)
 		swap(c, key);
-	else if (what >= 42 && what < 50 && key > 1 && store_format(c->machine->store) >= MVCC_FORMAT_CHECKS)
+	else if (what >= 42 && what < 50 && key > 1 &&
+		 store_format(c->machine->store) >= MVCC_FORMAT_CHECKS)
 		save_held(c, key);
 	else if (what < 50)
 		write_ranges(c, LIN_APPEND, key, WRITE_APPEND | WRITE_CREATE, false);
@@ -471,7 +499,8 @@ static void change(struct client *c, uint64_t key)
 /* The last client of a machine only reads: it is not held up by writes that wait for a majority. */
 static bool only_reads(const struct client *c)
 {
-	return W->habits.per_machine > 1 && c == &W->clients[c->machine->number - 1][W->habits.per_machine - 1];
+	return W->habits.per_machine > 1 &&
+	       c == &W->clients[c->machine->number - 1][W->habits.per_machine - 1];
 }
 
 static void act(struct client *c)
@@ -505,7 +534,8 @@ static void *client_main(void *arg)
 {
 	struct client *c = arg;
 	while (!c->machine->stopping) {
-		fiber_sleep((int64_t)draw_below((uint64_t)W->habits.pause_ns_max) / (only_reads(c) ? 2 : 1));
+		fiber_sleep((int64_t)draw_below((uint64_t)W->habits.pause_ns_max) /
+			    (only_reads(c) ? 2 : 1));
 		if (c->machine->stopping)
 			break;
 		if (!W->finishing) {
@@ -524,7 +554,8 @@ void clients_start(struct machine *m)
 {
 	for (uint32_t i = 0; i < W->habits.per_machine; i++) {
 		struct client *c = &W->clients[m->number - 1][i];
-		*c = (struct client){.machine = m, .number = m->number * 10 + i, .at_work = true, .op = NO_OP};
+		*c = (struct client){
+			.machine = m, .number = m->number * 10 + i, .at_work = true, .op = NO_OP};
 		fiber_start(m, client_main, c);
 	}
 	store_on_hold_question(m->store, answer_holds, m);
@@ -546,7 +577,9 @@ void clients_machine_died(struct machine *m)
 	for (uint32_t i = 0; i < W->habits.per_machine; i++) {
 		struct client *c = &W->clients[m->number - 1][i];
 		if (c->at_work && c->op != NO_OP)
-			happened(W->ops[c->op].kind == LIN_READ ? HAPPENED_read_unanswered : HAPPENED_write_unknown, m->number, c->op, 0);
+			happened(W->ops[c->op].kind == LIN_READ ? HAPPENED_read_unanswered
+								: HAPPENED_write_unknown,
+				 m->number, c->op, 0);
 		c->at_work = false;
 	}
 }
@@ -571,7 +604,8 @@ void clients_check_history(void)
 		lin_add(h, &W->ops[i]);
 	lin_check(h, NULL, &result);
 	if (result.verdict == LIN_BAD)
-		violated("not linearizable: key %llu, op %u\n%s", (unsigned long long)result.key, result.op, result.report);
+		violated("not linearizable: key %llu, op %u\n%s", (unsigned long long)result.key,
+			 result.op, result.report);
 	else if (result.verdict == LIN_GAVE_UP)
 		happened(HAPPENED_gave_up, 0, result.key, result.steps);
 	lin_free(h);

@@ -1,4 +1,5 @@
-/* clients.h: callers of the store on every machine: what they do, what they were told, and whether that can be explained. */
+/* clients.h: callers of the store on every machine: what they do, what they were told, and whether
+ * that can be explained. */
 #ifndef TALLY_TESTS_SIM_CLIENTS_H
 #define TALLY_TESTS_SIM_CLIENTS_H
 
@@ -19,8 +20,10 @@ void clients_start(struct machine *m);
 /* Within the machine: waits until none is at work. */
 void clients_await_end(struct machine *m);
 void clients_machine_died(struct machine *m);
-/* Within the machine: submits a command and waits for its end. result->reply is the caller's to free. *sequence (or NULL): the command's. */
-int clients_submit(struct machine *m, const struct command *command, struct command_result *result, uint64_t *sequence);
+/* Within the machine: submits a command and waits for its end. result->reply is the caller's to
+ * free. *sequence (or NULL): the command's. */
+int clients_submit(struct machine *m, const struct command *command, struct command_result *result,
+		   uint64_t *sequence);
 /* Passes the barrier of a linearizable read, within the machine. Returns 0 or its error. */
 int clients_read(struct machine *m);
 /* They do no more, except that one on each machine writes once, and again until it succeeds. */

@@ -34,7 +34,8 @@ void copies_went_back(void *machine)
 	struct machine *m = machine;
 	happened(HAPPENED_found_older, m->number, 0, 0);
 	if (!m->damaged && !(m == copies.source && copies.went_back))
-		violated("machine %u takes its data for older than it was, but was not rolled back", m->number);
+		violated("machine %u takes its data for older than it was, but was not rolled back",
+			 m->number);
 	machine_stop(m);
 }
 
@@ -48,7 +49,8 @@ static void copy_disk(struct machine *to, const struct machine *from)
 
 static bool takes_part(const struct machine *m)
 {
-	return m->store && !m->stopping && atomic_load(&m->store->takes_part) && atomic_load(&m->store->disk_error) == 0;
+	return m->store && !m->stopping && atomic_load(&m->store->takes_part) &&
+	       atomic_load(&m->store->disk_error) == 0;
 }
 
 /* Disarms the faults that wait for their moment. Returns true if no fault is in effect. */
@@ -62,7 +64,8 @@ static bool make_calm(void)
 		m->dies_at_effect = 0;
 		m->dies_in_sync = mood->fails = false;
 		mood->sync_ns_max = 2 * MS;
-		calm &= takes_part(m) && !m->disk_failed && !machine_is_paused(m) && !mood->full && mood->stalled_until_ns <= world_now();
+		calm &= takes_part(m) && !m->disk_failed && !machine_is_paused(m) && !mood->full &&
+			mood->stalled_until_ns <= world_now();
 	}
 	return calm;
 }
@@ -134,8 +137,8 @@ static void end_clone(void *arg, uint64_t tag)
 	const struct store *clone = CLONE->store;
 	(void)arg, (void)tag;
 	bool refused = clone && atomic_load(&clone->boot_verdict) == BOOTS_CLONE;
-	bool both_ran =
-		clone && takes_part(source) && source->boots == copies.source_boots && source->store->identity.id == clone->identity.id;
+	bool both_ran = clone && takes_part(source) && source->boots == copies.source_boots &&
+			source->store->identity.id == clone->identity.id;
 	if (refused)
 		happened(HAPPENED_clone_refused, CLONE->number, 0, 0);
 	else if (copies.calm && both_ran)

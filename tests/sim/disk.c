@@ -51,7 +51,8 @@ void disk_closed(struct machine *m)
 void disk_flip_bit(struct machine *m)
 {
 	bool log_first = one_in(2);
-	bool done = log_first ? log_disk_flip_bit(m) || store_disk_flip_bit(m) : store_disk_flip_bit(m) || log_disk_flip_bit(m);
+	bool done = log_first ? log_disk_flip_bit(m) || store_disk_flip_bit(m)
+			      : store_disk_flip_bit(m) || log_disk_flip_bit(m);
 	m->damaged |= done;
 }
 

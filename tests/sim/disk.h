@@ -1,5 +1,5 @@
-/* disk.h: a machine's disk: the files of its log (raft/wal/segment.h) and its store (store/mvcc/backend/backend.h), each as the daemon sees it and as a power
- * cut would leave it. */
+/* disk.h: a machine's disk: the files of its log (raft/wal/segment.h) and its store
+ * (store/mvcc/backend/backend.h), each as the daemon sees it and as a power cut would leave it. */
 #ifndef TALLY_TESTS_SIM_DISK_H
 #define TALLY_TESTS_SIM_DISK_H
 
@@ -10,7 +10,7 @@ struct disk_mood {
 	bool full;           /* writes that need room fail */
 	bool hides_full;     /* ... and the file system says that there is room */
 	bool fails;          /* the next sync fails */
-	bool lost;           /* what LMDB wrote, in a sync that failed; until somebody has been told */
+	bool lost; /* what LMDB wrote, in a sync that failed; until somebody has been told */
 	int64_t stalled_until_ns;
 };
 
@@ -48,7 +48,8 @@ void store_disk_closed(struct machine *m);
 bool store_disk_flip_bit(struct machine *m);
 void store_disk_clear(struct machine *m);
 void store_disks_begin(void);
-/* Folders by path, each of a store. A change of names survives a power cut once it is synced; the last ones go first. */
+/* Folders by path, each of a store. A change of names survives a power cut once it is synced; the
+ * last ones go first. */
 bool store_disk_has(const struct machine *m, const char *path);
 /* Is LMDB's file in it? */
 bool store_disk_is_begun(const struct machine *m, const char *path);

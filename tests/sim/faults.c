@@ -80,7 +80,8 @@ static void end_full(void *arg, uint64_t tag)
 	happened(HAPPENED_disk_freed, m->number, 0, 0);
 }
 
-/* Who looks after the machines starts a daemon anew when it says that it takes no more part. A full disk is no reason for that. */
+/* Who looks after the machines starts a daemon anew when it says that it takes no more part. A full
+ * disk is no reason for that. */
 static void look_after(void *arg, uint64_t tag)
 {
 	(void)arg, (void)tag;
@@ -91,13 +92,16 @@ static void look_after(void *arg, uint64_t tag)
 			admin_replace(m);
 			machine_start_later(m);
 		}
-		if (!m->running || !m->store || atomic_load(&m->store->disk_error) == 0 || m->stopping)
+		if (!m->running || !m->store || atomic_load(&m->store->disk_error) == 0 ||
+		    m->stopping)
 			continue;
 		int error = atomic_load(&m->store->disk_error);
 		happened(HAPPENED_disk_failed, m->number, (uint64_t)(int64_t)error, 0);
 		m->lost |= m->damaged;
 		if (!m->disk_failed && !m->damaged)
-			violated("machine %u takes no more part, with error %d, although its disk works", m->number, error);
+			violated("machine %u takes no more part, with error %d, although its disk "
+				 "works",
+				 m->number, error);
 		if (one_in(2))
 			machine_stop(m);
 		else
@@ -191,14 +195,17 @@ static void keep_company(uint32_t a, uint32_t b)
 	network_cut(b, a, false);
 }
 
-/* The leader is cut off with a clock so slow that others elect another one long before it notices. */
+/* The leader is cut off with a clock so slow that others elect another one long before it
+ * notices. */
 static void keep_old_leader(struct machine *m)
 {
 	(void)m;
 	for (uint32_t i = 0; i < machines_count; i++) {
 		if (!checks_leads(&machines[i]))
 			continue;
-		machine_set_rate(&machines[i], machine_settings.leased ? 1000 - machine_settings.drift_permille : draw_between(150, 500));
+		machine_set_rate(&machines[i], machine_settings.leased
+						       ? 1000 - machine_settings.drift_permille
+						       : draw_between(150, 500));
 		isolate(&machines[i]);
 		if (machines_count > 3 && one_in(2))
 			keep_company(i + 1, (i + 1) % machines_count + 1);
@@ -280,12 +287,15 @@ static void change_rate(struct machine *m)
 {
 	int64_t drift = machine_settings.drift_permille;
 	if (machine_settings.leased)
-		machine_set_rate(m, 1000 + (one_in(3) ? draw_between(-drift, drift) : one_in(2) ? -drift : drift));
+		machine_set_rate(m, 1000 + (one_in(3)   ? draw_between(-drift, drift)
+					    : one_in(2) ? -drift
+							: drift));
 	else
 		machine_set_rate(m, one_in(2) ? draw_between(800, 1250) : draw_between(300, 3000));
 }
 
-/* It is put right, or minutes to weeks off. Before anything is written there is no time that could go on. */
+/* It is put right, or minutes to weeks off. Before anything is written there is no time that could
+ * go on. */
 static void set_date(struct machine *m)
 {
 	int64_t off_ns = draw_between(10, one_in(2) ? 100 : 60000) * 60 * SECOND;
@@ -299,13 +309,26 @@ static void set_date(struct machine *m)
 }
 
 static void (*const strikes[FAULTS_COUNT])(struct machine *m) = {
-	[FAULT_KILL] = kill_machine,       [FAULT_POWER_CUT] = cut_power,   [FAULT_POWER_CUT_ALL] = cut_power_of_all,
-	[FAULT_CRASH_POINT] = crash_point, [FAULT_TORN_SYNC] = tear_sync,   [FAULT_STOP] = stop,
-	[FAULT_PARTITION] = partition,     [FAULT_ISOLATION] = isolate,     [FAULT_OLD_LEADER] = keep_old_leader,
-	[FAULT_NETWORK] = bad_weather,     [FAULT_SLOW_DISK] = slow_disk,   [FAULT_STALL] = stall,
-	[FAULT_SYNC_FAILS] = fail_sync,    [FAULT_DISK_FULL] = fill_disk,   [FAULT_BIT_FLIP] = flip_bit,
-	[FAULT_PAUSE] = pause_machine,     [FAULT_CLOCK_JUMP] = jump_clock, [FAULT_CLOCK_RATE] = change_rate,
-	[FAULT_WRONG_DATE] = set_date,     [FAULT_LINK] = links_cut_one,
+	[FAULT_KILL] = kill_machine,
+	[FAULT_POWER_CUT] = cut_power,
+	[FAULT_POWER_CUT_ALL] = cut_power_of_all,
+	[FAULT_CRASH_POINT] = crash_point,
+	[FAULT_TORN_SYNC] = tear_sync,
+	[FAULT_STOP] = stop,
+	[FAULT_PARTITION] = partition,
+	[FAULT_ISOLATION] = isolate,
+	[FAULT_OLD_LEADER] = keep_old_leader,
+	[FAULT_NETWORK] = bad_weather,
+	[FAULT_SLOW_DISK] = slow_disk,
+	[FAULT_STALL] = stall,
+	[FAULT_SYNC_FAILS] = fail_sync,
+	[FAULT_DISK_FULL] = fill_disk,
+	[FAULT_BIT_FLIP] = flip_bit,
+	[FAULT_PAUSE] = pause_machine,
+	[FAULT_CLOCK_JUMP] = jump_clock,
+	[FAULT_CLOCK_RATE] = change_rate,
+	[FAULT_WRONG_DATE] = set_date,
+	[FAULT_LINK] = links_cut_one,
 };
 
 static void next(void *arg, uint64_t tag)

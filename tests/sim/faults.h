@@ -1,4 +1,5 @@
-/* faults.h: what goes wrong, and when. Each run draws which kinds of faults it has, so that some are seen alone and some together. */
+/* faults.h: what goes wrong, and when. Each run draws which kinds of faults it has, so that some
+ * are seen alone and some together. */
 #ifndef TALLY_TESTS_SIM_FAULTS_H
 #define TALLY_TESTS_SIM_FAULTS_H
 

@@ -1,5 +1,5 @@
-/* A thread is a stack and a jump buffer. Each has its own copy of the program's thread-local variables, laid over the one place where the
- * program looks for them while it runs. */
+/* A thread is a stack and a jump buffer. Each has its own copy of the program's thread-local
+ * variables, laid over the one place where the program looks for them while it runs. */
 #include "tests/sim/fiber.h"
 #include "tests/sim/machine.h"
 
@@ -31,8 +31,8 @@ struct fiber {
 	struct wait_list *waits_in;
 	struct fiber *prev, *next; /* in that list, or in the queue of the ready */
 	int64_t until_ns;          /* NEVER: it waits without an end */
-	int64_t timer_ns;          /* when the event that looks at until_ns comes; NEVER: there is none */
-	uint64_t life;             /* events of an earlier one in this place do not count */
+	int64_t timer_ns; /* when the event that looks at until_ns comes; NEVER: there is none */
+	uint64_t life;    /* events of an earlier one in this place do not count */
 	uint8_t locals[LOCALS_MAX];
 };
 
@@ -199,10 +199,17 @@ struct fiber *fiber_start(struct machine *m, void *(*fn)(void *arg), void *arg)
 	uint64_t life = f->life + 1;
 	locals_setup();
 	if (!stack)
-		stack = mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+		stack = mmap(NULL, STACK_BYTES, PROT_READ | PROT_WRITE,
+			     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 	if (stack == MAP_FAILED)
 		abort();
-	*f = (struct fiber){.machine = m, .fn = fn, .arg = arg, .stack = stack, .until_ns = NEVER, .timer_ns = NEVER, .life = life};
+	*f = (struct fiber){.machine = m,
+			    .fn = fn,
+			    .arg = arg,
+			    .stack = stack,
+			    .until_ns = NEVER,
+			    .timer_ns = NEVER,
+			    .life = life};
 	memcpy(f->locals, locals_fresh, locals_size);
 	getcontext(&f->start);
 	f->start.uc_stack.ss_sp = stack;
@@ -316,6 +323,7 @@ void wake_all(struct wait_list *list)
 void fibers_wake_timed(struct machine *m)
 {
 	for (uint32_t i = 0; i < FIBERS_MAX; i++)
-		if (fibers[i].state == FIBER_WAITING && fibers[i].machine == m && fibers[i].until_ns != NEVER && fibers[i].waits_in)
+		if (fibers[i].state == FIBER_WAITING && fibers[i].machine == m &&
+		    fibers[i].until_ns != NEVER && fibers[i].waits_in)
 			make_ready(&fibers[i], false);
 }

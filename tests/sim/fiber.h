@@ -1,6 +1,8 @@
-/* fiber.h: the threads of the machines, run one at a time, so that a seed decides how they interleave.
+/* fiber.h: the threads of the machines, run one at a time, so that a seed decides how they
+ * interleave.
  *
- * tests/sim/threads.c puts pthreads on top of them: the production code's own threads run, and give way where they lock, wait or do I/O. */
+ * tests/sim/threads.c puts pthreads on top of them: the production code's own threads run, and give
+ * way where they lock, wait or do I/O. */
 #ifndef TALLY_TESTS_SIM_FIBER_H
 #define TALLY_TESTS_SIM_FIBER_H
 

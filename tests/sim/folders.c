@@ -1,4 +1,5 @@
-/* The names below a machine's DATA (m1 and so on): folders that each hold one store, the log's, and the node file. */
+/* The names below a machine's DATA (m1 and so on): folders that each hold one store, the log's, and
+ * the node file. */
 #include "tests/sim/checks.h"
 #include "tests/sim/disk.h"
 
@@ -180,7 +181,9 @@ int __wrap_fstatvfs(int fd, struct statvfs *st)
 {
 	const struct disk_mood *mood = disk_mood(machine_now());
 	(void)fd;
-	*st = (struct statvfs){.f_frsize = 4096, .f_blocks = DISK_PAGES, .f_bavail = mood->full && !mood->hides_full ? 0 : DISK_PAGES / 2};
+	*st = (struct statvfs){.f_frsize = 4096,
+			       .f_blocks = DISK_PAGES,
+			       .f_bavail = mood->full && !mood->hides_full ? 0 : DISK_PAGES / 2};
 	return 0;
 }
 

@@ -1,5 +1,5 @@
-/* A heap is a stretch of address space, given out from its start; what is freed goes to a list of its size class. There are four classes to each
- * power of two. */
+/* A heap is a stretch of address space, given out from its start; what is freed goes to a list of
+ * its size class. There are four classes to each power of two. */
 #include "tests/sim/heap.h"
 
 #include <stdlib.h>
@@ -129,7 +129,8 @@ void heap_empty(uint32_t number)
 {
 	struct heap *h = &heaps[number];
 	if (h->highest > KEEP_BYTES)
-		madvise(base + number * HEAP_SPAN + KEEP_BYTES, h->highest - KEEP_BYTES, MADV_DONTNEED);
+		madvise(base + number * HEAP_SPAN + KEEP_BYTES, h->highest - KEEP_BYTES,
+			MADV_DONTNEED);
 	*h = (struct heap){.highest = h->highest < KEEP_BYTES ? h->highest : KEEP_BYTES};
 }
 

@@ -1,5 +1,6 @@
-/* heap.h: memory by machine. What a machine's threads allocate comes from its own heap, which a crash empties at a stroke, as the death of a
- * process does. Heap 0 is the world's: disks, frames and histories, which outlive crashes. */
+/* heap.h: memory by machine. What a machine's threads allocate comes from its own heap, which a
+ * crash empties at a stroke, as the death of a process does. Heap 0 is the world's: disks, frames
+ * and histories, which outlive crashes. */
 #ifndef TALLY_TESTS_SIM_HEAP_H
 #define TALLY_TESTS_SIM_HEAP_H
 

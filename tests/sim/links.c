@@ -48,9 +48,11 @@ static void check_hand_over(const struct machine *leader)
 	uint64_t hand_overs = world_count(HAPPENED_leader) - leaders_before;
 	for (uint32_t other = 1; other <= machine_settings.first_members; other++)
 		if (network_is_cut(leader->number, other) || network_is_cut(other, leader->number))
-			violated("machine %u still leads, although its link with machine %u is cut", leader->number, other);
+			violated("machine %u still leads, although its link with machine %u is cut",
+				 leader->number, other);
 	if (hand_overs > 1)
-		violated("one cut link has changed the leader %llu times", (unsigned long long)hand_overs);
+		violated("one cut link has changed the leader %llu times",
+			 (unsigned long long)hand_overs);
 }
 
 /* Checks what the last cut has led to, and mends it. Then cuts a link of the new leader. */

@@ -60,7 +60,8 @@ void mdb_env_close(MDB_env *env)
 {
 	if (env->file) {
 		if (env->file->writing)
-			violated("machine %u closes a store within a transaction", env->machine->number);
+			violated("machine %u closes a store within a transaction",
+				 env->machine->number);
 		env->file->open = false;
 	}
 	heap_free(env);
@@ -101,7 +102,8 @@ int mdb_env_stat(MDB_env *env, MDB_stat *stat)
 
 int mdb_env_info(MDB_env *env, MDB_envinfo *info)
 {
-	*info = (MDB_envinfo){.me_last_pgno = env->file->bytes / PAGE, .me_last_txnid = env->file->last};
+	*info = (MDB_envinfo){.me_last_pgno = env->file->bytes / PAGE,
+			      .me_last_txnid = env->file->last};
 	return 0;
 }
 
@@ -182,7 +184,8 @@ static int commit_fails(struct machine *m)
 	return sync_takes(m);
 }
 
-/* The sync of the pages covers the page that said which commit was the last, too: of the one before. */
+/* The sync of the pages covers the page that said which commit was the last, too: of the one
+ * before. */
 int mdb_txn_commit(MDB_txn *txn)
 {
 	struct file *f = txn->env->file;
@@ -250,7 +253,8 @@ static struct version *add_version(MDB_txn *txn, struct map *m, struct cell *c, 
 	struct file *f = txn->env->file;
 	if (txn->touched_count == txn->touched_capacity) {
 		txn->touched_capacity = txn->touched_capacity ? txn->touched_capacity * 2 : 16;
-		txn->touched = heap_resize(HEAP_WORLD, txn->touched, txn->touched_capacity * sizeof(*txn->touched));
+		txn->touched = heap_resize(HEAP_WORLD, txn->touched,
+					   txn->touched_capacity * sizeof(*txn->touched));
 	}
 	txn->touched[txn->touched_count++] = (struct touched){m, c};
 	if (c->newest && c->newest->txn == txn->sees) {
@@ -269,7 +273,8 @@ static struct version *add_version(MDB_txn *txn, struct map *m, struct cell *c, 
 int mdb_put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *data, unsigned flags)
 {
 	struct map *m = map_of(txn, dbi);
-	if ((flags & MDB_APPEND) && m->count > 0 && lmdb_compare(m->cells[m->count - 1], key) >= 0 && m->cells[m->count - 1]->newest)
+	if ((flags & MDB_APPEND) && m->count > 0 &&
+	    lmdb_compare(m->cells[m->count - 1], key) >= 0 && m->cells[m->count - 1]->newest)
 		return MDB_KEYEXIST;
 	struct cell *c = lmdb_make_cell(m, key);
 	if ((flags & MDB_NOOVERWRITE) && lmdb_seen(c, txn))
@@ -362,7 +367,8 @@ int mdb_cursor_get(MDB_cursor *c, MDB_val *key, MDB_val *data, MDB_cursor_op op)
 	case MDB_SET:
 	case MDB_SET_KEY:
 		i = lmdb_find_place(c->map, key);
-		if (i == c->map->count || lmdb_compare(c->map->cells[i], key) != 0 || !lmdb_seen(c->map->cells[i], c->txn))
+		if (i == c->map->count || lmdb_compare(c->map->cells[i], key) != 0 ||
+		    !lmdb_seen(c->map->cells[i], c->txn))
 			return MDB_NOTFOUND;
 		return settle(c, i, 1, key, data);
 	default:

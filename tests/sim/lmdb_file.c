@@ -1,4 +1,5 @@
-/* As with MDB_NOMETASYNC, a power cut may undo the last commit unless it was synced, and never the one before. */
+/* As with MDB_NOMETASYNC, a power cut may undo the last commit unless it was synced, and never the
+ * one before. */
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 
@@ -107,7 +108,8 @@ void lmdb_sweep(struct file *f)
 		size_t kept = 0;
 		for (size_t n = 0; n < m->count; n++) {
 			struct cell *c = m->cells[n];
-			if (c->newest && !(c->newest->deleted && !c->newest->older && c->newest->txn <= f->synced)) {
+			if (c->newest && !(c->newest->deleted && !c->newest->older &&
+					   c->newest->txn <= f->synced)) {
 				m->cells[kept++] = c;
 				continue;
 			}
@@ -226,7 +228,8 @@ static void copy_map(struct file *to, struct map *copy, const struct map *map, u
 		const struct version *v = lmdb_seen(c, &(struct MDB_txn){.sees = txn});
 		if (!v)
 			continue;
-		struct version *made = memcpy(world_alloc(sizeof(*v) + v->size), v, sizeof(*v) + v->size);
+		struct version *made =
+			memcpy(world_alloc(sizeof(*v) + v->size), v, sizeof(*v) + v->size);
 		made->older = NULL;
 		lmdb_make_cell(copy, &(MDB_val){c->key_size, c->key})->newest = made;
 		to->bytes += v->size;

@@ -1,4 +1,5 @@
-/* lmdb_file.h: what the simulated LMDB (lmdb.c) keeps on a disk: ordered maps whose keys have versions by transaction. Private to tests/sim/lmdb*.c. */
+/* lmdb_file.h: what the simulated LMDB (lmdb.c) keeps on a disk: ordered maps whose keys have
+ * versions by transaction. Private to tests/sim/lmdb*.c. */
 #ifndef TALLY_TESTS_SIM_LMDB_FILE_H
 #define TALLY_TESTS_SIM_LMDB_FILE_H
 
@@ -91,9 +92,11 @@ struct cell *lmdb_make_cell(struct map *m, const MDB_val *key);
 /* NULL: the transaction sees nothing there. */
 const struct version *lmdb_seen(const struct cell *c, const struct MDB_txn *txn);
 void lmdb_free_versions(struct file *f, struct version *v);
-/* Versions that nobody can see any more go: a power cut may bring back the last commit but one, and readers see what they began with. */
+/* Versions that nobody can see any more go: a power cut may bring back the last commit but one, and
+ * readers see what they began with. */
 void lmdb_prune(struct file *f, struct cell *c);
-/* Cells without a version go, and those whose last one says that they are deleted; while nobody looks at them. */
+/* Cells without a version go, and those whose last one says that they are deleted; while nobody
+ * looks at them. */
 void lmdb_sweep(struct file *f);
 /* Takes back what transactions after `txn` did. */
 void lmdb_undo(struct file *f, uint64_t txn);

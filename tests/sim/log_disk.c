@@ -72,7 +72,9 @@ static int open_file(struct log_disk *l, struct file *f)
 
 static struct file *file_of(int fd)
 {
-	struct file *f = fd >= FD_FIRST && fd < FD_FIRST + (int)OPEN_MAX ? log_disk_now()->open[fd - FD_FIRST] : NULL;
+	struct file *f = fd >= FD_FIRST && fd < FD_FIRST + (int)OPEN_MAX
+				 ? log_disk_now()->open[fd - FD_FIRST]
+				 : NULL;
 	if (!f)
 		violated("a log uses file %d, which is not open", fd);
 	return f;

@@ -1,5 +1,6 @@
-/* Every sector that was written and not synced keeps what it held before: a power cut brings back any of them. Names change in order, and a power cut
- * undoes the last changes of those that were not synced. */
+/* Every sector that was written and not synced keeps what it held before: a power cut brings back
+ * any of them. Names change in order, and a power cut undoes the last changes of those that were
+ * not synced. */
 #include "tests/sim/heap.h"
 #include "tests/sim/log_files.h"
 
@@ -79,9 +80,11 @@ static void keep_before(struct file *f, uint64_t sector)
 	f->dirty[sector] = 1;
 	if (f->unsynced_count == f->unsynced_capacity) {
 		f->unsynced_capacity = f->unsynced_capacity ? f->unsynced_capacity * 2 : 16;
-		f->unsynced = heap_resize(HEAP_WORLD, f->unsynced, f->unsynced_capacity * sizeof(*f->unsynced));
+		f->unsynced = heap_resize(HEAP_WORLD, f->unsynced,
+					  f->unsynced_capacity * sizeof(*f->unsynced));
 	}
-	f->unsynced[f->unsynced_count++] = (struct unsynced){sector, memcpy(world_alloc(SECTOR), f->data + sector * SECTOR, SECTOR)};
+	f->unsynced[f->unsynced_count++] = (struct unsynced){
+		sector, memcpy(world_alloc(SECTOR), f->data + sector * SECTOR, SECTOR)};
 }
 
 void log_disk_write(struct file *f, uint64_t offset, const void *data, size_t size)
@@ -191,7 +194,8 @@ int log_disk_sync_names(struct log_disk *d)
 
 /* --- what a power cut does, and worse --- */
 
-/* Any subset of the sectors may have reached the disk, or none, or all, or those before some point. */
+/* Any subset of the sectors may have reached the disk, or none, or all, or those before some
+ * point. */
 static void tear(struct machine *m, struct file *f)
 {
 	uint64_t way = draw_below(4), survived = 0;

@@ -1,4 +1,5 @@
-/* log_files.h: the files of a simulated log, as the daemon sees them and as a power cut would leave them. Private to log_files.c and log_disk.c. */
+/* log_files.h: the files of a simulated log, as the daemon sees them and as a power cut would leave
+ * them. Private to log_files.c and log_disk.c. */
 #ifndef TALLY_TESTS_SIM_LOG_FILES_H
 #define TALLY_TESTS_SIM_LOG_FILES_H
 
@@ -12,7 +13,8 @@
 #define FILES_MAX 512u
 #define TEMPORARY "next.tmp"
 
-/* A sector that was written since the last sync, as the disk still has it; NULL: beyond its end, or zeros. */
+/* A sector that was written since the last sync, as the disk still has it; NULL: beyond its end, or
+ * zeros. */
 struct unsynced {
 	uint64_t sector;
 	uint8_t *before;

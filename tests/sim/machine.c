@@ -73,12 +73,14 @@ int64_t machine_date(int64_t world_ns)
 
 int64_t machine_wall_ns(const struct machine *m)
 {
-	return machine_date(world_now()) + m->wall_ahead_ns + (world_now() - m->wall_set_ns) * m->wall_gains_permille / 1000;
+	return machine_date(world_now()) + m->wall_ahead_ns +
+	       (world_now() - m->wall_set_ns) * m->wall_gains_permille / 1000;
 }
 
 void machine_set_wall(struct machine *m, int64_t ahead_ns, int64_t gains_permille)
 {
-	happened(HAPPENED_clock_set, m->number, (uint64_t)(ahead_ns / MS), (uint64_t)gains_permille);
+	happened(HAPPENED_clock_set, m->number, (uint64_t)(ahead_ns / MS),
+		 (uint64_t)gains_permille);
 	m->wall_ahead_ns = ahead_ns;
 	m->wall_gains_permille = gains_permille;
 	m->wall_set_ns = world_now();
@@ -117,7 +119,8 @@ static void describe(struct machine *m, struct store_config *c)
 	static char names[MACHINES_MAX][8], data[MACHINES_MAX][8], listen[16];
 	if (m->clone_of)
 		snprintf(listen, sizeof(listen), "m%u:7701", m->number);
-	snprintf(names[m->number - 1], sizeof(names[0]), "n%u", m->clone_of ? m->clone_of : m->number);
+	snprintf(names[m->number - 1], sizeof(names[0]), "n%u",
+		 m->clone_of ? m->clone_of : m->number);
 	snprintf(data[m->number - 1], sizeof(data[0]), "m%u", m->number);
 	*c = (struct store_config){
 		.data = data[m->number - 1],
@@ -133,7 +136,8 @@ static void describe(struct machine *m, struct store_config *c)
 		.retain_revisions = machine_settings.retain_revisions,
 		.retain_ns = machine_settings.retain_ns,
 	};
-	/* cluster=: those that were there at the beginning, or when the machine was added, and itself. */
+	/* cluster=: those that were there at the beginning, or when the machine was added, and
+	 * itself. */
 	uint32_t named = m->joins_by ? m->joins_by : (1u << machine_settings.first_members) - 1;
 	for (uint32_t i = 1; i <= MACHINES_MAX; i++) {
 		if (!(named >> (i - 1) & 1) && (i != m->number || m->clone_of))

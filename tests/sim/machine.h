@@ -1,4 +1,5 @@
-/* machine.h: one machine: its clock, its power, the daemon's store that runs on it. Disks and the network are next door. */
+/* machine.h: one machine: its clock, its power, the daemon's store that runs on it. Disks and the
+ * network are next door. */
 #ifndef TALLY_TESTS_SIM_MACHINE_H
 #define TALLY_TESTS_SIM_MACHINE_H
 
@@ -7,7 +8,8 @@
 
 #define MACHINES_MAX 8u
 #define MACHINE_FDS 16u
-#define MACHINE_DRIFT_ALLOWED 100 /* permille by which a clock may run fast or slow where there are leases */
+/* permille by which a clock may run fast or slow where there are leases */
+#define MACHINE_DRIFT_ALLOWED 100
 
 enum death { DEATH_NONE, DEATH_KILL, DEATH_POWER };
 
@@ -18,18 +20,20 @@ struct machine_fd {
 };
 
 struct machine {
-	uint32_t number;   /* from 1; its heap, too, and the id of its node */
-	bool running;      /* a daemon runs, or starts */
-	bool stopping;     /* ... and is to end in good order */
-	bool lost;         /* its disk was damaged: it does not come back with that */
-	bool rejoins;      /* it has a new disk, and is no voter again yet */
-	bool idle;         /* it belongs to no cluster now */
-	bool damaged;      /* a bit flipped on its disk */
-	bool log_aside;    /* it has found its data damaged, and lost it: wal.damaged is there */
-	bool disk_faulty;  /* since it started a sync failed, or the disk was full */
-	bool disk_failed;  /* since it started a sync failed */
-	uint32_t joins_by; /* a bit for each machine that its cluster= names, when it comes to a cluster that runs; 0: the first members */
-	uint32_t clone_of; /* It runs on a copy of this machine's disk; 0: it is no clone. */
+	uint32_t number;  /* from 1; its heap, too, and the id of its node */
+	bool running;     /* a daemon runs, or starts */
+	bool stopping;    /* ... and is to end in good order */
+	bool lost;        /* its disk was damaged: it does not come back with that */
+	bool rejoins;     /* it has a new disk, and is no voter again yet */
+	bool idle;        /* it belongs to no cluster now */
+	bool damaged;     /* a bit flipped on its disk */
+	bool log_aside;   /* it has found its data damaged, and lost it: wal.damaged is there */
+	bool disk_faulty; /* since it started a sync failed, or the disk was full */
+	bool disk_failed; /* since it started a sync failed */
+	/* a bit for each machine that its cluster= names, when it comes to a cluster that runs; 0:
+	 * the first members */
+	uint32_t joins_by;
+	uint32_t clone_of;   /* It runs on a copy of this machine's disk; 0: it is no clone. */
 	struct store *store; /* once open */
 	uint64_t boots;
 	struct wait_list stop_wanted;

@@ -123,7 +123,8 @@ static void deliver(void *arg, uint64_t tag)
 	struct machine *m = &machines[p->to - 1];
 	struct inbox *in = &inboxes[p->to - 1];
 	(void)tag;
-	bool cut = links[p->from - 1][p->to - 1].cut && one_in(2); /* what was under way may still arrive */
+	/* what was under way may still arrive */
+	bool cut = links[p->from - 1][p->to - 1].cut && one_in(2);
 	if (!m->running || in->count >= INBOX_MAX || cut) {
 		release(p);
 		return;
@@ -203,7 +204,8 @@ static uint32_t machine_at(const char *address)
 	return number >= 1 && number <= MACHINES_MAX ? number : 0;
 }
 
-int peer_net_set_members(struct peer_net *n, const struct peer_member *members, uint32_t members_count)
+int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
+			 uint32_t members_count)
 {
 	n->links_count = 0;
 	for (uint32_t i = 0; i < members_count; i++) {
@@ -215,7 +217,8 @@ int peer_net_set_members(struct peer_net *n, const struct peer_member *members, 
 	return 0;
 }
 
-int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why, size_t why_size)
+int peer_net_open(const struct peer_config *config, struct peer_net **out, char *why,
+		  size_t why_size)
 {
 	(void)why, (void)why_size;
 	struct peer_net *n = calloc(1, sizeof(*n));
@@ -267,7 +270,8 @@ static uint32_t place_of(const struct peer_net *n, uint64_t id)
 	return 0;
 }
 
-static int send_to(struct peer_net *n, uint32_t place, uint64_t to, enum peer_kind kind, struct span payload)
+static int send_to(struct peer_net *n, uint32_t place, uint64_t to, enum peer_kind kind,
+		   struct span payload)
 {
 	machine_effect(n->machine);
 	if (payload.size > PEER_PAYLOAD_MAX)
@@ -301,7 +305,8 @@ int peer_net_send(struct peer_net *n, uint64_t to, enum peer_kind kind, struct s
 	return place == 0 ? -ENOENT : send_to(n, place, to, kind, payload);
 }
 
-int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind, struct span payload)
+int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind,
+		     struct span payload)
 {
 	uint32_t place = machine_at(address);
 	return place == 0 ? -EINVAL : send_to(n, place, to, kind, payload);

@@ -1,5 +1,6 @@
-/* network.h: what lies between the machines: it loses, repeats, reorders and delays, is cut one way or both, and keeps old frames to replay them.
- * network.c implements raft/transport/peer.h on it. */
+/* network.h: what lies between the machines: it loses, repeats, reorders and delays, is cut one way
+ * or both, and keeps old frames to replay them. network.c implements raft/transport/peer.h on
+ * it. */
 #ifndef TALLY_TESTS_SIM_NETWORK_H
 #define TALLY_TESTS_SIM_NETWORK_H
 

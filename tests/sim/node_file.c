@@ -1,5 +1,5 @@
-/* DATA/node, as store/cluster/identity.c reads and writes it through stdio: the file as the daemon sees it, as a power cut would leave it, and the new one that
- * is being written. */
+/* DATA/node, as store/cluster/identity.c reads and writes it through stdio: the file as the daemon
+ * sees it, as a power cut would leave it, and the new one that is being written. */
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 

@@ -28,8 +28,9 @@ static int replay(uint64_t seed, bool trace)
 		return 1;
 	else
 		simulation_run(seed, false);
-	printf("seed %llu: %s, hash %016llx and again %016llx\n", (unsigned long long)seed, good ? "nothing violated" : "VIOLATION",
-	       (unsigned long long)hash, (unsigned long long)world_hash());
+	printf("seed %llu: %s, hash %016llx and again %016llx\n", (unsigned long long)seed,
+	       good ? "nothing violated" : "VIOLATION", (unsigned long long)hash,
+	       (unsigned long long)world_hash());
 	if (hash != world_hash())
 		printf("the two runs differ: the simulator is not deterministic\n");
 	return good && hash == world_hash() ? 0 : 1;

@@ -60,7 +60,8 @@ static void begin_cluster(void)
 		begin_leases();
 	/* With two clocks nobody could tell which one is wrong. */
 	if (!machine_settings.leased && machine_settings.first_members > 2 && one_in(3)) {
-		machine_settings.wrong_clock = 1 + (uint32_t)draw_below(machine_settings.first_members);
+		machine_settings.wrong_clock =
+			1 + (uint32_t)draw_below(machine_settings.first_members);
 		machine_settings.retain_ns = 20 * SECOND;
 		machine_settings.retain_revisions = 0;
 	}
@@ -99,7 +100,8 @@ static bool run(void)
 {
 	bool links_alone = links_begin_alone();
 	faults_begin(links_alone ? 0 : HEAL_AT - SECOND);
-	admin_begin(links_alone ? ADMIN_NOTHING : admin_mode_now, links_alone ? 0 : HEAL_AT - SECOND);
+	admin_begin(links_alone ? ADMIN_NOTHING : admin_mode_now,
+		    links_alone ? 0 : HEAL_AT - SECOND);
 	copies_begin(!links_alone && admin_mode_now != ADMIN_CHANGES && one_in(2), HEAL_AT);
 	for (uint32_t i = 0; i < machine_settings.first_members; i++)
 		machine_start(&machines[i]);

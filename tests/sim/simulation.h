@@ -7,9 +7,11 @@
 
 /* Once a process. */
 void simulation_setup(void);
-/* From now on every run has leases, and clocks that run up to so much fast or slow (below 100). 0: a third of the runs, with 10 %. */
+/* From now on every run has leases, and clocks that run up to so much fast or slow (below 100). 0:
+ * a third of the runs, with 10 %. */
 void simulation_use_leases(uint32_t drift_percent);
-/* False if something was violated, which has been printed then. What happened is in world.h until the next run. */
+/* False if something was violated, which has been printed then. What happened is in world.h until
+ * the next run. */
 bool simulation_run(uint64_t seed, bool print);
 
 #endif

@@ -1,4 +1,5 @@
-/* The rest of what the production code asks of the system: memory, clocks, event descriptors, poll. */
+/* The rest of what the production code asks of the system: memory, clocks, event descriptors,
+ * poll. */
 #include "tests/sim/heap.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
@@ -64,7 +65,8 @@ void *__wrap_calloc(size_t count, size_t size)
 void *__wrap_realloc(void *p, size_t size)
 {
 	struct machine *m = machine_now();
-	return m && (!p || heap_owns(p)) ? heap_resize(m->number, p, size) : __real_realloc(p, size);
+	return m && (!p || heap_owns(p)) ? heap_resize(m->number, p, size)
+					 : __real_realloc(p, size);
 }
 
 void *__wrap_reallocarray(void *p, size_t count, size_t size)
@@ -180,7 +182,8 @@ static int look(const struct machine *m, struct pollfd *fds, nfds_t count)
 	int some = 0;
 	for (nfds_t i = 0; i < count; i++) {
 		const struct machine_fd *f = fd_at(fds[i].fd);
-		bool readable = f && f->used && (f->is_network ? network_has_frames(m) : f->count > 0);
+		bool readable =
+			f && f->used && (f->is_network ? network_has_frames(m) : f->count > 0);
 		fds[i].revents = readable ? POLLIN : 0;
 		some += readable;
 	}

@@ -1,5 +1,6 @@
-/* pthreads, as the production code calls them (the linker sends its calls to __wrap_...). Who locks, unlocks, waits or wakes may have to give way
- * to any other thread of any machine: the seed decides. */
+/* pthreads, as the production code calls them (the linker sends its calls to __wrap_...). Who
+ * locks, unlocks, waits or wakes may have to give way to any other thread of any machine: the seed
+ * decides. */
 #include "tests/sim/machine.h"
 
 #include <errno.h>
@@ -32,7 +33,8 @@ _Static_assert(sizeof(struct mutex) <= sizeof(pthread_mutex_t), "it lies in its 
 _Static_assert(sizeof(struct cond) <= sizeof(pthread_cond_t), "it lies in its place");
 _Static_assert(sizeof(struct rwlock) <= sizeof(pthread_rwlock_t), "it lies in its place");
 
-int __wrap_pthread_create(pthread_t *out, const pthread_attr_t *attr, void *(*fn)(void *), void *arg);
+int __wrap_pthread_create(pthread_t *out, const pthread_attr_t *attr, void *(*fn)(void *),
+			  void *arg);
 int __wrap_pthread_join(pthread_t thread, void **result);
 int __wrap_pthread_detach(pthread_t thread);
 int __wrap_pthread_setname_np(pthread_t thread, const char *name);
@@ -45,7 +47,8 @@ int __wrap_pthread_mutex_unlock(pthread_mutex_t *m);
 int __wrap_pthread_cond_init(pthread_cond_t *c, const pthread_condattr_t *attr);
 int __wrap_pthread_cond_destroy(pthread_cond_t *c);
 int __wrap_pthread_cond_wait(pthread_cond_t *c, pthread_mutex_t *m);
-int __wrap_pthread_cond_timedwait(pthread_cond_t *c, pthread_mutex_t *m, const struct timespec *until);
+int __wrap_pthread_cond_timedwait(pthread_cond_t *c, pthread_mutex_t *m,
+				  const struct timespec *until);
 int __wrap_pthread_cond_signal(pthread_cond_t *c);
 int __wrap_pthread_cond_broadcast(pthread_cond_t *c);
 int __wrap_pthread_rwlock_init(pthread_rwlock_t *l, const pthread_rwlockattr_t *attr);
@@ -73,7 +76,8 @@ void threads_reset(void)
 	calls_left = 1;
 }
 
-int __wrap_pthread_create(pthread_t *out, const pthread_attr_t *attr, void *(*fn)(void *), void *arg)
+int __wrap_pthread_create(pthread_t *out, const pthread_attr_t *attr, void *(*fn)(void *),
+			  void *arg)
 {
 	(void)attr;
 	*out = (pthread_t)(uintptr_t)fiber_start(machine_now(), fn, arg);
@@ -199,7 +203,8 @@ int __wrap_pthread_cond_wait(pthread_cond_t *c, pthread_mutex_t *m)
 }
 
 /* All conditions of the program count on the monotonic clock. */
-int __wrap_pthread_cond_timedwait(pthread_cond_t *c, pthread_mutex_t *m, const struct timespec *until)
+int __wrap_pthread_cond_timedwait(pthread_cond_t *c, pthread_mutex_t *m,
+				  const struct timespec *until)
 {
 	struct machine *machine = machine_now();
 	int64_t mono_ns = (int64_t)until->tv_sec * SECOND + until->tv_nsec;

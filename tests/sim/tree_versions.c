@@ -35,13 +35,15 @@ static uint32_t keys_of(uint32_t version, struct tree_key keys[KEYS_MAX])
 		keys[count++] = (struct tree_key){"tree/d/x", S_IFREG | 0600, 2 * WORD, version};
 	}
 	if (version % 5 < 2)
-		keys[count++] = (struct tree_key){"tree/large", S_IFREG | (version % 3 ? 0644 : 0600), LARGE_BYTES, version};
+		keys[count++] = (struct tree_key){
+			"tree/large", S_IFREG | (version % 3 ? 0644 : 0600), LARGE_BYTES, version};
 	keys[count++] = (struct tree_key){"tree/same", S_IFREG | 0644, WORD, 1};
 	keys[count++] = (struct tree_key){"tree/z", S_IFREG | 0644, WORD, version};
 	return count;
 }
 
-static void encode_key(const struct tree_key *k, uint32_t index, struct writer *entries, struct writer *blocks)
+static void encode_key(const struct tree_key *k, uint32_t index, struct writer *entries,
+		       struct writer *blocks)
 {
 	uint32_t *words = malloc(k->size + WORD);
 	bool large = k->size > MVCC_INLINE_MAX;
@@ -54,7 +56,8 @@ static void encode_key(const struct tree_key *k, uint32_t index, struct writer *
 							.data = {words, large ? 0 : k->size}});
 	for (uint32_t from = 0; large && from < k->size; from += MVCC_BLOCK_BYTES) {
 		const struct span data = {words, MIN(k->size - from, MVCC_BLOCK_BYTES)};
-		draft_block_encode(blocks, &(struct draft_block){index, from / MVCC_BLOCK_BYTES, data});
+		draft_block_encode(blocks,
+				   &(struct draft_block){index, from / MVCC_BLOCK_BYTES, data});
 	}
 	free(words);
 }
@@ -90,10 +93,12 @@ static int compare_key(void *ctx, const struct record *r)
 {
 	struct comparison *c = ctx;
 	const struct tree_key *k = &c->keys[c->matched];
-	bool same =
-		!c->differs && c->matched < c->count && span_equal(r->key, (struct span){k->name, strlen(k->name)}) && r->mode == k->mode;
+	bool same = !c->differs && c->matched < c->count &&
+		    span_equal(r->key, (struct span){k->name, strlen(k->name)}) &&
+		    r->mode == k->mode;
 	if (same && S_ISREG(k->mode))
-		same = r->size == k->size && has_word(c, r, 0, k->word) && has_word(c, r, k->size - WORD, k->word);
+		same = r->size == k->size && has_word(c, r, 0, k->word) &&
+		       has_word(c, r, k->size - WORD, k->word);
 	c->matched += same;
 	c->differs = !same;
 	return 0;
@@ -115,7 +120,8 @@ int tree_version_read(struct machine *m, uint64_t revision, uint32_t *version)
 	if (error != 0 || c.error != 0)
 		return error ? error : c.error;
 	if (c.differs || c.matched != c.count)
-		violated("machine %u sees half a tree at revision %llu: only %u keys are those of version %d", m->number,
-			 (unsigned long long)revision, c.matched, (int)*version);
+		violated("machine %u sees half a tree at revision %llu: only %u keys are those of "
+			 "version %d",
+			 m->number, (unsigned long long)revision, c.matched, (int)*version);
 	return 0;
 }

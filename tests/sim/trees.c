@@ -17,8 +17,9 @@
 struct swap {
 	uint32_t version; /* The tree is to become this version. */
 	uint32_t confirm_s;
-	uint64_t base;     /* The draft refers to this revision. A rollback goes back to it. */
-	uint64_t revision; /* The cluster has acknowledged a change in this revision, unless it is 0. */
+	uint64_t base; /* The draft refers to this revision. A rollback goes back to it. */
+	/* The cluster has acknowledged a change in this revision, unless it is 0. */
+	uint64_t revision;
 	bool restores;
 	bool uncertain; /* The commit was sent and got no answer that tells its outcome. */
 	bool may_stay;  /* A confirmation was sent. */
@@ -53,13 +54,17 @@ static void note_version(const struct machine *m, uint64_t revision, uint32_t ve
 {
 	if (revision >= trees.capacity) {
 		size_t capacity = 2 * (size_t)revision + 1024;
-		trees.versions = heap_resize(HEAP_WORLD, trees.versions, capacity * sizeof(*trees.versions));
-		memset(trees.versions + trees.capacity, 0, (capacity - trees.capacity) * sizeof(*trees.versions));
+		trees.versions =
+			heap_resize(HEAP_WORLD, trees.versions, capacity * sizeof(*trees.versions));
+		memset(trees.versions + trees.capacity, 0,
+		       (capacity - trees.capacity) * sizeof(*trees.versions));
 		trees.capacity = capacity;
 	}
 	if (trees.versions[revision] != NOT_SEEN && trees.versions[revision] != version)
-		violated("machine %u has version %d of the tree at revision %llu, which was read or acknowledged as version %d", m->number,
-			 (int)version, (unsigned long long)revision, (int)trees.versions[revision]);
+		violated("machine %u has version %d of the tree at revision %llu, which was read "
+			 "or acknowledged as version %d",
+			 m->number, (int)version, (unsigned long long)revision,
+			 (int)trees.versions[revision]);
 	trees.versions[revision] = version;
 }
 
@@ -75,7 +80,8 @@ static int look(struct machine *m, uint64_t revision)
 /* Reads the revisions that this machine has and that no machine has read yet. */
 static void scan(struct machine *m)
 {
-	for (uint64_t revision; (revision = trees.scanned + 1) <= mvcc_revision(store_mvcc(m->store));) {
+	for (uint64_t revision;
+	     (revision = trees.scanned + 1) <= mvcc_revision(store_mvcc(m->store));) {
 		int error = look(m, revision);
 		if (error != 0 && error != -ENODATA)
 			return;
@@ -91,8 +97,9 @@ static void read_linearizable(struct machine *m)
 		return;
 	uint64_t revision = mvcc_revision(store_mvcc(m->store));
 	if (revision < acknowledged)
-		violated("machine %u reads the tree of revision %llu after revision %llu was acknowledged", m->number,
-			 (unsigned long long)revision, (unsigned long long)acknowledged);
+		violated("machine %u reads the tree of revision %llu after revision %llu was "
+			 "acknowledged",
+			 m->number, (unsigned long long)revision, (unsigned long long)acknowledged);
 	look(m, revision);
 }
 
@@ -117,13 +124,14 @@ struct answer {
 
 static bool is_refusal(int error)
 {
-	return error == -ESRCH || error == -EALREADY || error == -ENODATA || error == -ENOENT || error == -EMFILE || error == -EDQUOT ||
-	       error == -EPROTONOSUPPORT;
+	return error == -ESRCH || error == -EALREADY || error == -ENODATA || error == -ENOENT ||
+	       error == -EMFILE || error == -EDQUOT || error == -EPROTONOSUPPORT;
 }
 
 static bool is_uncertain(int error)
 {
-	return error == -ETIMEDOUT || error == -EINTR || error == -ESHUTDOWN || error == -EIO || error == -ENOSPC;
+	return error == -ETIMEDOUT || error == -EINTR || error == -ESHUTDOWN || error == -EIO ||
+	       error == -ENOSPC;
 }
 
 static uint64_t lease_of(const struct swap *s)
@@ -131,14 +139,17 @@ static uint64_t lease_of(const struct swap *s)
 	return FIRST_LEASE + (uint64_t)(s - trees.swaps);
 }
 
-static int send_step(struct machine *m, const struct swap *s, struct draft_step step, struct answer *out)
+static int send_step(struct machine *m, const struct swap *s, struct draft_step step,
+		     struct answer *out)
 {
 	struct command_result result;
 	struct writer value = {0};
 	step.path = TREE_PATH;
 	draft_step_encode(&value, &step);
-	const struct command c = {
-		.type = COMMAND_DRAFT, .truncate_to = COMMAND_NO_TRUNCATE, .lease = lease_of(s), .value = {value.data, value.size}};
+	const struct command c = {.type = COMMAND_DRAFT,
+				  .truncate_to = COMMAND_NO_TRUNCATE,
+				  .lease = lease_of(s),
+				  .value = {value.data, value.size}};
 	int error = clients_submit(m, &c, &result, NULL);
 	struct reader reply = reader_over(result.reply.data, result.reply.size);
 	*out = (struct answer){.revision = result.revision, .changed = result.changed};
@@ -147,15 +158,19 @@ static int send_step(struct machine *m, const struct swap *s, struct draft_step 
 	writer_free(&value);
 	/* A step that is applied twice fails with EEXIST or EINVAL. */
 	if (error != 0 && !is_refusal(error) && !is_uncertain(error))
-		violated("machine %u answers step %u of a draft with error %d", m->number, step.verb, error);
+		violated("machine %u answers step %u of a draft with error %d", m->number,
+			 step.verb, error);
 	return error;
 }
 
 static void revoke(struct machine *m, uint64_t lease)
 {
 	struct command_result result;
-	clients_submit(m, &(struct command){.type = COMMAND_LEASE_REVOKE, .truncate_to = COMMAND_NO_TRUNCATE, .lease = lease}, &result,
-		       NULL);
+	clients_submit(m,
+		       &(struct command){.type = COMMAND_LEASE_REVOKE,
+					 .truncate_to = COMMAND_NO_TRUNCATE,
+					 .lease = lease},
+		       &result, NULL);
 	writer_free(&result.reply);
 }
 
@@ -165,7 +180,9 @@ static int commit(struct machine *m, struct swap *s)
 	int error;
 	s->uncertain = true;
 	do
-		error = send_step(m, s, (struct draft_step){.verb = DRAFT_COMMIT, .confirm_s = s->confirm_s}, &a);
+		error = send_step(
+			m, s, (struct draft_step){.verb = DRAFT_COMMIT, .confirm_s = s->confirm_s},
+			&a);
 	while (error == 0 && a.outcome.left_bytes > 0);
 	s->uncertain = is_uncertain(error);
 	if (error != 0)
@@ -173,13 +190,15 @@ static int commit(struct machine *m, struct swap *s)
 	s->revision = a.changed ? a.revision : 0;
 	if (trees.acknowledged < a.revision)
 		trees.acknowledged = a.revision;
-	happened(s->restores ? HAPPENED_tree_rolled_back : HAPPENED_tree_published, m->number, s->version, a.revision);
+	happened(s->restores ? HAPPENED_tree_rolled_back : HAPPENED_tree_published, m->number,
+		 s->version, a.revision);
 	note_version(m, a.revision, s->version);
 	look(m, a.revision);
 	uint64_t armed = s->restores ? unconfirmed_between(m, s->base + 1, a.revision) : 0;
 	if (armed != 0)
-		violated("machine %u is going to undo revision %llu, which a rollback has taken back", m->number,
-			 (unsigned long long)armed);
+		violated("machine %u is going to undo revision %llu, which a rollback has taken "
+			 "back",
+			 m->number, (unsigned long long)armed);
 	return 0;
 }
 
@@ -188,11 +207,20 @@ static int upload(struct machine *m, const struct swap *s)
 	struct writer entries = {0}, blocks = {0};
 	struct answer a;
 	uint32_t count = tree_version_encode(s->version, &entries, &blocks);
-	int error = send_step(m, s, (struct draft_step){.verb = DRAFT_PUBLISH, .revision = s->base, .count = count}, &a);
+	int error = send_step(
+		m, s,
+		(struct draft_step){.verb = DRAFT_PUBLISH, .revision = s->base, .count = count},
+		&a);
 	if (error == 0)
-		error = send_step(m, s, (struct draft_step){.verb = DRAFT_ENTRIES, .data = {entries.data, entries.size}}, &a);
+		error = send_step(m, s,
+				  (struct draft_step){.verb = DRAFT_ENTRIES,
+						      .data = {entries.data, entries.size}},
+				  &a);
 	if (error == 0 && blocks.size > 0)
-		error = send_step(m, s, (struct draft_step){.verb = DRAFT_BLOCKS, .data = {blocks.data, blocks.size}}, &a);
+		error = send_step(m, s,
+				  (struct draft_step){.verb = DRAFT_BLOCKS,
+						      .data = {blocks.data, blocks.size}},
+				  &a);
 	writer_free(&entries);
 	writer_free(&blocks);
 	return error;
@@ -206,7 +234,9 @@ static void confirm(struct machine *m, struct swap *s)
 	if (m->stopping)
 		return;
 	s->may_stay = true;
-	s->confirmed = send_step(m, s, (struct draft_step){.verb = DRAFT_CONFIRM, .revision = s->revision}, &a) == 0;
+	s->confirmed =
+		send_step(m, s, (struct draft_step){.verb = DRAFT_CONFIRM, .revision = s->revision},
+			  &a) == 0;
 	if (s->confirmed)
 		happened(HAPPENED_tree_confirmed, m->number, s->revision, 0);
 }
@@ -225,8 +255,10 @@ static void roll_back(struct machine *m, uint64_t revision)
 	struct answer a;
 	if (look(m, revision) != 0)
 		return;
-	struct swap *s = swap_new((struct swap){.version = version_at(revision), .base = revision, .restores = true});
-	if (s && send_step(m, s, (struct draft_step){.verb = DRAFT_ROLLBACK, .revision = revision}, &a) == 0)
+	struct swap *s = swap_new(
+		(struct swap){.version = version_at(revision), .base = revision, .restores = true});
+	if (s && send_step(m, s, (struct draft_step){.verb = DRAFT_ROLLBACK, .revision = revision},
+			   &a) == 0)
 		commit(m, s);
 }
 
@@ -241,8 +273,10 @@ static uint64_t recent_revision(struct machine *m)
 static void publish(struct machine *m)
 {
 	uint64_t recent = recent_revision(m), now = mvcc_revision(store_mvcc(m->store));
-	bool repeats = one_in(3) && version_at(recent) != NOT_SEEN && version_at(recent) != TREE_ABSENT;
-	struct swap *s = swap_new((struct swap){.version = repeats ? version_at(recent) : ++trees.published, .base = now});
+	bool repeats =
+		one_in(3) && version_at(recent) != NOT_SEEN && version_at(recent) != TREE_ABSENT;
+	struct swap *s = swap_new((struct swap){
+		.version = repeats ? version_at(recent) : ++trees.published, .base = now});
 	if (!s)
 		return;
 	s->confirm_s = one_in(2) ? (uint32_t)draw_between(1, CONFIRM_S_MAX) : 0;
@@ -285,7 +319,8 @@ void trees_audit(struct machine *m)
 	trees.audited = true;
 	uint64_t armed = unconfirmed_between(m, 1, UINT64_MAX);
 	if (armed != 0)
-		violated("machine %u has still not undone revision %llu", m->number, (unsigned long long)armed);
+		violated("machine %u has still not undone revision %llu", m->number,
+			 (unsigned long long)armed);
 }
 
 /* --- the causes of changes --- */
@@ -327,7 +362,8 @@ static void check_causes(void)
 	struct undo undo = {0};
 	for (uint64_t revision = 2; revision <= trees.scanned; revision++) {
 		uint32_t before = version_at(revision - 1), after = version_at(revision);
-		const struct swap *s = before == after && after != NOT_SEEN ? NULL : acknowledged_at(revision);
+		const struct swap *s =
+			before == after && after != NOT_SEEN ? NULL : acknowledged_at(revision);
 		if (s) {
 			undo = (struct undo){s->confirm_s > 0 && !s->confirmed, before};
 		} else if (before == NOT_SEEN || after == NOT_SEEN) {
@@ -336,7 +372,8 @@ static void check_causes(void)
 			if (undo.allowed && (undo.version == NOT_SEEN || undo.version == after))
 				happened(HAPPENED_tree_undone, 0, revision, 0);
 			else if (!take_uncertain(after, taken))
-				violated("revision %llu changes the tree from version %d to %d without a cause",
+				violated("revision %llu changes the tree from version %d to %d "
+					 "without a cause",
 					 (unsigned long long)revision, (int)before, (int)after);
 			undo = (struct undo){has_uncertain_undo(after), before};
 		}
@@ -347,7 +384,8 @@ static void check_causes(void)
 static bool may_stay(const struct swap *published)
 {
 	for (const struct swap *s = trees.swaps; s < trees.swaps + trees.count; s++)
-		if (s->restores && s->version == published->version && s->base < published->revision)
+		if (s->restores && s->version == published->version &&
+		    s->base < published->revision)
 			return true;
 	return published->may_stay;
 }
@@ -365,7 +403,8 @@ static void check_undone(const struct swap *s)
 	const struct swap *follower = acknowledged_at(next);
 	bool stayed = (next > trees.scanned && trees.audited) || (follower && !follower->restores);
 	if (stayed)
-		violated("revision %llu was never confirmed, and never undone", (unsigned long long)s->revision);
+		violated("revision %llu was never confirmed, and never undone",
+			 (unsigned long long)s->revision);
 }
 
 void trees_check(void)

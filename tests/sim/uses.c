@@ -1,5 +1,7 @@
-/* A pair of keys is always put by one transaction, with the same value: nobody may ever see two values. All names of a file with hard links must show the
- * same, at every revision. What watchers are told of a revision must be the same for all of them, in order, and nothing may be left out. */
+/* A pair of keys is always put by one transaction, with the same value: nobody may ever see two
+ * values. All names of a file with hard links must show the same, at every revision. What watchers
+ * are told of a revision must be the same for all of them, in order, and nothing may be left
+ * out. */
 #include "store/command/txn.h"
 #include "store/watch/watch.h"
 #include "tests/sim/clients.h"
@@ -89,15 +91,17 @@ static void look_at_pair(struct machine *m)
 	uint64_t a = value_at(mvcc, "pair/a", revision, &error);
 	uint64_t b = value_at(mvcc, "pair/b", revision, &error);
 	if (error == 0 && a != b)
-		violated("machine %u sees half a transaction at revision %llu: %llu and %llu", m->number, (unsigned long long)revision,
-			 (unsigned long long)a, (unsigned long long)b);
+		violated("machine %u sees half a transaction at revision %llu: %llu and %llu",
+			 m->number, (unsigned long long)revision, (unsigned long long)a,
+			 (unsigned long long)b);
 }
 
 /* --- hard links --- */
 
 static struct span linked_name(char *room)
 {
-	return (struct span){room, (size_t)snprintf(room, 16, "linked/%llu", (unsigned long long)draw_below(LINKED_NAMES))};
+	return (struct span){room, (size_t)snprintf(room, 16, "linked/%llu",
+						    (unsigned long long)draw_below(LINKED_NAMES))};
 }
 
 /* A file whose bytes are one value over and over. */
@@ -109,7 +113,10 @@ static void put_linked(struct machine *m)
 	uint64_t *words = calloc(1, size);
 	for (size_t i = 0; i < size / sizeof(value); i++)
 		words[i] = value;
-	submit(m, &(struct command){.type = COMMAND_PUT, .key = linked_name(key), .value = {words, size}}, NULL);
+	submit(m,
+	       &(struct command){
+		       .type = COMMAND_PUT, .key = linked_name(key), .value = {words, size}},
+	       NULL);
 	free(words);
 }
 
@@ -117,7 +124,8 @@ static void change_links(struct machine *m)
 {
 	char from[16], to[16];
 	struct record r;
-	struct command c = {.type = COMMAND_UNLINK, .key = linked_name(from), .key2 = linked_name(to)};
+	struct command c = {
+		.type = COMMAND_UNLINK, .key = linked_name(from), .key2 = linked_name(to)};
 	uint64_t what = draw_below(10);
 	if (what < 5) {
 		if (mvcc_get(store_mvcc(m->store), c.key, 0, &r) != 0)
@@ -152,7 +160,8 @@ static int look_at_name(void *ctx, const struct record *r)
 	struct look *l = ctx;
 	struct linked *name = &l->names[l->count++];
 	uint64_t last = 0;
-	*name = (struct linked){.ino = r->ino, .modified = r->modified.main, .size = r->size, .nlink = r->nlink};
+	*name = (struct linked){
+		.ino = r->ino, .modified = r->modified.main, .size = r->size, .nlink = r->nlink};
 	if (mvcc_read(l->mvcc, r, 0, &name->value, sizeof(name->value)) < 0 ||
 	    mvcc_read(l->mvcc, r, r->size - sizeof(last), &last, sizeof(last)) < 0)
 		l->error = -EIO;
@@ -164,7 +173,9 @@ static void look_at_links(struct machine *m)
 {
 	struct look l = {.mvcc = store_mvcc(m->store)};
 	uint64_t now = mvcc_revision(l.mvcc), revision = now - draw_below(now < 20 ? now : 20);
-	if (mvcc_range(l.mvcc, text("linked/"), text("linked0"), revision, 0, look_at_name, &l) != 0 || l.error != 0)
+	if (mvcc_range(l.mvcc, text("linked/"), text("linked0"), revision, 0, look_at_name, &l) !=
+		    0 ||
+	    l.error != 0)
 		return;
 	for (uint32_t i = 0; i < l.count; i++) {
 		uint32_t names = 0;
@@ -175,8 +186,10 @@ static void look_at_links(struct machine *m)
 			l.torn |= memcmp(&l.names[i], &l.names[j], sizeof(struct linked)) != 0;
 		}
 		if (l.torn || names != l.names[i].nlink)
-			violated("machine %u sees names of one file that differ, or %u of %llu, at revision %llu", m->number, names,
-				 (unsigned long long)l.names[i].nlink, (unsigned long long)revision);
+			violated("machine %u sees names of one file that differ, or %u of %llu, at "
+				 "revision %llu",
+				 m->number, names, (unsigned long long)l.names[i].nlink,
+				 (unsigned long long)revision);
 	}
 }
 
@@ -184,8 +197,10 @@ static void look_at_links(struct machine *m)
 
 static void lease(struct machine *m)
 {
-	static const uint8_t types[] = {COMMAND_LEASE_GRANT, COMMAND_LEASE_REVOKE, COMMAND_LEASE_KEEPALIVE, COMMAND_LEASE_KEEPALIVE};
-	struct command c = {.type = types[draw_below(sizeof(types))], .lease = 1 + draw_below(LEASES)};
+	static const uint8_t types[] = {COMMAND_LEASE_GRANT, COMMAND_LEASE_REVOKE,
+					COMMAND_LEASE_KEEPALIVE, COMMAND_LEASE_KEEPALIVE};
+	struct command c = {.type = types[draw_below(sizeof(types))],
+			    .lease = 1 + draw_below(LEASES)};
 	if (c.type == COMMAND_LEASE_GRANT)
 		c.ttl_s = (uint32_t)draw_between(1, 5);
 	submit(m, &c, NULL);
@@ -209,10 +224,14 @@ static void compact(struct machine *m)
 	uint64_t now = mvcc_revision(store_mvcc(m->store));
 	if (machine_settings.retain_ns > 0)
 		return;
-	submit(m, &(struct command){.type = COMMAND_COMPACT, .revision = now - draw_below(now < 60 ? now : 60)}, NULL);
+	submit(m,
+	       &(struct command){.type = COMMAND_COMPACT,
+				 .revision = now - draw_below(now < 60 ? now : 60)},
+	       NULL);
 }
 
-/* Several try to make the same file, each reserving it first, as O_EXCL does: one of them may succeed. It is never deleted. */
+/* Several try to make the same file, each reserving it first, as O_EXCL does: one of them may
+ * succeed. It is never deleted. */
 static void make_exclusively(struct machine *m)
 {
 	char key[32];
@@ -232,7 +251,8 @@ static void make_exclusively(struct machine *m)
 			       .reservation = sequence,
 			       .mode = 0644};
 	if (submit(m, &make, NULL) == 0 && ++uses.winners[number] > 1)
-		violated("machine %u has made %s exclusively, which another one had made before", m->number, key);
+		violated("machine %u has made %s exclusively, which another one had made before",
+			 m->number, key);
 }
 
 /* Some append to a file while others cut it as they know it. */
@@ -304,13 +324,15 @@ static void note(const struct machine *m, uint64_t revision, uint64_t hash)
 	if (revision >= uses.told_capacity) {
 		size_t capacity = 2 * (size_t)revision + 1024;
 		uses.told = heap_resize(HEAP_WORLD, uses.told, capacity * sizeof(*uses.told));
-		memset(uses.told + uses.told_capacity, 0, (capacity - uses.told_capacity) * sizeof(*uses.told));
+		memset(uses.told + uses.told_capacity, 0,
+		       (capacity - uses.told_capacity) * sizeof(*uses.told));
 		uses.told_capacity = capacity;
 	}
 	if (uses.told[revision] == 0)
 		uses.told[revision] = hash;
 	else if (uses.told[revision] != hash)
-		violated("machine %u is told something else of revision %llu than others were", m->number, (unsigned long long)revision);
+		violated("machine %u is told something else of revision %llu than others were",
+			 m->number, (unsigned long long)revision);
 }
 
 static void take(struct machine *m, const struct writer *out)
@@ -322,7 +344,8 @@ static void take(struct machine *m, const struct writer *out)
 		memcpy(&h, out->data + at_byte, sizeof(h));
 		revision = h.main;
 		if (revision < *next)
-			violated("machine %u is told of revision %llu again", m->number, (unsigned long long)revision);
+			violated("machine %u is told of revision %llu again", m->number,
+				 (unsigned long long)revision);
 		for (; *next < revision; ++*next)
 			note(m, *next, SEEN_NOTHING);
 		for (; at_byte < out->size && h.main == revision; at_byte += sizeof(h)) {
@@ -340,7 +363,8 @@ void *uses_watch(void *machine)
 {
 	struct machine *m = machine;
 	struct watch_hub *hub = store_watch(m->store);
-	struct watch_batch batch = {.format = format_hash, .bytes_soft = 4096, .bytes_hard = 1 << 20};
+	struct watch_batch batch = {
+		.format = format_hash, .bytes_soft = 4096, .bytes_hard = 1 << 20};
 	struct watch w = {0};
 	watch_begin(hub, &w, text(""), true, uses.next[m->number - 1]);
 	while (!m->stopping) {

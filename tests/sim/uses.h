@@ -1,4 +1,5 @@
-/* uses.h: what else is done with a store, besides reading and writing files: transactions, hard links, leases, compaction, old revisions, watching. */
+/* uses.h: what else is done with a store, besides reading and writing files: transactions, hard
+ * links, leases, compaction, old revisions, watching. */
 #ifndef TALLY_TESTS_SIM_USES_H
 #define TALLY_TESTS_SIM_USES_H
 

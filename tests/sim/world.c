@@ -110,9 +110,11 @@ void at(int64_t time_ns, void (*fn)(void *arg, uint64_t tag), void *arg, uint64_
 {
 	if (world.heap_count == world.heap_capacity) {
 		world.heap_capacity = world.heap_capacity ? world.heap_capacity * 2 : 1024;
-		world.heap = heap_resize(HEAP_WORLD, world.heap, world.heap_capacity * sizeof(*world.heap));
+		world.heap = heap_resize(HEAP_WORLD, world.heap,
+					 world.heap_capacity * sizeof(*world.heap));
 	}
-	struct event e = {time_ns > world.now_ns ? time_ns : world.now_ns, world.order++, fn, arg, tag};
+	struct event e = {time_ns > world.now_ns ? time_ns : world.now_ns, world.order++, fn, arg,
+			  tag};
 	size_t i = world.heap_count++;
 	for (; i > 0 && before(&e, &world.heap[(i - 1) / 2]); i = (i - 1) / 2)
 		world.heap[i] = world.heap[(i - 1) / 2];
@@ -125,7 +127,8 @@ static struct event take_event(void)
 	struct event e = world.heap[--world.heap_count];
 	size_t i = 0;
 	for (size_t child; (child = 2 * i + 1) < world.heap_count; i = child) {
-		if (child + 1 < world.heap_count && before(&world.heap[child + 1], &world.heap[child]))
+		if (child + 1 < world.heap_count &&
+		    before(&world.heap[child + 1], &world.heap[child]))
 			child++;
 		if (!before(&world.heap[child], &e))
 			break;
@@ -209,7 +212,8 @@ void violated(const char *format, ...)
 	uint64_t from = world.noted > LAST_EVENTS ? world.noted - LAST_EVENTS : 0;
 	for (uint64_t i = from; !world.print && i < world.noted; i++)
 		print_note(stdout, &world.last[i % LAST_EVENTS]);
-	printf("VIOLATION with SEED=%llu at %.6f s: ", (unsigned long long)world.seed, (double)world.now_ns / SECOND);
+	printf("VIOLATION with SEED=%llu at %.6f s: ", (unsigned long long)world.seed,
+	       (double)world.now_ns / SECOND);
 	va_start(args, format);
 	vprintf(format, args);
 	va_end(args);

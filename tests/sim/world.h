@@ -1,4 +1,5 @@
-/* world.h: simulated time, chance, and the record of what happened. One world at a time in a process; all of it follows from its seed.
+/* world.h: simulated time, chance, and the record of what happened. One world at a time in a
+ * process; all of it follows from its seed.
  *
  * Time stands still while anything runs, and jumps to the next event when nothing does. */
 #ifndef TALLY_TESTS_SIM_WORLD_H
@@ -40,7 +41,8 @@ enum happening {
 	HAPPENINGS_COUNT
 };
 
-/* Notes it: counts it, adds it to the hash of the run and to the last events, prints it if events are printed. `machine` is counted from 1; 0: none. */
+/* Notes it: counts it, adds it to the hash of the run and to the last events, prints it if events
+ * are printed. `machine` is counted from 1; 0: none. */
 void happened(enum happening what, uint32_t machine, uint64_t a, uint64_t b);
 uint64_t world_hash(void);
 uint64_t world_count(enum happening what);

@@ -28,11 +28,11 @@ void backend_folder_clear(const char *dir)
 
 int backend_folder_rename(const char *made, const char *dir, bool durable)
 {
-	int rc = durable ? durable_names(made) : 0;
+	int rc = durable ? dir_sync_entries(made) : 0;
 	if (rc)
 		return rc;
 	backend_folder_clear(dir);
 	if (rename(made, dir))
 		return -errno;
-	return durable ? durable_name(dir) : 0;
+	return durable ? dir_sync_parent(dir) : 0;
 }

@@ -1,8 +1,10 @@
-/* etcd_load PORT read|overwrite CLIENTS SECONDS: prints how many operations a second the etcd on that loopback port answers.
+/* etcd_load PORT read|overwrite CLIENTS SECONDS: prints how many operations a second the etcd on
+ * that loopback port answers.
  *
- * It speaks gRPC as etcd's own client does: one connection, and a stream for each request. One thread plays all clients, which leaves
- * the most processor time to etcd. Keys and values are those of tests/bench/load.h. Reads are linearizable; a missing key is an error.
- * With 0 seconds it touches each key once. */
+ * It speaks gRPC as etcd's own client does: one connection, and a stream for each request. One
+ * thread plays all clients, which leaves the most processor time to etcd. Keys and values are those
+ * of tests/bench/load.h. Reads are linearizable; a missing key is an error. With 0 seconds it
+ * touches each key once. */
 #include "base/clock.h"
 #include "tests/bench/load.h"
 
@@ -17,7 +19,8 @@
 #include <unistd.h>
 
 #define GRPC_PREFIX_BYTES 5
-#define HEADER(name, value) ((nghttp2_nv){(uint8_t *)(name), (uint8_t *)(value), strlen(name), strlen(value), 0})
+#define HEADER(name, value)                                                                        \
+	((nghttp2_nv){(uint8_t *)(name), (uint8_t *)(value), strlen(name), strlen(value), 0})
 
 struct client {
 	unsigned number;
@@ -37,7 +40,8 @@ static void encode(struct client *c)
 {
 	uint8_t *at = c->request + GRPC_PREFIX_BYTES;
 	at[0] = 0x0a;
-	at[1] = (uint8_t)snprintf((char *)at + 2, 32, "dbench/d%02u/f%03u", c->number, c->count++ % BENCH_FILES);
+	at[1] = (uint8_t)snprintf((char *)at + 2, 32, "dbench/d%02u/f%03u", c->number,
+				  c->count++ % BENCH_FILES);
 	at += 2 + at[1];
 	if (writes) {
 		*at++ = 0x12;
@@ -51,7 +55,8 @@ static void encode(struct client *c)
 	c->ok = false;
 }
 
-static ssize_t on_body(nghttp2_session *s, int32_t stream, uint8_t *out, size_t room, uint32_t *flags, nghttp2_data_source *from, void *ctx)
+static ssize_t on_body(nghttp2_session *s, int32_t stream, uint8_t *out, size_t room,
+		       uint32_t *flags, nghttp2_data_source *from, void *ctx)
 {
 	(void)s, (void)stream, (void)ctx;
 	struct client *c = from->ptr;
@@ -74,12 +79,13 @@ static void ask(nghttp2_session *s, struct client *c)
 				      HEADER("te", "trailers")};
 	const nghttp2_data_provider body = {.source.ptr = c, .read_callback = on_body};
 	encode(c);
-	if (nghttp2_submit_request(s, NULL, headers, sizeof(headers) / sizeof(*headers), &body, c) < 0)
+	if (nghttp2_submit_request(s, NULL, headers, sizeof(headers) / sizeof(*headers), &body, c) <
+	    0)
 		errx(1, "cannot open a stream");
 }
 
-static int on_header(nghttp2_session *s, const nghttp2_frame *f, const uint8_t *name, size_t name_size, const uint8_t *value, size_t size,
-		     uint8_t flags, void *ctx)
+static int on_header(nghttp2_session *s, const nghttp2_frame *f, const uint8_t *name,
+		     size_t name_size, const uint8_t *value, size_t size, uint8_t flags, void *ctx)
 {
 	(void)name_size, (void)flags, (void)ctx;
 	struct client *c = nghttp2_session_get_stream_user_data(s, f->hd.stream_id);
@@ -88,7 +94,8 @@ static int on_header(nghttp2_session *s, const nghttp2_frame *f, const uint8_t *
 	return 0;
 }
 
-static int on_data(nghttp2_session *s, uint8_t flags, int32_t stream, const uint8_t *data, size_t size, void *ctx)
+static int on_data(nghttp2_session *s, uint8_t flags, int32_t stream, const uint8_t *data,
+		   size_t size, void *ctx)
 {
 	(void)flags, (void)data, (void)ctx;
 	((struct client *)nghttp2_session_get_stream_user_data(s, stream))->received += size;
@@ -139,12 +146,15 @@ static void exchange(nghttp2_session *s, FILE *out)
 static FILE *connect_to(uint16_t port)
 {
 	static char buffer[1 << 16];
-	const struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	const struct sockaddr_in address = {.sin_family = AF_INET,
+					    .sin_port = htons(port),
+					    .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	if (connect(fd, (const struct sockaddr *)&address, sizeof(address)) != 0)
 		err(1, "port %u", port);
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 30}, sizeof(struct timeval));
+	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 30},
+		   sizeof(struct timeval));
 	FILE *out = fdopen(fd, "w");
 	setvbuf(out, buffer, _IOFBF, sizeof(buffer));
 	return out;

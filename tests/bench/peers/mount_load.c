@@ -1,4 +1,5 @@
-/* mount_load DIR OPERATION CLIENTS SECONDS: prints how many operations a second the file system answers. With 0 seconds it makes the files. */
+/* mount_load DIR OPERATION CLIENTS SECONDS: prints how many operations a second the file system
+ * answers. With 0 seconds it makes the files. */
 #include "tests/bench/load.h"
 
 #include <err.h>
@@ -22,7 +23,8 @@ int main(int argc, char **argv)
 	if (clients < 1 || clients > BENCH_CLIENTS_MAX || op > BENCH_READDIR)
 		errx(2, "usage: mount_load DIR read|create|overwrite|stat|readdir CLIENTS SECONDS");
 	double seconds = strtod(argv[4], NULL);
-	int error = seconds > 0 ? bench_load_run(argv[1], op, (unsigned)clients, seconds, &result) : bench_load_prepare(argv[1]);
+	int error = seconds > 0 ? bench_load_run(argv[1], op, (unsigned)clients, seconds, &result)
+				: bench_load_prepare(argv[1]);
 	if (error)
 		errx(1, "%s: %s", argv[1], strerror(-error));
 	if (seconds > 0)

@@ -42,16 +42,22 @@ static struct cluster *serving_cluster(void)
 }
 
 /* `weights` may be NULL. */
-static struct client *client_of(const struct cluster *c, enum balance_policy policy, const char *const *weights)
+static struct client *client_of(const struct cluster *c, enum balance_policy policy,
+				const char *const *weights)
 {
 	char endpoints[256] = "";
 	char why[256] = "";
 	struct client *client = NULL;
 	size_t at = 0;
 	for (int i = 0; i < NODES; i++)
-		at += (size_t)snprintf(endpoints + at, sizeof(endpoints) - at, "%s127.0.0.1:%d%s", i ? "," : "", c->nodes[i].client_port,
+		at += (size_t)snprintf(endpoints + at, sizeof(endpoints) - at, "%s127.0.0.1:%d%s",
+				       i ? "," : "", c->nodes[i].client_port,
 				       weights ? weights[i] : "");
-	struct client_config config = {.endpoints = endpoints, .policy = policy, .timeout_ns = TIMEOUT_NS, .seed = 7, .secret = secret};
+	struct client_config config = {.endpoints = endpoints,
+				       .policy = policy,
+				       .timeout_ns = TIMEOUT_NS,
+				       .seed = 7,
+				       .secret = secret};
 	if (client_open(&config, &client, why, sizeof(why)) < 0)
 		cluster_fail("client_open: %s", why);
 	return client;
@@ -86,7 +92,8 @@ static void read_done(struct client_call *call)
 	if (call->error != 0 || r->error != 0 || r->kvs_count != 1 || r->kvs[0].value.size != 5 ||
 	    memcmp(r->kvs[0].value.data, "value", 5) != 0) {
 		reads.failed++;
-		snprintf(reads.why, sizeof(reads.why), "error %d, response %d: %s", call->error, call->error ? 0 : r->error, call->why);
+		snprintf(reads.why, sizeof(reads.why), "error %d, response %d: %s", call->error,
+			 call->error ? 0 : r->error, call->why);
 	}
 	client_call_done(call);
 	if (reads.to_submit > 0)
@@ -94,12 +101,14 @@ static void read_done(struct client_call *call)
 }
 
 /* READS reads with `outstanding` at a time; calls at_third(ctx) after a third of them. */
-static void read_all(struct client *client, int flags, int outstanding, void (*at_third)(void *ctx), void *ctx)
+static void read_all(struct client *client, int flags, int outstanding, void (*at_third)(void *ctx),
+		     void *ctx)
 {
 	static struct client_call calls[OUTSTANDING];
 	memset(&reads, 0, sizeof(reads));
 	reads.client = client;
-	reads.request = (struct rpc_request){.type = REQUEST_GET, .flags = (uint8_t)flags, .key = {"k", 1}};
+	reads.request =
+		(struct rpc_request){.type = REQUEST_GET, .flags = (uint8_t)flags, .key = {"k", 1}};
 	reads.to_submit = READS;
 	for (int i = 0; i < outstanding; i++)
 		submit_next(&calls[i]);
@@ -126,8 +135,9 @@ static void expect_share(const struct client *client, const int *want, int toler
 {
 	for (int i = 0; i < NODES; i++)
 		if (abs(answered(client, i) - want[i]) > tolerance)
-			cluster_fail("shares %d %d %d, wanted %d %d %d", answered(client, 0), answered(client, 1), answered(client, 2),
-				     want[0], want[1], want[2]);
+			cluster_fail("shares %d %d %d, wanted %d %d %d", answered(client, 0),
+				     answered(client, 1), answered(client, 2), want[0], want[1],
+				     want[2]);
 }
 
 static void round_robin_gives_each_endpoint_a_third(void **state)
@@ -140,8 +150,9 @@ static void round_robin_gives_each_endpoint_a_third(void **state)
 		double begin = now_seconds();
 		read_all(client, flags, OUTSTANDING, NULL, NULL);
 		expect_share(client, want, READS / 3 / 20);
-		note("round robin, %s: %d %d %d in %.2f s", flags ? "serial" : "linearizable", answered(client, 0), answered(client, 1),
-		     answered(client, 2), now_seconds() - begin);
+		note("round robin, %s: %d %d %d in %.2f s", flags ? "serial" : "linearizable",
+		     answered(client, 0), answered(client, 1), answered(client, 2),
+		     now_seconds() - begin);
 		client_close(client);
 	}
 }
@@ -201,7 +212,8 @@ static void least_connections_goes_away_from_a_slow_endpoint(void **state)
 	read_all(client, REQUEST_SERIAL, OUTSTANDING, NULL, NULL);
 	atomic_store(&s.over, true);
 	pthread_join(thread, NULL);
-	note("least connections: %d %d %d, n%d was slow", answered(client, 0), answered(client, 1), answered(client, 2), slow + 1);
+	note("least connections: %d %d %d, n%d was slow", answered(client, 0), answered(client, 1),
+	     answered(client, 2), slow + 1);
 	assert_true(answered(client, slow) < READS / 6);
 	client_close(client);
 }
@@ -222,8 +234,11 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 	(void)state;
 	struct cluster *c = serving_cluster();
 	for (int policy = BALANCE_ROUND_ROBIN; policy <= BALANCE_WEIGHTED; policy++) {
-		/* The leader too: then the others must elect before a linearizable read can be answered. */
-		struct killing k = {c, policy == BALANCE_ROUND_ROBIN ? cluster_leader(c) : (cluster_leader(c) + 1) % NODES};
+		/* The leader too: then the others must elect before a linearizable read can be
+		 * answered. */
+		struct killing k = {c, policy == BALANCE_ROUND_ROBIN
+					       ? cluster_leader(c)
+					       : (cluster_leader(c) + 1) % NODES};
 		struct client *client = client_of(c, (enum balance_policy)policy, NULL);
 		read_all(client, 0, OUTSTANDING, kill_it, &k);
 		client_close(client);
@@ -236,8 +251,10 @@ int main(void)
 {
 #define STORY(f) cmocka_unit_test_teardown(f, end_cluster)
 	const struct CMUnitTest tests[] = {
-		STORY(round_robin_gives_each_endpoint_a_third),  STORY(random_gives_each_endpoint_about_a_third),
-		STORY(weighted_gives_each_endpoint_its_weight),  STORY(least_connections_goes_away_from_a_slow_endpoint),
+		STORY(round_robin_gives_each_endpoint_a_third),
+		STORY(random_gives_each_endpoint_about_a_third),
+		STORY(weighted_gives_each_endpoint_its_weight),
+		STORY(least_connections_goes_away_from_a_slow_endpoint),
 		STORY(no_read_fails_when_an_endpoint_is_killed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

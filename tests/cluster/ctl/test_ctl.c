@@ -12,21 +12,23 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Runs tallyctl against the first node's DATA and expects its exit status and, unless `out` is NULL, exactly this on stdout. A status other
- * than 0 must come with one line on stderr. */
-#define expect(c, status_wanted, out_wanted, ...)                                                                                          \
-	do {                                                                                                                               \
-		struct run_result r_;                                                                                                      \
-		tallyctl(c, 0, &r_, __VA_ARGS__, NULL);                                                                                    \
-		check_result(&r_, __LINE__, status_wanted, out_wanted);                                                                    \
+/* Runs tallyctl against the first node's DATA and expects its exit status and, unless `out` is
+ * NULL, exactly this on stdout. A status other than 0 must come with one line on stderr. */
+#define expect(c, status_wanted, out_wanted, ...)                                                  \
+	do {                                                                                       \
+		struct run_result r_;                                                              \
+		tallyctl(c, 0, &r_, __VA_ARGS__, NULL);                                            \
+		check_result(&r_, __LINE__, status_wanted, out_wanted);                            \
 	} while (0)
 
 static void check_result(struct run_result *r, int line, int status, const char *out)
 {
 	const char *end = strchr(r->err, '\n');
 	bool one_line = end && end[1] == '\0';
-	if (r->status != status || (out && strcmp(r->out, out) != 0) || (status == 0 ? r->err_size != 0 : !one_line))
-		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status, r->out, r->err);
+	if (r->status != status || (out && strcmp(r->out, out) != 0) ||
+	    (status == 0 ? r->err_size != 0 : !one_line))
+		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status,
+			     r->out, r->err);
 	run_done(r);
 }
 
@@ -39,7 +41,8 @@ static void keys_and_files_are_the_same_thing(void **state)
 	assert_true(file_is(path("%s/config/app", m), "one"));
 	assert_int_equal(file_write(path("%s/config/app", m), "two\n"), 0);
 	expect(c, 0, "two\n", "get", "config/app");
-	expect(c, 0, "one", "get", "config/app", "--rev", path("%d", (int)node_number(c, 0, "revision") - 1));
+	expect(c, 0, "one", "get", "config/app", "--rev",
+	       path("%d", (int)node_number(c, 0, "revision") - 1));
 	expect(c, 0, NULL, "del", "config/app");
 	assert_int_equal(try_open(path("%s/config/app", m), O_RDONLY), -ENOENT);
 	assert_int_equal(rmdir(path("%s/config", m)), 0);
@@ -82,11 +85,14 @@ static void a_history_tells_puts_and_deletes(void **state)
 	run_done(&r);
 }
 
-static void expect_on_terminal(struct cluster *c, const char *environment, const char *arguments, const char *text)
+static void expect_on_terminal(struct cluster *c, const char *environment, const char *arguments,
+			       const char *text)
 {
 	struct terminal t;
 	const char *const argv[] = {"sh", "-c",
-				    path("%s %s --endpoints %s %s", environment, tallyctl_binary(), c->nodes[0].data, arguments), NULL};
+				    path("%s %s --endpoints %s %s", environment, tallyctl_binary(),
+					 c->nodes[0].data, arguments),
+				    NULL};
 	assert_int_equal(terminal_start(&t, ".", c->dir, argv), 0);
 	if (!terminal_shows(&t, text, CLUSTER_WAIT_MS))
 		cluster_fail("%s shows: %s", arguments, t.text ? t.text : "");
@@ -100,7 +106,8 @@ static void a_terminal_gets_headings_colours_and_no_control_characters(void **st
 	expect(c, 0, NULL, "put", "k", "22");
 	int first = (int)node_number(c, 0, "revision");
 	expect(c, 0, NULL, "del", "k");
-	expect_on_terminal(c, "NO_COLOR=1", "history k", path("REV  WHAT    SIZE  MODIFIED\r\n%3d  put        2  2", first));
+	expect_on_terminal(c, "NO_COLOR=1", "history k",
+			   path("REV  WHAT    SIZE  MODIFIED\r\n%3d  put        2  2", first));
 	expect_on_terminal(c, "TERM=dumb", "history k", "  delete\r\n");
 	expect_on_terminal(c, "NO_COLOR=", "history k", "  \033[31mdelete\033[0m\r\n");
 	expect_on_terminal(c, "NO_COLOR=1", "member list", "ID                NAME  ADDRESS");
@@ -114,8 +121,11 @@ static void only_a_terminal_gets_progress_bars(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	expect(c, 0, NULL, "put", "k", "v");
-	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir), "\rsaving [########################################] 100% ");
-	expect_on_terminal(c, "stty cols 40;", path("snapshot restore %s/snap %s/a", c->dir, c->dir), "\rrestoring [#####] 100% ");
+	expect_on_terminal(c, "", path("snapshot save %s/snap", c->dir),
+			   "\rsaving [########################################] 100% ");
+	expect_on_terminal(c, "stty cols 40;",
+			   path("snapshot restore %s/snap %s/a", c->dir, c->dir),
+			   "\rrestoring [#####] 100% ");
 	expect(c, 0, NULL, "snapshot", "save", path("%s/snap2", c->dir));
 	expect(c, 0, NULL, "snapshot", "restore", path("%s/snap2", c->dir), path("%s/b", c->dir));
 }
@@ -140,8 +150,14 @@ static void each_kind_of_failure_has_its_exit_status(void **state)
 	expect(c, 2, "", "get", "k", "--rev", "soon");
 	expect(c, 2, "", "get", "k", "--nonsense");
 	expect(c, 2, "", "--balance", "dice", "get", "k");
-	const char *const nobody[] = {
-		tallyctl_binary(), "--endpoints", path("127.0.0.1:%d", free_port()), "--timeout", "300ms", "get", "k", NULL};
+	const char *const nobody[] = {tallyctl_binary(),
+				      "--endpoints",
+				      path("127.0.0.1:%d", free_port()),
+				      "--timeout",
+				      "300ms",
+				      "get",
+				      "k",
+				      NULL};
 	run_command(&r, nobody, NULL, 0, CLUSTER_WAIT_MS);
 	assert_true(r.seconds < 2);
 	check_result(&r, __LINE__, 3, "");
@@ -158,7 +174,15 @@ static void large_values_pass_in_both_directions(void **state)
 	srandom(5);
 	for (size_t i = 0; i < size; i++)
 		value[i] = (char)random();
-	const char *const put[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "--timeout", "30s", "put", "big", "-", NULL};
+	const char *const put[] = {tallyctl_binary(),
+				   "--endpoints",
+				   c->nodes[0].data,
+				   "--timeout",
+				   "30s",
+				   "put",
+				   "big",
+				   "-",
+				   NULL};
 	run_command(&r, put, value, size, CLUSTER_WAIT_MS);
 	check_result(&r, __LINE__, 0, NULL);
 	for (int i = 0; i < 3; i++) {
@@ -180,7 +204,8 @@ static void large_values_pass_in_both_directions(void **state)
 static bool misses_its_leader(void *ctx)
 {
 	char health[400];
-	return node_field(ctx, 0, "health", health, sizeof(health)) && strncmp(health, "no leader", 9) == 0;
+	return node_field(ctx, 0, "health", health, sizeof(health)) &&
+	       strncmp(health, "no leader", 9) == 0;
 }
 
 static void status_and_health_answer_without_a_quorum(void **state)
@@ -195,7 +220,8 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	expect(c, 0, NULL, "put", "k", "v");
 	expect(c, 0, NULL, "endpoint", "health");
 	const char *endpoint = path("127.0.0.1:%d", c->nodes[0].client_port);
-	const char *const tcp[] = {tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
+	const char *const tcp[] = {
+		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "k", NULL};
 	run_command(&r, tcp, NULL, 0, CLUSTER_WAIT_MS);
 	check_result(&r, __LINE__, 0, "v");
 	cluster_agree(c);
@@ -214,7 +240,8 @@ static void status_and_health_answer_without_a_quorum(void **state)
 		cluster_fail("n1 does not miss its leader");
 	tallyctl(c, 0, &r, "endpoint", "health", NULL);
 	assert_int_equal(r.status, 1);
-	assert_non_null(strstr(r.out, " unhealthy: no leader: a majority of the 3 members does not answer\n"));
+	assert_non_null(strstr(
+		r.out, " unhealthy: no leader: a majority of the 3 members does not answer\n"));
 	assert_true(r.seconds < 1);
 	run_done(&r);
 }

@@ -1,4 +1,5 @@
-/* Leases, locks and elections through tallyctl: they end in time and not before, whoever leads, and hold one at a time. */
+/* Leases, locks and elections through tallyctl: they end in time and not before, whoever leads, and
+ * hold one at a time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -53,7 +54,13 @@ static void a_key_goes_with_its_lease_and_not_before(void **state)
 	put_with(c, 1, "dir/k", grant(c, 0, "2"));
 	const char *lease = grant(c, 1, "2");
 	put_with(c, 1, "kept", lease);
-	const char *const keepalive[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "lease", "keepalive", lease, NULL};
+	const char *const keepalive[] = {tallyctl_binary(),
+					 "--endpoints",
+					 c->nodes[0].data,
+					 "lease",
+					 "keepalive",
+					 lease,
+					 NULL};
 	int pid = run_spawn(keepalive, path("%s/keepalive", c->dir));
 	assert_true(pid > 0);
 	assert_true(is_there((void *)key));
@@ -103,10 +110,10 @@ static void twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time(void **st
 	for (int i = 0; i < CONTENDERS; i++) {
 		const struct cluster_node *n = &c->nodes[i % 3];
 		const char *counter = path("%s/counter", n->mount);
-		const char *script =
-			path("for i in $(seq %d); do %s --endpoints %s --timeout 20s lock locks/one sh -c 'n=$(cat %s) && echo "
-			     "$((n+1)) >%s' || exit 1; done",
-			     each, tallyctl_binary(), n->data, counter, counter);
+		const char *script = path("for i in $(seq %d); do %s --endpoints %s --timeout 20s "
+					  "lock locks/one sh -c 'n=$(cat %s) && echo "
+					  "$((n+1)) >%s' || exit 1; done",
+					  each, tallyctl_binary(), n->data, counter, counter);
 		const char *const argv[] = {"sh", "-c", script, NULL};
 		pids[i] = run_spawn(argv, path("%s/contender%d", c->dir, i));
 		assert_true(pids[i] > 0);
@@ -117,7 +124,8 @@ static void twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time(void **st
 			cluster_fail("contender %d ended with %d: %s", i, status,
 				     file_load(path("%s/contender%d", c->dir, i), &(size_t){0}));
 	}
-	assert_true(file_is(path("%s/counter", c->nodes[1].mount), path("%d\n", CONTENDERS * each)));
+	assert_true(
+		file_is(path("%s/counter", c->nodes[1].mount), path("%d\n", CONTENDERS * each)));
 	/* All of them have given it back. */
 	char names[256];
 	dir_names(path("%s/locks/one", c->nodes[2].mount), names, sizeof(names));
@@ -136,7 +144,14 @@ static void a_lock_whose_holder_died_is_free_after_its_time(void **state)
 	struct cluster *c = cluster_up(1, NULL);
 	struct run_result r;
 	const char *log = path("%s/holder", c->dir);
-	const char *const holder[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "lock", "l", "--ttl", "2", NULL};
+	const char *const holder[] = {tallyctl_binary(),
+				      "--endpoints",
+				      c->nodes[0].data,
+				      "lock",
+				      "l",
+				      "--ttl",
+				      "2",
+				      NULL};
 	int pid = run_spawn(holder, log);
 	assert_true(pid > 0);
 	assert_true(wait_until(has_said_it, (void *)log, CLUSTER_WAIT_MS));
@@ -158,7 +173,8 @@ static bool somebody_won(void *ctx)
 {
 	struct election *e = ctx;
 	for (e->winner = 0; e->winner < 3; e->winner++)
-		if (!e->over[e->winner] && has_said_it((void *)path("%s/elect%d", e->cluster->dir, e->winner)))
+		if (!e->over[e->winner] &&
+		    has_said_it((void *)path("%s/elect%d", e->cluster->dir, e->winner)))
 			return true;
 	return false;
 }
@@ -170,8 +186,9 @@ static void elections_have_one_winner_and_then_the_next(void **state)
 	int pids[3];
 	struct election e = {.cluster = c};
 	for (int i = 0; i < 3; i++) {
-		const char *const argv[] = {tallyctl_binary(),      "--endpoints", c->nodes[i].data, "elect", "boss",
-					    path("candidate%d", i), NULL};
+		const char *const argv[] = {
+			tallyctl_binary(),      "--endpoints", c->nodes[i].data, "elect", "boss",
+			path("candidate%d", i), NULL};
 		pids[i] = run_spawn(argv, path("%s/elect%d", c->dir, i));
 		assert_true(pids[i] > 0);
 	}
@@ -179,7 +196,8 @@ static void elections_have_one_winner_and_then_the_next(void **state)
 		int status;
 		assert_true(wait_until(somebody_won, &e, CLUSTER_WAIT_MS));
 		for (int i = 0; i < 3; i++)
-			assert_true(i == e.winner || e.over[i] || file_is(path("%s/elect%d", c->dir, i), ""));
+			assert_true(i == e.winner || e.over[i] ||
+				    file_is(path("%s/elect%d", c->dir, i), ""));
 		e.over[e.winner] = true;
 		assert_int_equal(kill(pids[e.winner], SIGTERM), 0);
 		assert_true(run_wait(pids[e.winner], CLUSTER_WAIT_MS, &status));

@@ -20,17 +20,18 @@ static int pid;
 static char said[8192];
 static size_t seen;
 
-#define shell(...)                                                                                                                         \
-	do {                                                                                                                               \
-		struct run_result r_;                                                                                                      \
-		run_shell(&r_, "cd %s && %s", c->nodes[0].mount, path(__VA_ARGS__));                                                       \
-		assert_int_equal(r_.status, 0);                                                                                            \
-		run_done(&r_);                                                                                                             \
+#define shell(...)                                                                                 \
+	do {                                                                                       \
+		struct run_result r_;                                                              \
+		run_shell(&r_, "cd %s && %s", c->nodes[0].mount, path(__VA_ARGS__));               \
+		assert_int_equal(r_.status, 0);                                                    \
+		run_done(&r_);                                                                     \
 	} while (0)
 
 static bool has_said(void *text)
 {
-	return file_read(path("%s/said", c->dir), said, sizeof(said)) > 0 && strstr(said + seen, text);
+	return file_read(path("%s/said", c->dir), said, sizeof(said)) > 0 &&
+	       strstr(said + seen, text);
 }
 
 /* Waits for the text. No run may be reported before it. */
@@ -40,7 +41,8 @@ static void await(const char *text)
 	snprintf(wanted, sizeof(wanted), "%s", text);
 	if (!wait_until(has_said, wanted, CLUSTER_WAIT_MS))
 		cluster_fail("on-change does not say %s, but: %s", wanted, said + seen);
-	const char *found = strstr(said + seen, wanted), *run = strstr(said + seen, "{\"revision\"");
+	const char *found = strstr(said + seen, wanted),
+		   *run = strstr(said + seen, "{\"revision\"");
 	if (run && run < found)
 		cluster_fail("a run too many before %s: %s", wanted, said + seen);
 	seen = (size_t)(found - said) + strlen(wanted);
@@ -109,14 +111,17 @@ static void an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree(v
 	(void)state;
 	start("30s", "50ms", NULL, "echo files: $(ls conf/ | wc -l); " HOLD);
 	int first = change_and_hold();
-	shell("cd %s && mkdir new && for i in $(seq 40); do echo $i > new/$i; done && rsync -a new/ conf/ && echo > conf/last", c->dir);
+	shell("cd %s && mkdir new && for i in $(seq 40); do echo $i > new/$i; done && rsync -a "
+	      "new/ conf/ && echo > conf/last",
+	      c->dir);
 	int last = revision();
 	shell("echo other > etc/config");
 	let_go();
 	await_run(first, "ran", 0);
 	await("files: 42\n");
 	await_run(last, "ran", 0);
-	shell("%s --endpoints %s --timeout 30s rollback etc %d", tallyctl_binary(), c->nodes[0].data, first);
+	shell("%s --endpoints %s --timeout 30s rollback etc %d", tallyctl_binary(),
+	      c->nodes[0].data, first);
 	await("files: 1\n");
 	await_run(revision(), "ran", 0);
 	shell("mv etc gone");

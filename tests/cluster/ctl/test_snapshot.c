@@ -40,13 +40,16 @@ static bool wrote_fifty(void *ctx)
 	return atomic_load(&w->done) >= 50;
 }
 
-/* Runs tallyctl without a node; gives stdout, or fails the test unless the status is as expected. */
+/* Runs tallyctl without a node; gives stdout, or fails the test unless the status is as
+ * expected. */
 static const char *ctl(int status, const char *arguments)
 {
 	struct run_result r;
 	run_shell(&r, "'%s' %s", tallyctl_binary(), arguments);
-	if (r.status != status || (status && (r.err_size == 0 || strchr(r.err, '\n') != r.err + r.err_size - 1)))
-		cluster_fail("tallyctl %s: status %d, not %d: %s%s", arguments, r.status, status, r.out, r.err);
+	if (r.status != status ||
+	    (status && (r.err_size == 0 || strchr(r.err, '\n') != r.err + r.err_size - 1)))
+		cluster_fail("tallyctl %s: status %d, not %d: %s%s", arguments, r.status, status,
+			     r.out, r.err);
 	const char *out = intern(status ? r.err : r.out);
 	run_done(&r);
 	return out;
@@ -108,7 +111,8 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 		large[i] = (char)(i * 2654435761u >> 13);
 	write_history(m, large, large_size);
 	unsigned long long revision = node_number(c, 0, "revision");
-	const char *file = strdup(path("%s/snapshot", c->dir)), *data = strdup(path("%s/restored", c->dir));
+	const char *file = strdup(path("%s/snapshot", c->dir)),
+		   *data = strdup(path("%s/restored", c->dir));
 	int locked = lock_file(path("%s/dir/a", m));
 	save(c, 0, file);
 	close(locked);
@@ -120,7 +124,8 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	assert_int_equal(file_write(path("%s/dir/a", m), "after the snapshot"), 0);
 	/* An empty directory may be there, for its owner's or its place's sake. */
 	assert_int_equal(mkdir(data, 0700), 0);
-	assert_int_equal(number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision"), revision);
+	assert_int_equal(number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision"),
+			 revision);
 	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s", file, data)), "exists"));
 	start_on(c, 0, data);
 	close(lock_file(path("%s/dir/a", m)));
@@ -144,7 +149,8 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	free((char *)data);
 }
 
-/* The restored node has the name of the one that wrote, whose operations counted higher: none of its own may be taken for old. */
+/* The restored node has the name of the one that wrote, whose operations counted higher: none of
+ * its own may be taken for old. */
 static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(void **state)
 {
 	(void)state;
@@ -173,7 +179,8 @@ static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(v
 		there++;
 	/* The one under way may be in, published or not yet. */
 	if (there < before || there > after + 1)
-		cluster_fail("%d files are in the snapshot; %d were there before it, %d after it", there, before, after);
+		cluster_fail("%d files are in the snapshot; %d were there before it, %d after it",
+			     there, before, after);
 	assert_int_equal(access(path("%s/w/%d", m, there + 1), F_OK), -1);
 	for (int n = 0; n < 5; n++)
 		assert_int_equal(file_write(path("%s/new%d", m, n), "x"), 0);
@@ -192,7 +199,8 @@ static void a_changed_file_is_refused_with_one_line(void **state)
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size), 0);
 	assert_non_null(strstr(ctl(1, path("snapshot status %s", file)), "is damaged"));
-	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s/restored", file, c->dir)), "is damaged"));
+	assert_non_null(strstr(ctl(1, path("snapshot restore %s %s/restored", file, c->dir)),
+			       "is damaged"));
 	assert_int_equal(access(path("%s/restored", c->dir), F_OK), -1);
 	bytes[size / 2] ^= 1;
 	assert_int_equal(file_put(file, O_TRUNC, bytes, size - 5), 0);
@@ -216,7 +224,8 @@ static void without_a_majority_a_serial_snapshot_can_still_be_had(void **state)
 	run_done(&r);
 	assert_int_equal(access(path("%s/no", c->dir), F_OK), -1);
 	assert_int_equal(access(path("%s/no.tmp", c->dir), F_OK), -1);
-	tallyctl(c, 0, &r, "snapshot", "save", path("%s/yes", c->dir), "--consistency", "serial", NULL);
+	tallyctl(c, 0, &r, "snapshot", "save", path("%s/yes", c->dir), "--consistency", "serial",
+		 NULL);
 	assert_int_equal(r.status, 0);
 	assert_int_equal(number_in(r.out, "keys"), 1);
 	run_done(&r);

@@ -33,13 +33,15 @@ static void await(struct terminal *t, const char *pattern)
 	bool found = terminal_until(t, matches, &a, CLUSTER_WAIT_MS);
 	regfree(&a.pattern);
 	if (!found)
-		cluster_fail("no %s in: %s", pattern, t->text ? t->text + (t->size > 1200 ? t->size - 1200 : 0) : "");
+		cluster_fail("no %s in: %s", pattern,
+			     t->text ? t->text + (t->size > 1200 ? t->size - 1200 : 0) : "");
 }
 
 static void watch(struct cluster *c, struct terminal *t, const char *output)
 {
-	const char *const argv[] = {"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[0].data,
-				    "status", "--watch",    "--output",        output,        NULL};
+	const char *const argv[] = {
+		"env",    "NO_COLOR=1", tallyctl_binary(), "--endpoints", c->nodes[0].data,
+		"status", "--watch",    "--output",        output,        NULL};
 	assert_int_equal(terminal_start(t, ".", c->dir, argv), 0);
 }
 
@@ -62,13 +64,20 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	cluster_start(c);
 	watch(c, &table, "text");
 	watch(c, &json, "json");
-	await(&table, "\033\\[H\033\\[J.*Z, as seen by n1\r\nNAME +STATE +ROLE +LAG +CATCH-UP +CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
+	await(&table, "\033\\[H\033\\[J.*Z, as seen by n1\r\nNAME +STATE +ROLE +LAG +CATCH-UP "
+		      "+CLOCK +VERSION +DATA +DISK-FREE +HEARD\r$");
 	await(&table, "^n[123] +up +leader +0 ");
-	await(&table, "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE " +[0-2]s\r$");
-	await(&json, "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\",\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
-		     "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+\",\"health\":\"ok\",\"revision\":[0-9]+,"
-		     "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},\"version\":\"" TALLYFS_VERSION "\","
-		     "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,\"heard_ms\":[0-9]+\\}\\]\\}\r$");
+	await(&table,
+	      "^n3 +up +(leader|follower) +0 +- +\\+9[45]\\.[0-9]s +" TALLYFS_VERSION SIZE SIZE
+	      " +[0-2]s\r$");
+	await(&json, "^\\{\"cluster_id\":\"[0-9a-f]+\",\"node\":\"n1\",\"leader\":\"n[123]\","
+		     "\"members\":\\[.*\\},\\{\"id\":\"[0-9a-f]+\","
+		     "\"name\":\"n3\",\"address\":\"[0-9.:]+\",\"state\":\"up\",\"role\":\"[a-z]+"
+		     "\",\"health\":\"ok\",\"revision\":[0-9]+,"
+		     "\"lag\":0,\"catch_up_percent\":null,\"clock_offset_ms\":9[45][0-9]{3},"
+		     "\"version\":\"" TALLYFS_VERSION "\","
+		     "\"data_bytes\":[0-9]+,\"disk_free_bytes\":[0-9]+,\"disk_bytes\":[0-9]+,"
+		     "\"heard_ms\":[0-9]+\\}\\]\\}\r$");
 	interrupt(&json);
 	node_kill(c, 2);
 	for (int i = 0; i < 10; i++)
@@ -101,6 +110,7 @@ static int teardown(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(one_node_shows_all_members_also_without_a_majority, teardown)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+		one_node_shows_all_members_also_without_a_majority, teardown)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,16 +20,18 @@
 
 static struct cluster *c;
 
-/* A script runs in the cluster's directory. It has the mounts $m1 to $m3, and tallyctl as ctl1 to ctl3. */
+/* A script runs in the cluster's directory. It has the mounts $m1 to $m3, and tallyctl as ctl1 to
+ * ctl3. */
 static void script_run(struct run_result *r, const char *script)
 {
 	char text[8192];
-	int size =
-		snprintf(text, sizeof(text), "set -e; umask 022; export LC_ALL=C; ctl=$(realpath %s); cd %s\n", tallyctl_binary(), c->dir);
+	int size = snprintf(text, sizeof(text),
+			    "set -e; umask 022; export LC_ALL=C; ctl=$(realpath %s); cd %s\n",
+			    tallyctl_binary(), c->dir);
 	for (int i = 0; i < c->count; i++)
 		size += snprintf(text + size, sizeof(text) - (size_t)size,
-				 "m%d=%s; ctl%d() { $ctl --timeout 30s --endpoints %s \"$@\"; }\n", i + 1, c->nodes[i].mount, i + 1,
-				 c->nodes[i].data);
+				 "m%d=%s; ctl%d() { $ctl --timeout 30s --endpoints %s \"$@\"; }\n",
+				 i + 1, c->nodes[i].mount, i + 1, c->nodes[i].data);
 	snprintf(text + size, sizeof(text) - (size_t)size, "%s", script);
 	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
 }
@@ -48,7 +50,8 @@ static void refuses(const char *script, int status, const char *words)
 {
 	struct run_result r;
 	script_run(&r, script);
-	if (r.status != status || r.out_size > 0 || !strstr(r.err, words) || strchr(r.err, '\n') != r.err + r.err_size - 1)
+	if (r.status != status || r.out_size > 0 || !strstr(r.err, words) ||
+	    strchr(r.err, '\n') != r.err + r.err_size - 1)
 		cluster_fail("%s: status %d, said:\n%s%s", script, r.status, r.out, r.err);
 	run_done(&r);
 }
@@ -73,18 +76,22 @@ static void eventually(const char *script)
 static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **state)
 {
 	(void)state;
-	static const char all[] =
-		"6 n1 root delete d/b\\ c\n5 n3 4711 rename d/a d/b\\ c\n4 n2 root put dx\n3 n3 daemon put d/a\n2 n1 root put d\n";
+	static const char all[] = "6 n1 root delete d/b\\ c\n5 n3 4711 rename d/a d/b\\ c\n4 n2 "
+				  "root put dx\n3 n3 daemon put d/a\n2 n1 root put d\n";
 	c = cluster_up(3, "allow_other," PATIENT);
 	says("umask 0; mkdir $m1/d; cd $m3/d; setpriv --reuid 1 sh -c 'echo x > a'; ctl2 put dx 1;"
 	     "setpriv --reuid 4711 mv a 'b c'; ctl1 del 'd/b c'",
 	     NULL);
 	says("ctl2 log | cut -d' ' -f1,3-", all);
 	says("ctl2 log d/ --limit 3 --since 1h | cut -c1", "6\n5\n3\n");
-	says("ctl2 log 'd/b c' | cut -c1; ctl2 log --since 6 | cut -c1; ctl2 log --since 2100-01-01 --output json", "6\n5\n6\n[]\n");
+	says("ctl2 log 'd/b c' | cut -c1; ctl2 log --since 6 | cut -c1; ctl2 log --since "
+	     "2100-01-01 --output json",
+	     "6\n5\n6\n[]\n");
 	says("ctl2 log dx --output json | sed 's/\"20[^\"]*Z\"/T/'",
-	     "[{\"revision\":4,\"time\":T,\"node\":\"n2\",\"user\":\"root\",\"uid\":0,\"what\":\"put\",\"key\":\"dx\"}]\n");
-	says("t=$(ctl2 log dx --output json | cut -d'\"' -f6); ctl2 log --since $t | cut -c1; ctl2 diff 3 $t --keys-only",
+	     "[{\"revision\":4,\"time\":T,\"node\":\"n2\",\"user\":\"root\",\"uid\":0,\"what\":"
+	     "\"put\",\"key\":\"dx\"}]\n");
+	says("t=$(ctl2 log dx --output json | cut -d'\"' -f6); ctl2 log --since $t | cut -c1; ctl2 "
+	     "diff 3 $t --keys-only",
 	     "6\n5\n4\nadded   dx\n");
 	refuses("ctl1 log nothing", 1, "no change");
 	refuses("ctl1 log --since yesterday", 2, "--since");
@@ -95,7 +102,8 @@ static void the_log_names_node_and_user_for_as_long_as_the_history_lasts(void **
 		assert_int_equal(node_end(c, i), 0);
 	dir_remove(c->nodes[0].data);
 	says(path("$ctl snapshot restore saved %s", c->nodes[0].data), NULL);
-	snprintf(c->nodes[0].cluster, sizeof(c->nodes[0].cluster), "n1=127.0.0.1:%d", c->nodes[0].port);
+	snprintf(c->nodes[0].cluster, sizeof(c->nodes[0].cluster), "n1=127.0.0.1:%d",
+		 c->nodes[0].port);
 	node_start(c, 0);
 	says("ctl1 log | cut -d' ' -f1,3-", all);
 	says("ctl1 compact 4 >/dev/null; ctl1 log | cut -c1", "6\n5\n");
@@ -108,29 +116,39 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 {
 	(void)state;
 	c = cluster_up(1, PATIENT);
-	says("mkdir -p a/dir/sub a/empty; cd a; seq 3 > conf; echo same > same; seq 3000 > medium; seq 200000 > large; echo x > dir/sub/x;"
-	     "ln medium hard; ln -s conf link; mkfifo fifo; truncate -s 100000 holes; chown 7:8 conf; chmod 4750 large; cd ..; cp -a a b; "
+	says("mkdir -p a/dir/sub a/empty; cd a; seq 3 > conf; echo same > same; seq 3000 > medium; "
+	     "seq 200000 > large; echo x > dir/sub/x;"
+	     "ln medium hard; ln -s conf link; mkfifo fifo; truncate -s 100000 holes; chown 7:8 "
+	     "conf; chmod 4750 large; cd ..; cp -a a b; "
 	     "cd b;"
-	     "sed -i s/2/two/ conf; chmod 600 conf; seq 2 9000 > medium; echo >> large; rm -r dir fifo; echo > dir; mkdir fifo .git; ln "
+	     "sed -i s/2/two/ conf; chmod 600 conf; seq 2 9000 > medium; echo >> large; rm -r dir "
+	     "fifo; echo > dir; mkdir fifo .git; ln "
 	     "-sf same link",
 	     "");
-	says("ctl1 publish a etc/t; " DIFFERENCES "-t a/ $m1/etc/t", "revision 2\n13 added, 0 changed, 0 deleted\n");
+	says("ctl1 publish a etc/t; " DIFFERENCES "-t a/ $m1/etc/t",
+	     "revision 2\n13 added, 0 changed, 0 deleted\n");
 	says("touch a/same; ctl1 publish a/ etc/t/", "revision 2\nnothing to change\n");
-	static const char changes[] = "changed etc/t/conf (content, mode 0644 -> 0600)\nchanged etc/t/dir (type)\ndeleted etc/t/dir/sub\n"
-				      "deleted etc/t/dir/sub/x\nchanged etc/t/fifo (type)\nchanged etc/t/hard (content)\n"
-				      "changed etc/t/large (content)\nchanged etc/t/link (content)\nchanged etc/t/medium (content)\n";
+	static const char changes[] =
+		"changed etc/t/conf (content, mode 0644 -> 0600)\nchanged etc/t/dir "
+		"(type)\ndeleted etc/t/dir/sub\n"
+		"deleted etc/t/dir/sub/x\nchanged etc/t/fifo (type)\nchanged etc/t/hard (content)\n"
+		"changed etc/t/large (content)\nchanged etc/t/link (content)\nchanged etc/t/medium "
+		"(content)\n";
 	says("ctl1 publish b etc/t --exclude .git --dry-run", changes);
-	says("ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output json; rmdir b/.git",
+	says("ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output json; "
+	     "rmdir b/.git",
 	     "{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0}\n");
 	eventually("test -f $m1/etc/t/dir"); /* the kernel knew it as a directory */
 	says(DIFFERENCES "b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	says("ctl1 diff 2 --keys-only", changes);
 	says("ctl1 diff 2 3 etc/t/conf",
-	     "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf@2\n+++ etc/t/conf@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
+	     "changed etc/t/conf (content, mode 0644 -> 0600)\n--- etc/t/conf@2\n+++ "
+	     "etc/t/conf@3\n@@ -1,3 +1,3 @@\n 1\n-2\n+two\n 3\n");
 	says("ctl1 rollback etc/t/dir/sub/x 2 --dry-run --output json",
 	     "[{\"what\":\"added\",\"key\":\"etc/t/dir/sub/x\",\"differs\":[],\"old\":null,"
 	     "\"new\":{\"type\":\"file\",\"mode\":\"0644\",\"uid\":0,\"gid\":0,\"size\":2}}]\n");
-	says("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2", "revision 5\n2 added, 7 changed, 1 deleted\n");
+	says("echo > $m1/etc/t/added; ctl1 rollback / 2; ctl1 diff 2",
+	     "revision 5\n2 added, 7 changed, 1 deleted\n");
 	eventually("test -p $m1/etc/t/fifo");
 	says("ctl1 log etc/t/same | cut -c1; ctl1 compact 5 >/dev/null", "2\n");
 	eventually("grep -qx 'deleted_revision: 5' $m1/@status");
@@ -169,18 +187,21 @@ static void the_cluster_undoes_what_is_not_confirmed(void **state)
 	(void)state;
 	c = cluster_up(3, PATIENT);
 	says("mkdir a b; seq 9000 > a/old; echo > b/new; ctl1 publish a t --confirm 1h",
-	     "revision 2\n2 added, 0 changed, 0 deleted\nthe cluster undoes this in 3600 s, unless you run: tallyctl publish confirm 2\n");
+	     "revision 2\n2 added, 0 changed, 0 deleted\nthe cluster undoes this in 3600 s, unless "
+	     "you run: tallyctl publish confirm 2\n");
 	refuses("ctl2 publish b t/below", 1, "revision 2 is unconfirmed");
 	refuses("ctl2 compact 2", 1, "unconfirmed publish");
 	says("grep unconfirmed $m1/@status", "unconfirmed: 2\n");
 	says("ctl2 publish confirm 2; ctl2 lease list", "confirmed revision 2\nfound 0 leases\n");
-	says("(ctl1 publish b t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 lease list", "found 0 leases\n");
+	says("(ctl1 publish b t --confirm 1h; ctl3 rollback t 2) >/dev/null; ctl3 lease list",
+	     "found 0 leases\n");
 
 	int leader = cluster_leader(c), other = (leader + 1) % 3 + 1;
 	says(path("ctl%d publish b t --confirm 2s", leader + 1), NULL);
 	node_kill(c, leader);
 	eventually(path("grep -qx 'revision: 6' $m%d/@status", other));
-	says(path("diff -r a $m%d/t; ctl%d log --since 6 | cut -d' ' -f4-", other, other), "- delete t/new\n- put t/old\n");
+	says(path("diff -r a $m%d/t; ctl%d log --since 6 | cut -d' ' -f4-", other, other),
+	     "- delete t/new\n- put t/old\n");
 	refuses(path("ctl%d publish confirm 5", other), 1, "awaits no confirmation");
 }
 
@@ -189,7 +210,9 @@ static void a_lock_ignores_the_key_that_a_rollback_brought_back(void **state)
 	(void)state;
 	c = cluster_up(1, PATIENT);
 	says("(ctl1 lock l true; ctl1 rollback / 2) >/dev/null; ls $m1/l | wc -l", "1\n");
-	says(path("timeout 30 $ctl --timeout 30s --endpoints %s lock l echo held", c->nodes[0].data), "held\n");
+	says(path("timeout 30 $ctl --timeout 30s --endpoints %s lock l echo held",
+		  c->nodes[0].data),
+	     "held\n");
 }
 
 static void a_restored_cluster_undoes_nothing(void **state)
@@ -208,11 +231,14 @@ static void an_undo_that_cannot_be_done_is_reported(void **state)
 {
 	(void)state;
 	c = cluster_up(1, PATIENT);
-	says("mkdir a; ctl1 put d/t/f 1; ctl1 publish a d/t --confirm 1h; rm -r $m1/d; ctl1 put d 1", NULL);
+	says("mkdir a; ctl1 put d/t/f 1; ctl1 publish a d/t --confirm 1h; rm -r $m1/d; ctl1 put d "
+	     "1",
+	     NULL);
 	refuses("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1, "revision 3 cannot be undone");
 }
 
-/* A cluster without a write is still in the older format. After a restart, a member that is down could have any version. */
+/* A cluster without a write is still in the older format. After a restart, a member that is down
+ * could have any version. */
 static void new_commands_wait_until_all_members_can_apply_them(void **state)
 {
 	(void)state;
@@ -237,19 +263,29 @@ static void a_replaced_inode_raises_inotify_events(void **state)
 	const struct inotify_event *e = (const void *)event;
 	char seen[64] = "";
 	c = cluster_up(1, "inotify," PATIENT);
-	says("mkdir $m1/t a; cd $m1/t; echo 1 > f; echo > g; ln -s f l; cd - >/dev/null; echo 2 > a/f; ln -s x a/l", "");
+	says("mkdir $m1/t a; cd $m1/t; echo 1 > f; echo > g; ln -s f l; cd - >/dev/null; echo 2 > "
+	     "a/f; ln -s x a/l",
+	     "");
 	struct pollfd watch = {.fd = inotify_init1(IN_CLOEXEC), .events = POLLIN};
-	assert_true(inotify_add_watch(watch.fd, path("%s/t", c->nodes[0].mount), IN_CLOSE_WRITE | IN_CREATE | IN_DELETE) >= 0);
+	assert_true(inotify_add_watch(watch.fd, path("%s/t", c->nodes[0].mount),
+				      IN_CLOSE_WRITE | IN_CREATE | IN_DELETE) >= 0);
 	says("ctl1 publish a t", NULL);
-	for (int i = 0; i < 4 && poll(&watch, 1, CLUSTER_WAIT_MS) == 1 && read(watch.fd, event, sizeof(event)) > 0; i++)
-		snprintf(seen + 3 * i, 4, "%c%c ", e->mask & IN_CREATE ? '+' : e->mask & IN_DELETE ? '-' : '~', e->name[0]);
+	for (int i = 0; i < 4 && poll(&watch, 1, CLUSTER_WAIT_MS) == 1 &&
+			read(watch.fd, event, sizeof(event)) > 0;
+	     i++)
+		snprintf(seen + 3 * i, 4, "%c%c ",
+			 e->mask & IN_CREATE   ? '+'
+			 : e->mask & IN_DELETE ? '-'
+					       : '~',
+			 e->name[0]);
 	close(watch.fd);
 	assert_string_equal(seen, "-g ~f -l +l ");
 }
 
 /* --- no mixture --- */
 
-/* While the tree goes from `old` to `fresh`, it reads files in a scattered order, and lists the directory. */
+/* While the tree goes from `old` to `fresh`, it reads files in a scattered order, and lists the
+ * directory. */
 struct looker {
 	pthread_t thread;
 	const char *mount;
@@ -302,7 +338,8 @@ static void change_under_readers(const char *script, const char *old, const char
 	static struct looker lookers[3];
 	bool done = true;
 	for (int i = 0; i < 3; i++) {
-		lookers[i] = (struct looker){.mount = c->nodes[i].mount, .old = old, .fresh = fresh};
+		lookers[i] =
+			(struct looker){.mount = c->nodes[i].mount, .old = old, .fresh = fresh};
 		assert_int_equal(pthread_create(&lookers[i].thread, NULL, look, &lookers[i]), 0);
 	}
 	for (int i = 0; i < 3; i++)
@@ -326,11 +363,14 @@ static void no_reader_on_any_node_sees_a_mixture(void **state)
 	cluster_start(c);
 	says("mkdir a b; touch a/-a a/~a b/-b b/~b", "");
 	for (int i = 0; i < 2 * FILES; i++)
-		assert_int_equal(file_write(path("%s/%s/%d", c->dir, i % 2 ? "a" : "b", i / 2), i % 2 ? "a" : "b"), 0);
+		assert_int_equal(file_write(path("%s/%s/%d", c->dir, i % 2 ? "a" : "b", i / 2),
+					    i % 2 ? "a" : "b"),
+				 0);
 	says("ctl3 publish a t", "revision 2\n5003 added, 0 changed, 0 deleted\n");
 	change_under_readers("ctl1 publish b t", "a", "b");
 	change_under_readers("ctl2 rollback t 2", "b", "a");
-	says("ctl1 log | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2", "   5004 4\n   5004 3\n   5003 2\n5004\n");
+	says("ctl1 log | cut -c1 | uniq -c; ctl1 diff 3 --keys-only | wc -l; ctl1 diff 2",
+	     "   5004 4\n   5004 3\n   5003 2\n5004\n");
 }
 
 int main(void)

@@ -1,4 +1,5 @@
-/* tallyctl txn, as a script uses it, and what it is for: several nodes that change the same keys and lose nothing. */
+/* tallyctl txn, as a script uses it, and what it is for: several nodes that change the same keys
+ * and lose nothing. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -8,21 +9,31 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void run_txn(const struct cluster *c, int node, const char *output, const char *text, struct run_result *r)
+static void run_txn(const struct cluster *c, int node, const char *output, const char *text,
+		    struct run_result *r)
 {
-	const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[node].data, "--output", output, "txn", NULL};
+	const char *const argv[] = {tallyctl_binary(),
+				    "--endpoints",
+				    c->nodes[node].data,
+				    "--output",
+				    output,
+				    "txn",
+				    NULL};
 	run_command(r, argv, text, strlen(text), CLUSTER_WAIT_MS);
 }
 
 /* On success nothing is on stderr; else one line, which begins so. */
-static void expect(const struct cluster *c, int line, const char *text, int status, const char *out, const char *err)
+static void expect(const struct cluster *c, int line, const char *text, int status, const char *out,
+		   const char *err)
 {
 	struct run_result r;
 	run_txn(c, 0, "text", text, &r);
 	const char *end = strchr(r.err, '\n');
-	bool said = status == 0 ? r.err_size == 0 : end && end[1] == '\0' && strncmp(r.err, err, strlen(err)) == 0;
+	bool said = status == 0 ? r.err_size == 0
+				: end && end[1] == '\0' && strncmp(r.err, err, strlen(err)) == 0;
 	if (r.status != status || strcmp(r.out, out) != 0 || !said)
-		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r.status, r.out, r.err);
+		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r.status,
+			     r.out, r.err);
 	run_done(&r);
 }
 
@@ -36,19 +47,24 @@ static void a_transaction_speaks_as_etcdctl_does(void **state)
 	expect(c, __LINE__, create, 0, "SUCCESS\n\nOK\n\nOK\n", "");
 	expect(c, __LINE__, create, 0, "FAILURE\n\ncfg/lock\nmine, with blanks\n", "");
 	assert_true(file_is(path("%s/cfg/lock", c->nodes[0].mount), "mine, with blanks"));
-	expect(c, __LINE__, "value(cfg/other) = x\n\nget nosuch\ndel cfg --recursive\nget cfg/other\ndel nosuch\n", 0,
-	       "SUCCESS\n\n\n3\n\n\n0\n", "");
+	expect(c, __LINE__,
+	       "value(cfg/other) = x\n\nget nosuch\ndel cfg --recursive\nget cfg/other\ndel "
+	       "nosuch\n",
+	       0, "SUCCESS\n\n\n3\n\n\n0\n", "");
 	expect(c, __LINE__, "", 0, "SUCCESS\n", "");
 	expect(c, __LINE__, "mod(k) > 0\nput k v\n", 2, "", "tallyctl: line 2: ");
-	expect(c, __LINE__, "\nput k v\nput k w\n", 1, "", "tallyctl: txn: a key is not valid, or written twice");
+	expect(c, __LINE__, "\nput k v\nput k w\n", 1, "",
+	       "tallyctl: txn: a key is not valid, or written twice");
 	expect(c, __LINE__, "\nput k@12 v\n", 1, "", "tallyctl: k@12: a name reserved");
-	expect(c, __LINE__, "\nput k v\nput k/below v\n", 1, "", "tallyctl: txn: a part of its path is a file");
+	expect(c, __LINE__, "\nput k v\nput k/below v\n", 1, "",
+	       "tallyctl: txn: a part of its path is a file");
 	struct run_result r;
 	run_txn(c, 0, "json", "\nput k v\nget k\ndel nosuch\nget nosuch\n", &r);
 	assert_int_equal(r.status, 0);
-	assert_non_null(strstr(r.out, "\"succeeded\":true,\"responses\":[\n{\"put\":{}},\n{\"get\":{\"kvs\":[{\"key\":\"k\","));
-	assert_non_null(
-		strstr(r.out, "\"value\":\"v\"}],\"count\":1}},\n{\"delete\":{\"deleted\":0}},\n{\"get\":{\"kvs\":[],\"count\":0}}]}\n"));
+	assert_non_null(strstr(r.out, "\"succeeded\":true,\"responses\":[\n{\"put\":{}},\n{\"get\":"
+				      "{\"kvs\":[{\"key\":\"k\","));
+	assert_non_null(strstr(r.out, "\"value\":\"v\"}],\"count\":1}},\n{\"delete\":{\"deleted\":"
+				      "0}},\n{\"get\":{\"kvs\":[],\"count\":0}}]}\n"));
 	run_done(&r);
 }
 
@@ -95,7 +111,8 @@ static bool count_once(struct counting *g)
 		tallyctl(g->cluster, g->node, &r, "get", "counter", NULL);
 		int was = (int)strtol(r.out, NULL, 10);
 		run_done(&r);
-		snprintf(text, sizeof(text), "value(counter) = %d\n\nput counter %d\n", was, was + 1);
+		snprintf(text, sizeof(text), "value(counter) = %d\n\nput counter %d\n", was,
+			 was + 1);
 		run_txn(g->cluster, g->node, "text", text, &r);
 		bool won = r.status == 0 && strncmp(r.out, "SUCCESS", 7) == 0;
 		bool lost = r.status == 0 && strncmp(r.out, "FAILURE", 7) == 0;

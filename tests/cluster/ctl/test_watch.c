@@ -30,10 +30,12 @@ static void wait_for_lines(const char *log, const char *expected)
 	cluster_fail("the watcher said:\n%s\nand not:\n%s", got ? got : "nothing", expected);
 }
 
-static int start_watch(const struct cluster *c, const char *endpoints, const char *log, const char *key, const char *rev)
+static int start_watch(const struct cluster *c, const char *endpoints, const char *log,
+		       const char *key, const char *rev)
 {
 	(void)c;
-	const char *const argv[] = {tallyctl_binary(), "--endpoints", endpoints, "watch", key, "--prefix", "--rev", rev, NULL};
+	const char *const argv[] = {tallyctl_binary(), "--endpoints", endpoints, "watch", key,
+				    "--prefix",        "--rev",       rev,       NULL};
 	int pid = run_spawn(argv, log);
 	assert_true(pid > 0);
 	return pid;
@@ -72,8 +74,9 @@ static void what_happens_below_a_directory_is_told_line_by_line(void **state)
 	assert_int_equal(file_write(path("%s/elsewhere", m), "x"), 0);
 	assert_int_equal(rename(path("%s/d/a b", m), path("%s/d/c", m)), 0);
 	assert_int_equal(unlink(path("%s/d/c", m)), 0);
-	wait_for_lines(log, path("%d\tput\td/a\\ b\n%d\tput\td/a\\ b\n%d\trename\td/a\\ b\td/c\n%d\tdelete\td/c\n", rev + 2, rev + 3,
-				 rev + 5, rev + 6));
+	wait_for_lines(log, path("%d\tput\td/a\\ b\n%d\tput\td/a\\ b\n%d\trename\td/a\\ "
+				 "b\td/c\n%d\tdelete\td/c\n",
+				 rev + 2, rev + 3, rev + 5, rev + 6));
 	end_watch(pid);
 }
 
@@ -82,7 +85,8 @@ static void a_watcher_outlives_every_endpoint_in_turn(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(3, "timeout=10s");
 	const char *log = path("%s/watched", c->dir);
-	const char *endpoints = path("%s,%s,%s", c->nodes[0].data, c->nodes[1].data, c->nodes[2].data);
+	const char *endpoints =
+		path("%s,%s,%s", c->nodes[0].data, c->nodes[1].data, c->nodes[2].data);
 	char expected[16384];
 	size_t size = 0;
 	unsigned long first = put(c, 0, "k", "first");
@@ -93,7 +97,8 @@ static void a_watcher_outlives_every_endpoint_in_turn(void **state)
 		for (int n = 0; n < 10; n++) {
 			if (n == 3)
 				node_kill(c, victim);
-			size += (size_t)snprintf(expected + size, sizeof(expected) - size, "%lu\tput\tk\n",
+			size += (size_t)snprintf(expected + size, sizeof(expected) - size,
+						 "%lu\tput\tk\n",
 						 put(c, (victim + 1) % 3, "k", "v"));
 			put(c, (victim + 2) % 3, "other", "v");
 		}
@@ -117,7 +122,8 @@ static void who_fell_behind_compaction_is_told(void **state)
 	tallyctl(c, 0, &r, "watch", "k", "--rev", path("%lu", first + 1), NULL);
 	assert_int_equal(r.status, 1);
 	assert_string_equal(r.out, "");
-	assert_string_equal(r.err, path("tallyctl: the changes of revision %lu have been compacted: the oldest are those of %lu\n",
+	assert_string_equal(r.err, path("tallyctl: the changes of revision %lu have been "
+					"compacted: the oldest are those of %lu\n",
 					first + 1, first + 3));
 	run_done(&r);
 	/* What is left is told, and what a watcher has seen before it is compacted is no loss. */
@@ -129,7 +135,8 @@ static void who_fell_behind_compaction_is_told(void **state)
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	put(c, 0, "k", "4");
-	wait_for_lines(log, path("%lu\tput\tk\n%lu\tput\tk\n%lu\tput\tk\n", first + 3, first + 4, first + 5));
+	wait_for_lines(log, path("%lu\tput\tk\n%lu\tput\tk\n%lu\tput\tk\n", first + 3, first + 4,
+				 first + 5));
 	end_watch(pid);
 }
 
@@ -141,11 +148,13 @@ static void forty_watchers_of_one_node_are_all_told(void **state)
 	int count = rounds(40);
 	int rev = (int)node_number(c, 0, "revision");
 	for (int i = 0; i < count; i++)
-		pids[i] = start_watch(c, c->nodes[0].data, path("%s/watched%d", c->dir, i), "k", path("%d", rev + 1));
+		pids[i] = start_watch(c, c->nodes[0].data, path("%s/watched%d", c->dir, i), "k",
+				      path("%d", rev + 1));
 	unsigned long one = put(c, 0, "k", "1");
 	unsigned long two = put(c, 0, "k", "2");
 	for (int i = 0; i < count; i++) {
-		wait_for_lines(path("%s/watched%d", c->dir, i), path("%lu\tput\tk\n%lu\tput\tk\n", one, two));
+		wait_for_lines(path("%s/watched%d", c->dir, i),
+			       path("%lu\tput\tk\n%lu\tput\tk\n", one, two));
 		end_watch(pids[i]);
 	}
 }

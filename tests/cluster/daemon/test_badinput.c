@@ -16,8 +16,10 @@
 
 #define REFUSAL_MS 15000
 
-/* tallyfs with these arguments must end by itself, not 0, with one line on stderr that names `about` and nothing on stdout. */
-static void expect_refusal(const char *data, const char *mount, const char *options, const char *about)
+/* tallyfs with these arguments must end by itself, not 0, with one line on stderr that names
+ * `about` and nothing on stdout. */
+static void expect_refusal(const char *data, const char *mount, const char *options,
+			   const char *about)
 {
 	struct run_result r;
 	const char *argv[8] = {tallyfs_binary(), data};
@@ -30,9 +32,12 @@ static void expect_refusal(const char *data, const char *mount, const char *opti
 	}
 	run_command(&r, argv, NULL, 0, REFUSAL_MS);
 	const char *end = strchr(r.err, '\n');
-	if (r.status <= 0 || r.status >= 126 || r.out_size != 0 || !end || end[1] != '\0' || end == r.err || !strstr(r.err, about))
-		cluster_fail("tallyfs %s %s -o %s: status %d, said: %s%s(expected one line about %s)", data, mount ? mount : "",
-			     options ? options : "", r.status, r.out, r.err, about);
+	if (r.status <= 0 || r.status >= 126 || r.out_size != 0 || !end || end[1] != '\0' ||
+	    end == r.err || !strstr(r.err, about))
+		cluster_fail(
+			"tallyfs %s %s -o %s: status %d, said: %s%s(expected one line about %s)",
+			data, mount ? mount : "", options ? options : "", r.status, r.out, r.err,
+			about);
 	run_done(&r);
 	assert_false(mount && mount_answers(mount));
 }
@@ -104,7 +109,8 @@ static void a_mount_that_does_not_answer_is_refused_in_bounded_time(void **state
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *const argv[] = {tallyfs_binary(), path("%s/new", c->dir), c->nodes[0].mount, NULL};
+	const char *const argv[] = {tallyfs_binary(), path("%s/new", c->dir), c->nodes[0].mount,
+				    NULL};
 	struct run_result r;
 	node_stop(c, 0);
 	run_command(&r, argv, NULL, 0, REFUSAL_MS);
@@ -146,8 +152,10 @@ static void a_malformed_cluster_is_refused(void **state)
 	(void)state;
 	struct cluster *c = folders();
 	for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++)
-		expect_refusal(c->nodes[0].data, c->nodes[0].mount, path("name=n1,cluster=%s", malformed[i]), "cluster=");
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
+		expect_refusal(c->nodes[0].data, c->nodes[0].mount,
+			       path("name=n1,cluster=%s", malformed[i]), "cluster=");
+	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
+		       "name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
 	/* The same DATA then starts as if nothing had happened. */
 	node_start(c, 0);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
@@ -163,9 +171,11 @@ static void a_port_in_use_is_refused(void **state)
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof(at)), 0);
 	assert_int_equal(listen(fd, 1), 0);
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
+	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
+		       path("name=n1,cluster=n1=127.0.0.1:%d/n2=127.0.0.1:%d", port, free_port()),
 		       path("%d", port));
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, path("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)), "in use");
+	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
+		       path("client=127.0.0.1:%d,secret=%s", port, cluster_secret(c)), "in use");
 	close(fd);
 }
 
@@ -193,8 +203,10 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	for (size_t i = 0; i < sizeof(later) / sizeof(later[0]); i++)
 		expect_refusal(c->nodes[0].data, c->nodes[0].mount, later[i], "not supported yet");
 	/* Without secret= nothing is sealed: no clients, and no nodes but on loopback. */
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "client=127.0.0.1:7799", "client=127.0.0.1:7799 needs secret=");
-	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702,listen=0.0.0.0:7701",
+	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "client=127.0.0.1:7799",
+		       "client=127.0.0.1:7799 needs secret=");
+	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
+		       "name=n1,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702,listen=0.0.0.0:7701",
 		       "listen");
 }
 
@@ -205,7 +217,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 static void fill(struct cluster *c)
 {
 	for (int i = 0; i < FILES; i++)
-		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i), path("value %d", i)), 0);
+		assert_int_equal(
+			file_write(path("%s/f%d", c->nodes[0].mount, i), path("value %d", i)), 0);
 }
 
 static void expect_filled(struct cluster *c)
@@ -289,7 +302,8 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 		off_t used;
 		char file[256];
 		segment(c, file, sizeof(file), &used);
-		const off_t places[] = {place_of(file, path("value %d", FILES / 2)), used / 2, used / 3, used / 5};
+		const off_t places[] = {place_of(file, path("value %d", FILES / 2)), used / 2,
+					used / 3, used / 5};
 		for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
 			flip(file, places[i]);
 			expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "wal");
@@ -304,7 +318,8 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 	}
 }
 
-/* The log is shorter than what the store has applied from it, or has lost entries: refused; or nothing was lost: all must be there. */
+/* The log is shorter than what the store has applied from it, or has lost entries: refused; or
+ * nothing was lost: all must be there. */
 static void refused_or_complete(struct cluster *c)
 {
 	const char *argv[16];
@@ -348,9 +363,11 @@ static void a_torn_tail_of_the_log_is_cut_off(void **state)
 	off_t used;
 	memset(large, 'x', sizeof(large));
 	node_start(c, 0);
-	assert_int_equal(file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
+	assert_int_equal(
+		file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
 	node_kill(c, 0);
-	/* A power cut before the last write was synced: its last sector did not reach the disk, and the store never heard of it. */
+	/* A power cut before the last write was synced: its last sector did not reach the disk, and
+	 * the store never heard of it. */
 	segment(c, file, sizeof(file), &used);
 	static const char zeros[512];
 	off_t sector = (used - 1) / 512 * 512;
@@ -371,12 +388,14 @@ static void a_store_of_another_version_is_refused(void **state)
 	struct cluster *c = filled(false);
 	char file[256];
 	snprintf(file, sizeof(file), "%s/store/data.mdb", c->nodes[0].data);
-	/* LMDB's two meta pages: a header of 16 bytes, the magic, and the version of the data format. */
+	/* LMDB's two meta pages: a header of 16 bytes, the magic, and the version of the data
+	 * format. */
 	static const uint32_t version = 99;
 	int fd = open(file, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
 	for (off_t page = 0; page < 2; page++)
-		assert_int_equal(pwrite(fd, &version, sizeof(version), page * 4096 + 20), sizeof(version));
+		assert_int_equal(pwrite(fd, &version, sizeof(version), page * 4096 + 20),
+				 sizeof(version));
 	close(fd);
 	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "store");
 	restore_and_expect_filled(c);

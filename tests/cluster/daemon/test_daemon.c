@@ -1,4 +1,5 @@
-/* The daemon's own life: starting, staying in the background, ending, and keeping everything across both kinds of end. */
+/* The daemon's own life: starting, staying in the background, ending, and keeping everything across
+ * both kinds of end. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,7 +23,9 @@ static void write_everything(const struct cluster *c, int files)
 {
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
 	for (int i = 0; i < files; i++)
-		assert_int_equal(file_write(path("%s/d/f%d", c->nodes[0].mount, i), path("value %d\n", i)), 0);
+		assert_int_equal(
+			file_write(path("%s/d/f%d", c->nodes[0].mount, i), path("value %d\n", i)),
+			0);
 }
 
 static void a_clean_end_keeps_everything(void **state)
@@ -58,19 +61,25 @@ static void large_files_survive_both_kinds_of_end(void **state)
 	struct cluster *c = cluster_up(1, "timeout=30s");
 	struct run_result r;
 	const char *m = c->nodes[0].mount;
-	run_shell(&r, "head -c 20000000 /dev/urandom > %s/src && cp %s/src %s/big && cmp %s/src %s/big", c->dir, c->dir, m, c->dir, m);
+	run_shell(&r,
+		  "head -c 20000000 /dev/urandom > %s/src && cp %s/src %s/big && cmp %s/src %s/big",
+		  c->dir, c->dir, m, c->dir, m);
 	assert_string_equal(r.err, "");
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	node_kill(c, 0);
 	node_start(c, 0);
-	run_shell(&r, "cmp %s/src %s/big && printf changed | dd of=%s/big bs=1 seek=10000000 conv=notrunc status=none", c->dir, m, m);
+	run_shell(&r,
+		  "cmp %s/src %s/big && printf changed | dd of=%s/big bs=1 seek=10000000 "
+		  "conv=notrunc status=none",
+		  c->dir, m, m);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(node_end(c, 0), 0);
 	node_start(c, 0);
 	run_shell(&r,
-		  "cmp %s/src %s/big@-1 && printf changed | dd of=%s/src bs=1 seek=10000000 conv=notrunc status=none && cmp %s/src %s/big",
+		  "cmp %s/src %s/big@-1 && printf changed | dd of=%s/src bs=1 seek=10000000 "
+		  "conv=notrunc status=none && cmp %s/src %s/big",
 		  c->dir, m, c->dir, c->dir, m);
 	assert_string_equal(r.err, "");
 	assert_int_equal(r.status, 0);
@@ -90,7 +99,8 @@ static void it_ends_well_while_large_files_are_open(void **state)
 	struct cluster *c = cluster_up(1, NULL);
 	char byte;
 	memset(large, 'x', sizeof(large));
-	assert_int_equal(file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
+	assert_int_equal(
+		file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
 	int fd = open(path("%s/large", c->nodes[0].mount), O_RDONLY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_int_equal(read(fd, &byte, 1), 1);

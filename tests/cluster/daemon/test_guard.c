@@ -1,4 +1,5 @@
-/* SIGKILL at the worst moment: a thread of the daemon waits in the kernel for whoever waits for the daemon. It ends all the same, and nobody hangs. */
+/* SIGKILL at the worst moment: a thread of the daemon waits in the kernel for whoever waits for the
+ * daemon. It ends all the same, and nobody hangs. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -17,7 +18,8 @@
 #define KILLS 3
 #define NAMES 20
 #define PROMPT_MS 3000
-#define STOP_MS 100 /* longer than a thread takes to stop, unless it waits for one that has stopped */
+/* longer than a thread takes to stop, unless it waits for one that has stopped */
+#define STOP_MS 100
 
 struct load {
 	const char *here;
@@ -39,7 +41,8 @@ static void *change_there(void *arg)
 	return NULL;
 }
 
-/* ... which is looked at here, and locked by whoever makes a name in it. Each fails while nobody serves. */
+/* ... which is looked at here, and locked by whoever makes a name in it. Each fails while nobody
+ * serves. */
 static void *change_here(void *arg)
 {
 	struct load *l = arg;
@@ -58,7 +61,10 @@ static void *change_here(void *arg)
 static char state_of(int pid, const char *thread)
 {
 	char text[512];
-	const char *end = file_read(path("/proc/%d/task/%s/stat", pid, thread), text, sizeof(text)) > 0 ? strrchr(text, ')') : NULL;
+	const char *end =
+		file_read(path("/proc/%d/task/%s/stat", pid, thread), text, sizeof(text)) > 0
+			? strrchr(text, ')')
+			: NULL;
 
 	return end && end[1] ? end[2] : '?';
 }
@@ -115,7 +121,8 @@ static void killed_while_it_waits_for_itself(const char *options)
 	assert_int_equal(mkdir(path("%s/d", l.there), 0755), 0);
 	cluster_agree(c);
 	for (size_t i = 0; i < 4; i++)
-		assert_int_equal(pthread_create(&threads[i], NULL, i ? change_here : change_there, &l), 0);
+		assert_int_equal(
+			pthread_create(&threads[i], NULL, i ? change_here : change_there, &l), 0);
 	for (int i = 0; i < KILLS && !problem; i++) {
 		problem = kill_at_the_worst_moment(c);
 		if (!problem)
@@ -143,7 +150,8 @@ static void killed_while_it_repeats_a_change(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(killed_while_it_tells_the_kernel_what_changed, cluster_teardown),
+		cmocka_unit_test_teardown(killed_while_it_tells_the_kernel_what_changed,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(killed_while_it_repeats_a_change, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,7 +18,8 @@ static struct cluster *prepared(int count)
 	struct cluster *c = cluster_new(count, NULL);
 	for (int i = 0; i < count; i++) {
 		ports[i] = free_port();
-		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "metrics=127.0.0.1:%d", ports[i]);
+		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "metrics=127.0.0.1:%d",
+			 ports[i]);
 	}
 	return c;
 }
@@ -26,9 +27,11 @@ static struct cluster *prepared(int count)
 /* A connection from 127.0.0.HOST; -1 if nobody listens. */
 static int connect_from(unsigned host, int node)
 {
-	struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(0x7f000000 + host)};
-	struct sockaddr_in to = {
-		.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK), .sin_port = htons((uint16_t)ports[node])};
+	struct sockaddr_in from = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(0x7f000000 + host)};
+	struct sockaddr_in to = {.sin_family = AF_INET,
+				 .sin_addr.s_addr = htonl(INADDR_LOOPBACK),
+				 .sin_port = htons((uint16_t)ports[node])};
 	struct timeval limit = {.tv_sec = CLUSTER_WAIT_MS / 1000};
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -114,7 +117,8 @@ static void alerts_and_dashboard_fit_the_real_metrics(void **state)
 	assert_non_null(strstr(answer, "\r\nContent-Type: text/plain; version=0.0.4"));
 	const char *file = path("%s/metrics", c->dir);
 	assert_int_equal(file_write(file, strstr(answer, "\r\n\r\n") + 4), 0);
-	run_command(&r, (const char *[]){"python3", "tests/system/monitoring.py", file, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
+	run_command(&r, (const char *[]){"python3", "tests/system/monitoring.py", file, NULL}, NULL,
+		    0, 4 * CLUSTER_WAIT_MS);
 	if (r.status != 0)
 		cluster_fail("%s%s", r.err, r.out);
 	run_done(&r);
@@ -144,10 +148,14 @@ static void a_port_that_is_taken_is_refused(void **state)
 	struct run_result r;
 	struct cluster *c = prepared(1);
 	int port, taken = listen_on_free_port(&port);
-	run_shell(&r, "%s %s %s -f -o metrics=127.0.0.1:%d", tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, port);
+	run_shell(&r, "%s %s %s -f -o metrics=127.0.0.1:%d", tallyfs_binary(), c->nodes[0].data,
+		  c->nodes[0].mount, port);
 	close(taken);
 	assert_int_equal(r.status, 1);
-	assert_non_null(strstr(r.err, path("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port", port)));
+	assert_non_null(strstr(
+		r.err,
+		path("tallyfs: metrics=127.0.0.1:%d: Address already in use; give a free port",
+		     port)));
 	assert_false(mount_answers(c->nodes[0].mount));
 	run_done(&r);
 }
@@ -155,9 +163,12 @@ static void a_port_that_is_taken_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_node_is_ready_only_while_it_can_be_read, cluster_teardown),
-		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics, cluster_teardown),
-		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed, cluster_teardown),
+		cmocka_unit_test_teardown(a_node_is_ready_only_while_it_can_be_read,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(alerts_and_dashboard_fit_the_real_metrics,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(silent_connections_keep_nobody_out_and_are_closed,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_port_that_is_taken_is_refused, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
-/* The end of a mount while it is in use: by signals, by unmounting, by the kernel cutting it off, by its death. Nobody hangs, nobody stays behind,
- * and what a close has promised is there afterwards. */
+/* The end of a mount while it is in use: by signals, by unmounting, by the kernel cutting it off,
+ * by its death. Nobody hangs, nobody stays behind, and what a close has promised is there
+ * afterwards. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,7 +23,8 @@
 #define UNMOUNT_ROUNDS 60
 #define UNMOUNT_FILES 200
 
-static const char *const modes[] = {"consistency=linearizable,timeout=2s", "consistency=serial,timeout=2s,inotify"};
+static const char *const modes[] = {"consistency=linearizable,timeout=2s",
+				    "consistency=serial,timeout=2s,inotify"};
 #define MODES (sizeof(modes) / sizeof(modes[0]))
 
 /* A daemon that is to end by itself: with 0, in time. */
@@ -39,7 +41,8 @@ static void expect_end(struct cluster *c, int i, int limit_ms)
 static bool still_runs(const struct cluster *c, int i)
 {
 	siginfo_t info = {0};
-	return waitid(P_PID, (id_t)c->nodes[i].pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0;
+	return waitid(P_PID, (id_t)c->nodes[i].pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+	       info.si_pid == 0;
 }
 
 static bool write_whole(int fd, const char *text)
@@ -107,7 +110,8 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 	}
 }
 
-/* The kernel may cut the connection while a request is being read, and then calls it by another name: an unmount all the same. */
+/* The kernel may cut the connection while a request is being read, and then calls it by another
+ * name: an unmount all the same. */
 static void unmounted_while_closes_are_on_their_way_it_ends_cleanly(void **state)
 {
 	(void)state;
@@ -193,7 +197,8 @@ static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **st
 	(void)state;
 	struct cluster *c = cluster_up(1, modes[0]);
 	const char *m = c->nodes[0].mount, *ready = path("%s/ready", c->dir);
-	const char *const container[] = {"unshare", "-m", "sh", "-c", ": > \"$0\"; exec sleep 60", ready, NULL};
+	const char *const container[] = {"unshare", "-m", "sh", "-c", ": > \"$0\"; exec sleep 60",
+					 ready,     NULL};
 	int status, holder = run_spawn(container, "/dev/null");
 	assert_true(holder > 0 && wait_until(exists, (void *)(uintptr_t)ready, PROMPT_MS));
 	assert_int_equal(error_of(umount2(m, 0)), 0);
@@ -237,7 +242,8 @@ struct closer {
 	atomic_bool under_way;
 };
 
-/* Makes one file after another until something fails, or until nothing is mounted: then the name leads to the directory below. */
+/* Makes one file after another until something fails, or until nothing is mounted: then the name
+ * leads to the directory below. */
 static void *keep_closing(void *ctx)
 {
 	struct closer *w = ctx;
@@ -268,8 +274,10 @@ static void expect_closed(const struct cluster *c, int on, const struct closer *
 {
 	for (int i = 0; i < CLOSERS; i++)
 		for (int k = 0; k < w[i].closed; k++)
-			if (!file_is(path("%s/f%d-%d", c->nodes[on].mount, i, k), path("%d of %d\n", k, i)))
-				cluster_fail("the close of f%d-%d returned 0, and it is lost", i, k);
+			if (!file_is(path("%s/f%d-%d", c->nodes[on].mount, i, k),
+				     path("%d of %d\n", k, i)))
+				cluster_fail("the close of f%d-%d returned 0, and it is lost", i,
+					     k);
 }
 
 static void no_close_is_lost_by_a_signal(void **state)
@@ -277,7 +285,8 @@ static void no_close_is_lost_by_a_signal(void **state)
 	static const struct {
 		int nodes;
 		const char *mode;
-	} on_what[] = {{1, "consistency=serial,timeout=2s"}, {3, "consistency=linearizable,timeout=2s"}};
+	} on_what[] = {{1, "consistency=serial,timeout=2s"},
+		       {3, "consistency=linearizable,timeout=2s"}};
 	(void)state;
 	for (size_t run = 0; run < sizeof(on_what) / sizeof(on_what[0]); run++) {
 		struct cluster *c = cluster_up(on_what[run].nodes, on_what[run].mode);
@@ -314,7 +323,8 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 		assert_true(fd >= 0 && new >= 0 && synced >= 0);
 		int dir = open(m, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		assert_true(dir >= 0);
-		assert_true(write_whole(fd, "half of ") && write_whole(new, "half of ") && write_whole(synced, "all of it\n"));
+		assert_true(write_whole(fd, "half of ") && write_whole(new, "half of ") &&
+			    write_whole(synced, "all of it\n"));
 		assert_int_equal(fsync(synced), 0);
 		assert_int_equal(node_end(c, 0), 0);
 		assert_true(is_cut_off(error_of((int)write(fd, "it\n", 3))));
@@ -330,7 +340,8 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 	}
 }
 
-/* A child writes to a file that its parent holds open, and closes it: that close was promised, too. */
+/* A child writes to a file that its parent holds open, and closes it: that close was promised,
+ * too. */
 static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(void **state)
 {
 	static const char *const ends[] = {"a signal", "an unmount of the parent's last file"};
@@ -365,7 +376,8 @@ static void names_reserved_for_what_never_came_are_free_at_once(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, modes[0]);
-	const char *here = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
+	const char *here = path("%s/f", c->nodes[0].mount),
+		   *there = path("%s/f", c->nodes[1].mount);
 	int fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0 && write_whole(fd, "half"));
 	assert_int_equal(file_put(there, O_EXCL, "whole", 5), -EEXIST);
@@ -418,7 +430,8 @@ static void *open_one(void *ctx)
 	return NULL;
 }
 
-/* The kernel's view of a mount: a folder of its connection. The daemon is asked for its number, so it must answer. */
+/* The kernel's view of a mount: a folder of its connection. The daemon is asked for its number, so
+ * it must answer. */
 static const char *connection(const struct cluster *c, int i)
 {
 	struct stat st;
@@ -520,7 +533,8 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 		int dir = open(m, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		assert_true(fd >= 0 && dir >= 0);
 		for (int round = 0; round < 3; round++) {
-			/* Not waited for: DATA's lock may be gone only while the next one starts. */
+			/* Not waited for: DATA's lock may be gone only while the next one
+			 * starts. */
 			int killed = c->nodes[0].pid, status;
 			assert_int_equal(kill(killed, SIGKILL), 0);
 			node_spawn(c, 0);
@@ -538,7 +552,8 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 	}
 }
 
-/* A look-up of a missing name holds the lock of its directory. Each notification about a name there waits for this lock. */
+/* A look-up of a missing name holds the lock of its directory. Each notification about a name there
+ * waits for this lock. */
 static void end_amid_notifications(struct cluster *c)
 {
 	const struct cluster_node *n = &c->nodes[0];
@@ -547,9 +562,11 @@ static void end_amid_notifications(struct cluster *c)
 
 	assert_int_equal(mkdir(path("%s/d", n->mount), 0755), 0);
 	for (int i = 0; i < 4; i++) {
-		const char *script =
-			path("cd %s/d; while true <../@status; do for i in 1 2 3 4 5 6 7 8; do [ -e no%d ]; done; done", n->mount, i);
-		callers[i] = run_spawn((const char *const[]){"sh", "-c", script, NULL}, "/dev/null");
+		const char *script = path("cd %s/d; while true <../@status; do for i in 1 2 3 4 5 "
+					  "6 7 8; do [ -e no%d ]; done; done",
+					  n->mount, i);
+		callers[i] =
+			run_spawn((const char *const[]){"sh", "-c", script, NULL}, "/dev/null");
 		assert_true(callers[i] > 0);
 	}
 	run_shell(&r, "cd %s && mkdir many && cd many && seq 5000 | xargs touch", c->dir);

@@ -11,8 +11,10 @@ static void all_descriptions_of_the_programs_agree(void **state)
 	(void)state;
 	struct run_result r;
 	struct cluster *c = cluster_up(1, NULL);
-	run_command(&r, (const char *[]){"python3", "-B", "tests/system/manuals.py", tallyctl_binary(), c->nodes[0].data, NULL}, NULL, 0,
-		    LIMIT_MS);
+	run_command(&r,
+		    (const char *[]){"python3", "-B", "tests/system/manuals.py", tallyctl_binary(),
+				     c->nodes[0].data, NULL},
+		    NULL, 0, LIMIT_MS);
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
 	run_done(&r);
@@ -21,6 +23,7 @@ static void all_descriptions_of_the_programs_agree(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(all_descriptions_of_the_programs_agree, cluster_teardown)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+		all_descriptions_of_the_programs_agree, cluster_teardown)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -35,7 +35,8 @@ static struct cluster *measured_cluster(void)
 static long memory_mib(const struct cluster *c)
 {
 	char status[4096];
-	assert_true(file_read(path("/proc/%d/status", c->nodes[0].pid), status, sizeof(status)) > 0);
+	assert_true(file_read(path("/proc/%d/status", c->nodes[0].pid), status, sizeof(status)) >
+		    0);
 	return strtol(strstr(status, "RssAnon:") + strlen("RssAnon:"), NULL, 10) >> 10;
 }
 
@@ -81,7 +82,8 @@ static void a_user_can_open_only_so_many_control_files(void **state)
 	struct cluster *c = cluster_up(1, "allow_other");
 	assert_int_equal(chdir(c->nodes[0].mount), 0);
 	setfsuid(USER);
-	while (count < DESCRIPTORS && (descriptors[count] = open("@metrics", O_RDONLY | O_CLOEXEC)) >= 0)
+	while (count < DESCRIPTORS &&
+	       (descriptors[count] = open("@metrics", O_RDONLY | O_CLOEXEC)) >= 0)
 		count++;
 	int error = errno;
 	setfsuid(USER + 1);

@@ -83,9 +83,11 @@ static void take_type(struct reading *r, const char *line)
 	snprintf(name, sizeof(name), " %s ", family);
 	if (strstr(r->families, name))
 		cluster_fail("a second time: %s", line);
-	snprintf(r->families + strlen(r->families), sizeof(r->families) - strlen(r->families), " %s ", family);
+	snprintf(r->families + strlen(r->families), sizeof(r->families) - strlen(r->families),
+		 " %s ", family);
 	snprintf(r->type, sizeof(r->type), "%s", type);
-	bool counter = strcmp(type, "counter") == 0, total = strlen(family) > 6 && strcmp(family + strlen(family) - 6, "_total") == 0;
+	bool counter = strcmp(type, "counter") == 0,
+	     total = strlen(family) > 6 && strcmp(family + strlen(family) - 6, "_total") == 0;
 	if (counter != total)
 		cluster_fail("counters end in _total, and nothing else does: %s", line);
 	assert_true(counter || strcmp(type, "gauge") == 0 || strcmp(type, "histogram") == 0);
@@ -129,7 +131,8 @@ static void take_sample(struct reading *r, const char *line)
 	if (*value != ' ' || *end || end == value || number < 0)
 		cluster_fail("no value: %s", line);
 	char suffix[32];
-	snprintf(suffix, sizeof(suffix), "%.*s", (int)(name - strlen(r->family)), line + strlen(r->family));
+	snprintf(suffix, sizeof(suffix), "%.*s", (int)(name - strlen(r->family)),
+		 line + strlen(r->family));
 	if (strcmp(r->type, "histogram") == 0)
 		take_bucket(r, suffix, labels, number);
 	else
@@ -191,7 +194,8 @@ static void the_text_is_as_prometheus_has_it(void **state)
 struct account {
 	const struct cluster *c;
 	int node;
-	char *first; /* from here to `before` nothing was done: what reading @metrics costs by itself */
+	/* from here to `before` nothing was done: what reading @metrics costs by itself */
+	char *first;
 	char *before;
 	char *after;
 };
@@ -234,7 +238,8 @@ static void moved(const struct account *a, const char *name, double by)
 		cluster_fail("%s moved by %.0f, not %.0f", name, did(a, name), by);
 }
 
-/* The kernel asks once more for the attributes of a directory in which a file was made, at a time of its own. */
+/* The kernel asks once more for the attributes of a directory in which a file was made, at a time
+ * of its own. */
 static void only_the_directory_was_asked_for(const struct account *a)
 {
 	double asked = did(a, "tallyfs_fuse_requests_total{op=\"getattr\"}");
@@ -291,11 +296,13 @@ static void a_read_costs_one_round_among_three(void **state)
 	moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 10);
 	moved(&a, "tallyfs_read_barriers_total", 10);
 	moved(&a, "tallyfs_raft_read_rounds_total", 0);
-	assert_true(value_of(a.after, "tallyfs_raft_read_questions_total") >= value_of(a.before, "tallyfs_raft_read_questions_total") + 10);
+	assert_true(value_of(a.after, "tallyfs_raft_read_questions_total") >=
+		    value_of(a.before, "tallyfs_raft_read_questions_total") + 10);
 	end_account(&a);
 }
 
-/* Where the kernel checks permissions, it has the attributes of each directory on the way, and asks for the file alone. */
+/* Where the kernel checks permissions, it has the attributes of each directory on the way, and asks
+ * for the file alone. */
 static void a_long_way_costs_one_round_too(void **state)
 {
 	(void)state;
@@ -422,7 +429,8 @@ static void read_without_a_quorum(const char *options)
 	int leader = cluster_leader(c), other = (leader + 1) % 3;
 	node_kill(c, leader);
 	node_kill(c, (leader + 2) % 3);
-	/* Somebody makes a file there, and waits for the cluster with the directory locked. The control files are known, as after a start in the background. */
+	/* Somebody makes a file there, and waits for the cluster with the directory locked. The
+	 * control files are known, as after a start in the background. */
 	free(load(c, other));
 	assert_int_equal(try_open(path("%s/@status", c->nodes[other].mount), O_RDONLY), 0);
 	const char *made = path("%s/new", c->nodes[other].mount);
@@ -439,7 +447,9 @@ static void read_without_a_quorum(const char *options)
 		check_text(text);
 		free(text);
 		assert_int_equal(stat(path("%s/@status", c->nodes[other].mount), &st), 0);
-		assert_int_equal(getxattr(path("%s/@status", c->nodes[other].mount), "security.selinux", NULL, 0), -1);
+		assert_int_equal(getxattr(path("%s/@status", c->nodes[other].mount),
+					  "security.selinux", NULL, 0),
+				 -1);
 	}
 	assert_true(now_seconds() - began < 5);
 	assert_int_equal(kill(maker, SIGKILL), 0);
@@ -475,7 +485,8 @@ static void read_the_past(const char *m, unsigned long long then)
 
 	for (int i = 0; i < 5; i++) {
 		assert_int_equal(stat(path("%s/@%llu/d/f%d", m, then, i), &st), 0);
-		assert_int_equal(file_read(path("%s/@%llu/d/f%d", m, then, i), text, sizeof(text)), 4);
+		assert_int_equal(file_read(path("%s/@%llu/d/f%d", m, then, i), text, sizeof(text)),
+				 4);
 	}
 	assert_int_equal(list(path("%s/@%llu/d", m, then)), 7);
 	assert_int_equal(stat(path("%s/d/@%llu", m, then), &st), 0);
@@ -521,9 +532,12 @@ static void the_kernel_keeps_the_past_but_not_its_names(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(the_text_is_as_prometheus_has_it),   TEST(figures_move_by_what_is_done),
-		TEST(a_read_costs_one_round_among_three), TEST(a_serial_read_asks_nobody),
-		TEST(they_are_read_without_a_quorum),     TEST(the_kernel_keeps_the_past_but_not_its_names),
+		TEST(the_text_is_as_prometheus_has_it),
+		TEST(figures_move_by_what_is_done),
+		TEST(a_read_costs_one_round_among_three),
+		TEST(a_serial_read_asks_nobody),
+		TEST(they_are_read_without_a_quorum),
+		TEST(the_kernel_keeps_the_past_but_not_its_names),
 		TEST(a_long_way_costs_one_round_too),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

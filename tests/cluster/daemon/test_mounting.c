@@ -1,4 +1,5 @@
-/* How it is mounted: by mount(8) and fstab, on places with odd names, by users; and which places are refused. */
+/* How it is mounted: by mount(8) and fstab, on places with odd names, by users; and which places
+ * are refused. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -39,7 +40,8 @@ static const char *expect_shell(const char *script)
 	return out;
 }
 
-/* A daemon in the background becomes this process's child when the one that started it ends: so its end can be seen. */
+/* A daemon in the background becomes this process's child when the one that started it ends: so its
+ * end can be seen. */
 static void adopt(bool on)
 {
 	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, on ? 1 : 0), 0);
@@ -62,8 +64,9 @@ static void expect_ended(void)
 	assert_int_equal(bad, 0);
 }
 
-/* mount(8) forgets PATH, so the program is found where `make install` puts it. All of this happens in a mount namespace of this process's own: there
- * the program under test is installed, there is an fstab of ours, and everybody may open /dev/fuse, as a Debian with udev has it. */
+/* mount(8) forgets PATH, so the program is found where `make install` puts it. All of this happens
+ * in a mount namespace of this process's own: there the program under test is installed, there is
+ * an fstab of ours, and everybody may open /dev/fuse, as a Debian with udev has it. */
 static int enter_own_namespace(void **state)
 {
 	struct stat st;
@@ -72,14 +75,17 @@ static int enter_own_namespace(void **state)
 		return 0;
 	if (unshare(CLONE_NEWNS) != 0 || mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
 		return -1;
-	if (mount("none", "/usr/local/bin", "tmpfs", 0, "mode=755") != 0 || symlink(tallyfs_binary(), "/usr/local/bin/tallyfs") != 0)
+	if (mount("none", "/usr/local/bin", "tmpfs", 0, "mode=755") != 0 ||
+	    symlink(tallyfs_binary(), "/usr/local/bin/tallyfs") != 0)
 		return -1;
-	if (stat("/dev/fuse", &st) != 0 || mknod("/usr/local/bin/fuse", S_IFCHR | 0666, st.st_rdev) != 0 ||
+	if (stat("/dev/fuse", &st) != 0 ||
+	    mknod("/usr/local/bin/fuse", S_IFCHR | 0666, st.st_rdev) != 0 ||
 	    chmod("/usr/local/bin/fuse", 0666) != 0)
 		return -1;
 	if (mount("/usr/local/bin/fuse", "/dev/fuse", NULL, MS_BIND, NULL) != 0)
 		return -1;
-	return file_write("/usr/local/bin/fstab", "") != 0 || mount("/usr/local/bin/fstab", "/etc/fstab", NULL, MS_BIND, NULL) != 0;
+	return file_write("/usr/local/bin/fstab", "") != 0 ||
+	       mount("/usr/local/bin/fstab", "/etc/fstab", NULL, MS_BIND, NULL) != 0;
 }
 
 static bool nothing_is_mounted(void *ctx)
@@ -99,19 +105,23 @@ static void mount_8_mounts_it_by_its_type(void **state)
 	expect_shell(path("mount -t fuse.tallyfs %s %s -o name=n1", data, m));
 	assert_true(mount_answers(m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)), path("%s fuse.tallyfs\n", data));
-	assert_non_null(strstr(expect_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
+	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+			    path("%s fuse.tallyfs\n", data));
+	assert_non_null(
+		strstr(expect_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
 	expect_shell(path("umount %s", m));
 	expect_ended();
 	/* Every word that mount(8) knows for all file systems. */
-	expect_shell(
-		path("mount -t fuse.tallyfs %s %s -o "
-		     "defaults,rw,nosuid,nodev,noexec,noatime,_netdev,noauto,nofail,nouser,x-systemd.automount,"
-		     "x-systemd.mount-timeout=30,x-gvfs-show,comment=ours,relatime,nodiratime,lazytime,async,name=n1,consistency=serial",
-		     data, m));
+	expect_shell(path("mount -t fuse.tallyfs %s %s -o "
+			  "defaults,rw,nosuid,nodev,noexec,noatime,_netdev,noauto,nofail,nouser,x-"
+			  "systemd.automount,"
+			  "x-systemd.mount-timeout=30,x-gvfs-show,comment=ours,relatime,nodiratime,"
+			  "lazytime,async,name=n1,consistency=serial",
+			  data, m));
 	assert_true(file_is(path("%s/f", m), "one"));
 	const char *options = expect_shell(path("findmnt -n -o OPTIONS %s", m));
-	assert_true(strstr(options, "nosuid") && strstr(options, "nodev") && strstr(options, "noexec"));
+	assert_true(strstr(options, "nosuid") && strstr(options, "nodev") &&
+		    strstr(options, "noexec"));
 	expect_shell(path("umount %s", m));
 	expect_ended();
 	expect_shell(path("mount -t fuse.tallyfs -r %s %s -o name=n1", data, m));
@@ -126,7 +136,8 @@ static void what_mount_8_is_told_wrong_is_said_in_a_line(void **state)
 	(void)state;
 	struct cluster *c = folders();
 	struct run_result r;
-	run_shell(&r, "mount -t fuse.tallyfs %s %s -o name=n1,nonsense=1", c->nodes[0].data, c->nodes[0].mount);
+	run_shell(&r, "mount -t fuse.tallyfs %s %s -o name=n1,nonsense=1", c->nodes[0].data,
+		  c->nodes[0].mount);
 	assert_int_not_equal(r.status, 0);
 	assert_string_equal(r.err, "tallyfs: unknown option 'nonsense'\n");
 	run_done(&r);
@@ -135,7 +146,8 @@ static void what_mount_8_is_told_wrong_is_said_in_a_line(void **state)
 
 static void write_fstab(const struct cluster *c, const char *options)
 {
-	const char *line = path("# a comment\n%s  %s  fuse.tallyfs  %s  0 0\n", c->nodes[0].data, c->nodes[0].mount, options);
+	const char *line = path("# a comment\n%s  %s  fuse.tallyfs  %s  0 0\n", c->nodes[0].data,
+				c->nodes[0].mount, options);
 	assert_int_equal(file_write("/etc/fstab", line), 0);
 }
 
@@ -239,7 +251,8 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 	struct cluster *c = folders();
 	const char *data = c->nodes[0].data, *m = c->nodes[0].mount;
 	const char *helper = path("%s/mount.tallyfs", c->dir);
-	expect_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s", helper));
+	expect_shell(path("sed 's|@PREFIX@|/usr/local|' cmd/packaging/system/mount.tallyfs > %s",
+			  helper));
 	adopt(true);
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		const char *arguments = path("%s %s -o %s", data, m, cases[i].options);
@@ -248,7 +261,8 @@ static void a_mount_is_nosuid_and_nodev_unless_allowed(void **state)
 		expect_lasting_flags(c, path("%s %s", tallyfs_binary(), arguments), cases[i].flags);
 		expect_lasting_flags(c, path("sh %s %s", helper, arguments), cases[i].flags);
 	}
-	expect_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m), ST_NODEV);
+	expect_lasting_flags(c, path("%s %s %s -o name=n1,suid", tallyfs_binary(), data, m),
+			     ST_NODEV);
 	adopt(false);
 }
 
@@ -270,9 +284,11 @@ static void it_starts_from_anywhere_and_outlives_where_it_started(void **state)
 	(void)state;
 	struct cluster *c = folders();
 	adopt(true);
-	/* Relative paths, from a folder that is gone afterwards; the shell that started it is gone, too. */
+	/* Relative paths, from a folder that is gone afterwards; the shell that started it is gone,
+	 * too. */
 	assert_int_equal(mkdir(path("%s/cwd", c->dir), 0755), 0);
-	expect_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd", c->dir, tallyfs_binary()));
+	expect_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
+			  c->dir, tallyfs_binary()));
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "x"));
 	expect_shell(path("fusermount3 -u %s", c->nodes[0].mount));
@@ -304,13 +320,22 @@ static void expect_usable(struct cluster *c, const char *name, const char *shown
 		assert_int_equal(status, round == 0 ? 128 + SIGKILL : 0);
 	}
 	assert_false(mount_answers(real));
-	assert_int_equal(umount2(real, 0) < 0 ? errno : 0, EINVAL); /* no dead mount is left below */
+	/* no dead mount is left below */
+	assert_int_equal(umount2(real, 0) < 0 ? errno : 0, EINVAL);
 }
 
 static void any_name_will_do_for_a_mount_point(void **state)
 {
-	static const char *const names[] = {"with space", "a,comma,rw", "back\\slash\\040", "new\nline",      "tab\there", "not\xff\xfeutf",
-					    "-o",         "#hash",      "quote\"'s",        "umlaut-\xc3\xa4"};
+	static const char *const names[] = {"with space",
+					    "a,comma,rw",
+					    "back\\slash\\040",
+					    "new\nline",
+					    "tab\there",
+					    "not\xff\xfeutf",
+					    "-o",
+					    "#hash",
+					    "quote\"'s",
+					    "umlaut-\xc3\xa4"};
 	(void)state;
 	struct cluster *c = folders();
 	adopt(true);
@@ -336,25 +361,31 @@ static void what_fuse_8_offers_besides_works(void **state)
 	const char *m = c->nodes[0].mount;
 	int status;
 	adopt(true);
-	expect_shell(path("tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours", c->nodes[0].data, m));
+	expect_shell(
+		path("tallyfs %s %s -o auto_unmount,nonempty,clone_fd,max_read=65536,fsname=ours",
+		     c->nodes[0].data, m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	assert_true(file_is(path("%s/f", m), "one"));
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)), "ours fuse.tallyfs\n");
+	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
+			    "ours fuse.tallyfs\n");
 	/* Killed, it leaves no dead mount. */
 	int pid = process_with(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
 	assert_true(wait_until(nothing_is_mounted, c->nodes[0].mount, PROMPT_MS));
 	expect_ended();
-	expect_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data, c->nodes[0].mount));
-	assert_non_null(strstr(expect_shell(path("grep ' %s ' /proc/mounts", c->nodes[0].mount)), "default_permissions"));
+	expect_shell(path("tallyfs %s %s -o allow_root,default_permissions", c->nodes[0].data,
+			  c->nodes[0].mount));
+	assert_non_null(strstr(expect_shell(path("grep ' %s ' /proc/mounts", c->nodes[0].mount)),
+			       "default_permissions"));
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "one"));
 	expect_shell(path("umount %s", c->nodes[0].mount));
 	expect_ended();
 	adopt(false);
 }
 
-/* fusermount3 gets the daemon's processor as soon as it wakes, and no guard cuts the connection before. */
+/* fusermount3 gets the daemon's processor as soon as it wakes, and no guard cuts the connection
+ * before. */
 static void auto_unmount_works_when_fusermount_is_fastest(void **state)
 {
 	(void)state;
@@ -362,10 +393,12 @@ static void auto_unmount_works_when_fusermount_is_fastest(void **state)
 	int status;
 	adopt(true);
 	for (int i = 0; i < 10; i++) {
-		expect_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(), c->nodes[0].data, c->nodes[0].mount));
+		expect_shell(path("taskset -c %d tallyfs %s %s -o auto_unmount", sched_getcpu(),
+				  c->nodes[0].data, c->nodes[0].mount));
 		int pid = process_with(c->nodes[0].data);
 		expect_shell(path("renice -n -20 -p $(pgrep -P %d fusermount)", pid));
-		int guard = (int)strtol(expect_shell(path("pgrep -P %d tally-guard", pid)), NULL, 10);
+		int guard =
+			(int)strtol(expect_shell(path("pgrep -P %d tally-guard", pid)), NULL, 10);
 		assert_int_equal(kill(guard, SIGKILL), 0);
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
@@ -389,7 +422,8 @@ static void odd_names_of_data_are_shown_as_they_are(void **state)
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "x"), 0);
-	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE %s", c->nodes[0].mount)), path("%s\n", c->nodes[0].data));
+	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE %s", c->nodes[0].mount)),
+			    path("%s\n", c->nodes[0].data));
 	expect_shell(path("umount %s", c->nodes[0].mount));
 	expect_ended();
 	adopt(false);
@@ -443,7 +477,8 @@ static void a_time_limit_for_requests_is_refused(void **state)
 			skip();
 		}
 		assert_int_equal(mount(value, setting, NULL, MS_BIND, NULL), 0);
-		expect_refused(c->nodes[0].data, c->nodes[0].mount, path("fs.fuse.%s is 60", names[i]));
+		expect_refused(c->nodes[0].data, c->nodes[0].mount,
+			       path("fs.fuse.%s is 60", names[i]));
 		assert_int_equal(umount2(setting, 0), 0);
 	}
 }
@@ -452,7 +487,8 @@ static const char *as_nobody(const struct cluster *c, const char *script)
 {
 	const char *file = path("%s/script", c->dir);
 	assert_int_equal(file_write(file, script), 0);
-	return path("setpriv --reuid 65534 --regid 65534 --clear-groups env HOME=/ PATH=%s/bin:$PATH DATA=%s/user/data MNT=%s/user/mnt sh "
+	return path("setpriv --reuid 65534 --regid 65534 --clear-groups env HOME=/ "
+		    "PATH=%s/bin:$PATH DATA=%s/user/data MNT=%s/user/mnt sh "
 		    "-eu %s",
 		    c->dir, c->dir, c->dir, file);
 }
@@ -476,15 +512,17 @@ static void a_user_mounts_and_unmounts_it(void **state)
 	int status = -1;
 	snprintf(data, sizeof(data), "%s/user/data", c->dir);
 	adopt(true);
-	const char *out = expect_shell(as_nobody(c, "mkdir $DATA $MNT; tallyfs $DATA $MNT; echo one > $MNT/f; cat $MNT/f\n"
-						    "stat -c %u $MNT/f $MNT; fusermount3 -u $MNT; test ! -e $MNT/f\n"
-						    "tallyfs $DATA $MNT; cat $MNT/f\n"));
+	const char *out = expect_shell(
+		as_nobody(c, "mkdir $DATA $MNT; tallyfs $DATA $MNT; echo one > $MNT/f; cat $MNT/f\n"
+			     "stat -c %u $MNT/f $MNT; fusermount3 -u $MNT; test ! -e $MNT/f\n"
+			     "tallyfs $DATA $MNT; cat $MNT/f\n"));
 	assert_string_equal(out, "one\n65534\n65534\none\n");
 	/* After a crash the same user mounts it again. */
 	int pid = process_with(data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
-	out = expect_shell(as_nobody(c, "test ! -e $MNT/f; tallyfs $DATA $MNT; cat $MNT/f; fusermount3 -u $MNT; test ! -e $MNT/f\n"));
+	out = expect_shell(as_nobody(c, "test ! -e $MNT/f; tallyfs $DATA $MNT; cat $MNT/f; "
+					"fusermount3 -u $MNT; test ! -e $MNT/f\n"));
 	assert_string_equal(out, "one\n");
 	expect_ended();
 	adopt(false);
@@ -495,7 +533,8 @@ static void a_user_who_may_not_is_told_so_in_a_line(void **state)
 	(void)state;
 	struct cluster *c = folders_of_nobody();
 	struct run_result r;
-	run_shell(&r, "%s", as_nobody(c, "mkdir $DATA $MNT\n! tallyfs $DATA $MNT -o allow_other\n"));
+	run_shell(&r, "%s",
+		  as_nobody(c, "mkdir $DATA $MNT\n! tallyfs $DATA $MNT -o allow_other\n"));
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.err, "allow_other"));
 	assert_non_null(strstr(r.err, "user_allow_other"));

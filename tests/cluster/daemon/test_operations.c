@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Ends before tests/scripts/run.sh kills this program, so that the output tells how far the procedures got. */
+/* Ends before tests/scripts/run.sh kills this program, so that the output tells how far the
+ * procedures got. */
 static int limit_ms(void)
 {
 	const char *seconds = getenv("TEST_TIMEOUT");
@@ -25,8 +26,12 @@ static void each_procedure_works_as_it_is_written(void **state)
 		printf("# skip: %s\n", missing);
 		skip();
 	}
-	const char *work = cluster_new(1, NULL)->dir, *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
-	run_command(&r, (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build", build, NULL}, NULL, 0, limit_ms());
+	const char *work = cluster_new(1, NULL)->dir,
+		   *build = path("%.*s", (int)(strrchr(daemon, '/') - daemon), daemon);
+	run_command(&r,
+		    (const char *[]){"python3", "-B", "tests/system/operations.py", work, "--build",
+				     build, NULL},
+		    NULL, 0, limit_ms());
 	int status = r.status;
 	printf("%s%s", r.out, r.err);
 	run_done(&r);

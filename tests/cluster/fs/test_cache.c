@@ -1,4 +1,5 @@
-/* What the kernel keeps of a serial mount's files, what that saves, and that it lets go of it in time. */
+/* What the kernel keeps of a serial mount's files, what that saves, and that it lets go of it in
+ * time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -24,7 +25,8 @@ static const char *at(const struct cluster *c, int node, const char *name)
 
 /* --- what is asked of the daemon --- */
 
-static const char *const kinds[] = {"lookup", "getattr", "read", "flush", "opendir", "readdir", "readdirplus", "open", "forget"};
+static const char *const kinds[] = {"lookup",  "getattr",     "read", "flush", "opendir",
+				    "readdir", "readdirplus", "open", "forget"};
 #define KINDS (sizeof(kinds) / sizeof(kinds[0]))
 
 struct asked {
@@ -51,7 +53,8 @@ static struct asked look(const struct cluster *c, int node)
 }
 
 /* What `work` asked for. */
-static struct asked asked_by(const struct cluster *c, int node, void (*work)(const struct cluster *c, int node))
+static struct asked asked_by(const struct cluster *c, int node,
+			     void (*work)(const struct cluster *c, int node))
 {
 	look(c, node);
 	struct asked first = look(c, node), before = look(c, node);
@@ -221,7 +224,8 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	ms = shown_after(c, 2, "f", NULL);
 	most = ms > most ? ms : most;
 	note("a change on another node shows after at most %.1f ms", most);
-	/* The machine may be busy with other tests: the bound that is promised is that of an idle cluster. */
+	/* The machine may be busy with other tests: the bound that is promised is that of an idle
+	 * cluster. */
 	assert_true(most < 20 * SHOWN_MS);
 }
 
@@ -329,7 +333,8 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 	assert_int_equal(file_write(at(c, 0, "f"), "2nd"), 0);
 	shown_after(c, 2, "f", "2nd");
 	assert_reads(first, "the first");
-	/* A writer on this mount is seen at once by those who have the same version open, and by nobody else. */
+	/* A writer on this mount is seen at once by those who have the same version open, and by
+	 * nobody else. */
 	int second = open_warm(c, 2, "f", "2nd");
 	assert_int_equal(file_write(at(c, 2, "f"), "the third version"), 0);
 	assert_true(file_is(at(c, 2, "f"), "the third version"));

@@ -1,9 +1,12 @@
-/* Mounts under fire: three of them write and read the same files, and no reader sees a mix, a wrong size, or something older than it may.
+/* Mounts under fire: three of them write and read the same files, and no reader sees a mix, a wrong
+ * size, or something older than it may.
  *
- * Version v of a file is the line with v, as often as makes a length that no version near it has. Each file has one writer at a time, so versions rise.
- * Node i only reads file i: there each read is judged, as it is on the other nodes while nobody writes the file. While somebody does, readers on the
- * same machine may see it half-written, but no byte that nobody wrote. What completed before a read began is its floor: on a linearizable mount what
- * completed anywhere, on a serial one what this mount has shown or written itself. */
+ * Version v of a file is the line with v, as often as makes a length that no version near it has.
+ * Each file has one writer at a time, so versions rise. Node i only reads file i: there each read
+ * is judged, as it is on the other nodes while nobody writes the file. While somebody does, readers
+ * on the same machine may see it half-written, but no byte that nobody wrote. What completed before
+ * a read began is its floor: on a linearizable mount what completed anywhere, on a serial one what
+ * this mount has shown or written itself. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -36,9 +39,11 @@ struct hunt {
 	double until;
 	_Atomic long begun[FILES];
 	_Atomic long done[FILES];
-	_Atomic long shown[NODES][FILES + 1]; /* the last one: by the other name of the first file */
-	atomic_uint reads;                    /* that were judged */
-	atomic_uint halves;                   /* that were not, since the file was written on the same machine meanwhile */
+	/* the last one: by the other name of the first file */
+	_Atomic long shown[NODES][FILES + 1];
+	atomic_uint reads; /* that were judged */
+	/* that were not, since the file was written on the same machine meanwhile */
+	atomic_uint halves;
 	atomic_uint mapped;
 	atomic_flag told;
 	atomic_bool failed;
@@ -69,7 +74,8 @@ static size_t length_of(long version)
 static void blame(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->h->told))
-		snprintf(a->h->why, sizeof(a->h->why), "n%d, %s: %s: %ld, %ld", a->node + 1, a->name, what, value, other);
+		snprintf(a->h->why, sizeof(a->h->why), "n%d, %s: %s: %ld, %ld", a->node + 1,
+			 a->name, what, value, other);
 	a->h->failed = true;
 }
 
@@ -103,7 +109,8 @@ static bool holds(const char *name, const char *text, size_t size)
 	static char there[BYTES_MAX + LINE];
 	struct stat st = {0};
 	int fd = open(name, O_RDONLY | O_CLOEXEC);
-	bool well = fd >= 0 && fstat(fd, &st) == 0 && st.st_size == (off_t)size && read(fd, there, sizeof(there)) == (ssize_t)size;
+	bool well = fd >= 0 && fstat(fd, &st) == 0 && st.st_size == (off_t)size &&
+		    read(fd, there, sizeof(there)) == (ssize_t)size;
 	if (fd >= 0)
 		close(fd);
 	return well && memcmp(there, text, size) == 0;
@@ -144,7 +151,8 @@ static int put(struct actor *a, size_t size)
 	case 1:
 		return put_in_place(a, 0, size);
 	default:
-		/* A serial mount may still have a name that was renamed on another machine, so nobody uses one twice. */
+		/* A serial mount may still have a name that was renamed on another machine, so
+		 * nobody uses one twice. */
 		snprintf(temporary, sizeof(temporary), "%s.%ld", a->name, a->h->begun[a->file]);
 		int error = file_put(temporary, O_TRUNC, a->text, size);
 		return error ? error : rename(temporary, a->name) == 0 ? 0 : -errno;
@@ -155,7 +163,8 @@ static void name_it(struct actor *a, int node)
 {
 	bool other = a->file == 0 && rand_r(&a->seed) % 2;
 	a->name_of = other ? FILES : a->file;
-	snprintf(a->name, sizeof(a->name), "%s/f%d%s", a->h->c->nodes[node].mount, a->file, other ? ".link" : "");
+	snprintf(a->name, sizeof(a->name), "%s/f%d%s", a->h->c->nodes[node].mount, a->file,
+		 other ? ".link" : "");
 }
 
 static void write_on(struct actor *a)
@@ -237,7 +246,8 @@ static ssize_t read_all(int fd, char *text, size_t part)
 {
 	size_t size = 0;
 	while (size < BYTES_MAX) {
-		ssize_t got = read(fd, text + size, part < BYTES_MAX - size ? part : BYTES_MAX - size);
+		ssize_t got =
+			read(fd, text + size, part < BYTES_MAX - size ? part : BYTES_MAX - size);
 		if (got < 0)
 			return -errno;
 		if (got == 0)
@@ -261,8 +271,10 @@ static size_t written_up_to(const char *text, size_t size)
 	return at;
 }
 
-/* A file that is being written on the same machine has no other bytes than those that somebody wrote. While it is cut, the kernel may take it to be as long as
- * before for a moment, and show zeros behind the cut. Old bytes can follow them, as on ext4. The zeros must be gone when it is looked at again. */
+/* A file that is being written on the same machine has no other bytes than those that somebody
+ * wrote. While it is cut, the kernel may take it to be as long as before for a moment, and show
+ * zeros behind the cut. Old bytes can follow them, as on ext4. The zeros must be gone when it is
+ * looked at again. */
 static void judge_half(struct actor *a, size_t size, const char *how)
 {
 	size_t good = written_up_to(a->text, size), at = good;
@@ -326,7 +338,8 @@ static void read_by_path(struct actor *a)
 	close(fd);
 }
 
-/* As programs read that make room for a file first: what fstat(2) said is how much they read, and no more. */
+/* As programs read that make room for a file first: what fstat(2) said is how much they read, and
+ * no more. */
 static void read_by_size(struct actor *a)
 {
 	struct look l = look(a);
@@ -395,7 +408,8 @@ static bool copy_mapped(const char *from, size_t size, char *to)
 	bool whole = true;
 	for (size_t at = 0; at < size && whole; at += 4096) {
 		size_t part = size - at < 4096 ? size - at : 4096;
-		whole = write(pipes[1], from + at, part) == (ssize_t)part && read(pipes[0], to + at, part) == (ssize_t)part;
+		whole = write(pipes[1], from + at, part) == (ssize_t)part &&
+			read(pipes[0], to + at, part) == (ssize_t)part;
 	}
 	close(pipes[0]);
 	close(pipes[1]);
@@ -409,7 +423,9 @@ static void map_it(struct actor *a)
 	if (fd < 0)
 		return;
 	size_t size = (size_t)size_by_handle(a, fd);
-	char *map = size ? mmap(NULL, size, PROT_READ, rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE, fd, 0) : MAP_FAILED;
+	char *map = size ? mmap(NULL, size, PROT_READ,
+				rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE, fd, 0)
+			 : MAP_FAILED;
 	if (map == MAP_FAILED && size)
 		blame(a, "cannot be mapped", errno, 0);
 	if (map != MAP_FAILED) {
@@ -458,10 +474,13 @@ static void make_files(struct hunt *h)
 	static char text[BYTES_MAX + LINE];
 	for (int f = 0; f < FILES; f++) {
 		size_t size = compose(text, 1);
-		assert_int_equal(file_put(path("%s/f%d", h->c->nodes[0].mount, f), 0, text, size), 0);
+		assert_int_equal(file_put(path("%s/f%d", h->c->nodes[0].mount, f), 0, text, size),
+				 0);
 		h->begun[f] = h->done[f] = 1;
 	}
-	assert_int_equal(link(path("%s/f0", h->c->nodes[0].mount), path("%s/f0.link", h->c->nodes[0].mount)), 0);
+	assert_int_equal(
+		link(path("%s/f0", h->c->nodes[0].mount), path("%s/f0.link", h->c->nodes[0].mount)),
+		0);
 	cluster_agree(h->c);
 }
 
@@ -469,7 +488,8 @@ static void make_files(struct hunt *h)
 static int enter_container(void)
 {
 	int status;
-	if (unshare(CLONE_NEWNS | CLONE_NEWPID) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
+	if (unshare(CLONE_NEWNS | CLONE_NEWPID) != 0 ||
+	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
 		return 1;
 	pid_t pid = fork();
 	if (pid == 0)
@@ -487,7 +507,8 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 		return pid;
 	if (i == 1 && enter_container() != 0)
 		_exit(1);
-	actor = (struct actor){.h = h, .seed = seed + (unsigned)i, .file = i % FILES, .node = i % NODES};
+	actor = (struct actor){
+		.h = h, .seed = seed + (unsigned)i, .file = i % FILES, .node = i % NODES};
 	work(&actor);
 	_exit(0);
 }
@@ -496,7 +517,8 @@ static void hunt(const char *options, bool linearizable)
 {
 	pid_t actors[FILES + NODES * READERS];
 	unsigned seed = (unsigned)time(NULL);
-	struct hunt *h = mmap(NULL, sizeof(*h), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct hunt *h =
+		mmap(NULL, sizeof(*h), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	int status = 0, failed = 0;
 
 	assert_ptr_not_equal(h, MAP_FAILED);
@@ -508,9 +530,10 @@ static void hunt(const char *options, bool linearizable)
 	for (int i = 0; i < FILES + NODES * READERS; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : read_on);
 	for (int i = 0; i < FILES + NODES * READERS; i++)
-		failed += actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
-	note("%ld, %ld and %ld versions, %u reads, %u of mappings, %u of half-written files", h->done[0], h->done[1], h->done[2], h->reads,
-	     h->mapped, h->halves);
+		failed +=
+			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
+	note("%ld, %ld and %ld versions, %u reads, %u of mappings, %u of half-written files",
+	     h->done[0], h->done[1], h->done[2], h->reads, h->mapped, h->halves);
 	if (h->failed || failed)
 		cluster_fail("%s (%d of them failed)", h->why, failed);
 	assert_true(h->reads > 100);

@@ -40,8 +40,9 @@ static int begin_save(int node, const char *name, const char *text)
 static void shell(const char *script)
 {
 	struct run_result r;
-	run_shell(&r, "set -e; a=%s b=%s ctl='%s --endpoints %s --timeout 20s'; %s", c->nodes[0].mount, c->nodes[1].mount,
-		  tallyctl_binary(), c->nodes[1].data, script);
+	run_shell(&r, "set -e; a=%s b=%s ctl='%s --endpoints %s --timeout 20s'; %s",
+		  c->nodes[0].mount, c->nodes[1].mount, tallyctl_binary(), c->nodes[1].data,
+		  script);
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s%s", script, r.status, r.out, r.err);
 	run_done(&r);
@@ -72,10 +73,12 @@ static void no_call_of_a_reader_publishes(void **state)
 	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0");
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(file_write(at(0, "old"), "old\n"), 0);
-	int old = open(at(0, "old"), O_WRONLY | O_TRUNC | O_CLOEXEC), made = open(at(0, "new"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+	int old = open(at(0, "old"), O_WRONLY | O_TRUNC | O_CLOEXEC),
+	    made = open(at(0, "new"), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	assert_int_equal(write(old, "half", 4) + write(made, "half", 4), 8);
 	shell("for f in $a/old $a/new; do for as in '" AS_USER "' ''; do $as sh -ec '"
-	      "exec 4<$0; sync $0; sync -d $0; flock -s 4; flock -u 4; flock -s 4; exec 4<&-; exec 4<$0; flock -x 4; exec 4<&-; "
+	      "exec 4<$0; sync $0; sync -d $0; flock -s 4; flock -u 4; flock -s 4; exec 4<&-; exec "
+	      "4<$0; flock -x 4; exec 4<&-; "
 	      "exec 4<$0; flock -x 4; flock -u 4' $f; done; done");
 	assert_true(file_is(at(1, "old"), "old\n"));
 	assert_int_equal(try_open(at(1, "new"), O_RDONLY), -ENOENT);
@@ -88,10 +91,12 @@ static void a_slow_program_shows_nothing_before_its_end(void **state)
 	(void)state;
 	c = cluster_up(2, "timeout=20s,publish_idle=50ms");
 	assert_int_equal(file_write(at(0, "f"), "old\n"), 0);
-	int fd = begin_save(0, "f", "a\n"), made = open(at(0, "new"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+	int fd = begin_save(0, "f", "a\n"),
+	    made = open(at(0, "new"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
 	/* The idle timer has looked at both files when it has published a later one. */
 	int log = open(at(0, "log"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-	shell("until test -e $b/log; do sleep 0.02; done; test ! -e $b/new; test $($ctl get f) = old");
+	shell("until test -e $b/log; do sleep 0.02; done; test ! -e $b/new; test $($ctl get f) = "
+	      "old");
 	assert_true(file_is(at(1, "f"), "old\n") && file_is(at(0, "f"), "a\n"));
 	echo(fd, "b\n");
 	assert_int_equal(close(fd) + close(made) + close(log), 0);
@@ -103,11 +108,15 @@ static void a_closed_save_comes_before_whatever_follows_it(void **state)
 {
 	(void)state;
 	c = cluster_up(2, "timeout=20s");
-	shell("for i in 1 2 3 4 5 6 7 8 9 10; do echo $i > $a/f; done; test $(cat $b/f) = 10; test $(cat $b/f@-3) = 7");
+	shell("for i in 1 2 3 4 5 6 7 8 9 10; do echo $i > $a/f; done; test $(cat $b/f) = 10; test "
+	      "$(cat $b/f@-3) = 7");
 	assert_int_equal(versions("f"), 10);
-	shell("for i in 1 2 3; do echo x > $a/x; echo $i > $a/g$i; ls $b | grep -qx g$i; echo x > $a/x; echo y > $a/g$i;"
-	      "$ctl put g$i z; test $(cat $a/g$i) = z; echo x > $a/x; echo $i > $a/h; test $($ctl get h) = $i; done");
-	shell("echo 1 > $a/k; echo 2 > $a/k; echo 3 >> $a/k; test \"$(cat $b/k)\" = '2\n3'; : > $a/k; test ! -s $b/k");
+	shell("for i in 1 2 3; do echo x > $a/x; echo $i > $a/g$i; ls $b | grep -qx g$i; echo x > "
+	      "$a/x; echo y > $a/g$i;"
+	      "$ctl put g$i z; test $(cat $a/g$i) = z; echo x > $a/x; echo $i > $a/h; test $($ctl "
+	      "get h) = $i; done");
+	shell("echo 1 > $a/k; echo 2 > $a/k; echo 3 >> $a/k; test \"$(cat $b/k)\" = '2\n3'; : > "
+	      "$a/k; test ! -s $b/k");
 }
 
 static void a_serial_mount_shows_the_revision_of_its_own_save(void **state)
@@ -115,11 +124,14 @@ static void a_serial_mount_shows_the_revision_of_its_own_save(void **state)
 	(void)state;
 	c = cluster_up(2, "timeout=20s,consistency=serial");
 	for (int i = 1; i <= 5; i++) {
-		assert_int_equal(close(begin_save(0, "f", "x")) + close(begin_save(0, "f", "y")), 0);
+		assert_int_equal(close(begin_save(0, "f", "x")) + close(begin_save(0, "f", "y")),
+				 0);
 		assert_int_equal(xattr_number(at(0, "f"), "user.tallyfs.version"), 2 * i);
 	}
-	shell("for i in 1 2 3; do echo a$i > $a/g; echo b > $a/g; read was < $a/g@-1; test $was = a$i; done");
-	shell("for i in 1 2 3; do echo $i > $a/g; echo c > $a/g; while read k v; do test $k != revision: || r=$v; done < $a/@status;"
+	shell("for i in 1 2 3; do echo a$i > $a/g; echo b > $a/g; read was < $a/g@-1; test $was = "
+	      "a$i; done");
+	shell("for i in 1 2 3; do echo $i > $a/g; echo c > $a/g; while read k v; do test $k != "
+	      "revision: || r=$v; done < $a/@status;"
 	      "test $(cat $a/g@$r) = c; done");
 }
 
@@ -131,9 +143,11 @@ static void a_held_save_survives_its_daemon(void **state)
 	(void)state;
 	c = cluster_up(3, "timeout=20s,publish_idle=0");
 	memset(large, 'x', sizeof(large) - 1);
-	shell("mkdir $a/d; echo old > $a/f; echo old > $a/unwritten; echo old > $a/put; : > $a/empty");
-	int fds[] = {begin_save(0, "f", "a\n"),      begin_save(0, "d/new", large), begin_save(0, "unwritten", ""),
-		     begin_save(0, "put", "lost\n"), begin_save(0, "removed", "x"), begin_save(0, "empty", "e\n")};
+	shell("mkdir $a/d; echo old > $a/f; echo old > $a/unwritten; echo old > $a/put; : > "
+	      "$a/empty");
+	int fds[] = {begin_save(0, "f", "a\n"),      begin_save(0, "d/new", large),
+		     begin_save(0, "unwritten", ""), begin_save(0, "put", "lost\n"),
+		     begin_save(0, "removed", "x"),  begin_save(0, "empty", "e\n")};
 	echo(fds[0], "b\n");
 	assert_int_equal(unlink(at(0, "removed")), 0);
 	assert_int_equal(rename(at(1, "d"), at(1, "e")), 0);
@@ -144,8 +158,10 @@ static void a_held_save_survives_its_daemon(void **state)
 		close(fds[i]);
 	shell("$ctl put put later");
 	for (int node = 1; node < 3; node++) {
-		assert_true(file_is(at(node, "f"), "a\nb\n") && has_large(at(node, "e/new"), large));
-		assert_true(file_is(at(node, "unwritten"), "old\n") && file_is(at(node, "put"), "later"));
+		assert_true(file_is(at(node, "f"), "a\nb\n") &&
+			    has_large(at(node, "e/new"), large));
+		assert_true(file_is(at(node, "unwritten"), "old\n") &&
+			    file_is(at(node, "put"), "later"));
 		assert_int_equal(try_open(at(node, "removed"), O_RDONLY), -ENOENT);
 	}
 }
@@ -181,9 +197,11 @@ static void a_holder_that_stood_still_neither_repeats_nor_undoes(void **state)
 	(void)state;
 	c = cluster_up(3, "timeout=20s,publish_idle=0");
 	assert_int_equal(file_write(at(0, "goes_on"), ""), 0);
-	int done = begin_save(0, "done", "a\n"), goes_on = begin_save(0, "goes_on", "a\n"), made = begin_save(0, "made", "a\n");
+	int done = begin_save(0, "done", "a\n"), goes_on = begin_save(0, "goes_on", "a\n"),
+	    made = begin_save(0, "made", "a\n");
 	node_stop(c, 0);
-	assert_true(file_is(at(1, "done"), "a\n") && file_is(at(1, "goes_on"), "a\n") && file_is(at(1, "made"), "a\n"));
+	assert_true(file_is(at(1, "done"), "a\n") && file_is(at(1, "goes_on"), "a\n") &&
+		    file_is(at(1, "made"), "a\n"));
 	assert_int_equal(file_write(at(1, "done"), "later\n"), 0);
 	node_continue(c, 0);
 	echo(goes_on, "b\n");
@@ -199,7 +217,8 @@ static void other_machines_change_a_file_that_is_held(void **state)
 	(void)state;
 	c = cluster_up(2, "timeout=20s,publish_idle=0");
 	shell("echo old > $a/f; echo old > $a/gone");
-	int first = begin_save(0, "f", "a\n"), second = begin_save(1, "f", "1\n"), gone = begin_save(0, "gone", "a\n");
+	int first = begin_save(0, "f", "a\n"), second = begin_save(1, "f", "1\n"),
+	    gone = begin_save(0, "gone", "a\n");
 	shell("chmod 600 $b/f; rm $b/gone");
 	echo(second, "2\n");
 	assert_int_equal(close(second), 0);
@@ -208,7 +227,8 @@ static void other_machines_change_a_file_that_is_held(void **state)
 	echo(first, "b\n");
 	assert_int_equal(close(first) + close(gone), 0);
 	assert_true(file_is(at(1, "g"), "a\nb\n"));
-	shell("test $(stat -c %a $b/g) = 600; test ! -e $b/gone; ! grep -Lx -e old -e 2 -e b $b/f@/* $b/g@/* 2>/dev/null | grep .");
+	shell("test $(stat -c %a $b/g) = 600; test ! -e $b/gone; ! grep -Lx -e old -e 2 -e b "
+	      "$b/f@/* $b/g@/* 2>/dev/null | grep .");
 }
 
 static void a_held_save_does_not_outlive_its_lock(void **state)
@@ -293,16 +313,24 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(no_call_of_a_reader_publishes, cluster_teardown),
-		cmocka_unit_test_teardown(a_slow_program_shows_nothing_before_its_end, cluster_teardown),
-		cmocka_unit_test_teardown(a_closed_save_comes_before_whatever_follows_it, cluster_teardown),
-		cmocka_unit_test_teardown(a_serial_mount_shows_the_revision_of_its_own_save, cluster_teardown),
+		cmocka_unit_test_teardown(a_slow_program_shows_nothing_before_its_end,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_closed_save_comes_before_whatever_follows_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_serial_mount_shows_the_revision_of_its_own_save,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_survives_its_daemon, cluster_teardown),
-		cmocka_unit_test_teardown(a_serial_mount_gets_the_save_of_a_dead_daemon, cluster_teardown),
-		cmocka_unit_test_teardown(a_single_node_finds_its_save_after_a_crash, cluster_teardown),
-		cmocka_unit_test_teardown(a_holder_that_stood_still_neither_repeats_nor_undoes, cluster_teardown),
-		cmocka_unit_test_teardown(other_machines_change_a_file_that_is_held, cluster_teardown),
+		cmocka_unit_test_teardown(a_serial_mount_gets_the_save_of_a_dead_daemon,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_single_node_finds_its_save_after_a_crash,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_holder_that_stood_still_neither_repeats_nor_undoes,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(other_machines_change_a_file_that_is_held,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_does_not_outlive_its_lock, cluster_teardown),
-		cmocka_unit_test_teardown(a_held_save_that_timed_out_does_not_land_late, cluster_teardown),
+		cmocka_unit_test_teardown(a_held_save_that_timed_out_does_not_land_late,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_keeps_its_room, cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};

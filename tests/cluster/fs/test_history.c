@@ -1,4 +1,5 @@
-/* The past as files: every shape of a revision path, and programs that know nothing of it. On mounts of both kinds, on one node and on three. */
+/* The past as files: every shape of a revision path, and programs that know nothing of it. On
+ * mounts of both kinds, on one node and on three. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -26,8 +27,8 @@ static const char *moment(int64_t ahead_seconds)
 	clock_gettime(CLOCK_REALTIME, &ts);
 	ts.tv_sec += ahead_seconds;
 	assert_non_null(gmtime_r(&ts.tv_sec, &tm));
-	return path("%04d-%02d-%02dT%02d:%02d:%02d.%09ldZ", tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec,
-		    ts.tv_nsec);
+	return path("%04d-%02d-%02dT%02d:%02d:%02d.%09ldZ", tm.tm_year + 1900, tm.tm_mon + 1,
+		    tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, ts.tv_nsec);
 }
 
 static void shell(int status, const char *expected, const char *script)
@@ -86,12 +87,15 @@ static void times_lead(struct cluster *c)
 			assert_true(file_is(path("%s/d/key@%s", m, times[i]), words[i]));
 			assert_true(file_is(path("%s/d/@%s/key", m, times[i]), words[i]));
 			assert_true(file_is(path("%s/@%s/d/key", m, times[i]), words[i]));
-			assert_int_equal(xattr_number(path("%s/d/key@%s", m, times[i]), "user.tallyfs.mod_revision"), revs[i]);
+			assert_int_equal(xattr_number(path("%s/d/key@%s", m, times[i]),
+						      "user.tallyfs.mod_revision"),
+					 revs[i]);
 		}
 		a_past_directory_stays_where_it_was_found(m, times[0]);
 		/* Nothing was there yet; nothing is there any more; nobody can know. */
 		assert_int_equal(try_open(path("%s/d/key@%s", m, before), O_RDONLY), -ENOENT);
-		assert_int_equal(try_open(path("%s/d/key@2001-02-03T04:05:06Z", m), O_RDONLY), -ENOENT);
+		assert_int_equal(try_open(path("%s/d/key@2001-02-03T04:05:06Z", m), O_RDONLY),
+				 -ENOENT);
 		assert_int_equal(try_open(path("%s/@2001-02-03T04:05:06Z", m), O_RDONLY), -ENOENT);
 		assert_int_equal(try_open(path("%s/d/key@%s", m, moment(0)), O_RDONLY), -ENOENT);
 		assert_int_equal(try_open(path("%s/@%s", m, moment(0)), O_RDONLY), 0);
@@ -106,7 +110,8 @@ static void times_lead(struct cluster *c)
 	assert_true(file_is(at(c, 0, path("d/key@%s", moment(0))), "later"));
 }
 
-/* A serial mount that is a moment behind: what it says of a time that is not settled for it yet is not to stay. */
+/* A serial mount that is a moment behind: what it says of a time that is not settled for it yet is
+ * not to stay. */
 static void a_time_is_settled_once_something_later_is_known(struct cluster *c)
 {
 	char text[16], now[16], when[40];
@@ -141,10 +146,15 @@ static void a_compacted_time_is_no_data(struct cluster *c)
 	for (int node = 0; node < c->count; node++) {
 		assert_int_equal(try_open(at(c, node, path("gone@%s", early)), O_RDONLY), -ENODATA);
 		assert_int_equal(try_open(at(c, node, path("@%s", early)), O_RDONLY), -ENODATA);
-		assert_int_equal(try_open(at(c, node, "@2001-02-03T04:05:06Z"), O_RDONLY), -ENODATA);
-		assert_int_equal(try_open(at(c, node, path("gone@%llu", (unsigned long long)floor - 1)), O_RDONLY), -ENODATA);
+		assert_int_equal(try_open(at(c, node, "@2001-02-03T04:05:06Z"), O_RDONLY),
+				 -ENODATA);
+		assert_int_equal(
+			try_open(at(c, node, path("gone@%llu", (unsigned long long)floor - 1)),
+				 O_RDONLY),
+			-ENODATA);
 		assert_true(file_is(at(c, node, path("gone@%s", late)), "2"));
-		assert_true(file_is(at(c, node, path("gone@%llu", (unsigned long long)floor)), "2"));
+		assert_true(
+			file_is(at(c, node, path("gone@%llu", (unsigned long long)floor)), "2"));
 	}
 }
 
@@ -165,7 +175,8 @@ static void a_compacted_tree_cannot_be_opened(struct cluster *c)
 	run_done(&r);
 	cluster_agree(c);
 	assert_int_equal(try_open(at(c, 0, path("@%d/old/f", then)), O_RDONLY), -ENODATA);
-	assert_int_equal(try_open(at(c, 0, path("@%d/old", then)), O_RDONLY | O_DIRECTORY), -ENODATA);
+	assert_int_equal(try_open(at(c, 0, path("@%d/old", then)), O_RDONLY | O_DIRECTORY),
+			 -ENODATA);
 	assert_int_equal(try_open(at(c, 0, path("old/f@%d", then)), O_RDONLY), -ENODATA);
 	assert_int_equal(try_open(at(c, 0, "old/f@-1"), O_RDONLY), -ENODATA);
 	char text[4];
@@ -179,8 +190,13 @@ static void a_compacted_tree_cannot_be_opened(struct cluster *c)
 
 static void names_of_the_shapes_cannot_be_made(struct cluster *c)
 {
-	static const char *const shapes[] = {"x@12345678",   "x@",     "x@-9", "x@2001-11-22T10:00:00Z", "x@2001-11-22T10:00:00.25Z",
-					     "a@b@12345678", "x@watch"};
+	static const char *const shapes[] = {"x@12345678",
+					     "x@",
+					     "x@-9",
+					     "x@2001-11-22T10:00:00Z",
+					     "x@2001-11-22T10:00:00.25Z",
+					     "a@b@12345678",
+					     "x@watch"};
 
 	write_and_tell(c, 0, "plain", "p");
 	for (size_t i = 0; i < sizeof(shapes) / sizeof(*shapes); i++) {
@@ -194,11 +210,14 @@ static void names_of_the_shapes_cannot_be_made(struct cluster *c)
 	}
 	assert_int_equal(says(link(at(c, 0, "plain"), at(c, 0, "x@12345678"))), -EINVAL);
 	/* Ordinary names, by their last mark. */
-	static const char *const ordinary[] = {"bob@example.com", "getty@tty1.service", "x@2001-11-22T10:00:00", "x@12@y", "x@+1"};
+	static const char *const ordinary[] = {"bob@example.com", "getty@tty1.service",
+					       "x@2001-11-22T10:00:00", "x@12@y", "x@+1"};
 	for (size_t i = 0; i < sizeof(ordinary) / sizeof(*ordinary); i++) {
 		write_and_tell(c, 0, ordinary[i], ordinary[i]);
-		assert_true(
-			file_is(at(c, 0, path("%s@%llu", ordinary[i], (unsigned long long)node_number(c, 0, "revision"))), ordinary[i]));
+		assert_true(file_is(at(c, 0,
+				       path("%s@%llu", ordinary[i],
+					    (unsigned long long)node_number(c, 0, "revision"))),
+				    ordinary[i]));
 	}
 }
 
@@ -208,9 +227,10 @@ static void the_past_cannot_be_written(struct cluster *c)
 	uint64_t rev = write_and_tell(c, 0, "w/f", "text");
 	assert_int_equal(setxattr(at(c, 0, "w/f"), "user.note", "n", 1, 0), 0);
 	rev++;
-	const char *files[] = {path("w/f@%d", (int)rev), path("w/@%d/f", (int)rev), path("@%d/w/f", (int)rev),
-			       path("w/f@/%d", (int)rev - 1), "w/f@-1"};
-	const char *dirs[] = {path("w/@%d", (int)rev), path("@%d/w", (int)rev), path("w@%d", (int)rev), "w/f@"};
+	const char *files[] = {path("w/f@%d", (int)rev), path("w/@%d/f", (int)rev),
+			       path("@%d/w/f", (int)rev), path("w/f@/%d", (int)rev - 1), "w/f@-1"};
+	const char *dirs[] = {path("w/@%d", (int)rev), path("@%d/w", (int)rev),
+			      path("w@%d", (int)rev), "w/f@"};
 
 	/* The newest is not the present: so that NAME@-1 is there. */
 	assert_int_equal(file_write(at(c, 0, "w/f"), "newer"), 0);
@@ -269,15 +289,18 @@ static void what_is_to_come_and_what_makes_no_sense_is_not_there(struct cluster 
 static uint64_t make_tree(struct cluster *c)
 {
 	shell(0, "",
-	      path("cd %s && mkdir -p conf/sub && printf 'one\ntwo\n' >conf/app && printf old >conf/sub/old && ln -s ../app conf/sub/link "
+	      path("cd %s && mkdir -p conf/sub && printf 'one\ntwo\n' >conf/app && printf old "
+		   ">conf/sub/old && ln -s ../app conf/sub/link "
 		   "&& "
-		   "ln -s /nowhere/at/all conf/absolute && mkfifo conf/fifo && chmod 600 conf/app && touch -d 2020-02-02T02:02:02Z "
+		   "ln -s /nowhere/at/all conf/absolute && mkfifo conf/fifo && chmod 600 conf/app "
+		   "&& touch -d 2020-02-02T02:02:02Z "
 		   "conf/app && "
 		   "head -c 100000 /dev/zero | tr '\\0' x >conf/large",
 		   c->nodes[0].mount));
 	uint64_t then = node_number(c, 0, "revision");
 	shell(0, "",
-	      path("cd %s && printf 'one\nTWO\n' >conf/app && rm conf/sub/old && mkdir conf/sub/more && echo new >conf/sub/more/new && "
+	      path("cd %s && printf 'one\nTWO\n' >conf/app && rm conf/sub/old && mkdir "
+		   "conf/sub/more && echo new >conf/sub/more/new && "
 		   "printf y | dd of=conf/large bs=1 seek=50000 conv=notrunc status=none",
 		   c->nodes[0].mount));
 	return then;
@@ -291,30 +314,47 @@ static void programs_read_the_past(struct cluster *c)
 	const char *m = c->nodes[last].mount;
 
 	shell(1,
-	      path("Files @%llu/conf/app and conf/app differ\nFiles @%llu/conf/large and conf/large differ\n"
+	      path("Files @%llu/conf/app and conf/app differ\nFiles @%llu/conf/large and "
+		   "conf/large differ\n"
 		   "Only in conf/sub: more\nOnly in @%llu/conf/sub: old\n",
 		   then, then, then),
 	      path("cd %s && diff -rq --no-dereference -x fifo @%llu/conf conf", m, then));
-	shell(0, "", path("cd %s && diff -r --no-dereference -x fifo @%llu/conf conf@%llu", m, then, then));
+	shell(0, "",
+	      path("cd %s && diff -r --no-dereference -x fifo @%llu/conf conf@%llu", m, then,
+		   then));
 	/* Brought back, it is what it was, to the times and modes. */
 	shell(0, "",
-	      path("cd %s && cp -a @%llu/conf back && diff -r --no-dereference -x fifo @%llu/conf back && "
-		   "(cd @%llu/conf && find . -printf '%%P %%M %%U %%G %%n %%T@ %%l\n' | sort) >/tmp/history.then.$$ && "
-		   "(cd back && find . -printf '%%P %%M %%U %%G %%n %%T@ %%l\n' | sort) | diff /tmp/history.then.$$ - && rm "
+	      path("cd %s && cp -a @%llu/conf back && diff -r --no-dereference -x fifo @%llu/conf "
+		   "back && "
+		   "(cd @%llu/conf && find . -printf '%%P %%M %%U %%G %%n %%T@ %%l\n' | sort) "
+		   ">/tmp/history.then.$$ && "
+		   "(cd back && find . -printf '%%P %%M %%U %%G %%n %%T@ %%l\n' | sort) | diff "
+		   "/tmp/history.then.$$ - && rm "
 		   "/tmp/history.then.$$",
 		   m, then, then, then));
 	shell(0, "600 1580608922\n", path("cd %s && stat -c '%%a %%Y' back/app", m));
 	shell(0, "",
-	      path("cd %s && tar cf - -C @%llu conf | (mkdir out && tar xPf - -C out) && diff -r --no-dereference -x fifo @%llu/conf "
+	      path("cd %s && tar cf - -C @%llu conf | (mkdir out && tar xPf - -C out) && diff -r "
+		   "--no-dereference -x fifo @%llu/conf "
 		   "out/conf",
 		   m, then, then));
-	shell(0, "-two\n+TWO\n", path("cd %s && git diff --no-index conf/app@-1 conf/app | grep '^[-+][a-zA-Z]'", m));
-	shell(0, "", path("cd %s && git diff --no-index --exit-code conf/app@%llu @%llu/conf/app", m, then, then));
+	shell(0, "-two\n+TWO\n",
+	      path("cd %s && git diff --no-index conf/app@-1 conf/app | grep '^[-+][a-zA-Z]'", m));
+	shell(0, "",
+	      path("cd %s && git diff --no-index --exit-code conf/app@%llu @%llu/conf/app", m, then,
+		   then));
 	shell(0, "conf/sub/link\n", path("cd %s/@%llu && find conf -lname '../app'", m, then));
 	/* The versions of a directory are directories. */
-	shell(0, "0\n", path("cd %s && test -n \"$(ls conf@)\" && find conf@ -mindepth 1 -maxdepth 1 ! -type d | wc -l", m));
-	shell(0, "0\n", path("cd %s && test -n \"$(ls conf/app@)\" && find conf/app@ -mindepth 1 ! -type f | wc -l", m));
-	shell(0, "conf/app:2:two\n", path("cd %s/@%llu && grep -rn two conf --exclude=large --devices=skip", m, then));
+	shell(0, "0\n",
+	      path("cd %s && test -n \"$(ls conf@)\" && find conf@ -mindepth 1 -maxdepth 1 ! -type "
+		   "d | wc -l",
+		   m));
+	shell(0, "0\n",
+	      path("cd %s && test -n \"$(ls conf/app@)\" && find conf/app@ -mindepth 1 ! -type f | "
+		   "wc -l",
+		   m));
+	shell(0, "conf/app:2:two\n",
+	      path("cd %s/@%llu && grep -rn two conf --exclude=large --devices=skip", m, then));
 }
 
 static void links_stay_in_the_past(struct cluster *c)
@@ -330,7 +370,8 @@ static void links_stay_in_the_past(struct cluster *c)
 		assert_true(file_is(path("%s/conf/sub/link", m), "one\nTWO\n"));
 		/* A link by itself lies in its live directory. */
 		assert_true(file_is(path("%s/conf/sub/link@%llu", m, then), "one\nTWO\n"));
-		ssize_t size = readlink(path("%s/@%llu/conf/absolute", m, then), target, sizeof(target) - 1);
+		ssize_t size = readlink(path("%s/@%llu/conf/absolute", m, then), target,
+					sizeof(target) - 1);
 		assert_int_equal(size, strlen("/nowhere/at/all"));
 		assert_memory_equal(target, "/nowhere/at/all", (size_t)size);
 	}
@@ -349,11 +390,15 @@ static void attributes_are_those_of_then(struct cluster *c)
 	assert_int_equal(st.st_mode, S_IFREG | 0600);
 	assert_int_equal(st.st_mtim.tv_sec, 1580608922);
 	assert_int_equal(st.st_size, 8);
-	assert_int_equal(getxattr(path("%s/@%llu/conf/app", m, then), "user.note", NULL, 0) < 0 ? -errno : 0, -ENODATA);
+	assert_int_equal(
+		getxattr(path("%s/@%llu/conf/app", m, then), "user.note", NULL, 0) < 0 ? -errno : 0,
+		-ENODATA);
 	assert_int_equal(getxattr(path("%s/conf/app@-1", m), "user.note", NULL, 0), 5);
-	assert_int_equal(xattr_number(path("%s/@%llu/conf/app", m, then), "user.tallyfs.create_revision"),
-			 xattr_number(path("%s/conf/app", m), "user.tallyfs.create_revision"));
-	assert_true(xattr_number(path("%s/@%llu/conf/app", m, then), "user.tallyfs.mod_revision") <= (int64_t)then);
+	assert_int_equal(
+		xattr_number(path("%s/@%llu/conf/app", m, then), "user.tallyfs.create_revision"),
+		xattr_number(path("%s/conf/app", m), "user.tallyfs.create_revision"));
+	assert_true(xattr_number(path("%s/@%llu/conf/app", m, then), "user.tallyfs.mod_revision") <=
+		    (int64_t)then);
 	assert_int_equal(stat(path("%s/@%llu/conf/sub", m, then), &sub), 0);
 	assert_int_equal(sub.st_nlink, 2);
 	assert_int_equal(stat(path("%s/conf/sub", m), &sub), 0);
@@ -374,7 +419,8 @@ static void the_revisions_of_a_key_are_listed(struct cluster *c)
 
 	cluster_agree(c);
 	/* Oldest first. */
-	shell(0, path("%llu\n%llu\n%llu\n", one, two, three), path("ls -U %s/listed@", c->nodes[last].mount));
+	shell(0, path("%llu\n%llu\n%llu\n", one, two, three),
+	      path("ls -U %s/listed@", c->nodes[last].mount));
 	shell(0, path("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
 	      path("cd %s/listed@ && ls -lv | awk 'NR > 1 {print $9, $5}'", c->nodes[last].mount));
 	shell(0, "122333", path("cd %s/listed@ && cat $(ls -U)", c->nodes[last].mount));
@@ -492,7 +538,10 @@ static void another_mark(void **state)
 	node_spawn(c, 0);
 	const char *m = c->nodes[0].mount;
 	struct run_result r;
-	run_shell(&r, "for i in $(seq 200); do grep -qs '^role: leader' %s/%%status && exit; sleep 0.05; done; exit 1", m);
+	run_shell(&r,
+		  "for i in $(seq 200); do grep -qs '^role: leader' %s/%%status && exit; sleep "
+		  "0.05; done; exit 1",
+		  m);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	assert_int_equal(file_write(path("%s/f", m), "1"), 0);

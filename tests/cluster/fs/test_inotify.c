@@ -1,4 +1,5 @@
-/* -o inotify: what another node changes raises the events that a local file system raises, and what is changed here raises them once. */
+/* -o inotify: what another node changes raises the events that a local file system raises, and what
+ * is changed here raises them once. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,18 +17,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define ASKED                                                                                                                              \
-	(IN_CREATE | IN_OPEN | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE | IN_DELETE_SELF | IN_MOVED_FROM | IN_MOVED_TO |         \
-	 IN_MOVE_SELF)
+#define ASKED                                                                                      \
+	(IN_CREATE | IN_OPEN | IN_MODIFY | IN_CLOSE_WRITE | IN_ATTRIB | IN_DELETE |                \
+	 IN_DELETE_SELF | IN_MOVED_FROM | IN_MOVED_TO | IN_MOVE_SELF)
 
 static const struct {
 	uint32_t bit;
 	const char *name;
-} kinds[] = {{IN_CREATE, "create"},     {IN_OPEN, "open"},           {IN_MODIFY, "modify"},           {IN_CLOSE_WRITE, "close_write"},
-	     {IN_ATTRIB, "attrib"},     {IN_DELETE, "delete"},       {IN_DELETE_SELF, "delete_self"}, {IN_MOVED_FROM, "moved_from"},
-	     {IN_MOVED_TO, "moved_to"}, {IN_MOVE_SELF, "move_self"}, {IN_Q_OVERFLOW, "overflow"}};
+} kinds[] = {{IN_CREATE, "create"},           {IN_OPEN, "open"},
+	     {IN_MODIFY, "modify"},           {IN_CLOSE_WRITE, "close_write"},
+	     {IN_ATTRIB, "attrib"},           {IN_DELETE, "delete"},
+	     {IN_DELETE_SELF, "delete_self"}, {IN_MOVED_FROM, "moved_from"},
+	     {IN_MOVED_TO, "moved_to"},       {IN_MOVE_SELF, "move_self"},
+	     {IN_Q_OVERFLOW, "overflow"}};
 
-/* A watcher, and what it has seen, a word an event: KIND:NAME, and a / behind those of directories. */
+/* A watcher, and what it has seen, a word an event: KIND:NAME, and a / behind those of
+ * directories. */
 struct watcher {
 	int fd;
 	int watches[4]; /* their events begin with their number, but those of the first */
@@ -60,7 +65,8 @@ static void put_down(struct watcher *w, const struct inotify_event *e)
 {
 	char number[8] = "";
 
-	/* Whoever reads a directory opens it, and anybody may: a search through /tmp is no change. */
+	/* Whoever reads a directory opens it, and anybody may: a search through /tmp is no
+	 * change. */
 	if (e->mask & IN_IGNORED || (e->mask & IN_OPEN && e->mask & IN_ISDIR))
 		return;
 	for (int i = 1; i < 4; i++)
@@ -73,8 +79,9 @@ static void put_down(struct watcher *w, const struct inotify_event *e)
 		assert_int_equal(e->cookie, w->cookie);
 		w->cookie = 0;
 	}
-	w->size += (size_t)snprintf(w->seen + w->size, sizeof(w->seen) - w->size, "%s%s%s%s%s ", number, kind_of(e->mask),
-				    e->len ? ":" : "", e->len ? e->name : "", e->mask & IN_ISDIR ? "/" : "");
+	w->size += (size_t)snprintf(w->seen + w->size, sizeof(w->seen) - w->size, "%s%s%s%s%s ",
+				    number, kind_of(e->mask), e->len ? ":" : "",
+				    e->len ? e->name : "", e->mask & IN_ISDIR ? "/" : "");
 }
 
 static bool take(struct watcher *w)
@@ -100,7 +107,9 @@ static bool contains(const struct watcher *w, const char *word)
 	return strstr(w->seen, word) != NULL;
 }
 
-static void wait_until_events(struct watcher *w, bool (*are)(const struct watcher *w, const char *words), const char *words)
+static void wait_until_events(struct watcher *w,
+			      bool (*are)(const struct watcher *w, const char *words),
+			      const char *words)
 {
 	int64_t until = clock_mono_ns() + CLUSTER_WAIT_MS * INT64_C(1000000);
 	struct pollfd p = {.fd = w->fd, .events = POLLIN};
@@ -142,7 +151,8 @@ static void world_make(struct world *x, const char *options)
 	watcher_add(&x->w, 0, path("%s/d", x->here));
 }
 
-/* Exactly these were raised since the last time: another node's mark ends them, as events come in order. */
+/* Exactly these were raised since the last time: another node's mark ends them, as events come in
+ * order. */
 static void expect(struct world *x, const char *expected)
 {
 	char mark[64], whole[8192];
@@ -239,14 +249,16 @@ static void on_a_serial_mount_too(void **state)
 static void go_through_ends(struct world *x, const char *by)
 {
 	shell(by, "echo 1 > d/f && echo 1 > d/old");
-	expect(x, "create:f open:f modify:f close_write:f create:old open:old modify:old close_write:old");
+	expect(x, "create:f open:f modify:f close_write:f create:old open:old modify:old "
+		  "close_write:old");
 	watcher_add(&x->w, 1, path("%s/d/f", x->here));
 	watcher_add(&x->w, 2, path("%s/d/old", x->here));
 	shell(by, "echo 2 >> d/f");
 	expect(x, "open:f 1.open modify:f 1.modify close_write:f 1.close_write");
 	/* An atomic save: another file comes in its place. */
 	shell(by, "echo 3 > d/.new && mv d/.new d/old");
-	expect(x, "create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old 2.attrib 2.delete_self");
+	expect(x, "create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old "
+		  "2.attrib 2.delete_self");
 	shell(by, "mv d/f d/g");
 	expect(x, "moved_from:f moved_to:g 1.move_self");
 	shell(by, "rm d/g");
@@ -399,7 +411,8 @@ static void *write_files(void *arg)
 
 	for (int i = 0; i < LOAD_FILES; i++)
 		if (file_write(path("%s/d/%c%d", t->mount, t->prefix, i), "text\n") ||
-		    rename(path("%s/d/%c%d", t->mount, t->prefix, i), path("%s/d/%c%d-moved", t->mount, t->prefix, i)) ||
+		    rename(path("%s/d/%c%d", t->mount, t->prefix, i),
+			   path("%s/d/%c%d-moved", t->mount, t->prefix, i)) ||
 		    unlink(path("%s/d/%c%d-moved", t->mount, t->prefix, i)))
 			return t;
 	return NULL;
@@ -422,7 +435,8 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 
 	(void)state;
 	world_make(&x, "inotify");
-	struct writer_thread both[2] = {{.mount = x.here, .prefix = 'h'}, {.mount = x.there, .prefix = 't'}};
+	struct writer_thread both[2] = {{.mount = x.here, .prefix = 'h'},
+					{.mount = x.there, .prefix = 't'}};
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(pthread_create(&both[i].thread, NULL, write_files, &both[i]), 0);
 	for (int i = 0; i < 2; i++) {
@@ -431,11 +445,14 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 	}
 	assert_int_equal(mkdir(path("%s/d/end", x.there), 0755), 0);
 	wait_for(&x.w, "create:end/ ");
-	static const char *const words[][2] = {{"create", ""},     {"open", ""},           {"modify", ""},      {"close_write", ""},
-					       {"moved_from", ""}, {"moved_to", "-moved"}, {"delete", "-moved"}};
+	static const char *const words[][2] = {{"create", ""},      {"open", ""},
+					       {"modify", ""},      {"close_write", ""},
+					       {"moved_from", ""},  {"moved_to", "-moved"},
+					       {"delete", "-moved"}};
 	for (int i = 0; i < 2 * LOAD_FILES; i++) {
 		for (size_t k = 0; k < sizeof(words) / sizeof(words[0]); k++) {
-			const char *word = path("%s:%c%d%s ", words[k][0], i % 2 ? 'h' : 't', i / 2, words[k][1]);
+			const char *word = path("%s:%c%d%s ", words[k][0], i % 2 ? 'h' : 't', i / 2,
+						words[k][1]);
 			if (count(x.w.seen, word) != 1)
 				cluster_fail("'%s' is there %d times", word, count(x.w.seen, word));
 		}
@@ -448,19 +465,23 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 static void inotifywait_reacts_to_an_edit_on_another_node(void **state)
 {
 	struct cluster *c = cluster_up(2, "inotify");
-	const char *log = path("%s/inotifywait", c->dir), *file = path("%s/app.conf", c->nodes[0].mount);
+	const char *log = path("%s/inotifywait", c->dir),
+		   *file = path("%s/app.conf", c->nodes[0].mount);
 	int status;
 
 	(void)state;
 	assert_int_equal(file_write(path("%s/app.conf", c->nodes[1].mount), "one\n"), 0);
 	assert_true(file_is(file, "one\n"));
-	/* It goes by itself when it has seen one event, so both kinds of a race would end it; hence it is started before the edit is. */
-	const char *const argv[] = {"inotifywait", "-e", "close_write", "-t", "20", "--format", "%e", file, NULL};
+	/* It goes by itself when it has seen one event, so both kinds of a race would end it; hence
+	 * it is started before the edit is. */
+	const char *const argv[] = {"inotifywait", "-e", "close_write", "-t", "20",
+				    "--format",    "%e", file,          NULL};
 	int pid = run_spawn(argv, log);
 	assert_true(pid > 0);
 	char said[512];
 	int64_t until = clock_mono_ns() + CLUSTER_WAIT_MS * INT64_C(1000000);
-	while ((file_read(log, said, sizeof(said)) <= 0 || !strstr(said, "Watches established")) && clock_mono_ns() < until)
+	while ((file_read(log, said, sizeof(said)) <= 0 || !strstr(said, "Watches established")) &&
+	       clock_mono_ns() < until)
 		poll(NULL, 0, 10);
 	assert_int_equal(file_write(path("%s/app.conf", c->nodes[1].mount), "two\n"), 0);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
@@ -475,7 +496,8 @@ static int by_size(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-/* From before the write on one node to after the event on another. A note, not a limit: the bench has that. */
+/* From before the write on one node to after the event on another. A note, not a limit: the bench
+ * has that. */
 static void how_long_an_event_takes(void **state)
 {
 	struct world x;
@@ -495,7 +517,8 @@ static void how_long_an_event_takes(void **state)
 		x.w.seen[0] = '\0';
 	}
 	qsort(took, (size_t)n, sizeof(took[0]), by_size);
-	print_message("note: open, write, close on one node to IN_CLOSE_WRITE on another: median %.2f ms, p99 %.2f ms\n",
+	print_message("note: open, write, close on one node to IN_CLOSE_WRITE on another: median "
+		      "%.2f ms, p99 %.2f ms\n",
 		      (double)took[n / 2] / 1e6, (double)took[n * 99 / 100] / 1e6);
 	world_end(&x);
 }
@@ -519,16 +542,24 @@ static void it_ends_while_changes_pour_in(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(changes_made_elsewhere_raise_what_local_ones_raise, cluster_teardown),
+		cmocka_unit_test_teardown(changes_made_elsewhere_raise_what_local_ones_raise,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(on_a_serial_mount_too, cluster_teardown),
-		cmocka_unit_test_teardown(a_watched_file_tells_its_own_end_and_its_moves, cluster_teardown),
-		cmocka_unit_test_teardown(a_file_is_watched_without_its_directory, cluster_teardown),
-		cmocka_unit_test_teardown(a_directory_moves_with_all_that_is_in_it, cluster_teardown),
-		cmocka_unit_test_teardown(what_tallyctl_changes_counts_as_made_elsewhere, cluster_teardown),
-		cmocka_unit_test_teardown(nothing_outside_of_the_mount_is_touched, cluster_teardown),
+		cmocka_unit_test_teardown(a_watched_file_tells_its_own_end_and_its_moves,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_file_is_watched_without_its_directory,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_directory_moves_with_all_that_is_in_it,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(what_tallyctl_changes_counts_as_made_elsewhere,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(nothing_outside_of_the_mount_is_touched,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(unmounting_is_not_held_up, cluster_teardown),
-		cmocka_unit_test_teardown(under_load_no_event_is_missing_or_doubled, cluster_teardown),
-		cmocka_unit_test_teardown(inotifywait_reacts_to_an_edit_on_another_node, cluster_teardown),
+		cmocka_unit_test_teardown(under_load_no_event_is_missing_or_doubled,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(inotifywait_reacts_to_an_edit_on_another_node,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(how_long_an_event_takes, cluster_teardown),
 		cmocka_unit_test_teardown(it_ends_while_changes_pour_in, cluster_teardown),
 	};

@@ -1,4 +1,5 @@
-/* Signals that come while a call is under way: programs that catch them notice nothing as long as the cluster answers, and are let go when it does not. */
+/* Signals that come while a call is under way: programs that catch them notice nothing as long as
+ * the cluster answers, and are let go when it does not. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -35,10 +36,10 @@ static void set_timer(int first_us, int every_us)
 }
 
 /* What a child can do in a loop of its own, as its exit status: 0, or the line that failed. */
-#define MUST(call)                                                                                                                         \
-	do {                                                                                                                               \
-		if (!(call))                                                                                                               \
-			_exit(__LINE__);                                                                                                   \
+#define MUST(call)                                                                                 \
+	do {                                                                                       \
+		if (!(call))                                                                       \
+			_exit(__LINE__);                                                           \
 	} while (0)
 
 static void work(const char *dir, int round)
@@ -49,7 +50,8 @@ static void work(const char *dir, int round)
 	snprintf(b, sizeof(b), "%s/b%d", dir, round);
 	MUST(mkdir(a, 0755) == 0 && rename(a, b) == 0 && chmod(b, 0700) == 0 && rmdir(b) == 0);
 	MUST(file_write(a, "one") == 0 && file_append(a, "two") == 0 && file_is(a, "onetwo"));
-	MUST(symlink(a, b) == 0 && unlink(b) == 0 && truncate(a, 3) == 0 && stat(a, &st) == 0 && st.st_size == 3);
+	MUST(symlink(a, b) == 0 && unlink(b) == 0 && truncate(a, 3) == 0 && stat(a, &st) == 0 &&
+	     st.st_size == 3);
 	MUST(file_put(b, O_EXCL, "x", 1) == 0 && rename(b, a) == 0 && unlink(a) == 0);
 }
 

@@ -93,7 +93,8 @@ static void no_way_of_changing_the_file_passes_a_lost_lock(void **state)
 	assert_int_equal(outcome(fallocate(other, 0, 0, 100)), -EIO);
 	assert_int_equal(outcome(unlink(f)), -EIO);
 	assert_int_equal(outcome(rename(f, at(c, 0, "away"))), -EIO);
-	assert_int_equal(outcome(renameat2(AT_FDCWD, at(c, 0, "tmp"), AT_FDCWD, f, RENAME_EXCHANGE)), -EIO);
+	assert_int_equal(
+		outcome(renameat2(AT_FDCWD, at(c, 0, "tmp"), AT_FDCWD, f, RENAME_EXCHANGE)), -EIO);
 	map[0] = 'X';
 	assert_int_equal(outcome(msync(map, 3, MS_SYNC)), -EIO);
 	munmap(map, 3);

@@ -1,4 +1,5 @@
-/* Three hosts, cut off from each other in turn, that count up one number under a lock: two sides of a partition never both hold it. */
+/* Three hosts, cut off from each other in turn, that count up one number under a lock: two sides of
+ * a partition never both hold it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -34,7 +35,8 @@ static bool range(int fd, int command, short type)
 	return fcntl(fd, command, &l) == 0;
 }
 
-/* Shared with the children: who is between reading and writing, 1 to 3, and how often somebody began that. */
+/* Shared with the children: who is between reading and writing, 1 to 3, and how often somebody
+ * began that. */
 static struct {
 	atomic_int holder;
 	atomic_uint turns;
@@ -56,7 +58,8 @@ static uint64_t count_up(int fd, int host)
 	return pwrite(fd, text, (size_t)size, 0) == size && fsync(fd) == 0 ? next : 0;
 }
 
-/* Until it is killed. A line for each number that was acknowledged; a descriptor that fails is closed, as after a lost lock nothing else helps. */
+/* Until it is killed. A line for each number that was acknowledged; a descriptor that fails is
+ * closed, as after a lost lock nothing else helps. */
 static void counter(const char *file, const char *acknowledged, int host)
 {
 	FILE *log = fopen(acknowledged, "ae");
@@ -88,7 +91,8 @@ static uint32_t gather(const struct cluster *c, int host, uint8_t *seen)
 	for (; fscanf(log, "%" SCNu64, &number) == 1; count++) {
 		assert_in_range(number, 1, NUMBERS_MAX - 1);
 		if (seen[number])
-			cluster_fail("n%d and n%d both counted up to %" PRIu64, seen[number], host + 1, number);
+			cluster_fail("n%d and n%d both counted up to %" PRIu64, seen[number],
+				     host + 1, number);
 		seen[number] = (uint8_t)(host + 1);
 	}
 	fclose(log);
@@ -156,7 +160,8 @@ static struct cluster *hosts_up(void)
 	const char *secret = path("%s/secret", c->dir);
 	assert_int_equal(file_write(secret, "what all of these hosts know"), 0);
 	assert_int_equal(chmod(secret, 0600), 0);
-	snprintf(c->options, sizeof(c->options), "secret=%s,lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", secret, TTL_S);
+	snprintf(c->options, sizeof(c->options),
+		 "secret=%s,lock_ttl=%ds,timeout=10s,heartbeat=40ms,election=200ms", secret, TTL_S);
 	netns_up(c);
 	cluster_start(c);
 	return c;
@@ -169,11 +174,13 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	struct cluster *c = hosts_up();
 	const char *long_run = getenv("LOCK_ROUNDS");
 	int pids[3], cuts = long_run ? (int)strtol(long_run, NULL, 10) / 10 + 1 : rounds(2);
-	shown = mmap(NULL, sizeof(*shown), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	shown = mmap(NULL, sizeof(*shown), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1,
+		     0);
 	assert_true(shown != MAP_FAILED);
 	assert_int_equal(file_write(path("%s/n", c->nodes[0].mount), "00000000000000000000\n"), 0);
 	for (int i = 0; i < 3; i++) {
-		const char *file = path("%s/n", c->nodes[i].mount), *log = path("%s/acknowledged%d", c->dir, i);
+		const char *file = path("%s/n", c->nodes[i].mount),
+			   *log = path("%s/acknowledged%d", c->dir, i);
 		if ((pids[i] = fork()) == 0)
 			counter(file, log, i);
 	}
@@ -199,14 +206,17 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	char text[32];
 	assert_true(file_read(path("%s/n", c->nodes[1].mount), text, sizeof(text)) > 0);
 	uint64_t end = strtoull(text, NULL, 10);
-	/* Some may have landed without an answer: one for each cut and each of the three at the end. */
+	/* Some may have landed without an answer: one for each cut and each of the three at the
+	 * end. */
 	if (end < total || end > total + 3u * (uint32_t)cuts + 3)
 		cluster_fail("%u were acknowledged, and it came to %" PRIu64, total, end);
-	note("%d cuts, %u numbers acknowledged by three hosts, none twice; it came to %" PRIu64, cuts, total, end);
+	note("%d cuts, %u numbers acknowledged by three hosts, none twice; it came to %" PRIu64,
+	     cuts, total, end);
 }
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(two_sides_of_a_partition_never_both_hold_a_lock, cluster_teardown)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(
+		two_sides_of_a_partition_never_both_hold_a_lock, cluster_teardown)};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* flock(2) and fcntl(2) locks across nodes: one holder at a time, in order, and nothing lands that was written by one who has lost it. */
+/* flock(2) and fcntl(2) locks across nodes: one holder at a time, in order, and nothing lands that
+ * was written by one who has lost it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -69,7 +70,8 @@ static _Atomic int granted_so_far;
 static void *wait_for_lock(void *ctx)
 {
 	struct waiter *w = ctx;
-	w->result = w->command ? range(w->fd, w->command, F_WRLCK, w->start, w->size) : whole(w->fd, LOCK_EX);
+	w->result = w->command ? range(w->fd, w->command, F_WRLCK, w->start, w->size)
+			       : whole(w->fd, LOCK_EX);
 	w->at = now_seconds();
 	w->order = granted_so_far + 1;
 	granted_so_far++;
@@ -96,7 +98,8 @@ static void waiter_join(struct waiter *w)
 		cluster_fail("a lock was not granted within %d ms", CLUSTER_WAIT_MS);
 }
 
-/* While an exclusive waiter is queued behind a shared lock, another shared one is refused: nobody overtakes. */
+/* While an exclusive waiter is queued behind a shared lock, another shared one is refused: nobody
+ * overtakes. */
 static bool is_queued(void *ctx)
 {
 	int fd = *(int *)ctx;
@@ -216,7 +219,8 @@ static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void
 	for (int posix = 0; posix < 2; posix++) {
 		/* The locks of the round before go some time after its close. */
 		const char *f = posix ? "posix" : "ofd";
-		int a = open_on(c, 0, f, O_RDWR | O_CREAT), b = open_on(c, 0, f, O_RDWR), other = open_on(c, 0, f, O_RDWR);
+		int a = open_on(c, 0, f, O_RDWR | O_CREAT), b = open_on(c, 0, f, O_RDWR),
+		    other = open_on(c, 0, f, O_RDWR);
 		assert_int_equal(range(a, F_OFD_SETLK, F_WRLCK, 0, 1), 0);
 		assert_int_equal(range(b, posix ? F_SETLK : F_OFD_SETLK, F_WRLCK, 10, 1), 0);
 		waiter_start_range(&w[0], a, F_OFD_SETLKW, 10, 2);
@@ -316,9 +320,9 @@ static void mutex(struct cluster *c, const char *counter)
 	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, counter), "0"), 0);
 	for (int i = 0; i < 6; i++) {
 		const char *m = c->nodes[i % 3].mount;
-		const char *script =
-			path("for i in $(seq %d); do flock %s/%s.lock sh -c 'n=$(cat %s/%s) && echo $((n+1)) >%s/%s' || exit 1; done", each,
-			     m, counter, m, counter, m, counter);
+		const char *script = path("for i in $(seq %d); do flock %s/%s.lock sh -c 'n=$(cat "
+					  "%s/%s) && echo $((n+1)) >%s/%s' || exit 1; done",
+					  each, m, counter, m, counter, m, counter);
 		const char *const argv[] = {"sh", "-c", script, NULL};
 		pids[i] = run_spawn(argv, path("%s/contender%d", c->dir, i));
 		assert_true(pids[i] > 0);
@@ -331,7 +335,8 @@ static void mutex(struct cluster *c, const char *counter)
 	}
 	assert_int_equal(whole(open_on(c, 1, path("%s.lock", counter), O_RDWR), LOCK_EX), 0);
 	if (!file_is(path("%s/%s", c->nodes[1].mount, counter), path("%d\n", 6 * each)))
-		cluster_fail("%d increments came to %s", 6 * each, file_load(path("%s/%s", c->nodes[1].mount, counter), &(size_t){0}));
+		cluster_fail("%d increments came to %s", 6 * each,
+			     file_load(path("%s/%s", c->nodes[1].mount, counter), &(size_t){0}));
 }
 
 static void flock_1_is_a_mutex_on_all_nodes(void **state)
@@ -370,9 +375,9 @@ static void whoever_comes_second_opens_the_lock_file_that_the_first_one_made(voi
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
-	const char *script =
-		path("cd %s && for i in $(seq %d); do for k in 1 2 3 4 5 6; do flock l$i true || echo no >>%s/no & done; wait; done",
-		     c->nodes[0].mount, rounds(40), c->dir);
+	const char *script = path("cd %s && for i in $(seq %d); do for k in 1 2 3 4 5 6; do flock "
+				  "l$i true || echo no >>%s/no & done; wait; done",
+				  c->nodes[0].mount, rounds(40), c->dir);
 	struct run_result r;
 	run_shell(&r, "%s", script);
 	assert_int_equal(r.status, 0);
@@ -429,7 +434,8 @@ static unsigned long term_at(const struct cluster *c, int node)
 	return number;
 }
 
-/* The holder's last renewal is at most a third of the time old. Each new leader gives it all of its time again, once it leads. */
+/* The holder's last renewal is at most a third of the time old. Each new leader gives it all of its
+ * time again, once it leads. */
 static double killed_holder(struct cluster *c, int round, double ttl)
 {
 	int leader = cluster_leader(c), holder = (leader + round) % 3;
@@ -446,8 +452,10 @@ static double killed_holder(struct cluster *c, int round, double ttl)
 	waiter_join(&w);
 	assert_int_equal(w.result, 0);
 	double took = w.at - killed;
-	if (took < (leads ? ttl : ttl * 2 / 3) || took > ttl + 0.5 + ttl * (double)(term_at(c, next) - term))
-		cluster_fail("the lock of a dead holder (%s) was granted after %.2f s", leads ? "leader" : "follower", took);
+	if (took < (leads ? ttl : ttl * 2 / 3) ||
+	    took > ttl + 0.5 + ttl * (double)(term_at(c, next) - term))
+		cluster_fail("the lock of a dead holder (%s) was granted after %.2f s",
+			     leads ? "leader" : "follower", took);
 	close(held);
 	close(waits);
 	node_start(c, holder);
@@ -467,7 +475,9 @@ static void the_lock_of_a_dead_holder_is_free_when_its_time_is_over_and_no_soone
 		most = took > most ? took : most;
 		sum += took;
 	}
-	note("%d holders killed, lock_ttl=2s: the next had the lock after %.2f to %.2f s, %.2f on average", n, least, most, sum / n);
+	note("%d holders killed, lock_ttl=2s: the next had the lock after %.2f to %.2f s, %.2f on "
+	     "average",
+	     n, least, most, sum / n);
 }
 
 static bool is_lost(void *ctx)
@@ -475,7 +485,8 @@ static bool is_lost(void *ctx)
 	return pwrite(*(int *)ctx, "9", 1, 0) < 0;
 }
 
-/* Stopped for longer than its time, it holds nothing when it goes on, though it knows of nothing. */
+/* Stopped for longer than its time, it holds nothing when it goes on, though it knows of
+ * nothing. */
 static void what_a_holder_writes_that_was_away_never_lands(void **state)
 {
 	(void)state;
@@ -518,7 +529,8 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_true(file_is(path("%s/f", c->nodes[next].mount), "3"));
 }
 
-static void ctl(const struct cluster *c, const char *command, const char *argument, const char *more)
+static void ctl(const struct cluster *c, const char *command, const char *argument,
+		const char *more)
 {
 	struct run_result r;
 	tallyctl(c, 0, &r, command, argument, more, NULL);
@@ -527,7 +539,8 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 	run_done(&r);
 }
 
-/* In the cluster, the locks of the only mount that has some are over. The mount hears of it when it asks for something. */
+/* In the cluster, the locks of the only mount that has some are over. The mount hears of it when it
+ * asks for something. */
 static void end_session(const struct cluster *c)
 {
 	struct run_result r;
@@ -615,7 +628,8 @@ static int last_writer(int fd, int told, const void *data, size_t size)
 	return pid;
 }
 
-/* Neither the child that writes nor its parent, which has opened and locked the file, publishes anything by its close. */
+/* Neither the child that writes nor its parent, which has opened and locked the file, publishes
+ * anything by its close. */
 static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **state)
 {
 	(void)state;
@@ -664,7 +678,8 @@ static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 		for (int i = 0; i < 2; i++)
 			assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -EIO);
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
-		/* This mount shows what was written until RELEASE says that no duplicate is left. */
+		/* This mount shows what was written until RELEASE says that no duplicate is
+		 * left. */
 		assert_true(wait_until(holds_old, (void *)f, CLUSTER_WAIT_MS));
 		assert_int_equal(xattr_number(f, "user.tallyfs.version"), 1);
 		/* Now it hears of it. */
@@ -703,7 +718,8 @@ static void a_killed_process_has_no_fcntl_lock_once_it_has_ended(void **state)
 	for (int i = 0; i < 12; i++) {
 		pid_t child = fork();
 		if (child == 0) {
-			if (range(fds[0], F_SETLK, F_WRLCK, 0, 0) == 0 && write(fds[0], "x", 1) == 1)
+			if (range(fds[0], F_SETLK, F_WRLCK, 0, 0) == 0 &&
+			    write(fds[0], "x", 1) == 1)
 				kill(getpid(), SIGKILL);
 			_exit(1);
 		}

@@ -1,4 +1,5 @@
-/* The past needs the permissions of today as well: whoever was shut out since, by any means, finds no way to what was there. */
+/* The past needs the permissions of today as well: whoever was shut out since, by any means, finds
+ * no way to what was there. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -78,7 +79,8 @@ static int go(enum way way, const char *name)
 }
 
 /* What comes of it, on each node. */
-static void expect(struct cluster *c, int line, int error, uid_t uid, enum way way, const char *format, ...)
+static void expect(struct cluster *c, int line, int error, uid_t uid, enum way way,
+		   const char *format, ...)
 {
 	char name[64];
 	va_list args;
@@ -94,8 +96,8 @@ static void expect(struct cluster *c, int line, int error, uid_t uid, enum way w
 		become(0);
 		assert_int_equal(chdir("/"), 0);
 		if (got != error)
-			cluster_fail("line %d: %s, user %d on n%d: %s, not %s", line, name, (int)uid, i + 1, strerror(got),
-				     strerror(error));
+			cluster_fail("line %d: %s, user %d on n%d: %s, not %s", line, name,
+				     (int)uid, i + 1, strerror(got), strerror(error));
 	}
 }
 
@@ -169,7 +171,8 @@ static void a_closed_directory(struct cluster *c)
 
 static void deleted_files(struct cluster *c)
 {
-	int then = run(c, "mkdir -m 777 d; echo a >d/f; ln -s /a/secret d/l; chown -h 1001:1001 d/f d/l");
+	int then = run(
+		c, "mkdir -m 777 d; echo a >d/f; ln -s /a/secret d/l; chown -h 1001:1001 d/f d/l");
 
 	MAY(BOB, READ, "@%d/d/f", then);
 	MAY(BOB, FOLLOW, "@%d/d/l", then);
@@ -234,8 +237,8 @@ static void told(int fd, const char *expected)
 	} while (!strstr(text, "\tend\n"));
 	char names[1024] = "";
 	for (char *line = text, *end; (end = strchr(line, '\n')) != NULL; line = end + 1)
-		snprintf(names + strlen(names), sizeof(names) - strlen(names), "%.*s\n", (int)(end - strchr(line, '\t') - 1),
-			 strchr(line, '\t') + 1);
+		snprintf(names + strlen(names), sizeof(names) - strlen(names), "%.*s\n",
+			 (int)(end - strchr(line, '\t') - 1), strchr(line, '\t') + 1);
 	assert_string_equal(names, expected);
 }
 
@@ -243,7 +246,8 @@ static void a_watch_tells_no_names_that_its_reader_may_not_list(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "allow_other");
-	const char *const changes = "echo 1 >closed/s; echo 1 >open/o; mv closed/s open/s; mv open/s closed/t; rm open/o; echo >end";
+	const char *const changes = "echo 1 >closed/s; echo 1 >open/o; mv closed/s open/s; mv "
+				    "open/s closed/t; rm open/o; echo >end";
 	int then = run(c, "mkdir open; mkdir -m 700 closed");
 
 	assert_int_equal(chdir(c->nodes[0].mount), 0);
@@ -302,7 +306,8 @@ static void descriptors_that_are_held_show_nothing_new(void **state)
 	struct cluster *c = cluster_up(1, "allow_other");
 	char names[256];
 	run(c, "mkdir d; echo 1 >d/f");
-	int versions = open_as_bob(c, 0, "d/f@", O_RDONLY), file = open_as_bob(c, 0, "d/f@watch", O_RDONLY | O_NONBLOCK);
+	int versions = open_as_bob(c, 0, "d/f@", O_RDONLY),
+	    file = open_as_bob(c, 0, "d/f@watch", O_RDONLY | O_NONBLOCK);
 	run(c, "echo 2 >d/f");
 	assert_true(read(file, names, sizeof(names)) > 0);
 	run(c, "chmod 700 d; echo 3 >d/f");
@@ -349,10 +354,14 @@ static void a_watch_goes_on_after_long_checks(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(nobody_reads_the_past_of_what_is_closed_today, cluster_teardown),
-		cmocka_unit_test_teardown(a_watch_tells_no_names_that_its_reader_may_not_list, cluster_teardown),
-		cmocka_unit_test_teardown(descriptors_that_are_held_show_nothing_new, cluster_teardown),
-		cmocka_unit_test_teardown(a_descriptor_in_the_past_does_not_spare_the_barrier, cluster_teardown),
+		cmocka_unit_test_teardown(nobody_reads_the_past_of_what_is_closed_today,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_watch_tells_no_names_that_its_reader_may_not_list,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(descriptors_that_are_held_show_nothing_new,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_descriptor_in_the_past_does_not_spare_the_barrier,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_watch_goes_on_after_long_checks, cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,9 +1,11 @@
-/* Files that are replaced by rename, over and over, on this mount and on another: whoever opens, stats or follows such a name gets what it led to during
- * that call, whole, and never ESTALE: the kernel walks a path again after that, but once only.
+/* Files that are replaced by rename, over and over, on this mount and on another: whoever opens,
+ * stats or follows such a name gets what it led to during that call, whole, and never ESTALE: the
+ * kernel walks a path again after that, but once only.
  *
- * Version v of a file is its number and filling up to a length that says v, too; a link's target is the number. Each name has one writer, so versions
- * rise. Each actor is a process. What was in place before a call began, by whatever node, is its floor; on a serial mount what this mount has shown, or done
- * itself. */
+ * Version v of a file is its number and filling up to a length that says v, too; a link's target is
+ * the number. Each name has one writer, so versions rise. Each actor is a process. What was in
+ * place before a call began, by whatever node, is its floor; on a serial mount what this mount has
+ * shown, or done itself. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,7 +24,8 @@
 #include <unistd.h>
 
 #define NODES 3
-#define NAMES 3 /* the last one is a link; name i is written on node i, but the last, which is written on node 0 */
+/* the last one is a link; name i is written on node i, but the last, which is written on node 0 */
+#define NAMES 3
 #define LINK (NAMES - 1)
 #define READERS 3 /* on each of the first two nodes */
 #define ACTORS (NAMES + 2 * READERS)
@@ -54,14 +57,16 @@ struct actor {
 static void blame(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->s->told))
-		snprintf(a->s->why, sizeof(a->s->why), "n%d, %s: %s: %ld, %ld", a->node + 1, a->name, what, value, other);
+		snprintf(a->s->why, sizeof(a->s->why), "n%d, %s: %s: %ld, %ld", a->node + 1,
+			 a->name, what, value, other);
 	a->s->failed = true;
 }
 
 static bool goes_on(const struct shared *s)
 {
 	/* A slow machine gets more time to see enough. */
-	return !s->failed && now_seconds() < s->until + (s->calls > 100 ? 0 : CLUSTER_WAIT_MS / 1e3);
+	return !s->failed &&
+	       now_seconds() < s->until + (s->calls > 100 ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
 
 /* --- writers --- */
@@ -255,7 +260,8 @@ static void hammer(const char *options, bool serial)
 {
 	pid_t actors[ACTORS];
 	unsigned seed = (unsigned)time(NULL);
-	struct shared *s = mmap(NULL, sizeof(*s), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct shared *s =
+		mmap(NULL, sizeof(*s), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	int status = 0, failed = 0;
 
 	assert_ptr_not_equal(s, MAP_FAILED);
@@ -267,7 +273,8 @@ static void hammer(const char *options, bool serial)
 	for (int i = 0; i < ACTORS; i++)
 		actors[i] = start(s, i, seed);
 	for (int i = 0; i < ACTORS; i++)
-		failed += actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
+		failed +=
+			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
 	note("%ld, %ld and %ld versions, %u calls", s->done[0], s->done[1], s->done[2], s->calls);
 	if (s->failed || failed)
 		cluster_fail("%s (%d of them failed)", s->why, failed);

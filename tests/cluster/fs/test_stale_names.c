@@ -31,9 +31,11 @@ struct call {
 struct replacement {
 	const char *name;
 	void (*replace)(const char *dir);
-	const char *newer; /* The path leads into this directory afterwards. NULL: it leads nowhere. */
-	const char *older; /* What was replaced is in this directory afterwards. NULL: it is deleted. */
-	int error;         /* The calls must end with this status. */
+	/* The path leads into this directory afterwards. NULL: it leads nowhere. */
+	const char *newer;
+	/* What was replaced is in this directory afterwards. NULL: it is deleted. */
+	const char *older;
+	int error; /* The calls must end with this status. */
 };
 
 struct scene {
@@ -81,7 +83,8 @@ static bool has_group(const char *in)
 
 static int call_utimes(const char *dir)
 {
-	return status_of(utimensat(AT_FDCWD, path("%s/d/sub/f", dir), (struct timespec[]){{7, 0}, {7, 0}}, 0));
+	return status_of(utimensat(AT_FDCWD, path("%s/d/sub/f", dir),
+				   (struct timespec[]){{7, 0}, {7, 0}}, 0));
 }
 
 static bool has_time(const char *in)
@@ -123,7 +126,8 @@ static int call_setfacl(const char *dir)
 {
 	/* This ACL is u::rw,g::-,o::-, and so the mode 0600. */
 	static const uint32_t acl[] = {2, 0x60001, UINT32_MAX, 0x04, UINT32_MAX, 0x20, UINT32_MAX};
-	return status_of(setxattr(path("%s/d/sub/f", dir), "system.posix_acl_access", acl, sizeof(acl), 0));
+	return status_of(
+		setxattr(path("%s/d/sub/f", dir), "system.posix_acl_access", acl, sizeof(acl), 0));
 }
 
 static int call_link(const char *dir)
@@ -159,7 +163,9 @@ static int call_list(const char *dir)
 {
 	char names[64];
 	dir_names(path("%s/d/sub", dir), names, sizeof(names));
-	return names[0] == '!' ? (int)strtol(names + 1, NULL, 10) : strcmp(names, "f newer ") == 0 ? 0 : WRONG;
+	return names[0] == '!'                  ? (int)strtol(names + 1, NULL, 10)
+	       : strcmp(names, "f newer ") == 0 ? 0
+						: WRONG;
 }
 
 static int call_versions(const char *dir)
@@ -225,7 +231,8 @@ static const struct call file_changes[] = {
 	{"link", call_link, is_linked},
 };
 
-static const struct call directory_changes[] = {{"chmod of the directory", call_chmod_directory, is_private}};
+static const struct call directory_changes[] = {
+	{"chmod of the directory", call_chmod_directory, is_private}};
 
 static const struct call calls_below[] = {
 	{"read", call_read, NULL},
@@ -247,7 +254,9 @@ static const struct call calls_below[] = {
 
 static void move(const char *dir, const char *from, const char *to, unsigned flags)
 {
-	assert_int_equal(renameat2(AT_FDCWD, path("%s/%s", dir, from), AT_FDCWD, path("%s/%s", dir, to), flags), 0);
+	assert_int_equal(renameat2(AT_FDCWD, path("%s/%s", dir, from), AT_FDCWD,
+				   path("%s/%s", dir, to), flags),
+			 0);
 }
 
 static void rename_over_file(const char *dir)
@@ -321,20 +330,24 @@ static void cache_path(const char *dir)
 	static const char *const parts[] = {"..", ".", "d", "d/sub", "d/sub/f"};
 	struct statx st;
 	for (size_t i = 0; i < COUNT(parts); i++)
-		assert_int_equal(statx(AT_FDCWD, path("%s/%s", dir, parts[i]), AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st), 0);
+		assert_int_equal(statx(AT_FDCWD, path("%s/%s", dir, parts[i]), AT_STATX_FORCE_SYNC,
+				       STATX_BASIC_STATS, &st),
+				 0);
 }
 
 static bool is_waiting(void *pid)
 {
 	char text[512];
-	return file_read(path("/proc/%d/stat", *(pid_t *)pid), text, sizeof(text)) > 0 && !strstr(text, ") R ");
+	return file_read(path("/proc/%d/stat", *(pid_t *)pid), text, sizeof(text)) > 0 &&
+	       !strstr(text, ") R ");
 }
 
 static pid_t begin_call(const struct scene *s, const struct call *call, const char *dir)
 {
 	pid_t pid = fork();
 	if (pid == 0)
-		_exit(s->uid && (setgid(s->uid) < 0 || setuid(s->uid) < 0) ? WRONG : call->make(dir));
+		_exit(s->uid && (setgid(s->uid) < 0 || setuid(s->uid) < 0) ? WRONG
+									   : call->make(dir));
 	assert_true(pid > 0 && wait_until(is_waiting, &pid, CLUSTER_WAIT_MS));
 	return pid;
 }
@@ -345,7 +358,8 @@ static const char *dir_of(const struct scene *s, int node, size_t call)
 }
 
 /* Returns what is wrong with the outcome of a call, or NULL. */
-static const char *judge(const struct replacement *r, const struct call *call, const char *dir, int status)
+static const char *judge(const struct replacement *r, const struct call *call, const char *dir,
+			 int status)
 {
 	if (status != r->error)
 		return status == WRONG ? "a wrong result" : strerror(status);
@@ -356,7 +370,8 @@ static const char *judge(const struct replacement *r, const struct call *call, c
 	return NULL;
 }
 
-static void run(struct scene *s, const struct replacement *r, const struct call *calls, size_t count)
+static void run(struct scene *s, const struct replacement *r, const struct call *calls,
+		size_t count)
 {
 	pid_t pids[CALLS_MAX];
 	int held[CALLS_MAX], statuses[CALLS_MAX], failed = 0;
@@ -369,7 +384,8 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 	cluster_agree(s->c);
 	for (size_t i = 0; i < count; i++) {
 		cache_path(dir_of(s, s->caller, i));
-		held[i] = s->held ? open(path("%s/d/sub/f", dir_of(s, s->caller, i)), O_RDONLY) : -1;
+		held[i] =
+			s->held ? open(path("%s/d/sub/f", dir_of(s, s->caller, i)), O_RDONLY) : -1;
 	}
 	node_stop(s->c, s->caller);
 	for (size_t i = 0; i < count; i++) {
@@ -383,7 +399,8 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 	for (size_t i = 0; i < count; i++) {
 		const char *wrong = judge(r, &calls[i], dir_of(s, s->other, i), statuses[i]);
 		if (wrong)
-			note("%s by user %d after %s: %s", calls[i].name, (int)s->uid, r->name, wrong);
+			note("%s by user %d after %s: %s", calls[i].name, (int)s->uid, r->name,
+			     wrong);
 		failed += wrong != NULL;
 		if (held[i] >= 0)
 			close(held[i]);
@@ -393,12 +410,14 @@ static void run(struct scene *s, const struct replacement *r, const struct call 
 
 static struct scene scene_up(const char *consistency)
 {
-	struct cluster *c = cluster_up(3, path("timeout=30s,allow_other,consistency=%s", consistency));
+	struct cluster *c =
+		cluster_up(3, path("timeout=30s,allow_other,consistency=%s", consistency));
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	return (struct scene){.c = c};
 }
 
-static const struct replacement exchanged_directory = {"an exchange of directories", exchange_directories, "d/sub", "next/sub", 0};
+static const struct replacement exchanged_directory = {
+	"an exchange of directories", exchange_directories, "d/sub", "next/sub", 0};
 
 static void a_change_on_a_serial_mount_reaches_the_file_that_has_the_name(void **state)
 {
@@ -437,19 +456,24 @@ static void a_change_through_a_descriptor_stays_with_its_file(void **state)
 	move(here, "own", "renamed", 0);
 	pid_t pid = fork();
 	if (pid == 0)
-		_exit(status_of(fchmod(own, 0600) < 0 || unlink(path("%s/renamed", here)) < 0 ? -1 : fchmod(own, 0400)));
+		_exit(status_of(fchmod(own, 0600) < 0 || unlink(path("%s/renamed", here)) < 0
+					? -1
+					: fchmod(own, 0400)));
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	assert_int_equal(status, 0);
 	close(fd);
 	close(own);
 }
 
-static const struct replacement exchanged_link = {"an exchange with a link", exchange_with_link, "next/sub", "link/sub", 0};
+static const struct replacement exchanged_link = {"an exchange with a link", exchange_with_link,
+						  "next/sub", "link/sub", 0};
 
 static void a_call_below_a_replaced_directory_follows_the_new_path(void **state)
 {
-	static const struct replacement file = {"an exchange with a file", exchange_with_file, NULL, "next/sub/f/sub", ENOTDIR};
-	static const struct replacement upwards = {"an exchange with a link to ..", exchange_with_link_upwards, "next/sub", "link", 0};
+	static const struct replacement file = {"an exchange with a file", exchange_with_file, NULL,
+						"next/sub/f/sub", ENOTDIR};
+	static const struct replacement upwards = {
+		"an exchange with a link to ..", exchange_with_link_upwards, "next/sub", "link", 0};
 	struct scene s = scene_up("linearizable");
 	(void)state;
 	run(&s, &exchanged_link, calls_below, COUNT(calls_below));

@@ -1,4 +1,5 @@
-/* Files that grow while they are open: tail -f and tail -F, what that costs, and that nobody sees a mix. */
+/* Files that grow while they are open: tail -f and tail -F, what that costs, and that nobody sees a
+ * mix. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -50,10 +51,17 @@ static void assert_tells(struct tail *t)
 }
 
 /* `how` is -f or -F. What is there at the start is told by the time of the return. */
-static void tail_start(struct tail *t, const char *dir, const char *how, const char *name, const char *text)
+static void tail_start(struct tail *t, const char *dir, const char *how, const char *name,
+		       const char *text)
 {
 	const char *const argv[] = {
-		"sh", "-c", "exec tail -n +1 -s 0.02 --max-unchanged-stats=1 \"$0\" \"$1\" 2>\"$2.errors\"", how, name, t->log, NULL};
+		"sh",
+		"-c",
+		"exec tail -n +1 -s 0.02 --max-unchanged-stats=1 \"$0\" \"$1\" 2>\"$2.errors\"",
+		how,
+		name,
+		t->log,
+		NULL};
 	snprintf(t->log, sizeof(t->log), "%s/tail%s", dir, how);
 	snprintf(t->expected, sizeof(t->expected), "%s", text);
 	t->pid = run_spawn(argv, t->log);
@@ -216,7 +224,8 @@ static void assert_reads_on(int fd, const char *text)
 	assert_memory_equal(got, text, wanted);
 }
 
-/* open(2) is a LOOKUP and an OPEN. O_PATH takes them apart. Changes are followed in order, so the second file tells when the first one was. */
+/* open(2) is a LOOKUP and an OPEN. O_PATH takes them apart. Changes are followed in order, so the
+ * second file tells when the first one was. */
 static void what_is_added_between_lookup_and_open_is_read(void **state)
 {
 	(void)state;

@@ -1,9 +1,12 @@
-/* Files that grow, under fire: handles that are held and asked for more again and again, while others append and write the whole file anew.
+/* Files that grow, under fire: handles that are held and asked for more again and again, while
+ * others append and write the whole file anew.
  *
- * Generation g of a file is lines that say g and count up from 0; it grows by appends, and the next one takes its place, written in place or renamed over it.
- * Whatever a handle reads, by read, by pread or by a mapping, is of one generation, without a gap and of whole lines. It begins with all that was there when
- * it was opened (on a linearizable mount), and comes to the end at last, if it is of the last generation.
- * Node i only reads file i. On the other nodes that is so until the next generation begins: written in place, it is seen at once on the same machine. */
+ * Generation g of a file is lines that say g and count up from 0; it grows by appends, and the next
+ * one takes its place, written in place or renamed over it. Whatever a handle reads, by read, by
+ * pread or by a mapping, is of one generation, without a gap and of whole lines. It begins with all
+ * that was there when it was opened (on a linearizable mount), and comes to the end at last, if it
+ * is of the last generation. Node i only reads file i. On the other nodes that is so until the next
+ * generation begins: written in place, it is seen at once on the same machine. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -49,7 +52,8 @@ struct actor {
 	struct hunt *h;
 	int node;
 	int file;
-	bool maps; /* one on each mount: mappings of handles that were open before share their pages */
+	/* one on each mount: mappings of handles that were open before share their pages */
+	bool maps;
 	unsigned seed;
 	char name[192];
 	char text[(size_t)LINE * PART + LINE];
@@ -69,7 +73,8 @@ static const long lines_per_generation = 10000000;
 static void blame(struct actor *a, const char *what, long value, long other)
 {
 	if (!atomic_flag_test_and_set(&a->h->told))
-		snprintf(a->h->why, sizeof(a->h->why), "n%d, f%d: %s: %ld, %ld", a->node + 1, a->file, what, value, other);
+		snprintf(a->h->why, sizeof(a->h->why), "n%d, f%d: %s: %ld, %ld", a->node + 1,
+			 a->file, what, value, other);
 	a->h->failed = true;
 }
 
@@ -114,11 +119,14 @@ static int begin_generation(struct actor *a, long generation, long count)
 static void write_on(struct actor *a)
 {
 	struct hunt *h = a->h;
-	long generation = h->done[a->file] / lines_per_generation, lines = h->done[a->file] % lines_per_generation;
+	long generation = h->done[a->file] / lines_per_generation,
+	     lines = h->done[a->file] % lines_per_generation;
 	/* However slow the machine is: not before there was another generation. */
-	for (int writes = 0; !h->failed && (now_seconds() < h->until || h->replaced == 0); writes++) {
+	for (int writes = 0; !h->failed && (now_seconds() < h->until || h->replaced == 0);
+	     writes++) {
 		int error;
-		long count = rand_r(&a->seed) % 16 ? 1 + rand_r(&a->seed) % 30 : 1 + rand_r(&a->seed) % PART;
+		long count = rand_r(&a->seed) % 16 ? 1 + rand_r(&a->seed) % 30
+						   : 1 + rand_r(&a->seed) % PART;
 		a->node = (a->file + 1 + (int)(rand_r(&a->seed) % (NODES - 1))) % NODES;
 		name_on(a, a->node);
 		if (writes % 15 == 5) {
@@ -143,7 +151,8 @@ static void write_on(struct actor *a)
 
 /* --- readers --- */
 
-/* May the next generation have been written in place on this machine? Then only bytes that nobody wrote are a fault. */
+/* May the next generation have been written in place on this machine? Then only bytes that nobody
+ * wrote are a fault. */
 static bool is_over(struct actor *a, struct held *d)
 {
 	if (a->file != a->node && a->h->begun[a->file] != d->generation)
@@ -151,7 +160,8 @@ static bool is_over(struct actor *a, struct held *d)
 	return d->over;
 }
 
-/* What is behind the end of a file that is being cut may show as zeros, as in a mapping's last page. */
+/* What is behind the end of a file that is being cut may show as zeros, as in a mapping's last
+ * page. */
 static void judge_half(struct actor *a, const char *text, size_t size, const char *how)
 {
 	while (size > 0 && !text[size - 1])
@@ -165,7 +175,8 @@ static void judge_half(struct actor *a, const char *text, size_t size, const cha
 }
 
 /* Is the text of the held handle's generation, from this line on? */
-static bool fits(struct actor *a, struct held *d, const char *text, size_t size, long line, const char *how)
+static bool fits(struct actor *a, struct held *d, const char *text, size_t size, long line,
+		 const char *how)
 {
 	char expected[LINE + 1];
 	if (d->generation < 0 && size >= LINE)
@@ -206,7 +217,8 @@ static void read_on(struct actor *a, struct held *d)
 	h->grown += before > 0 && d->lines > before;
 	bool same = d->generation == d->floor / lines_per_generation;
 	if (h->linearizable && same && d->lines < d->floor % lines_per_generation && !is_over(a, d))
-		blame(a, "lacks what was there before it was opened", d->lines, d->floor % lines_per_generation);
+		blame(a, "lacks what was there before it was opened", d->lines,
+		      d->floor % lines_per_generation);
 }
 
 /* What was read before is still there. */
@@ -214,9 +226,11 @@ static void read_back(struct actor *a, struct held *d)
 {
 	if (!d->lines)
 		return;
-	long line = rand_r(&a->seed) % d->lines, count = d->lines - line < PART ? d->lines - line : PART;
+	long line = rand_r(&a->seed) % d->lines,
+	     count = d->lines - line < PART ? d->lines - line : PART;
 	ssize_t got = pread(d->fd, a->text, (size_t)count * LINE, line * LINE);
-	if (fits(a, d, a->text, got < 0 ? 0 : (size_t)got, line, "read back") && got != count * LINE)
+	if (fits(a, d, a->text, got < 0 ? 0 : (size_t)got, line, "read back") &&
+	    got != count * LINE)
 		blame(a, "what was read is there no more", got, count * LINE);
 }
 
@@ -229,7 +243,8 @@ static bool copy_mapped(const char *from, size_t size, char *to)
 	bool whole = true;
 	for (size_t at = 0; at < size && whole; at += 4096) {
 		size_t part = size - at < 4096 ? size - at : 4096;
-		whole = write(pipes[1], from + at, part) == (ssize_t)part && read(pipes[0], to + at, part) == (ssize_t)part;
+		whole = write(pipes[1], from + at, part) == (ssize_t)part &&
+			read(pipes[0], to + at, part) == (ssize_t)part;
 	}
 	close(pipes[0]);
 	close(pipes[1]);
@@ -252,7 +267,8 @@ static void map_it(struct actor *a, struct held *d)
 	size_t size = (size_t)st.st_size;
 	if (size == 0 || size > sizeof(a->text))
 		return;
-	char *map = mmap(NULL, size, PROT_READ, rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE, d->fd, 0);
+	char *map = mmap(NULL, size, PROT_READ, rand_r(&a->seed) % 2 ? MAP_SHARED : MAP_PRIVATE,
+			 d->fd, 0);
 	if (map == MAP_FAILED) {
 		blame(a, "cannot be mapped", errno, 0);
 		return;
@@ -294,9 +310,11 @@ static void read_to_the_last(struct actor *a, struct held *d)
 {
 	long done = a->h->done[a->file];
 	double until = now_seconds() + LAST_MS / 1e3;
-	while (!a->h->failed && !d->over && d->generation == done / lines_per_generation && d->lines < done % lines_per_generation) {
+	while (!a->h->failed && !d->over && d->generation == done / lines_per_generation &&
+	       d->lines < done % lines_per_generation) {
 		if (now_seconds() > until)
-			blame(a, "never sees the last of it", d->lines, done % lines_per_generation);
+			blame(a, "never sees the last of it", d->lines,
+			      done % lines_per_generation);
 		read_on(a, d);
 		pause_up_to(a, 5000000);
 	}
@@ -310,7 +328,8 @@ static void follow_on(struct actor *a)
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
 		name_on(a, a->node);
 		struct held d = hold(a);
-		for (int i = rand_r(&a->seed) % 40; i >= 0 && !h->failed && !d.over && h->writing; i--) {
+		for (int i = rand_r(&a->seed) % 40; i >= 0 && !h->failed && !d.over && h->writing;
+		     i--) {
 			look_again(a, &d);
 			pause_up_to(a, 20000000);
 		}
@@ -331,7 +350,11 @@ static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct act
 
 	if (pid != 0)
 		return pid;
-	actor = (struct actor){.h = h, .seed = seed + (unsigned)i, .node = i % NODES, .file = i % FILES, .maps = i >= FILES + NODES};
+	actor = (struct actor){.h = h,
+			       .seed = seed + (unsigned)i,
+			       .node = i % NODES,
+			       .file = i % FILES,
+			       .maps = i >= FILES + NODES};
 	work(&actor);
 	_exit(0);
 }
@@ -341,7 +364,8 @@ static void hunt(const char *options, bool linearizable)
 	pid_t actors[FILES + NODES * READERS];
 	const int count = sizeof(actors) / sizeof(actors[0]);
 	unsigned seed = (unsigned)time(NULL);
-	struct hunt *h = mmap(NULL, sizeof(*h), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct hunt *h =
+		mmap(NULL, sizeof(*h), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	int status = 0, failed = 0;
 
 	assert_ptr_not_equal(h, MAP_FAILED);
@@ -351,7 +375,9 @@ static void hunt(const char *options, bool linearizable)
 	for (int f = 0; f < FILES; f++) {
 		h->begun[f] = 1;
 		h->done[f] = lines_per_generation + 1;
-		assert_int_equal(file_write(path("%s/f%d", h->c->nodes[0].mount, f), "000001 00000000\n"), 0);
+		assert_int_equal(
+			file_write(path("%s/f%d", h->c->nodes[0].mount, f), "000001 00000000\n"),
+			0);
 	}
 	cluster_agree(h->c);
 	note("%s: seed %u", options, seed);
@@ -359,8 +385,10 @@ static void hunt(const char *options, bool linearizable)
 	for (int i = 0; i < count; i++)
 		actors[i] = start(h, i, seed, i < FILES ? write_on : follow_on);
 	for (int i = 0; i < count; i++)
-		failed += actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
-	note("%u generations, %u ends, %u reads of what was added, %u mappings", h->replaced, h->ends, h->grown, h->mapped);
+		failed +=
+			actors[i] < 0 || waitpid(actors[i], &status, 0) != actors[i] || status != 0;
+	note("%u generations, %u ends, %u reads of what was added, %u mappings", h->replaced,
+	     h->ends, h->grown, h->mapped);
 	if (h->failed || failed)
 		cluster_fail("%s (%d of them failed)", h->why, failed);
 	assert_true(h->grown > 0);

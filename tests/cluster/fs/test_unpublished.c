@@ -50,7 +50,8 @@ static struct cluster *up(const char *options)
 	return c;
 }
 
-/* A node that does not lead, so that what it proposes alone is in no log, and never takes effect. */
+/* A node that does not lead, so that what it proposes alone is in no log, and never takes
+ * effect. */
 static int follower(struct cluster *c)
 {
 	return (cluster_leader(c) + 1) % c->count;
@@ -100,7 +101,8 @@ static void what_was_left_alone_during_an_outage_is_published_after_it(void **st
 	assert_true(fd >= 0);
 	kill_others(c, node);
 	assert_int_equal(write(fd, "new", 3), 3);
-	const struct timespec outage = {.tv_sec = 3}; /* longer than publish_idle= and timeout= together */
+	/* longer than publish_idle= and timeout= together */
+	const struct timespec outage = {.tv_sec = 3};
 	nanosleep(&outage, NULL);
 	int other = start_others(c, node);
 	expect_soon(path("%s/f", c->nodes[other].mount), "new");
@@ -161,7 +163,8 @@ static void a_truncation_that_timed_out_takes_effect_once(void **state)
 	assert_true(file_is(there, expected));
 }
 
-/* The close only waits for what the fsync before it has sent. It does not send it again, over what others have written since. */
+/* The close only waits for what the fsync before it has sent. It does not send it again, over what
+ * others have written since. */
 static void a_write_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
@@ -225,7 +228,8 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 	(void)state;
 	struct cluster *c = up("quota=2M");
 	struct run_result r;
-	run_shell(&r, "cd %s && ! head -c 3M /dev/zero > f && ! head -c 3M /dev/zero > new", c->nodes[0].mount);
+	run_shell(&r, "cd %s && ! head -c 3M /dev/zero > f && ! head -c 3M /dev/zero > new",
+		  c->nodes[0].mount);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	/* Its end publishes whatever it still means to. */
@@ -238,7 +242,8 @@ static void a_directory_with_a_new_file_in_it_is_not_replaced(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, "publish_idle=0");
-	const char *a = path("%s/a", c->nodes[0].mount), *b = path("%s/b", c->nodes[0].mount), *f = path("%s/f", b);
+	const char *a = path("%s/a", c->nodes[0].mount), *b = path("%s/b", c->nodes[0].mount),
+		   *f = path("%s/f", b);
 	assert_int_equal(mkdir(a, 0755), 0);
 	assert_int_equal(mkdir(b, 0755), 0);
 	int fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -260,7 +265,8 @@ static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(
 	(void)state;
 	struct cluster *c = up(NULL);
 	for (int i = 0; i < 2; i++) {
-		const char *here = path("%s/d%d", c->nodes[0].mount, i), *there = path("%s/d%d", c->nodes[1].mount, i);
+		const char *here = path("%s/d%d", c->nodes[0].mount, i),
+			   *there = path("%s/d%d", c->nodes[1].mount, i);
 		assert_int_equal(mkdir(here, 0755), 0);
 		int dir = open(here, O_RDONLY | O_CLOEXEC);
 		assert_int_equal(rmdir(there), 0);
@@ -351,7 +357,8 @@ static void write_in_vain(const char *name, int flags)
 	assert_int_equal(errno, EFBIG);
 }
 
-/* A mapping keeps a file open behind its close. When it ends, it publishes what was written to it, and not what others were refused. */
+/* A mapping keeps a file open behind its close. When it ends, it publishes what was written to it,
+ * and not what others were refused. */
 static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 {
 	(void)state;
@@ -365,7 +372,10 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 		assert_int_equal(close(fd), 0);
 		if (written) {
 			memcpy(map, "two", 3);
-			assert_int_equal(sync_file_range(other, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER), 0);
+			assert_int_equal(
+				sync_file_range(other, 0, 0,
+						SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER),
+				0);
 		}
 		write_in_vain(f, written ? 0 : O_TRUNC);
 		assert_int_equal(munmap(map, 3), 0);
@@ -511,7 +521,8 @@ static void all_who_close_a_file_without_a_quorum_wait_for_one_timeout(void **st
 	expect_soon(path("%s/f", c->nodes[other].mount), "nnnnew!");
 }
 
-/* Whether ftruncate(2) waits until it is known what it cuts, or fails: what others append after it stays. */
+/* Whether ftruncate(2) waits until it is known what it cuts, or fails: what others append after it
+ * stays. */
 static void a_truncation_during_a_publication_spares_what_others_append_after_it(void **state)
 {
 	(void)state;
@@ -554,13 +565,15 @@ static void *close_late(void *arg)
 	return NULL;
 }
 
-/* Whatever comes first, the close or the rename: what was written goes with the file that it was written to. */
+/* Whatever comes first, the close or the rename: what was written goes with the file that it was
+ * written to. */
 static void a_file_that_replaces_one_that_is_being_published_stays_whole(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	for (int i = 0; i < rounds(200); i++) {
-		const char *from = path("%s/from%d", c->nodes[0].mount, i), *to = path("%s/to%d", c->nodes[0].mount, i);
+		const char *from = path("%s/from%d", c->nodes[0].mount, i),
+			   *to = path("%s/to%d", c->nodes[0].mount, i);
 		struct late_close late = {.after_us = i * 37 % 1000};
 		pthread_t thread;
 		assert_int_equal(file_write(from, "whole"), 0);
@@ -579,9 +592,12 @@ static void a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along(
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	for (int i = 0; i < rounds(100); i++) {
-		const char *from = path("%s/from%d", c->nodes[0].mount, i), *to = path("%s/to%d", c->nodes[0].mount, i);
+		const char *from = path("%s/from%d", c->nodes[0].mount, i),
+			   *to = path("%s/to%d", c->nodes[0].mount, i);
 		assert_int_equal(mkdir(from, 0755), 0);
-		struct late_close late = {.fd = open(path("%s/f", from), O_WRONLY | O_CREAT | O_CLOEXEC, 0644), .after_us = i * 37 % 1000};
+		struct late_close late = {
+			.fd = open(path("%s/f", from), O_WRONLY | O_CREAT | O_CLOEXEC, 0644),
+			.after_us = i * 37 % 1000};
 		pthread_t thread;
 		assert_int_equal(write(late.fd, "whole", 5), 5);
 		assert_int_equal(pthread_create(&thread, NULL, close_late, &late), 0);
@@ -598,7 +614,8 @@ static void a_new_file_that_is_deleted_while_it_is_closed_stays_deleted(void **s
 	struct cluster *c = cluster_up(1, "consistency=serial");
 	for (int i = 0; i < rounds(400); i++) {
 		const char *f = path("%s/f%d", c->nodes[0].mount, i);
-		struct late_close late = {.fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644), .after_us = i % 100};
+		struct late_close late = {.fd = open(f, O_WRONLY | O_CREAT | O_CLOEXEC, 0644),
+					  .after_us = i % 100};
 		pthread_t thread;
 		assert_int_equal(write(late.fd, "XX", 2), 2);
 		assert_int_equal(pthread_create(&thread, NULL, close_late, &late), 0);
@@ -612,27 +629,57 @@ static void a_new_file_that_is_deleted_while_it_is_closed_stays_deleted(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_close_publishes_what_an_fsync_before_it_could_not, cluster_teardown),
-		cmocka_unit_test_teardown(what_was_left_alone_during_an_outage_is_published_after_it, cluster_teardown),
-		cmocka_unit_test_teardown(a_truncation_that_timed_out_takes_effect_once, cluster_teardown),
-		cmocka_unit_test_teardown(a_write_that_timed_out_takes_effect_once, cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_write_fails_the_close_also_of_who_holds_a_lock, cluster_teardown),
-		cmocka_unit_test_teardown(nothing_is_published_between_a_refused_write_and_the_close, cluster_teardown),
-		cmocka_unit_test_teardown(a_save_over_the_quota_leaves_no_empty_file, cluster_teardown),
-		cmocka_unit_test_teardown(a_directory_with_a_new_file_in_it_is_not_replaced, cluster_teardown),
-		cmocka_unit_test_teardown(a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere, cluster_teardown),
-		cmocka_unit_test_teardown(a_close_after_ftruncate_publishes_the_empty_file, cluster_teardown),
-		cmocka_unit_test_teardown(a_writer_that_has_closed_the_file_holds_nothing_back, cluster_teardown),
-		cmocka_unit_test_teardown(the_time_of_a_directory_with_a_new_file_does_not_go_back, cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote, cluster_teardown),
-		cmocka_unit_test_teardown(a_lock_whose_holder_timed_out_is_free_once_the_data_are_there, cluster_teardown),
+		cmocka_unit_test_teardown(a_close_publishes_what_an_fsync_before_it_could_not,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			what_was_left_alone_during_an_outage_is_published_after_it,
+			cluster_teardown),
+		cmocka_unit_test_teardown(a_truncation_that_timed_out_takes_effect_once,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_write_that_timed_out_takes_effect_once,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_refused_write_fails_the_close_also_of_who_holds_a_lock,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			nothing_is_published_between_a_refused_write_and_the_close,
+			cluster_teardown),
+		cmocka_unit_test_teardown(a_save_over_the_quota_leaves_no_empty_file,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_directory_with_a_new_file_in_it_is_not_replaced,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere,
+			cluster_teardown),
+		cmocka_unit_test_teardown(a_close_after_ftruncate_publishes_the_empty_file,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_writer_that_has_closed_the_file_holds_nothing_back,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(the_time_of_a_directory_with_a_new_file_does_not_go_back,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_refused_write_does_not_touch_what_others_wrote,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_lock_whose_holder_timed_out_is_free_once_the_data_are_there,
+			cluster_teardown),
 		cmocka_unit_test_teardown(a_line_that_timed_out_is_appended_once, cluster_teardown),
-		cmocka_unit_test_teardown(a_refused_close_drops_what_was_written_during_a_publication, cluster_teardown),
-		cmocka_unit_test_teardown(all_who_close_a_file_without_a_quorum_wait_for_one_timeout, cluster_teardown),
-		cmocka_unit_test_teardown(a_truncation_during_a_publication_spares_what_others_append_after_it, cluster_teardown),
-		cmocka_unit_test_teardown(a_file_that_replaces_one_that_is_being_published_stays_whole, cluster_teardown),
-		cmocka_unit_test_teardown(a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along, cluster_teardown),
-		cmocka_unit_test_teardown(a_new_file_that_is_deleted_while_it_is_closed_stays_deleted, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_refused_close_drops_what_was_written_during_a_publication,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			all_who_close_a_file_without_a_quorum_wait_for_one_timeout,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_truncation_during_a_publication_spares_what_others_append_after_it,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_file_that_replaces_one_that_is_being_published_stays_whole,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_new_file_that_is_closed_while_its_directory_is_renamed_goes_along,
+			cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_new_file_that_is_deleted_while_it_is_closed_stays_deleted,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

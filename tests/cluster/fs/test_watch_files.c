@@ -1,4 +1,5 @@
-/* @watch: each change below a directory is told once and in order, to however many read, by whatever means they wait. */
+/* @watch: each change below a directory is told once and in order, to however many read, by
+ * whatever means they wait. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -40,7 +41,8 @@ static void told(int fd, const char *expected)
 	size_t size = 0, want = strlen(expected);
 	while (size < want) {
 		if (!readable(fd, CLUSTER_WAIT_MS))
-			cluster_fail("after \"%.*s\" nothing more came of \"%s\"", (int)size, got, expected);
+			cluster_fail("after \"%.*s\" nothing more came of \"%s\"", (int)size, got,
+				     expected);
 		ssize_t n = read(fd, got + size, sizeof(got) - 1 - size);
 		if (n <= 0)
 			cluster_fail("read: %s", n ? strerror(errno) : "the end");
@@ -91,14 +93,18 @@ static void all_that_happens_below_is_told_in_order(const char *options)
 	assert_int_equal(unlink(path("%s/d/g/f", m)), 0);
 	char below[1024];
 	snprintf(below, sizeof(below),
-		 "%d\tput\td/a\\ b\n%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/k\tl\\\\\\n\303\244\\377\n%d\tput\td/e\n%d\tput\td/e/f\n"
+		 "%d\tput\td/a\\ "
+		 "b\n%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/"
+		 "k\tl\\\\\\n\303\244\\377\n%d\tput\td/e\n%d\tput\td/e/f\n"
 		 "%d\trename\td/e\td/g\n%d\trename\td/e/f\td/g/f\n%d\tdelete\td/g/f\n",
 		 rev + 1, rev + 2, rev + 4, rev + 5, rev + 6, rev + 7, rev + 8, rev + 8, rev + 9);
 	told(dir, below);
-	told(key, path("%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/k\tl\\\\\\n\303\244\\377\n", rev + 2, rev + 4, rev + 5));
+	told(key, path("%d\tput\td/k\n%d\tput\td/k\n%d\trename\td/k\tl\\\\\\n\303\244\\377\n",
+		       rev + 2, rev + 4, rev + 5));
 	char everything[1024];
 	char *after = strstr(below, path("%d\tput\td/k\n", rev + 4));
-	snprintf(everything, sizeof(everything), "%.*s%d\tput\tdd\n%s", (int)(after - below), below, rev + 3, after);
+	snprintf(everything, sizeof(everything), "%.*s%d\tput\tdd\n%s", (int)(after - below), below,
+		 rev + 3, after);
 	told(all, everything);
 	close(all);
 	close(dir);
@@ -335,7 +341,8 @@ static void three_nodes_tell_the_same(const char *options)
 		has_written(writers[i]);
 	must_write(path("%s/d/last", c->nodes[0].mount), "x");
 	for (int i = 0; i < 3; i++) {
-		assert_told_once_and_in_order(read_until(fd[i], "\tput\td/last\n", got[i], sizeof(got[i])));
+		assert_told_once_and_in_order(
+			read_until(fd[i], "\tput\td/last\n", got[i], sizeof(got[i])));
 		assert_string_equal(got[i], got[0]);
 		close(fd[i]);
 	}
@@ -412,7 +419,8 @@ static void a_revision_path_says_where_to_begin(void **state)
 	int dir = open_watch(path("%s/d/@%d/@watch", m, rev), 0);
 	int key = open_watch(path("%s/@%d/d/k@watch", m, rev), 0);
 	must_write(path("%s/d/k", m), "z");
-	told(root, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\tm\n%d\tput\td/k\n", rev + 1, rev + 2, rev + 3, rev + 4));
+	told(root, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\tm\n%d\tput\td/k\n", rev + 1, rev + 2,
+			rev + 3, rev + 4));
 	told(dir, path("%d\tput\td/l\n%d\tput\td/k\n%d\tput\td/k\n", rev + 1, rev + 2, rev + 4));
 	told(key, path("%d\tput\td/k\n%d\tput\td/k\n", rev + 2, rev + 4));
 	assert_int_equal(try_open(path("%s/@%d/d/l@watch", m, rev), O_RDONLY), -ENOENT);
@@ -429,7 +437,8 @@ static void a_revision_path_says_where_to_begin(void **state)
 	close(key);
 }
 
-/* More than the node keeps of recent events in memory: many keys of almost 4,095 bytes, a hundred a revision. */
+/* More than the node keeps of recent events in memory: many keys of almost 4,095 bytes, a hundred a
+ * revision. */
 static void change_much(const struct cluster *c)
 {
 	char *text = malloc(1 << 20), dirs[4000];
@@ -439,9 +448,11 @@ static void change_much(const struct cluster *c)
 	for (int i = 0; i < 12; i++) {
 		size_t size = (size_t)snprintf(text, 1 << 20, "\n");
 		for (int k = 0; k < 100; k++)
-			size += (size_t)snprintf(text + size, (1 << 20) - size, "put much/%s%d x\n", dirs, k);
+			size += (size_t)snprintf(text + size, (1 << 20) - size, "put much/%s%d x\n",
+						 dirs, k);
 		size += (size_t)snprintf(text + size, (1 << 20) - size, "\n");
-		const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data, "txn", NULL};
+		const char *const argv[] = {tallyctl_binary(), "--endpoints", c->nodes[0].data,
+					    "txn", NULL};
 		struct run_result r;
 		run_command(&r, argv, text, size, CLUSTER_WAIT_MS);
 		if (r.status != 0 || strncmp(r.out, "SUCCESS", 7) != 0)
@@ -451,7 +462,8 @@ static void change_much(const struct cluster *c)
 	free(text);
 }
 
-/* Only the thread that looks out for all watches wakes epoll. So it has seen every change up to this one. */
+/* Only the thread that looks out for all watches wakes epoll. So it has seen every change up to
+ * this one. */
 static void write_and_await_watchers(const char *name, const char *text)
 {
 	struct epoll_event event = {.events = EPOLLIN};
@@ -546,7 +558,8 @@ static void twelve_hundred_readers_are_all_told_at_once(void **state)
 	int epoll = epoll_create1(EPOLL_CLOEXEC);
 	for (int i = 0; i < POLLED; i++) {
 		struct epoll_event e = {.events = EPOLLIN | EPOLLONESHOT};
-		polled[i] = open_watch(path("%s/d/%s", m, i % 2 ? "@watch" : "k@watch"), O_NONBLOCK);
+		polled[i] =
+			open_watch(path("%s/d/%s", m, i % 2 ? "@watch" : "k@watch"), O_NONBLOCK);
 		assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, polled[i], &e), 0);
 	}
 	start_parked(parked, PARKED, path("%s/d/k@watch", m));
@@ -621,8 +634,10 @@ static void the_end_of_the_daemon_ends_those_who_wait(void **state)
 	assert_int_equal(node_end(c, 0), 0);
 	for (int i = 0; i < PARKED; i++) {
 		assert_int_equal(pthread_join(parked[i].thread, NULL), 0);
-		if (parked[i].error != ESHUTDOWN && parked[i].error != ENOTCONN && parked[i].error != ECONNABORTED)
-			cluster_fail("reader %d: %zd %s", i, parked[i].size, strerror(parked[i].error));
+		if (parked[i].error != ESHUTDOWN && parked[i].error != ENOTCONN &&
+		    parked[i].error != ECONNABORTED)
+			cluster_fail("reader %d: %zd %s", i, parked[i].size,
+				     strerror(parked[i].error));
 		close(parked[i].fd);
 	}
 	assert_true(now_seconds() - began < 4);
@@ -635,7 +650,9 @@ static void a_program(const struct cluster *c, const char *program, const char *
 {
 	struct run_result r;
 	const char *m = c->nodes[0].mount;
-	run_shell(&r, "cd %s && mkdir -p d && exec 3<d/@watch && { for i in 1 2 3; do echo x > d/k$i; done; %s; } | sed 's/^[0-9]*\\t//'",
+	run_shell(&r,
+		  "cd %s && mkdir -p d && exec 3<d/@watch && { for i in 1 2 3; do echo x > d/k$i; "
+		  "done; %s; } | sed 's/^[0-9]*\\t//'",
 		  m, program);
 	if (strcmp(r.out, expected) != 0)
 		cluster_fail("%s said:\n%s%s", program, r.out, r.err);
@@ -651,10 +668,12 @@ static void real_programs_read_it(void **state)
 	a_program(c, "head -n 3 <&3", three);
 	a_program(c, "timeout 1 grep --line-buffered k2 <&3", "put\td/k2\n");
 	/* Byte by byte, and none is lost between two who read by turns. */
-	a_program(c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'", three);
+	a_program(c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'",
+		  three);
 	a_program(c, "bash -c 'read -r rev line <&3; echo \"$line\"; head -n 2 <&3'", three);
 	a_program(c,
-		  "python3 -c 'import os,select\np = select.poll()\np.register(3, select.POLLIN)\nwhile p.poll(500):\n  os.write(1, "
+		  "python3 -c 'import os,select\np = select.poll()\np.register(3, "
+		  "select.POLLIN)\nwhile p.poll(500):\n  os.write(1, "
 		  "os.read(3, 4096))'",
 		  three);
 }

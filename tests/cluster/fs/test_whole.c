@@ -44,19 +44,29 @@ static const struct way ways[] = {
 	{"bash", "bash -c \"{ echo a; echo x >&2; echo b; } > $f\"", ALWAYS},
 	{"busybox", "busybox sh -c \"busybox sh $g > $f\"", ALWAYS},
 	{"zsh", "zsh -c \"zsh $g > $f; true\"", ALWAYS},
-	{"make", "printf 'all:\\n\\t@echo a\\n\\t@echo x >&2; echo b\\n' | MAKEFLAGS= make -s -f - > $f", ALWAYS},
+	{"make",
+	 "printf 'all:\\n\\t@echo a\\n\\t@echo x >&2; echo b\\n' | MAKEFLAGS= make -s -f - > $f",
+	 ALWAYS},
 	{"perl", "perl -e 'open STDOUT, \">\", $ARGV[0]; system $ARGV[1]' $f $g", ALWAYS},
 	{"python3", PYTHON "o = open(f, \"w\"); o.write(\"a\\nb\\n\"); o.close()' $f", ALWAYS},
-	{"python3", PYTHON "o = open(f, \"w\"); s.run(sys.argv[2], stdout=o); o.close()' $f $g", ALWAYS},
+	{"python3", PYTHON "o = open(f, \"w\"); s.run(sys.argv[2], stdout=o); o.close()' $f $g",
+	 ALWAYS},
 	{"python3",
-	 PYTHON "o = open(f, \"w\"); p = s.Popen([\"sh\", \"-c\", \"read x; echo a; echo >&2; echo b\"], stdin=-1, stdout=o);"
+	 PYTHON "o = open(f, \"w\"); p = s.Popen([\"sh\", \"-c\", \"read x; echo a; echo >&2; echo "
+		"b\"], stdin=-1, stdout=o);"
 		"o.close(); p.communicate(b\"\\n\")' $f",
 	 ALWAYS},
-	/* Without the numbers of processes, the child's close counts as the first one of the opener. */
-	{"python3", PYTHON "o = open(f, \"wb\", 0); o.write(b\"a\\n\"); s.run(\"true\"); o.write(b\"b\\n\"); o.close()' $f", WITH_PIDS},
+	/* Without the numbers of processes, the child's close counts as the first one of the
+	 * opener. */
+	{"python3",
+	 PYTHON "o = open(f, \"wb\", 0); o.write(b\"a\\n\"); s.run(\"true\"); o.write(b\"b\\n\"); "
+		"o.close()' $f",
+	 WITH_PIDS},
 	/* The first close comes after a write, as that of a plain open, write and close does. */
 	{NULL, "exec 3> $f; echo a >&3; echo b >&3; exec 3>&-", NEVER},
-	{"python3", PYTHON "o = os.open(f, 577); os.write(o, b\"a\\n\"); os.close(os.dup(o)); os.write(o, b\"b\\n\"); os.close(o)' $f",
+	{"python3",
+	 PYTHON "o = os.open(f, 577); os.write(o, b\"a\\n\"); os.close(os.dup(o)); os.write(o, "
+		"b\"b\\n\"); os.close(o)' $f",
 	 NEVER},
 	/* Appends are never held. */
 	{NULL, "rm -f $f; { echo a; echo x >&2; echo b; } >> $f", NEVER},
@@ -87,7 +97,8 @@ static int count_partial(const char *name, int *whole)
 	for (char *at = strtok_r(names, " ", &rest); at; at = strtok_r(NULL, " ", &rest)) {
 		const char *version = path("%s@/%s", name, at);
 		*whole += file_is(version, WHOLE);
-		partial += !file_is(version, WHOLE) && !file_is(version, "old\n") && access(version, F_OK) == 0;
+		partial += !file_is(version, WHOLE) && !file_is(version, "old\n") &&
+			   access(version, F_OK) == 0;
 	}
 	return partial;
 }
@@ -96,7 +107,8 @@ static int count_partial(const char *name, int *whole)
 static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool pids)
 {
 	const struct way *w = &ways[i];
-	const char *here = path("%s/f%zu", c->nodes[0].mount, i), *there = path("%s/f%zu", c->nodes[1].mount, i);
+	const char *here = path("%s/f%zu", c->nodes[0].mount, i),
+		   *there = path("%s/f%zu", c->nodes[1].mount, i);
 	struct run_result r;
 	int whole;
 
@@ -106,11 +118,13 @@ static void try_way(struct cluster *c, size_t i, bool is_new, bool serial, bool 
 	if (r.status != 0)
 		cluster_fail("`%s` ends with %d: %s", w->script, r.status, r.err);
 	run_done(&r);
-	if (!(serial ? wait_until(has_whole, (void *)there, CLUSTER_WAIT_MS) : has_whole((void *)there)))
+	if (!(serial ? wait_until(has_whole, (void *)there, CLUSTER_WAIT_MS)
+		     : has_whole((void *)there)))
 		cluster_fail("after `%s`, another machine does not read the new file", w->script);
 	bool is_whole = count_partial(there, &whole) == 0 && whole == 1;
 	if (is_whole != (w->whole == ALWAYS || (w->whole == WITH_PIDS && pids)))
-		cluster_fail("`%s` is %s, unlike the table says", w->script, is_whole ? "whole" : "not whole");
+		cluster_fail("`%s` is %s, unlike the table says", w->script,
+			     is_whole ? "whole" : "not whole");
 }
 
 static void try_ways(struct cluster *c, size_t round, bool serial, bool pids)
@@ -118,7 +132,11 @@ static void try_ways(struct cluster *c, size_t round, bool serial, bool pids)
 	const char *generate = path("%s/generate", c->dir);
 
 	assert_int_equal(file_write(path("%s/source", c->dir), WHOLE), 0);
-	assert_int_equal(file_write(generate, "#!/bin/sh\ncommand -v sed >/dev/null\necho a\necho nearly >&2\necho b\n"), 0);
+	assert_int_equal(
+		file_write(
+			generate,
+			"#!/bin/sh\ncommand -v sed >/dev/null\necho a\necho nearly >&2\necho b\n"),
+		0);
 	assert_int_equal(chmod(generate, 0755), 0);
 	for (size_t i = 0; i < sizeof(ways) / sizeof(ways[0]); i++)
 		if (!ways[i].needs || is_installed(ways[i].needs))

@@ -1,4 +1,5 @@
-/* POSIX ACLs: setfacl, cp -a, rsync -A and their like do on a mount what they do on a local disk, and ACLs that one node sets hold on the others. */
+/* POSIX ACLs: setfacl, cp -a, rsync -A and their like do on a mount what they do on a local disk,
+ * and ACLs that one node sets hold on the others. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,13 +17,15 @@
 
 #define AS "setpriv --reuid 1000 --regid 1000 "
 /* All there is, with modes and ACLs. */
-#define LOOK                                                                                                                               \
-	"; find . | LC_ALL=C sort | xargs -d '\\n' stat -c '%a %u %g %F %n'; find . ! -type l | LC_ALL=C sort | xargs -d '\\n' getfacl "   \
+#define LOOK                                                                                       \
+	"; find . | LC_ALL=C sort | xargs -d '\\n' stat -c '%a %u %g %F %n'; find . ! -type l | "  \
+	"LC_ALL=C sort | xargs -d '\\n' getfacl "                                                  \
 	"-np"
 
 /* A tree with ACLs of all kinds. */
-#define TREE                                                                                                                               \
-	"mkdir -p t/d; echo a >t/a; echo b >t/d/b; mkfifo t/p; ln -s a t/l; setfacl -m u:7:rw t/a; chmod 4750 t/d/b;"                      \
+#define TREE                                                                                       \
+	"mkdir -p t/d; echo a >t/a; echo b >t/d/b; mkfifo t/p; ln -s a t/l; setfacl -m u:7:rw "    \
+	"t/a; chmod 4750 t/d/b;"                                                                   \
 	"setfacl -m g:8:rx,d:u:7:rwx,d:m::rx t/d; setfacl -m u:9:- t/p; chmod 640 t/a;"
 
 static const char *const scripts[] = {
@@ -36,21 +39,24 @@ static const char *const scripts[] = {
 	"mkdir d; setfacl -m d:u:7:r d; setfacl -k d; setfacl -k d",
 	"echo x >f; setfacl -m u:7:r f; ln f g; setfacl -m u:8:r g; mv f h; echo y >>h",
 	"umask 027; touch f; mkdir d; mkfifo p; mkdir -m 777 e; ln -s f l",
-	"mkdir d; setfacl -m d:u:7:rwx d; umask 077; cd d; touch f; stat -c %a f; getfacl f; mkdir e; echo x >e/g; mkfifo p; ln -s f l",
-	"mkdir d; setfacl -m d:u:7:rwx,d:g::- d; (umask 0; set -C; echo x >d/f; install -m 600 d/f d/g; cp d/f d/h)",
+	"mkdir d; setfacl -m d:u:7:rwx d; umask 077; cd d; touch f; stat -c %a f; getfacl f; mkdir "
+	"e; echo x >e/g; mkfifo p; ln -s f l",
+	"mkdir d; setfacl -m d:u:7:rwx,d:g::- d; (umask 0; set -C; echo x >d/f; install -m 600 d/f "
+	"d/g; cp d/f d/h)",
 	"mkdir d; setfacl -m d:u::rwx,d:g::rx,d:o::- d; umask 0; touch d/f; mkdir d/e",
 	TREE "cp -a t u",
 	TREE "cp -r t/d u; cp -p t/a t/d/c",
 	TREE "mkdir u; setfacl -m d:u:5:rwx u; cp -a t u; cp t/a u",
-	TREE "rsync -aA t/ u; setfacl -m u:7:r,u:6:rwx t/a; chmod 700 t/d; rsync -aA t/ u; rsync -aAi t/ u",
+	TREE "rsync -aA t/ u; setfacl -m u:7:r,u:6:rwx t/a; chmod 700 t/d; rsync -aA t/ u; rsync "
+	     "-aAi t/ u",
 	TREE "mkdir u; setfacl -m d:u:5:rwx u; rsync -aA t u; rsync -rp t/a u/b",
 	TREE "tar --acls -c t | (mkdir u; cd u; tar --acls -x)",
 	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS "--groups 2000 setfacl -m u:7:rwx d",
 	"mkdir d; chown 1000:2000 d; chmod 2775 d; " AS "--clear-groups setfacl -m u:7:rwx d",
 	"mkdir d; chown 1000:1000 d; chmod 2775 d; " AS "--clear-groups setfacl -m u:7:rwx d",
 	"touch f; " AS "--clear-groups setfacl -m u:1000:rw f",
-	"touch f; chmod 600 f; " AS "--clear-groups cat f; setfacl -m u:1000:r f; " AS "--clear-groups cat f; chmod 600 f; " AS
-	"--clear-groups cat f",
+	"touch f; chmod 600 f; " AS "--clear-groups cat f; setfacl -m u:1000:r f; " AS
+	"--clear-groups cat f; chmod 600 f; " AS "--clear-groups cat f",
 	"exec 3>f; echo x >&3; chmod 640 f; setfacl -m u:7:rw f; getfacl f; echo y >&3; exec 3>&-",
 	"exec 3>f; setfacl -m u:7:rw f; chmod 600 f; getfacl f; echo y >&3; exec 3>&-",
 };
@@ -58,7 +64,8 @@ static const char *const scripts[] = {
 /* What a script says in a new directory, and what it leaves there. */
 static void run_in(const char *dir, const char *script, struct run_result *r)
 {
-	run_shell(r, "umask 022; rm -rf '%s/x'; mkdir '%s/x' && cd '%s/x' && { %s; } 2>&1%s", dir, dir, dir, script, LOOK);
+	run_shell(r, "umask 022; rm -rf '%s/x'; mkdir '%s/x' && cd '%s/x' && { %s; } 2>&1%s", dir,
+		  dir, dir, script, LOOK);
 }
 
 static char local[sizeof(LOCAL_TEMPLATE)];
@@ -93,7 +100,8 @@ static void compare_scripts(const char *options)
 		run_in(c->nodes[0].mount, scripts[i], &here);
 		run_in(local, scripts[i], &there);
 		if (here.status != there.status || strcmp(here.out, there.out) != 0) {
-			note("%s\n--- on the mount\n%s--- on a local disk\n%s", scripts[i], here.out, there.out);
+			note("%s\n--- on the mount\n%s--- on a local disk\n%s", scripts[i],
+			     here.out, there.out);
 			differ++;
 		}
 		run_done(&here);
@@ -158,8 +166,10 @@ static void all_nodes_show_what_one_has_set(void **state)
 		run_done(&r);
 		run_shell(&r, "cd '%s/x'%s", local, LOOK);
 		for (int n = 0; n < 3; n++)
-			if (!wait_until(looks_so, &(struct look){c->nodes[n].mount, r.out}, SOON_MS))
-				cluster_fail("n%d does not show what n%zu has set by: %s", n + 1, i % 3 + 1, scripts[i]);
+			if (!wait_until(looks_so, &(struct look){c->nodes[n].mount, r.out},
+					SOON_MS))
+				cluster_fail("n%d does not show what n%zu has set by: %s", n + 1,
+					     i % 3 + 1, scripts[i]);
 		run_done(&r);
 	}
 }
@@ -195,7 +205,8 @@ static void shell(const char *script, const char *name)
 	run_done(&r);
 }
 
-/* On a linearizable mount a file's ACL holds from the moment that setfacl has returned elsewhere; a directory's, and all on a serial one, soon after. */
+/* On a linearizable mount a file's ACL holds from the moment that setfacl has returned elsewhere; a
+ * directory's, and all on a serial one, soon after. */
 static void user_comes_and_goes(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
@@ -219,10 +230,14 @@ static void user_comes_and_goes(const char *options)
 	assert_int_equal(file_write(path("%s/d/f", c->nodes[0].mount), "content\n"), 0);
 	for (int round = 0; round < 10; round++)
 		for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {
-			shell(steps[i].command, path("%s/%s", c->nodes[round % 2].mount, steps[i].name));
+			shell(steps[i].command,
+			      path("%s/%s", c->nodes[round % 2].mount, steps[i].name));
 			char *there = c->nodes[2].mount;
-			if (!(steps[i].limit_ms ? wait_until(steps[i].then, there, steps[i].limit_ms) : steps[i].then(there)))
-				cluster_fail("round %d: %s %s does not hold on n3", round, steps[i].command, steps[i].name);
+			if (!(steps[i].limit_ms
+				      ? wait_until(steps[i].then, there, steps[i].limit_ms)
+				      : steps[i].then(there)))
+				cluster_fail("round %d: %s %s does not hold on n3", round,
+					     steps[i].command, steps[i].name);
 		}
 }
 
@@ -250,14 +265,18 @@ static void a_mount_with_noacl_neither_shows_nor_sets_acls(void **state)
 	cluster_start(c);
 	assert_int_equal(file_write(path("%s/f", n1), "content\n"), 0);
 	shell("setfacl -m u:7:rw", path("%s/f", n1));
-	assert_int_equal(getxattr(path("%s/f", n2), "system.posix_acl_access", NULL, 0) < 0 ? errno : 0, EOPNOTSUPP);
+	assert_int_equal(getxattr(path("%s/f", n2), "system.posix_acl_access", NULL, 0) < 0 ? errno
+											    : 0,
+			 EOPNOTSUPP);
 	assert_int_equal(listxattr(path("%s/f", n2), NULL, 0), 0);
 	run_shell(&r, "setfacl -m u:7:r '%s/f'", n2);
 	assert_non_null(strstr(r.err, "Operation not supported"));
 	run_done(&r);
 	shell("chmod 640", path("%s/f", n2));
 	run_shell(&r, "getfacl -cn '%s/f'", n1);
-	assert_string_equal(r.out, "user::rw-\nuser:7:rw-\t#effective:r--\ngroup::r--\nmask::r--\nother::---\n\n");
+	assert_string_equal(
+		r.out,
+		"user::rw-\nuser:7:rw-\t#effective:r--\ngroup::r--\nmask::r--\nother::---\n\n");
 	run_done(&r);
 }
 
@@ -268,9 +287,11 @@ int main(void)
 		cmocka_unit_test_teardown(commands_do_so_on_a_serial_mount, local_teardown),
 		cmocka_unit_test_teardown(commands_do_so_on_a_mount_for_root_alone, local_teardown),
 		cmocka_unit_test_teardown(all_nodes_show_what_one_has_set, local_teardown),
-		cmocka_unit_test_teardown(a_user_is_let_in_and_kept_out_by_what_another_node_has_set, local_teardown),
+		cmocka_unit_test_teardown(
+			a_user_is_let_in_and_kept_out_by_what_another_node_has_set, local_teardown),
 		cmocka_unit_test_teardown(a_user_of_a_serial_mount_is_so_soon, local_teardown),
-		cmocka_unit_test_teardown(a_mount_with_noacl_neither_shows_nor_sets_acls, local_teardown),
+		cmocka_unit_test_teardown(a_mount_with_noacl_neither_shows_nor_sets_acls,
+					  local_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Of all changes of an attribute the last one counts, whoever has the file open, and whatever is being published. */
+/* Of all changes of an attribute the last one counts, whoever has the file open, and whatever is
+ * being published. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -34,7 +35,8 @@ static void what_others_set_is_not_undone_by_the_writers_close(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(3, "publish_idle=0");
-	const char *here = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
+	const char *here = path("%s/f", c->nodes[0].mount),
+		   *there = path("%s/f", c->nodes[1].mount);
 	assert_int_equal(file_write(here, "old"), 0);
 	int fd = open(here, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "new", 3), 3);
@@ -42,7 +44,8 @@ static void what_others_set_is_not_undone_by_the_writers_close(void **state)
 	assert_int_equal(fchown(fd, 0, 0), 0);
 	struct stat before = stat_of(here);
 	struct run_result r;
-	run_shell(&r, "chown 2:2 %s && chmod 600 %s && touch -d @%d %s", here, here, LONG_AGO, here);
+	run_shell(&r, "chown 2:2 %s && chmod 600 %s && touch -d @%d %s", here, here, LONG_AGO,
+		  here);
 	assert_string_equal(r.err, "");
 	run_done(&r);
 	struct stat set = stat_of(here);
@@ -65,7 +68,8 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(2, "publish_idle=0");
-	const char *here = path("%s/f", c->nodes[0].mount), *there = path("%s/f", c->nodes[1].mount);
+	const char *here = path("%s/f", c->nodes[0].mount),
+		   *there = path("%s/f", c->nodes[1].mount);
 	assert_int_equal(file_write(here, "old"), 0);
 	int fd = open(here, O_WRONLY | O_CLOEXEC);
 	assert_int_equal(write(fd, "new", 3), 3);
@@ -76,7 +80,8 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
 
-/* One file is in the store and is given to root. The other is new, and root makes one of its name meanwhile. */
+/* One file is in the store and is given to root. The other is new, and root makes one of its name
+ * meanwhile. */
 static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 {
 	(void)state;
@@ -106,14 +111,16 @@ static const char *make_and_set(const char *name)
 	struct stat before, after;
 	int fd = open(name, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0644);
 
-	if (fd < 0 || close(fd) != 0 || chown(name, 1, 1) != 0 || chmod(name, 0640) != 0 || stat(name, &before) != 0)
+	if (fd < 0 || close(fd) != 0 || chown(name, 1, 1) != 0 || chmod(name, 0640) != 0 ||
+	    stat(name, &before) != 0)
 		return strerror(errno);
 	if (chmod(name, 0600) != 0 || stat(name, &after) != 0 || unlink(name) != 0)
 		return strerror(errno);
-	if ((after.st_mode & 07777) == 0600 && after.st_uid == 1 && ctime_ns(&after) > ctime_ns(&before))
+	if ((after.st_mode & 07777) == 0600 && after.st_uid == 1 &&
+	    ctime_ns(&after) > ctime_ns(&before))
 		return NULL;
-	snprintf(wrong, sizeof(wrong), "mode %o, owner %u, ctime %+lld ns", after.st_mode & 07777, after.st_uid,
-		 (long long)(ctime_ns(&after) - ctime_ns(&before)));
+	snprintf(wrong, sizeof(wrong), "mode %o, owner %u, ctime %+lld ns", after.st_mode & 07777,
+		 after.st_uid, (long long)(ctime_ns(&after) - ctime_ns(&before)));
 	return intern(wrong);
 }
 
@@ -135,7 +142,8 @@ static pid_t start_maker(const char *mount, const char *name)
 	_exit(0);
 }
 
-/* An empty new file is published behind its close, so what is set right after that meets the publication. */
+/* An empty new file is published behind its close, so what is set right after that meets the
+ * publication. */
 static void what_is_set_right_after_a_file_was_made_keeps_its_order(void **state)
 {
 	(void)state;

@@ -1,4 +1,5 @@
-/* One node, used as any file system is used: what each call does, and how many revisions it makes. */
+/* One node, used as any file system is used: what each call does, and how many revisions it
+ * makes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -62,8 +63,10 @@ static void the_usual_commands_do_the_usual_things(void **state)
 	struct cluster *c = cluster_up(1, NULL);
 	struct run_result r;
 	run_shell(&r,
-		  "cd %s && mkdir config && echo hello > config/app && cat config/app && ls && ls config && mv config/app config/app2 && "
-		  "ls config && echo more >> config/app2 && cat config/app2 && rm config/app2 && rmdir config && ls -A && cat nosuch",
+		  "cd %s && mkdir config && echo hello > config/app && cat config/app && ls && ls "
+		  "config && mv config/app config/app2 && "
+		  "ls config && echo more >> config/app2 && cat config/app2 && rm config/app2 && "
+		  "rmdir config && ls -A && cat nosuch",
 		  mnt(c));
 	assert_string_equal(r.out, "hello\nconfig\napp\napp2\nhello\nmore\n");
 	assert_non_null(strstr(r.err, "No such file or directory"));
@@ -106,7 +109,8 @@ static void each_command_that_writes_makes_exactly_one_revision(void **state)
 		run_shell(&r, "cd %s && %s", mnt(c), scripts[i]);
 		uint64_t made = revision(c) - before;
 		if (r.status != 0 || made != 1)
-			cluster_fail("%s: status %d, %d revisions; %s", scripts[i], r.status, (int)made, r.err);
+			cluster_fail("%s: status %d, %d revisions; %s", scripts[i], r.status,
+				     (int)made, r.err);
 		run_done(&r);
 	}
 	assert_true(file_is(path("%s/subshell", mnt(c)), "a\nb\n"));
@@ -157,7 +161,8 @@ static void an_exclusive_creation_is_decided_at_open_and_published_at_close(void
 
 static void a_creation_without_a_write_makes_one_empty_file(void **state)
 {
-	static const int ways[] = {O_WRONLY | O_CREAT | O_EXCL, O_WRONLY | O_CREAT, O_RDONLY | O_CREAT, O_RDWR | O_CREAT | O_TRUNC};
+	static const int ways[] = {O_WRONLY | O_CREAT | O_EXCL, O_WRONLY | O_CREAT,
+				   O_RDONLY | O_CREAT, O_RDWR | O_CREAT | O_TRUNC};
 	(void)state;
 	struct cluster *c = cluster_up(1, CLOSED);
 	const char *f = path("%s/lock", mnt(c));
@@ -174,7 +179,8 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 	}
 }
 
-static void an_exclusive_creation_unlinked_before_its_close_leaves_nothing_and_frees_the_name(void **state)
+static void
+an_exclusive_creation_unlinked_before_its_close_leaves_nothing_and_frees_the_name(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, CLOSED);
@@ -348,7 +354,9 @@ static void revision_paths_are_read_only(void **state)
 	assert_int_equal(try_open(path("%s/@%d/d/new", mnt(c), now), O_WRONLY | O_CREAT), -EROFS);
 	assert_int_equal(mkdir(path("%s/@%d/d/new", mnt(c), now), 0755) < 0 ? errno : 0, EROFS);
 	assert_int_equal(unlink(path("%s/@%d/d/k", mnt(c), now)) < 0 ? errno : 0, EROFS);
-	assert_int_equal(rename(path("%s/@%d/d/k", mnt(c), now), path("%s/k2", mnt(c))) < 0 ? errno : 0, EROFS);
+	assert_int_equal(rename(path("%s/@%d/d/k", mnt(c), now), path("%s/k2", mnt(c))) < 0 ? errno
+											    : 0,
+			 EROFS);
 	assert_int_equal(truncate(path("%s/d/k@%d", mnt(c), now), 0) < 0 ? errno : 0, EROFS);
 	assert_int_equal(chmod(path("%s/d/k@%d", mnt(c), now), 0600) < 0 ? errno : 0, EROFS);
 	assert_int_equal((int)revision(c), now);
@@ -356,8 +364,10 @@ static void revision_paths_are_read_only(void **state)
 
 static void names_shaped_like_revision_paths_cannot_be_made(void **state)
 {
-	static const char *const reserved[] = {"x@12", "x@", "x@-1", "@77", "x@watch", "x@2026-11-22T10:00:00Z"};
-	static const char *const ordinary[] = {"bob@example.com", "getty@tty1.service", "a@b@c", "@x", "x@12a", "x@-", "12@x"};
+	static const char *const reserved[] = {"x@12", "x@",      "x@-1",
+					       "@77",  "x@watch", "x@2026-11-22T10:00:00Z"};
+	static const char *const ordinary[] = {
+		"bob@example.com", "getty@tty1.service", "a@b@c", "@x", "x@12a", "x@-", "12@x"};
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	assert_int_equal(file_write(path("%s/plain", mnt(c)), "p"), 0);
@@ -434,7 +444,8 @@ static void a_file_over_max_file_is_refused_and_nothing_changes(void **state)
 	struct stat st;
 	assert_int_equal(stat(f, &st), 0);
 	assert_int_equal(st.st_size, 64 << 10);
-	assert_true(revision(c) <= before + 1); /* g may be there with what fitted; f is as it was */
+	/* g may be there with what fitted; f is as it was */
+	assert_true(revision(c) <= before + 1);
 }
 
 static void xattrs_tell_revisions_and_keep_what_users_set(void **state)
@@ -453,7 +464,8 @@ static void xattrs_tell_revisions_and_keep_what_users_set(void **state)
 	assert_int_equal(xattr_number(path("%s/f@-1", mnt(c)), "user.tallyfs.version"), 1);
 
 	assert_int_equal(setxattr(f, "user.colour", "green", 5, XATTR_CREATE), 0);
-	assert_int_equal(setxattr(f, "user.colour", "red", 3, XATTR_CREATE) < 0 ? errno : 0, EEXIST);
+	assert_int_equal(setxattr(f, "user.colour", "red", 3, XATTR_CREATE) < 0 ? errno : 0,
+			 EEXIST);
 	assert_int_equal(getxattr(f, "user.colour", value, sizeof(value)), 5);
 	assert_memory_equal(value, "green", 5);
 	ssize_t size = listxattr(f, list, sizeof(list));
@@ -482,7 +494,8 @@ static void renaming_a_directory_is_one_revision(void **state)
 	}
 	dir_names(mnt(c), names, sizeof(names));
 	assert_string_equal(names, "e ");
-	assert_int_equal(rename(path("%s/e", mnt(c)), path("%s/e/sub/e", mnt(c))) < 0 ? errno : 0, EINVAL);
+	assert_int_equal(rename(path("%s/e", mnt(c)), path("%s/e/sub/e", mnt(c))) < 0 ? errno : 0,
+			 EINVAL);
 	assert_int_equal(rmdir(path("%s/e", mnt(c))) < 0 ? errno : 0, ENOTEMPTY);
 }
 
@@ -704,7 +717,8 @@ static void modes_times_links_and_fifos_are_kept(void **state)
 	char target[64] = "";
 	struct stat st;
 	const char *f = path("%s/f", mnt(c));
-	const struct timespec times[2] = {{.tv_sec = 1000000000}, {.tv_sec = 1234567890, .tv_nsec = 5000}};
+	const struct timespec times[2] = {{.tv_sec = 1000000000},
+					  {.tv_sec = 1234567890, .tv_nsec = 5000}};
 	assert_int_equal(file_write(f, "x"), 0);
 	assert_int_equal(chmod(f, 0640), 0);
 	assert_int_equal(chown(f, 1234, 4321), 0);
@@ -732,7 +746,10 @@ static void editors_leave_a_sane_history(void **state)
 	struct run_result r;
 	const char *f = path("%s/f", mnt(c));
 	assert_int_equal(file_write(f, "old"), 0);
-	run_shell(&r, "cd %s && echo renamed > f.tmp && mv f.tmp f && cat f && cp -p f f~ && echo again > f && cat f f~", mnt(c));
+	run_shell(&r,
+		  "cd %s && echo renamed > f.tmp && mv f.tmp f && cat f && cp -p f f~ && echo "
+		  "again > f && cat f f~",
+		  mnt(c));
 	assert_string_equal(r.out, "renamed\nagain\nrenamed\n");
 	assert_int_equal(r.status, 0);
 	run_done(&r);

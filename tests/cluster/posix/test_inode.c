@@ -81,13 +81,15 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 	assert_true(all[count - 1] < 1 << 20);
 }
 
-/* tar makes links that lead out of its tree last, in place of files that it knows by their numbers. */
+/* tar makes links that lead out of its tree last, in place of files that it knows by their
+ * numbers. */
 static void tar_brings_back_links(struct cluster *c)
 {
 	struct run_result r;
 	run_shell(
 		&r,
-		"cd %s && mkdir tree && ln -s /etc/passwd tree/absolute && ln -s ../../up tree/up && echo x >tree/file && tar cf - tree | "
+		"cd %s && mkdir tree && ln -s /etc/passwd tree/absolute && ln -s ../../up tree/up "
+		"&& echo x >tree/file && tar cf - tree | "
 		"(mkdir out && tar xf - -C out) && cd out/tree && readlink absolute up && cat file",
 		c->nodes[0].mount);
 	assert_string_equal(r.err, "");
@@ -135,7 +137,8 @@ static struct file_handle *handle_for(const char *name)
 /* Returns the inode number of what the handle opens, or a negative errno. */
 static int64_t open_handle(const char *mount, struct file_handle *h)
 {
-	int top = open(mount, O_RDONLY | O_CLOEXEC), fd = open_by_handle_at(top, h, O_RDONLY | O_CLOEXEC);
+	int top = open(mount, O_RDONLY | O_CLOEXEC),
+	    fd = open_by_handle_at(top, h, O_RDONLY | O_CLOEXEC);
 	int64_t result = fd < 0 ? -errno : (int64_t)number_of(fd);
 	if (fd >= 0)
 		close(fd);

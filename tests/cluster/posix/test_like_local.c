@@ -1,7 +1,9 @@
-/* The same random calls on a mount and on a local file system have the same results. SEED=N makes others, and TRACE=1 tells each.
+/* The same random calls on a mount and on a local file system have the same results. SEED=N makes
+ * others, and TRACE=1 tells each.
  *
- * On one node two files are open at a time, or one file twice, and other processes read what is written before it is closed. On several nodes one
- * file is open at a time, and what is written to it is fsync'ed at once, since the others see it then and not before. */
+ * On one node two files are open at a time, or one file twice, and other processes read what is
+ * written before it is closed. On several nodes one file is open at a time, and what is written to
+ * it is fsync'ed at once, since the others see it then and not before. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -71,7 +73,8 @@ static void pick_name(unsigned short state[3], char name[16])
 	unsigned parts = 1 + below(state, 5) / 4 + below(state, 10) / 9;
 
 	for (unsigned i = 0; i < parts; i++)
-		size += (size_t)snprintf(name + size, 16 - size, "%s%c", i ? "/" : "", 'a' + (char)below(state, 6));
+		size += (size_t)snprintf(name + size, 16 - size, "%s%c", i ? "/" : "",
+					 'a' + (char)below(state, 6));
 	if (parts > 1 && below(state, 15) == 0)
 		snprintf(name + size, 16 - size, "%s", ends[below(state, 3)]);
 }
@@ -80,11 +83,22 @@ static struct step pick(unsigned short state[3], bool users, unsigned which, boo
 {
 	static const mode_t modes[] = {0644, 0755, 0600, 01777, 02755, 0444, 06755};
 	static const unsigned sizes[] = {0, 1, 100, 4096, 5000, 70000};
-	static const uid_t ids[][2] = {{0, 0}, {0, 0}, {1000, 1000}, {1000, 1000}, {2000, 1000}, {1000, 2000}};
-	static const int more[] = {
-		0, O_CREAT, O_CREAT, O_CREAT | O_EXCL, O_TRUNC, O_CREAT | O_TRUNC, O_NOFOLLOW, O_DIRECTORY, O_CREAT | O_APPEND, O_APPEND};
+	static const uid_t ids[][2] = {{0, 0},       {0, 0},       {1000, 1000},
+				       {1000, 1000}, {2000, 1000}, {1000, 2000}};
+	static const int more[] = {0,
+				   O_CREAT,
+				   O_CREAT,
+				   O_CREAT | O_EXCL,
+				   O_TRUNC,
+				   O_CREAT | O_TRUNC,
+				   O_NOFOLLOW,
+				   O_DIRECTORY,
+				   O_CREAT | O_APPEND,
+				   O_APPEND};
 	unsigned who = users ? below(state, 6) : 0;
-	struct step s = {.kind = (enum kind)(open && below(state, 4) ? CLOSE + below(state, KINDS - CLOSE) : below(state, CLOSE)),
+	struct step s = {.kind = (enum kind)(open && below(state, 4)
+						     ? CLOSE + below(state, KINDS - CLOSE)
+						     : below(state, CLOSE)),
 			 .which = which,
 			 .uid = ids[who][0],
 			 .gid = ids[who][1],
@@ -102,12 +116,13 @@ static struct step pick(unsigned short state[3], bool users, unsigned which, boo
 static void say_stat(struct side *x, const struct stat *st)
 {
 	bool sized = S_ISREG(st->st_mode) || S_ISLNK(st->st_mode);
-	int size = snprintf(x->said, SAID, "type %o links %u size %lld", st->st_mode & S_IFMT, (unsigned)st->st_nlink,
-			    sized ? (long long)st->st_size : 0);
+	int size = snprintf(x->said, SAID, "type %o links %u size %lld", st->st_mode & S_IFMT,
+			    (unsigned)st->st_nlink, sized ? (long long)st->st_size : 0);
 
 	/* Of what has no name any more others may have changed the rest. */
 	if (st->st_nlink > 0)
-		snprintf(x->said + size, SAID - (size_t)size, " mode %o owner %u group %u", st->st_mode & 07777, st->st_uid, st->st_gid);
+		snprintf(x->said + size, SAID - (size_t)size, " mode %o owner %u group %u",
+			 st->st_mode & 07777, st->st_uid, st->st_gid);
 }
 
 static int say_content(struct side *x, int fd, off_t from)
@@ -147,7 +162,10 @@ static int open_file(struct side *x, const struct step *s, const char *name)
 /* All of a file at once. */
 static int whole_file(struct side *x, const struct step *s, const char *name)
 {
-	int fd = open(name, (s->kind == READ ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC) | O_NONBLOCK | O_CLOEXEC, 0644);
+	int fd = open(name,
+		      (s->kind == READ ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC) | O_NONBLOCK |
+			      O_CLOEXEC,
+		      0644);
 
 	if (fd < 0)
 		return -1;
@@ -182,7 +200,8 @@ static int look(struct side *x, const struct step *s, const char *name)
 	if ((s->kind == LSTAT ? lstat(name, &st) : stat(name, &st)) != 0)
 		return -1;
 	if (s->kind == TIMES)
-		snprintf(x->said, SAID, "mtime %lld.%09ld", (long long)st.st_mtim.tv_sec, st.st_mtim.tv_nsec);
+		snprintf(x->said, SAID, "mtime %lld.%09ld", (long long)st.st_mtim.tv_sec,
+			 st.st_mtim.tv_nsec);
 	else
 		say_stat(x, &st);
 	return 0;
@@ -199,9 +218,11 @@ static int by_path(struct side *x, const struct step *s, const char *name)
 	case UNLINK:
 		return unlink(name);
 	case RENAME:
-		return renameat2(AT_FDCWD, name, AT_FDCWD, path("%s/%s", x->root, s->other), s->flags & 1 ? RENAME_NOREPLACE : 0);
+		return renameat2(AT_FDCWD, name, AT_FDCWD, path("%s/%s", x->root, s->other),
+				 s->flags & 1 ? RENAME_NOREPLACE : 0);
 	case EXCHANGE:
-		return renameat2(AT_FDCWD, name, AT_FDCWD, path("%s/%s", x->root, s->other), RENAME_EXCHANGE);
+		return renameat2(AT_FDCWD, name, AT_FDCWD, path("%s/%s", x->root, s->other),
+				 RENAME_EXCHANGE);
 	case SYMLINK:
 		return symlink(s->other, name);
 	case READLINK:
@@ -252,7 +273,8 @@ static int map(struct side *x, const struct step *s, int fd)
 	if (fstat(fd, &st) != 0 || st.st_size == 0)
 		return -1;
 	size_t size = st.st_size < 5000 ? (size_t)st.st_size : 5000;
-	unsigned char *bytes = mmap(NULL, size, writes ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED, fd, 0);
+	unsigned char *bytes =
+		mmap(NULL, size, writes ? PROT_READ | PROT_WRITE : PROT_READ, MAP_SHARED, fd, 0);
 	if (bytes == MAP_FAILED)
 		return -1;
 	unsigned sum = 0;
@@ -305,7 +327,8 @@ static void perform(struct side *x, const struct step *s)
 	memset(x->said, 0, SAID);
 	setfsgid(s->gid);
 	setfsuid(s->uid);
-	int rc = s->kind < CLOSE ? by_path(x, s, path("%s/%s", x->root, s->name)) : by_descriptor(x, s);
+	int rc = s->kind < CLOSE ? by_path(x, s, path("%s/%s", x->root, s->name))
+				 : by_descriptor(x, s);
 	snprintf(said, sizeof(said), rc < 0 ? "%s" : "", strerror(errno));
 	setfsuid(0);
 	setfsgid(0);
@@ -321,8 +344,9 @@ struct retry {
 	const struct step *step;
 };
 
-/* What another node made of a name that was a directory, or none, the kernel of this one may take for what it was, and refuse by itself, for a moment. It also learns
- * of a directory's new attributes a moment later. */
+/* What another node made of a name that was a directory, or none, the kernel of this one may take
+ * for what it was, and refuse by itself, for a moment. It also learns of a directory's new
+ * attributes a moment later. */
 static bool may_lag(const struct side *here)
 {
 	return strncmp(here->said, "error: ", 7) == 0 || strncmp(here->said, "type 40000", 10) == 0;
@@ -338,23 +362,27 @@ static bool agrees(void *ctx)
 
 static void tell(int number, const struct step *s, const char *said)
 {
-	fprintf(stderr, "%d: %s %s %s descriptor %u flags %o mode %o size %u user %u: %s\n", number, kind_names[s->kind], s->name, s->other,
-		s->which, s->flags, s->mode, s->size, s->uid, said);
+	fprintf(stderr, "%d: %s %s %s descriptor %u flags %o mode %o size %u user %u: %s\n", number,
+		kind_names[s->kind], s->name, s->other, s->which, s->flags, s->mode, s->size,
+		s->uid, said);
 }
 
-static void compare(struct side *here, const struct side *local, const struct step *s, bool others, int number)
+static void compare(struct side *here, const struct side *local, const struct step *s, bool others,
+		    int number)
 {
 	struct retry r = {here, local, s};
 
 	if (others && strcmp(here->said, local->said) != 0 && may_lag(here))
 		wait_until(agrees, &r, SOON_MS);
 	if (strcmp(here->said, local->said) != 0)
-		cluster_fail("call %d, %s: here '%s', locally '%s'", number, kind_names[s->kind], here->said, local->said);
+		cluster_fail("call %d, %s: here '%s', locally '%s'", number, kind_names[s->kind],
+			     here->said, local->said);
 }
 
 static struct side *side_new(bool synced)
 {
-	struct side *x = mmap(NULL, sizeof(*x), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct side *x =
+		mmap(NULL, sizeof(*x), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
 	assert_true(x != MAP_FAILED);
 	x->synced = synced;

@@ -1,4 +1,5 @@
-/* Mappings: they are of one revision, that of the handle, whatever others do with the file, and none shows another's. */
+/* Mappings: they are of one revision, that of the handle, whatever others do with the file, and
+ * none shows another's. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -182,7 +183,8 @@ static void a_file_that_grows_is_mapped_again(void **state)
 	close(fd);
 }
 
-/* Versions from another machine stay what they are. What is written on this one, its mappings show at once, as on a local disk. */
+/* Versions from another machine stay what they are. What is written on this one, its mappings show
+ * at once, as on a local disk. */
 static void revisions_are_mapped_side_by_side(const char *options, int writer)
 {
 	static const char letters[] = "abcd";
@@ -193,7 +195,8 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(file_write(at(c, writer, "f"), pages_of(letters[i])), 0);
 		cluster_agree(c);
-		assert_true(wait_until(has_content, &(struct content){at(c, 1, "f"), letters[i]}, SHOWN_MS));
+		assert_true(wait_until(has_content, &(struct content){at(c, 1, "f"), letters[i]},
+				       SHOWN_MS));
 		int fd = open_at(c, 1, "f");
 		assert_int_equal(fstat(fd, &st), 0);
 		maps[i] = map(fd);
@@ -286,8 +289,8 @@ static void assert_runs(const struct cluster *c)
 		cluster_fail("the program does not go on");
 }
 
-/* Another node puts a new version over a program that runs here, which it may, as it does not know. (A shorter one would be the end of it: what is cut from a
- * file is cut from its mappings.) */
+/* Another node puts a new version over a program that runs here, which it may, as it does not know.
+ * (A shorter one would be the end of it: what is cut from a file is cut from its mappings.) */
 static void a_program_runs_on_while_its_file_is_written_over(void **state)
 {
 	int status;
@@ -295,13 +298,17 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 	struct cluster *c = cluster_up(2, NULL);
 	install_program(c, "/bin/dash");
 	const char *const argv[] = {at(c, 1, "program"), "-c",
-				    "trap 'exec /proc/self/exe -c \"exit 7\"' TERM; while :; do echo beat; sleep 0.02; done", NULL};
+				    "trap 'exec /proc/self/exe -c \"exit 7\"' TERM; while :; do "
+				    "echo beat; sleep 0.02; done",
+				    NULL};
 	int pid = run_spawn(argv, path("%s/beats", c->dir));
 	assert_true(pid > 0);
 	assert_runs(c);
 	install_program(c, "/bin/bash");
 	/* Many at once, none of which has looked the name up again. */
-	run_ok(path("test $(for i in 1 2 3 4 5 6 7 8; do %s -c 'echo new' & done | grep -c new) = 8", at(c, 1, "program")));
+	run_ok(path(
+		"test $(for i in 1 2 3 4 5 6 7 8; do %s -c 'echo new' & done | grep -c new) = 8",
+		at(c, 1, "program")));
 	assert_runs(c);
 	for (int i = 0; i < 3; i++) {
 		run_ok(path("test \"$(%s -c 'echo new')\" = new", at(c, 1, "program")));
@@ -351,7 +358,8 @@ static void a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append(voi
 	(void)state;
 	int status;
 	struct cluster *c = cluster_up(2, NULL);
-	static void (*const work[])(const char *name, double until) = {write_to_mapping, cut_on, append_on};
+	static void (*const work[])(const char *name, double until) = {write_to_mapping, cut_on,
+								       append_on};
 	pid_t pids[3];
 	double until = now_seconds() + rounds(3);
 	assert_int_equal(file_write(at(c, 0, "f"), pages_of('a')), 0);

@@ -31,7 +31,8 @@ static int open_on(const struct cluster *c, int node, int flags)
 
 static bool lock_byte(int fd, short type, off_t byte)
 {
-	return fcntl(fd, F_OFD_SETLKW, &(struct flock){.l_type = type, .l_start = byte, .l_len = 1}) == 0;
+	return fcntl(fd, F_OFD_SETLKW,
+		     &(struct flock){.l_type = type, .l_start = byte, .l_len = 1}) == 0;
 }
 
 /* The file "f" is one page of zeros. */
@@ -192,8 +193,10 @@ static void three_tdbtools_keep_all_keys(void **state)
 	(void)state;
 	struct run_result r;
 	struct cluster *c = cluster_up(3, "timeout=30s");
-	const char *script = path("echo create %s | tdbtool >/dev/null; node=0; for db in %s %s %s; do node=$((node + 1)); "
-				  "seq 40 | sed \"s/.*/store key$node-& value/\" | tdbtool $db >/dev/null || echo status $? & done; wait; "
+	const char *script = path("echo create %s | tdbtool >/dev/null; node=0; for db in %s %s "
+				  "%s; do node=$((node + 1)); "
+				  "seq 40 | sed \"s/.*/store key$node-& value/\" | tdbtool $db "
+				  ">/dev/null || echo status $? & done; wait; "
 				  "tdbtool $db keys | grep -c '^key '; tdbtool $db check",
 				  at(c, 0, "db"), at(c, 0, "db"), at(c, 1, "db"), at(c, 2, "db"));
 	run_command(&r, (const char *const[]){"sh", "-c", script, NULL}, NULL, 0, WORK_MS);
@@ -213,7 +216,8 @@ static void shared_memory_is_mapped_on_one_machine_only(void **state)
 	assert_true(lock_byte(first.fd, F_RDLCK, 0));
 	unmap(map_on(c, 0));
 	int second = open_on(c, 1, O_RDWR | O_SYNC);
-	assert_ptr_equal(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0), MAP_FAILED);
+	assert_ptr_equal(mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, second, 0),
+			 MAP_FAILED);
 	assert_int_equal(errno, ENODEV);
 	char *log = file_load(c->nodes[1].log, &(size_t){0});
 	assert_non_null(strstr(log, "another machine uses the file as shared memory"));

@@ -18,7 +18,8 @@ static void make_many(int count)
 		works(mknod(path("n%04d", i), S_IFREG | 0644, 0));
 }
 
-/* Counts how often each of the names n0000 to n0999 comes, from where `d` stands; returns how many other names came. */
+/* Counts how often each of the names n0000 to n0999 comes, from where `d` stands; returns how many
+ * other names came. */
 static int count_names(DIR *d, int seen[1000])
 {
 	int others = 0;
@@ -35,8 +36,9 @@ static int count_names(DIR *d, int seen[1000])
 static void entries_have_their_types_and_numbers(void)
 {
 	static const unsigned char types[POSIX_TYPES] = {
-		[REGULAR] = DT_REG,     [DIRECTORY] = DT_DIR, [FIFO] = DT_FIFO,   [BLOCK_DEVICE] = DT_BLK,
-		[CHAR_DEVICE] = DT_CHR, [SOCKET] = DT_SOCK,   [SYMLINK] = DT_LNK,
+		[REGULAR] = DT_REG,      [DIRECTORY] = DT_DIR,   [FIFO] = DT_FIFO,
+		[BLOCK_DEVICE] = DT_BLK, [CHAR_DEVICE] = DT_CHR, [SOCKET] = DT_SOCK,
+		[SYMLINK] = DT_LNK,
 	};
 	int found = 0;
 
@@ -67,7 +69,8 @@ static void dot_and_dotdot_are_where_they_should_be(void)
 	works(mkdir("a/b/c", 0755));
 	for (int moved = 0; moved < 2; moved++) {
 		for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {
-			const char *place = moved && i > 1 ? path("moved%s", places[i] + 3) : places[i];
+			const char *place =
+				moved && i > 1 ? path("moved%s", places[i] + 3) : places[i];
 			posix_about("%s", place);
 			DIR *d = opendir(place);
 			struct dirent *e = readdir(d);
@@ -175,7 +178,8 @@ static void tell_places(DIR *d, struct places *p)
 {
 	struct dirent *e;
 
-	for (p->count = 0; p->count < PLACES && (p->at[p->count] = telldir(d), e = readdir(d)); p->count++)
+	for (p->count = 0; p->count < PLACES && (p->at[p->count] = telldir(d), e = readdir(d));
+	     p->count++)
 		snprintf(p->names[p->count], sizeof(p->names[0]), "%.15s", e->d_name);
 }
 
@@ -260,7 +264,8 @@ struct linux_dirent64 {
 	char name[];
 };
 
-/* As small a buffer as there may be: one entry a call, and each goes on where the one before said. */
+/* As small a buffer as there may be: one entry a call, and each goes on where the one before
+ * said. */
 static void any_buffer_will_do(void)
 {
 	_Alignas(8) char buffer[64];

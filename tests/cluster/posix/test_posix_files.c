@@ -144,7 +144,8 @@ static bool is_padded(const char *name, const char *data, size_t count, size_t s
 
 static void sizes_go_up_with_zeros_and_down(void)
 {
-	static const size_t sizes[] = {1, 10, 0, 4095, 4096, 4097, 100, 40000, 32752, 32753, 5, 1234567, 567, 567, 70000, 0, 3};
+	static const size_t sizes[] = {1,     10, 0,       4095, 4096, 4097,  100, 40000, 32752,
+				       32753, 5,  1234567, 567,  567,  70000, 0,   3};
 	static char data[100];
 
 	memset(data, 'd', sizeof(data));
@@ -287,7 +288,8 @@ static void copy_file_range_copies(void)
 	for (size_t i = 0; i < 100000; i++)
 		data[i] = (char)(i * 7 + i / 256);
 	posix_fill("from", data, 100000);
-	int from = (int)works(open("from", O_RDONLY)), to = (int)works(open("to", O_RDWR | O_CREAT, 0644));
+	int from = (int)works(open("from", O_RDONLY)),
+	    to = (int)works(open("to", O_RDWR | O_CREAT, 0644));
 	off_t in = 1000, out = 500;
 	size_t left = 90000;
 	while (left > 0) {
@@ -344,7 +346,8 @@ static void o_append_writes_at_the_end_and_o_trunc_empties(void)
 
 static void o_direct_and_the_sync_flags_are_accepted(void)
 {
-	const int flags[] = {O_DIRECT, O_SYNC, O_DSYNC, O_NOATIME, O_NONBLOCK, O_DIRECT | O_SYNC, O_LARGEFILE, O_CLOEXEC};
+	const int flags[] = {O_DIRECT,          O_SYNC,      O_DSYNC,  O_NOATIME, O_NONBLOCK,
+			     O_DIRECT | O_SYNC, O_LARGEFILE, O_CLOEXEC};
 	void *block;
 
 	assert_int_equal(posix_memalign(&block, 4096, 8192), 0);

@@ -33,7 +33,8 @@ static void owned_by(const char *name, uid_t uid, gid_t gid)
 
 static void chmod_sets_all_twelve_bits_of_every_type(void)
 {
-	const mode_t modes[] = {0, 0111, 0222, 0444, 0700, 0070, 0007, 01777, 02755, 04755, 06555, 07777, 0644};
+	const mode_t modes[] = {0,     0111,  0222,  0444,  0700,  0070, 0007,
+				01777, 02755, 04755, 06555, 07777, 0644};
 
 	for (enum posix_type type = 0; type < SYMLINK; type++) {
 		posix_about("%s", posix_type_name(type));
@@ -263,7 +264,9 @@ static int make_with_mode(enum posix_type type, const char *name, mode_t mode)
 		int fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC, mode);
 		return fd < 0 ? fd : close(fd);
 	}
-	return type == DIRECTORY ? mkdir(name, mode) : type == FIFO ? mkfifo(name, mode) : mknod(name, posix_type_mode(type) | mode, 0);
+	return type == DIRECTORY ? mkdir(name, mode)
+	       : type == FIFO    ? mkfifo(name, mode)
+				 : mknod(name, posix_type_mode(type) | mode, 0);
 }
 
 static void umask_takes_bits_of_what_is_made(void)
@@ -451,7 +454,8 @@ static void what_is_made_by_another_keeps_setuid(void)
 	equal(posix_mode("f"), 04755);
 }
 
-/* What he changes, even if it stays as long as it was, is not to run in another's name; what he leaves alone is. */
+/* What he changes, even if it stays as long as it was, is not to run in another's name; what he
+ * leaves alone is. */
 static void a_change_by_another_takes_setuid_away_and_nothing_else_does(void)
 {
 	posix_fill("f", "text", 4);
@@ -509,8 +513,9 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 		uid_t of_directory, of_file, caller;
 		bool may;
 	} cases[] = {
-		{0, 0, 0, true},           {ALICE, BOB, 0, true},      {ALICE, ALICE, ALICE, true}, {ALICE, BOB, ALICE, true},
-		{BOB, ALICE, ALICE, true}, {BOB, CAROL, ALICE, false}, {BOB, BOB, ALICE, false},    {0, 0, ALICE, false},
+		{0, 0, 0, true},           {ALICE, BOB, 0, true},     {ALICE, ALICE, ALICE, true},
+		{ALICE, BOB, ALICE, true}, {BOB, ALICE, ALICE, true}, {BOB, CAROL, ALICE, false},
+		{BOB, BOB, ALICE, false},  {0, 0, ALICE, false},
 	};
 
 	works(mkdir("other", 0777));
@@ -520,7 +525,8 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 			posix_about("%s, case %zu", posix_type_name(type), i);
 			give(DIRECTORY, "d", cases[i].of_directory, STAFF, 01777);
 			give(type, "d/f", cases[i].of_file, STAFF, 0777);
-			give(type == DIRECTORY ? DIRECTORY : REGULAR, "other/new", cases[i].caller, STAFF, 0777);
+			give(type == DIRECTORY ? DIRECTORY : REGULAR, "other/new", cases[i].caller,
+			     STAFF, 0777);
 			posix_as(cases[i].caller, GUESTS, GUESTS);
 			if (cases[i].may) {
 				works(rename("d/f", "other/f"));

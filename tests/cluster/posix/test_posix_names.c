@@ -212,7 +212,8 @@ static void a_name_has_255_bytes_at_most(void)
 	equal(pathconf(".", _PC_NAME_MAX), 255);
 }
 
-/* The longest key there may be, as a path below the mount's root: its directories are made on the way. */
+/* The longest key there may be, as a path below the mount's root: its directories are made on the
+ * way. */
 static char *longest_path(void)
 {
 	char *name = malloc(PATH_MAX + 1);
@@ -321,7 +322,8 @@ static void links_in_a_circle_are_eloop(void)
 
 static void what_is_there_cannot_be_made(void)
 {
-	int (*makes[])(const char *) = {call_create_new, call_mkdir, call_mkfifo, call_mknod, call_symlink};
+	int (*makes[])(const char *) = {call_create_new, call_mkdir, call_mkfifo, call_mknod,
+					call_symlink};
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_make(type, "f");
@@ -432,7 +434,8 @@ static void rename_keeps_the_file(void)
 		equal(st.st_rdev, before.st_rdev);
 		equal(st.st_nlink, before.st_nlink);
 		equal(st.st_mtim.tv_nsec, before.st_mtim.tv_nsec);
-		holds(posix_ctime("g") > before.st_ctim.tv_sec * INT64_C(1000000000) + before.st_ctim.tv_nsec);
+		holds(posix_ctime("g") >
+		      before.st_ctim.tv_sec * INT64_C(1000000000) + before.st_ctim.tv_nsec);
 		works(rename("g", "g"));
 		posix_remove(type, "g");
 	}
@@ -440,7 +443,9 @@ static void rename_keeps_the_file(void)
 
 static int rename_error(enum posix_type from, enum posix_type to)
 {
-	return from == DIRECTORY && to != DIRECTORY ? ENOTDIR : from != DIRECTORY && to == DIRECTORY ? EISDIR : 0;
+	return from == DIRECTORY && to != DIRECTORY   ? ENOTDIR
+	       : from != DIRECTORY && to == DIRECTORY ? EISDIR
+						      : 0;
 }
 
 static void rename_replaces_what_is_of_its_kind(void)
@@ -454,13 +459,15 @@ static void rename_replaces_what_is_of_its_kind(void)
 			posix_make(to, "to");
 			ino_t number = posix_stat("from").st_ino, old = posix_stat("to").st_ino;
 			int error = rename_error(from, to);
-			refused(EEXIST, renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_NOREPLACE));
+			refused(EEXIST,
+				renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_NOREPLACE));
 			if (error) {
 				refused(error, rename("from", "to"));
 				equal(posix_stat("from").st_ino, number);
 				equal(posix_stat("to").st_ino, old);
 				posix_remove(to, "to");
-				works(renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_NOREPLACE));
+				works(renameat2(AT_FDCWD, "from", AT_FDCWD, "to",
+						RENAME_NOREPLACE));
 			} else {
 				works(rename("from", "to"));
 			}
@@ -491,7 +498,8 @@ static void rename_exchange_swaps_any_two(void)
 	posix_make(REGULAR, "from");
 	refused(ENOENT, renameat2(AT_FDCWD, "from", AT_FDCWD, "none", RENAME_EXCHANGE));
 	refused(ENOENT, renameat2(AT_FDCWD, "none", AT_FDCWD, "from", RENAME_EXCHANGE));
-	refused(EINVAL, renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_EXCHANGE | RENAME_NOREPLACE));
+	refused(EINVAL,
+		renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_EXCHANGE | RENAME_NOREPLACE));
 	refused(EINVAL, renameat2(AT_FDCWD, "from", AT_FDCWD, "to", RENAME_WHITEOUT));
 	works(mkdir("d", 0755));
 	works(mkdir("d/e", 0755));
@@ -597,7 +605,8 @@ static void links_are_followed_where_they_should_be(void)
 
 static void device_nodes_keep_their_numbers(void)
 {
-	const dev_t numbers[] = {makedev(1, 2), makedev(0, 1), makedev(255, 255), makedev(4095, 1048575), makedev(1, 3)};
+	const dev_t numbers[] = {makedev(1, 2), makedev(0, 1), makedev(255, 255),
+				 makedev(4095, 1048575), makedev(1, 3)};
 
 	for (size_t i = 0; i < sizeof(numbers) / sizeof(*numbers); i++) {
 		works(mknod("c", S_IFCHR | 0644, numbers[i]));

@@ -49,7 +49,8 @@ static bool shows(void *ctx)
 	return memcmp(&st, &as, sizeof(st)) == 0;
 }
 
-/* A linearizable mount's kernel asks about files. What it knows of directories, and serial mounts of anything, changes soon. */
+/* A linearizable mount's kernel asks about files. What it knows of directories, and serial mounts
+ * of anything, changes soon. */
 static void same_on_all(struct cluster *c, int node, const char *name, bool serial)
 {
 	go(c, node);
@@ -108,7 +109,8 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 		same_on_all(c, node, f, serial);
 		same_on_all(c, node, ".", serial);
 		works(lchown(f, ALICE, STAFF));
-		works(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}}, AT_SYMLINK_NOFOLLOW));
+		works(utimensat(AT_FDCWD, f, (struct timespec[]){{1, 2}, {3, 4}},
+				AT_SYMLINK_NOFOLLOW));
 		settle(c, serial);
 		same_on_all(c, node, f, serial);
 		works(rename(f, g));
@@ -119,8 +121,10 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 		settle(c, serial);
 		for (int i = 0; i < c->count; i++) {
 			go(c, i);
-			holds(serial || type == DIRECTORY ? wait_until(is_gone, g, SOON_MS) : is_gone(g));
-			holds(serial || type == DIRECTORY ? wait_until(is_gone, f, SOON_MS) : is_gone(f));
+			holds(serial || type == DIRECTORY ? wait_until(is_gone, g, SOON_MS)
+							  : is_gone(g));
+			holds(serial || type == DIRECTORY ? wait_until(is_gone, f, SOON_MS)
+							  : is_gone(f));
 		}
 	}
 }
@@ -137,7 +141,8 @@ static bool opens_so(void *ctx)
 	return try_open(a->name, a->flags) == a->result;
 }
 
-/* A linearizable mount's kernel asks about a file. What a directory allows, and on serial mounts a file as well, it is told `soon`. */
+/* A linearizable mount's kernel asks about a file. What a directory allows, and on serial mounts a
+ * file as well, it is told `soon`. */
 static void opens(const char *name, bool soon, int flags, int result)
 {
 	struct attempt a = {name, flags, result};
@@ -203,7 +208,8 @@ static bool is_alices(void *fd)
 	return fstat(*(int *)fd, &st) == 0 && st.st_uid == ALICE;
 }
 
-/* What one who owned a file on a node that knows him as its owner can do with it after another node has given it away: nothing. */
+/* What one who owned a file on a node that knows him as its owner can do with it after another node
+ * has given it away: nothing. */
 static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bool serial)
 {
 	go(c, 0);
@@ -220,7 +226,8 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	settle(c, serial);
 	go(c, 1);
 	posix_as(BOB, STAFF, STAFF);
-	int fd = (int)works(open("sticky/f", O_RDWR | O_CLOEXEC)), known = (int)works(open("sticky/f", O_RDONLY | O_CLOEXEC));
+	int fd = (int)works(open("sticky/f", O_RDWR | O_CLOEXEC)),
+	    known = (int)works(open("sticky/f", O_RDONLY | O_CLOEXEC));
 	go(c, 0);
 	works(chown("sticky/f", ALICE, STAFF));
 	works(chown("sticky/h", ALICE, STAFF));
@@ -252,7 +259,8 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	refused(ENOENT, lstat(other, &(struct stat){0}));
 }
 
-/* At once: the kernel of the other node does not know of it yet, and allows what is then refused all the same. */
+/* At once: the kernel of the other node does not know of it yet, and allows what is then refused
+ * all the same. */
 static void an_owner_is_none_from_the_very_moment_on(struct cluster *c)
 {
 	posix_as_root();
@@ -338,12 +346,14 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 		for (enum posix_type to = 0; to < POSIX_TYPES; to++) {
 			if (from != DIRECTORY && to != DIRECTORY)
 				continue;
-			posix_about("%s that turns into %s", posix_type_name(from), posix_type_name(to));
+			posix_about("%s that turns into %s", posix_type_name(from),
+				    posix_type_name(to));
 			go(c, 0);
 			posix_make(from, name);
 			settle(c, serial);
 			go(c, 1);
-			holds(from == REGULAR ? wait_until(is_there, name, SOON_MS) : serial || is_there(name));
+			holds(from == REGULAR ? wait_until(is_there, name, SOON_MS)
+					      : serial || is_there(name));
 			holds(has_type(name, posix_type_mode(from)));
 			go(c, 0);
 			posix_remove(from, name);
@@ -352,14 +362,16 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 			go(c, 1);
 			if (to == DIRECTORY)
 				holds(wait_until(holds_entries, name, SOON_MS));
-			holds(wait_until(to == DIRECTORY ? may_be_removed : may_be_unlinked, name, SOON_MS));
+			holds(wait_until(to == DIRECTORY ? may_be_removed : may_be_unlinked, name,
+					 SOON_MS));
 			refused(ENOENT, lstat(name, &(struct stat){0}));
 			settle(c, serial);
 		}
 	}
 }
 
-/* Another directory has taken its name: the kernel asks about a name in the one that it knew, and is to find the new one by itself. */
+/* Another directory has taken its name: the kernel asks about a name in the one that it knew, and
+ * is to find the new one by itself. */
 static void a_directory_that_took_anothers_name_takes_names_at_once(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
@@ -397,7 +409,8 @@ static void a_fifo_that_is_a_file_now_is_opened_as_one(int there)
 	}
 }
 
-/* Where the kernel checks no permissions, and so asks about no directory on the way. The leader is the first to know what happens. */
+/* Where the kernel checks no permissions, and so asks about no directory on the way. The leader is
+ * the first to know what happens. */
 static void what_has_changed_elsewhere_is_new_at_once(void **state)
 {
 	(void)state;
@@ -427,7 +440,10 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 	}
 	go(c, other);
 	for (int i = 0; i < WAYS; i++) {
-		const char *f = path("way%d/on/f", i), *closed = path(i % 3 == 0 ? "way%d" : i % 3 == 1 ? "way%d/on" : "way%d/on/f", i);
+		const char *f = path("way%d/on/f", i), *closed = path(i % 3 == 0   ? "way%d"
+								      : i % 3 == 1 ? "way%d/on"
+										   : "way%d/on/f",
+								      i);
 		posix_about("%s", closed);
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open(f, O_RDONLY), 0);
@@ -450,11 +466,13 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 	works(close(there));
 }
 
-/* She who may pass asks all the time, and is told soon; what she is told is not to decide for him, who is in the directory's group. */
+/* She who may pass asks all the time, and is told soon; what she is told is not to decide for him,
+ * who is in the directory's group. */
 static void one_users_way_is_not_anothers(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
-	_Atomic int *now = mmap(NULL, sizeof(*now), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	_Atomic int *now =
+		mmap(NULL, sizeof(*now), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	pid_t busy;
 
 	holds(now != MAP_FAILED);
@@ -493,8 +511,9 @@ static void one_users_way_is_not_anothers(struct cluster *c)
 	munmap(now, sizeof(*now));
 }
 
-/* The kernel takes no attributes that it asked for before a write to the same file: as long as somebody writes all the time it would go by old ones, were it not given
- * another node for who comes by the name. */
+/* The kernel takes no attributes that it asked for before a write to the same file: as long as
+ * somebody writes all the time it would go by old ones, were it not given another node for who
+ * comes by the name. */
 static void a_busy_writer_lets_nobody_in(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
@@ -577,7 +596,8 @@ static void a_file_lives_on_where_it_is_open(struct cluster *c, bool serial)
 static void on_three(bool serial)
 {
 	struct cluster *c =
-		cluster_up(3, serial ? "consistency=serial,allow_other,default_permissions" : "allow_other,default_permissions");
+		cluster_up(3, serial ? "consistency=serial,allow_other,default_permissions"
+				     : "allow_other,default_permissions");
 
 	posix_start();
 	every_type_is_the_same_on_all_nodes(c, serial);

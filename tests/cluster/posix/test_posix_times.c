@@ -58,7 +58,8 @@ static void utimensat_sets_both_times_to_the_nanosecond(void)
 static void times_too_far_away_become_the_last_or_first_possible(void)
 {
 	posix_make(REGULAR, "f");
-	works(set_times("f", (struct timespec){INT64_C(1) << 40, 5}, (struct timespec){-(INT64_C(1) << 40), 5}));
+	works(set_times("f", (struct timespec){INT64_C(1) << 40, 5},
+			(struct timespec){-(INT64_C(1) << 40), 5}));
 	struct stat st = posix_stat("f");
 	holds(st.st_atim.tv_sec > 9000000000);
 	holds(st.st_mtim.tv_sec < -9000000000);
@@ -76,7 +77,8 @@ static void times_too_far_away_become_the_last_or_first_possible(void)
 
 static void utime_now_and_utime_omit(void)
 {
-	const struct timespec now = {0, UTIME_NOW}, omit = {0, UTIME_OMIT}, fixed = {1234567890, 42};
+	const struct timespec now = {0, UTIME_NOW}, omit = {0, UTIME_OMIT},
+			      fixed = {1234567890, 42};
 
 	for (enum posix_type type = 0; type < POSIX_TYPES; type++) {
 		posix_about("%s", posix_type_name(type));
@@ -94,7 +96,8 @@ static void utime_now_and_utime_omit(void)
 		equal(posix_mtime("f"), 5 * SECOND + 6);
 		works(set_times("f", omit, now));
 		holds(posix_mtime("f") >= before - SECOND && posix_mtime("f") <= now_ns() + SECOND);
-		int64_t atime = posix_atime("f"), mtime = posix_mtime("f"), changed = posix_ctime("f");
+		int64_t atime = posix_atime("f"), mtime = posix_mtime("f"),
+			changed = posix_ctime("f");
 		works(set_times("f", omit, omit));
 		equal(posix_atime("f"), atime);
 		equal(posix_mtime("f"), mtime);
@@ -116,8 +119,9 @@ static void who_may_set_times(void)
 		mode_t mode;
 		int given, now;
 	} cases[] = {
-		{ALICE, STAFF, 0644, 0, 0},        {ALICE, STAFF, 0444, 0, 0},    {BOB, STAFF, 0664, EPERM, 0},
-		{BOB, STAFF, 0644, EPERM, EACCES}, {BOB, GUESTS, 0666, EPERM, 0}, {BOB, GUESTS, 0664, EPERM, EACCES},
+		{ALICE, STAFF, 0644, 0, 0},    {ALICE, STAFF, 0444, 0, 0},
+		{BOB, STAFF, 0664, EPERM, 0},  {BOB, STAFF, 0644, EPERM, EACCES},
+		{BOB, GUESTS, 0666, EPERM, 0}, {BOB, GUESTS, 0664, EPERM, EACCES},
 	};
 	const struct timespec given = {1, 2}, now = {0, UTIME_NOW}, omit = {0, UTIME_OMIT};
 
@@ -153,7 +157,8 @@ static void who_may_set_times(void)
 	}
 }
 
-/* What a call changes of the directory "d" and of "d/f": 'm' its mtime and ctime, 'c' its ctime alone, '-' nothing. */
+/* What a call changes of the directory "d" and of "d/f": 'm' its mtime and ctime, 'c' its ctime
+ * alone, '-' nothing. */
 struct effect {
 	const char *what;
 	int (*act)(void);
@@ -356,8 +361,10 @@ static const struct effect effects[] = {
 
 static void check_effect(char effect, const struct stat *before, const struct stat *after)
 {
-	const struct timespec *m = &before->st_mtim, *M = &after->st_mtim, *c = &before->st_ctim, *C = &after->st_ctim;
-	bool modified = M->tv_sec > m->tv_sec || (M->tv_sec == m->tv_sec && M->tv_nsec > m->tv_nsec);
+	const struct timespec *m = &before->st_mtim, *M = &after->st_mtim, *c = &before->st_ctim,
+			      *C = &after->st_ctim;
+	bool modified =
+		M->tv_sec > m->tv_sec || (M->tv_sec == m->tv_sec && M->tv_nsec > m->tv_nsec);
 	bool changed = C->tv_sec > c->tv_sec || (C->tv_sec == c->tv_sec && C->tv_nsec > c->tv_nsec);
 
 	equal(modified, effect == 'm');
@@ -392,7 +399,8 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 	int (*const acts[])(void) = {act_open_truncating, act_truncate_again, act_ftruncate_again};
 
 	works(mkdir("d", 0755));
-	works(mknod("d/f", S_IFREG | 0644, 0)); /* is published at once, unlike an empty file of open(2) */
+	/* is published at once, unlike an empty file of open(2) */
+	works(mknod("d/f", S_IFREG | 0644, 0));
 	for (size_t i = 0; i < sizeof(acts) / sizeof(*acts); i++) {
 		posix_about("%zu", i);
 		struct stat d = posix_stat("d"), f = posix_stat("d/f");
@@ -504,7 +512,8 @@ static void no_time_moves_when_a_change_is_published(void)
 	check_effect('-', &d, &d2);
 }
 
-/* Of a file being written, fstat tells the times of now. Times that were set are kept by what comes later only if it changes no content. */
+/* Of a file being written, fstat tells the times of now. Times that were set are kept by what comes
+ * later only if it changes no content. */
 static void an_open_file_shows_its_times_before_and_after_its_close(void)
 {
 	struct stat st;

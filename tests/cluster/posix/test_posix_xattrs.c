@@ -127,7 +127,8 @@ static void only_files_and_directories_have_user_attributes(void)
 
 static void other_namespaces_are_not_supported(void)
 {
-	static const char *const names[] = {"security.selinux", "security.other", "trusted.a", "system.other", "other.a", "user"};
+	static const char *const names[] = {"security.selinux", "security.other", "trusted.a",
+					    "system.other",     "other.a",        "user"};
 
 	posix_make(REGULAR, "f");
 	for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
@@ -209,10 +210,14 @@ static void what_the_store_knows_of_a_file_is_read_only(void)
 }
 
 static const struct posix_rule rules[] = {
-	POSIX_RULE(attributes_are_set_read_listed_and_removed),  POSIX_RULE(sizes_are_told_before_values),
-	POSIX_RULE(values_may_be_large_but_not_without_limit),   POSIX_RULE(only_files_and_directories_have_user_attributes),
-	POSIX_RULE(other_namespaces_are_not_supported),          POSIX_RULE(attributes_follow_the_permissions_of_the_file),
-	POSIX_RULE(a_file_being_made_has_attributes_too),        POSIX_RULE(a_file_without_a_name_has_attributes_too),
+	POSIX_RULE(attributes_are_set_read_listed_and_removed),
+	POSIX_RULE(sizes_are_told_before_values),
+	POSIX_RULE(values_may_be_large_but_not_without_limit),
+	POSIX_RULE(only_files_and_directories_have_user_attributes),
+	POSIX_RULE(other_namespaces_are_not_supported),
+	POSIX_RULE(attributes_follow_the_permissions_of_the_file),
+	POSIX_RULE(a_file_being_made_has_attributes_too),
+	POSIX_RULE(a_file_without_a_name_has_attributes_too),
 	POSIX_RULE(what_the_store_knows_of_a_file_is_read_only),
 };
 

@@ -1,6 +1,8 @@
-/* What people and programs do with files on any day. Each test is a fault that users once met: a mount that hung, data that were lost, a tool of /etc that failed.
+/* What people and programs do with files on any day. Each test is a fault that users once met: a
+ * mount that hung, data that were lost, a tool of /etc that failed.
  *
- * The program also is what some of the tests run: `test_everyday save NAME TEXT` and `test_everyday busy DIR SAVES` write as a Go program does. */
+ * The program also is what some of the tests run: `test_everyday save NAME TEXT` and `test_everyday
+ * busy DIR SAVES` write as a Go program does. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -25,7 +27,8 @@
 
 static char self[512];
 
-/* --- a program like those that Go makes: any thread goes on with a file, and an epoll descriptor watches each one --- */
+/* --- a program like those that Go makes: any thread goes on with a file, and an epoll descriptor
+ * watches each one --- */
 
 struct save {
 	int epoll;
@@ -68,7 +71,8 @@ static void *save_write(void *ctx)
 static void save(int epoll, const char *name, const char *text)
 {
 	struct epoll_event event = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET};
-	struct save s = {epoll, name, text, open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
+	struct save s = {epoll, name, text,
+			 open(name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600)};
 
 	if (s.fd < 0 || epoll_ctl(epoll, EPOLL_CTL_ADD, s.fd, &event) != 0)
 		_exit(1);
@@ -110,7 +114,8 @@ static void busy(int epoll, const char *dir, int saves)
 	if (pthread_create(&poller, NULL, poller_run, &epoll) != 0)
 		_exit(2);
 	for (int i = 0; i < WRITERS; i++) {
-		writers[i] = (struct writer){.number = i, .epoll = epoll, .dir = dir, .saves = saves};
+		writers[i] =
+			(struct writer){.number = i, .epoll = epoll, .dir = dir, .saves = saves};
 		if (pthread_create(&writers[i].thread, NULL, writer_run, &writers[i]) != 0)
 			_exit(2);
 	}
@@ -122,7 +127,8 @@ static void busy(int epoll, const char *dir, int saves)
 /* Saves a file and reads it back, in a process that can be given up. */
 static void expect_served(void)
 {
-	const char *const argv[] = {"sh", "-c", "echo x > \"$0\" && read x < \"$0\"", here("other"), NULL};
+	const char *const argv[] = {"sh", "-c", "echo x > \"$0\" && read x < \"$0\"", here("other"),
+				    NULL};
 	struct run_result r;
 
 	run_command(&r, argv, NULL, 0, SOON_MS);
@@ -192,7 +198,8 @@ static void what_is_appended_to_an_emptied_file_that_is_still_open_stays(void **
 	shape_settle();
 	for (int i = 0; i < 2; i++) {
 		const char *name = i ? "new" : "f";
-		shell(0, "", path("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name, name));
+		shell(0, "",
+		      path("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name, name));
 		/* This machine is told of what it only emptied itself after the close. */
 		expect_soon(here("%s", name), "hello\n");
 		expect_file(name, "hello\n");
@@ -256,7 +263,8 @@ static void rewrite_block(struct model *m, const int fds[DESCRIPTORS], unsigned 
 		return;
 	assert_true(pread(fds[nrand48(random) % DESCRIPTORS], block, BLOCK, (off_t)at) >= 0);
 	memset(block + nrand48(random) % BLOCK / 2, 'a' + (int)(nrand48(random) % 26), BLOCK / 2);
-	assert_int_equal(pwrite(fds[nrand48(random) % DESCRIPTORS], block, BLOCK, (off_t)at), BLOCK);
+	assert_int_equal(pwrite(fds[nrand48(random) % DESCRIPTORS], block, BLOCK, (off_t)at),
+			 BLOCK);
 	memcpy(m->data + at, block, BLOCK);
 	m->size = m->size > at + BLOCK ? m->size : at + BLOCK;
 }
@@ -328,14 +336,16 @@ static void *reader_run(void *ctx)
 
 	while (!r->stop) {
 		ssize_t got = file_read(r->name, text, sizeof(text));
-		if (!r->odd[0] && (got < 0 || sscanf(text, "save %u%c", &number, &end) != 2 || end != '\n'))
+		if (!r->odd[0] &&
+		    (got < 0 || sscanf(text, "save %u%c", &number, &end) != 2 || end != '\n'))
 			snprintf(r->odd, sizeof(r->odd), "(%zd) %.40s", got, got < 0 ? "" : text);
 		r->reads++;
 	}
 	return NULL;
 }
 
-/* On the machine where it is written a file is seen at every stage: there is nobody to read if there is only one. */
+/* On the machine where it is written a file is seen at every stage: there is nobody to read if
+ * there is only one. */
 static void reader_begin(const char *name)
 {
 	reader = (struct reader){.runs = shape_cluster()->count > 1};
@@ -367,9 +377,12 @@ static void each_save_is_one_revision_also_from_containers(void **state)
 		for (size_t w = 0; w < sizeof(worlds) / sizeof(*worlds); w++)
 			for (size_t s = 0; s < sizeof(savers) / sizeof(*savers); s++) {
 				shell(0, "",
-				      path("export N=%d SAVE='%s' && echo save $N > $BESIDE/saved && %s", ++saves, savers[s], worlds[w]));
+				      path("export N=%d SAVE='%s' && echo save $N > $BESIDE/saved "
+					   "&& %s",
+					   ++saves, savers[s], worlds[w]));
 				shape_settle();
-				shell(0, path("save %d\n%d\n", saves, saves + 1), "cat $THERE/f && ls $THERE/f@ | wc -l");
+				shell(0, path("save %d\n%d\n", saves, saves + 1),
+				      "cat $THERE/f && ls $THERE/f@ | wc -l");
 			}
 	reader_end(NULL);
 	if (reader.odd[0])
@@ -386,14 +399,17 @@ static void a_file_that_is_mounted_elsewhere_can_be_read_for_ever(void **state)
 	/* Whoever replaces the file leaves the old one to the mount, as on a local disk. */
 	for (int i = 0; i < 2; i++)
 		shell(0, "old\nnew\nold\n",
-		      path("echo old > c && touch $BESIDE/t && unshare -m sh -c 'mount --bind c $BESIDE/t && cat $BESIDE/t && "
-			   "(cd %s && until grep -q old c; do sleep 0.01; done && sed -i s/old/new/ c) && until grep new c; do sleep 0.01; "
+		      path("echo old > c && touch $BESIDE/t && unshare -m sh -c 'mount --bind c "
+			   "$BESIDE/t && cat $BESIDE/t && "
+			   "(cd %s && until grep -q old c; do sleep 0.01; done && sed -i "
+			   "s/old/new/ c) && until grep new c; do sleep 0.01; "
 			   "done && "
 			   "cat $BESIDE/t'",
 			   i ? "$THERE" : "$HERE"));
 	/* Whoever writes into the file itself writes into the mount's, too, sooner or later. */
 	shell(0, "here\nthere\n",
-	      "unshare -m sh -c 'mount --bind c $BESIDE/t && echo here > c && cat $BESIDE/t && echo there > $THERE/c && "
+	      "unshare -m sh -c 'mount --bind c $BESIDE/t && echo here > c && cat $BESIDE/t && "
+	      "echo there > $THERE/c && "
 	      "until grep there $BESIDE/t; do sleep 0.01; done'");
 	shell(0, "", "unshare -m sh -c 'mount --bind c $BESIDE/t && echo through > $BESIDE/t'");
 	expect_file("c", "through\n");
@@ -408,8 +424,10 @@ static void useradd_makes_a_user(void **state)
 	/* A lock is had by who sees two names on his file. */
 	shell(0, "2\n", "echo 17 > a && ln a b && stat -c %h a && rm a b");
 	shell(0, "",
-	      "mkdir etc && echo root:x:0:0:root:/root:/bin/sh > etc/passwd && echo root:*:1:::::: > etc/shadow && "
-	      "echo root:x:0: > etc/group && echo root:*:: > etc/gshadow && useradd --prefix $HERE -M bob");
+	      "mkdir etc && echo root:x:0:0:root:/root:/bin/sh > etc/passwd && echo root:*:1:::::: "
+	      "> etc/shadow && "
+	      "echo root:x:0: > etc/group && echo root:*:: > etc/gshadow && useradd --prefix $HERE "
+	      "-M bob");
 	shape_settle();
 	shell(0, "group\ngshadow\npasswd\npasswd-\nshadow\nshadow-\n", "ls $THERE/etc");
 	shell(0, "root\nbob\nroot\nbob\n", "cd $THERE/etc && cut -d: -f1 passwd shadow");
@@ -420,7 +438,8 @@ static void ssh_keygen_removes_a_host(void **state)
 	(void)state;
 	shape_enter("ssh-keygen");
 	shell(0, NULL,
-	      "ssh-keygen -q -t ed25519 -N '' -f $BESIDE/key && for host in one two; do echo $host $(cut -d' ' -f1,2 $BESIDE/key.pub); "
+	      "ssh-keygen -q -t ed25519 -N '' -f $BESIDE/key && for host in one two; do echo $host "
+	      "$(cut -d' ' -f1,2 $BESIDE/key.pub); "
 	      "done > "
 	      "known_hosts && ssh-keygen -R one -f known_hosts");
 	shape_settle();
@@ -434,17 +453,22 @@ static void dpkg_installs_a_package_and_its_next_version(void **state)
 	shape_enter("dpkg");
 	shell(0, NULL,
 	      "for v in 1 2; do p=$BESIDE/$v && mkdir -p $p/DEBIAN $p/etc $p/usr/share/thing && "
-	      "printf 'Package: thing\\nVersion: %s\\nArchitecture: all\\nMaintainer: me <me@here>\\nDescription: a thing\\n' $v > "
-	      "$p/DEBIAN/control && echo /etc/thing.conf > $p/DEBIAN/conffiles && echo setting $v > $p/etc/thing.conf && "
-	      "echo data $v > $p/usr/share/thing/data && dpkg-deb -b $p $BESIDE/thing$v.deb; done && "
-	      "mkdir -p root/var/log root/var/lib/dpkg/info root/var/lib/dpkg/updates && : > root/var/lib/dpkg/status");
+	      "printf 'Package: thing\\nVersion: %s\\nArchitecture: all\\nMaintainer: me "
+	      "<me@here>\\nDescription: a thing\\n' $v > "
+	      "$p/DEBIAN/control && echo /etc/thing.conf > $p/DEBIAN/conffiles && echo setting $v "
+	      "> $p/etc/thing.conf && "
+	      "echo data $v > $p/usr/share/thing/data && dpkg-deb -b $p $BESIDE/thing$v.deb; done "
+	      "&& "
+	      "mkdir -p root/var/log root/var/lib/dpkg/info root/var/lib/dpkg/updates && : > "
+	      "root/var/lib/dpkg/status");
 	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing1.deb");
 	expect_file("root/usr/share/thing/data", "data 1\n");
 	shell(0, NULL, "dpkg --root=$HERE/root -i $BESIDE/thing2.deb");
 	expect_file("root/usr/share/thing/data", "data 2\n");
 	expect_file("root/etc/thing.conf", "setting 2\n");
 	shell(0, "ii  thing 2\n",
-	      "dpkg-query --admindir=$THERE/root/var/lib/dpkg -W -f '${db:Status-Abbrev} ${Package} ${Version}\\n' thing");
+	      "dpkg-query --admindir=$THERE/root/var/lib/dpkg -W -f '${db:Status-Abbrev} "
+	      "${Package} ${Version}\\n' thing");
 	shell(0, "", "find $THERE/root -name '*.dpkg-*'");
 }
 
@@ -456,10 +480,14 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 	shell(0, "", "cp $(command -v dotlockfile) $BESIDE/lock && $BESIDE/lock -r 0 f.lock");
 	shell(4, "", "cd $THERE && $BESIDE/lock -r 0 f.lock");
 	shell(4, "", "$BESIDE/lock -r 0 f.lock");
-	shell(0, "", "$BESIDE/lock -u f.lock && cd $THERE && $BESIDE/lock -r 0 f.lock && $BESIDE/lock -u f.lock");
+	shell(0, "",
+	      "$BESIDE/lock -u f.lock && cd $THERE && $BESIDE/lock -r 0 f.lock && $BESIDE/lock -u "
+	      "f.lock");
 	shell(0, "", "lockfile-create -r 0 f");
 	shell(4, "", "cd $THERE && lockfile-create -r 0 f");
-	shell(0, "", "lockfile-check f && lockfile-remove f && cd $THERE && lockfile-create -r 0 f && lockfile-remove f");
+	shell(0, "",
+	      "lockfile-check f && lockfile-remove f && cd $THERE && lockfile-create -r 0 f && "
+	      "lockfile-remove f");
 	shape_settle();
 	shell(0, "home\n", "ls -A");
 }
@@ -492,27 +520,32 @@ static void a_database_is_read_and_written_through_mappings(void **state)
 
 /* --- what a running program writes --- */
 
-/* A service writes its number and some lines, and runs on: nothing is closed. It waits each time until it is told to go on. */
-#define SERVICE                                                                                                                            \
-	"import os, sys\n"                                                                                                                 \
-	"def pause():\n"                                                                                                                   \
-	"    open(sys.argv[1] + '/said', 'w').close()\n"                                                                                   \
-	"    open(sys.argv[1] + '/go').close()\n"                                                                                          \
-	"pid = open('pid', 'w')\n"                                                                                                         \
-	"print(17, file=pid, flush=True); os.fsync(pid)\n"                                                                                 \
-	"print('started', flush=True)\n"                                                                                                   \
-	"pause()\n"                                                                                                                        \
-	"print('goes on', flush=True)\n"                                                                                                   \
-	"pause()\n"                                                                                                                        \
+/* A service writes its number and some lines, and runs on: nothing is closed. It waits each time
+ * until it is told to go on. */
+#define SERVICE                                                                                    \
+	"import os, sys\n"                                                                         \
+	"def pause():\n"                                                                           \
+	"    open(sys.argv[1] + '/said', 'w').close()\n"                                           \
+	"    open(sys.argv[1] + '/go').close()\n"                                                  \
+	"pid = open('pid', 'w')\n"                                                                 \
+	"print(17, file=pid, flush=True); os.fsync(pid)\n"                                         \
+	"print('started', flush=True)\n"                                                           \
+	"pause()\n"                                                                                \
+	"print('goes on', flush=True)\n"                                                           \
+	"pause()\n"                                                                                \
 	"print('ends')\n"
 
 static void the_output_of_a_running_service_can_be_read(void **state)
 {
 	(void)state;
 	shape_enter("service");
-	assert_int_equal(file_write(path("%s/service/service.py", shape_cluster()->dir), SERVICE), 0);
-	shell(0, "", "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE >> log 2>&1 &) && cat $BESIDE/said");
-	/* At once on its machine, and on others once it pauses. After O_TRUNC that takes a minute, or fsync(2). */
+	assert_int_equal(file_write(path("%s/service/service.py", shape_cluster()->dir), SERVICE),
+			 0);
+	shell(0, "",
+	      "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE >> "
+	      "log 2>&1 &) && cat $BESIDE/said");
+	/* At once on its machine, and on others once it pauses. After O_TRUNC that takes a minute,
+	 * or fsync(2). */
 	shell(0, "17\nstarted\n", "cat pid log");
 	expect_soon(there("log"), "started\n");
 	expect_soon(there("pid"), "17\n");
@@ -527,11 +560,13 @@ static void the_output_of_a_running_service_can_be_read(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_program_with_threads_and_epoll_holds_up_nobody, busy_teardown),
+		cmocka_unit_test_teardown(a_program_with_threads_and_epoll_holds_up_nobody,
+					  busy_teardown),
 		TEST(what_is_appended_to_an_emptied_file_that_is_still_open_stays),
 		TEST(what_one_descriptor_cuts_off_another_does_not_read),
 		TEST(an_encrypting_file_system_keeps_its_files_here),
-		cmocka_unit_test_teardown(each_save_is_one_revision_also_from_containers, reader_end),
+		cmocka_unit_test_teardown(each_save_is_one_revision_also_from_containers,
+					  reader_end),
 		TEST(a_file_that_is_mounted_elsewhere_can_be_read_for_ever),
 		TEST(useradd_makes_a_user),
 		TEST(ssh_keygen_removes_a_host),

@@ -1,5 +1,5 @@
-/* Editors save: vim, emacs and nano on a terminal, with keys that are pressed. Each save is there whole on the other node, with the file's mode and owner, and
- * is one version of it. */
+/* Editors save: vim, emacs and nano on a terminal, with keys that are pressed. Each save is there
+ * whole on the other node, with the file's mode and owner, and is one version of it. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -15,9 +15,12 @@
 
 #define BEFORE "first line\nsecond line\n"
 #define LIMIT_MS 20000
-/* Below /tmp they would save without backups, as they do nowhere else. (And emacs compiles nothing on the side.) */
+/* Below /tmp they would save without backups, as they do nowhere else. (And emacs compiles nothing
+ * on the side.) */
 #define VIM_KEEPS "--cmd", "set backupskip="
-#define EMACS_KEEPS "--eval", "(setq backup-enable-predicate (lambda (name) t) native-comp-deferred-compilation nil)"
+#define EMACS_KEEPS                                                                                \
+	"--eval", "(setq backup-enable-predicate (lambda (name) t) "                               \
+		  "native-comp-deferred-compilation nil)"
 
 static struct terminal terminal;
 
@@ -45,7 +48,8 @@ static void begin_edit(const char *shows, const char *const argv[])
 {
 	assert_int_equal(terminal_start(&terminal, here("%s", ""), here("home"), argv), 0);
 	if (!terminal_shows(&terminal, shows, LIMIT_MS))
-		cluster_fail("%s does not show %s: %s", argv[0], shows, terminal.text ? terminal.text : "nothing at all");
+		cluster_fail("%s does not show %s: %s", argv[0], shows,
+			     terminal.text ? terminal.text : "nothing at all");
 }
 
 static void press(const char *keys)
@@ -77,7 +81,8 @@ static void end_edit(const char *keys)
 		cluster_fail("the editor ended with %d", status);
 }
 
-/* --- somebody who reads there all the time, on another machine: on its own a file is seen at every stage --- */
+/* --- somebody who reads there all the time, on another machine: on its own a file is seen at every
+ * stage --- */
 
 struct reader {
 	pthread_t thread;
@@ -94,7 +99,8 @@ static void look(struct reader *r)
 	ssize_t got = file_read(r->name, text, sizeof(text));
 	bool known = got < 0; /* the moment between two renames */
 
-	for (size_t i = 0; !known && i < sizeof(r->allowed) / sizeof(r->allowed[0]) && r->allowed[i]; i++)
+	for (size_t i = 0;
+	     !known && i < sizeof(r->allowed) / sizeof(r->allowed[0]) && r->allowed[i]; i++)
 		known = strcmp(text, r->allowed[i]) == 0;
 	if (!known && !r->odd[0])
 		snprintf(r->odd, sizeof(r->odd), "(%zd) %.40s", got, text);
@@ -170,7 +176,8 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 	expect_gone("4913");
 }
 
-/* With backupcopy the old content goes into the backup, and the file itself is truncated and written. */
+/* With backupcopy the old content goes into the backup, and the file itself is truncated and
+ * written. */
 static void vim_saves_in_place_with_a_backup(void **state)
 {
 	const char *const argv[] = {"vim", VIM_KEEPS, "-c", "set backup backupcopy=yes", "f", NULL};
@@ -219,11 +226,13 @@ static bool is_locked(void *ctx)
 	return readlink(there(".#f"), link, sizeof(link)) > 0;
 }
 
-/* The first save of a session renames the old file to be the backup, the second one truncates and writes. Meanwhile a symlink says who edits. */
+/* The first save of a session renames the old file to be the backup, the second one truncates and
+ * writes. Meanwhile a symlink says who edits. */
 static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 {
 	const char *const argv[] = {"emacs", "-nw", "-Q", EMACS_KEEPS, "f", NULL};
-	struct reader reader = {.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
+	struct reader reader = {
+		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
 	shape_enter("emacs");
 	give_file("f");
@@ -240,7 +249,8 @@ static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 	expect_file("f", "ABfirst line\nsecond line\n");
 	expect_file("f~", BEFORE);
 	expect_kept("f");
-	expect_versions("f", 8, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n", NULL);
+	expect_versions("f", 8, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
+			NULL);
 	expect_gone(".#f");
 	expect_gone("#f#");
 }
@@ -250,7 +260,8 @@ static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 static void nano_saves_twice(void **state)
 {
 	const char *const argv[] = {"nano", "f", NULL};
-	struct reader reader = {.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
+	struct reader reader = {
+		.allowed = {BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n"}};
 	(void)state;
 	shape_enter("nano");
 	give_file("f");
@@ -262,7 +273,8 @@ static void nano_saves_twice(void **state)
 	reader_end(&reader);
 	expect_file("f", "ABfirst line\nsecond line\n");
 	expect_kept("f");
-	expect_versions("f", 5, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n", NULL);
+	expect_versions("f", 5, BEFORE, "Afirst line\nsecond line\n", "ABfirst line\nsecond line\n",
+			NULL);
 }
 
 static void nano_makes_a_file_and_keeps_a_backup(void **state)

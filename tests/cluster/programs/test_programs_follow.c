@@ -1,4 +1,5 @@
-/* tail(1) follows a file that another node appends to by its descriptor: on as it grows, is truncated, renamed and deleted. What fstat(2) shows meanwhile. */
+/* tail(1) follows a file that another node appends to by its descriptor: on as it grows, is
+ * truncated, renamed and deleted. What fstat(2) shows meanwhile. */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -34,7 +35,8 @@ static void tail_f_prints_what_is_appended(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* On another machine it keeps what it has open, also while the new content grows; whoever opens the file now reads that. */
+/* On another machine it keeps what it has open, also while the new content grows; whoever opens the
+ * file now reads that. */
 static bool another_machine_keeps_what_is_open(void)
 {
 	if (shape_cluster()->count == 1)
@@ -72,7 +74,8 @@ static void tail_f_says_that_the_file_was_truncated(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* It has read nothing at all when the file grows, and nothing of what there is before it shrinks. */
+/* It has read nothing at all when the file grows, and nothing of what there is before it
+ * shrinks. */
 static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void **state)
 {
 	(void)state;
@@ -155,21 +158,25 @@ static bool is_shown(void *ctx)
 	const struct shown *want = ctx;
 	struct stat st;
 
-	return fstat(want->fd, &st) != 0 || (st.st_ino == want->st.st_ino && st.st_size == want->st.st_size &&
-					     st.st_mode == want->st.st_mode && st.st_nlink == want->st.st_nlink);
+	return fstat(want->fd, &st) != 0 ||
+	       (st.st_ino == want->st.st_ino && st.st_size == want->st.st_size &&
+		st.st_mode == want->st.st_mode && st.st_nlink == want->st.st_nlink);
 }
 
 /* At once on the machine where it was done, soon on others. No call may fail meanwhile. */
 static void expect_shown(int fd, ino_t ino, off_t size, mode_t mode, nlink_t links)
 {
-	struct shown want = {fd, {.st_ino = ino, .st_size = size, .st_mode = S_IFREG | mode, .st_nlink = links}};
+	struct shown want = {
+		fd, {.st_ino = ino, .st_size = size, .st_mode = S_IFREG | mode, .st_nlink = links}};
 	struct stat st;
 
-	if (shape_cluster()->count > 1 ? wait_until(is_shown, &want, LOGS_WAIT_MS) : is_shown(&want))
+	if (shape_cluster()->count > 1 ? wait_until(is_shown, &want, LOGS_WAIT_MS)
+				       : is_shown(&want))
 		assert_int_equal(fstat(fd, &st), 0);
 	else if (fstat(fd, &st) == 0)
-		cluster_fail("fstat shows inode %llu size %lld mode %o links %lu", (unsigned long long)st.st_ino, (long long)st.st_size,
-			     st.st_mode, (unsigned long)st.st_nlink);
+		cluster_fail("fstat shows inode %llu size %lld mode %o links %lu",
+			     (unsigned long long)st.st_ino, (long long)st.st_size, st.st_mode,
+			     (unsigned long)st.st_nlink);
 }
 
 static bool has_no_name(void *ctx)
@@ -180,7 +187,8 @@ static bool has_no_name(void *ctx)
 	return fstat(*fd, &st) == 0 && st.st_nlink == 0;
 }
 
-static void fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere(void **state)
+static void
+fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere(void **state)
 {
 	struct stat st, named;
 	char text[16];
@@ -211,7 +219,8 @@ static void fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_e
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
 	shape_settle();
 	/* A deleted one is shown as it was opened. */
-	assert_true(shape_cluster()->count > 1 ? wait_until(has_no_name, &fd, LOGS_WAIT_MS) : has_no_name(&fd));
+	assert_true(shape_cluster()->count > 1 ? wait_until(has_no_name, &fd, LOGS_WAIT_MS)
+					       : has_no_name(&fd));
 	assert_int_equal(fstat(fd, &st), 0);
 	assert_int_equal(st.st_ino, ino);
 	assert_int_equal(stat(there("log.1"), &st), 0);

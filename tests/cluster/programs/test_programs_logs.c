@@ -1,4 +1,5 @@
-/* Logs are rotated: tail(1) follows the name; logrotate renames, and truncates what it has copied, while others append and follow. */
+/* Logs are rotated: tail(1) follows the name; logrotate renames, and truncates what it has copied,
+ * while others append and follow. */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -139,9 +140,12 @@ static struct lines whole_lines(const char *name)
 
 	assert_non_null(text);
 	for (const char *at = text; at < text + size; at += 12) {
-		unsigned number = strncmp(at, "line ", 5) == 0 && at[11] == '\n' ? (unsigned)strtoul(at + 5, NULL, 10) : 0;
+		unsigned number = strncmp(at, "line ", 5) == 0 && at[11] == '\n'
+					  ? (unsigned)strtoul(at + 5, NULL, 10)
+					  : 0;
 		if (number == 0 || (found.last && number != found.last + 1))
-			cluster_fail("%s holds at %zu, after line %u: %.12s", name, (size_t)(at - text), found.last, at);
+			cluster_fail("%s holds at %zu, after line %u: %.12s", name,
+				     (size_t)(at - text), found.last, at);
 		found.last = number;
 		found.first = found.first ? found.first : number;
 	}
@@ -171,7 +175,8 @@ static bool has_written_more(void *ctx)
 	return more;
 }
 
-/* What is written between the copy and the truncation is lost, as logrotate(8) says: a run of whole lines, and nothing else. */
+/* What is written between the copy and the truncation is lost, as logrotate(8) says: a run of whole
+ * lines, and nothing else. */
 static void logrotate_truncates_under_a_writer_that_appends(void **state)
 {
 	struct writer_there w = {0};
@@ -190,9 +195,11 @@ static void logrotate_truncates_under_a_writer_that_appends(void **state)
 	pthread_join(w.thread, NULL);
 	assert_int_equal(w.error, 0);
 	shape_settle();
-	struct lines oldest = whole_lines(here("log.2")), older = whole_lines(here("log.1")), now = whole_lines(here("log"));
+	struct lines oldest = whole_lines(here("log.2")), older = whole_lines(here("log.1")),
+		     now = whole_lines(here("log"));
 	assert_int_equal(oldest.first, 1);
-	assert_true(oldest.last >= 30 && older.first > oldest.last && older.last >= older.first + 15);
+	assert_true(oldest.last >= 30 && older.first > oldest.last &&
+		    older.last >= older.first + 15);
 	assert_true(now.first > older.last && now.last == w.lines);
 	expect_stat("log", "%s", path("%u", 12 * (now.last - now.first + 1)));
 }

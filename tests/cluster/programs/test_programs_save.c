@@ -1,4 +1,5 @@
-/* Programs that save by mkstemp(3) and rename(2), again and again, and programs that read meanwhile on another node: what they find is whole, in order, and never missing. */
+/* Programs that save by mkstemp(3) and rename(2), again and again, and programs that read meanwhile
+ * on another node: what they find is whole, in order, and never missing. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -27,11 +28,13 @@ struct watcher {
 	char odd[120]; /* what it should not have met */
 };
 
-/* The first thing that is wrong. On a serial mount a name that is replaced twice within a call may still be ESTALE. */
+/* The first thing that is wrong. On a serial mount a name that is replaced twice within a call may
+ * still be ESTALE. */
 static void complain(struct watcher *w, const char *what, long result, const char *text)
 {
 	if (!w->odd[0] && !(result == ESTALE && shape_serial()))
-		snprintf(w->odd, sizeof(w->odd), "after version %d: %s: %ld %.40s", w->last, what, result, text);
+		snprintf(w->odd, sizeof(w->odd), "after version %d: %s: %ld %.40s", w->last, what,
+			 result, text);
 }
 
 /* A number, or -1. */
@@ -110,19 +113,19 @@ static void watcher_end(struct watcher *w)
 
 /* --- who saves --- */
 
-#define PROGRAM                                                                                                                            \
-	"import os, sys, tempfile\n"                                                                                                       \
-	"for i in range(1, int(sys.argv[1]) + 1):\n"                                                                                       \
-	"    fd, name = tempfile.mkstemp(prefix='.config.', dir='.')\n"                                                                    \
-	"    with os.fdopen(fd, 'w') as f:\n"                                                                                              \
-	"        f.write('version ')\n"                                                                                                    \
-	"        f.flush()\n"                                                                                                              \
-	"        f.write('%03d\\n' % i)\n"                                                                                                 \
-	"        os.fchmod(f.fileno(), 0o644)\n"                                                                                           \
-	"        f.flush()\n"                                                                                                              \
-	"        os.fsync(f.fileno())\n"                                                                                                   \
-	"    os.replace(name, 'config')\n"                                                                                                 \
-	"    os.symlink('version %03d\\n' % i, 'link.new')\n"                                                                              \
+#define PROGRAM                                                                                    \
+	"import os, sys, tempfile\n"                                                               \
+	"for i in range(1, int(sys.argv[1]) + 1):\n"                                               \
+	"    fd, name = tempfile.mkstemp(prefix='.config.', dir='.')\n"                            \
+	"    with os.fdopen(fd, 'w') as f:\n"                                                      \
+	"        f.write('version ')\n"                                                            \
+	"        f.flush()\n"                                                                      \
+	"        f.write('%03d\\n' % i)\n"                                                         \
+	"        os.fchmod(f.fileno(), 0o644)\n"                                                   \
+	"        f.flush()\n"                                                                      \
+	"        os.fsync(f.fileno())\n"                                                           \
+	"    os.replace(name, 'config')\n"                                                         \
+	"    os.symlink('version %03d\\n' % i, 'link.new')\n"                                      \
 	"    os.replace('link.new', 'link')\n"
 
 static void savers_that_rename_show_only_whole_versions(void **state)

@@ -1,4 +1,5 @@
-/* A few seconds of what `make stress` does for minutes: programs that were written to find what is wrong with a file system. */
+/* A few seconds of what `make stress` does for minutes: programs that were written to find what is
+ * wrong with a file system. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -40,17 +41,20 @@ static void run_program(struct run_result *r, const char *script)
 
 static void run_stress_ng(const char *work)
 {
-	static const char *const stressors = "--access 1 --chmod 1 --dentry 1 --dentries 64 --dir 1 --dir-dirs 64 --dirdeep 1 "
-					     "--dirdeep-dirs 2 --dirdeep-inodes 32 --fcntl 1 --flock 1 "
-					     "--fstat 1 --getdent 1 --hdd 1 --hdd-bytes 4M --lockf 1 --mknod 1 --open 1 --rename 1 --seek "
-					     "1 --seek-size 4M --touch 1 --utime 1";
+	static const char *const stressors =
+		"--access 1 --chmod 1 --dentry 1 --dentries 64 --dir 1 --dir-dirs 64 --dirdeep 1 "
+		"--dirdeep-dirs 2 --dirdeep-inodes 32 --fcntl 1 --flock 1 "
+		"--fstat 1 --getdent 1 --hdd 1 --hdd-bytes 4M --lockf 1 --mknod 1 --open 1 "
+		"--rename 1 --seek "
+		"1 --seek-size 4M --touch 1 --utime 1";
 	struct run_result r;
 	run_program(&r, path("stress-ng --temp-path %s --verify -t 2 %s 2>&1", work, stressors));
 	expect_clean(&r);
 	run_done(&r);
 }
 
-/* dbench takes the semaphore number 0, which is the first after a boot, for a failure: that one is not to be its own. */
+/* dbench takes the semaphore number 0, which is the first after a boot, for a failure: that one is
+ * not to be its own. */
 static void run_dbench(const char *work)
 {
 	struct run_result r;

@@ -1,4 +1,5 @@
-/* A node that was away for so long that the log does not reach back to it: it gets a snapshot while the others go on, whatever dies meanwhile. */
+/* A node that was away for so long that the log does not reach back to it: it gets a snapshot while
+ * the others go on, whatever dies meanwhile. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -35,7 +36,8 @@ static void write_large(const struct cluster *c, int node, unsigned from, unsign
 {
 	for (unsigned n = from; n < from + count; n++) {
 		char *content = large_content(n);
-		int rc = file_put(path("%s/large%u", c->nodes[node].mount, n), O_TRUNC, content, LARGE_BYTES);
+		int rc = file_put(path("%s/large%u", c->nodes[node].mount, n), O_TRUNC, content,
+				  LARGE_BYTES);
 		if (rc < 0)
 			cluster_fail("large%u: %s", n, strerror(-rc));
 		free(content);
@@ -110,7 +112,8 @@ static bool has_part(void *ctx)
 {
 	const struct asked *a = ctx;
 	struct stat st;
-	return stat(path("%s/store.new/data.mdb", a->c->nodes[a->node].data), &st) == 0 && st.st_size > 24 << 20;
+	return stat(path("%s/store.new/data.mdb", a->c->nodes[a->node].data), &st) == 0 &&
+	       st.st_size > 24 << 20;
 }
 
 /* Waits until a fifth or so of the snapshot is there. */
@@ -184,8 +187,9 @@ static void a_node_away_for_long_gets_a_snapshot_while_writing_goes_on(void **st
 	assert_true(file_is(path("%s/new", c->nodes[away].mount), "new"));
 	assert_int_equal(access(path("%s/store.old", c->nodes[away].data), F_OK), -1);
 	assert_int_equal(access(path("%s/store.new", c->nodes[away].data), F_OK), -1);
-	note("%u MiB behind: in place after %.1f s; %d small files were written meanwhile, the slowest in %.0f ms", LARGE_FILES * 4, took,
-	     done, w.worst * 1000);
+	note("%u MiB behind: in place after %.1f s; %d small files were written meanwhile, the "
+	     "slowest in %.0f ms",
+	     LARGE_FILES * 4, took, done, w.worst * 1000);
 }
 
 static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
@@ -229,7 +233,8 @@ static bool is_private(void *ctx)
 	return stat(ctx, &st) == 0 && (st.st_mode & 07777) == 0700;
 }
 
-/* Its kernel keeps attributes, never looks up the root, and the changes that it was to be told of are compacted. */
+/* Its kernel keeps attributes, never looks up the root, and the changes that it was to be told of
+ * are compacted. */
 static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 {
 	(void)state;
@@ -242,7 +247,8 @@ static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 	cluster_agree(c);
 	node_stop(c, away);
 	assert_int_equal(chmod(c->nodes[leader].mount, 0700), 0);
-	tallyctl(c, leader, &r, "compact", path("%llu", (unsigned long long)node_number(c, leader, "revision")), NULL);
+	tallyctl(c, leader, &r, "compact",
+		 path("%llu", (unsigned long long)node_number(c, leader, "revision")), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
 	/* No name comes or goes in the root, of which it would be told. */

@@ -87,7 +87,9 @@ static void a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody, cluster_teardown),
+		cmocka_unit_test_teardown(
+			a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody,
+			cluster_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

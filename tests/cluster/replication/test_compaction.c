@@ -1,4 +1,5 @@
-/* History that goes: by hand, by retain=, near quota=; and nodes that hold what the others do not. */
+/* History that goes: by hand, by retain=, near quota=; and nodes that hold what the others do
+ * not. */
 #include "base/crc32c.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -17,7 +18,8 @@
 
 #define LARGE 300000
 
-static void expect(struct cluster *c, int node, int status, const char *words, const char *a, const char *b, const char *rev)
+static void expect(struct cluster *c, int node, int status, const char *words, const char *a,
+		   const char *b, const char *rev)
 {
 	struct run_result r;
 	tallyctl(c, node, &r, a, b, rev ? "--rev" : NULL, rev, NULL);
@@ -54,10 +56,13 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	for (int i = 0; i < 3; i++) {
 		const char *mount = c->nodes[i].mount;
 		assert_int_equal(node_number(c, i, "compact_revision"), last - 1);
-		expect(c, i, 1, path("the oldest is %s", number(last - 1)), "get", "d/f", number(last - 2));
+		expect(c, i, 1, path("the oldest is %s", number(last - 1)), "get", "d/f",
+		       number(last - 2));
 		expect(c, i, 0, "4", "get", "d/f", number(last - 1));
-		assert_int_equal(try_open(path("%s/d/f@%s", mount, number(last - 2)), O_RDONLY), -ENODATA);
-		assert_int_equal(try_open(path("%s/d/@%s/f", mount, number(last - 2)), O_RDONLY), -ENODATA);
+		assert_int_equal(try_open(path("%s/d/f@%s", mount, number(last - 2)), O_RDONLY),
+				 -ENODATA);
+		assert_int_equal(try_open(path("%s/d/@%s/f", mount, number(last - 2)), O_RDONLY),
+				 -ENODATA);
 		assert_true(file_is(path("%s/d/f@%s", mount, number(last - 1)), "4"));
 		assert_true(file_is(path("%s/@%s/d/f", mount, number(last - 1)), "4"));
 		dir_names(path("%s/d/f@", mount), names, sizeof(names));
@@ -69,7 +74,8 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 	}
 	assert_int_equal(file_write(path("%s/d/new", m), "1"), 0);
 	assert_int_equal(try_open(path("%s/d/new@-1", m), O_RDONLY), -ENOENT);
-	/* Each has applied the same, and has deleted as much of it as it has: one hash, and the same one after a restart. */
+	/* Each has applied the same, and has deleted as much of it as it has: one hash, and the
+	 * same one after a restart. */
 	node_end(c, 2);
 	node_start(c, 2);
 	assert_int_equal(file_write(path("%s/d/f", m), "6"), 0);
@@ -121,7 +127,8 @@ static void an_open_file_is_read_to_its_end_whatever_is_compacted(void **state)
 	assert_true(wait_until(revision_is_there, &w, CLUSTER_WAIT_MS));
 	fill(data, 'a');
 	for (int at = 1000; at < LARGE; at += 10000)
-		assert_int_equal(pread(fd, got + at, 10000, at), at + 10000 > LARGE ? LARGE - at : 10000);
+		assert_int_equal(pread(fd, got + at, 10000, at),
+				 at + 10000 > LARGE ? LARGE - at : 10000);
 	assert_memory_equal(got, data, LARGE);
 	close(fd);
 }
@@ -152,18 +159,21 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	const char *m = c->nodes[0].mount;
 	char *data = malloc(1 << 20);
 	uint64_t most = 0;
-	/* Ten times the quota in versions of one file: never refused. A megabyte takes a while, so what is freed keeps up. */
+	/* Ten times the quota in versions of one file: never refused. A megabyte takes a while, so
+	 * what is freed keeps up. */
 	for (int i = 0; i < 80; i++) {
 		memset(data, 'a' + i % 26, 1 << 20);
 		assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, 1 << 20), 0);
 		uint64_t bytes = node_number(c, 0, "db_bytes");
 		most = bytes > most ? bytes : most;
 		if (i >= 12 && i % 4 == 3) {
-			struct revision_wait w = {c, "compact_revision", node_number(c, 0, "revision") - 8};
+			struct revision_wait w = {c, "compact_revision",
+						  node_number(c, 0, "revision") - 8};
 			assert_true(wait_until(revision_is_there, &w, CLUSTER_WAIT_MS));
 		}
 	}
-	note("quota=8M, 80M of versions: the store's file is %llu bytes at most", (unsigned long long)most);
+	note("quota=8M, 80M of versions: the store's file is %llu bytes at most",
+	     (unsigned long long)most);
 	assert_true(most < 32u << 20);
 	/* Live data: refused when it is over, and only then. */
 	int error = 0, files = 0;
@@ -185,10 +195,12 @@ static bool is_record_of(const MDB_val *record, const char *key)
 {
 	const uint8_t *bytes = record->mv_data;
 	size_t size = strlen(key);
-	return record->mv_size > 112 + size && (bytes[2] | bytes[3] << 8) == (int)size && memcmp(bytes + 112, key, size) == 0;
+	return record->mv_size > 112 + size && (bytes[2] | bytes[3] << 8) == (int)size &&
+	       memcmp(bytes + 112, key, size) == 0;
 }
 
-/* The owner of the newest version of `key` becomes another one in this node's store, its checksum fixed up: a change that only the others can see. */
+/* The owner of the newest version of `key` becomes another one in this node's store, its checksum
+ * fixed up: a change that only the others can see. */
 static void falsify(const char *dir, const char *key)
 {
 	MDB_env *env;
@@ -259,7 +271,8 @@ static void no_user_takes_the_whole_quota(void **state)
 	node_start(c, 0);
 	assert_int_equal(fill_as(1002, m, "b"), 0);
 	assert_int_equal(fill_as(1001, m, "c"), 4);
-	/* A file with two names counts once, for its new owner. Then 1002 has one file, and 2.97 MB are free. */
+	/* A file with two names counts once, for its new owner. Then 1002 has one file, and 2.97 MB
+	 * are free. */
 	struct run_result r;
 	run_shell(&r, "cd %s && ln a0 0 && ln a1 z && chown 1003 a[1-5] && rm a6", m);
 	assert_int_equal(r.status, 0);
@@ -278,7 +291,8 @@ static void files_that_are_open_together_keep_to_the_share(void **state)
 	assert_int_equal(chmod(c->nodes[0].mount, 0777), 0);
 	setfsuid(1001);
 	for (int i = 0; i < 2; i++) {
-		fds[i] = open(path("%s/%d", c->nodes[0].mount, i), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+		fds[i] = open(path("%s/%d", c->nodes[0].mount, i), O_WRONLY | O_CREAT | O_CLOEXEC,
+			      0644);
 		failed += ftruncate(fds[i], 3500000) != 0;
 	}
 	setfsuid(0);
@@ -302,12 +316,14 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	}
 	struct run_result r;
 	for (int i = 0; i < 2; i++) {
-		run_shell(&r, "head -c 1900K /dev/zero | %s --endpoints %s put key -", tallyctl_binary(), c->nodes[0].data);
+		run_shell(&r, "head -c 1900K /dev/zero | %s --endpoints %s put key -",
+			  tallyctl_binary(), c->nodes[0].data);
 		if (r.status != 0)
 			cluster_fail("put: %s", r.err);
 		run_done(&r);
 	}
-	/* Of writers who opened it empty, each at a place of its own, none counts what the others wrote. */
+	/* Of writers who opened it empty, each at a place of its own, none counts what the others
+	 * wrote. */
 	int parts[4];
 	assert_int_equal(file_put(f, O_TRUNC, data, 0), 0);
 	for (int i = 0; i < 4; i++)
@@ -357,7 +373,8 @@ static void a_node_that_holds_something_else_stops_and_says_so(void **state)
 	assert_int_equal(node_end(c, 2), 0);
 	falsify(path("%s/store", c->nodes[2].data), "f");
 	node_start(c, 2);
-	/* What it holds is wrong, and it has put nothing since: nothing can tell. With the next change of the file it puts something else. */
+	/* What it holds is wrong, and it has put nothing since: nothing can tell. With the next
+	 * change of the file it puts something else. */
 	assert_int_equal(file_append(path("%s/f", m), "two"), 0);
 	assert_true(wait_until(has_diverged, c, CLUSTER_WAIT_MS));
 	assert_int_equal(file_read(path("%s/other", c->nodes[2].mount), text, sizeof(text)), -EIO);

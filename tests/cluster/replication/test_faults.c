@@ -1,4 +1,5 @@
-/* Real faults: hosts in network namespaces, a load through their mounts, and a history that is checked after each fault. `make faults` does more of the same. */
+/* Real faults: hosts in network namespaces, a load through their mounts, and a history that is
+ * checked after each fault. `make faults` does more of the same. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 
@@ -9,11 +10,12 @@ static struct fault_run run;
 
 static void up(int nodes)
 {
-	run = (struct fault_run){.load = {.threads_per_node = 3, .writes_per_second = 400, .seed = 1},
-				 .leased = 3,
-				 .before_ms = 300,
-				 .during_ms = 1500,
-				 .after_ms = 500};
+	run = (struct fault_run){
+		.load = {.threads_per_node = 3, .writes_per_second = 400, .seed = 1},
+		.leased = 3,
+		.before_ms = 300,
+		.during_ms = 1500,
+		.after_ms = 500};
 	fault_run_up(&run, nodes);
 }
 
@@ -28,26 +30,29 @@ static void suffer(enum fault_kind kind, uint32_t random)
 
 static void report(void)
 {
-	note("%d faults: %" PRIu64 " writes acknowledged, lost %" PRIu64 ", stale %" PRIu64 ", duplicated %" PRIu64
-	     "; equal after %.1f s at most",
+	note("%d faults: %" PRIu64 " writes acknowledged, lost %" PRIu64 ", stale %" PRIu64
+	     ", duplicated %" PRIu64 "; equal after %.1f s at most",
 	     run.rounds, run.writes, run.lost, run.stale, run.duplicated, run.longest_convergence);
 }
 
 static void three_hosts_survive_broken_networks(void **state)
 {
 	(void)state;
-	static const enum fault_kind kinds[] = {FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER, FAULT_LEADER_DEAF, FAULT_LEADER_MUTE,
-						FAULT_LINK_DOWN,    FAULT_LOSS,       FAULT_DISORDER};
+	static const enum fault_kind kinds[] = {
+		FAULT_CUT_FOLLOWER, FAULT_CUT_LEADER, FAULT_LEADER_DEAF, FAULT_LEADER_MUTE,
+		FAULT_LINK_DOWN,    FAULT_LOSS,       FAULT_DISORDER};
 	up(3);
 	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
 		suffer(kinds[i], (uint32_t)i);
 	report();
 }
 
-static void three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost(void **state)
+static void
+three_hosts_survive_stopped_and_killed_nodes_and_disks_that_are_full_or_lost(void **state)
 {
 	(void)state;
-	static const enum fault_kind kinds[] = {FAULT_STOP_LEADER, FAULT_KILL_LEADER, FAULT_KILL_ALL, FAULT_DISK_FULL, FAULT_DISK_LOST};
+	static const enum fault_kind kinds[] = {FAULT_STOP_LEADER, FAULT_KILL_LEADER,
+						FAULT_KILL_ALL, FAULT_DISK_FULL, FAULT_DISK_LOST};
 	up(3);
 	for (size_t i = 0; i < (size_t)rounds(sizeof(kinds) / sizeof(kinds[0])); i++)
 		suffer(kinds[i], (uint32_t)i);

@@ -23,7 +23,8 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *w = ctx;
 	char text[32];
-	return node_field(w->c, 0, w->field, text, sizeof(text)) && strtoull(text, NULL, 10) >= w->at_least;
+	return node_field(w->c, 0, w->field, text, sizeof(text)) &&
+	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
 static void frames_that_are_garbage_are_counted_and_ignored(void **state)
@@ -60,8 +61,9 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	assert_true(node_field(c, 0, "term", term, sizeof(term)));
 	/* A node of a cluster of two that takes our first node for its other member. */
 	const char *data = path("%s/stranger", c->dir);
-	const char *options =
-		path("nomount,name=x,cluster=x=127.0.0.1:%d/n1=127.0.0.1:%d,election=100ms,heartbeat=20ms", free_port(), c->nodes[0].port);
+	const char *options = path("nomount,name=x,cluster=x=127.0.0.1:%d/"
+				   "n1=127.0.0.1:%d,election=100ms,heartbeat=20ms",
+				   free_port(), c->nodes[0].port);
 	const char *const argv[] = {tallyfs_binary(), data, "-f", "-o", options, NULL};
 	int pid = run_spawn(argv, path("%s/stranger.log", c->dir));
 	assert_true(pid > 0);

@@ -1,4 +1,5 @@
-/* Nodes on small disks that fill up, by what users write to the mounts, and by what others write beside them. Nothing may need a restart. */
+/* Nodes on small disks that fill up, by what users write to the mounts, and by what others write
+ * beside them. Nothing may need a restart. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -43,7 +44,8 @@ static bool health_is(void *ctx)
 	for (int i = 0; i < w->c->count; i++) {
 		if (w->node >= 0 && i != w->node)
 			continue;
-		if (!node_field(w->c, i, "health", health, sizeof(health)) || strncmp(health, w->words, strlen(w->words)) != 0)
+		if (!node_field(w->c, i, "health", health, sizeof(health)) ||
+		    strncmp(health, w->words, strlen(w->words)) != 0)
 			return false;
 	}
 	return true;
@@ -59,7 +61,8 @@ static void await_health(struct cluster *c, int node, const char *words)
 	cluster_fail("health is not '%s' but '%s'", words, health);
 }
 
-/* Files are written anew, too, which takes room for their history. A user who writes until he has been refused often. Exit status 0 if nothing but ENOSPC was in the way. */
+/* Files are written anew, too, which takes room for their history. A user who writes until he has
+ * been refused often. Exit status 0 if nothing but ENOSPC was in the way. */
 static pid_t start_user(const struct cluster *c, int node)
 {
 	const char *mount = c->nodes[node].mount;
@@ -116,7 +119,9 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	assert_int_equal(chmod(path("%s/users", m), 0777), 0);
 	fill_as_users(c);
 	for (int i = 0; i < 3; i++)
-		assert_int_equal(file_write(path("%s/root%d", c->nodes[i].mount, i), "root has a reserve"), 0);
+		assert_int_equal(
+			file_write(path("%s/root%d", c->nodes[i].mount, i), "root has a reserve"),
+			0);
 	struct run_result r;
 	run_shell(&r, "rm -r %s/users", m);
 	assert_int_equal(r.status, 0);
@@ -131,7 +136,8 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 static void fill_beside(struct cluster *c, int node)
 {
 	static const char zeros[65536];
-	int fd = open(path("%s/ballast", c->nodes[node].data), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	int fd =
+		open(path("%s/ballast", c->nodes[node].data), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	assert_true(fd >= 0);
 	for (size_t piece = sizeof(zeros); piece > 0;)
 		if (write(fd, zeros, piece) < 0)
@@ -145,7 +151,8 @@ struct lag {
 	int tries;
 };
 
-/* Attributes that root sets are not refused for lack of room, so the log grows until the full disk has none for it. */
+/* Attributes that root sets are not refused for lack of room, so the log grows until the full disk
+ * has none for it. */
 static bool falls_behind(void *ctx)
 {
 	static char value[60000];
@@ -153,7 +160,9 @@ static bool falls_behind(void *ctx)
 	const char *m = l->c->nodes[(l->node + 1) % 3].mount;
 	memset(value, 'a' + l->tries++ % 26, sizeof(value));
 	assert_int_equal(setxattr(path("%s/kept", m), "user.large", value, sizeof(value), 0), 0);
-	return node_number(l->c, l->node, "applied_index") + 20 < node_number(l->c, (l->node + 1) % 3, "applied_index") || l->tries > 200;
+	return node_number(l->c, l->node, "applied_index") + 20 <
+		       node_number(l->c, (l->node + 1) % 3, "applied_index") ||
+	       l->tries > 200;
 }
 
 static int set_xattr_as_user(const char *mount)
@@ -178,9 +187,11 @@ static void a_disk_that_others_fill_costs_no_restart(void **state)
 	await_health(c, -1, "disk is nearly full: ");
 	wait_until(falls_behind, &l, CLUSTER_WAIT_MS);
 	assert_int_equal(set_xattr_as_user(c->nodes[(l.node + 1) % 3].mount), -ENOSPC);
-	assert_int_equal(file_write(path("%s/more", c->nodes[(l.node + 1) % 3].mount), "more"), -ENOSPC);
+	assert_int_equal(file_write(path("%s/more", c->nodes[(l.node + 1) % 3].mount), "more"),
+			 -ENOSPC);
 	for (int i = 0; i < 3; i++)
-		assert_true(i == l.node || file_is(path("%s/kept", c->nodes[i].mount), "for all to read"));
+		assert_true(i == l.node ||
+			    file_is(path("%s/kept", c->nodes[i].mount), "for all to read"));
 	assert_int_equal(unlink(path("%s/ballast", c->nodes[l.node].data)), 0);
 	await_health(c, -1, "ok");
 	assert_int_equal(file_write(path("%s/more", c->nodes[0].mount), "more"), 0);
@@ -200,7 +211,9 @@ static void a_large_file_is_admitted_for_its_own_size(void **state)
 	pid_t pid = fork();
 	assert_true(pid >= 0);
 	if (pid == 0)
-		_exit(chdir(c->nodes[0].mount) || setgid(1000) || setuid(1000) ? errno : -file_put("large", O_TRUNC, data, sizeof(data)));
+		_exit(chdir(c->nodes[0].mount) || setgid(1000) || setuid(1000)
+			      ? errno
+			      : -file_put("large", O_TRUNC, data, sizeof(data)));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(WEXITSTATUS(status), 0);
 }
@@ -218,11 +231,13 @@ static bool is_admitted(void *ctx)
 	return p->error != ENOSPC;
 }
 
-/* A user writes one file anew, until its versions are larger than what the small disk takes. Returns an errno. */
+/* A user writes one file anew, until its versions are larger than what the small disk takes.
+ * Returns an errno. */
 static int write_often(const char *mount)
 {
 	static char data[1 << 20];
-	struct put p = {data, sizeof(data), chdir(mount) || setgid(1000) || setuid(1000) ? errno : 0};
+	struct put p = {data, sizeof(data),
+			chdir(mount) || setgid(1000) || setuid(1000) ? errno : 0};
 	for (int i = 0; i < 20 && p.error == 0; i++) {
 		memset(data, 'a' + i % 26, sizeof(data));
 		wait_until(is_admitted, &p, 5000);
@@ -237,7 +252,9 @@ static void history_makes_room_on_the_small_disk_of_a_follower(void **state)
 	int leader = cluster_leader(c), status;
 	for (int i = 0; i < 3; i++)
 		if (i != (leader + 1) % 3)
-			assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", MS_REMOUNT, "size=4g"), 0);
+			assert_int_equal(
+				mount("tmpfs", c->nodes[i].data, "tmpfs", MS_REMOUNT, "size=4g"),
+				0);
 	assert_int_equal(chmod(c->nodes[leader].mount, 0777), 0);
 	pid_t pid = fork();
 	assert_true(pid >= 0);

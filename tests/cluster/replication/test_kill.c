@@ -1,4 +1,5 @@
-/* SIGKILL of any node under load: nothing whose close() returned 0 is ever lost, and the others go on. */
+/* SIGKILL of any node under load: nothing whose close() returned 0 is ever lost, and the others go
+ * on. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -24,14 +25,18 @@ struct writer_state {
 	struct cluster *c;
 	int node;
 	int round;
-	atomic_int acked; /* files whose close() said 0; they are numbered, and failed ones leave gaps in `done` */
+	/* files whose close() said 0; they are numbered, and failed ones leave gaps in `done` */
+	atomic_int acked;
 	atomic_int after_kill;
 	atomic_bool *killed;
 	atomic_bool *over;
-	_Atomic double first_after_kill; /* when the first write that began after the kill was acknowledged */
+	/* when the first write that began after the kill was acknowledged */
+	_Atomic double first_after_kill;
 	bool done[FILES_MAX];
 	int written;
-	int hot_acked; /* the last value of the hot file that was acknowledged; writing it ends at the first failure */
+	/* the last value of the hot file that was acknowledged; writing it ends at the first
+	 * failure */
+	int hot_acked;
 	int hot_tried;
 	bool hot_ended;
 };
@@ -58,7 +63,8 @@ static void write_once(struct writer_state *w)
 	}
 	if (!w->hot_ended) {
 		w->hot_tried++;
-		if (file_write(path("%s/r%d/hot%d", mount, w->round, w->node), path("%d", w->hot_tried)) == 0)
+		if (file_write(path("%s/r%d/hot%d", mount, w->round, w->node),
+			       path("%d", w->hot_tried)) == 0)
 			w->hot_acked = w->hot_tried;
 		else
 			w->hot_ended = true;
@@ -83,7 +89,8 @@ static bool enough_written(void *ctx)
 	for (int i = 0; i < NODES; i++) {
 		if (i == p->victim)
 			continue;
-		if (p->victim < 0 ? atomic_load(&writers[i].acked) < BEFORE_KILL : atomic_load(&writers[i].after_kill) < AFTER_KILL)
+		if (p->victim < 0 ? atomic_load(&writers[i].acked) < BEFORE_KILL
+				  : atomic_load(&writers[i].after_kill) < AFTER_KILL)
 			return false;
 	}
 	return true;
@@ -99,15 +106,18 @@ static void verify_through(const struct cluster *c, int node)
 		for (int n = 0; n < w->written; n++) {
 			file_name(w, n, name, sizeof(name));
 			if (w->done[n] && !file_is(path("%s/%s", c->nodes[node].mount, name), name))
-				cluster_fail("%s was acknowledged and is not there on n%d", name, node + 1);
+				cluster_fail("%s was acknowledged and is not there on n%d", name,
+					     node + 1);
 		}
 		if (w->hot_acked == 0)
 			continue;
-		ssize_t got = file_read(path("%s/r%d/hot%d", c->nodes[node].mount, w->round, i), text, sizeof(text));
+		ssize_t got = file_read(path("%s/r%d/hot%d", c->nodes[node].mount, w->round, i),
+					text, sizeof(text));
 		int value = got > 0 ? (int)strtoull(text, NULL, 10) : -1;
 		if (value < w->hot_acked || value > w->hot_tried)
-			cluster_fail("hot%d of round %d is %d (%zd) on n%d: acknowledged %d, tried %d", i, w->round, value, got, node + 1,
-				     w->hot_acked, w->hot_tried);
+			cluster_fail(
+				"hot%d of round %d is %d (%zd) on n%d: acknowledged %d, tried %d",
+				i, w->round, value, got, node + 1, w->hot_acked, w->hot_tried);
 	}
 }
 
@@ -138,7 +148,8 @@ static double kill_under_load(struct cluster *c, int round, int victim)
 	for (int i = 0; i < NODES; i++)
 		pthread_join(threads[i], NULL);
 	if (!before || !after)
-		cluster_fail("round %d: the writers got stuck %s n%d was killed", round, before ? "after" : "before", victim + 1);
+		cluster_fail("round %d: the writers got stuck %s n%d was killed", round,
+			     before ? "after" : "before", victim + 1);
 	double first = 1e18;
 	for (int i = 0; i < NODES; i++)
 		if (i != victim && atomic_load(&writers[i].first_after_kill) < first)
@@ -172,7 +183,9 @@ static void a_kill_of_any_node_under_load_loses_nothing_acknowledged(void **stat
 	}
 	cluster_agree(c);
 	note("SIGKILL under load: %d rounds, %d writes acknowledged, none lost", count, acked);
-	note("killed leader: %d times; the next write was done after %.2f s on average, %.2f s at most", leaders, sum / leaders, worst);
+	note("killed leader: %d times; the next write was done after %.2f s on average, %.2f s at "
+	     "most",
+	     leaders, sum / leaders, worst);
 }
 
 static void all_three_killed_at_once_lose_nothing_acknowledged(void **state)
@@ -181,14 +194,19 @@ static void all_three_killed_at_once_lose_nothing_acknowledged(void **state)
 	struct cluster *c = cluster_up(NODES, NULL);
 	for (int round = 0; round < rounds(5); round++) {
 		for (int n = 0; n < 50; n++)
-			assert_int_equal(file_write(path("%s/r%d-%d", c->nodes[n % NODES].mount, round, n), path("%d", n)), 0);
+			assert_int_equal(
+				file_write(path("%s/r%d-%d", c->nodes[n % NODES].mount, round, n),
+					   path("%d", n)),
+				0);
 		for (int i = 0; i < NODES; i++)
 			node_kill(c, i);
 		cluster_start(c);
 		for (int n = 0; n < 50; n++)
 			for (int i = 0; i < NODES; i++)
-				if (!file_is(path("%s/r%d-%d", c->nodes[i].mount, round, n), path("%d", n)))
-					cluster_fail("round %d: file %d is lost on n%d", round, n, i + 1);
+				if (!file_is(path("%s/r%d-%d", c->nodes[i].mount, round, n),
+					     path("%d", n)))
+					cluster_fail("round %d: file %d is lost on n%d", round, n,
+						     i + 1);
 	}
 }
 

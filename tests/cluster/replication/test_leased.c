@@ -41,7 +41,8 @@ static bool reads_alone(void *ctx)
 static bool has_no_lease(void *ctx)
 {
 	char text[16];
-	return node_field(c, *(int *)ctx, "read_lease", text, sizeof(text)) && strcmp(text, "none") == 0;
+	return node_field(c, *(int *)ctx, "read_lease", text, sizeof(text)) &&
+	       strcmp(text, "none") == 0;
 }
 
 static void await_lease(int node)

@@ -1,4 +1,5 @@
-/* Clusters that grow, shrink, lose machines for good, and get back machines that have forgotten everything. */
+/* Clusters that grow, shrink, lose machines for good, and get back machines that have forgotten
+ * everything. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -20,7 +21,8 @@ static void list_for(struct cluster *c, int i, int count)
 	char *list = c->nodes[i].cluster;
 	size_t at = 0;
 	for (int m = 0; m < count; m++)
-		at += (size_t)snprintf(list + at, sizeof(c->nodes[i].cluster) - at, "%s%s=127.0.0.1:%d", m ? "/" : "", c->nodes[m].name,
+		at += (size_t)snprintf(list + at, sizeof(c->nodes[i].cluster) - at,
+				       "%s%s=127.0.0.1:%d", m ? "/" : "", c->nodes[m].name,
 				       c->nodes[m].port);
 }
 
@@ -29,12 +31,13 @@ static const char *address(const struct cluster *c, int i)
 	return path("127.0.0.1:%d", c->nodes[i].port);
 }
 
-/* tallyctl against node i, with an expected exit status; a refusal must name `word` on its one line. */
-#define expect(c, i, status_wanted, word, ...)                                                                                             \
-	do {                                                                                                                               \
-		struct run_result r_;                                                                                                      \
-		tallyctl(c, i, &r_, __VA_ARGS__, NULL);                                                                                    \
-		check(&r_, __LINE__, status_wanted, word);                                                                                 \
+/* tallyctl against node i, with an expected exit status; a refusal must name `word` on its one
+ * line. */
+#define expect(c, i, status_wanted, word, ...)                                                     \
+	do {                                                                                       \
+		struct run_result r_;                                                              \
+		tallyctl(c, i, &r_, __VA_ARGS__, NULL);                                            \
+		check(&r_, __LINE__, status_wanted, word);                                         \
 	} while (0)
 
 static void check(struct run_result *r, int line, int status, const char *word)
@@ -42,7 +45,8 @@ static void check(struct run_result *r, int line, int status, const char *word)
 	const char *end = strchr(r->err, '\n');
 	bool one_line = end && end[1] == '\0';
 	if (r->status != status || (status != 0 && (!one_line || !strstr(r->err, word))))
-		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status, r->out, r->err);
+		cluster_fail("line %d: status %d, said: %s, and on stderr: %s", line, r->status,
+			     r->out, r->err);
 	run_done(r);
 }
 
@@ -56,7 +60,8 @@ struct sight {
 };
 
 /* The words of `name`'s line in the viewer's @members; false if there is none. */
-static bool member_line(const struct cluster *c, int viewer, const char *name, char id[32], char role[16])
+static bool member_line(const struct cluster *c, int viewer, const char *name, char id[32],
+			char role[16])
 {
 	char text[4096], of[64];
 	if (file_read(path("%s/@members", c->nodes[viewer].mount), text, sizeof(text)) < 0)
@@ -80,7 +85,8 @@ static void await_role(const struct cluster *c, int viewer, const char *name, co
 {
 	struct sight s = {c, viewer, name, role};
 	if (!wait_until(has_role, &s, CLUSTER_WAIT_MS))
-		cluster_fail("%s does not become %s in the eyes of %s", name, role, c->nodes[viewer].name);
+		cluster_fail("%s does not become %s in the eyes of %s", name, role,
+			     c->nodes[viewer].name);
 }
 
 static bool health_says(void *ctx)
@@ -96,7 +102,8 @@ static void await_health(const struct cluster *c, int i, const char *word)
 	if (!wait_until(health_says, &s, CLUSTER_WAIT_MS)) {
 		char text[400] = "";
 		node_field(c, i, "health", text, sizeof(text));
-		cluster_fail("the health of %s does not say \"%s\": %s", c->nodes[i].name, word, text);
+		cluster_fail("the health of %s does not say \"%s\": %s", c->nodes[i].name, word,
+			     text);
 	}
 }
 
@@ -120,7 +127,8 @@ static void *write_on(void *arg)
 {
 	struct load *l = arg;
 	while (!atomic_load(&l->stop) && l->error == 0) {
-		l->error = file_write(path("%s/load-%d", l->c->nodes[0].mount, l->written), path("%d", l->written));
+		l->error = file_write(path("%s/load-%d", l->c->nodes[0].mount, l->written),
+				      path("%d", l->written));
 		l->written += l->error == 0;
 	}
 	return NULL;
@@ -144,7 +152,8 @@ static void check_load(const struct load *l, int node)
 {
 	for (int i = 0; i < l->written; i++)
 		if (!file_is(path("%s/load-%d", l->c->nodes[node].mount, i), path("%d", i)))
-			cluster_fail("%s has lost load-%d of %d", l->c->nodes[node].name, i, l->written);
+			cluster_fail("%s has lost load-%d of %d", l->c->nodes[node].name, i,
+				     l->written);
 }
 
 /* Node i is asked for as a member, and started; the cluster is then one of i + 1. */
@@ -188,7 +197,8 @@ static bool is_silent(void *ctx)
 {
 	const struct sight *s = ctx;
 	char text[100];
-	return node_field(s->c, s->viewer, "silent", text, sizeof(text)) && strcmp(text, s->what) == 0;
+	return node_field(s->c, s->viewer, "silent", text, sizeof(text)) &&
+	       strcmp(text, s->what) == 0;
 }
 
 /* It is missed by all, and healthy is who still answers. */
@@ -226,13 +236,15 @@ static void a_dead_member_is_replaced_with_one_command_each(void **state)
 	cluster_agree(c);
 	node_kill(c, dead);
 	/* It gives the daemon 5 seconds to end: those that the silence takes anyway. */
-	expect(c, leader, 1, "in use by the tallyfs daemon with process ID", "recover", c->nodes[leader].data);
+	expect(c, leader, 1, "in use by the tallyfs daemon with process ID", "recover",
+	       c->nodes[leader].data);
 	expect_silent(c, leader, c->nodes[dead].name);
 	expect_silent(c, other, c->nodes[dead].name);
 	expect(c, other, 0, "", "member", "remove", c->nodes[dead].name);
 	expect(c, other, 0, "", "member", "add", "n4", address(c, 3));
 	/* Started with a list of its own: the members that it knows of, and itself. */
-	snprintf(c->nodes[3].cluster, sizeof(c->nodes[3].cluster), "%s=%s/n4=%s", c->nodes[other].name, address(c, other), address(c, 3));
+	snprintf(c->nodes[3].cluster, sizeof(c->nodes[3].cluster), "%s=%s/n4=%s",
+		 c->nodes[other].name, address(c, other), address(c, 3));
 	node_start(c, 3);
 	await_role(c, other, "n4", "voter");
 	assert_true(file_is(path("%s/f", c->nodes[3].mount), "kept"));
@@ -257,9 +269,11 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i), path("%d", i)), 0);
+		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i), path("%d", i)),
+				 0);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
-	/* Three times: the second life is no more to be believed than the first, nor the third, which finds its node file. */
+	/* Three times: the second life is no more to be believed than the first, nor the third,
+	 * which finds its node file. */
 	for (int round = 0; round < 3; round++) {
 		node_kill(c, lost);
 		if (round < 2) {
@@ -275,7 +289,8 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 		assert_string_not_equal(id, before);
 		memcpy(before, id, sizeof(before));
 		for (int i = 0; i < 20; i++)
-			assert_true(file_is(path("%s/f%d", c->nodes[lost].mount, i), path("%d", i)));
+			assert_true(
+				file_is(path("%s/f%d", c->nodes[lost].mount, i), path("%d", i)));
 	}
 	await_health(c, lost, "ok");
 	/* It is a member like any other: it survives a restart, and one of the others. */
@@ -287,10 +302,12 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 }
 
 /* LMDB may have old copies of a page, so each place is changed. */
-static void damage(const struct cluster *c, int node, const char *files, const char *from, const char *to)
+static void damage(const struct cluster *c, int node, const char *files, const char *from,
+		   const char *to)
 {
 	struct run_result r;
-	run_shell(&r, "cd %s && grep -q '%s' %s && LC_ALL=C sed -i 's/%s/%s/g' %s", c->nodes[node].data, from, files, from, to, files);
+	run_shell(&r, "cd %s && grep -q '%s' %s && LC_ALL=C sed -i 's/%s/%s/g' %s",
+		  c->nodes[node].data, from, files, from, to, files);
 	if (r.status != 0)
 		cluster_fail("nothing to damage in %s: %s", files, r.err);
 	run_done(&r);
@@ -302,7 +319,8 @@ static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **stat
 	struct cluster *c = cluster_up(3, NULL);
 	char before[32], id[32], role[16];
 	int lost = (cluster_leader(c) + 1) % 3, other = (lost + 1) % 3;
-	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "what a bit was flipped in"), 0);
+	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "what a bit was flipped in"),
+			 0);
 	cluster_agree(c);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
 	for (int round = 0; round < 2; round++) {
@@ -317,7 +335,8 @@ static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **stat
 		assert_true(member_line(c, other, c->nodes[lost].name, id, role));
 		assert_string_not_equal(id, before);
 		memcpy(before, id, sizeof(before));
-		assert_true(file_is(path("%s/f", c->nodes[lost].mount), "what a bit was flipped in"));
+		assert_true(
+			file_is(path("%s/f", c->nodes[lost].mount), "what a bit was flipped in"));
 		assert_int_equal(access(path("%s/store.damaged", c->nodes[lost].data), F_OK), -1);
 		assert_int_equal(access(path("%s/wal.damaged", c->nodes[lost].data), F_OK), -1);
 	}
@@ -330,7 +349,8 @@ struct lost {
 	bool known; /* to the one that answers */
 };
 
-/* Who began with a first id was noted by a majority, so by one of the others at least. If that is only the one that is away, its word is waited for. */
+/* Who began with a first id was noted by a majority, so by one of the others at least. If that is
+ * only the one that is away, its word is waited for. */
 static bool waits_without_its_data(void *ctx)
 {
 	struct lost *l = ctx;
@@ -338,10 +358,12 @@ static bool waits_without_its_data(void *ctx)
 	if (!node_field(l->c, l->lost, "health", text, sizeof(text)))
 		return false;
 	l->known = strstr(text, "took part before");
-	return l->known || strcmp(text, path("new: waits for the other members to answer: %s", l->c->nodes[l->keeper].name)) == 0;
+	return l->known || strcmp(text, path("new: waits for the other members to answer: %s",
+					     l->c->nodes[l->keeper].name)) == 0;
 }
 
-/* The entry is on n1 and n3 alone. n3 forgets it, and n1 is away: n2 and n3 are two of three, and must not go on without it. */
+/* The entry is on n1 and n3 alone. n3 forgets it, and n1 is away: n2 and n3 are two of three, and
+ * must not go on without it. */
 static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 {
 	(void)state;
@@ -349,7 +371,8 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 	cluster_agree(c);
 	int keeper = cluster_leader(c), behind = (keeper + 1) % 3, lost = (keeper + 2) % 3;
 	node_stop(c, behind);
-	assert_int_equal(file_write(path("%s/precious", c->nodes[keeper].mount), "acknowledged"), 0);
+	assert_int_equal(file_write(path("%s/precious", c->nodes[keeper].mount), "acknowledged"),
+			 0);
 	node_kill(c, lost);
 	node_kill(c, keeper);
 	wipe(c, lost);
@@ -376,7 +399,8 @@ static void a_removed_node_learns_it_and_disturbs_nobody(void **state)
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), gone = (leader + 1) % 3, other = (leader + 2) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[gone].mount), "before"), 0);
-	/* Removed while it is down, so that only others can tell it. (It ends well: what it had applied it will still have.) */
+	/* Removed while it is down, so that only others can tell it. (It ends well: what it had
+	 * applied it will still have.) */
 	assert_int_equal(node_end(c, gone), 0);
 	expect(c, other, 0, "", "member", "remove", c->nodes[gone].name);
 	uint64_t term = node_number(c, leader, "term");
@@ -458,7 +482,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	struct run_result r;
 	const char *m = c->nodes[2].mount;
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i / 2), path("%d", i)), 0);
+		assert_int_equal(
+			file_write(path("%s/f%d", c->nodes[0].mount, i / 2), path("%d", i)), 0);
 	for (int i = 0; i < 4; i++) {
 		expect(c, 0, 0, "", "member", "add", "n4", "127.0.0.1:1", "--learner");
 		expect(c, 0, 0, "", "member", "remove", "n4");
@@ -469,7 +494,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	/* The daemon is still ending when the unmount is over. */
 	assert_int_equal(umount2(m, 0), 0);
 	tallyctl(c, 2, &r, "recover", c->nodes[2].data, NULL);
-	if (r.status != 0 || !strstr(r.out, "keys: 10\n") || !strstr(r.err, "Never start another old member") ||
+	if (r.status != 0 || !strstr(r.out, "keys: 10\n") ||
+	    !strstr(r.err, "Never start another old member") ||
 	    !strstr(r.err, "cluster=: it must name that machine and this node"))
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);
@@ -482,7 +508,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	}
 	wipe(c, 0);
 	expect(c, 2, 0, "", "member", "add", "n1", address(c, 0));
-	/* An old member that comes back all the same leads nobody astray, though it knows of more changes of members. */
+	/* An old member that comes back all the same leads nobody astray, though it knows of more
+	 * changes of members. */
 	node_start(c, 1);
 	node_start(c, 0);
 	await_role(c, 2, "n1", "voter");
@@ -492,7 +519,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	await_role(c, 2, "n2", "none");
 }
 
-/* As after a recovery, with the old lines in fstab: n2 and n3 alone would be a majority of what their cluster= names. */
+/* As after a recovery, with the old lines in fstab: n2 and n3 alone would be a majority of what
+ * their cluster= names. */
 static void added_machines_that_name_only_each_other_join_all_the_same(void **state)
 {
 	(void)state;
@@ -502,15 +530,16 @@ static void added_machines_that_name_only_each_other_join_all_the_same(void **st
 	node_start(c, 0);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "there"), 0);
 	for (int i = 1; i < 3; i++) {
-		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[1].port,
-			 c->nodes[2].port);
+		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster),
+			 "n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[1].port, c->nodes[2].port);
 		expect(c, 0, 0, "", "member", "add", c->nodes[i].name, address(c, i));
 		node_start(c, i);
 		assert_true(file_is(path("%s/f", c->nodes[i].mount), "there"));
 	}
 }
 
-/* On a serial mount too: its own state would be an empty tree at first, and whoever makes a copy equal to that has lost it. */
+/* On a serial mount too: its own state would be an empty tree at first, and whoever makes a copy
+ * equal to that has lost it. */
 static bool has_applied_some(void *ctx)
 {
 	char text[32];
@@ -527,7 +556,8 @@ static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(v
 	list_for(c, 0, 1);
 	node_start(c, 0);
 	for (int i = 0; i < 60; i++)
-		assert_int_equal(file_put(path("%s/%d", c->nodes[0].mount, i), 0, data, sizeof(data)), 0);
+		assert_int_equal(
+			file_put(path("%s/%d", c->nodes[0].mount, i), 0, data, sizeof(data)), 0);
 	list_for(c, 1, 2);
 	snprintf(c->nodes[1].options, sizeof(c->nodes[1].options), "consistency=serial,timeout=1s");
 	assert_int_equal(mount("tmpfs", c->nodes[1].data, "tmpfs", 0, "size=8m"), 0);
@@ -585,7 +615,8 @@ static void a_node_with_a_cluster_of_its_own_is_not_added(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(2, NULL);
 	for (int i = 0; i < 2; i++) {
-		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s=%s", c->nodes[i].name, address(c, i));
+		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "%s=%s",
+			 c->nodes[i].name, address(c, i));
 		node_start(c, i);
 	}
 	assert_int_equal(file_write(path("%s/f", c->nodes[1].mount), "its own"), 0);
@@ -611,7 +642,8 @@ static void the_first_members_say_that_they_are_mounted_and_wait(void **state)
 	node_spawn(c, 0);
 	node_start(c, 1);
 	expect_logged(c, 1, "tallyfs: waiting for the members to elect a leader\n");
-	expect_logged(c, 1, path("tallyfs: %s is mounted, and waits for the cluster", c->nodes[1].mount));
+	expect_logged(c, 1,
+		      path("tallyfs: %s is mounted, and waits for the cluster", c->nodes[1].mount));
 }
 
 int main(void)

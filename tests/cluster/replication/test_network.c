@@ -31,7 +31,8 @@ static void expect_calls_to_fail_at_once(const struct cluster *c, int read_error
 	double begin = now_seconds();
 	for (int i = 0; i < CALLS; i++) {
 		assert_int_equal(try_open(file_on(c, 0), O_RDONLY), read_error);
-		assert_int_equal(mkdir(path("%s/d%d", c->nodes[0].mount, i), 0755) < 0 ? errno : 0, ETIMEDOUT);
+		assert_int_equal(mkdir(path("%s/d%d", c->nodes[0].mount, i), 0755) < 0 ? errno : 0,
+				 ETIMEDOUT);
 		if (now_seconds() - begin > CLUSTER_WAIT_MS / 1000)
 			cluster_fail("only %d calls have ended: each of them waits", 2 * i);
 	}
@@ -215,7 +216,8 @@ static bool shell_succeeds(const char *script)
 static uint64_t bytes_sent(int host)
 {
 	struct run_result r;
-	run_shell(&r, "ip netns exec %s cat /sys/class/net/eth0/statistics/tx_bytes", netns_name(host));
+	run_shell(&r, "ip netns exec %s cat /sys/class/net/eth0/statistics/tx_bytes",
+		  netns_name(host));
 	assert_int_equal(r.status, 0);
 	uint64_t bytes = strtoull(r.out, NULL, 10);
 	run_done(&r);
@@ -228,7 +230,9 @@ static void a_save_crosses_a_slow_line_once(void **state)
 	static char content[1 << 20];
 	struct cluster *c = hosts_up("timeout=30s,election=2s");
 	int slow = (cluster_leader(c) + 1) % 3;
-	if (!shell_succeeds(path("ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m", netns_name(slow)))) {
+	if (!shell_succeeds(path(
+		    "ip netns exec %s tc qdisc add dev eth0 root tbf rate 4mbit burst 32k limit 4m",
+		    netns_name(slow)))) {
 		printf("# skip: tc can't limit the rate of a link\n");
 		skip();
 	}
@@ -252,7 +256,8 @@ static void a_member_whose_link_to_the_leader_is_broken_goes_on(void **state)
 static bool first_node_stalls(void *c)
 {
 	char health[400];
-	return node_field(c, 0, "health", health, sizeof(health)) && strstr(health, "disk has stalled");
+	return node_field(c, 0, "health", health, sizeof(health)) &&
+	       strstr(health, "disk has stalled");
 }
 
 static bool first_node_is_well(void *c)
@@ -268,7 +273,9 @@ static void a_node_whose_disk_has_stalled_says_so(void **state)
 	cluster_require();
 	struct cluster *c = cluster_new(3, "timeout=20s");
 	const char *disk = path("%s/disk", c->dir);
-	if (!shell_succeeds(path("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img && mount -o loop $d.img $d", disk))) {
+	if (!shell_succeeds(path("d=%s; mkdir $d && truncate -s 200M $d.img && mkfs.ext4 -q $d.img "
+				 "&& mount -o loop $d.img $d",
+				 disk))) {
 		printf("# skip: no ext4 on a loop device\n");
 		skip();
 	}

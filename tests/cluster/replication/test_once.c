@@ -1,4 +1,5 @@
-/* A write that is on its way when its leader dies is carried out once, and nobody hears of it: no error, nothing lost, nothing twice. */
+/* A write that is on its way when its leader dies is carried out once, and nobody hears of it: no
+ * error, nothing lost, nothing twice. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -31,15 +32,18 @@ static void append_line(struct writer *w)
 	snprintf(line, sizeof(line), "w%02d-%011d\n", w->id, w->done);
 	int rc = file_append(path("%s/shared.log", w->cluster->nodes[w->node].mount), line);
 	if (rc < 0)
-		snprintf(w->error, sizeof(w->error), "append %d of writer %d: %s", w->done, w->id, strerror(-rc));
+		snprintf(w->error, sizeof(w->error), "append %d of writer %d: %s", w->done, w->id,
+			 strerror(-rc));
 }
 
 static void put_key(struct writer *w)
 {
 	struct run_result r;
-	tallyctl(w->cluster, w->node, &r, "put", path("keys/w%d-%d", w->id, w->done), path("%d", w->done), NULL);
+	tallyctl(w->cluster, w->node, &r, "put", path("keys/w%d-%d", w->id, w->done),
+		 path("%d", w->done), NULL);
 	if (r.status != 0)
-		snprintf(w->error, sizeof(w->error), "put %d of writer %d: status %d: %s", w->done, w->id, r.status, r.err);
+		snprintf(w->error, sizeof(w->error), "put %d of writer %d: status %d: %s", w->done,
+			 w->id, r.status, r.err);
 	run_done(&r);
 }
 
@@ -119,7 +123,11 @@ static void writes_outlive_their_leader_once_and_without_an_error(void **state)
 	int leader = cluster_leader(c);
 	assert_int_equal(file_write(path("%s/shared.log", c->nodes[leader].mount), ""), 0);
 	for (int i = 0; i < WRITERS; i++) {
-		writers[i] = (struct writer){.cluster = c, .node = (leader + 1 + i % 2) % 3, .id = i, .by_mount = i < 4, .stop = &stop};
+		writers[i] = (struct writer){.cluster = c,
+					     .node = (leader + 1 + i % 2) % 3,
+					     .id = i,
+					     .by_mount = i < 4,
+					     .stop = &stop};
 		assert_int_equal(pthread_create(&threads[i], NULL, write_on, &writers[i]), 0);
 	}
 	bool begun = wait_until(have_all_begun, writers, CLUSTER_WAIT_MS);
@@ -139,7 +147,8 @@ static void writes_outlive_their_leader_once_and_without_an_error(void **state)
 		check_lines(c, node, writers);
 		check_keys(c, node, writers);
 	}
-	note("%d appends and %d puts of one of each writer, a dead leader in between", writers[0].done, writers[5].done);
+	note("%d appends and %d puts of one of each writer, a dead leader in between",
+	     writers[0].done, writers[5].done);
 }
 
 int main(void)

@@ -1,4 +1,5 @@
-/* Nodes that are cut off (stopped, not dead): they answer late or not at all, never with what has been overwritten since. */
+/* Nodes that are cut off (stopped, not dead): they answer late or not at all, never with what has
+ * been overwritten since. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -34,7 +35,8 @@ static void *read_now(void *arg)
 	return NULL;
 }
 
-/* Stops the leader, lets the others overwrite f, asks the old leader's mount while it is still stopped, and continues it. */
+/* Stops the leader, lets the others overwrite f, asks the old leader's mount while it is still
+ * stopped, and continues it. */
 static int depose_and_ask(struct cluster *c, int round)
 {
 	pthread_t threads[READERS];
@@ -52,7 +54,8 @@ static int depose_and_ask(struct cluster *c, int round)
 		snprintf(reads[i].name, sizeof(reads[i].name), "%s/f", c->nodes[old].mount);
 		assert_int_equal(pthread_create(&threads[i], NULL, read_now, &reads[i]), 0);
 	}
-	/* The requests must be waiting in the old leader's queue when it goes on; opening takes far less than this. */
+	/* The requests must be waiting in the old leader's queue when it goes on; opening takes far
+	 * less than this. */
 	const struct timespec moment = {.tv_nsec = 20000000};
 	nanosleep(&moment, NULL);
 	node_continue(c, old);
@@ -65,9 +68,11 @@ static int depose_and_ask(struct cluster *c, int round)
 	for (int i = -1; i < READERS; i++) {
 		const struct pending_read *p = i < 0 ? &at_once : &reads[i];
 		if (p->got >= 0 && strcmp(p->text, fresh) != 0)
-			cluster_fail("round %d: the old leader answered %s after %s was written", round, p->text, fresh);
+			cluster_fail("round %d: the old leader answered %s after %s was written",
+				     round, p->text, fresh);
 		if (p->got < 0 && p->got != -ETIMEDOUT)
-			cluster_fail("round %d: the old leader's read said %s", round, strerror((int)-p->got));
+			cluster_fail("round %d: the old leader's read said %s", round,
+				     strerror((int)-p->got));
 		answered += p->got >= 0;
 	}
 	return answered;
@@ -81,7 +86,8 @@ static void a_deposed_leader_never_answers_a_stale_linearizable_read(void **stat
 	int answered = 0;
 	for (int round = 0; round < count; round++)
 		answered += depose_and_ask(c, round);
-	note("deposed leader: %d reads answered with the new value in %d rounds, none stale", answered, count);
+	note("deposed leader: %d reads answered with the new value in %d rounds, none stale",
+	     answered, count);
 	assert_true(answered > 0);
 }
 
@@ -93,16 +99,19 @@ static void a_read_in_flight_when_the_leader_stops_is_old_or_new_and_never_lost(
 		pthread_t thread;
 		struct pending_read p;
 		int old = cluster_leader(c);
-		assert_int_equal(file_write(path("%s/f", c->nodes[old].mount), path("old-%d", round)), 0);
+		assert_int_equal(
+			file_write(path("%s/f", c->nodes[old].mount), path("old-%d", round)), 0);
 		node_stop(c, old);
 		snprintf(p.name, sizeof(p.name), "%s/f", c->nodes[old].mount);
 		assert_int_equal(pthread_create(&thread, NULL, read_now, &p), 0);
 		int leader = cluster_leader(c);
-		assert_int_equal(file_write(path("%s/f", c->nodes[leader].mount), path("new-%d", round)), 0);
+		assert_int_equal(
+			file_write(path("%s/f", c->nodes[leader].mount), path("new-%d", round)), 0);
 		node_continue(c, old);
 		pthread_join(thread, NULL);
 		if (p.got >= 0)
-			assert_true(strcmp(p.text, path("old-%d", round)) == 0 || strcmp(p.text, path("new-%d", round)) == 0);
+			assert_true(strcmp(p.text, path("old-%d", round)) == 0 ||
+				    strcmp(p.text, path("new-%d", round)) == 0);
 		else
 			assert_int_equal(p.got, -ETIMEDOUT);
 		assert_true(file_is(p.name, path("new-%d", round)));
@@ -118,8 +127,10 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 		int old = cluster_leader(c);
 		int writer = (old + 1) % NODES;
 		node_stop(c, old);
-		/* Forwarded to a leader that does not answer: the next one must take it over, once. */
-		acked += file_append(path("%s/log", c->nodes[writer].mount), path("line %d\n", round)) == 0;
+		/* Forwarded to a leader that does not answer: the next one must take it over,
+		 * once. */
+		acked += file_append(path("%s/log", c->nodes[writer].mount),
+				     path("line %d\n", round)) == 0;
 		node_continue(c, old);
 		cluster_leader(c);
 	}
@@ -128,8 +139,10 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 	assert_true(file_read(path("%s/log", c->nodes[0].mount), text, sizeof(text)) >= 0);
 	for (char *line = text, *end; (end = strchr(line, '\n')) != NULL; line = end + 1, lines++) {
 		*end = '\0';
-		for (char *other = end + 1, *stop; (stop = strchr(other, '\n')) != NULL; other = stop + 1)
-			assert_false(strncmp(line, other, (size_t)(stop - other)) == 0 && strlen(line) == (size_t)(stop - other));
+		for (char *other = end + 1, *stop; (stop = strchr(other, '\n')) != NULL;
+		     other = stop + 1)
+			assert_false(strncmp(line, other, (size_t)(stop - other)) == 0 &&
+				     strlen(line) == (size_t)(stop - other));
 	}
 	assert_int_equal(acked, rounds(5));
 	assert_int_equal(lines, acked);
@@ -139,7 +152,8 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 static void expect_timeout(const char *what, int error, double seconds)
 {
 	if (error != -ETIMEDOUT || seconds > 1 + SLACK_S)
-		cluster_fail("%s: %s after %.2f s", what, error ? strerror(-error) : "done", seconds);
+		cluster_fail("%s: %s after %.2f s", what, error ? strerror(-error) : "done",
+			     seconds);
 }
 
 static void stop_all_but(struct cluster *c, int node)
@@ -315,7 +329,8 @@ static bool knows_no_leader(void *ctx)
 {
 	const struct no_leader *w = ctx;
 	char leader[64];
-	return node_field(w->c, w->node, "leader", leader, sizeof(leader)) && strcmp(leader, "none") == 0;
+	return node_field(w->c, w->node, "leader", leader, sizeof(leader)) &&
+	       strcmp(leader, "none") == 0;
 }
 
 static double seconds_to_read(const char *name, const char *expected)
@@ -330,7 +345,8 @@ static double seconds_to_read(const char *name, const char *expected)
 
 static void expect_control_files(struct cluster *c, int node)
 {
-	static const char *const files[][2] = {{"@status", "health: "}, {"@members", "voter"}, {"@metrics", "# TYPE"}};
+	static const char *const files[][2] = {
+		{"@status", "health: "}, {"@members", "voter"}, {"@metrics", "# TYPE"}};
 	const char *m = c->nodes[node].mount;
 	for (size_t i = 0; i < 3; i++) {
 		double seconds = seconds_to_read(path("%s/%s", m, files[i][0]), files[i][1]);
@@ -390,15 +406,16 @@ static bool is_gone(void *ctx)
 	return stat(ctx, &st) != 0;
 }
 
-/* The kernel looks a directory's name up again after ten seconds. If the answer were an error, it would unmount what is below. And a path of several
- * such names is one call, which waits once. */
+/* The kernel looks a directory's name up again after ten seconds. If the answer were an error, it
+ * would unmount what is below. And a path of several such names is one call, which waits once. */
 static void a_directory_stays_known_without_a_quorum(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(NODES, "timeout=1s");
 	char deep[PATH_MAX];
 	snprintf(deep, sizeof(deep), "%s/1/2/3/4/5", c->nodes[0].mount);
-	for (char *end = deep + strlen(c->nodes[0].mount); (end = strchr(end + 1, '/')); *end = '/') {
+	for (char *end = deep + strlen(c->nodes[0].mount); (end = strchr(end + 1, '/'));
+	     *end = '/') {
 		*end = '\0';
 		assert_int_equal(mkdir(deep, 0755), 0);
 	}

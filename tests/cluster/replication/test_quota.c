@@ -43,7 +43,8 @@ static int down(void **state)
 static void shell(struct cluster *c, const char *script)
 {
 	struct run_result r;
-	run_shell(&r, "ctl() { %s --endpoints %s \"$@\"; }; cd %s && %s", tallyctl_binary(), c->nodes[0].data, c->dir, script);
+	run_shell(&r, "ctl() { %s --endpoints %s \"$@\"; }; cd %s && %s", tallyctl_binary(),
+		  c->nodes[0].data, c->dir, script);
 	if (r.status != 0)
 		cluster_fail("%s: %s", script, r.err);
 	run_done(&r);
@@ -112,7 +113,8 @@ static void attributes_count_towards_the_share(void **state)
 	int files = 0;
 	setfsuid(USER);
 	for (; files < 40; files++)
-		if (mknod(path("%d", files), S_IFREG | 0644, 0) || setxattr(path("%d", files), "user.a", bytes, 60000, 0))
+		if (mknod(path("%d", files), S_IFREG | 0644, 0) ||
+		    setxattr(path("%d", files), "user.a", bytes, 60000, 0))
 			break;
 	assert_int_equal(errno, ENOSPC);
 	assert_in_range(files, 15, 16);

@@ -1,4 +1,5 @@
-/* Three nodes and nobody fails: what one mount writes the others read, races have one winner, and nothing is torn or lost. */
+/* Three nodes and nobody fails: what one mount writes the others read, races have one winner, and
+ * nothing is torn or lost. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -68,12 +69,15 @@ static void what_one_mount_writes_the_others_read(void **state)
 	struct cluster *c = cluster_up(NODES, NULL);
 	for (int i = 0; i < NODES; i++) {
 		assert_int_equal(mkdir(path("%s/d%d", c->nodes[i].mount, i), 0755), 0);
-		assert_int_equal(file_write(path("%s/d%d/f", c->nodes[i].mount, i), path("from %d", i)), 0);
+		assert_int_equal(
+			file_write(path("%s/d%d/f", c->nodes[i].mount, i), path("from %d", i)), 0);
 		assert_int_equal(symlink("f", path("%s/d%d/l", c->nodes[i].mount, i)), 0);
 		for (int j = 0; j < NODES; j++)
-			assert_true(file_is(path("%s/d%d/l", c->nodes[j].mount, i), path("from %d", i)));
+			assert_true(file_is(path("%s/d%d/l", c->nodes[j].mount, i),
+					    path("from %d", i)));
 	}
-	assert_int_equal(rename(path("%s/d0", c->nodes[1].mount), path("%s/e0", c->nodes[1].mount)), 0);
+	assert_int_equal(rename(path("%s/d0", c->nodes[1].mount), path("%s/e0", c->nodes[1].mount)),
+			 0);
 	assert_int_equal(unlink(path("%s/d1/f", c->nodes[2].mount)), 0);
 	assert_true(file_is(path("%s/e0/f", c->nodes[2].mount), "from 0"));
 	assert_int_equal(try_open(path("%s/d0/f", c->nodes[0].mount), O_RDONLY), -ENOENT);
@@ -86,7 +90,8 @@ static void *create_exclusively(void *arg)
 	struct racer *r = arg;
 	for (int round = 0; round < r->rounds; round++) {
 		pthread_barrier_wait(r->gate);
-		r->results[round] = try_open(path("%s/lock%d", r->c->nodes[r->node].mount, round), O_WRONLY | O_CREAT | O_EXCL);
+		r->results[round] = try_open(path("%s/lock%d", r->c->nodes[r->node].mount, round),
+					     O_WRONLY | O_CREAT | O_EXCL);
 	}
 	return NULL;
 }
@@ -101,7 +106,8 @@ static void of_nodes_that_race_on_o_excl_exactly_one_wins(void **state)
 	race(c, count, create_exclusively, racers);
 	expect_one_winner(racers, count, -EEXIST);
 	race_done(racers);
-	note("O_EXCL: %d rounds of three nodes in %.1f s, one winner each", count, now_seconds() - begin);
+	note("O_EXCL: %d rounds of three nodes in %.1f s, one winner each", count,
+	     now_seconds() - begin);
 }
 
 static void *make_directories(void *arg)
@@ -109,7 +115,10 @@ static void *make_directories(void *arg)
 	struct racer *r = arg;
 	for (int round = 0; round < r->rounds; round++) {
 		pthread_barrier_wait(r->gate);
-		r->results[round] = mkdir(path("%s/dir%d", r->c->nodes[r->node].mount, round), 0755) < 0 ? -errno : 0;
+		r->results[round] =
+			mkdir(path("%s/dir%d", r->c->nodes[r->node].mount, round), 0755) < 0
+				? -errno
+				: 0;
 	}
 	return NULL;
 }
@@ -119,7 +128,8 @@ static void *remove_directories(void *arg)
 	struct racer *r = arg;
 	for (int round = 0; round < r->rounds; round++) {
 		pthread_barrier_wait(r->gate);
-		r->results[round] = rmdir(path("%s/dir%d", r->c->nodes[r->node].mount, round)) < 0 ? -errno : 0;
+		r->results[round] =
+			rmdir(path("%s/dir%d", r->c->nodes[r->node].mount, round)) < 0 ? -errno : 0;
 	}
 	return NULL;
 }
@@ -142,7 +152,8 @@ static void *append_lines(void *arg)
 {
 	struct racer *r = arg;
 	for (int round = 0; round < r->rounds && r->error == 0; round++)
-		r->error = file_append(path("%s/log", r->c->nodes[r->node].mount), path("node %d line %d\n", r->node, round));
+		r->error = file_append(path("%s/log", r->c->nodes[r->node].mount),
+				       path("node %d line %d\n", r->node, round));
 	return NULL;
 }
 
@@ -166,7 +177,8 @@ static void no_line_that_three_nodes_append_is_lost_or_torn(void **state)
 		int node = -1;
 		int number = -1;
 		*end = '\0';
-		if (sscanf(line, "node %d line %d", &node, &number) != 2 || node < 0 || node >= NODES || number != next[node]++)
+		if (sscanf(line, "node %d line %d", &node, &number) != 2 || node < 0 ||
+		    node >= NODES || number != next[node]++)
 			cluster_fail("line %d is: %s", lines, line);
 	}
 	free(text);
@@ -191,9 +203,11 @@ static void a_read_anywhere_right_after_a_close_elsewhere_sees_the_value(void **
 			cluster_fail("round %d: the write said %s", round, strerror(-error));
 		ssize_t size = file_read(path("%s/f", c->nodes[reader].mount), got, sizeof(got));
 		if (size < 0 || strcmp(got, want) != 0)
-			cluster_fail("round %d: n%d wrote it, n%d read %s (%zd)", round, writer + 1, reader + 1, got, size);
+			cluster_fail("round %d: n%d wrote it, n%d read %s (%zd)", round, writer + 1,
+				     reader + 1, got, size);
 	}
-	note("close then read elsewhere: %d rounds in %.1f s, none stale", count, now_seconds() - begin);
+	note("close then read elsewhere: %d rounds in %.1f s, none stale", count,
+	     now_seconds() - begin);
 }
 
 static void a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one(void **state)
@@ -227,7 +241,9 @@ static void stat_readdir_and_getxattr_see_it_too(void **state)
 		const char *there = c->nodes[round % NODES].mount;
 		const char *here = c->nodes[(round + 1) % NODES].mount;
 		struct stat st;
-		assert_int_equal(file_put(path("%s/f", there), O_TRUNC, "xxxxxxxxxx", (size_t)(1 + round % 9)), 0);
+		assert_int_equal(file_put(path("%s/f", there), O_TRUNC, "xxxxxxxxxx",
+					  (size_t)(1 + round % 9)),
+				 0);
 		assert_int_equal(stat(path("%s/f", here), &st), 0);
 		assert_int_equal(st.st_size, 1 + round % 9);
 		assert_true(xattr_number(path("%s/f", here), "user.tallyfs.version") > 0);
@@ -254,7 +270,8 @@ static void writers_of_different_ranges_on_different_nodes_merge(void **state)
 			assert_true(fds[i] >= 0);
 		}
 		for (int i = 0; i < NODES; i++) {
-			snprintf(want + i * 4, 5, "%c%03u", (char)('a' + i), (unsigned)round % 1000u);
+			snprintf(want + i * 4, 5, "%c%03u", (char)('a' + i),
+				 (unsigned)round % 1000u);
 			assert_int_equal(pwrite(fds[i], want + i * 4, 4, i * 4), 4);
 		}
 		for (int i = 0; i < NODES; i++)
@@ -313,18 +330,21 @@ static void readers_never_see_torn_or_empty_content(void **state)
 		watchers[i] = (struct watcher){.name = elsewhere, .over = &over};
 	}
 	for (int i = 0; i < NODES; i++) {
-		assert_int_equal(pthread_create(&threads[i], NULL, watch_for_torn_content, &watchers[i]), 0);
+		assert_int_equal(
+			pthread_create(&threads[i], NULL, watch_for_torn_content, &watchers[i]), 0);
 	}
 	int error = 0;
 	for (int round = rounds(1000); round > 0 && error == 0; round--)
-		error = round % 2 ? file_put(names[0], O_TRUNC, a, sizeof(a)) : file_put(names[1], O_TRUNC, b, sizeof(b));
+		error = round % 2 ? file_put(names[0], O_TRUNC, a, sizeof(a))
+				  : file_put(names[1], O_TRUNC, b, sizeof(b));
 	atomic_store(&over, true);
 	for (int i = 0; i < NODES; i++)
 		pthread_join(threads[i], NULL);
 	assert_int_equal(error, 0);
 	for (int i = 0; i < NODES; i++)
 		if (watchers[i].bad[0] || watchers[i].reads == 0)
-			cluster_fail("reader %d: %s after %d reads", i + 1, watchers[i].bad, watchers[i].reads);
+			cluster_fail("reader %d: %s after %d reads", i + 1, watchers[i].bad,
+				     watchers[i].reads);
 	note("torn reads: none in %d", watchers[0].reads + watchers[1].reads + watchers[2].reads);
 }
 
@@ -376,7 +396,9 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 	assert_int_equal(file_put(path("%s/source", c->dir), O_TRUNC, data, sizeof(data)), 0);
 	for (int i = 0; i < 2; i++) {
 		expecters[i] = (struct expecter){.mount = c->nodes[i + 1].mount, .round = &newest};
-		assert_int_equal(pthread_create(&threads[i], NULL, expect_whole_or_absent, &expecters[i]), 0);
+		assert_int_equal(
+			pthread_create(&threads[i], NULL, expect_whole_or_absent, &expecters[i]),
+			0);
 	}
 	for (int round = 0; round < count && error == 0; round++) {
 		const char *name = path("%s/new%d", c->nodes[0].mount, round);
@@ -400,7 +422,8 @@ static void a_reader_elsewhere_never_sees_a_new_file_empty(void **state)
 	for (int i = 0; i < 2; i++)
 		if (expecters[i].bad[0])
 			cluster_fail("reader on n%d: %s", i + 2, expecters[i].bad);
-	note("new files: %d rounds, seen whole %d times and never empty", count, expecters[0].seen + expecters[1].seen);
+	note("new files: %d rounds, seen whole %d times and never empty", count,
+	     expecters[0].seen + expecters[1].seen);
 	assert_true(expecters[0].seen + expecters[1].seen > 0);
 }
 
@@ -457,7 +480,8 @@ static void a_serial_mount_includes_its_own_writes_and_never_goes_back(void **st
 	for (int round = 0; round < rounds(500); round++) {
 		char text[32];
 		int writer = round % NODES;
-		assert_int_equal(file_write(path("%s/f", c->nodes[writer].mount), path("%d", round)), 0);
+		assert_int_equal(
+			file_write(path("%s/f", c->nodes[writer].mount), path("%d", round)), 0);
 		ssize_t got = file_read(path("%s/f", c->nodes[2].mount), text, sizeof(text));
 		if (got == -ENOENT && last < 0)
 			continue;

@@ -65,8 +65,10 @@ static bool is_new_voter(void *ctx)
 	const struct sight *s = ctx;
 	char id[ID_BYTES], role[16], health[400];
 	return node_field(s->c, s->node, "id", id, sizeof(id)) && strcmp(id, s->text) != 0 &&
-	       node_field(s->c, s->node, "role", role, sizeof(role)) && strcmp(role, "learner") != 0 &&
-	       node_field(s->c, s->node, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
+	       node_field(s->c, s->node, "role", role, sizeof(role)) &&
+	       strcmp(role, "learner") != 0 &&
+	       node_field(s->c, s->node, "health", health, sizeof(health)) &&
+	       strcmp(health, "ok") == 0;
 }
 
 static void await_healed(const struct cluster *c, int i, const char *old_id)
@@ -196,7 +198,8 @@ static void run_clone(struct cluster *c, const char *host)
 	memcpy(clone->name, c->nodes[2].name, sizeof(clone->name));
 	snprintf(clone->options, sizeof(clone->options), "listen=%s:%d", host, clone->port);
 	node_start(c, 3);
-	if (!wait_until(log_says, &(struct sight){c, 3, "this node is a clone of n3"}, CLUSTER_WAIT_MS))
+	if (!wait_until(log_says, &(struct sight){c, 3, "this node is a clone of n3"},
+			CLUSTER_WAIT_MS))
 		cluster_fail("the clone does not say that it is one");
 	assert_true(node_field(c, 3, "health", health, sizeof(health)));
 	assert_non_null(strstr(health, "refused: this node is a clone"));
@@ -216,8 +219,9 @@ static void a_clone_is_refused_and_the_original_stays(void **state)
 	struct cluster *c = cluster_new(4, "");
 	cluster_secret(c);
 	for (int i = 0; i < 4; i++)
-		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster), "n1=127.0.0.1:%d/n2=127.0.0.1:%d/n3=127.0.0.1:%d",
-			 c->nodes[0].port, c->nodes[1].port, c->nodes[2].port);
+		snprintf(c->nodes[i].cluster, sizeof(c->nodes[i].cluster),
+			 "n1=127.0.0.1:%d/n2=127.0.0.1:%d/n3=127.0.0.1:%d", c->nodes[0].port,
+			 c->nodes[1].port, c->nodes[2].port);
 	for (int i = 0; i < 3; i++)
 		node_spawn(c, i);
 	for (int i = 0; i < 3; i++)

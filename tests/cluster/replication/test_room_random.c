@@ -82,7 +82,8 @@ static int user_sets_attribute(struct user *u)
 
 static int user_touches(struct user *u)
 {
-	return errno_of(draw(u, 2) == 0 ? utimensat(AT_FDCWD, u->file, NULL, 0) : chmod(u->file, 0600 + draw(u, 64)));
+	return errno_of(draw(u, 2) == 0 ? utimensat(AT_FDCWD, u->file, NULL, 0)
+					: chmod(u->file, 0600 + draw(u, 64)));
 }
 
 /* The directory changes places with another, or with one at the end of a long path. */
@@ -120,7 +121,8 @@ static int user_symlinks(struct user *u)
 /* Another process, or root, can have moved or deleted anything. */
 static bool is_expected(int error)
 {
-	static const int expected[] = {0, ENOSPC, ENOENT, ESTALE, EEXIST, EMLINK, EINVAL, ENAMETOOLONG};
+	static const int expected[] = {0,      ENOSPC, ENOENT, ESTALE,
+				       EEXIST, EMLINK, EINVAL, ENAMETOOLONG};
 	for (size_t i = 0; i < sizeof(expected) / sizeof(expected[0]); i++)
 		if (-error == expected[i])
 			return true;
@@ -135,7 +137,8 @@ static int user_runs(const char *mount, unsigned uid, unsigned seed, struct tall
 		user_touches, user_exchanges, user_keeps_open, user_symlinks,
 	};
 	struct user u = {.seed = seed};
-	if (chdir(path("%s/%u", mount, uid)) || setgid(uid) || setuid(uid) || prctl(PR_SET_PDEATHSIG, SIGKILL))
+	if (chdir(path("%s/%u", mount, uid)) || setgid(uid) || setuid(uid) ||
+	    prctl(PR_SET_PDEATHSIG, SIGKILL))
 		return errno;
 	while (!t->stop) {
 		snprintf(u.dir, sizeof(u.dir), "d%u", draw(&u, DIRECTORIES));
@@ -195,7 +198,8 @@ static void root_tidies(struct cluster *c, unsigned round)
 			cluster_fail("root cannot delete: %s", r.err);
 		run_done(&r);
 	}
-	tallyctl(c, 0, &r, "compact", path("%llu", (unsigned long long)node_number(c, 0, "revision")), NULL);
+	tallyctl(c, 0, &r, "compact",
+		 path("%llu", (unsigned long long)node_number(c, 0, "revision")), NULL);
 	run_done(&r);
 }
 
@@ -211,10 +215,13 @@ static void root_works(struct cluster *c, double seconds, struct peaks *most)
 	for (unsigned tidied = 0; now_seconds() < begin + seconds; most->writes++) {
 		int node = (int)(most->writes % NODES);
 		const char *name = path("%s/root%u", c->nodes[node].mount, most->writes % 7);
-		int error = file_put(name, O_TRUNC, bytes + most->writes % MIB, most->writes % 16 ? 100 : 50000);
+		int error = file_put(name, O_TRUNC, bytes + most->writes % MIB,
+				     most->writes % 16 ? 100 : 50000);
 		if (error)
-			cluster_fail("root's write %u on node %d: %s", most->writes, node + 1, strerror(-error));
-		uint64_t used = node_number(c, node, "used_bytes"), memory = memory_of(c->nodes[node].pid);
+			cluster_fail("root's write %u on node %d: %s", most->writes, node + 1,
+				     strerror(-error));
+		uint64_t used = node_number(c, node, "used_bytes"),
+			 memory = memory_of(c->nodes[node].pid);
 		most->used = MAX(most->used, used);
 		most->memory = MAX(most->memory, memory);
 		if (now_seconds() > begin + 2 * (tidied + 1))
@@ -226,10 +233,12 @@ static void users_do_their_worst(uint64_t quota)
 {
 	pid_t users[USERS];
 	struct peaks most = {0};
-	struct tally *t = mmap(NULL, sizeof(*t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	struct tally *t =
+		mmap(NULL, sizeof(*t), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	assert_true(t != MAP_FAILED);
 	cluster_require();
-	struct cluster *c = cluster_new(NODES, path("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
+	struct cluster *c = cluster_new(
+		NODES, path("allow_other,timeout=30s,quota=%llu", (unsigned long long)quota));
 	for (int i = 0; i < NODES; i++)
 		assert_int_equal(mount("tmpfs", c->nodes[i].data, "tmpfs", 0, "size=96m"), 0);
 	cluster_start(c);
@@ -241,9 +250,11 @@ static void users_do_their_worst(uint64_t quota)
 		if (status != 0)
 			cluster_fail("user process %d: %s", i, strerror(status));
 	}
-	note("quota %llu MiB: %llu steps, %llu refused, %u writes of root; store at most %.1f MiB, file %.1f MiB, daemon %.0f MiB",
-	     (unsigned long long)(quota / MIB), (unsigned long long)t->done, (unsigned long long)t->refused, most.writes,
-	     (double)most.used / MIB, (double)node_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
+	note("quota %llu MiB: %llu steps, %llu refused, %u writes of root; store at most %.1f MiB, "
+	     "file %.1f MiB, daemon %.0f MiB",
+	     (unsigned long long)(quota / MIB), (unsigned long long)t->done,
+	     (unsigned long long)t->refused, most.writes, (double)most.used / MIB,
+	     (double)node_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
 	assert_true(t->done > 0);
 	assert_in_range(most.used, 1, quota + quota / 4);
 	/* Sanitizers keep freed memory. */

@@ -49,7 +49,8 @@ static bool has_counted(void *ctx)
 {
 	const struct counted *w = ctx;
 	char text[32];
-	return node_field(w->c, w->node, w->field, text, sizeof(text)) && strtoull(text, NULL, 10) >= w->at_least;
+	return node_field(w->c, w->node, w->field, text, sizeof(text)) &&
+	       strtoull(text, NULL, 10) >= w->at_least;
 }
 
 static void wait_counted(const struct cluster *c, int node, const char *field)
@@ -92,8 +93,10 @@ static bool is_said(void *ctx)
 	return node_field(s->c, s->node, "health", text, sizeof(text)) && strstr(text, s->what);
 }
 
-/* Starts the third one of three with other options, and expects that it has no part in the cluster and that both sides count its frames under `field`. */
-static struct cluster *expect_outsider(const char *options, const char *content, const char *field, const char *health)
+/* Starts the third one of three with other options, and expects that it has no part in the cluster
+ * and that both sides count its frames under `field`. */
+static struct cluster *expect_outsider(const char *options, const char *content, const char *field,
+				       const char *health)
 {
 	struct cluster *c = sealed_cluster(3);
 	char ours[128];
@@ -102,7 +105,8 @@ static struct cluster *expect_outsider(const char *options, const char *content,
 	for (int i = 0; i < 2; i++)
 		snprintf(c->nodes[i].options, sizeof(c->nodes[i].options), "secret=%s", ours);
 	if (content)
-		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s,%s", write_secret(c, "other", content), options);
+		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s,%s",
+			 write_secret(c, "other", content), options);
 	else
 		snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "%s", options);
 	for (int i = 0; i < 3; i++)
@@ -130,14 +134,18 @@ static struct cluster *expect_outsider(const char *options, const char *content,
 static void a_node_with_another_secret_cannot_join(void **state)
 {
 	(void)state;
-	struct cluster *c = expect_outsider("timeout=1s", "what only one of us knows", "frames_forged",
-					    "other nodes refuse this node's messages: their secret= differs");
+	struct cluster *c =
+		expect_outsider("timeout=1s", "what only one of us knows", "frames_forged",
+				"other nodes refuse this node's messages: their secret= differs");
 	/* With the wrong one again it is cut off. It can show what it has, and says so. */
 	assert_int_equal(node_end(c, 2), 0);
-	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s/other,degraded=serial", c->dir);
+	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options),
+		 "secret=%s/other,degraded=serial", c->dir);
 	node_start(c, 2);
 	assert_true(file_is(path("%s/f", c->nodes[2].mount), "without it"));
-	struct said old = {c, 2, "their secret= differs from the one of this node; reads are answered from this node's own state"};
+	struct said old = {c, 2,
+			   "their secret= differs from the one of this node; reads are answered "
+			   "from this node's own state"};
 	if (!wait_until(is_said, &old, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n3 does not say that reads may be old");
 }
@@ -145,17 +153,21 @@ static void a_node_with_another_secret_cannot_join(void **state)
 static void a_node_without_a_secret_cannot_join(void **state)
 {
 	(void)state;
-	expect_outsider("timeout=1s", NULL, "frames_unsealed", "they have a secret=, and this node has none");
+	expect_outsider("timeout=1s", NULL, "frames_unsealed",
+			"they have a secret=, and this node has none");
 }
 
-static void expect_ctl(const char *endpoint, const char *secret, int status, const char *out, const char *says)
+static void expect_ctl(const char *endpoint, const char *secret, int status, const char *out,
+		       const char *says)
 {
 	struct run_result r;
-	const char *with[] = {tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "f", NULL};
+	const char *with[] = {
+		tallyctl_binary(), "--endpoints", endpoint, "--secret", secret, "get", "f", NULL};
 	const char *without[] = {tallyctl_binary(), "--endpoints", endpoint, "get", "f", NULL};
 	run_command(&r, secret ? with : without, NULL, 0, CLUSTER_WAIT_MS);
 	if (r.status != status || strcmp(r.out, out) != 0 || !strstr(r.err, says))
-		cluster_fail("tallyctl with %s: status %d, said: %s%s", secret ? secret : "no secret", r.status, r.out, r.err);
+		cluster_fail("tallyctl with %s: status %d, said: %s%s",
+			     secret ? secret : "no secret", r.status, r.out, r.err);
 	run_done(&r);
 }
 
@@ -165,7 +177,8 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	struct cluster *c = sealed_cluster(1);
 	c->nodes[0].client_port = free_port();
 	cluster_start(c);
-	const char *ours = path("%s/secret", c->dir), *other = write_secret(c, "other", "what only one of us knows");
+	const char *ours = path("%s/secret", c->dir),
+		   *other = write_secret(c, "other", "what only one of us knows");
 	const char *tcp = path("127.0.0.1:%d", c->nodes[0].client_port);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "value"), 0);
 	expect_ctl(tcp, ours, 0, "value", "");
@@ -243,8 +256,11 @@ static void change_key(struct cluster *c, struct load *l, int step, const char *
 		assert_int_equal(kill(c->nodes[i].pid, SIGHUP), 0);
 		struct awaited a = {c, i, step, l, atomic_load(&l->written) + 20};
 		if (!wait_until(has_read_again, &a, CLUSTER_WAIT_MS))
-			cluster_fail("%s has not read its key again, or writing has stopped: error %d", c->nodes[i].name, l->error);
-		expect_ctl(path("127.0.0.1:%d", c->nodes[0].client_port), c->secret, 0, "value", "");
+			cluster_fail(
+				"%s has not read its key again, or writing has stopped: error %d",
+				c->nodes[i].name, l->error);
+		expect_ctl(path("127.0.0.1:%d", c->nodes[0].client_port), c->secret, 0, "value",
+			   "");
 	}
 }
 
@@ -278,7 +294,8 @@ static void use_hosts(struct cluster *c, const char *hosts)
 	assert_int_equal(file_write(file, hosts), 0);
 	if (access(resolver, F_OK) == 0)
 		return;
-	assert_int_equal(file_write(resolver, "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n"), 0);
+	assert_int_equal(
+		file_write(resolver, "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n"), 0);
 	assert_int_equal(unshare(CLONE_NEWNS), 0);
 	assert_int_equal(mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	assert_int_equal(mount(file, "/etc/hosts", NULL, MS_BIND, NULL), 0);
@@ -320,7 +337,8 @@ static void members_are_found_by_names_and_one_without_address_is_reported(void 
 #define CROWD 1200
 #define FEW_DESCRIPTORS 1024
 
-/* Connects as nanomsg does, and says nothing more. Fewer may get in, since the node has no more descriptors than that. */
+/* Connects as nanomsg does, and says nothing more. Fewer may get in, since the node has no more
+ * descriptors than that. */
 static int crowd_in(int port, int *fds)
 {
 	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
@@ -330,7 +348,8 @@ static int crowd_in(int port, int *fds)
 		fds[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 		struct pollfd answered = {.fd = fds[i], .events = POLLIN};
 		if (fds[i] < 0 || connect(fds[i], (struct sockaddr *)&at, sizeof(at)) != 0 ||
-		    write(fds[i], greeting, sizeof(greeting)) != sizeof(greeting) || poll(&answered, 1, 2000) != 1)
+		    write(fds[i], greeting, sizeof(greeting)) != sizeof(greeting) ||
+		    poll(&answered, 1, 2000) != 1)
 			return i + 1;
 	}
 	return CROWD;
@@ -347,14 +366,16 @@ static void a_crowd_of_strangers_does_not_stop_the_cluster(void **state)
 	const struct rlimit few = {FEW_DESCRIPTORS, FEW_DESCRIPTORS};
 	struct cluster *c = sealed_cluster(2);
 	cluster_start(c);
-	descriptors_raise();
+	fd_limit_raise();
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(prlimit(c->nodes[i].pid, RLIMIT_NOFILE, &few, NULL), 0);
 	for (int i = 0; i < 2; i++)
 		count[i] = crowd_in(c->nodes[i].port, fds[i]);
 	memset(megabyte, 'm', sizeof(megabyte));
 	for (int i = 0; i < 20; i++)
-		assert_int_equal(file_put(path("%s/f%d", c->nodes[i % 2].mount, i), O_TRUNC, megabyte, sizeof(megabyte)), 0);
+		assert_int_equal(file_put(path("%s/f%d", c->nodes[i % 2].mount, i), O_TRUNC,
+					  megabyte, sizeof(megabyte)),
+				 0);
 	for (int i = 0; i < 2; i++) {
 		assert_true(node_field(c, i, "health", health, sizeof(health)));
 		assert_string_equal(health, "ok");
@@ -373,7 +394,9 @@ int main(void)
 		STORY(tallyctl_needs_the_secret_over_tcp),
 		STORY(a_crowd_of_strangers_does_not_stop_the_cluster),
 		STORY(a_key_is_changed_while_all_go_on),
-		cmocka_unit_test_teardown(members_are_found_by_names_and_one_without_address_is_reported, forget_hosts),
+		cmocka_unit_test_teardown(
+			members_are_found_by_names_and_one_without_address_is_reported,
+			forget_hosts),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -34,12 +34,14 @@ static void a_read_from_outside_needs_a_majority(void **state)
 	cluster_agree(c);
 	assert_true(file_is(path("%s/f", c->nodes[0].mount), "1"));
 	node_kill(c, 1);
-	assert_int_equal(file_read(path("%s/f", c->nodes[0].mount), text, sizeof(text)), -ETIMEDOUT);
+	assert_int_equal(file_read(path("%s/f", c->nodes[0].mount), text, sizeof(text)),
+			 -ETIMEDOUT);
 }
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(a_read_from_outside_needs_a_majority, cluster_teardown)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(a_read_from_outside_needs_a_majority, cluster_teardown)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

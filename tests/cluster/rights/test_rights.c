@@ -212,7 +212,8 @@ static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 	put_there("f", "1", ALICE, 0755);
 	works(chown(there("f"), ALICE, BOB));
 	as_alice();
-	int fd = (int)works(open(here("f"), O_WRONLY)), other = (int)works(open(here("f"), O_RDONLY));
+	int fd = (int)works(open(here("f"), O_WRONLY)),
+	    other = (int)works(open(here("f"), O_RDONLY));
 	works(write(fd, "2", 1));
 	works(fchown(fd, (uid_t)-1, ALICE));
 	refused(EFBIG, pwrite(fd, "3", 1, (off_t)1 << 40));
@@ -273,7 +274,8 @@ static void a_deleted_file_stays_closed_after_its_last_close(void)
 	put_there("f", "", 0, 0644);
 	put_there("g", "", 0, 04755);
 	int fd = (int)works(open(here("f"), O_WRONLY)), held = (int)works(open(here("f"), O_PATH));
-	int program = (int)works(open(here("g"), O_RDONLY)), held_program = (int)works(open(here("g"), O_PATH));
+	int program = (int)works(open(here("g"), O_RDONLY)),
+	    held_program = (int)works(open(here("g"), O_PATH));
 	works(unlink(here("f")));
 	works(unlink(here("g")));
 	works(fchmod(program, 0755));
@@ -303,7 +305,8 @@ static bool runs_from_here(void *ctx)
 {
 	char name[4096] = "";
 
-	return readlink(path("/proc/%d/exe", *(int *)ctx), name, sizeof(name) - 1) > 0 && strstr(name, here("sleep"));
+	return readlink(path("/proc/%d/exe", *(int *)ctx), name, sizeof(name) - 1) > 0 &&
+	       strstr(name, here("sleep"));
 }
 
 /* The daemon can't tell a program that runs from an execve(2) that has yet to read the mode. */
@@ -414,7 +417,8 @@ static void a_refused_write_is_not_read(void)
 	put_there("f", "", 0, 0666);
 	works(truncate(there("f"), 1 << 20));
 	as_alice();
-	int reader = (int)works(open(here("f"), O_RDONLY)), other = (int)works(open(here("f"), O_WRONLY));
+	int reader = (int)works(open(here("f"), O_RDONLY)),
+	    other = (int)works(open(here("f"), O_WRONLY));
 	int fd = (int)works(open(here("f"), O_WRONLY));
 	/* One publication holds only so many separate ranges. */
 	for (off_t at = 2 * sizeof(page); at < 1 << 20 && pwrite(fd, "", 1, at) == 1;)
@@ -458,11 +462,14 @@ static void old_owners_have_no_rights_later_either(void)
 	works(mkdir(there("d"), 0755));
 	works(chown(there("d"), ALICE, ALICE));
 	as_alice();
-	const int fds[] = {(int)works(open(here("f"), O_RDONLY)), (int)works(open(here("d"), O_RDONLY))};
+	const int fds[] = {(int)works(open(here("f"), O_RDONLY)),
+			   (int)works(open(here("d"), O_RDONLY))};
 	posix_as_root();
 	works(chown(there("f"), BOB, BOB));
 	works(chown(there("d"), BOB, BOB));
-	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000, .tv_nsec = 500000000}, NULL);
+	nanosleep(&(struct timespec){.tv_sec = PERMISSION_SETTLE_NS / 1000000000,
+				     .tv_nsec = 500000000},
+		  NULL);
 	as_alice();
 	for (int i = 0; i < 2; i++) {
 		refused(EPERM, fchmod(fds[i], 06777));
@@ -476,7 +483,8 @@ static void what_a_writer_takes_away_is_gone_before_its_close(void)
 {
 	put_there("given", "old", ALICE, 0644);
 	put_there("closed", "old", 0, 0666);
-	int given = (int)works(open(there("given"), O_WRONLY)), closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
+	int given = (int)works(open(there("given"), O_WRONLY)),
+	    closed = (int)works(open(there("closed"), O_WRONLY | O_TRUNC));
 	works(write(given, "new", 3));
 	works(fchown(given, 0, 0));
 	works(fchmod(closed, 0644));
@@ -891,7 +899,8 @@ static void publish_gives_a_group_no_rights_that_an_acl_denies_it(void)
 	publish("secret", 0755, 0600);
 	works(setxattr(key, ACCESS, &for_bob, sizeof(for_bob), 0));
 	equal(posix_mode(key), 0770);
-	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number), path("%d/tls", number), NULL);
+	tallyctl(cluster, 0, &r, "publish", path("%s/tree%d", cluster->dir, number),
+		 path("%d/tls", number), NULL);
 	run_done(&r);
 	equal(posix_mode(there("tls/key")), 0700);
 }
@@ -915,10 +924,10 @@ static void run_on_two(void **state)
 	posix_finish();
 }
 
-#define TEST(body)                                                                                                                         \
-	{                                                                                                                                  \
-		.name = #body, .test_func = run_on_two, .teardown_func = posix_leave,                                                      \
-		.initial_state = &(struct posix_rule)POSIX_RULE(body)                                                                      \
+#define TEST(body)                                                                                 \
+	{                                                                                          \
+		.name = #body, .test_func = run_on_two, .teardown_func = posix_leave,              \
+		.initial_state = &(struct posix_rule)POSIX_RULE(body)                              \
 	}
 
 int main(void)

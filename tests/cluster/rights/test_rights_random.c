@@ -57,8 +57,9 @@ enum kind {
 	KINDS
 };
 
-static const char *const kind_names[KINDS] = {"open",  "create", "mkdir",    "remove", "rename", "link",  "chmod",   "chown",
-					      "touch", "utimes", "setxattr", "setacl", "reopen", "write", "truncate"};
+static const char *const kind_names[KINDS] = {"open",     "create", "mkdir",  "remove", "rename",
+					      "link",     "chmod",  "chown",  "touch",  "utimes",
+					      "setxattr", "setacl", "reopen", "write",  "truncate"};
 
 enum side { TALLY, LOCAL };
 
@@ -116,9 +117,13 @@ static struct held *open_or_null(struct held *h)
 static struct call pick_call(void)
 {
 	static const int flags[] = {O_RDONLY, O_RDONLY, O_WRONLY, O_RDWR};
-	struct call c = {.kind = pick(KINDS + 2) % KINDS, .user = (int)pick(USERS), .node = (int)pick(NODES), .opened = {-1, -1}};
+	struct call c = {.kind = pick(KINDS + 2) % KINDS,
+			 .user = (int)pick(USERS),
+			 .node = (int)pick(NODES),
+			 .opened = {-1, -1}};
 
-	c.dir = c.kind == MKDIR || (c.kind != CREATE && c.kind != LINK && c.kind < REOPEN && pick(5) < 2);
+	c.dir = c.kind == MKDIR ||
+		(c.kind != CREATE && c.kind != LINK && c.kind < REOPEN && pick(5) < 2);
 	c.keeps = &(c.dir ? t.dirs : t.files)[c.user][c.node][pick(SLOTS)];
 	if (c.kind >= REOPEN || (c.kind >= CHMOD && pick(2)))
 		c.by = open_or_null(c.keeps);
@@ -158,7 +163,8 @@ static int set_acl(const struct call *c, int fd, const char *name)
 		  {0x10, 7, ~0u},
 		  {0x20, c->mode & 7, ~0u}}};
 
-	return fd >= 0 ? fsetxattr(fd, ACL, &acl, sizeof(acl), 0) : setxattr(name, ACL, &acl, sizeof(acl), 0);
+	return fd >= 0 ? fsetxattr(fd, ACL, &acl, sizeof(acl), 0)
+		       : setxattr(name, ACL, &acl, sizeof(acl), 0);
 }
 
 static int call_on_file(const struct call *c, int fd, const char *name)
@@ -175,7 +181,8 @@ static int call_on_file(const struct call *c, int fd, const char *name)
 	case UTIMES:
 		return fd >= 0 ? futimens(fd, times) : utimensat(AT_FDCWD, name, times, 0);
 	case SETXATTR:
-		return fd >= 0 ? fsetxattr(fd, "user.a", "1", 1, 0) : setxattr(name, "user.a", "1", 1, 0);
+		return fd >= 0 ? fsetxattr(fd, "user.a", "1", 1, 0)
+			       : setxattr(name, "user.a", "1", 1, 0);
 	case SETACL:
 		return set_acl(c, fd, name);
 	case WRITE:
@@ -204,7 +211,8 @@ static int call_as_user(struct call *c, enum side side)
 	case REMOVE:
 		return c->dir ? rmdir(name) : unlink(name);
 	case RENAME:
-		return renameat2(AT_FDCWD, name, AT_FDCWD, name2, c->gid == 0 ? RENAME_EXCHANGE : 0);
+		return renameat2(AT_FDCWD, name, AT_FDCWD, name2,
+				 c->gid == 0 ? RENAME_EXCHANGE : 0);
 	case LINK:
 		return link(name, name2);
 	default:
@@ -249,12 +257,14 @@ static bool trees_are_equal(int node, const char *below)
 	describe(path("%s%s", t.top[node][TALLY], below), a, sizeof(a));
 	describe(local, b, sizeof(b));
 	if (strcmp(a, b) != 0) {
-		snprintf(difference, sizeof(difference), "%s on n%d is %s, and locally %s", below, node + 1, a, b);
+		snprintf(difference, sizeof(difference), "%s on n%d is %s, and locally %s", below,
+			 node + 1, a, b);
 		return false;
 	}
 	DIR *dir = opendir(local);
 	for (struct dirent *e; dir && same && (e = readdir(dir));)
-		same = e->d_name[0] == '.' || trees_are_equal(node, path("%s/%s", below, e->d_name));
+		same = e->d_name[0] == '.' ||
+		       trees_are_equal(node, path("%s/%s", below, e->d_name));
 	if (dir)
 		closedir(dir);
 	return same;
@@ -302,9 +312,10 @@ static void remember(const struct call *c, unsigned number)
 	if (h && readlink(path("/proc/self/fd/%d", h->fd[LOCAL]), held, sizeof(held) - 1) < 0)
 		abort();
 	const char *name = c->by ? "" : c->name, *base = h ? held + strlen(t.top[0][LOCAL]) : "";
-	snprintf(t.recent[number % RECENT], sizeof(t.recent[0]), "%u: user %d on n%d: %s [%s] %s %s, mode %o, owner %d:%d, flags %o",
-		 number, c->user, c->node + 1, kind_names[c->kind], h && !*base ? "/" : base, name, c->name2, c->mode, (int)c->uid,
-		 (int)c->gid, c->flags);
+	snprintf(t.recent[number % RECENT], sizeof(t.recent[0]),
+		 "%u: user %d on n%d: %s [%s] %s %s, mode %o, owner %d:%d, flags %o", number,
+		 c->user, c->node + 1, kind_names[c->kind], h && !*base ? "/" : base, name,
+		 c->name2, c->mode, (int)c->uid, (int)c->gid, c->flags);
 }
 
 static void fail_call(unsigned number, const char *what, int error)
@@ -323,14 +334,16 @@ static void make_call(unsigned number)
 	int error = call_on(&c, TALLY);
 	int local = error && held ? error : call_on(&c, LOCAL);
 
-	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local && local == 0)
+	if (error && error != EACCES && error != EPERM && error != ESTALE && error != local &&
+	    local == 0)
 		fail_call(number, "tallyfs fails", error);
 	if (!error && local && !lags)
 		fail_call(number, "tallyfs allows it, and the local disk says", local);
 	if (error && !local && !wait_until(succeeds, &c, CLUSTER_WAIT_MS))
 		fail_call(number, "the local disk allows it, and tallyfs says", error);
 	t.late += error && !local;
-	*(local ? (held ? &t.refused_held : &t.refused) : (held ? &t.allowed_held : &t.allowed)) += 1;
+	*(local ? (held ? &t.refused_held : &t.refused) : (held ? &t.allowed_held : &t.allowed)) +=
+		1;
 	if (!local && c.opened[TALLY] >= 0) {
 		close_both(c.keeps->fd);
 		memcpy(c.keeps->fd, c.opened, sizeof(c.opened));
@@ -369,14 +382,18 @@ static void no_user_gets_what_a_local_disk_refuses(void **state)
 		t.top[node][TALLY] = path("%s/top", t.c->nodes[node].mount);
 		t.top[node][LOCAL] = path("%s/local", t.c->dir);
 	}
-	assert_int_equal(chmod(t.c->dir, 0755) + mkdir(t.top[0][TALLY], 0777) + mkdir(t.top[0][LOCAL], 0777), 0);
+	assert_int_equal(chmod(t.c->dir, 0755) + mkdir(t.top[0][TALLY], 0777) +
+				 mkdir(t.top[0][LOCAL], 0777),
+			 0);
 	for (unsigned number = 1; number <= calls; number++) {
 		make_call(number);
-		if ((number % 100 == 0 || number == calls) && !wait_until(all_are_equal, NULL, CLUSTER_WAIT_MS))
+		if ((number % 100 == 0 || number == calls) &&
+		    !wait_until(all_are_equal, NULL, CLUSTER_WAIT_MS))
 			fail_call(number, difference, 0);
 	}
-	note("by path: %u allowed (%u of them late), %u refused; by descriptor: %u allowed, %u refused", t.allowed, t.late, t.refused,
-	     t.allowed_held, t.refused_held);
+	note("by path: %u allowed (%u of them late), %u refused; by descriptor: %u allowed, %u "
+	     "refused",
+	     t.allowed, t.late, t.refused, t.allowed_held, t.refused_held);
 	assert_true(t.allowed > calls / 20 && t.allowed_held > calls / 20);
 }
 
@@ -388,7 +405,8 @@ static int teardown(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test_teardown(no_user_gets_what_a_local_disk_refuses, teardown)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_teardown(no_user_gets_what_a_local_disk_refuses, teardown)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,7 +31,7 @@ struct scene {
 	char address[32];
 	int theirs[GUESTS];
 	int ours[GUESTS];
-	struct visitors visitors;
+	struct conn_limit visitors;
 };
 
 /* The last `others` come from another host. */
@@ -48,13 +48,14 @@ static void open_scene_with(struct scene *s, int others)
 	snprintf(s->address, sizeof(s->address), "127.0.0.1:%u", ntohs(at.sin_port));
 	for (int i = 0; i < GUESTS; i++) {
 		s->theirs[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-		other.sin_addr.s_addr = htonl(i < GUESTS - others ? INADDR_LOOPBACK : INADDR_LOOPBACK + 1);
+		other.sin_addr.s_addr =
+			htonl(i < GUESTS - others ? INADDR_LOOPBACK : INADDR_LOOPBACK + 1);
 		assert_int_equal(bind(s->theirs[i], (struct sockaddr *)&other, sizeof(other)), 0);
 		assert_int_equal(connect(s->theirs[i], (struct sockaddr *)&at, sizeof(at)), 0);
 		s->ours[i] = accept(s->listener, NULL, NULL);
 		assert_true(s->ours[i] >= 0);
 	}
-	visitors_open(&s->visitors, s->address, MAX);
+	conn_limit_open(&s->visitors, s->address, MAX);
 }
 
 static void open_scene(struct scene *s)
@@ -64,7 +65,7 @@ static void open_scene(struct scene *s)
 
 static void close_scene(struct scene *s)
 {
-	visitors_close(&s->visitors);
+	conn_limit_close(&s->visitors);
 	for (int i = 0; i < GUESTS; i++) {
 		close(s->theirs[i]);
 		close(s->ours[i]);
@@ -93,7 +94,7 @@ static void those_that_say_nothing_go_first(void **state)
 	/* The oldest ones speak. */
 	for (int i = 0; i < 6; i++)
 		speak(&s, i);
-	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
 	int left = 0;
 	for (int i = 0; i < GUESTS; i++) {
 		left += stands(&s, i);
@@ -101,7 +102,7 @@ static void those_that_say_nothing_go_first(void **state)
 	}
 	assert_int_equal(left, MAX);
 	/* Those that were closed are not counted again, and not before it is due. */
-	assert_int_equal(visitors_look(&s.visitors, 1 + VISITORS_PAUSE_NS), 0);
+	assert_int_equal(conn_limit_enforce(&s.visitors, 1 + CONN_LIMIT_PAUSE_NS), 0);
 	close_scene(&s);
 }
 
@@ -112,7 +113,7 @@ static void a_host_that_floods_the_port_takes_nothing_from_others(void **state)
 	open_scene_with(&s, 3);
 	for (int i = 0; i < GUESTS - 3; i++)
 		speak(&s, i);
-	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
 	for (int i = GUESTS - 3; i < GUESTS; i++)
 		assert_true(stands(&s, i));
 	close_scene(&s);
@@ -124,7 +125,7 @@ static void other_ports_are_left_alone(void **state)
 	(void)state;
 	open_scene(&s);
 	open_scene(&other);
-	assert_int_equal(visitors_look(&s.visitors, 1), GUESTS - MAX);
+	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
 	for (int i = 0; i < GUESTS; i++)
 		assert_true(stands(&other, i));
 	close_scene(&other);
@@ -162,7 +163,7 @@ static void whoever_finds_no_descriptor_waits_for_one(void **state)
 	(void)state;
 	take_all(&h);
 	assert_int_equal(pthread_create(&thread, NULL, give_back, &h), 0);
-	int rc = durable_names("/");
+	int rc = dir_sync_entries("/");
 	pthread_join(thread, NULL);
 	setrlimit(RLIMIT_NOFILE, &h.was);
 	assert_int_equal(rc, 0);
@@ -172,11 +173,11 @@ static void other_errors_are_not_waited_for(void **state)
 {
 	unsigned waits = 0;
 	(void)state;
-	assert_false(descriptors_wait(EIO, &waits));
-	assert_false(descriptors_wait(ENOSPC, &waits));
+	assert_false(fd_limit_wait(EIO, &waits));
+	assert_false(fd_limit_wait(ENOSPC, &waits));
 	assert_int_equal(waits, 0);
-	assert_true(descriptors_wait(ENFILE, &waits));
-	assert_true(descriptors_wait(ENOMEM, &waits));
+	assert_true(fd_limit_wait(ENFILE, &waits));
+	assert_true(fd_limit_wait(ENOMEM, &waits));
 	assert_int_equal(waits, 2);
 }
 
@@ -187,18 +188,21 @@ static void the_limit_is_raised_and_never_lowered(void **state)
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &was), 0);
 	now = (struct rlimit){200, was.rlim_max};
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &now), 0);
-	descriptors_raise();
-	unsigned limit = descriptors_limit();
+	fd_limit_raise();
+	unsigned limit = fd_limit_get();
 	setrlimit(RLIMIT_NOFILE, &was);
-	assert_int_equal(limit, was.rlim_max < DESCRIPTORS_MAX ? was.rlim_max : DESCRIPTORS_MAX);
+	assert_int_equal(limit, was.rlim_max < FD_LIMIT_MAX ? was.rlim_max : FD_LIMIT_MAX);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(those_that_say_nothing_go_first), cmocka_unit_test(a_host_that_floods_the_port_takes_nothing_from_others),
-		cmocka_unit_test(other_ports_are_left_alone),      cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
-		cmocka_unit_test(other_errors_are_not_waited_for), cmocka_unit_test(the_limit_is_raised_and_never_lowered),
+		cmocka_unit_test(those_that_say_nothing_go_first),
+		cmocka_unit_test(a_host_that_floods_the_port_takes_nothing_from_others),
+		cmocka_unit_test(other_ports_are_left_alone),
+		cmocka_unit_test(whoever_finds_no_descriptor_waits_for_one),
+		cmocka_unit_test(other_errors_are_not_waited_for),
+		cmocka_unit_test(the_limit_is_raised_and_never_lowered),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,10 +8,10 @@
 
 #define US 1000
 
-static struct histogram_figures after(const int64_t *ns, size_t count)
+static struct histogram_snapshot after(const int64_t *ns, size_t count)
 {
 	struct histogram h = {0};
-	struct histogram_figures f;
+	struct histogram_snapshot f;
 
 	for (size_t i = 0; i < count; i++)
 		histogram_add(&h, ns[i]);
@@ -21,7 +21,7 @@ static struct histogram_figures after(const int64_t *ns, size_t count)
 
 static unsigned bucket_of(int64_t ns)
 {
-	struct histogram_figures f = after(&ns, 1);
+	struct histogram_snapshot f = after(&ns, 1);
 	unsigned i = 0;
 
 	while (f.buckets[i] == 0)
@@ -53,7 +53,7 @@ static void the_sum_is_exact_and_time_never_negative(void **state)
 	static const int64_t took[] = {1, 999, 1000, 123456789, -5};
 
 	(void)state;
-	struct histogram_figures f = after(took, 5);
+	struct histogram_snapshot f = after(took, 5);
 	assert_int_equal(f.sum_ns, 1 + 999 + 1000 + 123456789);
 	assert_int_equal(f.buckets[0], 3);
 	assert_int_equal(f.buckets[1], 1);

@@ -163,7 +163,8 @@ static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 	secret_free(with_two);
 }
 
-/* Against the functions of libsodium themselves: another derivation, cipher or order of its arguments would be another protocol. */
+/* Against the functions of libsodium themselves: another derivation, cipher or order of its
+ * arguments would be another protocol. */
 static void keys_and_seals_are_those_of_the_table(void **state)
 {
 	(void)state;
@@ -172,10 +173,12 @@ static void keys_and_seals_are_those_of_the_table(void **state)
 	uint8_t key[32], text[64];
 	unsigned long long size = 0;
 	struct sealed in = seal(s, SECRET_PEER);
-	crypto_generichash(key, sizeof(key), (const uint8_t *)SIXTEEN, 16, (const uint8_t *)label, strlen(label));
-	assert_int_equal(
-		crypto_aead_xchacha20poly1305_ietf_decrypt(text, &size, NULL, in.text, sizeof(in.text), ad.data, ad.size, in.nonce, key),
-		0);
+	crypto_generichash(key, sizeof(key), (const uint8_t *)SIXTEEN, 16, (const uint8_t *)label,
+			   strlen(label));
+	assert_int_equal(crypto_aead_xchacha20poly1305_ietf_decrypt(text, &size, NULL, in.text,
+								    sizeof(in.text), ad.data,
+								    ad.size, in.nonce, key),
+			 0);
 	assert_int_equal(size, sizeof(TEXT));
 	assert_memory_equal(text, TEXT, sizeof(TEXT));
 	secret_free(s);
@@ -188,7 +191,8 @@ static void a_seal_opens_for_the_same_secret_and_use_alone(void **state)
 	for (int sealed_for = 0; sealed_for < SECRET_USES; sealed_for++)
 		for (int opened_for = 0; opened_for < SECRET_USES; opened_for++) {
 			struct sealed in = seal(ours, (enum secret_use)sealed_for);
-			assert_int_equal(opens(ours, (enum secret_use)opened_for, in), sealed_for == opened_for);
+			assert_int_equal(opens(ours, (enum secret_use)opened_for, in),
+					 sealed_for == opened_for);
 			assert_false(opens(theirs, (enum secret_use)opened_for, in));
 		}
 	secret_free(ours);
@@ -206,9 +210,11 @@ static void any_changed_bit_breaks_a_seal(void **state)
 		assert_false(opens(s, SECRET_REQUEST, bad));
 	}
 	struct sealed other = good;
-	assert_false(secret_open(s, SECRET_REQUEST, other.nonce, (struct span){"Header", 6}, other.text, sizeof(TEXT)));
+	assert_false(secret_open(s, SECRET_REQUEST, other.nonce, (struct span){"Header", 6},
+				 other.text, sizeof(TEXT)));
 	other = good;
-	assert_false(secret_open(s, SECRET_REQUEST, other.nonce, (struct span){"header", 5}, other.text, sizeof(TEXT)));
+	assert_false(secret_open(s, SECRET_REQUEST, other.nonce, (struct span){"header", 5},
+				 other.text, sizeof(TEXT)));
 	assert_true(opens(s, SECRET_REQUEST, good));
 	secret_free(s);
 }
@@ -234,7 +240,8 @@ static struct secret *loaded_with(const char *content)
 static void two_lines_are_two_keys_and_the_first_one_seals(void **state)
 {
 	(void)state;
-	struct secret *first = made(SIXTEEN), *second = made(OTHER), *both = loaded_with(SIXTEEN "\n" OTHER "\n");
+	struct secret *first = made(SIXTEEN), *second = made(OTHER),
+		      *both = loaded_with(SIXTEEN "\n" OTHER "\n");
 	for (int use = 0; use < SECRET_USES; use++) {
 		assert_true(opens(both, (enum secret_use)use, seal(first, (enum secret_use)use)));
 		assert_true(opens(both, (enum secret_use)use, seal(second, (enum secret_use)use)));
@@ -249,7 +256,8 @@ static void two_lines_are_two_keys_and_the_first_one_seals(void **state)
 /* Keys from before there could be two: random bytes, or text of several lines. */
 static void other_content_with_newlines_is_one_key(void **state)
 {
-	static const char *const contents[] = {SIXTEEN "\nshort", "short\n" SIXTEEN, SIXTEEN "\n" OTHER "\n" SIXTEEN,
+	static const char *const contents[] = {SIXTEEN "\nshort", "short\n" SIXTEEN,
+					       SIXTEEN "\n" OTHER "\n" SIXTEEN,
 					       SIXTEEN "\x01\n" OTHER, SIXTEEN "\n\xff" OTHER};
 	(void)state;
 	for (size_t i = 0; i < sizeof(contents) / sizeof(contents[0]); i++) {

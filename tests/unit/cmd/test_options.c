@@ -132,7 +132,8 @@ static void a_cluster_is_read_with_its_members(void **state)
 
 	(void)state;
 	assert_int_equal(
-		parse_list("name=b,cluster=a=127.0.0.1:1/b=127.0.0.1:2/c=10.0.0.3:3,secret=k,timeout=2s,consistency=serial,degraded=serial",
+		parse_list("name=b,cluster=a=127.0.0.1:1/b=127.0.0.1:2/"
+			   "c=10.0.0.3:3,secret=k,timeout=2s,consistency=serial,degraded=serial",
 			   &o),
 		0);
 	assert_int_equal(o.store.members_count, 3);
@@ -161,7 +162,8 @@ static void a_wrong_cluster_is_refused_by_its_fault(void **state)
 static void more_than_sixteen_members_are_refused(void **state)
 {
 	(void)state;
-	assert_refused("name=a,cluster=a=h:1/b=h:2/c=h:3/d=h:4/e=h:5/f=h:6/g=h:7/h=h:8/i=h:9/j=h:10/k=h:11/l=h:12/m=h:13/n=h:14/o=h:15/"
+	assert_refused("name=a,cluster=a=h:1/b=h:2/c=h:3/d=h:4/e=h:5/f=h:6/g=h:7/h=h:8/i=h:9/"
+		       "j=h:10/k=h:11/l=h:12/m=h:13/n=h:14/o=h:15/"
 		       "p=h:16/q=h:17",
 		       "16");
 }
@@ -179,7 +181,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 	assert_refused("heartbeat=500us", "heartbeat");
 	assert_refused("max_file=big", "max_file");
 	assert_refused("quota=0", "quota");
-	assert_refused("retain=0", "option retain: '0' is neither a time (as 7d, 12h) nor a number of revisions, above 0");
+	assert_refused("retain=0", "option retain: '0' is neither a time (as 7d, 12h) nor a number "
+				   "of revisions, above 0");
 	assert_refused("retain=0s", "retain");
 	assert_refused("retain=-5", "retain");
 	assert_refused("retain=soon", "retain");
@@ -197,8 +200,10 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 
 static void the_mark_of_revisions_is_one_punctuation_character(void **state)
 {
-	static const char *const wrong[] = {"rev_mark",   "rev_mark=",  "rev_mark=/",  "rev_mark=-", "rev_mark=.",    "rev_mark=:",
-					    "rev_mark=1", "rev_mark=x", "rev_mark=@@", "rev_mark= ", "rev_mark=\x7f", "rev_mark=\xc3\xa4"};
+	static const char *const wrong[] = {
+		"rev_mark",    "rev_mark=",  "rev_mark=/",    "rev_mark=-",
+		"rev_mark=.",  "rev_mark=:", "rev_mark=1",    "rev_mark=x",
+		"rev_mark=@@", "rev_mark= ", "rev_mark=\x7f", "rev_mark=\xc3\xa4"};
 	static struct options o;
 
 	(void)state;
@@ -243,10 +248,14 @@ static void an_open_network_needs_a_secret(void **state)
 	assert_refused("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701", "secret");
 	/* The others' addresses count as well: frames go there. */
 	assert_refused("name=a,cluster=a=127.0.0.1:7701/b=10.0.0.2:7701", "secret");
-	assert_refused("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701,listen=127.0.0.1:7701", "secret");
+	assert_refused("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701,listen=127.0.0.1:7701",
+		       "secret");
 	assert_refused("secret=", "secret");
 	assert_refused("secret", "secret");
-	assert_int_equal(parse_list("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701,listen=127.0.0.1:7701,secret=/x", &o), 0);
+	assert_int_equal(parse_list("name=a,cluster=a=10.0.0.1:7701/"
+				    "b=10.0.0.2:7701,listen=127.0.0.1:7701,secret=/x",
+				    &o),
+			 0);
 	assert_string_equal(o.store.listen, "127.0.0.1:7701");
 	assert_string_equal(o.secret, "/x");
 	assert_int_equal(parse_list("client=0.0.0.0:7701,secret=x", &o), 0);
@@ -257,20 +266,25 @@ static void words_of_mount_are_taken(void **state)
 	static struct options o;
 
 	(void)state;
-	assert_int_equal(parse_list("rw,nodev,nosuid,_netdev,noauto,x-systemd.automount,user,nofail,noatime,sync,dirsync,relatime,comment="
+	assert_int_equal(parse_list("rw,nodev,nosuid,_netdev,noauto,x-systemd.automount,user,"
+				    "nofail,noatime,sync,dirsync,relatime,comment="
 				    "shared,subtype=tallyfs",
 				    &o),
 			 0);
 	assert_string_equal(o.mount_words, "nodev,nosuid,noatime,sync,dirsync");
 	assert_false(o.read_only);
-	assert_int_equal(parse_list("ro,allow_other,default_permissions,noacl,fsname=shared", &o), 0);
+	assert_int_equal(parse_list("ro,allow_other,default_permissions,noacl,fsname=shared", &o),
+			 0);
 	assert_true(o.read_only && o.allow_other && !o.acl);
 	assert_string_equal(o.fsname, "shared");
-	assert_int_equal(parse_list("defaults,noowner,nogroup,norelatime,strictatime,nolazytime,silent,iversion,X-mount.mkdir=0755", &o),
+	assert_int_equal(parse_list("defaults,noowner,nogroup,norelatime,strictatime,nolazytime,"
+				    "silent,iversion,X-mount.mkdir=0755",
+				    &o),
 			 0);
 	assert_string_equal(o.mount_words, "");
 	assert_false(o.remount);
-	assert_int_equal(parse_list("auto_unmount,allow_root,nonempty,clone_fd,max_read=131072", &o), 0);
+	assert_int_equal(
+		parse_list("auto_unmount,allow_root,nonempty,clone_fd,max_read=131072", &o), 0);
 	assert_string_equal(o.mount_words, "auto_unmount,allow_root");
 	assert_int_equal(o.max_read, 131072);
 	assert_refused("max_read=1M", "max_read");
@@ -281,7 +295,8 @@ static void what_the_kernel_shows_of_a_mount_is_taken_back_to_change_it(void **s
 	static struct options o;
 
 	(void)state;
-	assert_int_equal(parse_list("ro,nosuid,nodev,relatime,remount,user_id=0,group_id=0", &o), 0);
+	assert_int_equal(parse_list("ro,nosuid,nodev,relatime,remount,user_id=0,group_id=0", &o),
+			 0);
 	assert_true(o.remount && o.read_only);
 	assert_string_equal(o.mount_words, "nosuid,nodev");
 	assert_refused("user_id=0", "user_id");
@@ -301,15 +316,19 @@ static int check_remount(const char *running, const char *list)
 
 static void a_remount_may_repeat_any_option_and_change_few(void **state)
 {
-	const char *line = "name=n1,timeout=2s,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2,retain=100,allow_other,nodev";
+	const char *line = "name=n1,timeout=2s,cluster=n1=127.0.0.1:1/"
+			   "n2=127.0.0.1:2,retain=100,allow_other,nodev";
 
 	(void)state;
 	assert_int_equal(check_remount(line, "remount,ro"), 0);
-	assert_int_equal(
-		check_remount(line, "name=n1,timeout=2000ms,cluster=n1=127.0.0.1:1/n2=127.0.0.1:2,retain=100,allow_other,ro,remount"), 0);
+	assert_int_equal(check_remount(line, "name=n1,timeout=2000ms,cluster=n1=127.0.0.1:1/"
+					     "n2=127.0.0.1:2,retain=100,allow_other,ro,remount"),
+			 0);
 	assert_int_equal(check_remount(line, "remount,rw,nosuid,consistency=linearizable"), 0);
-	const char *const changed[][2] = {
-		{"timeout=3s", "timeout"}, {"consistency=serial", "consistency"}, {"inotify", "inotify"}, {"name=n2", "name"}};
+	const char *const changed[][2] = {{"timeout=3s", "timeout"},
+					  {"consistency=serial", "consistency"},
+					  {"inotify", "inotify"},
+					  {"name=n2", "name"}};
 	for (size_t i = 0; i < sizeof(changed) / sizeof(changed[0]); i++) {
 		assert_int_equal(check_remount(line, changed[i][0]), -EINVAL);
 		assert_non_null(strstr(why, changed[i][1]));
@@ -320,7 +339,8 @@ static void a_remount_may_repeat_any_option_and_change_few(void **state)
 static void flags_and_paths_may_come_in_any_order(void **state)
 {
 	static struct options o;
-	char program[] = "tallyfs", f[] = "-f", data[] = "/data", list[] = "-oro", mnt[] = "/mnt", none[] = "-onomount", bad[] = "-x";
+	char program[] = "tallyfs", f[] = "-f", data[] = "/data", list[] = "-oro", mnt[] = "/mnt",
+	     none[] = "-onomount", bad[] = "-x";
 	char *argv[] = {program, f, data, list, mnt, NULL};
 	char *witness[] = {program, data, none, NULL};
 	char *both[] = {program, data, mnt, none, NULL};

@@ -55,13 +55,14 @@ static void the_example_of_etcdctl_is_understood(void **state)
 static void every_target_and_relation_has_its_words(void **state)
 {
 	(void)state;
-	assert_int_equal(
-		parse("version(k) = 1\nver(\"k\")!=\"2\"\ncreate( 'k' ) < 3\nc(k)>4\nval(k) = a\nvalue(\"a b\") = \"x \\\"y\\\"\\n\\x41\""),
-		0);
+	assert_int_equal(parse("version(k) = 1\nver(\"k\")!=\"2\"\ncreate( 'k' ) < "
+			       "3\nc(k)>4\nval(k) = a\nvalue(\"a b\") = \"x \\\"y\\\"\\n\\x41\""),
+			 0);
 	const struct txn_compare *c = parsed.txn.compares;
 	assert_int_equal(parsed.txn.compares_count, 6);
 	assert_true(c[0].target == TXN_VERSION && c[0].relation == TXN_EQUAL && c[0].number == 1);
-	assert_true(c[1].target == TXN_VERSION && c[1].relation == TXN_NOT_EQUAL && c[1].number == 2);
+	assert_true(c[1].target == TXN_VERSION && c[1].relation == TXN_NOT_EQUAL &&
+		    c[1].number == 2);
 	assert_true(c[2].target == TXN_CREATE && c[2].relation == TXN_LESS && c[2].number == 3);
 	assert_true(c[3].target == TXN_CREATE && c[3].relation == TXN_GREATER && c[3].number == 4);
 	assert_span(c[4].value, "a");
@@ -72,7 +73,9 @@ static void every_target_and_relation_has_its_words(void **state)
 static void operations_take_their_options_anywhere(void **state)
 {
 	(void)state;
-	assert_int_equal(parse("\nput --lease=1f k ''\nput l v --lease 2a\ndel d --recursive\nget 'it''s'\r\n"), 0);
+	assert_int_equal(parse("\nput --lease=1f k ''\nput l v --lease 2a\ndel d --recursive\nget "
+			       "'it''s'\r\n"),
+			 0);
 	const struct txn_op *ops = parsed.txn.ops[TXN_THEN];
 	assert_int_equal(parsed.txn.compares_count, 0);
 	assert_int_equal(parsed.txn.ops_count[TXN_THEN], 4);

@@ -74,7 +74,8 @@ static int follow_setup(void **state)
 	sem_init(&x->idle, 0, 0);
 	sem_init(&x->go, 0, 0);
 	x->again_ms = -1;
-	const struct follow_events events = {.ctx = x, .event = note, .idle = note_idle, .lost = note_lost};
+	const struct follow_events events = {
+		.ctx = x, .event = note, .idle = note_idle, .lost = note_lost};
 	assert_int_equal(follow_start(x->h, "follow", &events, &x->f), 0);
 	/* It has looked, and does so again only when it is told. */
 	wait_for(&x->idle, 1);
@@ -110,8 +111,8 @@ static void each_change_is_handed_over_once_and_says_what_kind_it_is(void **stat
 	RUN(w, .type = COMMAND_UNLINK, .key = text("d/l"));
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, 6);
-	assert_string_equal(seen(x),
-			    "new 2\tput\td\nnew 2\tput\td/k\n3\tput\td/k\nattributes 4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
+	assert_string_equal(seen(x), "new 2\tput\td\nnew 2\tput\td/k\n3\tput\td/k\nattributes "
+				     "4\tput\td/k\n5\trename\td/k\td/l\n6\tdelete\td/l\n");
 }
 
 static void nothing_is_handed_over_before_those_who_asked_for_it_were_told(void **state)
@@ -122,7 +123,8 @@ static void nothing_is_handed_over_before_those_who_asked_for_it_were_told(void 
 	put(&x->w, "a", "1");
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, 1);
-	/* Applied, but apply has not come to the end of its batch. The follower, which looks for more once it is done with the first, finds it. */
+	/* Applied, but apply has not come to the end of its batch. The follower, which looks for
+	 * more once it is done with the first, finds it. */
 	put(&x->w, "b", "1");
 	sem_post(&x->go);
 	clock_gettime(CLOCK_REALTIME, &until);
@@ -166,11 +168,17 @@ static void who_falls_behind_compaction_is_told_and_goes_on_from_now(void **stat
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(each_change_is_handed_over_once_and_says_what_kind_it_is, follow_setup, follow_teardown),
-		cmocka_unit_test_setup_teardown(nothing_is_handed_over_before_those_who_asked_for_it_were_told, follow_setup,
+		cmocka_unit_test_setup_teardown(
+			each_change_is_handed_over_once_and_says_what_kind_it_is, follow_setup,
+			follow_teardown),
+		cmocka_unit_test_setup_teardown(
+			nothing_is_handed_over_before_those_who_asked_for_it_were_told,
+			follow_setup, follow_teardown),
+		cmocka_unit_test_setup_teardown(who_wants_to_be_called_again_is, follow_setup,
 						follow_teardown),
-		cmocka_unit_test_setup_teardown(who_wants_to_be_called_again_is, follow_setup, follow_teardown),
-		cmocka_unit_test_setup_teardown(who_falls_behind_compaction_is_told_and_goes_on_from_now, follow_setup, follow_teardown),
+		cmocka_unit_test_setup_teardown(
+			who_falls_behind_compaction_is_told_and_goes_on_from_now, follow_setup,
+			follow_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -42,7 +42,8 @@ static void assert_shows(struct world *w, const struct file *f, const char *expe
 /* What was frozen reaches the cluster. */
 static void send(struct world *w, const struct file *f)
 {
-	struct command c = {.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
+	struct command c = {
+		.type = COMMAND_WRITE, .ino = (uint64_t)f->st.st_ino, .time_ns = clock_wall_ns()};
 	file_command(f, &c);
 	assert_int_equal(run(w, c), 0);
 	free((void *)c.ranges);
@@ -107,7 +108,8 @@ static void what_was_not_published_stays_below_what_came_after(void **state)
 {
 	struct world *w = *state;
 	struct file f;
-	struct attr_change a = {.mask = SET_MODE, .mode = 0600}, b = {.mask = SET_MODE, .mode = 0640};
+	struct attr_change a = {.mask = SET_MODE, .mode = 0600},
+			   b = {.mask = SET_MODE, .mode = 0640};
 	put(w, "f", "old");
 	file_open(w, &f, "f");
 	append(&f, "+one", 3);
@@ -132,7 +134,9 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 	struct attr_change owner = {.mask = SET_UID, .uid = USER};
 	uint64_t at = 0;
 	put(w, "f", "old");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 04755), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE,
+			     .mode = 04755),
+			 0);
 	file_open(w, &f, "f");
 	assert_int_equal(file_write_at(&f, "new", 3, &at, false, USER), 0);
 	file_set_attr(&f, &owner);
@@ -163,11 +167,14 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 	file_done(&f);
 }
 
-/* A new set-user-ID program of `owner`, written by `writer`: the mode that it is shown with, which is the one that it gets. */
+/* A new set-user-ID program of `owner`, written by `writer`: the mode that it is shown with, which
+ * is the one that it gets. */
 static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, uint32_t writer)
 {
 	const struct record r = {.ino = 77, .mode = S_IFREG | 04755, .uid = owner, .nlink = 1};
-	struct command c = {.type = COMMAND_WRITE, .key = text(key), .write_flags = WRITE_CREATE | WRITE_NUMBERED};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text(key),
+			    .write_flags = WRITE_CREATE | WRITE_NUMBERED};
 	struct file f = {0};
 	struct stat st;
 	uint64_t at = 0;
@@ -301,7 +308,8 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	assert_true(budget_allows(&u, 0, 60));
 	assert_false(budget_allows(&u, 0, 61));
 	budget_count(&u, &other, USER + 1, 30);
-	/* Others have taken of the user's share since. Whoever needs no more, as to shorten a file, is let. */
+	/* Others have taken of the user's share since. Whoever needs no more, as to shorten a file,
+	 * is let. */
 	assert_false(budget_allows(&u, USER, 1));
 	assert_true(budget_allows(&u, USER, 0));
 	/* What is on its way counts, and what has arrived does not. */

@@ -36,7 +36,8 @@ static void compaction_hides_no_name(void **state)
 	assert_int_equal(pthread_create(&thread, NULL, ask, &a), 0);
 	for (int i = 0; i < ROUNDS; i++) {
 		put(w, "d/f", "2");
-		assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)), 0);
+		assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = mvcc_revision(w->m)),
+				 0);
 	}
 	atomic_store(&a.over, true);
 	pthread_join(thread, NULL);
@@ -45,7 +46,9 @@ static void compaction_hides_no_name(void **state)
 
 static void set_mode(struct world *w, const char *key, uint32_t mode)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, key).ino, .set_mask = SET_MODE, .mode = mode), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, key).ino,
+			     .set_mask = SET_MODE, .mode = mode),
+			 0);
 }
 
 static void move(struct world *w, const char *from, const char *to, uint32_t flags)
@@ -113,7 +116,9 @@ static void leave_by_exchange(struct world *w)
 
 static void leave_by_link(struct world *w)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text("d/old")), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "d/f").ino, .key = text("d/old")),
+		0);
 	make(w, "d/f");
 }
 
@@ -181,7 +186,9 @@ static void an_owner_does_not_read_what_root_has_taken_away(void **state)
 	struct world *w = *state;
 	make_dir(w, "private");
 	make(w, "f");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino, .set_mask = SET_UID, .set_uid = 1000), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .ino = stat_of(w, "f").ino,
+			     .set_mask = SET_UID, .set_uid = 1000),
+			 0);
 	uint64_t then = mvcc_revision(w->m);
 	move(w, "f", "private/f", 0);
 	assert_true(may_read(w, "f", then));
@@ -195,7 +202,8 @@ static void an_old_program_or_device_keeps_no_power(void **state)
 	struct past_reader p = {.m = w->m, .user.uid = 1000};
 	make(w, "su");
 	set_mode(w, "su", 04755);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("disk"), .mode = S_IFBLK | 0666),
+			 0);
 	set_mode(w, "disk", 0666);
 	uint64_t then = mvcc_revision(w->m);
 	set_mode(w, "su", 0755);

@@ -34,7 +34,8 @@ static int teardown(void **state)
 
 static struct record version_of(uint64_t ino, uint64_t revision)
 {
-	return (struct record){.ino = ino, .mode = S_IFREG | 0644, .nlink = 1, .modified = {.main = revision}};
+	return (struct record){
+		.ino = ino, .mode = S_IFREG | 0644, .nlink = 1, .modified = {.main = revision}};
 }
 
 static struct inode *create(struct inodes *t, struct inode *parent, const char *name, uint64_t ino)
@@ -45,7 +46,8 @@ static struct inode *create(struct inodes *t, struct inode *parent, const char *
 	return n;
 }
 
-static void assert_key(struct inodes *t, struct inode *n, const char *name, const char *expected, uint64_t expected_dir)
+static void assert_key(struct inodes *t, struct inode *n, const char *name, const char *expected,
+		       uint64_t expected_dir)
 {
 	char key[INODE_KEY_SIZE];
 	uint64_t dir = 0;
@@ -117,7 +119,8 @@ static void a_path_follows_the_directories_above(void **state)
 static void two_directories_change_places(void **state)
 {
 	struct inodes *t = *state;
-	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, &t->root, "b", 3), *in = inode_dir(t, a, "in", 4);
+	struct inode *a = inode_dir(t, &t->root, "a", 2), *b = inode_dir(t, &t->root, "b", 3),
+		     *in = inode_dir(t, a, "in", 4);
 	inode_rename(t, &t->root, "a", &t->root, "b", true);
 	assert_key(t, a, NULL, "b", t->root.ino);
 	assert_key(t, b, NULL, "a", t->root.ino);

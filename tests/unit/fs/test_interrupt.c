@@ -12,7 +12,8 @@
 
 #include <cmocka.h>
 
-/* A child that stands still with a signal pending: stopped before it can take it up. `blocked`, or handled by `handler`. */
+/* A child that stands still with a signal pending: stopped before it can take it up. `blocked`, or
+ * handled by `handler`. */
 static enum interrupt meaning(int sig, void (*handler)(int), bool blocked)
 {
 	int ready[2];
@@ -82,7 +83,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_signal_that_ends_the_caller_lets_it_go_at_once),
-		cmocka_unit_test(a_signal_that_is_caught_lets_it_finish_what_takes_no_longer_than_usual),
+		cmocka_unit_test(
+			a_signal_that_is_caught_lets_it_finish_what_takes_no_longer_than_usual),
 		cmocka_unit_test(a_signal_that_is_blocked_or_ignored_does_not_matter),
 		cmocka_unit_test(a_caller_that_cannot_be_seen_is_let_go),
 	};

@@ -84,7 +84,8 @@ static void a_listing_keeps_its_positions_and_no_names(void **state)
 	put(w, "d/0000", "");
 	assert_reads(fs, d, 0, ".>1 ..>2 000>3 ");
 	assert_reads(fs, d, 3, "001>4 002>5 003>6 ");
-	assert_true(directory_is_near(d, 4) && directory_is_near(d, 6) && !directory_is_near(d, 65));
+	assert_true(directory_is_near(d, 4) && directory_is_near(d, 6) &&
+		    !directory_is_near(d, 65));
 	assert_reads(fs, d, 4, "002>5 003>6 004>7 ");
 	assert_reads(fs, d, 65, "063>66 064>67 065>68 ");
 	assert_reads(fs, d, 300, "298>301 299>302 ");
@@ -169,8 +170,9 @@ static void an_open_file_keeps_no_large_attributes(void **state)
 	struct fs *fs = fs_over(w, OPEN_BYTES_MAX);
 	char content[8];
 	put(w, "f", "text");
-	assert_int_equal(
-		RUN(w, .type = COMMAND_SETXATTR, .ino = stat_of(w, "f").ino, .key2 = text("user.a"), .value = {large, sizeof(large)}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .ino = stat_of(w, "f").ino,
+			     .key2 = text("user.a"), .value = {large, sizeof(large)}),
+			 0);
 	struct inode *n = inode_of_key(w, fs, "f");
 	assert_int_equal(open_as(fs, n, USER), 0);
 	assert_in_range(malloc_usable_size(n->file.record.memory), 1, HANDLE_COST);

@@ -71,10 +71,14 @@ static void expect_time(const char *name, int64_t seconds, int64_t ns)
 static void times_in_utc_are_a_shape_and_others_are_not(void **state)
 {
 	static const char *const others[] = {
-		"a@2026-11-22T10:00:00",       "a@2026-11-22 10:00:00Z",  "a@2026-11-22T10:00:00+",   "a@2026-11-22T10:00Z",
-		"a@2026-11-22T10:00:00z",      "a@2026-11-22t10:00:00Z",  "a@26-11-22T10:00:00Z",     "a@2026-11-22",
-		"a@2026-11-22T10:00:00+00:00", "a@2026-11-22T10:00:00.Z", "a@2026-11-22T10:00:00,5Z", "a@2026-11-22T10:00:00.5",
-		"a@-2026-11-22T10:00:00Z",     "a@2026-1-22T10:00:00Z",   "a@2026-11-22T10:00:00ZZ",  "a@2026-11-22T10:00:00.1234567890Z"};
+		"a@2026-11-22T10:00:00",       "a@2026-11-22 10:00:00Z",
+		"a@2026-11-22T10:00:00+",      "a@2026-11-22T10:00Z",
+		"a@2026-11-22T10:00:00z",      "a@2026-11-22t10:00:00Z",
+		"a@26-11-22T10:00:00Z",        "a@2026-11-22",
+		"a@2026-11-22T10:00:00+00:00", "a@2026-11-22T10:00:00.Z",
+		"a@2026-11-22T10:00:00,5Z",    "a@2026-11-22T10:00:00.5",
+		"a@-2026-11-22T10:00:00Z",     "a@2026-1-22T10:00:00Z",
+		"a@2026-11-22T10:00:00ZZ",     "a@2026-11-22T10:00:00.1234567890Z"};
 
 	(void)state;
 	expect_time("a@2026-11-22T10:00:00Z", 1795341600, 0);
@@ -94,9 +98,10 @@ static void fractions_of_a_second_go_down_to_the_nanosecond(void **state)
 
 static void the_calendar_is_the_gregorian_one(void **state)
 {
-	static const char *const none[] = {"a@2026-02-29T00:00:00Z", "a@2100-02-29T00:00:00Z", "a@2026-13-01T00:00:00Z",
-					   "a@2026-00-01T00:00:00Z", "a@2026-04-31T00:00:00Z", "a@2026-04-00T00:00:00Z",
-					   "a@2026-04-01T24:00:00Z", "a@2026-04-01T00:60:00Z", "a@2026-04-01T00:00:61Z"};
+	static const char *const none[] = {
+		"a@2026-02-29T00:00:00Z", "a@2100-02-29T00:00:00Z", "a@2026-13-01T00:00:00Z",
+		"a@2026-00-01T00:00:00Z", "a@2026-04-31T00:00:00Z", "a@2026-04-00T00:00:00Z",
+		"a@2026-04-01T24:00:00Z", "a@2026-04-01T00:60:00Z", "a@2026-04-01T00:00:61Z"};
 	struct tm tm;
 	char name[64];
 
@@ -153,7 +158,8 @@ static void another_mark_takes_the_place_of_the_usual_one(void **state)
 	assert_int_equal(path_parse("%2026-11-22T10:00:00Z", false, '%').shape, PATH_TIME);
 	assert_int_equal(path_parse("x%watch", false, '%').shape, PATH_WATCH);
 	for (int c = -128; c < 128; c++)
-		assert_int_equal(path_mark_valid((char)c), c > 0 && strchr("!\"#$%&'()*+;<=>?@[\\]^_`{|}~", c) != NULL);
+		assert_int_equal(path_mark_valid((char)c),
+				 c > 0 && strchr("!\"#$%&'()*+;<=>?@[\\]^_`{|}~", c) != NULL);
 }
 
 static void control_names_count_in_the_root_and_watch_everywhere(void **state)

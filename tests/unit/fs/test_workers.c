@@ -67,14 +67,16 @@ static void ask(struct rig *r, uint32_t opcode, uint64_t ino)
 	struct {
 		struct fuse_in_header head;
 		struct fuse_init_in init;
-	} m = {{.len = sizeof(m), .opcode = opcode, .unique = ino, .nodeid = ino}, {.major = 7, .minor = 31}};
+	} m = {{.len = sizeof(m), .opcode = opcode, .unique = ino, .nodeid = ino},
+	       {.major = 7, .minor = 31}};
 	assert_int_equal(write(r->kernel, &m, sizeof(m)), sizeof(m));
 }
 
 static void expect_answer(struct rig *r, uint64_t ino)
 {
 	struct fuse_out_header head;
-	assert_int_equal(poll(&(struct pollfd){.fd = r->kernel, .events = POLLIN}, 1, PATIENCE_S * 1000), 1);
+	assert_int_equal(
+		poll(&(struct pollfd){.fd = r->kernel, .events = POLLIN}, 1, PATIENCE_S * 1000), 1);
 	assert_int_equal(read(r->kernel, &head, sizeof(head)), sizeof(head));
 	assert_int_equal(head.error, 0);
 	assert_int_equal(head.unique, ino);
@@ -96,7 +98,8 @@ static struct rig *rig_start(int hang_up_error)
 	int pair[2];
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, pair), 0);
-	*r = (struct rig){.kernel = pair[0], .end_fd = eventfd(0, 0), .hang_up_error = hang_up_error};
+	*r = (struct rig){
+		.kernel = pair[0], .end_fd = eventfd(0, 0), .hang_up_error = hang_up_error};
 	sem_init(&r->entered, 0, 0);
 	sem_init(&r->released, 0, 0);
 	r->session = fuse_session_new(&args, &operations, sizeof(operations), r);

@@ -64,7 +64,8 @@ static void assert_well_formed(const struct write_buffer *d)
 		assert_true(d->ranges[i].size > 0);
 		assert_true(d->ranges[i].size <= d->ranges[i].capacity);
 		if (i)
-			assert_true(d->ranges[i - 1].offset + d->ranges[i - 1].size < d->ranges[i].offset);
+			assert_true(d->ranges[i - 1].offset + d->ranges[i - 1].size <
+				    d->ranges[i].offset);
 		bytes += d->ranges[i].size;
 		memory += d->ranges[i].capacity;
 	}
@@ -73,7 +74,8 @@ static void assert_well_formed(const struct write_buffer *d)
 }
 
 /* Reads [offset, offset + size) of the result through the overlay. */
-static void assert_overlay(const struct write_buffer *d, const struct plain *base, const struct plain *result)
+static void assert_overlay(const struct write_buffer *d, const struct plain *base,
+			   const struct plain *result)
 {
 	uint8_t buffer[FILE_MAX];
 
@@ -83,7 +85,8 @@ static void assert_overlay(const struct write_buffer *d, const struct plain *bas
 		size_t size = (size_t)rand() % (result->size - offset) + 1;
 		memset(buffer, 0xee, sizeof(buffer));
 		if (offset < base->size)
-			memcpy(buffer, base->bytes + offset, base->size - offset < size ? base->size - offset : size);
+			memcpy(buffer, base->bytes + offset,
+			       base->size - offset < size ? base->size - offset : size);
 		write_buffer_overlay(d, base->size, offset, buffer, size);
 		assert_memory_equal(buffer, result->bytes + offset, size);
 	}

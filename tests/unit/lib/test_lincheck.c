@@ -27,9 +27,15 @@ static int end(void **state)
 	return 0;
 }
 
-static uint32_t add(enum lin_kind kind, enum lin_outcome outcome, uint64_t key, uint64_t value, int64_t called, int64_t returned)
+static uint32_t add(enum lin_kind kind, enum lin_outcome outcome, uint64_t key, uint64_t value,
+		    int64_t called, int64_t returned)
 {
-	struct lin_op op = {.kind = kind, .outcome = outcome, .key = key, .value = value, .called = called, .returned = returned};
+	struct lin_op op = {.kind = kind,
+			    .outcome = outcome,
+			    .key = key,
+			    .value = value,
+			    .called = called,
+			    .returned = returned};
 	return lin_add(h, &op);
 }
 
@@ -38,9 +44,15 @@ static void wrote(uint64_t key, uint64_t value, int64_t called, int64_t returned
 	add(LIN_WRITE, LIN_OK, key, value, called, returned);
 }
 
-static void saw_all(uint64_t key, const uint64_t *ids, uint32_t count, int64_t called, int64_t returned)
+static void saw_all(uint64_t key, const uint64_t *ids, uint32_t count, int64_t called,
+		    int64_t returned)
 {
-	struct lin_op op = {.kind = LIN_READ, .key = key, .seen = ids, .seen_count = count, .called = called, .returned = returned};
+	struct lin_op op = {.kind = LIN_READ,
+			    .key = key,
+			    .seen = ids,
+			    .seen_count = count,
+			    .called = called,
+			    .returned = returned};
 	lin_add(h, &op);
 }
 
@@ -54,15 +66,27 @@ static void saw_none(uint64_t key, int64_t called, int64_t returned)
 	saw_all(key, NULL, LIN_ABSENT, called, returned);
 }
 
-static void moved(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_t called, int64_t returned)
+static void moved(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_t called,
+		  int64_t returned)
 {
-	struct lin_op op = {.kind = LIN_RENAME, .outcome = outcome, .key = from, .other = to, .called = called, .returned = returned};
+	struct lin_op op = {.kind = LIN_RENAME,
+			    .outcome = outcome,
+			    .key = from,
+			    .other = to,
+			    .called = called,
+			    .returned = returned};
 	lin_add(h, &op);
 }
 
-static void swapped(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_t called, int64_t returned)
+static void swapped(uint64_t from, uint64_t to, enum lin_outcome outcome, int64_t called,
+		    int64_t returned)
 {
-	struct lin_op op = {.kind = LIN_SWAP, .outcome = outcome, .key = A, .value = to, .called = called, .returned = returned};
+	struct lin_op op = {.kind = LIN_SWAP,
+			    .outcome = outcome,
+			    .key = A,
+			    .value = to,
+			    .called = called,
+			    .returned = returned};
 	op.seen = &from;
 	op.seen_count = 1;
 	lin_add(h, &op);

@@ -1,4 +1,5 @@
-/* Histories made by a real sequential object with random overlaps, whole and spoilt; small ones are also judged by trying every order. */
+/* Histories made by a real sequential object with random overlaps, whole and spoilt; small ones are
+ * also judged by trying every order. */
 #include "tests/lib/run.h"
 #include "tests/unit/fixtures/lincheck_object.h"
 
@@ -48,8 +49,9 @@ static int by_effect(const void *a, const void *b)
 
 static enum lin_kind draw_kind(const struct shape *s)
 {
-	static const enum lin_kind kinds[] = {LIN_READ,   LIN_READ,   LIN_READ,   LIN_WRITE, LIN_APPEND,
-					      LIN_APPEND, LIN_CREATE, LIN_DELETE, LIN_SWAP,  LIN_RENAME};
+	static const enum lin_kind kinds[] = {LIN_READ,   LIN_READ,   LIN_READ,   LIN_WRITE,
+					      LIN_APPEND, LIN_APPEND, LIN_CREATE, LIN_DELETE,
+					      LIN_SWAP,   LIN_RENAME};
 	return kinds[below(s->renames ? 10 : 9)];
 }
 
@@ -58,7 +60,10 @@ static void draw(const struct shape *s, uint32_t i, int64_t *client_time)
 	uint32_t client = (uint32_t)below(s->clients);
 	struct made *m = &made[i];
 
-	*m = (struct made){.op = {.kind = draw_kind(s), .client = client, .key = below(s->keys), .value = i + 1}};
+	*m = (struct made){.op = {.kind = draw_kind(s),
+				  .client = client,
+				  .key = below(s->keys),
+				  .value = i + 1}};
 	m->op.called = client_time[client] + (int64_t)below(10);
 	m->effect = m->op.called + (int64_t)below(50);
 	m->op.returned = m->effect + (int64_t)below(50);
@@ -177,7 +182,10 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 
 	for (uint64_t seed = 1; seed <= 6000; seed++) {
 		random_state = seed * 0x9e3779b97f4a7c15u;
-		struct shape s = {.ops = 3 + (uint32_t)below(6), .clients = 4, .keys = 1 + (uint32_t)below(2), .renames = below(2) == 0};
+		struct shape s = {.ops = 3 + (uint32_t)below(6),
+				  .clients = 4,
+				  .keys = 1 + (uint32_t)below(2),
+				  .renames = below(2) == 0};
 		s.unknown_percent = (uint32_t)below(2) * 30;
 		make_history(&s);
 		for (uint64_t i = below(3); i > 0; i--)
@@ -187,7 +195,8 @@ static void small_histories_are_judged_as_by_trying_every_order(void **state)
 		object_init(&o);
 		bool is_good = brute_force(ops, made_count, 0, &o);
 		if (judge(&result) != (is_good ? LIN_GOOD : LIN_BAD))
-			fail_msg("seed %llu: tried all orders: %s; %s", (unsigned long long)seed, is_good ? "good" : "bad", result.report);
+			fail_msg("seed %llu: tried all orders: %s; %s", (unsigned long long)seed,
+				 is_good ? "good" : "bad", result.report);
 		*(is_good ? &good : &bad) += 1;
 		drop_history();
 	}
@@ -221,16 +230,19 @@ static void a_long_history_takes_few_steps(const struct shape *s, bool spoilt)
 	make_history(s);
 	if (spoilt) {
 		struct made *m = &made[made_count - 1];
-		m->op = (struct lin_op){
-			.kind = LIN_READ, .seen_count = 1, .called = m->op.called, .returned = m->op.returned, .key = m->op.key};
+		m->op = (struct lin_op){.kind = LIN_READ,
+					.seen_count = 1,
+					.called = m->op.called,
+					.returned = m->op.returned,
+					.key = m->op.key};
 		static const uint64_t nobodys = UINT64_MAX;
 		m->op.seen = &nobodys;
 	}
 	double start = now_seconds();
 	enum lin_verdict verdict = judge(&result);
 	double took = now_seconds() - start;
-	note("%u operations of %u clients on %u keys%s: %.3f s, %llu steps", s->ops, s->clients, s->keys,
-	     spoilt ? ", spoilt at the end" : "", took, (unsigned long long)result.steps);
+	note("%u operations of %u clients on %u keys%s: %.3f s, %llu steps", s->ops, s->clients,
+	     s->keys, spoilt ? ", spoilt at the end" : "", took, (unsigned long long)result.steps);
 	drop_history();
 	assert_int_equal(verdict, spoilt ? LIN_BAD : LIN_GOOD);
 	assert_true(result.steps < STEPS_FEW);
@@ -241,7 +253,8 @@ static void long_histories_take_few_steps(void **state)
 	(void)state;
 	const struct shape few = {.ops = 6000, .clients = 8, .keys = 3};
 	const struct shape many = {.ops = 6000, .clients = 24, .keys = 3, .unknown_percent = 1};
-	const struct shape joined = {.ops = 5000, .clients = 6, .keys = 3, .unknown_percent = 2, .renames = true};
+	const struct shape joined = {
+		.ops = 5000, .clients = 6, .keys = 3, .unknown_percent = 2, .renames = true};
 	a_long_history_takes_few_steps(&few, false);
 	a_long_history_takes_few_steps(&many, false);
 	a_long_history_takes_few_steps(&joined, false);

@@ -33,7 +33,8 @@ struct pair {
 	struct peer_net *net[2];
 };
 
-static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch, struct peer_net **out, char why[256])
+static int open_net(struct pair *p, int which, uint64_t cluster, uint64_t epoch,
+		    struct peer_net **out, char why[256])
 {
 	struct peer_config config = {
 		.cluster_id = cluster,
@@ -101,7 +102,9 @@ static void send_text(struct peer_net *n, uint64_t to, const char *text)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	int rc;
-	while ((rc = peer_net_send(n, to, PEER_RAFT, (struct span){text, strlen(text)})) == -EAGAIN && clock_mono_ns() < until)
+	while ((rc = peer_net_send(n, to, PEER_RAFT, (struct span){text, strlen(text)})) ==
+		       -EAGAIN &&
+	       clock_mono_ns() < until)
 		poll(NULL, 0, 1);
 	assert_int_equal(rc, 0);
 }
@@ -115,7 +118,8 @@ static int raw_push(const char *address)
 	snprintf(url, sizeof(url), "tcp://%s", address);
 	assert_true(s >= 0);
 	assert_true(nn_connect(s, url) >= 0);
-	assert_int_equal(nn_setsockopt(s, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms, sizeof(timeout_ms)), 0);
+	assert_int_equal(
+		nn_setsockopt(s, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms, sizeof(timeout_ms)), 0);
 	return s;
 }
 
@@ -131,7 +135,13 @@ struct small_frame {
 static struct small_frame frame_of(uint64_t from, uint64_t to, uint64_t epoch)
 {
 	struct small_frame f = {{0}};
-	struct peer_frame_head h = {.kind = PEER_RAFT, .size = 4, .cluster_id = CLUSTER, .from = from, .to = to, .epoch = epoch, .seq = 1};
+	struct peer_frame_head h = {.kind = PEER_RAFT,
+				    .size = 4,
+				    .cluster_id = CLUSTER,
+				    .from = from,
+				    .to = to,
+				    .epoch = epoch,
+				    .seq = 1};
 	memcpy(f.bytes + PEER_FRAME_HEAD_BYTES, "data", 4);
 	peer_frame_encode(&h, NULL, f.bytes);
 	return f;
@@ -147,7 +157,8 @@ static void answer(struct pair *p, int answers)
 	peer_frame_done(&f);
 }
 
-/* Member 2 answers first. Otherwise a slow sender takes the link for dead, and drops its backlog. */
+/* Member 2 answers first. Otherwise a slow sender takes the link for dead, and drops its
+ * backlog. */
 static int send_largest(struct pair *p, int answers, const uint8_t *payload)
 {
 	answer(p, answers);
@@ -252,7 +263,8 @@ static void a_member_that_is_away_costs_nothing_and_gets_nothing_stale(void **st
 	struct peer_frame f;
 	must_open(p, 0, CLUSTER, 1);
 	for (int i = 0; i < 10; i++)
-		assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -EAGAIN);
+		assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}),
+				 -EAGAIN);
 	assert_int_equal(stats(p->net[0]).dropped, 10);
 	must_open(p, 1, CLUSTER, 1);
 	send_text(p->net[0], 2, "now");
@@ -266,7 +278,9 @@ static void what_cannot_be_sent_is_refused(void **state)
 	struct pair *p = *state;
 	uint8_t *big = calloc(1, PEER_PAYLOAD_MAX + 1);
 	must_open(p, 0, CLUSTER, 1);
-	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){big, PEER_PAYLOAD_MAX + 1}), -EMSGSIZE);
+	assert_int_equal(
+		peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){big, PEER_PAYLOAD_MAX + 1}),
+		-EMSGSIZE);
 	assert_int_equal(peer_net_send(p->net[0], 3, PEER_RAFT, (struct span){big, 1}), -ENOENT);
 	assert_int_equal(peer_net_send(p->net[0], 1, PEER_RAFT, (struct span){big, 1}), -ENOENT);
 	free(big);
@@ -381,7 +395,8 @@ static void a_message_too_large_for_the_transport_does_no_harm(void **state)
 	free(huge);
 }
 
-/* The other end of a PUSH socket, by hand: it takes the connection and what is said, and never answers. -1: none came in time. */
+/* The other end of a PUSH socket, by hand: it takes the connection and what is said, and never
+ * answers. -1: none came in time. */
 static int take_connection(int listener, int wait_ms)
 {
 	static const uint8_t hello[8] = {0, 'S', 'P', 0, 0, 0x51, 0, 0};
@@ -437,7 +452,8 @@ static void a_port_that_another_node_has_is_refused_in_one_line(void **state)
 	must_open(p, 0, CLUSTER, 1);
 	assert_int_equal(open_net(p, 0, CLUSTER, 1, &other, why), -EADDRINUSE);
 	assert_null(other);
-	snprintf(expected, sizeof(expected), "listen=%s: the port is in use by another program; stop it or choose another port",
+	snprintf(expected, sizeof(expected),
+		 "listen=%s: the port is in use by another program; stop it or choose another port",
 		 p->address[0]);
 	assert_string_equal(why, expected);
 }
@@ -479,9 +495,16 @@ static void a_port_is_free_again_at_once_after_a_close(void **state)
 
 static void an_address_that_is_none_is_refused_by_name(void **state)
 {
-	static const char *const bad[] = {
-		"",      "127.0.0.1", ":7701", "127.0.0.1:", "127.0.0.1:0", "127.0.0.1:65536", "127.0.0.1:77x", "127.0.0.1:-1",
-		"a b:1", "::1:7701"};
+	static const char *const bad[] = {"",
+					  "127.0.0.1",
+					  ":7701",
+					  "127.0.0.1:",
+					  "127.0.0.1:0",
+					  "127.0.0.1:65536",
+					  "127.0.0.1:77x",
+					  "127.0.0.1:-1",
+					  "a b:1",
+					  "::1:7701"};
 	struct pair *p = *state;
 	char why[256], listen[64];
 	for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++) {
@@ -537,7 +560,13 @@ static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
 	int s = raw_push(p->address[0]);
 	struct small_frame raw = frame_of(2, 1, 1);
 	push(s, raw.bytes, sizeof(raw.bytes));
-	struct peer_frame_head join = {.kind = PEER_JOIN, .size = 4, .cluster_id = CLUSTER, .from = 2, .to = 99, .epoch = 1, .seq = 2};
+	struct peer_frame_head join = {.kind = PEER_JOIN,
+				       .size = 4,
+				       .cluster_id = CLUSTER,
+				       .from = 2,
+				       .to = 99,
+				       .epoch = 1,
+				       .seq = 2};
 	peer_frame_encode(&join, NULL, raw.bytes);
 	push(s, raw.bytes, sizeof(raw.bytes));
 	assert_true(receive(p->net[0], &f, WAIT_MS));
@@ -602,7 +631,8 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 	char why[256], address[64];
 	free_address(address);
 	must_open(p, 0, CLUSTER, 1);
-	struct peer_config config = {.cluster_id = 0, .self = 99, .listen = address, .secret = p->secret};
+	struct peer_config config = {
+		.cluster_id = 0, .self = 99, .listen = address, .secret = p->secret};
 	assert_int_equal(peer_net_open(&config, &p->net[1], why, sizeof(why)), 0);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	bool heard = false;
@@ -617,7 +647,8 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 	assert_int_equal(f.from, 99);
 	assert_false(f.known);
 	peer_frame_done(&f);
-	/* The connection may have come between two sends, so that the first to arrive was who joins. */
+	/* The connection may have come between two sends, so that the first to arrive was who
+	 * joins. */
 	while (stats(p->net[0]).foreign == 0 && clock_mono_ns() < until) {
 		peer_net_send_to(p->net[1], p->address[0], 5, PEER_RAFT, (struct span){"r", 1});
 		if (receive(p->net[0], &f, STEP_MS)) {

@@ -83,7 +83,9 @@ static void listen_with(struct scene *s, const struct secret *secret)
 	s->socket = nn_socket(AF_SP, NN_PUSH);
 	snprintf(url, sizeof(url), "tcp://%s", s->address);
 	assert_true(nn_connect(s->socket, url) >= 0);
-	assert_int_equal(nn_setsockopt(s->socket, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms, sizeof(timeout_ms)), 0);
+	assert_int_equal(nn_setsockopt(s->socket, NN_SOL_SOCKET, NN_SNDTIMEO, &timeout_ms,
+				       sizeof(timeout_ms)),
+			 0);
 }
 
 struct frame {
@@ -93,8 +95,13 @@ struct frame {
 
 static struct frame frame_of(const struct secret *secret, uint64_t epoch, uint64_t seq)
 {
-	struct peer_frame_head h = {
-		.kind = PEER_RAFT, .size = sizeof(PAYLOAD), .cluster_id = CLUSTER, .from = 2, .to = 1, .epoch = epoch, .seq = seq};
+	struct peer_frame_head h = {.kind = PEER_RAFT,
+				    .size = sizeof(PAYLOAD),
+				    .cluster_id = CLUSTER,
+				    .from = 2,
+				    .to = 1,
+				    .epoch = epoch,
+				    .seq = seq};
 	struct frame f = {.size = peer_frame_bytes(secret, sizeof(PAYLOAD))};
 	memcpy(f.bytes + peer_frame_payload(secret), PAYLOAD, sizeof(PAYLOAD));
 	peer_frame_encode(&h, secret, f.bytes);
@@ -133,7 +140,8 @@ static void expect_taken(struct scene *s)
 	peer_frame_done(&f);
 }
 
-/* Behind the frames that were not taken comes one that is: the order is kept, so all have been looked at. */
+/* Behind the frames that were not taken comes one that is: the order is kept, so all have been
+ * looked at. */
 static struct peer_stats stats_after(struct scene *s, const struct frame *good)
 {
 	struct peer_stats stats;
@@ -170,7 +178,8 @@ static void every_bit_of_a_sealed_frame_is_covered(void **state)
 	}
 }
 
-/* Field by field, and what each is counted as: a header that was touched is a forgery, not a frame of another cluster or boot. */
+/* Field by field, and what each is counted as: a header that was touched is a forgery, not a frame
+ * of another cluster or boot. */
 static void a_touched_header_field_is_a_forgery(void **state)
 {
 	struct scene *s = *state;
@@ -178,10 +187,12 @@ static void a_touched_header_field_is_a_forgery(void **state)
 		size_t offset;
 		enum peer_frame_verdict verdict;
 	} fields[] = {
-		{0, PEER_FRAME_MALFORMED}, {4, PEER_FRAME_MALFORMED}, {5, PEER_FRAME_UNSEALED}, {6, PEER_FRAME_FORGED},
-		{7, PEER_FRAME_FORGED},    {8, PEER_FRAME_MALFORMED}, {12, PEER_FRAME_FORGED},  {16, PEER_FRAME_FORGED},
-		{24, PEER_FRAME_FORGED},   {32, PEER_FRAME_FORGED},   {40, PEER_FRAME_FORGED},  {48, PEER_FRAME_FORGED},
-		{56, PEER_FRAME_FORGED},   {60, PEER_FRAME_FORGED},   {64, PEER_FRAME_FORGED},  {88, PEER_FRAME_FORGED},
+		{0, PEER_FRAME_MALFORMED}, {4, PEER_FRAME_MALFORMED}, {5, PEER_FRAME_UNSEALED},
+		{6, PEER_FRAME_FORGED},    {7, PEER_FRAME_FORGED},    {8, PEER_FRAME_MALFORMED},
+		{12, PEER_FRAME_FORGED},   {16, PEER_FRAME_FORGED},   {24, PEER_FRAME_FORGED},
+		{32, PEER_FRAME_FORGED},   {40, PEER_FRAME_FORGED},   {48, PEER_FRAME_FORGED},
+		{56, PEER_FRAME_FORGED},   {60, PEER_FRAME_FORGED},   {64, PEER_FRAME_FORGED},
+		{88, PEER_FRAME_FORGED},
 	};
 	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
 		struct frame bad = frame_of(s->ours, 1, 1);
@@ -202,9 +213,11 @@ static void another_secret_or_none_does_not_open_it(void **state)
 static void a_member_with_a_secret_takes_only_what_is_sealed_with_it(void **state)
 {
 	struct scene *s = *state;
-	struct frame bare = frame_of(NULL, 9, 1), wrong = frame_of(s->theirs, 9, 2), good = frame_of(s->ours, 1, 1);
+	struct frame bare = frame_of(NULL, 9, 1), wrong = frame_of(s->theirs, 9, 2),
+		     good = frame_of(s->ours, 1, 1);
 	struct frame touched = frame_of(s->ours, 1, 2);
-	touched.bytes[40] ^= 0x80; /* its epoch: if it were believed, all later frames would be of an older boot */
+	/* its epoch: if it were believed, all later frames would be of an older boot */
+	touched.bytes[40] ^= 0x80;
 	listen_with(s, s->ours);
 	push(s, &bare);
 	push(s, &wrong);
@@ -230,7 +243,8 @@ static void a_member_without_a_secret_takes_nothing_sealed(void **state)
 static void a_sealed_frame_is_taken_once(void **state)
 {
 	struct scene *s = *state;
-	struct frame first = frame_of(s->ours, 5, 1), second = frame_of(s->ours, 5, 2), third = frame_of(s->ours, 5, 3);
+	struct frame first = frame_of(s->ours, 5, 1), second = frame_of(s->ours, 5, 2),
+		     third = frame_of(s->ours, 5, 3);
 	listen_with(s, s->ours);
 	push(s, &second);
 	expect_taken(s);
@@ -242,7 +256,8 @@ static void a_sealed_frame_is_taken_once(void **state)
 	struct peer_stats stats = stats_after(s, &third);
 	assert_int_equal(stats.replayed, 2);
 	/* A new boot counts from 1 again, and nothing of the old one is taken any more. */
-	struct frame reborn = frame_of(s->ours, 6, 1), old = frame_of(s->ours, 5, 4), next = frame_of(s->ours, 6, 2);
+	struct frame reborn = frame_of(s->ours, 6, 1), old = frame_of(s->ours, 5, 4),
+		     next = frame_of(s->ours, 6, 2);
 	push(s, &reborn);
 	expect_taken(s);
 	push(s, &old);
@@ -257,10 +272,15 @@ static void without_a_secret_only_loopback_is_used(void **state)
 	struct scene *s = *state;
 	char why[256];
 	const struct peer_member members[2] = {{1, s->address}, {2, "10.1.2.3:7701"}};
-	struct peer_config config = {
-		.cluster_id = CLUSTER, .self = 1, .epoch = 1, .listen = s->address, .members = members, .members_count = 2};
+	struct peer_config config = {.cluster_id = CLUSTER,
+				     .self = 1,
+				     .epoch = 1,
+				     .listen = s->address,
+				     .members = members,
+				     .members_count = 2};
 	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), -EACCES);
-	assert_string_equal(why, "member address 10.1.2.3:7701: not a loopback address, so it needs secret=");
+	assert_string_equal(
+		why, "member address 10.1.2.3:7701: not a loopback address, so it needs secret=");
 	config.members_count = 1;
 	config.listen = "0.0.0.0:7701";
 	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), -EACCES);
@@ -272,7 +292,8 @@ static void without_a_secret_only_loopback_is_used(void **state)
 }
 
 /* Two members that know each other. */
-static struct peer_net *open_member(const struct peer_member members[2], uint64_t self, const struct secret *secret)
+static struct peer_net *open_member(const struct peer_member members[2], uint64_t self,
+				    const struct secret *secret)
 {
 	char why[256];
 	struct peer_net *n = NULL;
@@ -291,7 +312,9 @@ static struct peer_net *open_member(const struct peer_member members[2], uint64_
 static void say(struct peer_net *n, uint64_t to)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
-	while (peer_net_send(n, to, PEER_RAFT, (struct span){PAYLOAD, sizeof(PAYLOAD)}) == -EAGAIN && clock_mono_ns() < until)
+	while (peer_net_send(n, to, PEER_RAFT, (struct span){PAYLOAD, sizeof(PAYLOAD)}) ==
+		       -EAGAIN &&
+	       clock_mono_ns() < until)
 		poll(NULL, 0, 1);
 }
 
@@ -333,12 +356,14 @@ static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
 	for (int i = 0; i < 200000; i++) {
 		/* Mostly near the top, now and then a leap. */
 		uint64_t behind = PEER_WINDOW_FRAMES * 3 / 2;
-		uint64_t near = top + 8 > behind ? top + 8 - (uint64_t)random() % behind : (uint64_t)random() % (top + 8) + 1;
+		uint64_t near = top + 8 > behind ? top + 8 - (uint64_t)random() % behind
+						 : (uint64_t)random() % (top + 8) + 1;
 		uint64_t seq = random() % 5000 == 0 ? top + (uint64_t)random() % behind : near;
 		if (seq >= NUMBERS)
 			break;
 		bool left = seq + PEER_WINDOW_FRAMES <= top;
-		enum peer_window_verdict expected = left || taken[seq] ? PEER_WINDOW_SEEN : PEER_WINDOW_NEW;
+		enum peer_window_verdict expected =
+			left || taken[seq] ? PEER_WINDOW_SEEN : PEER_WINDOW_NEW;
 		assert_int_equal(peer_window_take(&w, 3, seq), expected);
 		taken[seq] = true;
 		top = seq > top ? seq : top;

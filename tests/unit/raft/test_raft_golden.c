@@ -1,6 +1,7 @@
-/* Golden traces: tests/unit/raft/golden/NAME.txt is a scenario, a command a line, each followed by what it made happen (the lines that begin with two
- * blanks). The test runs the commands and compares the whole. RAFT_GOLDEN=write rewrites the files instead: read the diff before
- * it is kept. Run from the root of the repository.
+/* Golden traces: tests/unit/raft/golden/NAME.txt is a scenario, a command a line, each followed by
+ * what it made happen (the lines that begin with two blanks). The test runs the commands and
+ * compares the whole. RAFT_GOLDEN=write rewrites the files instead: read the diff before it is
+ * kept. Run from the root of the repository.
  *
  *   members N [SEED]     begin with N members
  *   log ID TERMS TERM    (before anything else) give a member a log, an entry a digit, and a current term
@@ -30,11 +31,14 @@ static void show_state(struct net *n)
 			continue;
 		}
 		struct raft_status s = net_status(n, id);
-		fprintf(n->trace, "  %llu %s term=%llu leader=%llu last=%llu stored=%llu commit=%llu log=", (unsigned long long)id,
-			raft_role_name(s.role), (unsigned long long)s.term, (unsigned long long)s.leader, (unsigned long long)s.log_last,
+		fprintf(n->trace,
+			"  %llu %s term=%llu leader=%llu last=%llu stored=%llu commit=%llu log=",
+			(unsigned long long)id, raft_role_name(s.role), (unsigned long long)s.term,
+			(unsigned long long)s.leader, (unsigned long long)s.log_last,
 			(unsigned long long)s.stored, (unsigned long long)s.commit);
 		for (uint64_t i = 1; i <= s.log_last; i++)
-			fprintf(n->trace, "%llu", (unsigned long long)raft_term_at(net_raft(n, id), i));
+			fprintf(n->trace, "%llu",
+				(unsigned long long)raft_term_at(net_raft(n, id), i));
 		fprintf(n->trace, "\n");
 	}
 }
@@ -97,7 +101,8 @@ static void end_snapshot(struct net *n, bool arrives)
 		fail_msg("there is no snapshot");
 	while (s->next)
 		s = s->next;
-	fprintf(n->trace, "  a snapshot at %llu.%llu from %llu to %llu\n", (unsigned long long)s->term, (unsigned long long)s->index,
+	fprintf(n->trace, "  a snapshot at %llu.%llu from %llu to %llu\n",
+		(unsigned long long)s->term, (unsigned long long)s->index,
 		(unsigned long long)s->from, (unsigned long long)s->to);
 	if (!arrives)
 		net_lose_snapshot(n, s);
@@ -182,7 +187,8 @@ static void first_difference(const char *expected, const char *found)
 	}
 	while (line > 1 && expected[-1] != '\n')
 		expected--, found--;
-	fail_msg("line %d: expected '%.*s', found '%.*s'", line, (int)strcspn(expected, "\n"), expected, (int)strcspn(found, "\n"), found);
+	fail_msg("line %d: expected '%.*s', found '%.*s'", line, (int)strcspn(expected, "\n"),
+		 expected, (int)strcspn(found, "\n"), found);
 }
 
 static void check(const char *path)
@@ -201,11 +207,11 @@ static void check(const char *path)
 	free(found);
 }
 
-#define GOLDEN(name)                                                                                                                       \
-	static void name(void **unused)                                                                                                    \
-	{                                                                                                                                  \
-		(void)unused;                                                                                                              \
-		check("tests/unit/raft/golden/" #name ".txt");                                                                                       \
+#define GOLDEN(name)                                                                               \
+	static void name(void **unused)                                                            \
+	{                                                                                          \
+		(void)unused;                                                                      \
+		check("tests/unit/raft/golden/" #name ".txt");                                     \
 	}
 
 GOLDEN(election)

@@ -13,7 +13,8 @@ static struct net *three_and_two(const char *config)
 	return n;
 }
 
-/* As above, with the joint configuration of "145" in the logs of `side`, which are those that can talk to each other; it is not committed. */
+/* As above, with the joint configuration of "145" in the logs of `side`, which are those that can
+ * talk to each other; it is not committed. */
 static struct net *joint_on(const char *side)
 {
 	struct net *n = three_and_two("123+45");
@@ -112,8 +113,8 @@ static bool campaigns(struct net *n, uint64_t id)
 	return net_status(n, id).role == RAFT_LEADER;
 }
 
-/* 2 and 3 have never heard of the change, and elect one of them by the old majority; were the new one enough, 1, 4 and 5 would elect another
- * in the same term. */
+/* 2 and 3 have never heard of the change, and elect one of them by the old majority; were the new
+ * one enough, 1, 4 and 5 would elect another in the same term. */
 static void one_majority_alone_would_elect_a_second_leader(void **unused)
 {
 	(void)unused;
@@ -125,17 +126,21 @@ static void one_majority_alone_would_elect_a_second_leader(void **unused)
 	assert_false(campaigns(n, 4));
 	assert_true(net_leader(n) == 2 || net_leader(n) == 3);
 	assert_int_equal(net_status(n, net_leader(n)).term, term + 1);
-	/* By hand, the same: two of three of the new majority are not enough, one more of the old is. */
+	/* By hand, the same: two of three of the new majority are not enough, one more of the old
+	 * is. */
 	net_crash(n, 1);
 	net_crash(n, 5);
 	net_isolate(n, 4, true);
 	while (net_status(n, 4).role != RAFT_PRECANDIDATE)
 		net_run(n, 10);
 	term = net_status(n, 4).term + 1;
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 1, .to = 4, .term = term});
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 5, .to = 4, .term = term});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_PREVOTE_REPLY, .from = 1, .to = 4, .term = term});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_PREVOTE_REPLY, .from = 5, .to = 4, .term = term});
 	assert_int_equal(net_status(n, 4).role, RAFT_PRECANDIDATE);
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 3, .to = 4, .term = term});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_PREVOTE_REPLY, .from = 3, .to = 4, .term = term});
 	assert_int_equal(net_status(n, 4).role, RAFT_CANDIDATE);
 	net_free(n);
 }
@@ -148,9 +153,17 @@ static void a_candidate_that_either_majority_refuses_has_lost(void **unused)
 	while (net_status(n, 4).role != RAFT_PRECANDIDATE)
 		net_run(n, 10);
 	uint64_t term = net_status(n, 4).term;
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 2, .to = 4, .term = term, .reject = true});
+	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
+					  .from = 2,
+					  .to = 4,
+					  .term = term,
+					  .reject = true});
 	assert_int_equal(net_status(n, 4).role, RAFT_PRECANDIDATE);
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 3, .to = 4, .term = term, .reject = true});
+	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
+					  .from = 3,
+					  .to = 4,
+					  .term = term,
+					  .reject = true});
 	assert_int_equal(net_status(n, 4).role, RAFT_FOLLOWER);
 	net_free(n);
 }
@@ -218,16 +231,22 @@ static void a_new_leader_leaves_it_only_once_it_knows_that_it_is_committed(void 
 		net_tick_one(n, 1);
 	}
 	for (uint64_t id = 2; id <= 5; id++)
-		net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = id, .to = 1, .term = term + 1});
+		net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
+						  .from = id,
+						  .to = 1,
+						  .term = term + 1});
 	net_store(n, 1);
 	for (uint64_t id = 2; id <= 5; id++)
-		net_step(n, (struct raft_message){.type = RAFT_VOTE_REPLY, .from = id, .to = 1, .term = term + 1});
+		net_step(n,
+			 (struct raft_message){
+				 .type = RAFT_VOTE_REPLY, .from = id, .to = 1, .term = term + 1});
 	net_store(n, 1);
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
 	uint64_t last = net_status(n, 1).log_last; /* configuration, joint one, no-op */
 	assert_int_equal(last, 3);
 	for (uint64_t id = 2; id <= 4; id++)
-		net_acknowledge(n, id, term + 1, 2); /* all have the joint one, but it is of an older term */
+		/* all have the joint one, but it is of an older term */
+		net_acknowledge(n, id, term + 1, 2);
 	assert_int_equal(net_status(n, 1).log_last, last);
 	for (uint64_t id = 2; id <= 4; id++)
 		net_acknowledge(n, id, term + 1, 3);
@@ -242,7 +261,8 @@ static void no_change_begins_between_its_commitment_and_its_end(void **unused)
 	struct net *n = joint_on("145");
 	const struct raft_members next = net_members("123+45");
 	uint64_t joint = net_status(n, 1).log_last, term = net_status(n, 1).term;
-	const struct raft_message m = {.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = term, .log_index = joint};
+	const struct raft_message m = {
+		.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = term, .log_index = joint};
 	raft_step(net_raft(n, 1), &m);
 	assert_int_equal(net_status(n, 1).commit, joint);
 	assert_int_equal(raft_change(net_raft(n, 1), &next), -EBUSY);
@@ -284,7 +304,8 @@ static void a_leader_that_is_replaced_leads_to_the_end_of_the_change(void **unus
 	assert_true(strchr("245", (int)('0' + net_leader(n))) != NULL);
 	assert_int_equal(net_status(n, net_leader(n)).term, term + 1);
 	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
-	assert_int_equal(raft_term_at(net_raft(n, 2), last + 2), term); /* it was the old leader that left the joint configuration */
+	/* it was the old leader that left the joint configuration */
+	assert_int_equal(raft_term_at(net_raft(n, 2), last + 2), term);
 	net_free(n);
 }
 
@@ -312,7 +333,10 @@ static void a_member_that_goes_out_may_yet_be_elected_and_ends_the_change(void *
 	n->cut[2][1] = n->cut[3][1] = n->cut[4][1] = n->cut[5][1] = true;
 	net_settle(n);
 	net_crash(n, 1);
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 1, .to = 2, .term = net_status(n, 2).term});
+	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
+					  .from = 1,
+					  .to = 2,
+					  .term = net_status(n, 2).term});
 	net_settle(n);
 	/* It led, committed, left, and handed over to one that stays. */
 	assert_int_equal(n->leader_of[net_status(n, 2).term], 2);
@@ -340,7 +364,8 @@ static void old_and_new_together_are_no_more_than_a_configuration_holds(void **u
 		next.voters[next.voters_count++] = id;
 	assert_int_equal(raft_change(net_raft(n, 1), &next), -EINVAL); /* 14 and 3 */
 	next.voters_count--;
-	assert_int_equal(raft_change(net_raft(n, 1), &next), 0); /* the leader among none of the new: 16, and itself */
+	/* the leader among none of the new: 16, and itself */
+	assert_int_equal(raft_change(net_raft(n, 1), &next), 0);
 	assert_int_equal(net_status(n, 1).members_count, 16);
 	net_free(n);
 }
@@ -370,7 +395,8 @@ int main(void)
 		cmocka_unit_test(one_majority_alone_would_elect_a_second_leader),
 		cmocka_unit_test(a_candidate_that_either_majority_refuses_has_lost),
 		cmocka_unit_test(whoever_leads_next_leaves_the_joint_configuration),
-		cmocka_unit_test(a_joint_configuration_that_a_leader_without_it_takes_back_is_out_of_force),
+		cmocka_unit_test(
+			a_joint_configuration_that_a_leader_without_it_takes_back_is_out_of_force),
 		cmocka_unit_test(it_is_left_only_once_it_is_committed),
 		cmocka_unit_test(a_new_leader_leaves_it_only_once_it_knows_that_it_is_committed),
 		cmocka_unit_test(no_change_begins_between_its_commitment_and_its_end),

@@ -31,7 +31,8 @@ static uint64_t acquire(struct net *n, uint64_t id)
 	return asked;
 }
 
-/* Nothing commits before the promise for a lease that was asked for then has ended; something does within `slack_ms` after. */
+/* Nothing commits before the promise for a lease that was asked for then has ended; something does
+ * within `slack_ms` after. */
 static void assert_commit_waits(struct net *n, uint64_t before, uint64_t asked, uint64_t slack_ms)
 {
 	net_run(n, asked + RAFT_PROMISE_MS - 10 - n->now_ms);
@@ -92,7 +93,11 @@ static void a_reply_without_a_promise_grants_nothing(void **state)
 	n->now_ms += 10;
 	net_tick_one(n, 1);
 	struct raft_message beat = net_sent(n, 2, RAFT_HEARTBEAT);
-	struct raft_message reply = {.type = RAFT_HEARTBEAT_REPLY, .from = 2, .to = 1, .term = beat.term, .round = beat.round};
+	struct raft_message reply = {.type = RAFT_HEARTBEAT_REPLY,
+				     .from = 2,
+				     .to = 1,
+				     .term = beat.term,
+				     .round = beat.round};
 	net_step(n, reply);
 	assert_int_equal(stamp(n, 1), 0);
 	reply.hint_term = 1;
@@ -186,7 +191,10 @@ static void campaign_without_the_holder(uint64_t candidate, bool restart)
 		net_crash(n, 2);
 		net_start(n, 2);
 	}
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 1, .to = candidate, .term = net_status(n, 1).term});
+	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW,
+					  .from = 1,
+					  .to = candidate,
+					  .term = net_status(n, 1).term});
 	assert_commit_waits(n, before, asked, 70);
 	net_free(n);
 }

@@ -20,7 +20,9 @@ static void the_first_entry_of_a_new_log_is_its_configuration(void **unused)
 	struct raft_message first = net_sent(n, 2, RAFT_APPEND);
 	assert_int_equal(first.entries_count, 1);
 	assert_int_equal(first.entries[0].type, RAFT_ENTRY_CONFIG);
-	assert_int_equal(raft_members_decode((struct span){first.entries[0].data, first.entries[0].size}, &m), 0);
+	assert_int_equal(raft_members_decode(
+				 (struct span){first.entries[0].data, first.entries[0].size}, &m),
+			 0);
 	assert_string_equal(net_members_text(&m), "123");
 	net_free(n);
 }
@@ -111,7 +113,8 @@ static void a_restarted_member_has_what_its_log_holds_above_what_it_applied(void
 	net_free(n);
 }
 
-static void a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log(void **unused)
+static void
+a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log(void **unused)
 {
 	(void)unused;
 	struct net *n = three_and_a_joiner();
@@ -184,12 +187,15 @@ static void a_learner_never_campaigns_but_notices_that_its_leader_is_gone(void *
 		n->now_ms += 10;
 		net_tick_one(n, 4);
 		assert_int_equal(net_status(n, 4).role, RAFT_FOLLOWER);
-		assert_true(raft_deadline_ms(net_raft(n, 4)) > n->now_ms); /* nor does its driver spin */
+		/* nor does its driver spin */
+		assert_true(raft_deadline_ms(net_raft(n, 4)) > n->now_ms);
 	}
 	assert_int_equal(net_status(n, 4).term, term);
 	assert_int_equal(net_status(n, 4).leader, 0);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 1, .to = 4, .term = term});
-	net_step(n, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 1, .to = 4, .term = term});
+	net_step(n,
+		 (struct raft_message){.type = RAFT_HEARTBEAT, .from = 1, .to = 4, .term = term});
+	net_step(n,
+		 (struct raft_message){.type = RAFT_TIMEOUT_NOW, .from = 1, .to = 4, .term = term});
 	assert_int_equal(net_status(n, 4).role, RAFT_FOLLOWER);
 	net_free(n);
 }
@@ -253,19 +259,24 @@ static void a_member_without_a_configuration_neither_campaigns_nor_votes(void **
 	assert_int_equal(net_status(n, 4).role, RAFT_FOLLOWER);
 	assert_int_equal(n->wire.count, 0);
 	for (int pre = 0; pre < 2; pre++) {
-		net_step(n, (struct raft_message){.type = pre ? RAFT_PREVOTE : RAFT_VOTE, .from = 1, .to = 4, .term = 5});
+		net_step(n, (struct raft_message){.type = pre ? RAFT_PREVOTE : RAFT_VOTE,
+						  .from = 1,
+						  .to = 4,
+						  .term = 5});
 		net_store(n, 4);
 		assert_true(net_sent(n, 1, pre ? RAFT_PREVOTE_REPLY : RAFT_VOTE_REPLY).reject);
 	}
 	net_free(n);
 }
 
-static void a_member_without_a_configuration_follows_any_leader_and_has_its_configuration(void **unused)
+static void
+a_member_without_a_configuration_follows_any_leader_and_has_its_configuration(void **unused)
 {
 	(void)unused;
 	struct net *n = three_and_a_joiner();
 	assert_string_equal(net_config(n, 4), "");
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 4, .term = 1, .round = 3});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_HEARTBEAT, .from = 2, .to = 4, .term = 1, .round = 3});
 	assert_int_equal(net_status(n, 4).leader, 2);
 	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT_REPLY).round, 3);
 	net_changed(n, "123+4");
@@ -280,10 +291,20 @@ static void a_member_votes_for_a_candidate_that_it_does_not_know(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE, .from = 7, .to = 1, .term = 2, .log_index = 5, .log_term = 1});
+	net_step(n, (struct raft_message){.type = RAFT_PREVOTE,
+					  .from = 7,
+					  .to = 1,
+					  .term = 2,
+					  .log_index = 5,
+					  .log_term = 1});
 	assert_false(net_sent(n, 7, RAFT_PREVOTE_REPLY).reject);
 	assert_int_equal(net_sent(n, 7, RAFT_PREVOTE_REPLY).type, RAFT_PREVOTE_REPLY);
-	net_step(n, (struct raft_message){.type = RAFT_VOTE, .from = 7, .to = 1, .term = 2, .log_index = 5, .log_term = 1});
+	net_step(n, (struct raft_message){.type = RAFT_VOTE,
+					  .from = 7,
+					  .to = 1,
+					  .term = 2,
+					  .log_index = 5,
+					  .log_term = 1});
 	net_store(n, 1);
 	assert_int_equal(net_at(n, 1)->hard.vote, 7);
 	net_free(n);
@@ -297,7 +318,8 @@ static void a_learner_votes_since_it_may_be_a_voter_without_knowing(void **unuse
 	net_isolate(n, 4, true);
 	net_changed(n, "1234");
 	assert_string_equal(net_config(n, 4), "123+4");
-	/* 1 and 2 are gone: of 3 and 4 alone there is no majority, but with 1 there is, if 4 votes. */
+	/* 1 and 2 are gone: of 3 and 4 alone there is no majority, but with 1 there is, if 4
+	 * votes. */
 	net_crash(n, 2);
 	net_crash(n, 3);
 	net_crash(n, 1);
@@ -317,7 +339,8 @@ static void a_follower_reads_from_a_leader_that_it_does_not_know(void **unused)
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 7, .to = 1, .term = 1});
 	uint64_t ticket = net_read(n, 1);
 	assert_int_equal(net_sent(n, 7, RAFT_READ_INDEX).round, ticket);
-	struct raft_message m = {.type = RAFT_READ_INDEX_REPLY, .from = 8, .to = 1, .term = 1, .round = ticket};
+	struct raft_message m = {
+		.type = RAFT_READ_INDEX_REPLY, .from = 8, .to = 1, .term = 1, .round = ticket};
 	net_step(n, m);
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
 	m.from = 7;
@@ -358,8 +381,9 @@ static void a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term
 	net_free(n);
 }
 
-/* The history of raft-dev, 2015. Majorities of "12345" and of "234" need not meet; what saves the day is that 4, which has not got "234",
- * has an entry of the new leader's term all the same, since that leader could not begin a change before a majority of "1234" had it. */
+/* The history of raft-dev, 2015. Majorities of "12345" and of "234" need not meet; what saves the
+ * day is that 4, which has not got "234", has an entry of the new leader's term all the same, since
+ * that leader could not begin a change before a majority of "1234" had it. */
 static void two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit(void **unused)
 {
 	(void)unused;
@@ -552,8 +576,10 @@ static void of_two_members_the_leader_may_remove_itself(void **unused)
 	net_free(n);
 }
 
-/* etcd-io/etcd: the other must not need the vote of the one that has gone, even if it never heard that the removal was committed. */
-static void of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once(void **unused)
+/* etcd-io/etcd: the other must not need the vote of the one that has gone, even if it never heard
+ * that the removal was committed. */
+static void
+of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(2, 1);
@@ -583,7 +609,8 @@ static void of_two_members_the_leader_removes_one_that_is_gone(void **unused)
 	net_free(n);
 }
 
-/* Figure 4.6: 2 has "1" from removing itself, uncommitted, and 1 has not got it: its log is behind, so that only 2 can be elected. */
+/* Figure 4.6: 2 has "1" from removing itself, uncommitted, and 1 has not got it: its log is behind,
+ * so that only 2 can be elected. */
 static void a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be(void **unused)
 {
 	(void)unused;
@@ -617,12 +644,15 @@ static void a_member_that_its_log_leaves_out_does_not_count_its_own_vote(void **
 		n->now_ms += 10;
 		net_tick_one(n, 1);
 	}
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 2, .to = 1, .term = term + 1});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_PREVOTE_REPLY, .from = 2, .to = 1, .term = term + 1});
 	assert_int_equal(net_status(n, 1).role, RAFT_PRECANDIDATE);
-	net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 3, .to = 1, .term = term + 1});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_PREVOTE_REPLY, .from = 3, .to = 1, .term = term + 1});
 	assert_int_equal(net_status(n, 1).role, RAFT_CANDIDATE);
 	net_store(n, 1);
-	net_step(n, (struct raft_message){.type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = term + 1});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = term + 1});
 	assert_int_equal(net_status(n, 1).role, RAFT_CANDIDATE);
 	net_free(n);
 }
@@ -634,7 +664,9 @@ static void the_vote_of_a_stranger_does_not_count(void **unused)
 	n->now_ms += 1000;
 	net_tick_one(n, 1);
 	for (uint64_t stranger = 6; stranger <= 9; stranger++)
-		net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = stranger, .to = 1, .term = 1});
+		net_step(n,
+			 (struct raft_message){
+				 .type = RAFT_PREVOTE_REPLY, .from = stranger, .to = 1, .term = 1});
 	assert_int_equal(net_status(n, 1).role, RAFT_PRECANDIDATE);
 	net_free(n);
 }
@@ -648,11 +680,19 @@ static void an_append_with_a_configuration_that_is_none_is_dropped(void **unused
 	const struct raft_entry bad[] = {
 		{.term = 1, .index = 1, .type = RAFT_ENTRY_CONFIG, .size = 3, .data = "abc"},
 		{.term = 1, .index = 1, .type = RAFT_ENTRY_CONFIG},
-		{.term = 1, .index = 1, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)nobody.size, .data = nobody.data},
+		{.term = 1,
+		 .index = 1,
+		 .type = RAFT_ENTRY_CONFIG,
+		 .size = (uint32_t)nobody.size,
+		 .data = nobody.data},
 	};
 	for (size_t i = 0; i < 3; i++) {
-		net_step(n,
-			 (struct raft_message){.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .entries = &bad[i], .entries_count = 1});
+		net_step(n, (struct raft_message){.type = RAFT_APPEND,
+						  .from = 2,
+						  .to = 1,
+						  .term = 1,
+						  .entries = &bad[i],
+						  .entries_count = 1});
 		assert_int_equal(net_status(n, 1).log_last, 0);
 		assert_string_equal(net_config(n, 1), "123");
 	}
@@ -686,12 +726,14 @@ static void a_removed_member_does_not_disturb(void **unused)
 	net_changed(n, "12");
 	net_run(n, 2000);
 	net_heal(n);
-	assert_string_equal(net_config(n, 3), "123"); /* it was away, and nobody tells it any more */
+	/* it was away, and nobody tells it any more */
+	assert_string_equal(net_config(n, 3), "123");
 	net_run(n, 10000);
 	assert_int_equal(net_leader(n), 1);
 	assert_int_equal(net_status(n, 1).term, term);
 	assert_int_equal(net_status(n, 2).term, term);
-	/* Nor can it be elected when the leader is gone: the others have the entry that removed it. */
+	/* Nor can it be elected when the leader is gone: the others have the entry that removed
+	 * it. */
 	net_crash(n, 1);
 	net_run(n, 5000);
 	assert_int_equal(net_leader(n), 0);
@@ -705,9 +747,15 @@ static void answers_of_a_removed_member_mean_nothing(void **unused)
 	net_elect(n, 1);
 	net_changed(n, "12");
 	uint64_t term = net_status(n, 1).term;
-	const uint8_t types[] = {RAFT_APPEND_REPLY, RAFT_HEARTBEAT_REPLY, RAFT_VOTE_REPLY, RAFT_PREVOTE_REPLY, RAFT_READ_INDEX};
+	const uint8_t types[] = {RAFT_APPEND_REPLY, RAFT_HEARTBEAT_REPLY, RAFT_VOTE_REPLY,
+				 RAFT_PREVOTE_REPLY, RAFT_READ_INDEX};
 	for (size_t i = 0; i < sizeof(types); i++)
-		net_step(n, (struct raft_message){.type = types[i], .from = 3, .to = 1, .term = term + 5, .reject = true, .log_index = 1});
+		net_step(n, (struct raft_message){.type = types[i],
+						  .from = 3,
+						  .to = 1,
+						  .term = term + 5,
+						  .reject = true,
+						  .log_index = 1});
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
 	assert_int_equal(net_status(n, 1).term, term);
 	assert_int_equal(n->wire.count, 0);
@@ -740,7 +788,8 @@ static void a_removed_member_is_told(void **unused)
 	net_changed(n, "12");
 	assert_string_equal(net_config(n, 3), "12");
 	assert_true(net_status(n, 3).learner);
-	assert_int_equal(net_at(n, 3)->applied, net_status(n, 3).log_last); /* it knows that it is committed, too */
+	/* it knows that it is committed, too */
+	assert_int_equal(net_at(n, 3)->applied, net_status(n, 3).log_last);
 	assert_int_equal(n->appends, appends + 2);
 	/* And that was the last that it was told. */
 	net_propose(n, 1, "x");
@@ -763,7 +812,12 @@ static void a_member_that_is_told_of_its_removal_does_not_count(void **unused)
 	assert_int_equal(net_sent(n, 3, RAFT_APPEND).log_index, 1);
 	net_acknowledge(n, 3, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 1);
-	net_step(n, (struct raft_message){.type = RAFT_APPEND_REPLY, .from = 3, .to = 1, .term = term + 1, .reject = true, .log_index = 1});
+	net_step(n, (struct raft_message){.type = RAFT_APPEND_REPLY,
+					  .from = 3,
+					  .to = 1,
+					  .term = term + 1,
+					  .reject = true,
+					  .log_index = 1});
 	assert_int_equal(net_status(n, 1).term, term); /* nor can it disturb */
 	net_acknowledge(n, 2, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 2);
@@ -803,7 +857,8 @@ static void a_removed_member_that_comes_back_is_taken_in_again(void **unused)
 	net_free(n);
 }
 
-static void reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile(void **unused)
+static void
+reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
@@ -830,7 +885,8 @@ static void the_status_tells_voters_from_learners(void **unused)
 	}
 	assert_false(s.learner || s.joint);
 	assert_int_equal(net_change(n, 1, "23"), 0);
-	assert_int_equal(net_status(n, 1).members_count, 2); /* without itself, and without 4, which is only told that it has to go */
+	/* without itself, and without 4, which is only told that it has to go */
+	assert_int_equal(net_status(n, 1).members_count, 2);
 	assert_int_equal(net_status(n, 1).members[0].id, 2);
 	assert_int_equal(net_status(n, 1).members[1].id, 3);
 	net_free(n);
@@ -861,7 +917,8 @@ int main(void)
 		cmocka_unit_test(a_change_of_the_context_alone_reaches_everybody),
 		cmocka_unit_test(a_change_that_a_new_leader_takes_back_is_out_of_force),
 		cmocka_unit_test(a_restarted_member_has_what_its_log_holds_above_what_it_applied),
-		cmocka_unit_test(a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log),
+		cmocka_unit_test(
+			a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log),
 		cmocka_unit_test(a_learner_receives_the_log_but_does_not_count),
 		cmocka_unit_test(a_learner_confirms_no_read),
 		cmocka_unit_test(a_learner_reads_like_any_follower),
@@ -869,26 +926,33 @@ int main(void)
 		cmocka_unit_test(leadership_is_never_handed_to_a_learner),
 		cmocka_unit_test(the_only_voter_waits_for_leases_only_and_its_learners_follow),
 		cmocka_unit_test(a_member_without_a_configuration_neither_campaigns_nor_votes),
-		cmocka_unit_test(a_member_without_a_configuration_follows_any_leader_and_has_its_configuration),
+		cmocka_unit_test(
+			a_member_without_a_configuration_follows_any_leader_and_has_its_configuration),
 		cmocka_unit_test(a_member_votes_for_a_candidate_that_it_does_not_know),
 		cmocka_unit_test(a_learner_votes_since_it_may_be_a_voter_without_knowing),
 		cmocka_unit_test(a_follower_reads_from_a_leader_that_it_does_not_know),
 		cmocka_unit_test(one_change_at_a_time),
-		cmocka_unit_test(a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term),
-		cmocka_unit_test(two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit),
+		cmocka_unit_test(
+			a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term),
+		cmocka_unit_test(
+			two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit),
 		cmocka_unit_test(a_change_that_breaks_a_rule_is_refused),
 		cmocka_unit_test(a_change_waits_its_turn_like_a_proposal),
 		cmocka_unit_test(a_learner_that_was_never_heard_is_not_promoted),
 		cmocka_unit_test(a_learner_that_fell_silent_is_not_promoted),
 		cmocka_unit_test(a_learner_that_lags_is_not_promoted),
 		cmocka_unit_test(a_promoted_learner_counts_and_can_lead),
-		cmocka_unit_test(a_leader_that_removes_itself_leads_until_that_is_committed_and_hands_over),
+		cmocka_unit_test(
+			a_leader_that_removes_itself_leads_until_that_is_committed_and_hands_over),
 		cmocka_unit_test(a_leader_that_removes_itself_does_not_count_itself),
-		cmocka_unit_test(what_was_proposed_behind_the_leaders_removal_still_reaches_the_others),
+		cmocka_unit_test(
+			what_was_proposed_behind_the_leaders_removal_still_reaches_the_others),
 		cmocka_unit_test(of_two_members_the_leader_may_remove_itself),
-		cmocka_unit_test(of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once),
+		cmocka_unit_test(
+			of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once),
 		cmocka_unit_test(of_two_members_the_leader_removes_one_that_is_gone),
-		cmocka_unit_test(a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be),
+		cmocka_unit_test(
+			a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be),
 		cmocka_unit_test(a_member_that_its_log_leaves_out_does_not_count_its_own_vote),
 		cmocka_unit_test(the_vote_of_a_stranger_does_not_count),
 		cmocka_unit_test(an_append_with_a_configuration_that_is_none_is_dropped),
@@ -900,7 +964,8 @@ int main(void)
 		cmocka_unit_test(a_member_that_is_told_of_its_removal_does_not_count),
 		cmocka_unit_test(a_removed_member_that_is_away_is_given_up),
 		cmocka_unit_test(a_removed_member_that_comes_back_is_taken_in_again),
-		cmocka_unit_test(reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile),
+		cmocka_unit_test(
+			reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile),
 		cmocka_unit_test(the_status_tells_voters_from_learners),
 		cmocka_unit_test(a_new_member_is_missing_from_what_is_stored_everywhere),
 	};

@@ -131,8 +131,10 @@ static void counts_and_sizes_out_of_range_are_refused(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_configuration_is_read_as_it_was_written),     cmocka_unit_test(who_is_in_any_of_the_three_is_a_member),
-		cmocka_unit_test(a_configuration_cut_short_anywhere_is_refused), cmocka_unit_test(what_breaks_a_rule_is_refused),
+		cmocka_unit_test(a_configuration_is_read_as_it_was_written),
+		cmocka_unit_test(who_is_in_any_of_the_three_is_a_member),
+		cmocka_unit_test(a_configuration_cut_short_anywhere_is_refused),
+		cmocka_unit_test(what_breaks_a_rule_is_refused),
 		cmocka_unit_test(counts_and_sizes_out_of_range_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -43,8 +43,11 @@ static int decode(const void *bytes, size_t size, struct raft_message *out)
 	int rc = raft_message_decode((struct span){copy, size}, room, out);
 	if (rc == 0)
 		for (uint32_t i = 0; i < out->entries_count; i++)
-			out->entries[i].size > 0 ? assert_true((const uint8_t *)out->entries[i].data + out->entries[i].size <= copy + size)
-						 : (void)0;
+			out->entries[i].size > 0
+				? assert_true((const uint8_t *)out->entries[i].data +
+						      out->entries[i].size <=
+					      copy + size)
+				: (void)0;
 	free(copy);
 	return rc;
 }
@@ -84,8 +87,12 @@ static void every_type_and_flag_survives_the_wire(void **unused)
 	for (int type = RAFT_PREVOTE; type <= RAFT_LEASE_REPLY; type++) {
 		for (int flags = 0; flags < 4; flags++) {
 			struct writer w = {0};
-			struct raft_message m = {
-				.type = (uint8_t)type, .from = 3, .to = 1, .term = 1, .reject = flags & 1, .transfer = flags & 2};
+			struct raft_message m = {.type = (uint8_t)type,
+						 .from = 3,
+						 .to = 1,
+						 .term = 1,
+						 .reject = flags & 1,
+						 .transfer = flags & 2};
 			struct raft_message out;
 			raft_message_encode(&w, &m);
 			assert_int_equal(decode(w.data, w.size, &out), 0);
@@ -125,7 +132,8 @@ static void what_breaks_the_format_is_refused(void **unused)
 {
 	(void)unused;
 	const uint64_t none = 0, end = UINT64_MAX - 1;
-	const uint32_t many = RAFT_APPEND_ENTRIES_MAX + 1, huge = UINT32_MAX, long_data = RAFT_ENTRY_BYTES_MAX + 1;
+	const uint32_t many = RAFT_APPEND_ENTRIES_MAX + 1, huge = UINT32_MAX,
+		       long_data = RAFT_ENTRY_BYTES_MAX + 1;
 	refuse_with(0, "\0", 1);        /* type 0 */
 	refuse_with(0, "\x0c", 1);      /* a type of the future */
 	refuse_with(0, "\x07", 1);      /* a heartbeat with entries */
@@ -166,7 +174,11 @@ static void the_largest_append_fits_a_frame(void **unused)
 {
 	(void)unused;
 	static char data[RAFT_ENTRY_BYTES_MAX];
-	struct raft_entry e = {.term = 9, .index = 41, .type = RAFT_ENTRY_COMMAND, .size = sizeof(data), .data = data};
+	struct raft_entry e = {.term = 9,
+			       .index = 41,
+			       .type = RAFT_ENTRY_COMMAND,
+			       .size = sizeof(data),
+			       .data = data};
 	struct writer w = {0};
 	struct raft_message m = an_append(&e, 1), out;
 	raft_message_encode(&w, &m);
@@ -178,9 +190,12 @@ static void the_largest_append_fits_a_frame(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_message_is_read_as_it_was_written),          cmocka_unit_test(every_type_and_flag_survives_the_wire),
-		cmocka_unit_test(a_message_cut_short_anywhere_is_refused),      cmocka_unit_test(what_breaks_the_format_is_refused),
-		cmocka_unit_test(garbage_is_refused_or_read_within_its_bounds), cmocka_unit_test(the_largest_append_fits_a_frame),
+		cmocka_unit_test(a_message_is_read_as_it_was_written),
+		cmocka_unit_test(every_type_and_flag_survives_the_wire),
+		cmocka_unit_test(a_message_cut_short_anywhere_is_refused),
+		cmocka_unit_test(what_breaks_the_format_is_refused),
+		cmocka_unit_test(garbage_is_refused_or_read_within_its_bounds),
+		cmocka_unit_test(the_largest_append_fits_a_frame),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,10 +56,13 @@ static void an_election_is_won_by_a_majority_and_lost_when_none_is_left(void **u
 	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, x}, 2), QUORUM_PENDING);
 	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, n}, 2), QUORUM_LOST);
 	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, y, x}, 3), QUORUM_WON);
-	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, n, x}, 3), QUORUM_PENDING);
+	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, n, x}, 3),
+			 QUORUM_PENDING);
 	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, n, n}, 3), QUORUM_LOST);
-	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, y, n, n}, 4), QUORUM_LOST);
-	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, y, n, n, y}, 5), QUORUM_WON);
+	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, y, n, n}, 4),
+			 QUORUM_LOST);
+	assert_int_equal(quorum_count_votes((const enum quorum_vote[]){y, y, n, n, y}, 5),
+			 QUORUM_WON);
 }
 
 int main(void)

@@ -1,8 +1,9 @@
-/* Random histories: messages lost, repeated and reordered, members crashing without what they had not stored, disks that lag; and, in some,
- * members that join, learn, vote and leave, one at a time or several, logs trimmed beyond what others have, and snapshots that are lost, late
- * or come twice. What must hold at every step is asserted by the net itself; here, that reads are never stale and that all ends well once
- * the trouble ends.
- * RAFT_SEEDS=FROM-TO picks seeds; a failure names its seed. */
+/* Random histories: messages lost, repeated and reordered, members crashing without what they had
+ * not stored, disks that lag; and, in some, members that join, learn, vote and leave, one at a time
+ * or several, logs trimmed beyond what others have, and snapshots that are lost, late or come
+ * twice. What must hold at every step is asserted by the net itself; here, that reads are never
+ * stale and that all ends well once the trouble ends. RAFT_SEEDS=FROM-TO picks seeds; a failure
+ * names its seed. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #define STEPS 6000
@@ -22,7 +23,8 @@ static uint64_t reads_served;
 static uint64_t commands;
 static bool changing; /* the membership does, and logs are trimmed as they like */
 static uint64_t leaders, changes, joints, promotions, installs, refused_installs, lost_snapshots;
-static bool asleep[NET_MEMBERS_MAX + 1]; /* its clock stands still: it leads on although others have given it up */
+/* its clock stands still: it leads on although others have given it up */
+static bool asleep[NET_MEMBERS_MAX + 1];
 
 static uint64_t below(uint64_t n)
 {
@@ -122,7 +124,9 @@ static void act_trim(struct net *n, uint64_t id)
 {
 	uint64_t back = below(30), applied = net_at(n, id)->applied;
 	if (net_raft(n, id))
-		net_trim(n, id, changing ? applied - (back < applied ? back : applied) : net_status(n, id).everywhere);
+		net_trim(n, id,
+			 changing ? applied - (back < applied ? back : applied)
+				  : net_status(n, id).everywhere);
 }
 
 /* --- membership --- */
@@ -134,7 +138,8 @@ static void set_out(uint64_t *ids, uint32_t *count, uint64_t id)
 			ids[i--] = ids[--*count];
 }
 
-/* Makes one member a voter, a learner or none. One that has no configuration yet must learn first, or nobody could vote with it. */
+/* Makes one member a voter, a learner or none. One that has no configuration yet must learn first,
+ * or nobody could vote with it. */
 static void put_member(struct net *n, struct raft_members *m, uint64_t id)
 {
 	bool informed = net_raft(n, id) && raft_members_now(net_raft(n, id))->voters_count > 0;
@@ -334,8 +339,9 @@ static void histories(uint32_t members)
 	reads_served = commands = leaders = 0;
 	for (uint64_t seed = from; seed <= to; seed++)
 		one_history(seed, members, 0);
-	fprintf(stderr, "%u members: %llu leaders, %llu commands proposed, %llu reads served\n", members, (unsigned long long)leaders,
-		(unsigned long long)commands, (unsigned long long)reads_served);
+	fprintf(stderr, "%u members: %llu leaders, %llu commands proposed, %llu reads served\n",
+		members, (unsigned long long)leaders, (unsigned long long)commands,
+		(unsigned long long)reads_served);
 	/* The histories were not idle. */
 	assert_true(commands >= to - from && reads_served >= to - from);
 }
@@ -364,15 +370,19 @@ static void random_histories_of_changing_members_keep_every_promise(void **unuse
 	unsigned long long from, to;
 	(void)unused;
 	seeds(&from, &to);
-	leaders = changes = joints = promotions = installs = refused_installs = lost_snapshots = reads_served = commands = 0;
+	leaders = changes = joints = promotions = installs = refused_installs = lost_snapshots =
+		reads_served = commands = 0;
 	for (uint64_t seed = from; seed <= to; seed++)
 		one_history(seed, 1 + (uint32_t)(seed % 5), 1 + (uint32_t)(seed / 5 % 2));
 	fprintf(stderr,
-		"changing members: %llu leaders, %llu commands, %llu reads, %llu changes (%llu joint, %llu promotions), %llu installs, "
+		"changing members: %llu leaders, %llu commands, %llu reads, %llu changes (%llu "
+		"joint, %llu promotions), %llu installs, "
 		"%llu not needed, %llu lost\n",
-		(unsigned long long)leaders, (unsigned long long)commands, (unsigned long long)reads_served, (unsigned long long)changes,
-		(unsigned long long)joints, (unsigned long long)promotions, (unsigned long long)installs,
-		(unsigned long long)refused_installs, (unsigned long long)lost_snapshots);
+		(unsigned long long)leaders, (unsigned long long)commands,
+		(unsigned long long)reads_served, (unsigned long long)changes,
+		(unsigned long long)joints, (unsigned long long)promotions,
+		(unsigned long long)installs, (unsigned long long)refused_installs,
+		(unsigned long long)lost_snapshots);
 	/* The histories were not idle. */
 	uint64_t rounds = to - from;
 	assert_true(commands >= rounds && reads_served >= rounds && changes >= rounds);
@@ -383,18 +393,23 @@ static int name_the_seed(void **unused)
 {
 	(void)unused;
 	if (!finished)
-		fprintf(stderr, "failed with seed %llu: RAFT_SEEDS=%llu-%llu repeats it\n", (unsigned long long)seed_now,
-			(unsigned long long)seed_now, (unsigned long long)seed_now);
+		fprintf(stderr, "failed with seed %llu: RAFT_SEEDS=%llu-%llu repeats it\n",
+			(unsigned long long)seed_now, (unsigned long long)seed_now,
+			(unsigned long long)seed_now);
 	return 0;
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_teardown(random_histories_of_one_member_keep_every_promise, name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_three_members_keep_every_promise, name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_five_members_keep_every_promise, name_the_seed),
-		cmocka_unit_test_teardown(random_histories_of_changing_members_keep_every_promise, name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_one_member_keep_every_promise,
+					  name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_three_members_keep_every_promise,
+					  name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_five_members_keep_every_promise,
+					  name_the_seed),
+		cmocka_unit_test_teardown(random_histories_of_changing_members_keep_every_promise,
+					  name_the_seed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,9 +1,15 @@
-/* Linearizable reads: 6.4 of the dissertation; what acknowledges a round and what does not, etcd #20418. */
+/* Linearizable reads: 6.4 of the dissertation; what acknowledges a round and what does not, etcd
+ * #20418. */
 #include "tests/unit/fixtures/raft_net.h"
 
 static struct raft_message heartbeat_reply(uint64_t from, uint64_t term, uint64_t round)
 {
-	return (struct raft_message){.type = RAFT_HEARTBEAT_REPLY, .from = from, .to = 1, .term = term, .round = round, .log_index = 1};
+	return (struct raft_message){.type = RAFT_HEARTBEAT_REPLY,
+				     .from = from,
+				     .to = 1,
+				     .term = term,
+				     .round = round,
+				     .log_index = 1};
 }
 
 /* Member 1 leads and has committed in its term; nothing is on the wire. */
@@ -186,9 +192,14 @@ static void a_question_needs_no_round_only_if_asker_and_leader_are_a_majority(vo
 	(void)unused;
 	for (uint32_t count = 2; count <= 5; count++) {
 		struct net *n = net_new(count, 1);
-		struct raft_message question = {.type = RAFT_READ_INDEX, .from = 2, .to = 1, .term = net_lead_alone(n), .round = 7};
+		struct raft_message question = {.type = RAFT_READ_INDEX,
+						.from = 2,
+						.to = 1,
+						.term = net_lead_alone(n),
+						.round = 7};
 		net_step(n, question);
-		assert_int_equal(net_sent(n, 2, RAFT_READ_INDEX_REPLY).round, 0); /* nothing of its term is committed */
+		/* nothing of its term is committed */
+		assert_int_equal(net_sent(n, 2, RAFT_READ_INDEX_REPLY).round, 0);
 		for (uint64_t id = 2; id <= count; id++)
 			net_acknowledge(n, id, question.term, 1);
 		net_step(n, question);
@@ -218,7 +229,12 @@ static void an_answer_to_an_earlier_question_serves_only_the_reads_it_was_asked_
 	struct net *n = net_new(3, 1);
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
 	uint64_t first = net_read(n, 1), second = net_read(n, 1);
-	struct raft_message m = {.type = RAFT_READ_INDEX_REPLY, .from = 2, .to = 1, .term = 1, .round = first, .log_index = 5};
+	struct raft_message m = {.type = RAFT_READ_INDEX_REPLY,
+				 .from = 2,
+				 .to = 1,
+				 .term = 1,
+				 .round = first,
+				 .log_index = 5};
 	net_step(n, m);
 	assert_int_equal(net_at(n, 1)->read_ticket, first);
 	net_step(n, m);
@@ -241,11 +257,20 @@ static void an_answer_of_an_earlier_run_proves_nothing(void **unused)
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
 	uint64_t ticket = net_read(n, 1);
 	assert_true(ticket > old);
-	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .from = 2, .to = 1, .term = 1, .round = old, .log_index = 1});
+	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+					  .from = 2,
+					  .to = 1,
+					  .term = 1,
+					  .round = old,
+					  .log_index = 1});
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
 	/* Nor does one for a ticket that was never given out. */
-	net_step(n,
-		 (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .from = 2, .to = 1, .term = 1, .round = ticket + 9, .log_index = 1});
+	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+					  .from = 2,
+					  .to = 1,
+					  .term = 1,
+					  .round = ticket + 9,
+					  .log_index = 1});
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
 	net_free(n);
 }
@@ -297,7 +322,8 @@ static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void 
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
 	net_isolate(n, 1, true);
-	for (uint64_t end = n->now_ms + 2500; n->now_ms < end;) { /* 1 is stopped: no ticks, no messages */
+	/* 1 is stopped: no ticks, no messages */
+	for (uint64_t end = n->now_ms + 2500; n->now_ms < end;) {
 		n->now_ms += 10;
 		net_tick_one(n, 2);
 		net_tick_one(n, 3);
@@ -332,7 +358,12 @@ static void a_forgotten_read_is_not_asked_for_any_more(void **unused)
 		net_tick_one(n, 1);
 	}
 	assert_int_equal(n->wire.count, 0);
-	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .from = 2, .to = 1, .term = 1, .round = ticket, .log_index = 1});
+	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+					  .from = 2,
+					  .to = 1,
+					  .term = 1,
+					  .round = ticket,
+					  .log_index = 1});
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
 	net_free(n);
 }
@@ -354,7 +385,8 @@ static void an_idle_follower_asks_nothing(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_read_on_the_leader_waits_for_a_majority_to_confirm_that_it_leads),
+		cmocka_unit_test(
+			a_read_on_the_leader_waits_for_a_majority_to_confirm_that_it_leads),
 		cmocka_unit_test(a_read_in_a_cluster_of_one_is_confirmed_at_once),
 		cmocka_unit_test(an_acknowledgement_of_an_earlier_round_proves_nothing),
 		cmocka_unit_test(an_acknowledgement_of_an_earlier_term_proves_nothing),
@@ -366,7 +398,8 @@ int main(void)
 		cmocka_unit_test(a_follower_asks_the_leader),
 		cmocka_unit_test(a_question_needs_no_round_only_if_asker_and_leader_are_a_majority),
 		cmocka_unit_test(a_follower_asks_once_for_all_reads_of_a_drain),
-		cmocka_unit_test(an_answer_to_an_earlier_question_serves_only_the_reads_it_was_asked_for),
+		cmocka_unit_test(
+			an_answer_to_an_earlier_question_serves_only_the_reads_it_was_asked_for),
 		cmocka_unit_test(an_answer_of_an_earlier_run_proves_nothing),
 		cmocka_unit_test(a_lost_question_is_asked_again_after_a_heartbeats_time),
 		cmocka_unit_test(a_read_outlives_the_leader_it_was_asked_of),

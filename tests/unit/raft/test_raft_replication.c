@@ -79,7 +79,8 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	struct net *n = net_new(3, 1);
 	uint64_t term = net_lead_alone(n);
 	assert_int_equal(net_propose(n, 1, "x"), 0);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND).type, RAFT_APPEND); /* sent while its own sync runs */
+	/* sent while its own sync runs */
+	assert_int_equal(net_sent(n, 2, RAFT_APPEND).type, RAFT_APPEND);
 	net_acknowledge(n, 2, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 1);
 	net_store(n, 1);
@@ -87,7 +88,8 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	net_free(n);
 }
 
-static void others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later(void **unused)
+static void
+others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
@@ -120,8 +122,14 @@ static void an_append_is_acknowledged_only_once_it_is_stored(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	const struct raft_entry e = {.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
-	net_step(n, (struct raft_message){.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .entries = &e, .entries_count = 1});
+	const struct raft_entry e = {
+		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
+	net_step(n, (struct raft_message){.type = RAFT_APPEND,
+					  .from = 2,
+					  .to = 1,
+					  .term = 1,
+					  .entries = &e,
+					  .entries_count = 1});
 	assert_int_equal(n->wire.count, 0);
 	net_store(n, 1);
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 1);
@@ -132,7 +140,8 @@ static void a_heartbeat_is_acknowledged_without_waiting_for_the_disk(void **unus
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .round = 7});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .round = 7});
 	assert_non_null(net_at(n, 1)->saves);
 	assert_int_equal(net_sent(n, 2, RAFT_HEARTBEAT_REPLY).round, 7);
 	net_free(n);
@@ -142,8 +151,15 @@ static void an_entry_is_applied_only_once_it_is_stored_here(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	const struct raft_entry e = {.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
-	struct raft_message m = {.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .commit = 1, .entries = &e, .entries_count = 1};
+	const struct raft_entry e = {
+		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 1, .data = "x"};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 1,
+				 .commit = 1,
+				 .entries = &e,
+				 .entries_count = 1};
 	net_step(n, m);
 	assert_int_equal(net_status(n, 1).commit, 1);
 	assert_int_equal(net_at(n, 1)->applied, 0);
@@ -158,14 +174,24 @@ static void an_append_that_does_not_follow_on_is_refused_with_a_hint(void **unus
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "11133", 3);
 	/* A gap: the log is too short. */
-	net_step(n, (struct raft_message){.type = RAFT_APPEND, .from = 2, .to = 1, .term = 4, .log_index = 9, .log_term = 4});
+	net_step(n, (struct raft_message){.type = RAFT_APPEND,
+					  .from = 2,
+					  .to = 1,
+					  .term = 4,
+					  .log_index = 9,
+					  .log_term = 4});
 	struct raft_message m = net_sent(n, 2, RAFT_APPEND_REPLY);
 	assert_true(m.reject);
 	assert_int_equal(m.log_index, 9);
 	assert_int_equal(m.hint_index, 5);
 	assert_int_equal(m.hint_term, 3);
 	/* Another term there: nothing of a later term can match. */
-	net_step(n, (struct raft_message){.type = RAFT_APPEND, .from = 2, .to = 1, .term = 4, .log_index = 5, .log_term = 2});
+	net_step(n, (struct raft_message){.type = RAFT_APPEND,
+					  .from = 2,
+					  .to = 1,
+					  .term = 4,
+					  .log_index = 5,
+					  .log_term = 2});
 	m = net_sent(n, 2, RAFT_APPEND_REPLY);
 	assert_int_equal(m.log_index, 5);
 	assert_int_equal(m.hint_index, 3);
@@ -180,8 +206,14 @@ static void a_conflicting_tail_is_replaced(void **unused)
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "1122", 2);
 	const struct raft_entry e[] = {{.term = 1, .index = 2}, {.term = 3, .index = 3}};
-	struct raft_message m = {
-		.type = RAFT_APPEND, .from = 2, .to = 1, .term = 3, .log_index = 1, .log_term = 1, .entries = e, .entries_count = 2};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 3,
+				 .log_index = 1,
+				 .log_term = 1,
+				 .entries = e,
+				 .entries_count = 2};
 	net_step(n, m);
 	assert_int_equal(net_status(n, 1).log_last, 3);
 	assert_int_equal(raft_term_at(net_raft(n, 1), 3), 3);
@@ -198,8 +230,14 @@ static void a_delayed_append_does_not_cut_off_what_came_after_it(void **unused)
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "1111", 1);
 	const struct raft_entry e = {.term = 1, .index = 2};
-	struct raft_message m = {
-		.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .log_index = 1, .log_term = 1, .entries = &e, .entries_count = 1};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 1,
+				 .log_index = 1,
+				 .log_term = 1,
+				 .entries = &e,
+				 .entries_count = 1};
 	net_step(n, m);
 	assert_int_equal(net_status(n, 1).log_last, 4);
 	net_store(n, 1);
@@ -212,10 +250,18 @@ static void an_append_that_reaches_back_behind_the_commit_index_still_brings_its
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "111", 1);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .commit = 3});
-	const struct raft_entry e[] = {{.term = 1, .index = 2}, {.term = 1, .index = 3}, {.term = 1, .index = 4}};
-	struct raft_message m = {
-		.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .log_index = 1, .log_term = 1, .entries = e, .entries_count = 3};
+	net_step(n, (struct raft_message){
+			    .type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1, .commit = 3});
+	const struct raft_entry e[] = {
+		{.term = 1, .index = 2}, {.term = 1, .index = 3}, {.term = 1, .index = 4}};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 1,
+				 .log_index = 1,
+				 .log_term = 1,
+				 .entries = e,
+				 .entries_count = 3};
 	net_step(n, m);
 	net_store(n, 1);
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 4);
@@ -231,7 +277,13 @@ static void a_follower_commits_no_further_than_an_append_proves_to_match(void **
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "1222", 2);
-	struct raft_message m = {.type = RAFT_APPEND, .from = 2, .to = 1, .term = 3, .log_index = 1, .log_term = 1, .commit = 4};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 3,
+				 .log_index = 1,
+				 .log_term = 1,
+				 .commit = 4};
 	net_step(n, m);
 	assert_int_equal(net_status(n, 1).commit, 1);
 	net_free(n);
@@ -246,7 +298,12 @@ static void entries_that_do_not_follow_each_other_are_dropped(void **unused)
 	const struct raft_entry future[] = {{.term = 9, .index = 1}, {.term = 9, .index = 2}};
 	const struct raft_entry *bad[] = {gap, falling, future};
 	for (int i = 0; i < 3; i++) {
-		struct raft_message m = {.type = RAFT_APPEND, .from = 2, .to = 1, .term = 2, .entries = bad[i], .entries_count = 2};
+		struct raft_message m = {.type = RAFT_APPEND,
+					 .from = 2,
+					 .to = 1,
+					 .term = 2,
+					 .entries = bad[i],
+					 .entries_count = 2};
 		raft_step(net_raft(n, 1), &m);
 		assert_int_equal(net_status(n, 1).log_last, 0);
 	}
@@ -257,8 +314,9 @@ static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **u
 {
 	(void)unused;
 	/* Figure 3.6: followers that lack entries, have others, or both. */
-	const char *const leader = "1114455666", *const others[] = {"111445566",    "1114",    "11144556666",
-								    "111445566677", "1114444", "11122233333"};
+	const char *const leader = "1114455666", *const others[] = {"111445566",   "1114",
+								    "11144556666", "111445566677",
+								    "1114444",     "11122233333"};
 	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
 		struct net *n = net_new(3, i + 1);
 		net_give_log(n, 1, leader, 7);
@@ -292,7 +350,7 @@ static void a_leader_sends_ahead_of_acknowledgements_up_to_its_limit(void **unus
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(net_propose(n, 1, "x"), 0);
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND).log_index, 4); /* the fourth */
-	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0);      /* still probed, one at a time */
+	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0); /* still probed, one at a time */
 	net_acknowledge(n, 2, term, 3);
 	struct raft_message m = net_sent(n, 2, RAFT_APPEND);
 	assert_int_equal(m.log_index, 5);
@@ -531,9 +589,15 @@ static void a_save_that_was_overwritten_proves_nothing_about_what_replaced_it(vo
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	const struct raft_entry old[] = {{.term = 1, .index = 1}, {.term = 1, .index = 2}, {.term = 1, .index = 3}};
+	const struct raft_entry old[] = {
+		{.term = 1, .index = 1}, {.term = 1, .index = 2}, {.term = 1, .index = 3}};
 	const struct raft_entry new[] = {{.term = 2, .index = 2}, {.term = 2, .index = 3}};
-	net_step(n, (struct raft_message){.type = RAFT_APPEND, .from = 2, .to = 1, .term = 1, .entries = old, .entries_count = 3});
+	net_step(n, (struct raft_message){.type = RAFT_APPEND,
+					  .from = 2,
+					  .to = 1,
+					  .term = 1,
+					  .entries = old,
+					  .entries_count = 3});
 	net_step(n, (struct raft_message){.type = RAFT_APPEND,
 					  .from = 3,
 					  .to = 1,
@@ -561,7 +625,8 @@ static void a_restarted_member_lists_what_was_not_applied_and_nothing_twice(void
 	net_at(n, 1)->applied = 3; /* what its store had kept */
 	net_start(n, 1);
 	net_run(n, 100);
-	assert_int_equal(net_at(n, 1)->applied, 7); /* two no-ops, five commands; the net checks that each comes once */
+	/* two no-ops, five commands; the net checks that each comes once */
+	assert_int_equal(net_at(n, 1)->applied, 7);
 	net_free(n);
 }
 
@@ -583,7 +648,10 @@ static void a_log_that_does_not_follow_on_is_refused_at_restore(void **unused)
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 12, .term = 2}), -EINVAL);
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 1}), -EINVAL);
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 6}), -EINVAL);
-	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 2, .type = RAFT_ENTRY_CONFIG}), -EINVAL);
+	assert_int_equal(
+		raft_restore(
+			r, &(struct raft_entry){.index = 11, .term = 2, .type = RAFT_ENTRY_CONFIG}),
+		-EINVAL);
 	assert_int_equal(raft_restore(r, &(struct raft_entry){.index = 11, .term = 2}), 0);
 	assert_int_equal(raft_term_at(r, 10), 2);
 	raft_free(r);
@@ -598,7 +666,8 @@ int main(void)
 		cmocka_unit_test(a_new_leader_appends_a_no_op),
 		cmocka_unit_test(an_entry_is_committed_once_a_majority_has_it_on_disk),
 		cmocka_unit_test(a_leader_counts_itself_only_up_to_what_it_has_stored),
-		cmocka_unit_test(others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later),
+		cmocka_unit_test(
+			others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later),
 		cmocka_unit_test(a_leader_commits_only_entries_of_its_own_term_by_counting),
 		cmocka_unit_test(an_append_is_acknowledged_only_once_it_is_stored),
 		cmocka_unit_test(a_heartbeat_is_acknowledged_without_waiting_for_the_disk),
@@ -606,7 +675,8 @@ int main(void)
 		cmocka_unit_test(an_append_that_does_not_follow_on_is_refused_with_a_hint),
 		cmocka_unit_test(a_conflicting_tail_is_replaced),
 		cmocka_unit_test(a_delayed_append_does_not_cut_off_what_came_after_it),
-		cmocka_unit_test(an_append_that_reaches_back_behind_the_commit_index_still_brings_its_news),
+		cmocka_unit_test(
+			an_append_that_reaches_back_behind_the_commit_index_still_brings_its_news),
 		cmocka_unit_test(a_follower_commits_no_further_than_an_append_proves_to_match),
 		cmocka_unit_test(entries_that_do_not_follow_each_other_are_dropped),
 		cmocka_unit_test(logs_that_diverged_agree_after_backing_off_a_term_at_a_time),
@@ -614,13 +684,16 @@ int main(void)
 		cmocka_unit_test(an_append_holds_about_as_many_bytes_as_a_frame_may),
 		cmocka_unit_test(a_leader_sends_ahead_only_as_many_bytes_as_the_transport_queues),
 		cmocka_unit_test(a_lost_append_is_sent_again_when_the_next_heartbeat_is_answered),
-		cmocka_unit_test(a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again),
+		cmocka_unit_test(
+			a_lost_acknowledgement_is_asked_for_without_sending_the_entries_again),
 		cmocka_unit_test(appends_that_wait_for_a_slow_disk_are_not_sent_again),
 		cmocka_unit_test(a_follower_that_lost_what_it_had_not_stored_gets_it_again),
 		cmocka_unit_test(followers_learn_of_a_commit_without_waiting_for_a_heartbeat),
 		cmocka_unit_test(a_heartbeat_names_no_commit_index_beyond_what_its_receiver_has),
-		cmocka_unit_test(proposals_over_the_uncommitted_limit_are_refused_until_some_commit),
-		cmocka_unit_test(entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behind),
+		cmocka_unit_test(
+			proposals_over_the_uncommitted_limit_are_refused_until_some_commit),
+		cmocka_unit_test(
+			entries_older_than_the_cache_are_fetched_for_a_follower_that_is_behind),
 		cmocka_unit_test(a_fetch_that_finds_nothing_is_asked_again),
 		cmocka_unit_test(all_members_learn_what_is_stored_everywhere),
 		cmocka_unit_test(a_save_that_was_overwritten_proves_nothing_about_what_replaced_it),

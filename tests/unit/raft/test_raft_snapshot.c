@@ -1,5 +1,6 @@
-/* Members whose entries have left the log: chapter 5 of the dissertation, as far as it concerns the core. The snapshot itself is the driver's;
- * here it is no more than an index, a term and a configuration. */
+/* Members whose entries have left the log: chapter 5 of the dissertation, as far as it concerns the
+ * core. The snapshot itself is the driver's; here it is no more than an index, a term and a
+ * configuration. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static void commit_some(struct net *n, uint64_t leader, int count)
@@ -10,7 +11,8 @@ static void commit_some(struct net *n, uint64_t leader, int count)
 	}
 }
 
-/* 1 leads; 3 was away while ten entries were committed, and they have left the log of both others. */
+/* 1 leads; 3 was away while ten entries were committed, and they have left the log of both
+ * others. */
 static struct net *three_left_behind(void)
 {
 	struct net *n = net_new(3, 1);
@@ -91,7 +93,8 @@ static void a_member_that_needs_a_snapshot_is_sent_heartbeats_but_no_entries(voi
 	net_tick_one(n, 1);
 	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0);
 	assert_int_equal(net_sent(n, 3, RAFT_HEARTBEAT).type, RAFT_HEARTBEAT);
-	assert_true(net_sent(n, 3, RAFT_HEARTBEAT).commit <= last); /* it may not commit what it has not got */
+	/* it may not commit what it has not got */
+	assert_true(net_sent(n, 3, RAFT_HEARTBEAT).commit <= last);
 	run_without_snapshots(n, 3000);
 	assert_int_equal(net_status(n, 3).leader, 1);
 	assert_int_equal(net_leader(n), 1);
@@ -158,8 +161,10 @@ static void an_attempt_that_is_over_is_probed_from_the_end_of_the_log(void **unu
 	net_free(n);
 }
 
-/* etcd-io/raft #110: with the acknowledgement of the snapshot, not with the driver's word that it is over. */
-static void a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over(void **unused)
+/* etcd-io/raft #110: with the acknowledgement of the snapshot, not with the driver's word that it
+ * is over. */
+static void
+a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over(void **unused)
 {
 	(void)unused;
 	struct net *n = three_needs_a_snapshot();
@@ -273,12 +278,14 @@ static void entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_need
 
 /* --- the follower --- */
 
-/* Member 1 holds "1122" of terms, of which two are committed, follows 2 in term 3, and has nothing unsaved. */
+/* Member 1 holds "1122" of terms, of which two are committed, follows 2 in term 3, and has nothing
+ * unsaved. */
 static struct net *a_follower(void)
 {
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "1122", 2);
-	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 3, .commit = 2});
+	net_step(n, (struct raft_message){
+			    .type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 3, .commit = 2});
 	net_store(n, 1);
 	net_clear(n);
 	return n;
@@ -389,8 +396,14 @@ static void saves_that_were_under_way_say_nothing_about_the_new_log(void **unuse
 	struct raft_entry e[8];
 	for (uint64_t i = 0; i < 8; i++)
 		e[i] = (struct raft_entry){.term = 2, .index = 5 + i};
-	struct raft_message m = {
-		.type = RAFT_APPEND, .from = 2, .to = 1, .term = 3, .log_index = 4, .log_term = 2, .entries = e, .entries_count = 8};
+	struct raft_message m = {.type = RAFT_APPEND,
+				 .from = 2,
+				 .to = 1,
+				 .term = 3,
+				 .log_index = 4,
+				 .log_term = 2,
+				 .entries = e,
+				 .entries_count = 8};
 	net_step(n, m); /* up to 12, in a save that is under way */
 	assert_int_equal(net_status(n, 1).log_last, 12);
 	assert_int_equal(install(n, 9, 3, "123"), 0);
@@ -417,8 +430,14 @@ static void acknowledgements_that_waited_are_withdrawn_with_the_log(void **unuse
 	(void)unused;
 	struct net *n = a_follower();
 	const struct raft_entry e = {.term = 2, .index = 5};
-	const struct raft_message m = {
-		.type = RAFT_APPEND, .from = 2, .to = 1, .term = 3, .log_index = 4, .log_term = 2, .entries = &e, .entries_count = 1};
+	const struct raft_message m = {.type = RAFT_APPEND,
+				       .from = 2,
+				       .to = 1,
+				       .term = 3,
+				       .log_index = 4,
+				       .log_term = 2,
+				       .entries = &e,
+				       .entries_count = 1};
 	raft_step(net_raft(n, 1), &m);
 	assert_int_equal(install(n, 3, 3, "123"), 0);
 	net_pump(n, net_at(n, 1));
@@ -526,14 +545,18 @@ static void a_candidate_that_takes_one_follows(void **unused)
 		n->now_ms += 1000;
 		net_tick_one(n, 1);
 		if (!pre)
-			net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY, .from = 2, .to = 1, .term = 1});
+			net_step(n, (struct raft_message){.type = RAFT_PREVOTE_REPLY,
+							  .from = 2,
+							  .to = 1,
+							  .term = 1});
 		net_store(n, 1);
 		assert_int_equal(net_status(n, 1).role, pre ? RAFT_PRECANDIDATE : RAFT_CANDIDATE);
 		assert_int_equal(install(n, 9, 1, "123"), 0);
 		assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
 		net_pump(n, net_at(n, 1));
 		/* A vote for the log that it had is no vote for this one. */
-		net_step(n, (struct raft_message){.type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = 1});
+		net_step(n, (struct raft_message){
+				    .type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = 1});
 		assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
 		net_free(n);
 	}
@@ -559,7 +582,11 @@ static void configurations_of_the_old_log_are_gone_with_it(void **unused)
 	struct writer w = {0};
 	const struct raft_members members = net_members("12345");
 	raft_members_encode(&w, &members);
-	const struct raft_entry e = {.term = 3, .index = 5, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)w.size, .data = w.data};
+	const struct raft_entry e = {.term = 3,
+				     .index = 5,
+				     .type = RAFT_ENTRY_CONFIG,
+				     .size = (uint32_t)w.size,
+				     .data = w.data};
 	net_step(n, (struct raft_message){.type = RAFT_APPEND,
 					  .from = 2,
 					  .to = 1,
@@ -593,7 +620,12 @@ static void a_read_that_waited_is_answered_after_it(void **unused)
 	uint64_t ticket = net_read(n, 1);
 	assert_int_equal(install(n, 9, 3, "123"), 0);
 	net_pump(n, net_at(n, 1));
-	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY, .from = 2, .to = 1, .term = 3, .round = ticket, .log_index = 8});
+	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
+					  .from = 2,
+					  .to = 1,
+					  .term = 3,
+					  .round = ticket,
+					  .log_index = 8});
 	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
 	assert_int_equal(net_at(n, 1)->read_index, 8);
 	net_free(n);
@@ -683,15 +715,19 @@ int main(void)
 		cmocka_unit_test(with_its_snapshot_it_catches_up),
 		cmocka_unit_test(an_attempt_that_failed_is_followed_by_another),
 		cmocka_unit_test(an_attempt_that_is_over_is_probed_from_the_end_of_the_log),
-		cmocka_unit_test(a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over),
-		cmocka_unit_test(one_that_falls_behind_again_waits_for_the_end_of_the_first_attempt),
+		cmocka_unit_test(
+			a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over),
+		cmocka_unit_test(
+			one_that_falls_behind_again_waits_for_the_end_of_the_first_attempt),
 		cmocka_unit_test(a_snapshot_that_is_too_old_by_now_is_followed_by_another),
 		cmocka_unit_test(a_new_leader_asks_for_its_own),
-		cmocka_unit_test(entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_needed),
+		cmocka_unit_test(
+			entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_needed),
 		cmocka_unit_test(the_log_begins_anew_behind_a_snapshot),
 		cmocka_unit_test(the_leader_is_told_only_once_the_snapshot_is_stored),
 		cmocka_unit_test(entries_that_come_at_once_behind_it_are_part_of_the_same_save),
-		cmocka_unit_test(a_crash_before_it_is_stored_leaves_the_old_log_and_after_it_the_new),
+		cmocka_unit_test(
+			a_crash_before_it_is_stored_leaves_the_old_log_and_after_it_the_new),
 		cmocka_unit_test(saves_that_were_under_way_say_nothing_about_the_new_log),
 		cmocka_unit_test(acknowledgements_that_waited_are_withdrawn_with_the_log),
 		cmocka_unit_test(a_snapshot_of_a_later_term_brings_its_term),

@@ -144,14 +144,16 @@ static void a_leader_told_to_step_down_follows_nobody(void **unused)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(leadership_moves_to_the_member_named_without_waiting_for_a_timeout),
+		cmocka_unit_test(
+			leadership_moves_to_the_member_named_without_waiting_for_a_timeout),
 		cmocka_unit_test(with_nobody_named_it_moves_to_the_most_caught_up_member),
 		cmocka_unit_test(a_member_that_lags_is_brought_up_to_date_first),
 		cmocka_unit_test(a_leader_that_hands_over_takes_no_proposals),
 		cmocka_unit_test(a_hand_over_is_given_up_after_an_election_timeout),
 		cmocka_unit_test(a_lost_word_to_campaign_is_said_again),
 		cmocka_unit_test(there_must_be_somebody_to_hand_over_to),
-		cmocka_unit_test(a_member_told_to_campaign_asks_no_pre_votes_and_overrides_the_lease),
+		cmocka_unit_test(
+			a_member_told_to_campaign_asks_no_pre_votes_and_overrides_the_lease),
 		cmocka_unit_test(a_late_word_to_campaign_is_ignored),
 		cmocka_unit_test(a_leader_told_to_step_down_follows_nobody),
 	};

@@ -51,7 +51,10 @@ static void a_later_hard_state_replaces_an_earlier_one(void **state)
 	struct fixture *f = *state;
 	fixture_must_open(f);
 	for (uint64_t term = 1; term <= 500; term++)
-		assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = term, .vote = term % 3}, NULL, 0), 0);
+		assert_int_equal(wal_save(f->wal,
+					  &(struct raft_hard_state){.term = term, .vote = term % 3},
+					  NULL, 0),
+				 0);
 	fixture_reopen(f);
 	assert_int_equal(wal_hard_state(f->wal).term, 500);
 	assert_int_equal(wal_hard_state(f->wal).vote, 500 % 3);
@@ -78,7 +81,8 @@ static void one_save_may_replace_what_it_holds_itself(void **state)
 	struct fixture *f = *state;
 	uint8_t room[4][16];
 	fixture_must_open(f);
-	struct raft_entry e[] = {fixture_entry(1, 1, room[0], 16), fixture_entry(2, 1, room[1], 16), fixture_entry(1, 2, room[2], 16),
+	struct raft_entry e[] = {fixture_entry(1, 1, room[0], 16), fixture_entry(2, 1, room[1], 16),
+				 fixture_entry(1, 2, room[2], 16),
 				 fixture_entry(2, 2, room[3], 16)};
 	assert_int_equal(wal_save(f->wal, NULL, e, 4), 0);
 	fixture_must_read(f, 1, 3, 2);
@@ -148,7 +152,8 @@ static void entries_full_of_zeros_survive_like_any_other(void **state)
 	struct fixture *f = *state;
 	uint32_t size = 5000;
 	void *zeros = calloc(1, size);
-	struct raft_entry e = {.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = size, .data = zeros};
+	struct raft_entry e = {
+		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = size, .data = zeros};
 	fixture_must_open(f);
 	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
 	assert_int_equal(wal_read(f->wal, 1, 2, 100, check_zeros, &size), 0);
@@ -162,7 +167,10 @@ static void trimming_drops_whole_segments_and_remembers_the_term_before(void **s
 	struct fixture *f = *state;
 	char names[64][64];
 	fixture_must_open(f);
-	assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = 7, .vote = 3, .commit = 0}, NULL, 0), 0);
+	assert_int_equal(wal_save(f->wal,
+				  &(struct raft_hard_state){.term = 7, .vote = 3, .commit = 0},
+				  NULL, 0),
+			 0);
 	for (uint64_t i = 1; i <= 100; i++)
 		fixture_save(f, i, i, 1000);
 	uint64_t before = wal_bytes(f->wal);
@@ -171,8 +179,10 @@ static void trimming_drops_whole_segments_and_remembers_the_term_before(void **s
 	assert_in_range(first, 45, 60);
 	assert_int_equal(wal_base_term(f->wal), first - 1);
 	assert_true(wal_bytes(f->wal) < before);
-	assert_int_equal(wal_bytes(f->wal), (uint64_t)fixture_segments(f, names, 64) * SMALL_SEGMENT);
-	assert_int_equal(wal_read(f->wal, first - 1, first, 100, fixture_check_entry, NULL), -ERANGE);
+	assert_int_equal(wal_bytes(f->wal),
+			 (uint64_t)fixture_segments(f, names, 64) * SMALL_SEGMENT);
+	assert_int_equal(wal_read(f->wal, first - 1, first, 100, fixture_check_entry, NULL),
+			 -ERANGE);
 	fixture_must_read(f, first, 101, 0);
 	fixture_reopen(f);
 	assert_int_equal(wal_first(f->wal), first);
@@ -255,7 +265,8 @@ static void a_trim_that_was_cut_short_is_ended_at_the_next_start(void **state)
 		fixture_save(f, i, 2, 1000);
 	int before = fixture_segments(f, names, 64);
 	fixture_close(f);
-	/* What is left begins behind entry 30, which a later segment replaced: those in between were to go, too. */
+	/* What is left begins behind entry 30, which a later segment replaced: those in between
+	 * were to go, too. */
 	uint64_t begins = 0;
 	for (int i = 0; begins <= 30; i++) {
 		assert_true(i + 1 < before);

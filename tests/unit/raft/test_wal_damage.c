@@ -88,7 +88,8 @@ static void a_frame_torn_at_any_byte_is_cut_and_what_was_before_survives(void **
 		memcpy(torn, t.data, cut);
 		memset(torn + cut, 0, t.size - cut);
 		store(t.path, torn, t.size);
-		/* Only padding and the end mark are missing: then the entry is there, and may stay. */
+		/* Only padding and the end mark are missing: then the entry is there, and may
+		 * stay. */
 		fixture_must_open(f);
 		assert_in_range(wal_last(f->wal), 2, cut < payload_end ? 2 : 3);
 		fixture_must_read(f, 1, 3, 1);
@@ -131,7 +132,8 @@ static void a_torn_frame_full_of_zeros_is_told_from_a_damaged_one(void **state)
 {
 	struct fixture *f = *state;
 	void *zeros = calloc(1, 3000);
-	struct raft_entry e = {.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3000, .data = zeros};
+	struct raft_entry e = {
+		.term = 1, .index = 2, .type = RAFT_ENTRY_COMMAND, .size = 3000, .data = zeros};
 	fixture_must_open(f);
 	fixture_save(f, 1, 1, 100);
 	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
@@ -151,7 +153,8 @@ static void a_torn_frame_full_of_zeros_is_told_from_a_damaged_one(void **state)
 	free(zeros);
 }
 
-/* Flips one bit every `step` bytes of [from, to), each time in a fresh copy; `survives` tells what may be held if it opens. */
+/* Flips one bit every `step` bytes of [from, to), each time in a fresh copy; `survives` tells what
+ * may be held if it opens. */
 static void flip_bits(struct fixture *f, struct tail *t, size_t from, size_t to, size_t step)
 {
 	for (size_t at = from; at < to; at += step) {
@@ -167,7 +170,8 @@ static void a_flipped_bit_in_an_earlier_frame_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct tail t = write_log(f, (const uint32_t[]){104, 700, 900}, 3);
-	/* Entry 1: a head of 40 bytes, a record head of 24, 104 bytes; the frame before it is the segment's state. */
+	/* Entry 1: a head of 40 bytes, a record head of 24, 104 bytes; the frame before it is the
+	 * segment's state. */
 	flip_bits(f, &t, 4096, 4096 + 40 + 48, 3);
 	size_t entry1 = 4096 + 128;
 	assert_memory_equal(t.data + entry1, "wFRM", 4);
@@ -309,7 +313,8 @@ static void a_missing_frame_before_a_whole_one_is_refused(void **state)
 	free(t.data);
 }
 
-/* Two logs that went apart after the first entry: the second frame of one lies in the other, where everything but the chain fits. */
+/* Two logs that went apart after the first entry: the second frame of one lies in the other, where
+ * everything but the chain fits. */
 static void a_frame_of_another_history_in_the_middle_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -337,20 +342,24 @@ static void a_frame_of_another_history_in_the_middle_is_refused(void **state)
 static void a_frame_of_an_earlier_life_does_not_count_as_later(void **state)
 {
 	struct fixture *f = *state;
-	/* The data of the torn entry holds a copy of a whole frame of another segment, as a copied log would. */
+	/* The data of the torn entry holds a copy of a whole frame of another segment, as a copied
+	 * log would. */
 	struct tail other = write_log(f, (const uint32_t[]){10, 10, 10, 10, 10, 10}, 6);
 	size_t payload_at = 40 + 24;
 	uint8_t *data = calloc(1, 2048);
-	memcpy(data + (64 - payload_at % 64) % 64, other.data + other.offset, other.end - other.offset);
+	memcpy(data + (64 - payload_at % 64) % 64, other.data + other.offset,
+	       other.end - other.offset);
 	for (size_t i = 1024; i < 2048; i++)
 		data[i] = 1;
 	fixture_teardown(state);
 	assert_int_equal(fixture_setup(state), 0);
 	f = *state;
-	struct raft_entry e = {.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 2048, .data = data};
+	struct raft_entry e = {
+		.term = 1, .index = 1, .type = RAFT_ENTRY_COMMAND, .size = 2048, .data = data};
 	fixture_must_open(f);
 	for (uint64_t term = 1; term < 4; term++)
-		assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = term}, NULL, 0), 0);
+		assert_int_equal(wal_save(f->wal, &(struct raft_hard_state){.term = term}, NULL, 0),
+				 0);
 	uint64_t last = wal_last(f->wal);
 	assert_int_equal(wal_save(f->wal, NULL, &e, 1), 0);
 	fixture_close(f);
@@ -442,8 +451,11 @@ static void what_comes_before_a_damage_can_be_salvaged(void **state)
 			store(path, data, size);
 			free(data);
 			assert_int_equal(fixture_open(f, CLUSTER, NODE), -EBADMSG);
-			struct wal_config config = {
-				.dir = f->dir, .cluster_id = CLUSTER, .node_id = NODE, .segment_bytes = f->segment_bytes, .salvage = true};
+			struct wal_config config = {.dir = f->dir,
+						    .cluster_id = CLUSTER,
+						    .node_id = NODE,
+						    .segment_bytes = f->segment_bytes,
+						    .salvage = true};
 			assert_int_equal(wal_open(&config, &f->wal, f->why, sizeof(f->why)), 0);
 			uint64_t last = wal_last(f->wal);
 			assert_in_range(last, segment * 8, 39);

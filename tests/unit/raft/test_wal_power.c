@@ -1,5 +1,6 @@
-/* The log on a disk in memory: a process is killed, or the power cut, before each of its effects, and the power is cut again before each effect of the
- * recovery. Each time the log must open, with all that was promised. */
+/* The log on a disk in memory: a process is killed, or the power cut, before each of its effects,
+ * and the power is cut again before each effect of the recovery. Each time the log must open, with
+ * all that was promised. */
 #include "raft/wal/internal.h"
 #include "tests/unit/fixtures/wal_memory.h"
 
@@ -33,11 +34,16 @@ static struct raft_entry entry_of(uint64_t index, uint64_t term, uint8_t *room)
 	uint32_t size = (uint32_t)((index * 37 + term * 11) % 1500);
 	for (uint32_t i = 0; i < size; i++)
 		room[i] = (uint8_t)(index + term * 3 + i);
-	return (struct raft_entry){.term = term, .index = index, .type = RAFT_ENTRY_COMMAND, .size = size, .data = room};
+	return (struct raft_entry){.term = term,
+				   .index = index,
+				   .type = RAFT_ENTRY_COMMAND,
+				   .size = size,
+				   .data = room};
 }
 
 /* As the writer does it: what the disk had no room for is tried again. */
-static int append(const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static int append(const struct raft_hard_state *hard, const struct raft_entry *entries,
+		  uint32_t count)
 {
 	struct writer records = {0};
 	size_t done = 0;
@@ -55,7 +61,8 @@ static bool save(uint64_t index, uint64_t term, uint32_t count)
 {
 	static uint8_t room[8][1500];
 	struct raft_entry entries[8];
-	attempted.hard = (struct raft_hard_state){.term = term, .vote = term % 3 + 1, .commit = kept.hard.commit};
+	attempted.hard = (struct raft_hard_state){
+		.term = term, .vote = term % 3 + 1, .commit = kept.hard.commit};
 	for (uint32_t i = 0; i < count; i++) {
 		entries[i] = entry_of(index + i, term, room[i]);
 		attempted.terms[index + i] = term;
@@ -79,17 +86,22 @@ static int check_entry(void *ctx, const struct raft_entry *e)
 	static uint8_t room[1500];
 	const struct promise *p = ctx;
 	struct raft_entry expected = entry_of(e->index, p->terms[e->index], room);
-	return e->term == expected.term && e->size == expected.size && memcmp(e->data, room, e->size) == 0 ? 0 : 1;
+	return e->term == expected.term && e->size == expected.size &&
+			       memcmp(e->data, room, e->size) == 0
+		       ? 0
+		       : 1;
 }
 
 static bool holds(struct promise *p)
 {
 	struct raft_hard_state hard = wal_hard_state(w);
-	if (wal_last(w) != p->last || hard.term != p->hard.term || hard.vote != p->hard.vote || wal_epoch(w) <= p->epoch)
+	if (wal_last(w) != p->last || hard.term != p->hard.term || hard.vote != p->hard.vote ||
+	    wal_epoch(w) <= p->epoch)
 		return false;
 	if (wal_first(w) > p->trimmed + 1 && wal_first(w) > 1)
 		return false;
-	return p->last < wal_first(w) || wal_read(w, wal_first(w), p->last + 1, SIZE_MAX, check_entry, p) == 0;
+	return p->last < wal_first(w) ||
+	       wal_read(w, wal_first(w), p->last + 1, SIZE_MAX, check_entry, p) == 0;
 }
 
 /* A snapshot takes the place of the log up to `index`. */
@@ -106,21 +118,24 @@ static bool reset(uint64_t index, uint64_t term)
 	return true;
 }
 
-/* What is found is what was promised, or that and what was under way; from here on it is promised. */
+/* What is found is what was promised, or that and what was under way; from here on it is
+ * promised. */
 static void adopt(const char *when, uint64_t first, uint64_t second)
 {
 	if (holds(&attempted))
 		kept = attempted;
 	else if (!holds(&kept))
-		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": entries to %" PRIu64 " where %" PRIu64 " were promised", when,
-			 first, second, wal_last(w), kept.last);
+		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": entries to %" PRIu64
+			 " where %" PRIu64 " were promised",
+			 when, first, second, wal_last(w), kept.last);
 	kept.epoch = wal_epoch(w);
 	attempted = kept;
 }
 
 static bool open_log(void)
 {
-	struct wal_config config = {.dir = "wal", .cluster_id = 7, .node_id = 3, .segment_bytes = SEGMENT};
+	struct wal_config config = {
+		.dir = "wal", .cluster_id = 7, .node_id = 3, .segment_bytes = SEGMENT};
 	return wal_open(&config, &w, why, sizeof(why)) == 0;
 }
 
@@ -133,19 +148,23 @@ static void close_log(void)
 static void must_hold(const char *when, uint64_t first, uint64_t second)
 {
 	if (!open_log())
-		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": %s", when, first, second, why);
+		fail_msg("%s at effect %" PRIu64 ", then at %" PRIu64 ": %s", when, first, second,
+			 why);
 	adopt(when, first, second);
 	close_log();
 }
 
-/* Some life of a log: a few segments, tails that are replaced, votes, a trim, a beginning anew. The first call that fails ends it. */
+/* Some life of a log: a few segments, tails that are replaced, votes, a trim, a beginning anew. The
+ * first call that fails ends it. */
 static void live(void)
 {
 	bool ok = open_log();
 	uint64_t term = 1;
 	for (uint32_t i = 0; ok && i < 24; i++) {
 		term += i % 3 == 0;
-		ok = i % 5 == 4 && kept.last > kept.trimmed + 3 ? save(kept.last - 1, term, 3) : save(kept.last + 1, term, 1 + i % 4);
+		ok = i % 5 == 4 && kept.last > kept.trimmed + 3
+			     ? save(kept.last - 1, term, 3)
+			     : save(kept.last + 1, term, 1 + i % 4);
 		if (ok && i % 4 == 1)
 			ok = save(0, ++term, 0);
 		while (ok && wal_prepare(w) == 1)
@@ -204,7 +223,8 @@ static void a_power_cut_before_any_effect_keeps_what_was_promised(void **state)
 		}
 }
 
-/* What a killed process leaves in the page cache is seen by the next one, and gone after a power cut. */
+/* What a killed process leaves in the page cache is seen by the next one, and gone after a power
+ * cut. */
 static void a_kill_and_a_power_cut_in_the_recovery_keep_what_was_promised(void **state)
 {
 	(void)state;

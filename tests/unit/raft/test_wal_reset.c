@@ -1,4 +1,5 @@
-/* A log that begins anew behind a snapshot: nothing of the old one shows, and a crash in between leaves one of the two. */
+/* A log that begins anew behind a snapshot: nothing of the old one shows, and a crash in between
+ * leaves one of the two. */
 #include "tests/unit/fixtures/wal.h"
 
 #define FILES_MAX 32
@@ -71,7 +72,8 @@ static void must_be_new(struct fixture *f, uint64_t index, uint64_t term)
 	assert_int_equal(wal_last(f->wal), index);
 	assert_int_equal(wal_base_term(f->wal), term);
 	assert_int_equal(wal_last_term(f->wal), term);
-	assert_int_equal(wal_read(f->wal, index, index + 1, 100, fixture_check_entry, NULL), -ERANGE);
+	assert_int_equal(wal_read(f->wal, index, index + 1, 100, fixture_check_entry, NULL),
+			 -ERANGE);
 	assert_int_equal(wal_read(f->wal, 1, 2, 100, fixture_check_entry, NULL), -ERANGE);
 	assert_int_equal(wal_hard_state(f->wal).term, 7);
 	assert_int_equal(wal_hard_state(f->wal).vote, 3);
@@ -186,7 +188,8 @@ static void a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old(void
 	free_image(&new);
 }
 
-/* A crash can come before the save whose term it is. What opens again must be a log that raft takes. */
+/* A crash can come before the save whose term it is. What opens again must be a log that raft
+ * takes. */
 static void it_does_not_begin_in_a_term_that_the_hard_state_has_not_seen(void **state)
 {
 	struct fixture *f = *state;

@@ -100,8 +100,11 @@ static int on_resetting(void *ctx, uint64_t index, uint64_t term)
 static struct wal_writer *start(struct fixture *f, struct told *t)
 {
 	struct wal_writer *w = NULL;
-	struct wal_writer_events events = {
-		.ctx = t, .stored = on_stored, .fetched = on_fetched, .failed = on_failed, .resetting = on_resetting};
+	struct wal_writer_events events = {.ctx = t,
+					   .stored = on_stored,
+					   .fetched = on_fetched,
+					   .failed = on_failed,
+					   .resetting = on_resetting};
 	pthread_condattr_t attr;
 	*t = (struct told){.lock = PTHREAD_MUTEX_INITIALIZER};
 	pthread_condattr_init(&attr);
@@ -127,7 +130,8 @@ static void wait_for(struct told *t, const uint64_t *field, uint64_t value)
 		fail_msg("%" PRIu64 " after %d s, not %" PRIu64, seen, WAIT_S, value);
 }
 
-static void queue_entry(struct wal_writer *w, uint64_t ticket, uint64_t index, uint64_t term, uint32_t size)
+static void queue_entry(struct wal_writer *w, uint64_t ticket, uint64_t index, uint64_t term,
+			uint32_t size)
 {
 	uint8_t *room = malloc(size + 1);
 	struct raft_entry e = fixture_entry(index, term, room, size);

@@ -1,4 +1,5 @@
-/* The rules of access control lists, as tables. An ACL is written as its entries: u:: the owner, u:7: the user 7, g::, g:7:, m::, o::. */
+/* The rules of access control lists, as tables. An ACL is written as its entries: u:: the owner,
+ * u:7: the user 7, g::, g:7:, m::, o::. */
 #include "store/command/acl.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -48,7 +49,8 @@ static const char *decode(struct span acl, char text_out[ACL_TEXT_SIZE])
 		char name[16] = "";
 		if (tag & (ACL_USER | ACL_GROUP))
 			snprintf(name, sizeof(name), "%u", id);
-		size += (size_t)snprintf(text_out + size, ACL_TEXT_SIZE - size, "%s%c:%s:%u", size ? " " : "", kind, name, permissions);
+		size += (size_t)snprintf(text_out + size, ACL_TEXT_SIZE - size, "%s%c:%s:%u",
+					 size ? " " : "", kind, name, permissions);
 	}
 	return text_out;
 }
@@ -84,7 +86,8 @@ static void an_access_acl_sets_the_mode(void **state)
 		{"u::6 u:7:6 g::4 m::6 o::0", 0660, "u::6 u:7:6 g::4 m::6 o::0"},
 		{"u::6 g::4 g:7:6 m::4 o::4", 0644, "u::6 g::4 g:7:6 m::4 o::4"},
 		{"u::7 g::5 m::0 o::1", 0701, "u::7 g::5 m::0 o::1"},
-		{"u::0 u:7:7 u:8:0 g::0 g:7:1 g:8:2 m::7 o::0", 0070, "u::0 u:7:7 u:8:0 g::0 g:7:1 g:8:2 m::7 o::0"},
+		{"u::0 u:7:7 u:8:0 g::0 g:7:1 g:8:2 m::7 o::0", 0070,
+		 "u::0 u:7:7 u:8:0 g::0 g:7:1 g:8:2 m::7 o::0"},
 	};
 	struct writer acl = {0}, out = {0};
 
@@ -93,7 +96,9 @@ static void an_access_acl_sets_the_mode(void **state)
 		uint32_t mode = S_IFREG | 04321;
 		encode(cases[i].acl, &acl);
 		writer_clear(&out);
-		assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out), 0);
+		assert_int_equal(
+			acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+			0);
 		assert_int_equal(mode, S_IFREG | 04000 | cases[i].mode);
 		assert_acl(bytes_of(&out), ACL_ACCESS, cases[i].kept);
 	}
@@ -130,18 +135,25 @@ static void an_acl_that_is_not_valid_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		encode(cases[i], &acl);
-		if (acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out) != -EINVAL)
+		if (acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out) !=
+		    -EINVAL)
 			fail_msg("\"%s\" was taken", cases[i]);
-		assert_int_equal(acl_set((struct span){0}, text(ACL_DEFAULT), bytes_of(&acl), &mode, &out), -EINVAL);
+		assert_int_equal(
+			acl_set((struct span){0}, text(ACL_DEFAULT), bytes_of(&acl), &mode, &out),
+			-EINVAL);
 	}
 	encode("u::6 g::4 o::0", &acl);
 	for (size_t size = 0; size < acl.size; size++)
-		assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), (struct span){acl.data, size}, &mode, &out), -EINVAL);
+		assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS),
+					 (struct span){acl.data, size}, &mode, &out),
+				 -EINVAL);
 	acl.data[0] = 3;
-	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out), -EINVAL);
+	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+			 -EINVAL);
 	acl.data[0] = 2;
 	acl.data[5] = 1; /* a tag that there is not */
-	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out), -EINVAL);
+	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+			 -EINVAL);
 	assert_int_equal(mode, S_IFDIR | 0750);
 	assert_int_equal(out.size, 0);
 	writer_free(&acl);
@@ -158,11 +170,15 @@ static void an_acl_may_have_as_many_entries_as_the_kernel_reads(void **state)
 		writer_clear(&acl);
 		writer_u32(&acl, 2);
 		for (uint32_t i = 0; i < names + 4; i++) {
-			writer_u16(&acl, i == 0 ? ACL_USER_OBJ : i <= names ? ACL_USER : last[i - names - 1]);
+			writer_u16(&acl, i == 0       ? ACL_USER_OBJ
+					 : i <= names ? ACL_USER
+						      : last[i - names - 1]);
 			writer_u16(&acl, 4);
 			writer_u32(&acl, i);
 		}
-		assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out), names == 507 ? 0 : -ENOSPC);
+		assert_int_equal(
+			acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
+			names == 507 ? 0 : -ENOSPC);
 	}
 	writer_free(&acl);
 	writer_free(&out);
@@ -187,7 +203,9 @@ static void acls_are_for_what_can_have_them(void **state)
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct writer out = {0};
 		uint32_t mode = cases[i].type | 0777;
-		assert_int_equal(acl_set((struct span){0}, text(cases[i].name), bytes_of(&acl), &mode, &out), cases[i].error);
+		assert_int_equal(
+			acl_set((struct span){0}, text(cases[i].name), bytes_of(&acl), &mode, &out),
+			cases[i].error);
 		writer_free(&out);
 	}
 	writer_free(&acl);
@@ -240,10 +258,14 @@ static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void
 		{"u::7 g::5 o::0", S_IFREG | 0666, S_IFREG | 0640, NULL},
 		{"u::7 g::7 o::7", S_IFREG | 0666, S_IFREG | 0666, NULL},
 		{"u::7 g::7 o::7", S_IFDIR | 0777, S_IFDIR | 0777, NULL},
-		{"u::7 u:7:7 g::5 m::7 o::0", S_IFREG | 0666, S_IFREG | 0660, "u::6 u:7:7 g::5 m::6 o::0"},
-		{"u::7 u:7:7 g::5 m::7 o::0", S_IFREG | 0600, S_IFREG | 0600, "u::6 u:7:7 g::5 m::0 o::0"},
-		{"u::7 u:7:7 g::5 m::7 o::0", S_IFIFO | 0644, S_IFIFO | 0640, "u::6 u:7:7 g::5 m::4 o::0"},
-		{"u::7 u:7:7 g::5 m::7 o::0", S_IFDIR | 0777, S_IFDIR | 0770, "u::7 u:7:7 g::5 m::7 o::0"},
+		{"u::7 u:7:7 g::5 m::7 o::0", S_IFREG | 0666, S_IFREG | 0660,
+		 "u::6 u:7:7 g::5 m::6 o::0"},
+		{"u::7 u:7:7 g::5 m::7 o::0", S_IFREG | 0600, S_IFREG | 0600,
+		 "u::6 u:7:7 g::5 m::0 o::0"},
+		{"u::7 u:7:7 g::5 m::7 o::0", S_IFIFO | 0644, S_IFIFO | 0640,
+		 "u::6 u:7:7 g::5 m::4 o::0"},
+		{"u::7 u:7:7 g::5 m::7 o::0", S_IFDIR | 0777, S_IFDIR | 0770,
+		 "u::7 u:7:7 g::5 m::7 o::0"},
 		{"u::7 u:7:7 g::5 m::7 o::0", S_IFLNK | 0777, S_IFLNK | 0777, NULL},
 	};
 	struct writer acl = {0}, dir = {0};
@@ -271,12 +293,14 @@ static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void
 
 /* --- as commands --- */
 
-static int set_acl(struct world *w, const char *key, const char *name, const char *acl, uint32_t flags)
+static int set_acl(struct world *w, const char *key, const char *name, const char *acl,
+		   uint32_t flags)
 {
 	struct writer bytes = {0};
 
 	encode(acl, &bytes);
-	int error = RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name), .value = bytes_of(&bytes), .xattr_flags = flags);
+	int error = RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
+			.value = bytes_of(&bytes), .xattr_flags = flags);
 	writer_free(&bytes);
 	return error;
 }
@@ -314,10 +338,12 @@ static void an_acl_that_is_not_there_can_be_removed(void **state)
 
 	put(w, "f", "content");
 	uint64_t revision = mvcc_revision(w->m);
-	assert_int_equal(RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(set_acl(w, "f", ACL_ACCESS, "u::6 u:7:6 g::4 m::6 o::0", 0), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("f"), .key2 = text(ACL_ACCESS)), 0);
 	assert_key(w, "f", 0660, NULL);
 }
 
@@ -328,7 +354,8 @@ static void who_is_not_in_the_group_takes_set_group_id_away(void **state)
 	RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 02775);
 	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", 0), 0);
 	assert_key(w, "d", 02770, "u::7 g::7 m::7 o::0");
-	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", COMMAND_XATTR_OUTSIDER), 0);
+	assert_int_equal(set_acl(w, "d", ACL_ACCESS, "u::7 g::7 m::7 o::0", COMMAND_XATTR_OUTSIDER),
+			 0);
 	assert_key(w, "d", 0770, "u::7 g::7 m::7 o::0");
 }
 
@@ -344,9 +371,11 @@ static void every_way_to_make_something_goes_by_the_default_acl(void **state)
 	assert_key(w, "d/dir", 0770, all);
 	RUN(w, .type = COMMAND_MKNOD, .key = text("d/fifo"), .mode = S_IFIFO | 0666, .umask = 077);
 	assert_key(w, "d/fifo", 0660, "u::6 u:7:7 g::5 m::6 o::0");
-	RUN(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644, .write_flags = WRITE_CREATE);
+	RUN(w, .type = COMMAND_WRITE, .key = text("d/file"), .mode = 0644,
+	    .write_flags = WRITE_CREATE);
 	assert_key(w, "d/file", 0640, "u::6 u:7:7 g::5 m::4 o::0");
-	RUN(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666, .write_flags = WRITE_CREATE, .set_mask = SET_MODE);
+	RUN(w, .type = COMMAND_WRITE, .key = text("d/set"), .mode = 0666,
+	    .write_flags = WRITE_CREATE, .set_mask = SET_MODE);
 	assert_key(w, "d/set", 0666, "u::6 u:7:7 g::5 m::6 o::6");
 	put(w, "d/below/these/put", "x");
 	assert_key(w, "d/below/these", 0770, all);
@@ -385,7 +414,8 @@ static void users_are_let_in_as_the_kernel_does(void **state)
 	struct writer w = {0};
 	(void)state;
 	for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
-		const struct acl_user u = {.uid = rules[i].uid, .groups = groups, .groups_count = 2};
+		const struct acl_user u = {
+			.uid = rules[i].uid, .groups = groups, .groups_count = 2};
 		struct acl_guard g = {.uid = 1, .gid = rules[i].gid, .mode = rules[i].mode};
 		if (rules[i].acl) {
 			encode(rules[i].acl, &w);
@@ -398,7 +428,8 @@ static void users_are_let_in_as_the_kernel_does(void **state)
 	/* One entry has to grant all. */
 	encode(rules[7].acl, &w);
 	const struct acl_guard g = {.uid = 1, .gid = 70, .mode = 0657, .acl = {w.data, w.size}};
-	assert_false(acl_permits(&(struct acl_user){.uid = 7, .groups = groups, .groups_count = 2}, &g, 5));
+	assert_false(acl_permits(&(struct acl_user){.uid = 7, .groups = groups, .groups_count = 2},
+				 &g, 5));
 	writer_free(&w);
 }
 
@@ -413,9 +444,12 @@ int main(void)
 		cmocka_unit_test(users_are_let_in_as_the_kernel_does),
 		cmocka_unit_test(what_is_made_inherits_the_default_acl_and_else_the_umask_counts),
 		cmocka_unit_test_setup_teardown(mode_and_acl_keep_in_step, setup, teardown),
-		cmocka_unit_test_setup_teardown(an_acl_that_is_not_there_can_be_removed, setup, teardown),
-		cmocka_unit_test_setup_teardown(who_is_not_in_the_group_takes_set_group_id_away, setup, teardown),
-		cmocka_unit_test_setup_teardown(every_way_to_make_something_goes_by_the_default_acl, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_acl_that_is_not_there_can_be_removed, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(who_is_not_in_the_group_takes_set_group_id_away,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(every_way_to_make_something_goes_by_the_default_acl,
+						setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -27,11 +27,16 @@ static void on_done(struct store_op *op)
 }
 
 /* A caller waits for sequence 1 of EPOCH, while the log has a command with these values. */
-static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence, int64_t clock_ns)
+static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence,
+				  int64_t clock_ns)
 {
 	static struct histogram durations;
-	const struct applier_events events = {.went_back = on_went_back, .applied = on_applied, .durations = &durations};
-	struct command c = {.type = COMMAND_PUT, .key = text("k"), .truncate_to = COMMAND_NO_TRUNCATE, .clock_ns = CLOCK_NS};
+	const struct applier_events events = {
+		.went_back = on_went_back, .applied = on_applied, .durations = &durations};
+	struct command c = {.type = COMMAND_PUT,
+			    .key = text("k"),
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
 	struct pending *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
@@ -44,7 +49,9 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 	c.clock_ns = clock_ns;
 	command_encode(&entry, &c);
 	struct applier *a = applier_start(w->m, w->a, p, ORIGIN, EPOCH, &events);
-	applier_add(a, &(struct raft_entry){1, 1, RAFT_ENTRY_COMMAND, (uint32_t)entry.size, entry.data}, 1);
+	applier_add(
+		a, &(struct raft_entry){1, 1, RAFT_ENTRY_COMMAND, (uint32_t)entry.size, entry.data},
+		1);
 	applier_stop(a);
 	pending_finish(pending_take_all(p, UNANSWERED));
 	pending_free(p);

@@ -4,11 +4,15 @@
 #include <stdint.h>
 
 /* Applies an append under this identity; was it fresh? */
-static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence, uint64_t floor)
+static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence,
+		      uint64_t floor)
 {
 	struct writer bytes = {0};
 	const struct command_range range = {0, text("x")};
-	struct command c = {.type = COMMAND_WRITE, .key = text("log"), .mode = 0644, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text("log"),
+			    .mode = 0644,
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	c.id = (struct command_id){origin, epoch, sequence, floor};
 	c.write_flags = WRITE_CREATE | WRITE_APPEND;
 	c.ranges = &range;
@@ -129,7 +133,9 @@ static void a_disk_that_fails_stops_the_node_before_anything_is_applied(void **s
 	assert_true(append_as(w, 5, 1, 2, 2));
 	assert_false(w->out.stopped);
 	const struct command_range range = {5, text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .ranges = &range, .ranges_count = 1, .time_ns = 1), -EIO);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .ranges = &range,
+			     .ranges_count = 1, .time_ns = 1),
+			 -EIO);
 	assert_true(w->out.stopped);
 	assert_int_equal(mvcc_applied(w->m), applied + 1);
 	assert_true(append_as(w, 5, 1, 9, 9));
@@ -162,8 +168,9 @@ static struct span some_key(struct dice *d, char *room)
 static void fill_write(struct dice *d, struct command *c, struct command_range *range)
 {
 	memset(d->value, (int)('a' + roll(d, 26)), sizeof(d->value));
-	*range = (struct command_range){roll(d, 2) ? roll(d, 70000) : roll(d, 50),
-					{d->value, roll(d, 2) ? roll(d, 20) : roll(d, sizeof(d->value))}};
+	*range = (struct command_range){
+		roll(d, 2) ? roll(d, 70000) : roll(d, 50),
+		{d->value, roll(d, 2) ? roll(d, 20) : roll(d, sizeof(d->value))}};
 	c->write_flags = roll(d, 8); /* create, exclusive, append in any mixture */
 	c->truncate_to = roll(d, 3) ? COMMAND_NO_TRUNCATE : roll(d, 40000);
 	c->extend_to = roll(d, 5) ? 0 : roll(d, 80000);
@@ -176,7 +183,8 @@ static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 {
 	char keys[2][16];
 	struct command_range range;
-	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_LOAD + 2)), .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = (uint8_t)(1 + roll(d, COMMAND_LOAD + 2)),
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	if (c.type > COMMAND_LOAD)
 		c.type = COMMAND_LINK;
 	struct writer pairs = {0};
@@ -246,7 +254,8 @@ static int dump_record(void *ctx, const struct record *r)
 		writer_bytes(&d->text, r->data.data, r->data.size);
 		return 0;
 	}
-	for (uint64_t at = 0; (got = mvcc_read(d->w->m, r, at, bytes, sizeof(bytes))) > 0; at += (uint64_t)got)
+	for (uint64_t at = 0; (got = mvcc_read(d->w->m, r, at, bytes, sizeof(bytes))) > 0;
+	     at += (uint64_t)got)
 		writer_raw(&d->text, bytes, (size_t)got);
 	assert_int_equal(got, 0);
 	return 0;
@@ -258,7 +267,9 @@ static int dump_meta(void *ctx, struct span name, struct span value)
 	uint8_t *total = sum->data; /* in no order: added up */
 	for (size_t i = 0; i < value.size; i++)
 		total[i % 64] =
-			(uint8_t)(total[i % 64] + ((const uint8_t *)value.data)[i] * (((const uint8_t *)name.data)[name.size - 1] + 1));
+			(uint8_t)(total[i % 64] +
+				  ((const uint8_t *)value.data)[i] *
+					  (((const uint8_t *)name.data)[name.size - 1] + 1));
 	return 0;
 }
 
@@ -273,7 +284,8 @@ static struct writer dump_of(struct world *w)
 		assert_int_equal(mvcc_get(w->m, text(""), revision, &root), 0);
 		dump_record(&d, &root);
 		record_done(&root);
-		assert_int_equal(mvcc_range(w->m, text(""), text(""), revision, 0, dump_record, &d), 0);
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), revision, 0, dump_record, &d),
+				 0);
 	}
 	memset(writer_reserve(&sum, 64), 0, 64);
 	assert_int_equal(mvcc_each_meta(w->m, dump_meta, &sum), 0);
@@ -314,7 +326,8 @@ static uint32_t check_names(struct world *w, const struct record *r)
 		assert_int_equal(one.data.size, r->data.size);
 		assert_memory_equal(one.data.data, r->data.data, r->data.size);
 		assert_int_equal(one.xattrs.size, r->xattrs.size);
-		listed |= one.key.size == r->key.size && memcmp(one.key.data, r->key.data, r->key.size) == 0;
+		listed |= one.key.size == r->key.size &&
+			  memcmp(one.key.data, r->key.data, r->key.size) == 0;
 		record_done(&one);
 	}
 	assert_true(listed);
@@ -323,7 +336,8 @@ static uint32_t check_names(struct world *w, const struct record *r)
 	return count;
 }
 
-/* Every key has a living directory above it, every directory counts its subdirectories, every number leads back to its keys. */
+/* Every key has a living directory above it, every directory counts its subdirectories, every
+ * number leads back to its keys. */
 static int check_record(void *ctx, const struct record *r)
 {
 	struct world *w = ctx;
@@ -332,7 +346,9 @@ static int check_record(void *ctx, const struct record *r)
 	struct record parent = {0};
 	struct mvcc_list list;
 	uint32_t names = check_names(w, r);
-	assert_int_equal(mvcc_get(w->m, (struct span){key, slash ? (size_t)(slash - key) : 0}, 0, &parent), 0);
+	assert_int_equal(
+		mvcc_get(w->m, (struct span){key, slash ? (size_t)(slash - key) : 0}, 0, &parent),
+		0);
 	assert_true(S_ISDIR(parent.mode));
 	record_done(&parent);
 	if (!S_ISDIR(r->mode)) {
@@ -394,7 +410,9 @@ static void random_commands_do_the_same_on_two_stores_of_which_one_restarts(void
 
 static int64_t put_at(struct world *w, int64_t time_ns)
 {
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("v"), .time_ns = time_ns), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("v"),
+			     .time_ns = time_ns),
+			 0);
 	return mvcc_last_time(w->m);
 }
 
@@ -403,16 +421,19 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 	struct world *w = *state;
 	uint64_t first = mvcc_revision(w->m) + 1, rev;
 	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND);
-	/* Another leader's clock is behind; one jumps ahead for a moment; what fails takes no time. */
+	/* Another leader's clock is behind; one jumps ahead for a moment; what fails takes no
+	 * time. */
 	assert_int_equal(put_at(w, 10 * SECOND), 1000 * SECOND + 1);
 	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND + 2);
 	assert_int_equal(put_at(w, 5000 * SECOND), 5000 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_RMDIR, .key = text("k"), .time_ns = 9000 * SECOND), -ENOTDIR);
+	assert_int_equal(RUN(w, .type = COMMAND_RMDIR, .key = text("k"), .time_ns = 9000 * SECOND),
+			 -ENOTDIR);
 	assert_int_equal(put_at(w, 1001 * SECOND), 5000 * SECOND + 1);
 	world_restart(w);
 	assert_int_equal(put_at(w, 1002 * SECOND), 5000 * SECOND + 2);
 	/* And each is found by its own. */
-	const int64_t times[] = {1000 * SECOND, 1000 * SECOND + 1, 1000 * SECOND + 2, 5000 * SECOND, 5000 * SECOND + 1, 5000 * SECOND + 2};
+	const int64_t times[] = {1000 * SECOND, 1000 * SECOND + 1, 1000 * SECOND + 2,
+				 5000 * SECOND, 5000 * SECOND + 1, 5000 * SECOND + 2};
 	for (uint64_t i = 0; i < sizeof(times) / sizeof(*times); i++) {
 		assert_int_equal(mvcc_revision_at(w->m, times[i], &rev), 0);
 		assert_int_equal(rev, first + i);
@@ -424,9 +445,9 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 /* By a clock that shows `clock_s`, in a revision of `time_s`. */
 static struct record put_by(struct world *w, const char *key, int64_t clock_s, int64_t time_s)
 {
-	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"), .clock_ns = clock_s * SECOND, .time_ns = time_s * SECOND),
-		0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
+			     .clock_ns = clock_s * SECOND, .time_ns = time_s * SECOND),
+			 0);
 	return stat_of(w, key);
 }
 
@@ -441,11 +462,16 @@ static void a_clock_that_is_ahead_dates_only_what_it_writes(void **state)
 	assert_int_equal(mvcc_last_time(w->m), 9000 * SECOND + 1);
 	/* The next change dates the file rightly again, and the directory. */
 	assert_int_equal(put_by(w, "by-wrong", 1002, 1002).ctime_ns, 1002 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND), 0);
 	assert_int_equal(stat_of(w, "").mtime_ns, 1003 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("by-all"), .key2 = text("b"), .clock_ns = 1004 * SECOND), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_RENAME, .key = text("by-all"), .key2 = text("b"),
+			     .clock_ns = 1004 * SECOND),
+			 0);
 	assert_int_equal(stat_of(w, "b").ctime_ns, 1004 * SECOND);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("b"), .set_mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("b"),
+			     .set_mask = SET_MTIME_NOW, .clock_ns = 1005 * SECOND),
+			 0);
 	assert_int_equal(stat_of(w, "b").mtime_ns, 1005 * SECOND);
 }
 
@@ -454,8 +480,9 @@ static void a_clock_that_is_a_little_behind_does_not_hide_a_change(void **state)
 	struct world *w = *state;
 	int64_t before = put_by(w, "f", 1000, 1000).mtime_ns;
 	const struct command_range range = {.data = text("x")};
-	assert_int_equal(
-		RUN(w, .type = COMMAND_WRITE, .key = text("f"), .clock_ns = before - SECOND / 2, .ranges = &range, .ranges_count = 1), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
+			     .clock_ns = before - SECOND / 2, .ranges = &range, .ranges_count = 1),
+			 0);
 	assert_int_equal(stat_of(w, "f").mtime_ns, before + 1);
 	assert_int_equal(stat_of(w, "f").ctime_ns, before + 1);
 }
@@ -464,7 +491,8 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(times_of_revisions_rise_whatever_the_clocks_say, setup, teardown),
+		cmocka_unit_test_setup_teardown(times_of_revisions_rise_whatever_the_clocks_say,
+						setup, teardown),
 		STORY(a_clock_that_is_ahead_dates_only_what_it_writes),
 		STORY(a_clock_that_is_a_little_behind_does_not_hide_a_change),
 		STORY(a_command_met_twice_is_applied_once),

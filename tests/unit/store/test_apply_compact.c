@@ -3,7 +3,8 @@
 
 static int put_value(struct world *w, const char *key, const char *value)
 {
-	return run(w, (struct command){.type = COMMAND_PUT, .key = text(key), .value = text(value)});
+	return run(w,
+		   (struct command){.type = COMMAND_PUT, .key = text(key), .value = text(value)});
 }
 
 static int compact(struct world *w, uint64_t revision)
@@ -63,8 +64,12 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 	memset(large, 'a', 100000);
 	const struct command_range range = {.offset = 0, .data = {large, 100000}};
 	const struct command_range tail = {.data = text("tail")};
-	struct command write = {
-		.type = COMMAND_WRITE, .key = text("f"), .mode = 0644, .write_flags = WRITE_CREATE, .ranges = &range, .ranges_count = 1};
+	struct command write = {.type = COMMAND_WRITE,
+				.key = text("f"),
+				.mode = 0644,
+				.write_flags = WRITE_CREATE,
+				.ranges = &range,
+				.ranges_count = 1};
 	assert_int_equal(run_uncut(w, write), 0);
 	for (int i = 0; i < 30; i++) {
 		memset(large, 'b' + i % 20, 50000);
@@ -91,10 +96,14 @@ static void files_go_on_from_where_compaction_left_them(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_floor_rises_and_makes_no_revision, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_floor_only_rises_and_not_beyond_the_present, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_command_without_a_revision_is_malformed, setup, teardown),
-		cmocka_unit_test_setup_teardown(files_go_on_from_where_compaction_left_them, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_floor_rises_and_makes_no_revision, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_floor_only_rises_and_not_beyond_the_present,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_command_without_a_revision_is_malformed, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(files_go_on_from_where_compaction_left_them, setup,
+						teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* Configurations as replicated state: what apply keeps of them, and what it forgets of members that are gone. */
+/* Configurations as replicated state: what apply keeps of them, and what it forgets of members that
+ * are gone. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "raft/raft.h"
@@ -18,7 +19,10 @@ static void apply_members_of(struct world *w, const uint64_t *voters, uint32_t c
 static bool put_as(struct world *w, uint64_t origin, uint64_t sequence, const char *value)
 {
 	struct writer bytes = {0};
-	struct command c = {.type = COMMAND_PUT, .key = text("f"), .value = text(value), .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = COMMAND_PUT,
+			    .key = text("f"),
+			    .value = text(value),
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	c.id = (struct command_id){origin, 1, sequence, 1};
 	command_encode(&bytes, &c);
 	uint64_t before = mvcc_revision(w->m);
@@ -95,7 +99,8 @@ static void a_question_about_an_origin_leaves_nothing_that_another_node_would_no
 	assert_int_equal(asked.hash, other.hash);
 }
 
-/* Two go at once when a joint configuration is left. A node that was restarted has read them in another order than others came to know them. */
+/* Two go at once when a joint configuration is left. A node that was restarted has read them in
+ * another order than others came to know them. */
 static uint64_t hash_after_two_went(void **state, bool restarts)
 {
 	struct world *w = *state;

@@ -20,7 +20,8 @@ static void a_parent_must_be_there_and_be_a_directory(void **state)
 		assert_int_equal(of_key(w, makers[i], "file/child"), -ENOTDIR);
 		assert_int_equal(of_key(w, makers[i], "file/deep/child"), -ENOTDIR);
 	}
-	static const uint8_t removers[] = {COMMAND_RMDIR, COMMAND_UNLINK, COMMAND_DELETE, COMMAND_SETATTR};
+	static const uint8_t removers[] = {COMMAND_RMDIR, COMMAND_UNLINK, COMMAND_DELETE,
+					   COMMAND_SETATTR};
 	for (size_t i = 0; i < sizeof(removers); i++) {
 		assert_int_equal(of_key(w, removers[i], "no"), -ENOENT);
 		assert_int_equal(of_key(w, removers[i], "no/child"), -ENOENT);
@@ -38,7 +39,8 @@ static void what_exists_is_not_made_again(void **state)
 	assert_int_equal(make_dir(w, "d"), -EEXIST);
 	assert_int_equal(make_dir(w, "f"), -EEXIST);
 	assert_int_equal(of_key(w, COMMAND_MKNOD, "d"), -EEXIST);
-	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")), -EEXIST);
+	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")),
+			 -EEXIST);
 	assert_int_equal(w->out.result.revision, before);
 	assert_int_equal(mvcc_revision(w->m), before);
 }
@@ -48,7 +50,9 @@ static void a_new_directory_counts_in_its_parent(void **state)
 	struct world *w = *state;
 	w->uid = 5;
 	w->gid = 6;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0750, .time_ns = 100 * SECOND), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0750,
+			     .time_ns = 100 * SECOND),
+			 0);
 	struct record d = stat_of(w, "d");
 	struct record root = stat_of(w, "");
 	assert_int_equal(d.mode, S_IFDIR | 0750);
@@ -78,7 +82,9 @@ static void a_touched_directory_keeps_its_version(void **state)
 	assert_int_equal(after.version, before.version);
 	assert_int_equal(after.modified.main, before.modified.main);
 	assert_true(after.mtime_ns > before.mtime_ns);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE, .mode = 0700), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE,
+			     .mode = 0700),
+			 0);
 	after = stat_of(w, "d");
 	assert_int_equal(after.flags, RECORD_ATTRIBUTES);
 	assert_int_equal(after.version, before.version + 1);
@@ -89,7 +95,9 @@ static void names_in_a_sticky_directory_are_for_their_owners(void **state)
 	struct world *w = *state;
 	make_dir(w, "d");
 	make_dir(w, "e");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE | SET_UID, .mode = 01777, .set_uid = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"),
+			     .set_mask = SET_MODE | SET_UID, .mode = 01777, .set_uid = 5),
+			 0);
 	w->uid = 6;
 	put(w, "d/f", "x");
 	put(w, "e/f", "x");
@@ -161,15 +169,20 @@ static void links_fifos_and_devices_are_kept(void **state)
 {
 	struct world *w = *state;
 	struct record r = {0};
-	assert_int_equal(RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("../target")), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("../target")), 0);
 	assert_int_equal(mvcc_get(w->m, text("l"), 0, &r), 0);
 	assert_int_equal(r.mode, S_IFLNK | 0777);
 	assert_int_equal(r.size, 9);
 	assert_memory_equal(r.data.data, "../target", 9);
 	record_done(&r);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("c"), .mode = S_IFCHR | 0600, .rdev = 0x501), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("c"), .mode = S_IFCHR | 0600,
+			     .rdev = 0x501),
+			 0);
 	assert_int_equal(stat_of(w, "c").rdev, 0x501);
-	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600, .rdev = 9), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_MKNOD, .key = text("p"), .mode = S_IFIFO | 0600, .rdev = 9),
+		0);
 	assert_int_equal(stat_of(w, "p").rdev, 0);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFDIR), -EPERM);
 	assert_int_equal(RUN(w, .type = COMMAND_MKNOD, .key = text("x"), .mode = S_IFLNK), -EINVAL);
@@ -364,14 +377,17 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 	put(w, "nginx/sites/a", "3");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx")), -ENOTEMPTY);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true),
+			 0);
 	assert_int_equal(w->out.result.count, 4);
 	assert_int_equal(mvcc_revision(w->m), before + 1);
-	assert_false(is_there(w, "nginx") || is_there(w, "nginx/conf") || is_there(w, "nginx/sites"));
+	assert_false(is_there(w, "nginx") || is_there(w, "nginx/conf") ||
+		     is_there(w, "nginx/sites"));
 	for (size_t i = 0; i < 4; i++)
 		assert_content(w, stay[i], "1");
 	assert_int_equal(stat_of(w, "").nlink, 4);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true), -ENOENT);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("nginx"), .recursive = true),
+			 -ENOENT);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("ngin"), .recursive = true), 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_content(w, "nginx2/conf", "1");
@@ -381,7 +397,10 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 static size_t in_directory(uint64_t d, struct command *out)
 {
 	const struct command all[] = {
-		{.type = COMMAND_WRITE, .key = text("d/new"), .write_flags = WRITE_CREATE, .dir_ino = d},
+		{.type = COMMAND_WRITE,
+		 .key = text("d/new"),
+		 .write_flags = WRITE_CREATE,
+		 .dir_ino = d},
 		{.type = COMMAND_WRITE, .key = text("d/f"), .extend_to = 9, .dir_ino = d},
 		{.type = COMMAND_MKDIR, .key = text("d/new"), .dir_ino = d},
 		{.type = COMMAND_MKNOD, .key = text("d/new"), .dir_ino = d},
@@ -389,8 +408,16 @@ static size_t in_directory(uint64_t d, struct command *out)
 		{.type = COMMAND_RESERVE, .key = text("d/new"), .dir_ino = d},
 		{.type = COMMAND_UNLINK, .key = text("d/f"), .dir_ino = d},
 		{.type = COMMAND_RMDIR, .key = text("d/sub"), .dir_ino = d},
-		{.type = COMMAND_RENAME, .key = text("d/f"), .key2 = text("top"), .dir_ino = d, .dir2_ino = MVCC_ROOT_INO},
-		{.type = COMMAND_RENAME, .key = text("other"), .key2 = text("d/f"), .dir_ino = MVCC_ROOT_INO, .dir2_ino = d},
+		{.type = COMMAND_RENAME,
+		 .key = text("d/f"),
+		 .key2 = text("top"),
+		 .dir_ino = d,
+		 .dir2_ino = MVCC_ROOT_INO},
+		{.type = COMMAND_RENAME,
+		 .key = text("other"),
+		 .key2 = text("d/f"),
+		 .dir_ino = MVCC_ROOT_INO,
+		 .dir2_ino = d},
 	};
 	memcpy(out, all, sizeof(all));
 	return sizeof(all) / sizeof(all[0]);
@@ -447,7 +474,9 @@ static void a_file_found_by_its_number_may_be_in_any_directory(void **state)
 	put(w, "d/f", "x");
 	uint64_t d = stat_of(w, "d").ino;
 	rename_to(w, "d", "e");
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("d/f"), .ino = stat_of(w, "e/f").ino, .dir_ino = d, .extend_to = 3), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("d/f"),
+			     .ino = stat_of(w, "e/f").ino, .dir_ino = d, .extend_to = 3),
+			 0);
 	assert_int_equal(stat_of(w, "e/f").size, 3);
 }
 

@@ -141,17 +141,22 @@ static void a_thousand_pairs_touch_each_directory_once(void **state)
 static int apply_as(struct world *w, uint64_t sequence, uint64_t floor, struct command c)
 {
 	struct writer bytes = {0};
-	c.id = (struct command_id){.origin = ORIGIN, .epoch = w->epoch, .sequence = sequence, .floor = floor};
+	c.id = (struct command_id){
+		.origin = ORIGIN, .epoch = w->epoch, .sequence = sequence, .floor = floor};
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
 	return w->out.result.error;
 }
 
-static void stage(struct world *w, uint64_t sequence, uint64_t number, uint32_t chunk, struct span data)
+static void stage(struct world *w, uint64_t sequence, uint64_t number, uint32_t chunk,
+		  struct span data)
 {
 	assert_int_equal(apply_as(w, sequence, number,
-				  (struct command){.type = COMMAND_STAGE, .stage = number, .stage_chunk = chunk, .value = data}),
+				  (struct command){.type = COMMAND_STAGE,
+						   .stage = number,
+						   .stage_chunk = chunk,
+						   .value = data}),
 			 0);
 	assert_true(w->out.fresh);
 }
@@ -184,8 +189,12 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	stage(w, 2, 1, 0, (struct span){ranges.data, 7});
 	stage(w, 3, 1, 1, (struct span){ranges.data + 7, ranges.size - 7});
 	assert_int_equal(mvcc_revision(w->m), before);
-	struct command c = {
-		.type = COMMAND_WRITE, .key = text("f"), .mode = 0644, .truncate_to = COMMAND_NO_TRUNCATE, .stage = 1, .stage_chunk = 2};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text("f"),
+			    .mode = 0644,
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .stage = 1,
+			    .stage_chunk = 2};
 	c.write_flags = WRITE_CREATE | WRITE_STAGED;
 	assert_int_equal(apply_as(w, 1, 1, c), 0);
 	char *bytes = content_at(w, "f", 0, &size);
@@ -193,7 +202,8 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 	assert_memory_equal(bytes, "hello\0\0\0\0\0world", 15);
 	free(bytes);
 	assert_int_equal(staged_bytes(w, 1, 1), ranges.size);
-	assert_int_equal(apply_as(w, 4, 4, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
+	assert_int_equal(
+		apply_as(w, 4, 4, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 	writer_free(&ranges);
 }
@@ -201,13 +211,20 @@ static void a_staged_write_takes_its_ranges_from_the_chunks(void **state)
 static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
 {
 	struct world *w = *state;
-	struct command c = {.type = COMMAND_WRITE, .key = text("f"), .write_flags = WRITE_CREATE | WRITE_STAGED, .stage = 1};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text("f"),
+			    .write_flags = WRITE_CREATE | WRITE_STAGED,
+			    .stage = 1};
 	assert_int_equal(apply_as(w, 1, 1, c), -EIO);
 	stage(w, 3, 2, 0, text("\x01\0\0"));
 	c.stage = 2;
 	assert_int_equal(apply_as(w, 2, 2, c), -EIO);
 	stage(w, 5, 4, 0, text("part"));
-	c = (struct command){.type = COMMAND_PUT, .key = text("f"), .write_flags = WRITE_STAGED, .stage = 4, .stage_chunk = 2};
+	c = (struct command){.type = COMMAND_PUT,
+			     .key = text("f"),
+			     .write_flags = WRITE_STAGED,
+			     .stage = 4,
+			     .stage_chunk = 2};
 	assert_int_equal(apply_as(w, 4, 4, c), -EIO);
 	assert_false(is_there(w, "f"));
 	assert_false(w->out.stopped);
@@ -217,7 +234,8 @@ static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
 static void a_chunk_with_a_wild_number_is_refused(void **state)
 {
 	struct world *w = *state;
-	struct command c = {.type = COMMAND_STAGE, .stage = 1, .stage_chunk = UINT32_MAX, .value = text("x")};
+	struct command c = {
+		.type = COMMAND_STAGE, .stage = 1, .stage_chunk = UINT32_MAX, .value = text("x")};
 	assert_int_equal(apply_as(w, 2, 1, c), -EINVAL);
 	c.stage_chunk = COMMAND_WINDOW;
 	assert_int_equal(apply_as(w, 3, 1, c), -EINVAL);
@@ -229,8 +247,12 @@ static void a_staged_put_joins_the_chunks(void **state)
 	struct world *w = *state;
 	stage(w, 2, 1, 0, text("first "));
 	stage(w, 3, 1, 1, text("second"));
-	assert_int_equal(
-		apply_as(w, 1, 1, (struct command){.type = COMMAND_PUT, .key = text("a/f"), .write_flags = WRITE_STAGED, .stage = 1}), 0);
+	assert_int_equal(apply_as(w, 1, 1,
+				  (struct command){.type = COMMAND_PUT,
+						   .key = text("a/f"),
+						   .write_flags = WRITE_STAGED,
+						   .stage = 1}),
+			 0);
 	assert_content(w, "a/f", "first second");
 }
 
@@ -242,9 +264,14 @@ static void stages_that_were_given_up_are_dropped_also_after_a_restart(void **st
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 	world_restart(w);
 	assert_int_equal(staged_bytes(w, 1, 3), 9);
-	assert_int_equal(apply_as(w, 5, 3, (struct command){.type = COMMAND_STAGE, .stage = 1, .value = text("late")}), -EINVAL);
+	assert_int_equal(
+		apply_as(
+			w, 5, 3,
+			(struct command){.type = COMMAND_STAGE, .stage = 1, .value = text("late")}),
+		-EINVAL);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
-	assert_int_equal(apply_as(w, 6, 5, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
+	assert_int_equal(
+		apply_as(w, 6, 5, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
 	assert_int_equal(staged_bytes(w, 1, 3), 0);
 }
 
@@ -253,7 +280,8 @@ static void a_newer_boot_drops_the_stages_of_the_older(void **state)
 	struct world *w = *state;
 	stage(w, 2, 1, 0, text("before"));
 	w->epoch = 2;
-	assert_int_equal(apply_as(w, 1, 1, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
+	assert_int_equal(
+		apply_as(w, 1, 1, (struct command){.type = COMMAND_MKDIR, .key = text("d")}), 0);
 	assert_int_equal(staged_bytes(w, 1, 1), 0);
 }
 

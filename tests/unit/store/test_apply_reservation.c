@@ -55,18 +55,21 @@ static int cancel(struct node *n, uint64_t reservation)
 static int publish(struct node *n, const char *key, uint64_t reservation, const char *data)
 {
 	struct command_range range = {0, text(data)};
-	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644, .write_flags = WRITE_CREATE, .reservation = reservation,
-		     .ranges = &range, .ranges_count = 1);
+	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644,
+		     .write_flags = WRITE_CREATE, .reservation = reservation, .ranges = &range,
+		     .ranges_count = 1);
 }
 
 static int create_exclusively(struct node *n, const char *key)
 {
-	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644, .write_flags = WRITE_CREATE | WRITE_EXCL);
+	return ISSUE(n, .type = COMMAND_WRITE, .key = text(key), .mode = 0644,
+		     .write_flags = WRITE_CREATE | WRITE_EXCL);
 }
 
 static int rename_by(struct node *n, const char *from, const char *to, uint32_t flags)
 {
-	return ISSUE(n, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to), .rename_flags = flags);
+	return ISSUE(n, .type = COMMAND_RENAME, .key = text(from), .key2 = text(to),
+		     .rename_flags = flags);
 }
 
 static void a_reserved_key_is_not_there_and_makes_no_revision(void **state)
@@ -118,9 +121,14 @@ static void nobody_else_makes_a_reserved_key_exclusively(void **state)
 	for (size_t i = 0; i < 2; i++) {
 		struct node *n = both[i];
 		assert_int_equal(create_exclusively(n, "f"), -EEXIST);
-		assert_int_equal(ISSUE(n, .type = COMMAND_MKDIR, .key = text("f"), .mode = 0755), -EEXIST);
-		assert_int_equal(ISSUE(n, .type = COMMAND_MKNOD, .key = text("f"), .mode = S_IFIFO | 0600), -EEXIST);
-		assert_int_equal(ISSUE(n, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")), -EEXIST);
+		assert_int_equal(ISSUE(n, .type = COMMAND_MKDIR, .key = text("f"), .mode = 0755),
+				 -EEXIST);
+		assert_int_equal(
+			ISSUE(n, .type = COMMAND_MKNOD, .key = text("f"), .mode = S_IFIFO | 0600),
+			-EEXIST);
+		assert_int_equal(
+			ISSUE(n, .type = COMMAND_SYMLINK, .key = text("f"), .key2 = text("t")),
+			-EEXIST);
 		assert_int_equal(rename_by(n, "other", "f", RENAME_NOREPLACE), -EEXIST);
 		assert_int_equal(rename_by(n, "other", "f", RENAME_EXCHANGE), -ENOENT);
 	}
@@ -180,7 +188,9 @@ static void writers_that_do_not_insist_win_and_the_holder_writes_into_theirs(voi
 	put(w, "src", "theirs-r");
 	assert_int_equal(write_at(w, "written", WRITE_CREATE, 0, "theirs-w"), 0);
 	assert_int_equal(put(w, "was-put", "theirs-p"), 0);
-	assert_int_equal(ISSUE(&b, .type = COMMAND_LOAD, .value = {"\x06\0\0\0loaded\x08\0\0\0theirs-l", 22}), 0);
+	assert_int_equal(ISSUE(&b, .type = COMMAND_LOAD,
+			       .value = {"\x06\0\0\0loaded\x08\0\0\0theirs-l", 22}),
+			 0);
 	assert_int_equal(rename_by(&b, "src", "renamed", 0), 0);
 	const uint64_t tokens[] = {written, was_put, loaded, renamed};
 	static const char *const keys[] = {"written", "was-put", "loaded", "renamed"};
@@ -219,7 +229,8 @@ static void a_reservation_lapses_with_time(void **state)
 	assert_int_equal(reserve_at(&a, "f", then), 0);
 	uint64_t token = a.sequence;
 	assert_int_equal(reserve_at(&b, "f", then + RESERVATION_NS - 1), -EEXIST);
-	assert_int_equal(reserve_at(&b, "f", then - RESERVATION_NS), -EEXIST); /* by a clock that is behind */
+	/* by a clock that is behind */
+	assert_int_equal(reserve_at(&b, "f", then - RESERVATION_NS), -EEXIST);
 	assert_int_equal(reserve_at(&b, "f", then + RESERVATION_NS), 0);
 	uint64_t second = b.sequence;
 	assert_int_equal(cancel(&a, token), -ENOENT);
@@ -235,7 +246,9 @@ static void a_lapsed_reservation_can_still_be_published(void **state)
 	struct node a = node_of(w, 11);
 	assert_int_equal(reserve_at(&a, "f", 1000 * SECOND), 0);
 	uint64_t token = a.sequence;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755, .time_ns = 2000 * SECOND), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .mode = 0755,
+			     .time_ns = 2000 * SECOND),
+			 0);
 	assert_int_equal(publish(&a, "f", token, "late"), 0);
 	assert_content(w, "f", "late");
 }
@@ -301,7 +314,8 @@ static void an_operation_that_is_sent_twice_reserves_once(void **state)
 	uint64_t token = reserved(&a, "f");
 	assert_int_equal(cancel(&a, token), 0);
 	struct writer bytes = {0};
-	const struct command again = {.type = COMMAND_RESERVE, .id = {11, 1, token, token}, .key = text("f")};
+	const struct command again = {
+		.type = COMMAND_RESERVE, .id = {11, 1, token, token}, .key = text("f")};
 	command_encode(&bytes, &again);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);
@@ -378,7 +392,9 @@ static unsigned reserve_all(struct node *n, uint32_t uid)
 	int err;
 	do
 		snprintf(key, sizeof(key), "%u-%u", uid, count);
-	while ((err = ISSUE(n, .type = COMMAND_RESERVE, .uid = uid, .key = text(key), .time_ns = SECOND)) == 0 && ++count);
+	while ((err = ISSUE(n, .type = COMMAND_RESERVE, .uid = uid, .key = text(key),
+			    .time_ns = SECOND)) == 0 &&
+	       ++count);
 	assert_int_equal(err, -EBUSY);
 	return count;
 }
@@ -389,7 +405,9 @@ static void each_user_has_a_share_of_them(void **state)
 	struct node a = node_of(w, 11);
 	assert_int_equal(reserve_all(&a, 1), RESERVATIONS_MAX / 2);
 	world_restart(w);
-	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .uid = 1, .key = text("more"), .time_ns = SECOND), -EBUSY);
+	assert_int_equal(ISSUE(&a, .type = COMMAND_RESERVE, .uid = 1, .key = text("more"),
+			       .time_ns = SECOND),
+			 -EBUSY);
 	assert_int_equal(reserve_all(&a, 2), RESERVATIONS_MAX / 4);
 	assert_int_equal(reserve_all(&a, 0), RESERVATIONS_MAX / 4);
 }
@@ -414,7 +432,8 @@ static void a_reservation_that_cannot_be_read_is_no_reservation(void **state)
 		world_make(&w);
 		for (int word = 0; word < 4 && bad[i].size == 0; word++)
 			writer_u64(&value, 1);
-		writer_bytes(&value, bad[i].size ? bad[i].value : "key", bad[i].size ? bad[i].size : 3);
+		writer_bytes(&value, bad[i].size ? bad[i].value : "key",
+			     bad[i].size ? bad[i].size : 3);
 		mvcc_begin(w.m, ++w.index, 1);
 		mvcc_put_meta(w.m, text(bad[i].name), (struct span){value.data, value.size});
 		mvcc_end(w.m, mvcc_last_time(w.m));

@@ -10,7 +10,8 @@ static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, ui
 	const uint32_t mask = SET_UID | SET_GID | SET_MODE;
 
 	w->uid = 0;
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = mask, .set_uid = uid, .set_gid = gid, .mode = mode),
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = mask,
+			     .set_uid = uid, .set_gid = gid, .mode = mode),
 			 0);
 }
 
@@ -19,7 +20,9 @@ static struct rights seen(struct world *w, const char *key)
 {
 	const struct record r = stat_of(w, key);
 
-	return (struct rights){.caller = {.uid = ALICE, .acl = true}, .cached_count = 1, .cached = {permissions_of(&r)}};
+	return (struct rights){.caller = {.uid = ALICE, .acl = true},
+			       .cached_count = 1,
+			       .cached = {permissions_of(&r)}};
 }
 
 static int as_alice(struct world *w, const struct rights *rights, struct command c)
@@ -43,8 +46,11 @@ static void the_kernels_decision_stands_while_the_permissions_do(void **state)
 	own(w, "d", 0, 0, 0711);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_MKDIR, .key = text("d/b")), -EACCES);
 	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RMDIR, .key = text("d/a")), -EACCES);
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RESERVE, .key = text("d/b")), -EACCES);
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("d/a"), .key2 = text("d/b")), -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RESERVE, .key = text("d/b")),
+			 -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("d/a"),
+				  .key2 = text("d/b")),
+			 -EACCES);
 }
 
 static void a_command_without_the_groups_that_decide_is_stale(void **state)
@@ -72,8 +78,12 @@ static void a_directory_moves_to_another_parent_only_with_a_right_of_its_own(voi
 	assert_int_equal(make_dir(w, "a") + make_dir(w, "a/d") + make_dir(w, "b"), 0);
 	own(w, "a", ALICE, ALICE, 0755);
 	own(w, "b", ALICE, ALICE, 0755);
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"), .key2 = text("b/d")), -EACCES);
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"), .key2 = text("a/e")), 0);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"),
+				  .key2 = text("b/d")),
+			 -EACCES);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_RENAME, .key = text("a/d"),
+				  .key2 = text("a/e")),
+			 0);
 }
 
 static void no_user_makes_a_program_run_as_root(void **state)
@@ -82,7 +92,9 @@ static void no_user_makes_a_program_run_as_root(void **state)
 
 	assert_int_equal(put(w, "f", "1"), 0);
 	const struct rights rights = seen(w, "f");
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 04755), -EPERM);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
+				  .set_mask = SET_MODE, .mode = 04755),
+			 -EPERM);
 }
 
 static void setgid_needs_the_group_that_the_file_has_now(void **state)
@@ -93,7 +105,9 @@ static void setgid_needs_the_group_that_the_file_has_now(void **state)
 	own(w, "f", ALICE, ALICE, 0755);
 	const struct rights rights = seen(w, "f");
 	own(w, "f", ALICE, STAFF, 0755);
-	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .mode = 02750), 0);
+	assert_int_equal(AS_ALICE(w, &rights, .type = COMMAND_SETATTR, .key = text("f"),
+				  .set_mask = SET_MODE, .mode = 02750),
+			 0);
 	assert_int_equal(stat_of(w, "f").mode, S_IFREG | 0750);
 }
 
@@ -106,10 +120,12 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 		bool shared;
 		uint32_t merged; /* the mode afterwards; 0: refused */
 	} cases[] = {
-		{0777, ALICE, 0644, 0644, true, 0644},  {0777, ALICE, 0600, 0644, false, 0600}, {0777, ALICE, 0600, 0644, true, 0},
-		{0777, ALICE, 0644, 0640, false, 0640}, {0777, 0, 0644, 0644, false, 0},        {0777, 0, 0666, 0666, false, 0666},
-		{0777, 0, 0666, 0660, false, 0},        {0777, BOB, 0664, 0644, false, 0664},   {01777, BOB, 0664, 0644, false, 0},
-		{01777, BOB, 0666, 0666, false, 0666},  {02770, BOB, 0660, 0660, true, 0660},   {02777, BOB, 0660, 0660, false, 0},
+		{0777, ALICE, 0644, 0644, true, 0644}, {0777, ALICE, 0600, 0644, false, 0600},
+		{0777, ALICE, 0600, 0644, true, 0},    {0777, ALICE, 0644, 0640, false, 0640},
+		{0777, 0, 0644, 0644, false, 0},       {0777, 0, 0666, 0666, false, 0666},
+		{0777, 0, 0666, 0660, false, 0},       {0777, BOB, 0664, 0644, false, 0664},
+		{01777, BOB, 0664, 0644, false, 0},    {01777, BOB, 0666, 0666, false, 0666},
+		{02770, BOB, 0660, 0660, true, 0660},  {02777, BOB, 0660, 0660, false, 0},
 		{02770, BOB, 0660, 0600, false, 0},
 	};
 	struct world *w = *state;
@@ -121,8 +137,9 @@ static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 		struct rights rights = seen(w, "");
 		rights.caller.groups[rights.caller.groups_count++] = ALICE;
 		rights.caller.complete = true;
-		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"), .ino = 999, .mode = cases[i].made,
-				     .shared = cases[i].shared, .write_flags = WRITE_CREATE | WRITE_NUMBERED);
+		int error = AS_ALICE(w, &rights, .type = COMMAND_WRITE, .key = text("f"),
+				     .ino = 999, .mode = cases[i].made, .shared = cases[i].shared,
+				     .write_flags = WRITE_CREATE | WRITE_NUMBERED);
 		uint32_t mode = stat_of(w, "f").mode & 07777;
 		if (cases[i].merged ? error || mode != cases[i].merged : error != -EEXIST)
 			fail_msg("case %zu: error %d, mode %o", i, error, mode);
@@ -135,17 +152,24 @@ static void a_command_of_format_3_is_not_checked(void **state)
 	struct world *w = *state;
 
 	w->uid = ALICE;
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .rights.caller.uid = ALICE), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_MKDIR, .key = text("d"), .rights.caller.uid = ALICE), 0);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT);
-	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"), .rights.caller.uid = ALICE, .checked = true), -EACCES);
+	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("e"), .rights.caller.uid = ALICE,
+			     .checked = true),
+			 -EACCES);
 	assert_int_equal(mvcc_format(w->m), MVCC_FORMAT_CHECKS);
 }
 
 static void rights_are_decoded_as_they_were_encoded(void **state)
 {
-	static struct rights in = {.caller = {.uid = ALICE, .complete = true, .groups_count = RIGHTS_GROUPS_MAX, .groups = {1, 2}},
-				   .cached_count = RIGHTS_CACHED_MAX,
-				   .cached = {{1, 2, 3, 4, 5}, [RIGHTS_CACHED_MAX - 1] = {6, 7, 8, 9, 10}}};
+	static struct rights in = {
+		.caller = {.uid = ALICE,
+			   .complete = true,
+			   .groups_count = RIGHTS_GROUPS_MAX,
+			   .groups = {1, 2}},
+		.cached_count = RIGHTS_CACHED_MAX,
+		.cached = {{1, 2, 3, 4, 5}, [RIGHTS_CACHED_MAX - 1] = {6, 7, 8, 9, 10}}};
 	static struct rights out;
 	struct writer bytes = {0};
 

@@ -39,7 +39,8 @@ static uint64_t used_bytes(struct world *w)
 
 static int put_within(struct world *w, const char *key, size_t size, struct command_budget budget)
 {
-	return CHECKED(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size), .budget = budget);
+	return CHECKED(w, .type = COMMAND_PUT, .key = text(key), .value = bytes_of(size),
+		       .budget = budget);
 }
 
 static void put_size(struct world *w, const char *key, size_t size)
@@ -49,7 +50,9 @@ static void put_size(struct world *w, const char *key, size_t size)
 
 static void set_attribute(struct world *w, const char *key, const char *name, struct span value)
 {
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name), .value = value), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text(name),
+				 .value = value),
+			 0);
 }
 
 static void add_links(struct world *w, const char *key, int count)
@@ -58,7 +61,8 @@ static void add_links(struct world *w, const char *key, int count)
 	uint64_t ino = stat_of(w, key).ino;
 	for (int i = 0; i < count; i++) {
 		snprintf(name, sizeof(name), "%s.%d", key, i);
-		assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)), 0);
+		assert_int_equal(CHECKED(w, .type = COMMAND_LINK, .ino = ino, .key = text(name)),
+				 0);
 	}
 }
 
@@ -91,7 +95,8 @@ static void the_quota_counts_what_lmdb_takes(void **state)
 			writer_string(&pairs, name);
 			writer_bytes(&pairs, zeros, sizes[i]);
 		}
-		assert_int_equal(CHECKED(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
+		assert_int_equal(
+			CHECKED(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
 		writer_free(&pairs);
 		live = stats_of(w).live_bytes - live;
 		assert_in_range(used_bytes(w) - used, live * 8 / 10, live * 11 / 10);
@@ -131,7 +136,8 @@ static void assert_exact(struct world *w, struct world *twin, struct command c)
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
 	c.checked = true;
 	assert_int_equal(run_uncut(twin, c), 0);
-	const struct command_budget took = {.live_max = stats_of(twin).live_bytes, .written_max = apply_written(twin->a)};
+	const struct command_budget took = {.live_max = stats_of(twin).live_bytes,
+					    .written_max = apply_written(twin->a)};
 	assert_true(took.live_max > live);
 	assert_true(took.written_max - apply_written(w->a) >= took.live_max - live);
 	c.budget = (struct command_budget){.live_max = took.live_max - 1};
@@ -156,8 +162,10 @@ static void a_command_is_refused_by_the_first_byte_too_many(void **state)
 	plant(&twin);
 	EXACT(.type = COMMAND_PUT, .key = text("new/dirs/file"), .value = bytes_of(50000));
 	EXACT(.type = COMMAND_PUT, .key = text("linked.3"), .value = bytes_of(4000));
-	EXACT(.type = COMMAND_SETXATTR, .key = text("linked"), .key2 = text("user.a"), .value = bytes_of(9000));
-	EXACT(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"), .value = bytes_of(400));
+	EXACT(.type = COMMAND_SETXATTR, .key = text("linked"), .key2 = text("user.a"),
+	      .value = bytes_of(9000));
+	EXACT(.type = COMMAND_SETXATTR, .key = text("e"), .key2 = text("user.a"),
+	      .value = bytes_of(400));
 	EXACT(.type = COMMAND_LINK, .key = text("link"), .ino = stat_of(w, "large").ino);
 	EXACT(.type = COMMAND_SYMLINK, .key = text("symlink"), .key2 = text(target));
 	EXACT(.type = COMMAND_MKDIR, .key = text("e/dir"), .mode = 0755);
@@ -178,7 +186,10 @@ static void commands_in_flight_share_one_budget(void **state)
 static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 {
 	struct world *w = *state;
-	struct command c = {.type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"), .checked = true};
+	struct command c = {.type = COMMAND_SETXATTR,
+			    .key = text("f"),
+			    .key2 = text("user.a"),
+			    .checked = true};
 	c.budget.shared = 100000;
 	w->uid = USER;
 	put_size(w, "f", 1);
@@ -191,8 +202,10 @@ static void a_user_keeps_to_the_share_with_attributes_too(void **state)
 static void a_revision_has_a_largest_size(void **state)
 {
 	struct world *w = *state;
-	struct command rename = {.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e"), .checked = true};
-	struct command chmod = {.type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .checked = true};
+	struct command rename = {
+		.type = COMMAND_RENAME, .key = text("d"), .key2 = text("e"), .checked = true};
+	struct command chmod = {
+		.type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .checked = true};
 	fill_directory(w, "d", 100, 3000);
 	put_size(w, "f", 3000);
 	add_links(w, "f", 99);
@@ -211,10 +224,17 @@ static void deleting_needs_no_room_unless_it_rewrites_many_names(void **state)
 	const struct command_budget none = {1, 1, 0, 1, 1, 0};
 	plant(w);
 	put_size(w, "linked", 4000);
-	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .budget = none), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("large"), .set_mask = SET_SIZE, .budget = none), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true, .budget = none), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .budget = none), -ENOSPC);
+	assert_int_equal(CHECKED(w, .type = COMMAND_UNLINK, .key = text("small"), .budget = none),
+			 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("large"),
+				 .set_mask = SET_SIZE, .budget = none),
+			 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true,
+				 .budget = none),
+			 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_UNLINK, .key = text("linked.0"), .budget = none),
+		-ENOSPC);
 }
 
 /* --- history --- */
@@ -287,7 +307,8 @@ static void a_user_who_threatens_no_history_is_not_stopped(void **state)
 
 /* --- large attributes --- */
 
-static void assert_attribute(struct world *w, const char *key, uint64_t revision, struct span wanted)
+static void assert_attribute(struct world *w, const char *key, uint64_t revision,
+			     struct span wanted)
 {
 	struct record r = {0};
 	struct span value = {0};
@@ -309,8 +330,10 @@ static void large_attributes_are_stored_once_and_have_their_history(void **state
 	set_attribute(w, "d/f", "user.a", (struct span){first, sizeof(first)});
 	uint64_t before = mvcc_revision(w->m), used = used_bytes(w);
 	fill_directory(w, "d", 20, 1);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set_mask = SET_MODE), 0);
-	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")), 0);
+	assert_int_equal(
+		CHECKED(w, .type = COMMAND_SETATTR, .key = text("d/f"), .set_mask = SET_MODE), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_RENAME, .key = text("d"), .key2 = text("e")),
+			 0);
 	assert_in_range(used_bytes(w), used, used + 60 * KIB);
 	set_attribute(w, "e/f.3", "user.a", (struct span){second, sizeof(second)});
 	assert_attribute(w, "e/f.7", 0, (struct span){second, sizeof(second)});
@@ -344,11 +367,16 @@ static void old_commands_store_what_they_did_and_new_ones_convert_it(void **stat
 {
 	struct world *w = *state;
 	assert_int_equal(put(w, "f", "x"), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"), .value = bytes_of(60000)), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("g")),
+			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("f"), .key2 = text("user.a"),
+			     .value = bytes_of(60000)),
+			 0);
 	assert_int_equal(apply_written(w->a), 0);
 	assert_in_range(stats_of(w).live_bytes, 120 * KIB, 121 * KIB);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE, .budget.live_max = 1), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_MODE,
+				 .budget.live_max = 1),
+			 0);
 	assert_in_range(stats_of(w).live_bytes, 60 * KIB, 61 * KIB);
 	assert_attribute(w, "g", 0, bytes_of(60000));
 }
@@ -359,7 +387,7 @@ static struct record open_as(struct world *w, const char *key, uint64_t revision
 {
 	struct record r = {0};
 	assert_int_equal(mvcc_get(w->m, text(key), revision, &r), 0);
-	record_hold_for(&r, uid);
+	record_pin_for(&r, uid);
 	return r;
 }
 
@@ -371,17 +399,17 @@ static void an_open_version_counts_for_its_reader_once_the_file_gives_it_up(void
 	uint64_t revision = mvcc_revision(w->m);
 	struct record a = open_as(w, "a", 0, USER), b = open_as(w, "b", 0, USER);
 	assert_int_equal(rename_flags(w, "a", "c", 0), 0);
-	assert_int_equal(stats_of(w).held_bytes, 0);
+	assert_int_equal(stats_of(w).pinned_bytes, 0);
 	assert_int_equal(write_at(w, "c", WRITE_APPEND, 0, "more"), 0);
-	assert_in_range(mvcc_held_bytes(w->m, USER), 1, 33 * KIB);
+	assert_in_range(mvcc_pinned_bytes(w->m, USER), 1, 33 * KIB);
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("c")), 0);
 	put_size(w, "b", MIB);
-	assert_in_range(mvcc_held_bytes(w->m, USER), 2 * MIB, 2 * MIB + 16 * KIB);
+	assert_in_range(mvcc_pinned_bytes(w->m, USER), 2 * MIB, 2 * MIB + 16 * KIB);
 	record_done(&a);
 	record_done(&b);
-	assert_int_equal(stats_of(w).held_bytes, 0);
+	assert_int_equal(stats_of(w).pinned_bytes, 0);
 	b = open_as(w, "b", revision, USER);
-	assert_in_range(mvcc_held_bytes(w->m, USER), MIB, MIB + 8 * KIB);
+	assert_in_range(mvcc_pinned_bytes(w->m, USER), MIB, MIB + 8 * KIB);
 	record_done(&b);
 }
 
@@ -397,7 +425,9 @@ static void an_open_version_keeps_no_attributes(void **state)
 	}
 	put_size(w, "last", 1);
 	compact_all(w);
-	for (int i = 0; i < 10000 && (stats_of(w).compacted < mvcc_compact_revision(w->m) || stats_of(w).used_bytes > 400 * KIB); i++) {
+	for (int i = 0; i < 10000 && (stats_of(w).compacted < mvcc_compact_revision(w->m) ||
+				      stats_of(w).used_bytes > 400 * KIB);
+	     i++) {
 		assert_int_equal(mvcc_flush(w->m), 0);
 		nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
 	}
@@ -412,10 +442,12 @@ static void a_file_is_not_cut_in_steps_beyond_the_budget(void **state)
 	struct world *w = *state;
 	const struct command_budget none = {.written_max = 1};
 	put_size(w, "f", 4 * MVCC_BLOCK_BYTES);
-	assert_int_equal(
-		CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 3 * MVCC_BLOCK_BYTES, .budget = none),
-		-ENOSPC);
-	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE, .size = 0, .budget = none), 0);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE,
+				 .size = 3 * MVCC_BLOCK_BYTES, .budget = none),
+			 -ENOSPC);
+	assert_int_equal(CHECKED(w, .type = COMMAND_SETATTR, .key = text("f"), .set_mask = SET_SIZE,
+				 .size = 0, .budget = none),
+			 0);
 }
 
 static void a_long_reserved_name_counts_as_several(void **state)
@@ -449,8 +481,8 @@ static void the_user_who_holds_the_most_loses_the_old_versions(void **state)
 	put_size(w, "live", MIB);
 	struct record live = open_as(w, "live", 0, USER);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("d"), .recursive = true), 0);
-	assert_int_equal(mvcc_revoke_holds(w->m), USER);
-	assert_int_equal(mvcc_held_bytes(w->m, USER), 0);
+	assert_int_equal(mvcc_revoke_pins(w->m), USER);
+	assert_int_equal(mvcc_pinned_bytes(w->m, USER), 0);
 	assert_int_equal(mvcc_read(w->m, &live, 0, &byte, 1), 1);
 	record_done(&live);
 	for (uint32_t i = 0; i < 3; i++) {

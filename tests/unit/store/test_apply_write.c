@@ -2,9 +2,13 @@
 
 #include <stdint.h>
 
-static int truncate_by_write(struct world *w, const char *key, uint64_t truncate_to, uint64_t extend_to)
+static int truncate_by_write(struct world *w, const char *key, uint64_t truncate_to,
+			     uint64_t extend_to)
 {
-	return run(w, (struct command){.type = COMMAND_WRITE, .key = text(key), .truncate_to = truncate_to, .extend_to = extend_to});
+	return run(w, (struct command){.type = COMMAND_WRITE,
+				       .key = text(key),
+				       .truncate_to = truncate_to,
+				       .extend_to = extend_to});
 }
 
 static void a_write_makes_a_file_only_when_asked_to(void **state)
@@ -28,7 +32,9 @@ static void a_write_makes_a_file_only_when_asked_to(void **state)
 	assert_int_equal(write_at(w, "f/x", WRITE_CREATE, 0, "x"), -ENOTDIR);
 	make_dir(w, "d");
 	assert_int_equal(write_at(w, "d", WRITE_CREATE, 0, "x"), -EISDIR);
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("g"), .mode = S_IFIFO, .write_flags = WRITE_CREATE), -EINVAL);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("g"), .mode = S_IFIFO,
+			     .write_flags = WRITE_CREATE),
+			 -EINVAL);
 }
 
 static void of_two_exclusive_creations_one_wins(void **state)
@@ -52,9 +58,10 @@ static void writers_of_different_ranges_both_survive(void **state)
 static void ranges_are_laid_over_in_order(void **state)
 {
 	struct world *w = *state;
-	const struct command_range ranges[] = {{2, text("xxxx")}, {4, text("yy")}, {9, text("z")}, {20, text("")}};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600, .write_flags = WRITE_CREATE, .ranges = ranges,
-			     .ranges_count = 4),
+	const struct command_range ranges[] = {
+		{2, text("xxxx")}, {4, text("yy")}, {9, text("z")}, {20, text("")}};
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600,
+			     .write_flags = WRITE_CREATE, .ranges = ranges, .ranges_count = 4),
 			 0);
 	size_t size;
 	char *bytes = content_at(w, "f", 0, &size);
@@ -104,7 +111,12 @@ static void truncation_comes_first_and_extension_last(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {2, text("Z")};
-	struct command c = {.type = COMMAND_WRITE, .key = text("f"), .truncate_to = 1, .extend_to = 5, .ranges = &range, .ranges_count = 1};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text("f"),
+			    .truncate_to = 1,
+			    .extend_to = 5,
+			    .ranges = &range,
+			    .ranges_count = 1};
 	size_t size;
 	put(w, "f", "abcdefgh");
 	assert_int_equal(run(w, c), 0);
@@ -137,12 +149,14 @@ static void a_write_by_number_follows_a_rename_and_notices_a_deletion(void **sta
 	uint64_t ino = stat_of(w, "a").ino;
 	rename_flags(w, "a", "b", 0);
 	put(w, "a", "other");
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("a"), .ino = ino, .ranges = &range, .ranges_count = 1), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("a"), .ino = ino,
+			     .ranges = &range, .ranges_count = 1),
+			 0);
 	assert_content(w, "b", "Xld");
 	assert_content(w, "a", "other");
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("b")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("b"), .ino = ino, .write_flags = WRITE_CREATE, .ranges = &range,
-			     .ranges_count = 1),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("b"), .ino = ino,
+			     .write_flags = WRITE_CREATE, .ranges = &range, .ranges_count = 1),
 			 -ESTALE);
 	assert_false(is_there(w, "b"));
 }
@@ -163,8 +177,10 @@ static void attributes_travel_with_the_content(void **state)
 {
 	struct world *w = *state;
 	const struct command_range range = {0, text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600, .write_flags = WRITE_CREATE, .ranges = &range,
-			     .ranges_count = 1, .set_mask = SET_MTIME | SET_UID | SET_SIZE, .set_uid = 12, .mtime_ns = 77, .size = 0),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0600,
+			     .write_flags = WRITE_CREATE, .ranges = &range, .ranges_count = 1,
+			     .set_mask = SET_MTIME | SET_UID | SET_SIZE, .set_uid = 12,
+			     .mtime_ns = 77, .size = 0),
 			 0);
 	struct record f = stat_of(w, "f");
 	assert_int_equal(f.mtime_ns, 77);
@@ -176,8 +192,8 @@ static void attributes_travel_with_the_content(void **state)
 static int write_changed(struct world *w, const char *key, int64_t changed_ns)
 {
 	const struct command_range range = {.data = text("x")};
-	return RUN(w, .type = COMMAND_WRITE, .key = text(key), .write_flags = WRITE_CREATE, .changed_ns = changed_ns, .ranges = &range,
-		   .ranges_count = 1);
+	return RUN(w, .type = COMMAND_WRITE, .key = text(key), .write_flags = WRITE_CREATE,
+		   .changed_ns = changed_ns, .ranges = &range, .ranges_count = 1);
 }
 
 static void times_are_those_of_the_change_and_never_stand_still(void **state)
@@ -253,8 +269,12 @@ static void what_was_appended_follows_zeros(void **state)
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
 	write_at(w, "f", WRITE_APPEND, 0, "x");
-	struct command cut = {
-		.type = COMMAND_WRITE, .key = text("f"), .base = base.modified.main, .base_size = 3, .truncate_to = 1, .extend_to = 3};
+	struct command cut = {.type = COMMAND_WRITE,
+			      .key = text("f"),
+			      .base = base.modified.main,
+			      .base_size = 3,
+			      .truncate_to = 1,
+			      .extend_to = 3};
 	assert_int_equal(run(w, cut), 0);
 	size_t size;
 	char *bytes = content_at(w, "f", 0, &size);
@@ -270,7 +290,10 @@ static void a_truncation_that_removes_nothing_moves_nothing(void **state)
 	struct record base = stat_of(w, "f");
 	write_at(w, "f", WRITE_APPEND, 0, "hello");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(run(w, (struct command){.type = COMMAND_WRITE, .key = text("f"), .base = base.modified.main}), 0);
+	assert_int_equal(run(w, (struct command){.type = COMMAND_WRITE,
+						 .key = text("f"),
+						 .base = base.modified.main}),
+			 0);
 	assert_true(w->out.result.merged);
 	assert_int_equal(mvcc_revision(w->m), before);
 	assert_content(w, "f", "hello");
@@ -293,8 +316,11 @@ static void a_file_that_was_written_anew_was_not_appended_to(void **state)
 	struct world *w = *state;
 	const struct command_range range = {0, text("one\n")};
 	put(w, "f", "");
-	struct command save = {
-		.type = COMMAND_WRITE, .key = text("f"), .base = stat_of(w, "f").modified.main, .ranges = &range, .ranges_count = 1};
+	struct command save = {.type = COMMAND_WRITE,
+			       .key = text("f"),
+			       .base = stat_of(w, "f").modified.main,
+			       .ranges = &range,
+			       .ranges_count = 1};
 	assert_int_equal(run(w, save), 0);
 	assert_int_equal(run(w, save), 0);
 	assert_true(w->out.result.merged);
@@ -311,7 +337,8 @@ static void without_its_base_a_truncation_removes_everything(void **state)
 	assert_content(w, "f", "newend");
 }
 
-/* A mount tells no key, and the names of the file may have changed since it read it; nor need the store remember how the file was then. */
+/* A mount tells no key, and the names of the file may have changed since it read it; nor need the
+ * store remember how the file was then. */
 static void what_was_appended_stays_whatever_the_file_is_called(void **state)
 {
 	struct world *w = *state;
@@ -359,7 +386,8 @@ static void more_than_can_be_moved_is_refused(void **state)
 	struct world *w = *state;
 	put(w, "f", "old");
 	struct record base = stat_of(w, "f");
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
+			     .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
 			 0);
 	assert_int_equal(rewrite(w, "f", 0, base), -EFBIG);
 	assert_int_equal(rewrite(w, "f", 0, stat_of(w, "f")), 0);
@@ -372,7 +400,8 @@ static void more_than_can_be_moved_is_refused(void **state)
 
 struct model {
 	uint32_t random;
-	uint8_t bytes[MODEL_MAX + 4 * MVCC_BLOCK_BYTES]; /* so much is appended at most, and only while it is short */
+	/* so much is appended at most, and only while it is short */
+	uint8_t bytes[MODEL_MAX + 4 * MVCC_BLOCK_BYTES];
 	size_t size;
 };
 
@@ -382,10 +411,16 @@ static uint32_t next(struct model *m)
 	return m->random >> 8;
 }
 
-/* Mostly sizes at which something changes: around nothing, the inline limit and the edges of blocks. */
+/* Mostly sizes at which something changes: around nothing, the inline limit and the edges of
+ * blocks. */
 static uint32_t some_offset(struct model *m)
 {
-	static const uint32_t edges[] = {0, 100, MVCC_INLINE_MAX, MVCC_BLOCK_BYTES, 2 * MVCC_BLOCK_BYTES, 3 * MVCC_BLOCK_BYTES};
+	static const uint32_t edges[] = {0,
+					 100,
+					 MVCC_INLINE_MAX,
+					 MVCC_BLOCK_BYTES,
+					 2 * MVCC_BLOCK_BYTES,
+					 3 * MVCC_BLOCK_BYTES};
 	uint32_t offset = edges[next(m) % 6] + next(m) % 5 - 2;
 	return offset < MODEL_MAX - 2 * MVCC_BLOCK_BYTES - 16 ? offset : next(m) % MVCC_BLOCK_BYTES;
 }
@@ -406,7 +441,8 @@ static void model_write(struct model *m, const struct command_range *range, uint
 	memcpy(m->bytes + offset, range->data.data, range->data.size);
 }
 
-/* Another one appends to the file before the command is applied: its truncation is to leave that. */
+/* Another one appends to the file before the command is applied: its truncation is to leave
+ * that. */
 static struct command_range append_before(struct world *w, struct model *m, struct command *c)
 {
 	static uint8_t data[2 * MVCC_BLOCK_BYTES];
@@ -415,7 +451,8 @@ static struct command_range append_before(struct world *w, struct model *m, stru
 	memset(data, (int)(next(m) % 255 + 1), size);
 	c->base = stat_of(w, "f").modified.main;
 	c->base_size = stat_of(w, "f").size;
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"), .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text("f"),
+			     .write_flags = WRITE_APPEND, .ranges = &range, .ranges_count = 1),
 			 0);
 	return range;
 }
@@ -425,7 +462,10 @@ static void edit_both(struct world *w, struct model *m)
 	static uint8_t data[3][2 * MVCC_BLOCK_BYTES];
 	struct command_range others = {0};
 	struct command_range ranges[3];
-	struct command c = {.type = COMMAND_WRITE, .key = text("f"), .truncate_to = COMMAND_NO_TRUNCATE, .ranges = ranges};
+	struct command c = {.type = COMMAND_WRITE,
+			    .key = text("f"),
+			    .truncate_to = COMMAND_NO_TRUNCATE,
+			    .ranges = ranges};
 	if (next(m) % 3 == 0) {
 		if (m->size < MODEL_MAX / 2 && next(m) % 2)
 			others = append_before(w, m, &c);
@@ -489,8 +529,10 @@ static void any_edits_leave_the_same_bytes_as_in_memory_and_old_versions_as_they
 static uint64_t make_with(struct world *w, const char *key, uint64_t ino)
 {
 	const struct command_range range = {0, text("x")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text(key), .ino = ino, .write_flags = WRITE_CREATE | WRITE_NUMBERED,
-			     .mode = S_IFREG | 0644, .ranges = &range, .ranges_count = 1, .truncate_to = COMMAND_NO_TRUNCATE),
+	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .key = text(key), .ino = ino,
+			     .write_flags = WRITE_CREATE | WRITE_NUMBERED, .mode = S_IFREG | 0644,
+			     .ranges = &range, .ranges_count = 1,
+			     .truncate_to = COMMAND_NO_TRUNCATE),
 			 0);
 	return w->out.result.attr.ino;
 }
@@ -508,7 +550,8 @@ static void a_file_gets_the_number_that_its_maker_was_given(void **state)
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(make_with(w, "a", first + 7), first + 7);
 	assert_int_equal(make_with(w, "b", first), first);
-	/* Others' come after all that were given, and no number is used twice, even if its file is gone. */
+	/* Others' come after all that were given, and no number is used twice, even if its file is
+	 * gone. */
 	assert_int_equal(make_with(w, "c", 0), first + COMMAND_NUMBERS_COUNT);
 	assert_int_equal(make_with(w, "d", first), first + COMMAND_NUMBERS_COUNT + 1);
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("a")), 0);
@@ -526,7 +569,9 @@ static void a_file_made_earlier_keeps_the_group_that_it_was_made_with(void **sta
 	struct world *w = *state;
 	w->gid = 5;
 	make_dir(w, "d");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE, .mode = 02755), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("d"), .set_mask = SET_MODE,
+			     .mode = 02755),
+			 0);
 	w->gid = 6;
 	assert_int_equal(write_at(w, "d/new", WRITE_CREATE, 0, "x"), 0);
 	assert_int_equal(stat_of(w, "d/new").gid, 5);
@@ -538,7 +583,8 @@ int main(void)
 {
 #define STORY(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_file_gets_the_number_that_its_maker_was_given, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_file_gets_the_number_that_its_maker_was_given,
+						setup, teardown),
 		STORY(a_file_made_earlier_keeps_the_group_that_it_was_made_with),
 		STORY(a_write_makes_a_file_only_when_asked_to),
 		STORY(of_two_exclusive_creations_one_wins),

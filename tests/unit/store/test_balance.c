@@ -148,7 +148,8 @@ static void its_back_off_doubles_up_to_the_longest(void **state)
 		now = b.endpoints[0].until_ns;
 		balance_started(&b, 0, now);
 		balance_finished(&b, 0);
-		expected = expected * 2 < BALANCE_BACKOFF_MAX_NS ? expected * 2 : BALANCE_BACKOFF_MAX_NS;
+		expected = expected * 2 < BALANCE_BACKOFF_MAX_NS ? expected * 2
+								 : BALANCE_BACKOFF_MAX_NS;
 	}
 	balance_ok(&b, 0);
 	balance_failed(&b, 0, now);

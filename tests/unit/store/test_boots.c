@@ -56,7 +56,8 @@ static const char *port_address(void *ctx)
 static void boot(size_t process, uint64_t id, uint64_t epoch)
 {
 	struct process *p = &processes[process];
-	const struct boots_config config = {7, id, epoch, ELECTION_MS, p, port_send, port_state, port_address};
+	const struct boots_config config = {7, id,        epoch,      ELECTION_MS,
+					    p, port_send, port_state, port_address};
 	boots_free(p->boots);
 	p->boots = boots_new(&config, now_ns);
 }
@@ -101,7 +102,9 @@ static bool accepts(size_t process, uint64_t id, uint64_t epoch)
 
 static void acknowledge(uint64_t term, uint64_t index)
 {
-	boots_note(processes[1].boots, &(struct raft_message){.type = RAFT_APPEND_REPLY, .from = 3, .term = term, .log_index = index});
+	boots_note(processes[1].boots,
+		   &(struct raft_message){
+			   .type = RAFT_APPEND_REPLY, .from = 3, .term = term, .log_index = index});
 }
 
 static int setup(void **state)
@@ -109,7 +112,8 @@ static int setup(void **state)
 	(void)state;
 	now_ns = 1000 * MS;
 	for (size_t i = 1; i <= 3; i++) {
-		processes[i].state = (struct boots_state){.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
+		processes[i].state = (struct boots_state){
+			.term = 2, .applied = 5, .last = {2, 10}, .commit = {2, 5}};
 		boot(i, i, EPOCH(5, 50));
 	}
 	pass(2);
@@ -218,16 +222,21 @@ static void a_hello_for_another_boot_or_a_damaged_one_changes_nothing(void **sta
 	(void)state;
 	pass(1000);
 	boot(3, 3, EPOCH(1, 1));
-	assert_true(boots_take(processes[3].boots, (struct span){recorded.data, recorded.size}, now_ns));
+	assert_true(boots_take(processes[3].boots, (struct span){recorded.data, recorded.size},
+			       now_ns));
 	for (size_t size = 0; size < recorded.size; size++)
-		assert_false(boots_take(processes[3].boots, (struct span){recorded.data, size}, now_ns));
+		assert_false(
+			boots_take(processes[3].boots, (struct span){recorded.data, size}, now_ns));
 	assert_int_equal(verdict(3), BOOTS_OK);
 	deliver();
 }
 
 static bool may_win(uint64_t last)
 {
-	return boots_allows(processes[3].boots, &(struct raft_message){.type = RAFT_VOTE, .log_term = 2, .log_index = last}, now_ns);
+	return boots_allows(
+		processes[3].boots,
+		&(struct raft_message){.type = RAFT_VOTE, .log_term = 2, .log_index = last},
+		now_ns);
 }
 
 static void a_candidate_needs_the_entries_that_members_have_reported(void **state)

@@ -16,13 +16,15 @@ static void a_record_is_found_under_its_revision_and_no_other(void **state)
 	assert_false(buffer_find_record(&b, (struct rev){1, 0}, &found));
 	for (uint64_t main = 10; main < 1000; main++)
 		for (uint32_t sub = 0; sub < main % 3; sub++)
-			snprintf(buffer_add_record(&b, (struct rev){main, sub}, 16), 16, "%d.%u", (int)main, sub);
+			snprintf(buffer_add_record(&b, (struct rev){main, sub}, 16), 16, "%d.%u",
+				 (int)main, sub);
 	for (uint64_t main = 0; main < 1010; main++) {
 		for (uint32_t sub = 0; sub < 3; sub++) {
 			char wanted[16];
 			bool there = main >= 10 && main < 1000 && sub < main % 3;
 			snprintf(wanted, sizeof wanted, "%d.%u", (int)main, sub);
-			assert_int_equal(buffer_find_record(&b, (struct rev){main, sub}, &found), there);
+			assert_int_equal(buffer_find_record(&b, (struct rev){main, sub}, &found),
+					 there);
 			if (there)
 				assert_string_equal(found.data, wanted);
 		}
@@ -35,25 +37,35 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 	struct buffer b = {0};
 	struct span found;
 	(void)state;
-	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 1, .block = 0, .main = 9}, &found));
+	assert_false(
+		buffer_find_block(&b, &(struct block_id){.ino = 1, .block = 0, .main = 9}, &found));
 	for (uint64_t main = 100; main < 110; main += 2) {
 		for (uint64_t ino = 1; ino < 40; ino++) {
 			for (uint32_t block = 0; block < 5; block++) {
 				char data[32];
-				snprintf(data, sizeof data, "%d/%d/%d", (int)ino, (int)block, (int)main);
-				buffer_put_block(&b, &(struct block_id){.ino = ino, .block = block, .main = main}, text(data));
+				snprintf(data, sizeof data, "%d/%d/%d", (int)ino, (int)block,
+					 (int)main);
+				buffer_put_block(&b,
+						 &(struct block_id){
+							 .ino = ino, .block = block, .main = main},
+						 text(data));
 			}
 		}
 	}
-	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 105}, &found));
+	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 105},
+				      &found));
 	expect(found, "7/3/104");
-	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 39, .block = 4, .main = 5000}, &found));
+	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 39, .block = 4, .main = 5000},
+				      &found));
 	expect(found, "39/4/108");
-	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 99}, &found));
-	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 5, .main = 105}, &found));
+	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 99},
+				       &found));
+	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 5, .main = 105},
+				       &found));
 	/* the same command may think again */
 	buffer_put_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, text("again"));
-	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, &found));
+	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108},
+				      &found));
 	expect(found, "again");
 	assert_int_equal(b.blocks_count, 5 * 39 * 5);
 	buffer_free(&b);

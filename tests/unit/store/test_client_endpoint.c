@@ -21,7 +21,9 @@
 #include <cmocka.h>
 
 #define SECOND INT64_C(1000000000)
-#define LONG_NAME "a-directory-whose-path-is-longer-than-the-107-bytes-that-the-address-of-a-unix-socket-may-have-on-linux-or-elsewhere"
+#define LONG_NAME                                                                                  \
+	"a-directory-whose-path-is-longer-than-the-107-bytes-that-the-address-of-a-unix-socket-"   \
+	"may-have-on-linux-or-elsewhere"
 
 static char base_dir[64];
 static char data[256];
@@ -66,7 +68,8 @@ static void start_endpoint(const char *tcp)
 
 static void open_client(const char *endpoints)
 {
-	const struct client_config config = {.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
+	const struct client_config config = {
+		.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
 	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
 }
 
@@ -132,7 +135,10 @@ static uint64_t put(const char *key, const char *value)
 {
 	struct client_call call;
 
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of(value)}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT,
+							  .key = span_of(key),
+							  .value = span_of(value)}),
+			 0);
 	uint64_t revision = call.response.revision;
 	client_call_done(&call);
 	return revision;
@@ -142,7 +148,11 @@ static void assert_value(const char *key, uint64_t rev, uint8_t flags, const cha
 {
 	struct client_call call;
 
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = flags, .rev = rev, .key = span_of(key)}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET,
+							  .flags = flags,
+							  .rev = rev,
+							  .key = span_of(key)}),
+			 0);
 	assert_int_equal(call.response.kvs_count, 1);
 	assert_int_equal(call.response.kvs[0].value.size, strlen(value));
 	assert_memory_equal(call.response.kvs[0].value.data, value, strlen(value));
@@ -182,22 +192,58 @@ static void each_refusal_says_what_is_wrong(void **state)
 	(void)state;
 	uint64_t revision = put("dir/file", "x");
 
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("nothing")}, "nothing: no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir")}, "--prefix dir/"), -EISDIR);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir/file"), .rev = revision + 9}, "still to come"),
-			 -ENOENT);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")}, "not a valid key"), -EINVAL);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("a/../b")}, "not a valid key"), -EINVAL);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir")}, "directory"), -EISDIR);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir/file/x")}, "file"), -ENOTDIR);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("gone")}, "no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("dir")}, "use --recursive"), -ENOTEMPTY);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE}, "not a valid key"), -EINVAL);
 	assert_int_equal(
-		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_PREFIX, .key = span_of("dir")}, "use --recursive"),
+		error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("nothing")},
+			 "nothing: no such key"),
+		-ENOENT);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("dir")},
+				  "--prefix dir/"),
+			 -EISDIR);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_GET,
+							.key = span_of("dir/file"),
+							.rev = revision + 9},
+				  "still to come"),
+			 -ENOENT);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_GET, .key = span_of("/etc")},
+			 "not a valid key"),
 		-EINVAL);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("never")}, "no such key"), -ENOENT);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_LOAD, .value = span_of("junk")}, "malformed"), -EBADMSG);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("a/../b")},
+			 "not a valid key"),
+		-EINVAL);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir")},
+				  "directory"),
+			 -EISDIR);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("dir/file/x")},
+			 "file"),
+		-ENOTDIR);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("gone")},
+			 "no such key"),
+		-ENOENT);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("dir")},
+			 "use --recursive"),
+		-ENOTEMPTY);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_DELETE, .flags = REQUEST_RECURSIVE},
+			 "not a valid key"),
+		-EINVAL);
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_DELETE,
+							.flags = REQUEST_PREFIX,
+							.key = span_of("dir")},
+				  "use --recursive"),
+			 -EINVAL);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("never")},
+			 "no such key"),
+		-ENOENT);
+	assert_int_equal(
+		error_of(&(struct rpc_request){.type = REQUEST_LOAD, .value = span_of("junk")},
+			 "malformed"),
+		-EBADMSG);
 }
 
 static void a_prefix_lists_files_and_no_directories(void **state)
@@ -208,7 +254,10 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 	put("a/b/c", "1");
 	put("a/d", "22");
 	put("ab", "3");
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("a/")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET,
+							  .flags = REQUEST_PREFIX,
+							  .key = span_of("a/")}),
+			 0);
 	assert_int_equal(call.response.kvs_count, 2);
 	assert_int_equal(call.response.count, 2);
 	assert_memory_equal(call.response.kvs[0].key.data, "a/b/c", 5);
@@ -217,13 +266,18 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 	assert_int_equal(call.response.flags, 0);
 	client_call_done(&call);
 	assert_int_equal(
-		ask(&call, &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_COUNT_ONLY, .key = span_of("a")}), 0);
+		ask(&call, &(struct rpc_request){.type = REQUEST_GET,
+						 .flags = REQUEST_PREFIX | REQUEST_COUNT_ONLY,
+						 .key = span_of("a")}),
+		0);
 	assert_int_equal(call.response.kvs_count, 0);
 	assert_int_equal(call.response.count, 3);
 	client_call_done(&call);
 	assert_int_equal(
-		ask(&call,
-		    &(struct rpc_request){.type = REQUEST_GET, .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY, .limit = 2, .key = span_of("")}),
+		ask(&call, &(struct rpc_request){.type = REQUEST_GET,
+						 .flags = REQUEST_PREFIX | REQUEST_KEYS_ONLY,
+						 .limit = 2,
+						 .key = span_of("")}),
 		0);
 	assert_int_equal(call.response.kvs_count, 2);
 	assert_int_equal(call.response.flags, PROTOCOL_MORE);
@@ -246,7 +300,10 @@ static void load_pages(void)
 		writer_bytes(&pairs, value, sizeof(value));
 		if (i % 30 < 29)
 			continue;
-		assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_LOAD, .value = {pairs.data, pairs.size}}), 0);
+		assert_int_equal(
+			ask(&call, &(struct rpc_request){.type = REQUEST_LOAD,
+							 .value = {pairs.data, pairs.size}}),
+			0);
 		assert_int_equal(call.response.count, 30);
 		client_call_done(&call);
 		writer_clear(&pairs);
@@ -257,7 +314,8 @@ static void load_pages(void)
 static void a_long_listing_comes_in_pages_of_one_revision(void **state)
 {
 	(void)state;
-	struct rpc_request r = {.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("page/")};
+	struct rpc_request r = {
+		.type = REQUEST_GET, .flags = REQUEST_PREFIX, .key = span_of("page/")};
 	char from[PROTOCOL_KEY_MAX];
 	unsigned pages = 0, keys = 0;
 	bool more = true;
@@ -271,11 +329,13 @@ static void a_long_listing_comes_in_pages_of_one_revision(void **state)
 			snprintf(key, sizeof(key), "page/%03u", keys);
 			assert_memory_equal(call.response.kvs[i].key.data, key, 8);
 			assert_int_equal(call.response.kvs[i].value.size, 8192);
-			assert_int_equal(*(const char *)call.response.kvs[i].value.data, 'a' + keys % 26);
+			assert_int_equal(*(const char *)call.response.kvs[i].value.data,
+					 'a' + keys % 26);
 		}
 		more = call.response.flags & PROTOCOL_MORE;
 		r.rev = call.response.revision;
-		memcpy(from, call.response.next.data ? call.response.next.data : "", call.response.next.size);
+		memcpy(from, call.response.next.data ? call.response.next.data : "",
+		       call.response.next.size);
 		r.from = (struct span){from, call.response.next.size};
 		client_call_done(&call);
 		/* What comes in between is not seen. */
@@ -298,9 +358,13 @@ static void a_value_over_the_default_message_size_passes_both_ways(void **state)
 	assert_non_null(value);
 	for (size_t i = 0; i < size; i++)
 		value[i] = (char)(i * 31 + (i >> 12));
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("large"), .value = {value, size}}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_PUT,
+							  .key = span_of("large"),
+							  .value = {value, size}}),
+			 0);
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_GET, .key = span_of("large")}), 0);
+	assert_int_equal(
+		ask(&call, &(struct rpc_request){.type = REQUEST_GET, .key = span_of("large")}), 0);
 	assert_int_equal(call.response.kvs[0].value.size, size);
 	assert_memory_equal(call.response.kvs[0].value.data, value, size);
 	client_call_done(&call);
@@ -314,7 +378,10 @@ static void a_value_over_max_file_is_refused(void **state)
 	char *value = calloc(1, size);
 
 	assert_non_null(value);
-	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT, .key = span_of("huge"), .value = {value, size}}, "max_file"),
+	assert_int_equal(error_of(&(struct rpc_request){.type = REQUEST_PUT,
+							.key = span_of("huge"),
+							.value = {value, size}},
+				  "max_file"),
 			 -EFBIG);
 	free(value);
 }
@@ -327,11 +394,13 @@ static void history_and_delete_tell_what_happened(void **state)
 
 	put("k", "three");
 	put("l", "x");
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("k")}), 0);
+	assert_int_equal(
+		ask(&call, &(struct rpc_request){.type = REQUEST_DELETE, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.count, 1);
 	uint64_t deleted = call.response.revision;
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("k")}), 0);
+	assert_int_equal(
+		ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .key = span_of("k")}), 0);
 	assert_int_equal(call.response.kvs_count, 3);
 	assert_true(call.response.kvs[0].mod_revision == first);
 	assert_int_equal(call.response.kvs[0].size, 3);
@@ -340,7 +409,11 @@ static void history_and_delete_tell_what_happened(void **state)
 	assert_int_equal(call.response.kvs[2].flags, KV_DELETED);
 	assert_true(call.response.kvs[2].mod_revision == deleted);
 	client_call_done(&call);
-	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY, .limit = 1, .rev = first, .key = span_of("k")}), 0);
+	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_HISTORY,
+							  .limit = 1,
+							  .rev = first,
+							  .key = span_of("k")}),
+			 0);
 	assert_int_equal(call.response.kvs_count, 1);
 	assert_int_equal(call.response.kvs[0].size, 5);
 	assert_int_equal(call.response.flags, PROTOCOL_MORE);
@@ -369,7 +442,9 @@ static void many_requests_at_once_are_all_answered(void **state)
 		snprintf(key, sizeof(key), "many/%u", i);
 		calls[i] = (struct client_call){.endpoint = CLIENT_ANY};
 		assert_int_equal(client_submit(client, &calls[i],
-					       &(struct rpc_request){.type = REQUEST_PUT, .key = span_of(key), .value = span_of("v")}),
+					       &(struct rpc_request){.type = REQUEST_PUT,
+								     .key = span_of(key),
+								     .value = span_of("v")}),
 				 0);
 	}
 	while (done < 64)
@@ -433,12 +508,14 @@ static void a_port_in_use_is_said_and_a_free_one_serves(void **state)
 	assert_int_equal(secret_new(span_of("what all clients know"), &secret), 0);
 	start_store();
 	snprintf(address, sizeof(address), "127.0.0.1:%d", port);
-	assert_int_equal(endpoint_start(store, data, address, &endpoint, why, sizeof(why)), -EADDRINUSE);
+	assert_int_equal(endpoint_start(store, data, address, &endpoint, why, sizeof(why)),
+			 -EADDRINUSE);
 	assert_non_null(strstr(why, "in use"));
 	assert_non_null(strstr(why, address));
 	snprintf(path, sizeof(path), "%s/ctl", data);
 	assert_int_equal(stat(path, &st), -1);
-	assert_int_equal(endpoint_start(store, data, "nonsense", &endpoint, why, sizeof(why)), -EINVAL);
+	assert_int_equal(endpoint_start(store, data, "nonsense", &endpoint, why, sizeof(why)),
+			 -EINVAL);
 	close(fd);
 	start_endpoint(address);
 	open_client(address);
@@ -455,7 +532,9 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	for (unsigned i = 0; i < 32; i++) {
 		calls[i] = (struct client_call){.endpoint = CLIENT_ANY};
 		assert_int_equal(client_submit(client, &calls[i],
-					       &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")}),
+					       &(struct rpc_request){.type = REQUEST_PUT,
+								     .key = span_of("k"),
+								     .value = span_of("v")}),
 				 0);
 	}
 	done += client_run(client, SECOND);
@@ -465,7 +544,8 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	store = NULL;
 	start_store();
 	start_endpoint(NULL);
-	/* Those that never left are applied now, the others are answered or in doubt; none hangs. */
+	/* Those that never left are applied now, the others are answered or in doubt; none
+	 * hangs. */
 	while (done < 32)
 		done += client_run(client, 5 * SECOND);
 	for (unsigned i = 0; i < 32; i++) {
@@ -484,9 +564,11 @@ static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 	put("k", "v");
 	atomic_store(&store->diverged, 7);
 	for (unsigned i = 0; i < sizeof(shows); i++)
-		assert_int_equal(
-			error_of(&(struct rpc_request){.type = shows[i], .flags = REQUEST_SERIAL, .key = span_of("k")}, "diverged at index 7"),
-			-EIO);
+		assert_int_equal(error_of(&(struct rpc_request){.type = shows[i],
+								.flags = REQUEST_SERIAL,
+								.key = span_of("k")},
+					  "diverged at index 7"),
+				 -EIO);
 	assert_int_equal(ask(&call, &(struct rpc_request){.type = REQUEST_STATUS}), 0);
 	client_call_done(&call);
 }

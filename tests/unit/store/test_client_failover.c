@@ -54,8 +54,10 @@ static void server_answer(struct server *s, const struct held *h)
 {
 	struct writer w = {0};
 
-	response_encode_head(&w, &(struct response){.type = h->type, .error = s->error, .revision = 7});
-	listener_reply(&s->listener, &h->route, (struct span){w.data, w.size}, (struct span){NULL, 0});
+	response_encode_head(&w,
+			     &(struct response){.type = h->type, .error = s->error, .revision = 7});
+	listener_reply(&s->listener, &h->route, (struct span){w.data, w.size},
+		       (struct span){NULL, 0});
 	writer_free(&w);
 }
 
@@ -79,7 +81,8 @@ static bool server_take(struct server *s, int64_t now)
 	void *body;
 	size_t size;
 
-	if (s->held_count == HELD_MAX || listener_receive(&s->listener, &h->route, &body, &size) != 1)
+	if (s->held_count == HELD_MAX ||
+	    listener_receive(&s->listener, &h->route, &body, &size) != 1)
 		return false;
 	assert_int_equal(request_decode((struct span){body, size}, &r), 0);
 	h->type = r.type;
@@ -180,10 +183,13 @@ static struct client *open_client(unsigned count, enum balance_policy policy, in
 
 	for (unsigned i = 0; i < count; i++) {
 		size_t at = strlen(endpoints);
-		snprintf(endpoints + at, sizeof(endpoints) - at, "%s%.100s*%u", i ? "," : "", servers[i].dir, 3 - i);
+		snprintf(endpoints + at, sizeof(endpoints) - at, "%s%.100s*%u", i ? "," : "",
+			 servers[i].dir, 3 - i);
 	}
-	assert_int_equal(client_open(&(struct client_config){.endpoints = endpoints, .policy = policy, .timeout_ns = timeout_ns}, &c, why,
-				     sizeof(why)),
+	assert_int_equal(client_open(&(struct client_config){.endpoints = endpoints,
+							     .policy = policy,
+							     .timeout_ns = timeout_ns},
+				     &c, why, sizeof(why)),
 			 0);
 	return c;
 }
@@ -470,7 +476,8 @@ static int call_barred(const char *words)
 	struct client *c = NULL;
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	char why[CLIENT_WHY_MAX];
-	const struct client_config config = {.endpoints = servers[0].dir, .timeout_ns = 600 * SECOND};
+	const struct client_config config = {.endpoints = servers[0].dir,
+					     .timeout_ns = 600 * SECOND};
 
 	if (client_open(&config, &c, why, sizeof(why)))
 		return 0;
@@ -492,7 +499,10 @@ static void a_local_node_that_this_user_cannot_reach_is_not_waited_for(void **st
 		assert_int_equal(chmod(servers[0].dir, 0700), 0);
 		pid_t child = fork();
 		if (child == 0)
-			_exit(setresuid(65534, 65534, 65534) == 0 && call_barred("permission denied") == -EACCES ? 0 : 1);
+			_exit(setresuid(65534, 65534, 65534) == 0 &&
+					      call_barred("permission denied") == -EACCES
+				      ? 0
+				      : 1);
 		assert_int_equal(waitpid(child, &status, 0), child);
 		assert_int_equal(status, 0);
 		server_kill(0);
@@ -526,18 +536,32 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(reads_fall_as_each_policy_says, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_slowed_endpoint_gets_fewer_under_least_connections, setup, teardown),
-		cmocka_unit_test_setup_teardown(no_read_fails_when_an_endpoint_is_killed, setup, teardown),
-		cmocka_unit_test_setup_teardown(an_endpoint_that_was_never_there_costs_a_read_nothing, setup, teardown),
-		cmocka_unit_test_setup_teardown(an_endpoint_that_came_back_is_used_again, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_read_goes_on_from_an_endpoint_that_stalls, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_write_that_was_sent_is_never_sent_again, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_write_without_an_answer_ends_in_time, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_write_that_never_left_goes_elsewhere, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_busy_endpoint_is_left_for_another_by_writes_too, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere, setup, teardown),
-		cmocka_unit_test_setup_teardown(with_nobody_there_a_call_ends_in_time_and_says_why, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_local_node_that_this_user_cannot_reach_is_not_waited_for, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_slowed_endpoint_gets_fewer_under_least_connections, setup, teardown),
+		cmocka_unit_test_setup_teardown(no_read_fails_when_an_endpoint_is_killed, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
+			an_endpoint_that_was_never_there_costs_a_read_nothing, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_endpoint_that_came_back_is_used_again, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_read_goes_on_from_an_endpoint_that_stalls, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_write_that_was_sent_is_never_sent_again, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_write_without_an_answer_ends_in_time, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_write_that_never_left_goes_elsewhere, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_busy_endpoint_is_left_for_another_by_writes_too,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(with_nobody_there_a_call_ends_in_time_and_says_why,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_local_node_that_this_user_cannot_reach_is_not_waited_for, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(one_call_too_many_is_refused, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

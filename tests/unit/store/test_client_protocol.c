@@ -28,12 +28,12 @@ static void assert_span(struct span s, const char *text)
 static void sample_request(struct writer *w)
 {
 	request_encode(w, &(struct rpc_request){.type = REQUEST_GET,
-					    .flags = REQUEST_PREFIX | REQUEST_SERIAL,
-					    .rev = 120,
-					    .limit = UINT64_MAX,
-					    .key = span_of("config/"),
-					    .from = span_of("config/app"),
-					    .value = span_of("v")});
+						.flags = REQUEST_PREFIX | REQUEST_SERIAL,
+						.rev = 120,
+						.limit = UINT64_MAX,
+						.key = span_of("config/"),
+						.from = span_of("config/app"),
+						.value = span_of("v")});
 }
 
 static void sample_response(struct writer *w)
@@ -46,7 +46,8 @@ static void sample_response(struct writer *w)
 			      .mode = 0100644,
 			      .size = 5,
 			      .mtime_ns = -1};
-	const struct kv gone = {.key = span_of("config/old"), .mod_revision = 10, .flags = KV_DELETED};
+	const struct kv gone = {
+		.key = span_of("config/old"), .mod_revision = 10, .flags = KV_DELETED};
 
 	memcpy(kv_encode(&kvs, &kv, 5), "hello", 5);
 	kv_encode(&kvs, &gone, 0);
@@ -117,7 +118,8 @@ static int decode_cut(const struct writer *w, size_t size, bool response)
 
 	assert_non_null(copy);
 	memcpy(copy, w->data, size);
-	int rc = response ? response_decode((struct span){copy, size}, &r) : request_decode((struct span){copy, size}, &q);
+	int rc = response ? response_decode((struct span){copy, size}, &r)
+			  : request_decode((struct span){copy, size}, &q);
 	response_done(&r);
 	free(copy);
 	return rc;
@@ -195,10 +197,12 @@ static void only_changes_count_as_writes(void **state)
 {
 	(void)state;
 	static const bool writes[REQUEST_TYPES] = {
-		[REQUEST_PUT] = true,           [REQUEST_DELETE] = true,       [REQUEST_LOAD] = true,
-		[REQUEST_TXN] = true,           [REQUEST_MEMBER_ADD] = true,   [REQUEST_MEMBER_PROMOTE] = true,
-		[REQUEST_MEMBER_REMOVE] = true, [REQUEST_MOVE_LEADER] = true,  [REQUEST_COMPACT] = true,
-		[REQUEST_LEASE_GRANT] = true,   [REQUEST_LEASE_REVOKE] = true, [REQUEST_LEASE_KEEPALIVE] = true,
+		[REQUEST_PUT] = true,           [REQUEST_DELETE] = true,
+		[REQUEST_LOAD] = true,          [REQUEST_TXN] = true,
+		[REQUEST_MEMBER_ADD] = true,    [REQUEST_MEMBER_PROMOTE] = true,
+		[REQUEST_MEMBER_REMOVE] = true, [REQUEST_MOVE_LEADER] = true,
+		[REQUEST_COMPACT] = true,       [REQUEST_LEASE_GRANT] = true,
+		[REQUEST_LEASE_REVOKE] = true,  [REQUEST_LEASE_KEEPALIVE] = true,
 		[REQUEST_DRAFT] = true,
 	};
 	for (uint8_t type = 0; type < REQUEST_TYPES; type++)

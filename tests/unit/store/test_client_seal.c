@@ -1,4 +1,5 @@
-/* Clients over TCP when the cluster has a secret: what a seal covers, who is let in, and that nothing is carried out twice. */
+/* Clients over TCP when the cluster has a secret: what a seal covers, who is let in, and that
+ * nothing is carried out twice. */
 #include "store/api/endpoint.h"
 #include "store/api/listener.h"
 #include "store/api/replay_guard.h"
@@ -93,13 +94,16 @@ static void greet(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 	s->sent = (struct sealed_head){.kind = SEALED_HELLO};
 	sealed_encode(s->ours, &s->sent, NULL, none, none, &s->message);
 	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
-	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
+	assert_int_equal(
+		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
+		0);
 	assert_int_equal(got.kind, SEALED_SESSION);
 	assert_int_equal(text.size, 0);
 	memcpy(session, got.session, SEALED_SESSION_BYTES);
 }
 
-static void make_request(struct scene *s, const struct secret *secret, const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq)
+static void make_request(struct scene *s, const struct secret *secret,
+			 const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq)
 {
 	s->sent = (struct sealed_head){.kind = SEALED_REQUEST, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
@@ -118,8 +122,11 @@ static void a_request_passes_in_its_session_and_its_answer_opens(void **state)
 	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 	assert_int_equal(s->passed.size, sizeof(BODY));
 	assert_memory_equal(s->passed.data, BODY, sizeof(BODY));
-	assert_true(replay_guard_seal(s->gate, &s->asked, (struct span){"do", 2}, (struct span){"ne", 2}, &s->reply));
-	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
+	assert_true(replay_guard_seal(s->gate, &s->asked, (struct span){"do", 2},
+				      (struct span){"ne", 2}, &s->reply));
+	assert_int_equal(
+		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
+		0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 4);
 	assert_memory_equal(text.data, "done", 4);
@@ -139,12 +146,15 @@ static void an_answer_opens_for_its_own_request_alone(void **state)
 	/* Recorded, and given as the answer to the next request, or as a request. */
 	make_request(s, s->ours, session, 2);
 	writer_raw(&copy, s->reply.data, s->reply.size);
-	assert_int_equal(sealed_decode(s->ours, copy.data, copy.size, s->sent.nonce, &got, &text), -EACCES);
+	assert_int_equal(sealed_decode(s->ours, copy.data, copy.size, s->sent.nonce, &got, &text),
+			 -EACCES);
 	writer_clear(&copy);
 	writer_raw(&copy, s->reply.data, s->reply.size);
 	assert_int_equal(pass(s, copy.data, copy.size), REPLAY_GUARD_REFUSED);
 	/* A request is no answer either. */
-	assert_int_equal(sealed_decode(s->ours, s->message.data, s->message.size, s->sent.nonce, &got, &text), -EBADMSG);
+	assert_int_equal(sealed_decode(s->ours, s->message.data, s->message.size, s->sent.nonce,
+				       &got, &text),
+			 -EBADMSG);
 	writer_free(&copy);
 }
 
@@ -198,7 +208,8 @@ static void a_request_passes_once(void **state)
 	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 }
 
-/* Whatever the gate forgets, it does not take again: a name that it no longer knows gets a new session and nothing else. */
+/* Whatever the gate forgets, it does not take again: a name that it no longer knows gets a new
+ * session and nothing else. */
 static void a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes(void **state)
 {
 	struct scene *s = *state;
@@ -247,15 +258,19 @@ static void a_session_in_use_outlives_those_that_are_not(void **state)
 }
 
 /* Sends one piece, and expects the answer that lets the next one come. */
-static void pass_part(struct scene *s, const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq, const char *piece)
+static void pass_part(struct scene *s, const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq,
+		      const char *piece)
 {
 	struct sealed_head got;
 	struct span text;
 	s->sent = (struct sealed_head){.kind = SEALED_PART, .seq = seq};
 	memcpy(s->sent.session, session, SEALED_SESSION_BYTES);
-	sealed_encode(s->ours, &s->sent, NULL, (struct span){piece, strlen(piece)}, none, &s->message);
+	sealed_encode(s->ours, &s->sent, NULL, (struct span){piece, strlen(piece)}, none,
+		      &s->message);
 	assert_int_equal(pass_message(s), REPLAY_GUARD_REPLY);
-	assert_int_equal(sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text), 0);
+	assert_int_equal(
+		sealed_decode(s->ours, s->reply.data, s->reply.size, s->sent.nonce, &got, &text),
+		0);
 	assert_int_equal(got.kind, SEALED_ANSWER);
 	assert_int_equal(text.size, 0);
 }
@@ -313,7 +328,8 @@ static void node_open(struct node *n, const struct secret *secret)
 					    .quota = 1u << 30,
 					    .secret = secret};
 	if (store_open(&config, &n->store, n->why, sizeof(n->why)) ||
-	    endpoint_start(n->store, n->dir, n->tcp[0] ? n->tcp : NULL, &n->endpoint, n->why, sizeof(n->why)))
+	    endpoint_start(n->store, n->dir, n->tcp[0] ? n->tcp : NULL, &n->endpoint, n->why,
+			   sizeof(n->why)))
 		fail_msg("%s", n->why);
 }
 
@@ -347,9 +363,11 @@ static int node_teardown(void **state)
 }
 
 /* Asks over these endpoints with this secret; returns the call's error, or that of the response. */
-static int ask(struct node *n, const char *endpoints, const struct secret *secret, const struct rpc_request *r, struct client_call *call)
+static int ask(struct node *n, const char *endpoints, const struct secret *secret,
+	       const struct rpc_request *r, struct client_call *call)
 {
-	const struct client_config config = {.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
+	const struct client_config config = {
+		.endpoints = endpoints, .timeout_ns = 10 * SECOND, .secret = secret};
 	client_close(n->client);
 	assert_int_equal(client_open(&config, &n->client, n->why, sizeof(n->why)), 0);
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
@@ -377,12 +395,17 @@ static void a_client_with_the_secret_reads_and_writes(void **state)
 	size_t size = 5u << 20;
 	char *big = malloc(size);
 	memset(big, 'b', size);
-	assert_int_equal(ask(n, n->tcp, n->ours, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = {big, size}}, &call),
+	assert_int_equal(ask(n, n->tcp, n->ours,
+			     &(struct rpc_request){.type = REQUEST_PUT,
+						   .key = span_of("k"),
+						   .value = {big, size}},
+			     &call),
 			 0);
 	client_call_done(&call);
 	/* Over and over in one session, with answers large and small. */
 	for (int i = 0; i < 20; i++) {
-		const struct rpc_request r = {.type = REQUEST_GET, .key = span_of(i % 2 ? "k" : "none")};
+		const struct rpc_request r = {.type = REQUEST_GET,
+					      .key = span_of(i % 2 ? "k" : "none")};
 		assert_int_equal(client_call(n->client, &call, &r), 0);
 		assert_int_equal(call.response.kvs_count, i % 2);
 		if (i % 2) {
@@ -399,7 +422,8 @@ static void a_client_without_it_or_with_another_is_refused_and_counted(void **st
 {
 	struct node *n = *state;
 	struct client_call call;
-	const struct rpc_request r = {.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
+	const struct rpc_request r = {
+		.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")};
 	node_open(n, n->ours);
 	assert_int_equal(ask(n, n->tcp, NULL, &r, &call), -EACCES);
 	assert_non_null(memmem(call.response.text.data, call.response.text.size, "--secret", 8));
@@ -418,7 +442,8 @@ static void a_client_without_it_or_with_another_is_refused_and_counted(void **st
 	assert_int_equal(refused(n), 2);
 }
 
-/* A recorded request, sent again by somebody without the secret, over the same connection and over another. */
+/* A recorded request, sent again by somebody without the secret, over the same connection and over
+ * another. */
 static void a_replayed_write_is_not_applied_again(void **state)
 {
 	struct node *n = *state;
@@ -428,9 +453,12 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	struct store_status status;
 	node_open(n, n->ours);
 	snprintf(url, sizeof(url), "tcp://%s", n->tcp);
-	struct channel *c = channel_open(url, n->ours, &error), *attacker = channel_open(url, NULL, &error);
+	struct channel *c = channel_open(url, n->ours, &error),
+		       *attacker = channel_open(url, NULL, &error);
 	assert_true(c && attacker);
-	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT, .key = span_of("k"), .value = span_of("v")});
+	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT,
+						       .key = span_of("k"),
+						       .value = span_of("v")});
 	const struct span bytes = {request.data, request.size};
 	void *message = NULL;
 	struct span got;
@@ -471,7 +499,10 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	channel_message_free(message);
 	channel_close(attacker);
 	struct client_call call;
-	assert_int_equal(ask(n, n->tcp, n->ours, &(struct rpc_request){.type = REQUEST_GET, .key = span_of("k")}, &call), 0);
+	assert_int_equal(ask(n, n->tcp, n->ours,
+			     &(struct rpc_request){.type = REQUEST_GET, .key = span_of("k")},
+			     &call),
+			 0);
 	assert_int_equal(call.response.kvs[0].version, 1);
 	client_call_done(&call);
 	writer_free(&request);
@@ -482,7 +513,9 @@ static void a_replayed_write_is_not_applied_again(void **state)
 static void a_stranger_cannot_make_an_endpoint_keep_a_large_message(void **state)
 {
 	struct node *n = *state;
-	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)strtoul(strrchr(n->tcp, ':') + 1, NULL, 10))};
+	struct sockaddr_in at = {
+		.sin_family = AF_INET,
+		.sin_port = htons((uint16_t)strtoul(strrchr(n->tcp, ':') + 1, NULL, 10))};
 	/* The greeting of a REQ socket, and the size of a message of 1 MiB. */
 	static const uint8_t begin[] = {0, 'S', 'P', 0, 0, 0x30, 0, 0, 0, 0, 0, 0, 0, 0x10, 0, 0};
 	uint8_t greeting[8];
@@ -507,7 +540,9 @@ static void an_endpoint_over_tcp_needs_a_secret(void **state)
 	node_open(n, NULL);
 	endpoint_stop(n->endpoint);
 	n->endpoint = NULL;
-	assert_int_equal(endpoint_start(n->store, n->dir, tcp, &n->endpoint, n->why, sizeof(n->why)), -EACCES);
+	assert_int_equal(
+		endpoint_start(n->store, n->dir, tcp, &n->endpoint, n->why, sizeof(n->why)),
+		-EACCES);
 	assert_non_null(strstr(n->why, "needs secret="));
 }
 
@@ -536,10 +571,13 @@ static void *answer_slowly(void *arg)
 		if (listener_receive(&slow->listener, &route, &message, &size) != 1)
 			continue;
 		nanosleep(&while_away, NULL);
-		verdict = replay_guard_check(s->gate, message, size, &s->asked, &s->passed, &s->reply);
+		verdict = replay_guard_check(s->gate, message, size, &s->asked, &s->passed,
+					     &s->reply);
 		if (verdict == REPLAY_GUARD_PASS)
-			replay_guard_seal(s->gate, &s->asked, (struct span){head.data, head.size}, none, &s->reply);
-		listener_reply(&slow->listener, &route, (struct span){s->reply.data, s->reply.size}, none);
+			replay_guard_seal(s->gate, &s->asked, (struct span){head.data, head.size},
+					  none, &s->reply);
+		listener_reply(&slow->listener, &route, (struct span){s->reply.data, s->reply.size},
+			       none);
 		listener_message_free(message);
 	}
 	writer_free(&head);
@@ -557,11 +595,14 @@ static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void
 	char address[64], url[80], why[256];
 	free_address(address);
 	snprintf(url, sizeof(url), "tcp://%s", address);
-	assert_int_equal(listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &slow.listener), 0);
+	assert_int_equal(
+		listener_open(url, SEALED_PIECE_MAX + SEALED_OVERHEAD_BYTES, &slow.listener), 0);
 	assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &slow), 0);
-	const struct client_config config = {.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->ours};
+	const struct client_config config = {
+		.endpoints = address, .timeout_ns = SECOND, .secret = slow.scene->ours};
 	assert_int_equal(client_open(&config, &client, why, sizeof(why)), 0);
-	const struct rpc_request put = {.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
+	const struct rpc_request put = {
+		.type = REQUEST_PUT, .key = span_of("k"), .value = {value, sizeof(value)}};
 	int error = client_call(client, &call, &put);
 	client_call_done(&call);
 	client_close(client);

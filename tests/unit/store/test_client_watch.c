@@ -48,7 +48,8 @@ static int setup(void **state)
 					    .max_file = 64u << 20,
 					    .quota = 1u << 30};
 	const struct client_config client_config = {.endpoints = data, .timeout_ns = 10 * SECOND};
-	if (store_open(&config, &store, why, sizeof(why)) || endpoint_start(store, data, NULL, &endpoint, why, sizeof(why)) ||
+	if (store_open(&config, &store, why, sizeof(why)) ||
+	    endpoint_start(store, data, NULL, &endpoint, why, sizeof(why)) ||
 	    client_open(&client_config, &client, why, sizeof(why)))
 		fail_msg("%s", why);
 	return 0;
@@ -71,17 +72,26 @@ static struct span text(const char *s)
 static uint64_t put(const char *key)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	assert_int_equal(client_call(client, &call, &(struct rpc_request){.type = REQUEST_PUT, .key = text(key), .value = text("v")}), 0);
+	assert_int_equal(client_call(client, &call,
+				     &(struct rpc_request){.type = REQUEST_PUT,
+							   .key = text(key),
+							   .value = text("v")}),
+			 0);
 	assert_int_equal(call.response.error, 0);
 	uint64_t revision = call.response.revision;
 	client_call_done(&call);
 	return revision;
 }
 
-static void ask(struct client_call *call, const char *key, uint8_t flags, uint64_t rev, uint64_t wait_ms)
+static void ask(struct client_call *call, const char *key, uint8_t flags, uint64_t rev,
+		uint64_t wait_ms)
 {
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
-	const struct rpc_request r = {.type = REQUEST_WATCH, .flags = flags, .rev = rev, .limit = wait_ms, .key = text(key)};
+	const struct rpc_request r = {.type = REQUEST_WATCH,
+				      .flags = flags,
+				      .rev = rev,
+				      .limit = wait_ms,
+				      .key = text(key)};
 	assert_int_equal(client_submit(client, call, &r), 0);
 }
 
@@ -92,7 +102,8 @@ static void wait_for(struct client_call *call)
 	assert_int_equal(call->error, 0);
 }
 
-/* An answer may stop where the store's buffer begins: whoever wants more goes on from its revision. */
+/* An answer may stop where the store's buffer begins: whoever wants more goes on from its
+ * revision. */
 static void what_has_happened_is_answered_at_once(void **state)
 {
 	(void)state;
@@ -171,7 +182,9 @@ static void what_was_compacted_is_refused_to_who_begins_though_it_is_remembered(
 	client_call_done(&call);
 	uint64_t last = put("k");
 	call = (struct client_call){.endpoint = CLIENT_ANY};
-	assert_int_equal(client_call(client, &call, &(struct rpc_request){.type = REQUEST_COMPACT, .rev = last}), 0);
+	assert_int_equal(client_call(client, &call,
+				     &(struct rpc_request){.type = REQUEST_COMPACT, .rev = last}),
+			 0);
 	assert_int_equal(call.response.error, 0);
 	client_call_done(&call);
 	ask(&call, "k", 0, first, 0);
@@ -202,7 +215,8 @@ static void many_wait_for_one_key_and_all_are_told(void **state)
 		wait_for(&calls[i]);
 		assert_int_equal(calls[i].response.kvs_count, i % 2);
 		/* The time of those that wait for what never comes may be over before the put. */
-		assert_in_range(calls[i].response.revision, i % 2 ? revision + 1 : first + 1, revision + 1);
+		assert_in_range(calls[i].response.revision, i % 2 ? revision + 1 : first + 1,
+				revision + 1);
 		client_call_done(&calls[i]);
 	}
 	assert_int_equal(endpoint_counters(endpoint)->types[REQUEST_WATCH].requests, WATCHES);

@@ -22,7 +22,8 @@ static void hear(struct clocks *c, uint64_t id, int64_t ahead_ns)
 	clocks_hear(c, id, &(struct clocks_note){now.mono_ns, DATE + ahead_ns}, now.mono_ns);
 }
 
-static void assert_agree(const struct clocks *c, const struct raft_members *members, struct clocks_now at, int64_t least, int64_t most)
+static void assert_agree(const struct clocks *c, const struct raft_members *members,
+			 struct clocks_now at, int64_t least, int64_t most)
 {
 	int64_t least_ns, most_ns;
 	assert_true(clocks_agree(c, members, 1, at, &least_ns, &most_ns));
@@ -84,7 +85,8 @@ static void of_two_clocks_none_is_outvoted(void **state)
 
 static void a_learner_does_not_bow_to_a_single_voter(void **state)
 {
-	const struct raft_members one = {.voters = {2}, .voters_count = 1, .learners = {1}, .learners_count = 1};
+	const struct raft_members one = {
+		.voters = {2}, .voters_count = 1, .learners = {1}, .learners_count = 1};
 	struct clocks c = {0};
 	(void)state;
 	hear(&c, 2, DAY);
@@ -154,7 +156,8 @@ int main(void)
 		cmocka_unit_test(a_learner_does_not_bow_to_a_single_voter),
 		cmocka_unit_test(nothing_is_known_before_a_majority_was_heard),
 		cmocka_unit_test(who_left_is_forgotten),
-		cmocka_unit_test(a_clock_that_agrees_with_the_others_is_more_exact_than_what_they_say),
+		cmocka_unit_test(
+			a_clock_that_agrees_with_the_others_is_more_exact_than_what_they_say),
 		cmocka_unit_test(notes_are_decoded_as_they_were_encoded),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

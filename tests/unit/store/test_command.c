@@ -27,9 +27,9 @@ static void assert_same(struct span a, struct span b)
 /* One valid command of every type, with every field that the type has. */
 static const struct command_range two_ranges[] = {{5, {"hello", 5}}, {UINT64_C(1) << 33, {"x", 1}}};
 
-#define TEXT(literal)                                                                                                                      \
-	{                                                                                                                                  \
-		literal, sizeof(literal) - 1                                                                                               \
+#define TEXT(literal)                                                                              \
+	{                                                                                          \
+		literal, sizeof(literal) - 1                                                       \
 	}
 static const struct command one_of_each[] = {
 	{.type = COMMAND_WRITE,
@@ -60,33 +60,72 @@ static const struct command one_of_each[] = {
 	 .ranges_count = 2},
 	{.type = COMMAND_MKDIR, .key = TEXT("d"), .mode = 01777, .umask = 027, .clock_ns = 97},
 	{.type = COMMAND_UNLINK, .key = TEXT("d/..x"), .dir_ino = 9},
-	{.type = COMMAND_RENAME, .key = TEXT("a"), .key2 = TEXT("b"), .rename_flags = 2, .dir_ino = 1, .dir2_ino = UINT64_C(1) << 63},
+	{.type = COMMAND_RENAME,
+	 .key = TEXT("a"),
+	 .key2 = TEXT("b"),
+	 .rename_flags = 2,
+	 .dir_ino = 1,
+	 .dir2_ino = UINT64_C(1) << 63},
 	{.type = COMMAND_SYMLINK, .key = TEXT("l"), .key2 = TEXT("../there")},
 	{.type = COMMAND_LINK, .key = TEXT("n"), .ino = 5},
-	{.type = COMMAND_MKNOD, .key = TEXT("n"), .mode = S_IFCHR | 0600, .rdev = UINT64_C(0x100000003)},
-	{.type = COMMAND_SETATTR, .mode = 0700, .set_mask = SET_MODE | SET_SIZE | SET_ATIME, .size = 4, .atime_ns = 6},
-	{.type = COMMAND_SETXATTR, .key = TEXT("f"), .key2 = TEXT("user.a"), .value = TEXT("v"), .xattr_flags = XATTR_CREATE},
+	{.type = COMMAND_MKNOD,
+	 .key = TEXT("n"),
+	 .mode = S_IFCHR | 0600,
+	 .rdev = UINT64_C(0x100000003)},
+	{.type = COMMAND_SETATTR,
+	 .mode = 0700,
+	 .set_mask = SET_MODE | SET_SIZE | SET_ATIME,
+	 .size = 4,
+	 .atime_ns = 6},
+	{.type = COMMAND_SETXATTR,
+	 .key = TEXT("f"),
+	 .key2 = TEXT("user.a"),
+	 .value = TEXT("v"),
+	 .xattr_flags = XATTR_CREATE},
 	{.type = COMMAND_REMOVEXATTR, .key = TEXT("f"), .key2 = TEXT("user.a"), .ino = 3},
 	{.type = COMMAND_STAGE, .value = TEXT("chunk"), .stage = 4, .stage_chunk = 2},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value")},
 	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write_flags = WRITE_STAGED, .stage = 11},
 	{.type = COMMAND_DELETE, .key = TEXT("a/"), .prefix = true},
 	{.type = COMMAND_DELETE, .key = TEXT("a"), .recursive = true},
-	{.type = COMMAND_RMDIR, .key = TEXT("a"), .checked = true, .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
+	{.type = COMMAND_RMDIR,
+	 .key = TEXT("a"),
+	 .checked = true,
+	 .budget = {1, 2, 3, UINT64_MAX, 5, 6}},
 	{.type = COMMAND_UNLINK, .key = TEXT("a"), .checked = true, .fence = 7},
 	{.type = COMMAND_LOAD, .value = {PAIRS, sizeof(PAIRS) - 1}},
 	{.type = COMMAND_RESERVE, .key = TEXT("d/lock")},
 	{.type = COMMAND_RESERVE, .reservation = 12},
 	{.type = COMMAND_TXN, .value = TEXT("a transaction")},
-	{.type = COMMAND_PUT, .key = TEXT("a/b"), .value = TEXT("value"), .write_flags = WRITE_LEASED, .lease = UINT64_C(1) << 63},
-	{.type = COMMAND_PUT, .key = TEXT("a/b"), .write_flags = WRITE_LEASED | WRITE_STAGED, .stage = 11, .lease = 5},
+	{.type = COMMAND_PUT,
+	 .key = TEXT("a/b"),
+	 .value = TEXT("value"),
+	 .write_flags = WRITE_LEASED,
+	 .lease = UINT64_C(1) << 63},
+	{.type = COMMAND_PUT,
+	 .key = TEXT("a/b"),
+	 .write_flags = WRITE_LEASED | WRITE_STAGED,
+	 .stage = 11,
+	 .lease = 5},
 	{.type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 60},
 	{.type = COMMAND_LEASE_REVOKE, .lease = 7, .renewals = 9},
 	{.type = COMMAND_LEASE_KEEPALIVE, .lease = 7},
-	{.type = COMMAND_WRITE, .key = TEXT("f"), .write_flags = WRITE_FENCED, .changed_ns = 98, .lease = 3, .ranges = two_ranges},
-	{.type = COMMAND_LOCK, .lock = {7, 8, 9, 10, 0, UINT64_MAX, 0, LOCK_KIND_FLOCK, false}, .lock_flags = 1, .lock_request = 1},
-	{.type = COMMAND_UNLOCK, .lock = {7, 8, 9, 0, 5, 5, 6, LOCK_KIND_POSIX, true}, .lock_flags = LOCK_BY_HANDLE},
-	{.type = COMMAND_LOCK_CANCEL, .lock = {.session = 7, .ino = 8, .kind = LOCK_KIND_POSIX}, .lock_request = 1},
+	{.type = COMMAND_WRITE,
+	 .key = TEXT("f"),
+	 .write_flags = WRITE_FENCED,
+	 .changed_ns = 98,
+	 .lease = 3,
+	 .ranges = two_ranges},
+	{.type = COMMAND_LOCK,
+	 .lock = {7, 8, 9, 10, 0, UINT64_MAX, 0, LOCK_KIND_FLOCK, false},
+	 .lock_flags = 1,
+	 .lock_request = 1},
+	{.type = COMMAND_UNLOCK,
+	 .lock = {7, 8, 9, 0, 5, 5, 6, LOCK_KIND_POSIX, true},
+	 .lock_flags = LOCK_BY_HANDLE},
+	{.type = COMMAND_LOCK_CANCEL,
+	 .lock = {.session = 7, .ino = 8, .kind = LOCK_KIND_POSIX},
+	 .lock_request = 1},
 };
 
 static size_t every_type(struct command *out)
@@ -248,7 +287,8 @@ static void a_time_that_would_use_up_all_later_times_is_refused(void **state)
 static void keys_are_relative_paths_without_empty_or_dot_segments(void **state)
 {
 	static const char *const good[] = {"a", "a/b", "..a", "a.", "a/...", "@", "a b", "a\xff"};
-	static const char *const bad[] = {"", "/", "/a", "a/", "a//b", ".", "..", "a/.", "a/..", "../a", "a/./b", "a/../b"};
+	static const char *const bad[] = {"",   "/",   "/a",   "a/",   "a//b",  ".",
+					  "..", "a/.", "a/..", "../a", "a/./b", "a/../b"};
 	char longest[MVCC_KEY_MAX + 1];
 	(void)state;
 	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++)
@@ -280,9 +320,11 @@ static void the_root_is_a_target_of_attributes_only(void **state)
 {
 	(void)state;
 	for (uint8_t type = COMMAND_WRITE; type <= COMMAND_RESERVE; type++) {
-		bool allowed = type == COMMAND_SETATTR || type == COMMAND_SETXATTR || type == COMMAND_REMOVEXATTR ||
-			       type == COMMAND_STAGE || type == COMMAND_LOAD;
-		assert_int_equal(decode_of((struct command){.type = type, .key2 = text("x")}), allowed ? 0 : -EBADMSG);
+		bool allowed = type == COMMAND_SETATTR || type == COMMAND_SETXATTR ||
+			       type == COMMAND_REMOVEXATTR || type == COMMAND_STAGE ||
+			       type == COMMAND_LOAD;
+		assert_int_equal(decode_of((struct command){.type = type, .key2 = text("x")}),
+				 allowed ? 0 : -EBADMSG);
 	}
 	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE, .prefix = true}), 0);
 	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .ino = 5}), 0);
@@ -292,33 +334,63 @@ static void invalid_fields_are_refused(void **state)
 {
 	const struct command_range wraps = {UINT64_MAX - 1, {"abc", 3}};
 	(void)state;
-	assert_int_equal(decode_of((struct command){.type = COMMAND_RENAME, .key = text("a"), .key2 = text("../b")}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_SYMLINK, .key = text("a"), .key2 = text("")}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LINK, .key = text("a")}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LINK, .ino = 5}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_SETXATTR, .key2 = {"a\0b", 3}}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_SETATTR, .set_mask = 256}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .key = text("a"), .write_flags = 16}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE, .key = text("a"), .ranges = &wraps, .ranges_count = 1}),
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_RENAME, .key = text("a"), .key2 = text("../b")}),
 			 -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_PUT, .key = text("a"), .write_flags = WRITE_APPEND}), -EBADMSG);
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_SYMLINK, .key = text("a"), .key2 = text("")}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_LINK, .key = text("a")}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_LINK, .ino = 5}), -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_SETXATTR, .key2 = {"a\0b", 3}}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_SETATTR, .set_mask = 256}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_WRITE, .key = text("a"), .write_flags = 16}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_WRITE,
+						    .key = text("a"),
+						    .ranges = &wraps,
+						    .ranges_count = 1}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_PUT,
+						    .key = text("a"),
+						    .write_flags = WRITE_APPEND}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_PUT,
+						    .key = text("a"),
+						    .write_flags = WRITE_STAGED,
+						    .value = text("x")}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_RESERVE, .key = text("a"), .reservation = 1}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){
+				 .type = COMMAND_SETXATTR, .key2 = text("/"), .dir2_ino = 1}),
+			 -EBADMSG);
 	assert_int_equal(
-		decode_of((struct command){.type = COMMAND_PUT, .key = text("a"), .write_flags = WRITE_STAGED, .value = text("x")}),
+		decode_of((struct command){
+			.type = COMMAND_DELETE, .key = text("a/"), .prefix = true, .dir_ino = 1}),
 		-EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_RESERVE, .key = text("a"), .reservation = 1}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_SETXATTR, .key2 = text("/"), .dir2_ino = 1}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_DELETE, .key = text("a/"), .prefix = true, .dir_ino = 1}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD, .value = {"\x01\0\0\0/\0\0\0\0", 9}}), -EBADMSG);
-	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD, .value = {"\x01\0\0\0a\0\0\0", 8}}), -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD,
+						    .value = {"\x01\0\0\0/\0\0\0\0", 9}}),
+			 -EBADMSG);
+	assert_int_equal(decode_of((struct command){.type = COMMAND_LOAD,
+						    .value = {"\x01\0\0\0a\0\0\0", 8}}),
+			 -EBADMSG);
 }
 
 /* As entries were written before there were optional fields. */
 static void an_entry_without_optional_fields_is_read_as_ever(void **state)
 {
-	static const uint8_t entry[] = "\x01\x03\0\0"                                                     /* format, RMDIR */
-				       "\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0" /* id */
-				       "\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0"                                 /* time, uid, gid */
-				       "\3\0\0\0a/b";
+	static const uint8_t entry[] =
+		"\x01\x03\0\0" /* format, RMDIR */
+		/* id */
+		"\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0\3\0\0\0\0\0\0\0"
+		"\7\0\0\0\0\0\0\0\4\0\0\0\5\0\0\0" /* time, uid, gid */
+		"\3\0\0\0a/b";
 	struct command c;
 	(void)state;
 	assert_int_equal(command_decode((struct span){entry, sizeof(entry) - 1}, &c), 0);
@@ -356,7 +428,8 @@ static void assert_xattrs(const struct writer *x, const char *expected)
 static void set(struct writer *x, const char *name, const char *value)
 {
 	struct writer next = {0};
-	assert_int_equal(xattrs_set((struct span){x->data, x->size}, text(name), text(value), 0, &next), 0);
+	assert_int_equal(
+		xattrs_set((struct span){x->data, x->size}, text(name), text(value), 0, &next), 0);
 	writer_free(x);
 	*x = next;
 }
@@ -376,8 +449,10 @@ static void attributes_are_kept_in_order_of_name(void **state)
 	assert_xattrs(&x, "user.a=3 user.m=longer user.ma=4 user.z=2 ");
 	assert_int_equal(xattrs_find((struct span){x.data, x.size}, text("user.ma"), &value), 0);
 	assert_same(value, text("4"));
-	assert_int_equal(xattrs_find((struct span){x.data, x.size}, text("user.b"), &value), -ENODATA);
-	assert_int_equal(xattrs_remove((struct span){x.data, x.size}, text("user.b"), &without), -ENODATA);
+	assert_int_equal(xattrs_find((struct span){x.data, x.size}, text("user.b"), &value),
+			 -ENODATA);
+	assert_int_equal(xattrs_remove((struct span){x.data, x.size}, text("user.b"), &without),
+			 -ENODATA);
 	assert_int_equal(xattrs_remove((struct span){x.data, x.size}, text("user.z"), &without), 0);
 	assert_xattrs(&without, "user.a=3 user.m=longer user.ma=4 ");
 	assert_int_equal(xattrs_each((struct span){x.data, x.size - 1}, join, &without), -EBADMSG);

@@ -142,7 +142,8 @@ static size_t entries_left(MDB_env *env)
 	return entries;
 }
 
-/* Another process runs the store, which goes on with compaction, and is killed soon after it has deleted something more. Returns what is left. */
+/* Another process runs the store, which goes on with compaction, and is killed soon after it has
+ * deleted something more. Returns what is left. */
 static size_t run_and_kill(struct model *m)
 {
 	MDB_env *env;
@@ -197,7 +198,8 @@ static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **sta
 static void put_blocks(struct fixture *f, uint64_t ino, char byte, uint32_t blocks)
 {
 	static char data[MVCC_BLOCK_BYTES];
-	struct record r = {.mode = S_IFREG | 0644, .nlink = 1, .version = 1, .key = text("large"), .ino = ino};
+	struct record r = {
+		.mode = S_IFREG | 0644, .nlink = 1, .version = 1, .key = text("large"), .ino = ino};
 	memset(data, byte, sizeof data);
 	r.size = (uint64_t)blocks * MVCC_BLOCK_BYTES;
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
@@ -268,8 +270,12 @@ static void a_hole_stays_in_front_of_what_a_reader_keeps(void **state)
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
 	begin(f); /* cut to one block, and grown again with zeros */
 	mvcc_put_block(f->m, 900, 1, (struct span){NULL, 0});
-	struct record r = {
-		.mode = S_IFREG | 0644, .nlink = 1, .version = 2, .key = text("large"), .ino = 900, .size = 2 * MVCC_BLOCK_BYTES};
+	struct record r = {.mode = S_IFREG | 0644,
+			   .nlink = 1,
+			   .version = 2,
+			   .key = text("large"),
+			   .ino = 900,
+			   .size = 2 * MVCC_BLOCK_BYTES};
 	r.modified.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
 	compact_to(f, end(f));
@@ -383,7 +389,8 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 	f->now = 1000000;
 	uint64_t first = put_file(f, "k", "x");
 	int64_t first_ns = mvcc_last_time(f->m);
-	/* More than the table of times holds, ten nanoseconds apart, several records each, some in LMDB and some in the buffer. */
+	/* More than the table of times holds, ten nanoseconds apart, several records each, some in
+	 * LMDB and some in the buffer. */
 	for (int i = 1; i <= 9000; i++) {
 		f->now = first_ns + i * 10 - 1;
 		begin(f);
@@ -425,19 +432,34 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_floor_can_be_read_and_nothing_below_it, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_history_does_not_show_how_far_deleting_has_come, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_tombstone_at_the_floor_stays_until_the_floor_has_passed_it, fixture_setup,
+		cmocka_unit_test_setup_teardown(the_floor_can_be_read_and_nothing_below_it,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_history_does_not_show_how_far_deleting_has_come,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_tombstone_at_the_floor_stays_until_the_floor_has_passed_it, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_busy_directory_keeps_one_record_of_all_its_touches, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			random_histories_compacted_at_random_show_what_they_did, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_crash_at_any_point_of_compaction_leaves_a_correct_store, fixture_setup,
+			fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_record_that_is_being_read_keeps_its_blocks,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_hole_stays_in_front_of_what_a_reader_keeps,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(what_readers_held_goes_after_a_restart,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(pages_that_are_freed_are_used_again, fixture_setup,
 						fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_busy_directory_keeps_one_record_of_all_its_touches, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(random_histories_compacted_at_random_show_what_they_did, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_crash_at_any_point_of_compaction_leaves_a_correct_store, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_record_that_is_being_read_keeps_its_blocks, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_hole_stays_in_front_of_what_a_reader_keeps, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(what_readers_held_goes_after_a_restart, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(pages_that_are_freed_are_used_again, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_time_names_the_newest_revision_that_is_not_later, fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_revision_is_found_by_its_time, fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_time_names_the_newest_revision_that_is_not_later,
+						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_revision_is_found_by_its_time, fixture_setup,
+						fixture_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

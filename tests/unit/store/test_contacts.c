@@ -23,10 +23,14 @@ struct world {
 
 static void run_node(struct world *w, uint64_t id)
 {
-	struct raft_status status = {.id = id, .role = id == w->leader ? RAFT_LEADER : RAFT_FOLLOWER, .commit = 9, .members_count = NODES};
+	struct raft_status status = {.id = id,
+				     .role = id == w->leader ? RAFT_LEADER : RAFT_FOLLOWER,
+				     .commit = 9,
+				     .members_count = NODES};
 	struct contacts *c = &w->contacts[id];
 	for (uint64_t i = 1; i <= NODES; i++)
-		status.members[i - 1] = (struct raft_progress){.id = i, .voter = true, .match = w->lags[i] ? 8 : 9};
+		status.members[i - 1] =
+			(struct raft_progress){.id = i, .voter = true, .match = w->lags[i] ? 8 : 9};
 	contacts_keep(c, &status);
 	for (const struct contact *to = c->of; to < c->of + NODES; to++) {
 		struct writer note = {0};

@@ -88,7 +88,8 @@ static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
 	assert_false(admit(&s, 1, leap + 50, leap));
 }
 
-/* Random operations, the floor following: the same verdicts as a table of all sequences, and the same again after each reload. */
+/* Random operations, the floor following: the same verdicts as a table of all sequences, and the
+ * same again after each reload. */
 static void a_session_that_is_kept_and_read_again_decides_the_same(void **state)
 {
 	static bool applied[40000];
@@ -147,7 +148,8 @@ static void malformed_sessions_are_refused(void **state)
 	admit(&s, 1, 70, 70);
 	session_encode(&s, &w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(session_decode((struct span){w.data, size}, &got), size == 16 ? 0 : -EBADMSG);
+		assert_int_equal(session_decode((struct span){w.data, size}, &got),
+				 size == 16 ? 0 : -EBADMSG);
 	w.data[16] |= 1; /* a bit below the floor */
 	assert_int_equal(session_decode((struct span){w.data, w.size}, &got), -EBADMSG);
 	writer_free(&w);
@@ -197,7 +199,8 @@ static void a_session_is_kept_with_numbers_and_without_whatever_is_open(void **s
 		session_use(&s, 9);
 		struct session with = reloaded(&s);
 		for (uint64_t i = 1; i < 256; i++) {
-			assert_int_equal(session_has_seen(&with, s.epoch, i), session_has_seen(&without, s.epoch, i));
+			assert_int_equal(session_has_seen(&with, s.epoch, i),
+					 session_has_seen(&without, s.epoch, i));
 			assert_int_equal(session_may_use(&with, i), i >= 7 && i != 9);
 		}
 	}

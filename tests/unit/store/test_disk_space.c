@@ -45,7 +45,8 @@ static void room_is_kept_for_deleting_every_key(void **state)
 
 static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **state)
 {
-	struct room_disk d = {.size = 96 * MIB, .reusable = 40 * MIB, .log = 18 * MIB, .log_full = true};
+	struct room_disk d = {
+		.size = 96 * MIB, .reusable = 40 * MIB, .log = 18 * MIB, .log_full = true};
 	(void)state;
 	assert_int_equal(room_of(&d).spare, 0);
 	d.log = 21 * MIB;
@@ -55,10 +56,14 @@ static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **stat
 static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
 {
 	(void)state;
-	assert_false(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 18 * MIB}));
-	assert_true(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 21 * MIB}));
-	assert_true(room_log_is_long(&(struct room_disk){.size = 96 * MIB, .free = 5 * MIB, .log = 12 * MIB}));
-	assert_false(room_log_is_long(&(struct room_disk){.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
+	assert_false(room_log_is_long(
+		&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 18 * MIB}));
+	assert_true(room_log_is_long(
+		&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 21 * MIB}));
+	assert_true(room_log_is_long(
+		&(struct room_disk){.size = 96 * MIB, .free = 5 * MIB, .log = 12 * MIB}));
+	assert_false(room_log_is_long(
+		&(struct room_disk){.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
 }
 
 static void a_disk_on_which_something_waits_for_room_has_none(void **state)
@@ -108,7 +113,8 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 static void a_former_member_does_not_count(void **state)
 {
 	struct room r = {0};
-	const struct raft_members members = {.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
+	const struct raft_members members = {
+		.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
 	(void)state;
 	for (uint64_t id = 1; id <= 5; id++)
 		room_hear(&r, id, (struct room_bytes){.left = 100 * id}, SECOND);

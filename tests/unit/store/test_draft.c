@@ -1,4 +1,5 @@
-/* Drafts as apply sees them: rollbacks of random histories, uploads that are wrong or abandoned, and the undo. */
+/* Drafts as apply sees them: rollbacks of random histories, uploads that are wrong or abandoned,
+ * and the undo. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/crc32c.h"
@@ -18,8 +19,9 @@ static int step_within(struct world *w, uint64_t quota, uint64_t room, struct dr
 {
 	struct writer value = {0};
 	draft_step_encode(&value, &s);
-	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft, .value = {value.data, value.size}, .quota = quota,
-		      .room = room, .checked = checked);
+	int err = RUN(w, .type = COMMAND_DRAFT, .lease = LEASE + other_draft,
+		      .value = {value.data, value.size}, .quota = quota, .room = room,
+		      .checked = checked);
 	struct reader reply = reader_over(w->out.result.reply.data, w->out.result.reply.size);
 	draft_outcome_decode(&reply, &outcome);
 	writer_free(&w->out.result.reply);
@@ -41,7 +43,9 @@ static void begin_publish(struct world *w, const struct tree_entry *entries, uin
 	struct writer data = {0};
 	for (uint32_t i = 0; i < count; i++)
 		tree_entry_encode(&data, &entries[i]);
-	assert_int_equal(STEP(w, DRAFT_PUBLISH, .path = text("t"), .revision = mvcc_revision(w->m), .count = count), 0);
+	assert_int_equal(STEP(w, DRAFT_PUBLISH, .path = text("t"), .revision = mvcc_revision(w->m),
+			      .count = count),
+			 0);
 	assert_int_equal(STEP(w, DRAFT_ENTRIES, .data = {data.data, data.size}), 0);
 	writer_free(&data);
 }
@@ -74,7 +78,8 @@ static void assert_stored(struct world *w, uint64_t blocks, uint64_t chunks)
 
 /* --- random histories --- */
 
-static const char *const keys[] = {"t/a", "t/b", "t/a/a", "t/a/b", "t/a.b", "t/b/a", "t/a/a/a", "t/c", "t.x", "u"};
+static const char *const keys[] = {"t/a",   "t/b",     "t/a/a", "t/a/b", "t/a.b",
+				   "t/b/a", "t/a/a/a", "t/c",   "t.x",   "u"};
 #define KEYS 10u
 #define KEYS_INSIDE 8u
 
@@ -93,7 +98,8 @@ static void change_something(struct world *w, unsigned *seed)
 	const char *key = keys[rand_r(seed) % KEYS], *other = keys[rand_r(seed) % KEYS];
 	unsigned kind = rand_r(seed) % 10, n = (unsigned)rand_r(seed);
 	if (kind < 3)
-		RUN(w, .type = COMMAND_PUT, .key = text(key), .value = {filler + kind, sizes[n % 6]});
+		RUN(w, .type = COMMAND_PUT, .key = text(key),
+		    .value = {filler + kind, sizes[n % 6]});
 	else if (kind == 3)
 		RUN(w, .type = COMMAND_DELETE, .key = text(key), .recursive = true);
 	else if (kind == 4)
@@ -101,10 +107,11 @@ static void change_something(struct world *w, unsigned *seed)
 	else if (kind == 5)
 		RUN(w, .type = COMMAND_SYMLINK, .key = text(key), .key2 = text(other));
 	else if (kind == 6)
-		RUN(w, .type = COMMAND_SETATTR, .key = text(key), .set_mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777,
-		    .set_uid = n % 3);
+		RUN(w, .type = COMMAND_SETATTR, .key = text(key),
+		    .set_mask = n % 2 ? SET_MODE : SET_UID, .mode = n % 0777, .set_uid = n % 3);
 	else if (kind == 7)
-		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"), .value = text(other));
+		RUN(w, .type = COMMAND_SETXATTR, .key = text(key), .key2 = text("user.x"),
+		    .value = text(other));
 	else if (ino_at(w, other, 0))
 		RUN(w, .type = COMMAND_LINK, .key = text(key), .ino = ino_at(w, other, 0));
 }
@@ -118,10 +125,13 @@ static void describe(struct world *w, unsigned i, uint64_t revision, char out[12
 	if (mvcc_get(w->m, text(keys[i]), revision, &r) != 0)
 		return;
 	for (unsigned j = 0; j < KEYS; j++)
-		names |= (unsigned)((i < KEYS_INSIDE) == (j < KEYS_INSIDE) && ino_at(w, keys[j], revision) == r.ino) << j;
+		names |= (unsigned)((i < KEYS_INSIDE) == (j < KEYS_INSIDE) &&
+				    ino_at(w, keys[j], revision) == r.ino)
+			 << j;
 	char *content = content_at(w, keys[i], revision, &size);
-	snprintf(out, 128, "%s mode %o uid %u names %x links %u content %x xattrs %x", keys[i], r.mode, r.uid, names,
-		 S_ISDIR(r.mode) ? r.nlink : 0, crc32c(0, content, size), crc32c(0, r.xattrs.data, r.xattrs.size));
+	snprintf(out, 128, "%s mode %o uid %u names %x links %u content %x xattrs %x", keys[i],
+		 r.mode, r.uid, names, S_ISDIR(r.mode) ? r.nlink : 0, crc32c(0, content, size),
+		 crc32c(0, r.xattrs.data, r.xattrs.size));
 	free(content);
 	record_done(&r);
 }
@@ -144,7 +154,8 @@ static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
 	for (int round = 0; round < 120; round++) {
 		for (int i = 0; i < 8; i++)
 			change_something(w, &seed);
-		uint64_t before = mvcc_revision(w->m), then = before - (uint64_t)rand_r(&seed) % (before < 20 ? before - 1 : 19);
+		uint64_t before = mvcc_revision(w->m),
+			 then = before - (uint64_t)rand_r(&seed) % (before < 20 ? before - 1 : 19);
 		roll_back(w, "t", then);
 		assert_in_range(mvcc_revision(w->m), before, before + 1);
 		for (unsigned i = 0; i < KEYS; i++) {
@@ -155,7 +166,8 @@ static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
 			if (strcmp(was, is) == 0)
 				assert_int_equal(ino_at(w, keys[i], 0), ino_at(w, keys[i], before));
 		}
-		assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, check_link_count, w->m), 0);
+		assert_int_equal(mvcc_range(w->m, text(""), text(""), 0, 0, check_link_count, w->m),
+				 0);
 		roll_back(w, "t", then);
 		assert_false(w->out.result.changed);
 	}
@@ -164,15 +176,18 @@ static void a_rollback_restores_any_tree_and_nothing_around_it(void **state)
 /* --- uploads --- */
 
 static const struct tree_entry directory = {.key = {"t", 1}, .mode = S_IFDIR | 0755};
-static const struct tree_entry two_blocks = {
-	.key = {"t/f", 3}, .mode = S_IFREG | 0644, .source = TREE_BLOCKS, .size = 2 * MVCC_BLOCK_BYTES};
+static const struct tree_entry two_blocks = {.key = {"t/f", 3},
+					     .mode = S_IFREG | 0644,
+					     .source = TREE_BLOCKS,
+					     .size = 2 * MVCC_BLOCK_BYTES};
 
 static void an_abandoned_upload_leaves_nothing(void **state)
 {
 	struct world *w = *state;
 	begin_publish(w, (struct tree_entry[]){directory, two_blocks}, 2);
 	assert_int_equal(send_block(w, 1, 0), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("neighbour"), .value = {filler, 5000}), 0);
 	world_restart(w);
 	assert_stored(w, 2, 1);
 	assert_int_equal(send_block(w, 1, 1), 0);
@@ -194,7 +209,9 @@ static void only_a_whole_upload_becomes_the_tree(void **state)
 	assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
 	assert_int_equal(send_block(w, 1, 1), 0);
 	assert_int_equal(put(w, "t/meanwhile", "x"), 0);
-	assert_int_equal(step_within(w, 60000, UINT64_MAX, (struct draft_step){.verb = DRAFT_COMMIT}), -ENOSPC);
+	assert_int_equal(
+		step_within(w, 60000, UINT64_MAX, (struct draft_step){.verb = DRAFT_COMMIT}),
+		-ENOSPC);
 	assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
 	assert_false(is_there(w, "t/meanwhile"));
 	assert_stored(w, 2, 0);
@@ -203,12 +220,14 @@ static void only_a_whole_upload_becomes_the_tree(void **state)
 static void entries_that_are_no_tree_are_refused(void **state)
 {
 	struct world *w = *state;
-	static const char *const wrong[] = {"t/b", "t/a", "t/b/below-a-file", "t/no/parent", "u", "t/../u"};
+	static const char *const wrong[] = {"t/b",         "t/a", "t/b/below-a-file",
+					    "t/no/parent", "u",   "t/../u"};
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(*wrong); i++) {
-		begin_publish(
-			w,
-			(struct tree_entry[]){directory, {.key = text("t/b"), .mode = S_IFREG}, {.key = text(wrong[i]), .mode = S_IFREG}},
-			3);
+		begin_publish(w,
+			      (struct tree_entry[]){directory,
+						    {.key = text("t/b"), .mode = S_IFREG},
+						    {.key = text(wrong[i]), .mode = S_IFREG}},
+			      3);
 		assert_int_equal(STEP(w, DRAFT_COMMIT), -EINVAL);
 		assert_int_equal(end_lease(w), 0);
 	}
@@ -221,7 +240,8 @@ static void an_undo_keeps_its_revision_and_copies_in_steps(void **state)
 {
 	struct world *w = *state;
 	size_t size;
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(STEP(w, DRAFT_COMMIT, .confirm_s = 60), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_COMPACT, .revision = 3), -EALREADY);
@@ -246,8 +266,10 @@ static void a_rollback_needs_room_and_restores_the_directories_above(void **stat
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT};
 	assert_int_equal(RUN(w, .type = COMMAND_MKDIR, .key = text("private"), .mode = 0700), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("private"), .recursive = true), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("private/f"), .value = {filler, 9000}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("private"), .recursive = true),
+			 0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("private/f"), .revision = 3), 0);
 	assert_int_equal(step_within(w, 8000, UINT64_MAX, commit), -ENOSPC);
 	assert_int_equal(step_within(w, 0, 8000, commit), -ENOSPC);
@@ -261,17 +283,24 @@ static void leased_keys_stay_with_their_directories(void **state)
 	struct world *w = *state;
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
 	assert_int_equal(put(w, "t/file", "x"), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"), .write_flags = WRITE_LEASED, .lease = 5),
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("old"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
 			 0);
-	assert_int_equal(
-		RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"), .write_flags = WRITE_LEASED, .lease = 5), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/alive"), .value = text("newer"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/a/b/held"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/file")), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/file/b/held"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
 	assert_int_equal(put(w, "t/a/c/plain", "x"), 0);
 	roll_back(w, "t", 3);
 	assert_true(is_there(w, "t/a/b/held") && is_there(w, "t/a/b"));
-	assert_false(is_there(w, "t/a/c") || is_there(w, "t/file/b") || is_there(w, "t/file/b/held"));
+	assert_false(is_there(w, "t/a/c") || is_there(w, "t/file/b") ||
+		     is_there(w, "t/file/b/held"));
 	assert_int_equal(stat_of(w, "t/a").nlink, 3);
 	assert_int_equal(stat_of(w, "t/alive").size, 5);
 	roll_back(w, "t", 1);
@@ -284,38 +313,50 @@ static void an_undo_needs_room_when_it_is_promised_and_when_it_runs(void **state
 {
 	struct world *w = *state;
 	const struct draft_step commit = {.verb = DRAFT_COMMIT, .confirm_s = 60};
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/f"), .value = {filler, 9000}),
+			 0);
 	begin_publish(w, &directory, 1);
 	assert_int_equal(step_within(w, 0, 8000, commit), -EDQUOT);
 	assert_int_equal(step_within(w, 0, 99000, commit), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 8000), -ENOSPC);
+	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true,
+			     .room = 8000),
+			 -ENOSPC);
 	assert_stored(w, 1, 0);
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE, .author.known = true, .room = 99000), 0);
+		assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = LEASE,
+				     .author.known = true, .room = 99000),
+				 0);
 	assert_true(is_there(w, "t/f"));
 }
 
 static void assert_needs_more_than(struct world *w, uint64_t room)
 {
-	assert_int_equal(step_within(w, 0, room, (struct draft_step){.verb = DRAFT_COMMIT}), -ENOSPC);
+	assert_int_equal(step_within(w, 0, room, (struct draft_step){.verb = DRAFT_COMMIT}),
+			 -ENOSPC);
 	assert_int_equal(end_lease(w), 0);
 }
 
 static void records_and_edits_need_room_but_deletions_do_not(void **state)
 {
 	struct world *w = *state;
-	static const char acl[] = "\2\0\0\0\1\0\7\0\377\377\377\377\4\0\5\0\377\377\377\377\40\0\5\0\377\377\377\377";
-	const struct tree_entry file = {.key = text("t/f"), .mode = S_IFREG | 0600}, below = {.key = text("t/d"), .mode = S_IFDIR};
+	static const char acl[] =
+		"\2\0\0\0\1\0\7\0\377\377\377\377\4\0\5\0\377\377\377\377\40\0\5\0\377\377\377\377";
+	const struct tree_entry file = {.key = text("t/f"), .mode = S_IFREG | 0600},
+				below = {.key = text("t/d"), .mode = S_IFDIR};
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = file.key, .value = {filler, 9000}), 0);
 	assert_int_equal(put(w, "t/f", "x"), 0);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 2), 0);
 	assert_needs_more_than(w, 8000);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"), .value = {filler, 3000}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = file.key, .key2 = text("user.x"),
+			     .value = {filler, 3000}),
+			 0);
 	begin_publish(w, (struct tree_entry[]){directory, file}, 2);
 	assert_needs_more_than(w, 3000);
 	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = 1), 0);
 	assert_int_equal(step_within(w, 1, 0, (struct draft_step){.verb = DRAFT_COMMIT}), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT), .value = {acl, sizeof(acl) - 1}), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key2 = text(ACL_DEFAULT),
+			     .value = {acl, sizeof(acl) - 1}),
+			 0);
 	begin_publish(w, (struct tree_entry[]){directory, below}, 2);
 	assert_needs_more_than(w, 2 * (DRAFT_KEY_COST + sizeof(ACL_DEFAULT) + sizeof(acl)));
 }
@@ -376,9 +417,11 @@ static void a_tree_of_many_keys_is_copied_in_larger_steps(void **state)
 		snprintf(key, sizeof(key), "t/%d", i);
 		assert_int_equal(put(w, key, ""), 0);
 	}
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_PUT, .key = text("t/large"), .value = {filler, LARGE}), 0);
 	assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("t/large")), 0);
-	assert_int_equal(STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
+	assert_int_equal(
+		STEP(w, DRAFT_ROLLBACK, .path = text("t"), .revision = mvcc_revision(w->m) - 1), 0);
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(STEP(w, DRAFT_COMMIT), 0);
 	assert_true(is_there(w, "t/large"));

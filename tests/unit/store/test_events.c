@@ -15,13 +15,16 @@ static void tell(void *ctx, const struct mvcc_event *e)
 	char kind = e->type == MVCC_EVENT_PUT ? 'p' : e->type == MVCC_EVENT_DELETE ? 'd' : 'r';
 	t->count++;
 	if (t->size < sizeof(t->text))
-		t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%" PRIu64 " %c %.*s%s%.*s\n", e->rev.main, kind,
-					    (int)e->key.size, (const char *)e->key.data, e->to.size ? " " : "", (int)e->to.size,
+		t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size,
+					    "%" PRIu64 " %c %.*s%s%.*s\n", e->rev.main, kind,
+					    (int)e->key.size, (const char *)e->key.data,
+					    e->to.size ? " " : "", (int)e->to.size,
 					    e->to.size ? (const char *)e->to.data : "");
 }
 
 /* All from revision `from` on, in batches of so many records. */
-static void assert_events(struct world *w, uint64_t from, uint32_t records_max, const char *expected)
+static void assert_events(struct world *w, uint64_t from, uint32_t records_max,
+			  const char *expected)
 {
 	struct told *t = calloc(1, sizeof(*t));
 	assert_non_null(t);
@@ -29,7 +32,8 @@ static void assert_events(struct world *w, uint64_t from, uint32_t records_max, 
 	do {
 		before = at;
 		assert_int_equal(mvcc_events(w->m, &at, records_max, tell, t), 0);
-		assert_true(at.main > before.main || (at.main == before.main && at.sub >= before.sub));
+		assert_true(at.main > before.main ||
+			    (at.main == before.main && at.sub >= before.sub));
 	} while (at.main != before.main || at.sub != before.sub);
 	assert_string_equal(t->text, expected);
 	assert_int_equal(at.main, mvcc_revision(w->m) + 1);
@@ -51,7 +55,8 @@ static void every_kind_of_change_is_told_in_order_and_touches_are_not(void **sta
 	put(w, "k", "x");
 	rename_flags(w, "k", "e/g", 0);
 	RUN(w, .type = COMMAND_DELETE, .key = text("e"), .prefix = true);
-	static const char all[] = "2 p d\n2 p d/f\n3 p d/f\n4 p e\n5 p d/f\n6 p l\n7 r d/f e/g\n8 p e/g\n8 p l\n9 d l\n10 p k\n11 r k e/g\n"
+	static const char all[] = "2 p d\n2 p d/f\n3 p d/f\n4 p e\n5 p d/f\n6 p l\n7 r d/f e/g\n8 "
+				  "p e/g\n8 p l\n9 d l\n10 p k\n11 r k e/g\n"
 				  "12 d e\n12 d e/g\n";
 	static const uint32_t batches[] = {1, 2, 3, 5, 1000};
 	for (size_t i = 0; i < sizeof(batches) / sizeof(batches[0]); i++)
@@ -67,7 +72,8 @@ static void a_renamed_directory_tells_every_key_below_it(void **state)
 	put(w, "a/y", "1");
 	rename_flags(w, "a", "b", 0);
 	for (uint32_t records_max = 1; records_max < 12; records_max++)
-		assert_events(w, 4, records_max, "4 r a b\n4 r a/x b/x\n4 r a/x/1 b/x/1\n4 r a/y b/y\n");
+		assert_events(w, 4, records_max,
+			      "4 r a b\n4 r a/x b/x\n4 r a/x/1 b/x/1\n4 r a/y b/y\n");
 }
 
 /* The same story is in the buffer, in LMDB, and across both. */
@@ -78,7 +84,8 @@ static void what_is_on_disk_and_what_is_not_yet_are_one_story(void **state)
 	size_t size = 0;
 	for (uint64_t i = 2; i < 60; i++) {
 		assert_int_equal(put(w, "k", "x"), 0);
-		size += (size_t)snprintf(expected + size, sizeof(expected) - size, "%" PRIu64 " p k\n", i);
+		size += (size_t)snprintf(expected + size, sizeof(expected) - size,
+					 "%" PRIu64 " p k\n", i);
 		if (i % 13 == 0)
 			assert_int_equal(mvcc_flush(w->m), 0);
 	}
@@ -103,7 +110,8 @@ static void a_batch_has_whole_revisions(void **state)
 	writer_string(&pairs, "");
 	/* Three records each: two keys, and the root touched. */
 	for (int i = 0; i < 3; i++) {
-		assert_int_equal(RUN(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}), 0);
+		assert_int_equal(RUN(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}),
+				 0);
 		assert_int_equal(RUN(w, .type = COMMAND_DELETE, .key = text("a")), 0);
 	}
 	writer_free(&pairs);

@@ -27,7 +27,8 @@ static int taken(const struct writer *frame, uint64_t term, int64_t now_ns)
 static void a_command_expires_by_the_leaders_clock(void **state)
 {
 	(void)state;
-	for (uint8_t type = RAFT_APPEND; type <= RAFT_HEARTBEAT; type += RAFT_HEARTBEAT - RAFT_APPEND) {
+	for (uint8_t type = RAFT_APPEND; type <= RAFT_HEARTBEAT;
+	     type += RAFT_HEARTBEAT - RAFT_APPEND) {
 		struct raft_message m = {.type = type, .term = 7};
 		struct forward_clock clock = {0};
 		struct writer frame = {0};
@@ -49,7 +50,9 @@ static void a_leader_that_tells_no_clock_gets_the_old_format(void **state)
 	struct forward_clock clock = {.term = 6};
 	struct writer frame = {0};
 	(void)state;
-	forward_clock_note(&clock, &(struct raft_message){.type = RAFT_HEARTBEAT, .term = 7, .round = 5}, SECOND);
+	forward_clock_note(&clock,
+			   &(struct raft_message){.type = RAFT_HEARTBEAT, .term = 7, .round = 5},
+			   SECOND);
 	forward_add(&frame, &clock, 7, (struct span){"abc", 3}, 2 * SECOND);
 	assert_int_equal(frame.size, 7);
 	assert_memory_equal(frame.data, "\3\0\0\0abc", 7);

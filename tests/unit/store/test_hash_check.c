@@ -119,7 +119,8 @@ static void the_old_is_forgotten_and_memory_is_bounded(void **state)
 
 static void a_frame_comes_back_as_it_was_and_a_malformed_one_is_refused(void **state)
 {
-	const struct divergence_point points[] = {{256, 0xabcdef0123456789u}, {UINT64_MAX, 0}, {1, UINT64_MAX}};
+	const struct divergence_point points[] = {
+		{256, 0xabcdef0123456789u}, {UINT64_MAX, 0}, {1, UINT64_MAX}};
 	struct divergence_point got[DIVERGENCE_POINTS_MAX];
 	struct writer w = {0};
 	uint32_t count = 0;
@@ -129,7 +130,8 @@ static void a_frame_comes_back_as_it_was_and_a_malformed_one_is_refused(void **s
 	assert_int_equal(count, 3);
 	assert_memory_equal(got, points, sizeof(points));
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(divergence_decode((struct span){w.data, size}, got, &count), -EBADMSG);
+		assert_int_equal(divergence_decode((struct span){w.data, size}, got, &count),
+				 -EBADMSG);
 	writer_u8(&w, 0);
 	assert_int_equal(divergence_decode((struct span){w.data, w.size}, got, &count), -EBADMSG);
 	writer_clear(&w);
@@ -148,7 +150,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(all_agree),
-		cmocka_unit_test(a_majority_that_agrees_on_another_hash_means_that_this_node_diverged),
+		cmocka_unit_test(
+			a_majority_that_agrees_on_another_hash_means_that_this_node_diverged),
 		cmocka_unit_test(one_that_differs_is_not_believed),
 		cmocka_unit_test(those_who_differ_among_themselves_are_no_majority),
 		cmocka_unit_test(an_entry_that_is_not_applied_yet_is_judged_later),

@@ -81,7 +81,8 @@ static void limit_refuses_one_request_too_many_until_another_ends(void **state)
 	(void)state;
 	struct hook_limit limit = {.in_flight_max = 2, .bytes_max = 1000};
 	struct hooks hooks = {0};
-	struct hook_call calls[3] = {{.request_bytes = 10}, {.request_bytes = 10}, {.request_bytes = 10}};
+	struct hook_call calls[3] = {
+		{.request_bytes = 10}, {.request_bytes = 10}, {.request_bytes = 10}};
 
 	hooks_add(&hooks, hook_limit(&limit));
 	assert_int_equal(hooks_before(&hooks, &calls[0]), 0);
@@ -98,7 +99,8 @@ static void watches_have_a_limit_of_their_own(void **state)
 	(void)state;
 	struct hooks hooks = {.count = 0};
 	struct hook_limit limit = {.in_flight_max = 1, .bytes_max = 100, .watches_max = 2};
-	struct hook_call watches[3] = {{.type = REQUEST_WATCH}, {.type = REQUEST_WATCH}, {.type = REQUEST_WATCH}};
+	struct hook_call watches[3] = {
+		{.type = REQUEST_WATCH}, {.type = REQUEST_WATCH}, {.type = REQUEST_WATCH}};
 	struct hook_call get = {.type = REQUEST_GET};
 
 	hooks_add(&hooks, hook_limit(&limit));
@@ -137,8 +139,10 @@ static void count_adds_up_requests_errors_bytes_and_latency_by_type(void **state
 	(void)state;
 	struct hook_counters counters = {0};
 	struct hooks hooks = {0};
-	struct hook_call quick = {.type = REQUEST_GET, .request_bytes = 7, .response_bytes = 9, .ended_ns = 100000};
-	struct hook_call failed = {.type = REQUEST_PUT, .error = -ETIMEDOUT, .ended_ns = INT64_C(5000000000)};
+	struct hook_call quick = {
+		.type = REQUEST_GET, .request_bytes = 7, .response_bytes = 9, .ended_ns = 100000};
+	struct hook_call failed = {
+		.type = REQUEST_PUT, .error = -ETIMEDOUT, .ended_ns = INT64_C(5000000000)};
 	struct hook_call unknown = {.type = 200};
 
 	hooks_add(&hooks, hook_count(&counters));

@@ -16,7 +16,8 @@ static uint64_t roll(void)
 
 static void add(struct index *x, const char *key, uint64_t main, uint64_t ino)
 {
-	index_put(x, text(key), (struct mark){main, 0}, &(struct index_put){.ino = ino, .size = 10, .mode = S_IFREG | 0644});
+	index_put(x, text(key), (struct mark){main, 0},
+		  &(struct index_put){.ino = ino, .size = 10, .mode = S_IFREG | 0644});
 }
 
 static int by_bytes(const void *a, const void *b)
@@ -54,7 +55,10 @@ static void keys_come_out_in_byte_order_however_they_went_in(void **state)
 	(void)state;
 	for (int order = 0; order < 4; order++) {
 		for (size_t i = 0; i < COUNT; i++) {
-			size_t n = order == 0 ? i : order == 1 ? COUNT - i : order == 2 ? (i % 7) * COUNT + i : (i * 7919) % COUNT;
+			size_t n = order == 0   ? i
+				   : order == 1 ? COUNT - i
+				   : order == 2 ? (i % 7) * COUNT + i
+						: (i * 7919) % COUNT;
 			keys[i] = malloc(48);
 			snprintf(keys[i], 48, "k%.*s%010zu", (int)(n % 9), "//!-.a0zZ", n);
 		}
@@ -95,7 +99,8 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	add(&x, "k", 10, 5);
 	index_put(&x, text("k"), (struct mark){20, MARK_TOMBSTONE | 1}, &(struct index_put){0});
 	add(&x, "k", 30, 6);
-	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH}, &(struct index_put){.ino = 6, .size = 10, .mode = S_IFREG});
+	index_put(&x, text("k"), (struct mark){31, MARK_TOUCH},
+		  &(struct index_put){.ino = 6, .size = 10, .mode = S_IFREG});
 	const struct index_node *n = index_find(&x, text("k"));
 	assert_false(index_view_at(n, 9, &v));
 	assert_true(index_view_at(n, 10, &v));
@@ -147,7 +152,8 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 		size_t k = roll() % KEYS;
 		snprintf(key, sizeof key, "%zu", k);
 		if (ino_of[k]) {
-			index_put(&x, text(key), (struct mark){rev, MARK_TOMBSTONE}, &(struct index_put){0});
+			index_put(&x, text(key), (struct mark){rev, MARK_TOMBSTONE},
+				  &(struct index_put){0});
 			assert_null(ino_index_find(&x.inodes, ino_of[k]));
 			ino_of[k] = 0;
 		} else {
@@ -158,7 +164,8 @@ static void the_inode_table_agrees_with_a_plain_list_under_random_use(void **sta
 	for (size_t k = 0; k < KEYS; k++) {
 		snprintf(key, sizeof key, "%zu", k);
 		if (ino_of[k])
-			assert_ptr_equal(ino_index_find(&x.inodes, ino_of[k]), index_find(&x, text(key)));
+			assert_ptr_equal(ino_index_find(&x.inodes, ino_of[k]),
+					 index_find(&x, text(key)));
 	}
 	index_free(&x);
 }
@@ -262,11 +269,13 @@ static void keys_come_and_go_at_random_as_in_a_plain_list(void **state)
 		snprintf(plain[k].key, sizeof plain[k].key, "%zu/%zu", k % 97, k);
 	qsort(plain, KEYS, sizeof *plain, plain_order);
 	for (int round = 0; round < ROUNDS; round++) {
-		/* Growing and shrinking take turns, and every third round works on a narrow stretch of keys. */
+		/* Growing and shrinking take turns, and every third round works on a narrow stretch
+		 * of keys. */
 		size_t from = round % 3 == 2 ? roll() % (KEYS - 600) : 0;
 		size_t span = round % 3 == 2 ? 600 : KEYS;
 		for (int step = 0; step < STEPS; step++)
-			step_plain(&x, &plain[from + roll() % span], ++main, (roll() % 8 < 6) == (round % 2));
+			step_plain(&x, &plain[from + roll() % span], ++main,
+				   (roll() % 8 < 6) == (round % 2));
 		check_plain(&x, plain, KEYS);
 	}
 	for (size_t k = 0; k < KEYS; k++) {
@@ -332,12 +341,14 @@ static void a_key_of_32_bytes_costs_less_than_130(void **state)
 	(void)state;
 	struct mallinfo2 before = mallinfo2();
 	for (uint64_t i = 0; i < COUNT; i++) {
-		snprintf(key, sizeof key, "bench/%026llu", (unsigned long long)((i * 7919) % COUNT));
+		snprintf(key, sizeof key, "bench/%026llu",
+			 (unsigned long long)((i * 7919) % COUNT));
 		assert_int_equal(strlen(key), 32);
 		add(&x, key, i + 2, i + 2);
 	}
 	struct mallinfo2 after = mallinfo2();
-	size_t used = after.uordblks + after.hblkhd - before.uordblks - before.hblkhd + x.nodes.arena.bytes;
+	size_t used = after.uordblks + after.hblkhd - before.uordblks - before.hblkhd +
+		      x.nodes.arena.bytes;
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 	assert_in_range(used / COUNT, 60, 129);
 #endif

@@ -28,7 +28,8 @@ static struct store_op *new_op(void)
 static struct store_op *new_write(void)
 {
 	struct store_op *op = new_op();
-	struct command c = {.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {
+		.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&op->bytes, &c);
 	return op;
 }
@@ -79,14 +80,18 @@ static bool is_odd(void *ctx, uint64_t sequence)
 	return sequence % 2 == 1;
 }
 
-/* What a snapshot says was applied has an end, but not a known one; a part of a write in stages can only have been stored. */
+/* What a snapshot says was applied has an end, but not a known one; a part of a write in stages can
+ * only have been stored. */
 static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **state)
 {
 	(void)state;
 	struct pending *p = pending_new(1, 1, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
 	struct store_op *ops[4], *part = new_op();
-	struct command chunk = {.type = COMMAND_STAGE, .stage = 5, .value = {"x", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command chunk = {.type = COMMAND_STAGE,
+				.stage = 5,
+				.value = {"x", 1},
+				.truncate_to = COMMAND_NO_TRUNCATE};
 	for (int i = 0; i < 4; i++) {
 		ops[i] = new_write();
 		pending_add_write(p, ops[i], 0);
@@ -181,7 +186,8 @@ static void at_most_a_window_of_sequences_is_open(void **state)
 	assert_int_equal(sent.count, COMMAND_WINDOW);
 	struct store_op *second = pending_take_write(p, 2);
 	pending_send(p, 0, note_sent, &sent);
-	assert_int_equal(sent.count, COMMAND_WINDOW); /* the first is still open: the window has not moved */
+	/* the first is still open: the window has not moved */
+	assert_int_equal(sent.count, COMMAND_WINDOW);
 	struct store_op *first = pending_take_write(p, 1);
 	pending_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW + 2);
@@ -236,7 +242,8 @@ static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_an
 	end_all(p);
 }
 
-static void an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted(void **state)
+static void
+an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted(void **state)
 {
 	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *late = new_op(), *cancelled = new_write();
@@ -317,7 +324,8 @@ static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	struct writer bytes = {0};
-	struct command c = {.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {
+		.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
 	pending_add_held(p, new_op(), 2, &sent, 0);
@@ -479,8 +487,10 @@ int main(void)
 		cmocka_unit_test(what_the_sender_refuses_is_offered_again),
 		cmocka_unit_test(at_most_a_window_of_sequences_is_open),
 		cmocka_unit_test(reads_are_released_in_order_of_ticket_and_index),
-		cmocka_unit_test(an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway),
-		cmocka_unit_test(an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted),
+		cmocka_unit_test(
+			an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway),
+		cmocka_unit_test(
+			an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted),
 		cmocka_unit_test(the_heir_of_a_write_that_timed_out_waits_for_the_same_command),
 		cmocka_unit_test(a_write_that_was_never_sent_has_no_heir),
 		cmocka_unit_test(a_held_write_keeps_the_floor_and_goes_when_released),

@@ -45,8 +45,8 @@ static int end_lease(struct leased *x, uint64_t id, uint64_t renewals)
 
 static int put_with(struct leased *x, const char *key, uint64_t lease)
 {
-	return RUN(&x->w, .type = COMMAND_PUT, .key = text(key), .value = text("v"), .write_flags = lease ? WRITE_LEASED : 0,
-		   .lease = lease);
+	return RUN(&x->w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
+		   .write_flags = lease ? WRITE_LEASED : 0, .lease = lease);
 }
 
 /* The keys of a lease, one after another, each with a blank behind it. */
@@ -62,7 +62,8 @@ static const char *keys_of(struct leased *x, uint64_t id)
 	out[0] = '\0';
 	while (reader_left(&in) > 0) {
 		struct span key = reader_bytes(&in, MVCC_KEY_MAX);
-		size += (size_t)snprintf(out + size, sizeof(out) - size, "%.*s ", (int)key.size, (const char *)key.data);
+		size += (size_t)snprintf(out + size, sizeof(out) - size, "%.*s ", (int)key.size,
+					 (const char *)key.data);
 	}
 	writer_free(&keys);
 	return intern(out);
@@ -98,7 +99,8 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 	struct world *w = &x->w;
 	grant(x, 7, 60);
 	grant(x, 8, 60);
-	static const char *const keys[] = {"again", "deleted", "moved", "other", "prefix/x", "put", "stays", "swapped", "written"};
+	static const char *const keys[] = {"again", "deleted", "moved",   "other",  "prefix/x",
+					   "put",   "stays",   "swapped", "written"};
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++)
 		assert_int_equal(put_with(x, keys[i], 7), 0);
 	put(w, "plain", "v");
@@ -120,8 +122,8 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 	assert_string_equal(keys_of(x, 7), "again new stays ");
 	assert_int_equal(end_lease(x, 7, 0), 0);
 	assert_false(is_there(w, "again") || is_there(w, "stays") || is_there(w, "new"));
-	assert_true(is_there(w, "put") && is_there(w, "over") && is_there(w, "plain") && is_there(w, "swapped") && is_there(w, "written") &&
-		    is_there(w, "other"));
+	assert_true(is_there(w, "put") && is_there(w, "over") && is_there(w, "plain") &&
+		    is_there(w, "swapped") && is_there(w, "written") && is_there(w, "other"));
 }
 
 static void keys_below_a_renamed_directory_are_taken_out(void **state)
@@ -140,12 +142,14 @@ static void a_transaction_attaches_and_detaches_too(void **state)
 {
 	struct leased *x = *state;
 	struct writer bytes = {0};
-	struct txn_op ops[] = {{.type = TXN_PUT, .key = text("lock"), .value = text("v"), .lease = 7},
-			       {.type = TXN_PUT, .key = text("free"), .value = text("v")},
-			       {.type = TXN_DELETE, .key = text("gone")}};
+	struct txn_op ops[] = {
+		{.type = TXN_PUT, .key = text("lock"), .value = text("v"), .lease = 7},
+		{.type = TXN_PUT, .key = text("free"), .value = text("v")},
+		{.type = TXN_DELETE, .key = text("gone")}};
 	struct txn t = {.ops = {NULL, ops}, .ops_count = {0, 3}};
 	txn_encode(&bytes, &t);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}), -ENOENT);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}),
+			 -ENOENT);
 	assert_false(is_there(&x->w, "lock"));
 	grant(x, 7, 60);
 	put_with(x, "free", 7);
@@ -302,10 +306,14 @@ static void a_lease_with_thousands_of_keys_ends_in_one_revision(void **state)
 		struct txn t = {.ops = {NULL, ops}, .ops_count = {0, TXN_OPS_MAX}};
 		for (uint32_t i = 0; i < TXN_OPS_MAX; i++) {
 			snprintf(keys[i], sizeof(keys[i]), "d%d/k%u", round, i);
-			ops[i] = (struct txn_op){.type = TXN_PUT, .key = text(keys[i]), .value = text("v"), .lease = 7};
+			ops[i] = (struct txn_op){.type = TXN_PUT,
+						 .key = text(keys[i]),
+						 .value = text("v"),
+						 .lease = 7};
 		}
 		txn_encode(&bytes, &t);
-		assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}), 0);
+		assert_int_equal(RUN(&x->w, .type = COMMAND_TXN, .value = {bytes.data, bytes.size}),
+				 0);
 		writer_free(&x->w.out.result.reply);
 		writer_free(&bytes);
 	}

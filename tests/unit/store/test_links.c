@@ -17,7 +17,8 @@ static int unlink_of(struct world *w, const char *key)
 	return RUN(w, .type = COMMAND_UNLINK, .key = text(key));
 }
 
-/* All names of the file at `key`, each followed by a blank. They must agree in all that is the file's. */
+/* All names of the file at `key`, each followed by a blank. They must agree in all that is the
+ * file's. */
 static const char *names_of(struct world *w, const char *key)
 {
 	char out[1024];
@@ -40,13 +41,15 @@ static const char *names_of(struct world *w, const char *key)
 		assert_int_equal(one.size, file.size);
 		assert_int_equal(one.mtime_ns, file.mtime_ns);
 		assert_int_equal(one.ctime_ns, file.ctime_ns);
-		size += (size_t)snprintf(out + size, sizeof(out) - size, "%s ", names.names[i].name);
+		size += (size_t)snprintf(out + size, sizeof(out) - size, "%s ",
+					 names.names[i].name);
 	}
 	mvcc_list_done(&names);
 	return intern(out);
 }
 
-/* Events from a revision on: REV p KEY, p+ if the key is new, p= if only attributes changed; REV d KEY; REV r OLD NEW. */
+/* Events from a revision on: REV p KEY, p+ if the key is new, p= if only attributes changed; REV d
+ * KEY; REV r OLD NEW. */
 struct told {
 	char text[4096];
 	size_t size;
@@ -60,8 +63,9 @@ static void tell(void *ctx, const struct mvcc_event *e)
 			   : e->created                   ? "p+"
 			   : e->attributes                ? "p="
 							  : "p";
-	t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%s %.*s%s%.*s, ", kind, (int)e->key.size,
-				    (const char *)e->key.data, e->to.size ? " " : "", (int)e->to.size,
+	t->size += (size_t)snprintf(t->text + t->size, sizeof(t->text) - t->size, "%s %.*s%s%.*s, ",
+				    kind, (int)e->key.size, (const char *)e->key.data,
+				    e->to.size ? " " : "", (int)e->to.size,
 				    e->to.size ? (const char *)e->to.data : "");
 }
 
@@ -105,7 +109,9 @@ static void a_link_is_refused_where_a_name_cannot_come(void **state)
 	uint64_t gone = stat_of(w, "gone").ino;
 	unlink_of(w, "gone");
 	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = gone, .key = text("g")), -ESTALE);
-	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino, .key = text("d/g"), .dir_ino = gone), -ESTALE);
+	assert_int_equal(RUN(w, .type = COMMAND_LINK, .ino = stat_of(w, "f").ino,
+			     .key = text("d/g"), .dir_ino = gone),
+			 -ESTALE);
 	assert_int_equal(link_to(w, "f", "f"), -EEXIST);
 	assert_int_equal(link_to(w, "f", "d"), -EEXIST);
 	assert_int_equal(link_to(w, "f", "no/g"), -ENOENT);
@@ -135,19 +141,24 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_string_equal(events(w), "p b, p a, ");
 	assert_content(w, "a", "one two");
 	const struct command_range range = {0, text("ONE")};
-	assert_int_equal(RUN(w, .type = COMMAND_WRITE, .ino = ino, .ranges = &range, .ranges_count = 1), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_WRITE, .ino = ino, .ranges = &range, .ranges_count = 1), 0);
 	assert_content(w, "b", "ONE two");
 	assert_int_equal(put(w, "b", "whole"), 0);
 	assert_content(w, "a", "whole");
 	before = stat_of(w, "b");
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_MODE | SET_UID, .mode = 0600, .set_uid = 7), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"),
+			     .set_mask = SET_MODE | SET_UID, .mode = 0600, .set_uid = 7),
+			 0);
 	assert_string_equal(events(w), "p= a, p= b, ");
 	after = stat_of(w, "b");
 	assert_int_equal(after.mode, S_IFREG | 0600);
 	assert_int_equal(after.uid, 7);
 	assert_int_equal(after.version, before.version + 1);
 	assert_int_equal(after.created.main, before.created.main);
-	assert_int_equal(RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_SIZE, .size = 2), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_SETATTR, .key = text("a"), .set_mask = SET_SIZE, .size = 2),
+		0);
 	assert_string_equal(events(w), "p a, p b, ");
 	assert_content(w, "b", "wh");
 	assert_string_equal(names_of(w, "a"), "a b ");
@@ -187,11 +198,14 @@ static void user_attributes_belong_to_the_file(void **state)
 	struct span value;
 	put(w, "a", "one");
 	link_to(w, "a", "b");
-	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("b"), .key2 = text("user.x"), .value = text("1")), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_SETXATTR, .key = text("b"), .key2 = text("user.x"),
+			     .value = text("1")),
+			 0);
 	assert_int_equal(mvcc_get(w->m, text("a"), 0, &r), 0);
 	assert_int_equal(xattrs_find(r.xattrs, text("user.x"), &value), 0);
 	record_done(&r);
-	assert_int_equal(RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
+	assert_int_equal(
+		RUN(w, .type = COMMAND_REMOVEXATTR, .key = text("a"), .key2 = text("user.x")), 0);
 	assert_int_equal(mvcc_get(w->m, text("b"), 0, &r), 0);
 	assert_int_equal(r.xattrs.size, 0);
 	record_done(&r);
@@ -313,8 +327,12 @@ static void a_lease_takes_the_name_that_it_was_given(void **state)
 {
 	struct world *w = *state;
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_GRANT, .lease = 5, .ttl_s = 60), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"), .write_flags = WRITE_LEASED, .lease = 5), 0);
-	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"), .write_flags = WRITE_LEASED, .lease = 5), 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("a"), .value = text("x"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
+	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text("k"), .value = text("x"),
+			     .write_flags = WRITE_LEASED, .lease = 5),
+			 0);
 	link_to(w, "a", "b");
 	link_to(w, "k", "l");
 	/* Content that comes without the lease ends it, by whatever name. */
@@ -368,8 +386,9 @@ static void a_transaction_sees_the_file_through_all_names_and_writes_it_once(voi
 	assert_int_equal(run_ops(w, twice, 2), -EINVAL);
 	assert_content(w, "c", "new");
 	/* What was looked at before is gone all the same. */
-	const struct txn_op look_and_delete[] = {{.type = TXN_GET, .key = text("a")},
-						 {.type = TXN_DELETE, .prefix = true, .key = text("a")}};
+	const struct txn_op look_and_delete[] = {
+		{.type = TXN_GET, .key = text("a")},
+		{.type = TXN_DELETE, .prefix = true, .key = text("a")}};
 	assert_int_equal(run_ops(w, look_and_delete, 2), 0);
 	writer_free(&w->out.result.reply);
 	assert_int_equal(stat_of(w, "c").nlink, 1);

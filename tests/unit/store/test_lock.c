@@ -23,7 +23,8 @@ static void begin(struct locked *x)
 	world_make(&x->w);
 	share(x);
 	for (uint64_t id = 1; id <= SESSIONS; id++)
-		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10), 0);
+		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10),
+				 0);
 }
 
 static int lock_setup(void **state)
@@ -50,7 +51,8 @@ static void restart(struct locked *x)
 	locks_free(was);
 }
 
-static struct lock posix(uint64_t session, uint64_t owner, bool exclusive, uint64_t start, uint64_t end)
+static struct lock posix(uint64_t session, uint64_t owner, bool exclusive, uint64_t start,
+			 uint64_t end)
 {
 	return (struct lock){.session = session,
 			     .ino = 50,
@@ -75,7 +77,8 @@ static struct lock whole(uint64_t session, bool exclusive)
 /* 0: granted; WAITS; or the error. */
 static int get(struct locked *x, struct lock l, uint64_t request)
 {
-	int err = RUN(&x->w, .type = COMMAND_LOCK, .lock = l, .lock_flags = request ? LOCK_WAITS : 0, .lock_request = request);
+	int err = RUN(&x->w, .type = COMMAND_LOCK, .lock = l,
+		      .lock_flags = request ? LOCK_WAITS : 0, .lock_request = request);
 	return err < 0 ? err : x->w.out.result.count ? 0 : WAITS;
 }
 
@@ -254,7 +257,8 @@ static void a_circle_of_waiting_is_a_deadlock(void **state)
 static void what_an_open_file_description_waits_for_is_no_deadlock(void **state)
 {
 	struct locked *x = *state;
-	struct lock a = posix(1, 1, true, 0, 0), b = posix(1, 2, true, 1, 1), c = posix(2, 1, true, 2, 2);
+	struct lock a = posix(1, 1, true, 0, 0), b = posix(1, 2, true, 1, 1),
+		    c = posix(2, 1, true, 2, 2);
 	b.pid = a.pid;
 	assert_int_equal(get(x, a, 0), 0);
 	assert_int_equal(get(x, b, 0), 0);
@@ -300,7 +304,8 @@ static void a_session_takes_all_its_locks_with_it_and_the_next_get_theirs(void *
 	assert_int_equal(get(x, other, 1), WAITS);
 	restart(x);
 	assert_int_equal(end_session(x, 1), 0);
-	assert_true(holds(x, posix(2, 1, true, 5, 5)) && holds(x, whole(2, true)) && holds(x, other));
+	assert_true(holds(x, posix(2, 1, true, 5, 5)) && holds(x, whole(2, true)) &&
+		    holds(x, other));
 	assert_counts(x, 3, 0);
 	assert_int_equal(get(x, whole(1, true), 0), -EIO);
 	assert_int_equal(give(x, whole(1, true)), -EIO);
@@ -323,8 +328,9 @@ static void the_last_close_takes_what_was_set_through_its_handle(void **state)
 static int fenced_write(struct locked *x, uint64_t session)
 {
 	struct command_range range = {0, text("x")};
-	return RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644, .write_flags = WRITE_CREATE | WRITE_FENCED,
-		   .lease = session, .ranges = &range, .ranges_count = 1);
+	return RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644,
+		   .write_flags = WRITE_CREATE | WRITE_FENCED, .lease = session, .ranges = &range,
+		   .ranges_count = 1);
 }
 
 static void what_was_written_under_a_session_that_is_over_never_lands(void **state)
@@ -344,10 +350,16 @@ static void a_name_does_not_change_under_a_session_that_is_over(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, 1), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"), .checked = true, .fence = 1), 0);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
+			     .checked = true, .fence = 1),
+			 0);
 	assert_int_equal(end_session(x, 1), 0);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"), .checked = true, .fence = 1), -EIO);
-	assert_int_equal(RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checked = true, .fence = 1), -EIO);
+	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
+			     .checked = true, .fence = 1),
+			 -EIO);
+	assert_int_equal(
+		RUN(&x->w, .type = COMMAND_UNLINK, .key = text("g"), .checked = true, .fence = 1),
+		-EIO);
 	assert_true(is_there(&x->w, "g"));
 }
 
@@ -371,7 +383,9 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 	uint32_t count = 0;
 	int err;
 	x->w.uid = uid;
-	while ((err = get(x, posix(1, uid + 1, true, 2 * (count + uid * LOCKS_PER_SESSION_MAX), 2 * (count + uid * LOCKS_PER_SESSION_MAX)),
+	while ((err = get(x,
+			  posix(1, uid + 1, true, 2 * (count + uid * LOCKS_PER_SESSION_MAX),
+				2 * (count + uid * LOCKS_PER_SESSION_MAX)),
 			  0)) == 0)
 		count++;
 	assert_int_equal(err, -ENOLCK);
@@ -419,12 +433,14 @@ static bool model_blocked(const struct model *m, const struct model_waiter *w, i
 	for (int b = w->start; b <= w->end; b++) {
 		own |= m->has[w->owner][b] != FREE;
 		for (int o = 0; o < OWNERS; o++)
-			if (o != w->owner && (m->has[o][b] == EXCLUSIVE || (m->has[o][b] == SHARED && w->exclusive)))
+			if (o != w->owner &&
+			    (m->has[o][b] == EXCLUSIVE || (m->has[o][b] == SHARED && w->exclusive)))
 				return true;
 	}
 	for (int i = 0; i < upto && !own; i++) {
 		const struct model_waiter *e = &m->waiters[i];
-		if (e->owner != w->owner && (e->exclusive || w->exclusive) && e->start <= w->end && w->start <= e->end)
+		if (e->owner != w->owner && (e->exclusive || w->exclusive) && e->start <= w->end &&
+		    w->start <= e->end)
 			return true;
 	}
 	return false;
@@ -438,7 +454,8 @@ static void model_set(struct model *m, const struct model_waiter *w, int to)
 
 static void model_remove(struct model *m, int i)
 {
-	memmove(&m->waiters[i], &m->waiters[i + 1], (size_t)(m->count - i - 1) * sizeof(m->waiters[0]));
+	memmove(&m->waiters[i], &m->waiters[i + 1],
+		(size_t)(m->count - i - 1) * sizeof(m->waiters[0]));
 	m->count--;
 }
 
@@ -456,7 +473,8 @@ static void model_turn(struct model *m)
 
 static struct lock lock_of(const struct model_waiter *w)
 {
-	return posix(1 + (uint64_t)w->owner % SESSIONS, (uint64_t)w->owner, w->exclusive, (uint64_t)w->start, (uint64_t)w->end);
+	return posix(1 + (uint64_t)w->owner % SESSIONS, (uint64_t)w->owner, w->exclusive,
+		     (uint64_t)w->start, (uint64_t)w->end);
 }
 
 static uint32_t draw(uint32_t *seed, uint32_t below)
@@ -469,13 +487,17 @@ static void assert_like_model(struct locked *x, const struct model *m)
 {
 	for (int o = 0; o < OWNERS; o++) {
 		for (int b = 0; b < BYTES; b++) {
-			struct model_waiter byte = {.owner = o, .start = b, .end = b, .exclusive = m->has[o][b] == EXCLUSIVE};
+			struct model_waiter byte = {.owner = o,
+						    .start = b,
+						    .end = b,
+						    .exclusive = m->has[o][b] == EXCLUSIVE};
 			struct lock l = lock_of(&byte);
 			assert_int_equal(locks_holds(x->l, &l), m->has[o][b] != FREE);
 		}
 	}
 	for (int i = 0; i < m->count; i++)
-		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).session, m->waiters[i].request));
+		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).session,
+					m->waiters[i].request));
 	uint32_t held, waiting;
 	locks_counts(x->l, &held, &waiting);
 	assert_int_equal(waiting, m->count);
@@ -510,7 +532,9 @@ static void model_end_session(struct locked *x, struct model *m, uint64_t id)
 
 static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64_t request)
 {
-	struct model_waiter w = {.owner = (int)draw(seed, OWNERS), .exclusive = draw(seed, 2), .start = (int)draw(seed, BYTES)};
+	struct model_waiter w = {.owner = (int)draw(seed, OWNERS),
+				 .exclusive = draw(seed, 2),
+				 .start = (int)draw(seed, BYTES)};
 	uint32_t what = draw(seed, 20);
 	w.end = w.start + (int)draw(seed, (uint32_t)(BYTES - w.start));
 	w.request = draw(seed, 3) && m->count < 60 ? request : 0;
@@ -530,7 +554,8 @@ static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64
 	}
 }
 
-/* A second store is loaded anew now and then: what it comes to must be the same, to the last byte that is kept. */
+/* A second store is loaded anew now and then: what it comes to must be the same, to the last byte
+ * that is kept. */
 static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void **state)
 {
 	struct locked *x = *state;

@@ -1,4 +1,5 @@
-/* How nodes come to an identity, in a network that loses, repeats and reorders, with nodes that crash at any moment and disks that are lost. */
+/* How nodes come to an identity, in a network that loses, repeats and reorders, with nodes that
+ * crash at any moment and disks that are lost. */
 #include "store/cluster/membership.h"
 
 #include <errno.h>
@@ -76,11 +77,18 @@ static int port_send_to(void *ctx, const char *address, uint64_t to, struct span
 	struct world *w = n->world;
 	(void)to;
 	int target = (int)strtol(strchr(address, ':') + 1, NULL, 10) - 7000;
-	if (n->doomed || target >= w->count || w->cut[n->number][target] || payload.size > sizeof(w->frames[0].data))
+	if (n->doomed || target >= w->count || w->cut[n->number][target] ||
+	    payload.size > sizeof(w->frames[0].data))
 		return -EAGAIN;
-	for (int copies = percent(w, w->loss_percent) ? 0 : percent(w, 10) ? 2 : 1; copies > 0 && w->frames_count < FRAMES_MAX; copies--) {
+	for (int copies = percent(w, w->loss_percent) ? 0
+			  : percent(w, 10)            ? 2
+						      : 1;
+	     copies > 0 && w->frames_count < FRAMES_MAX; copies--) {
 		struct frame *f = &w->frames[w->frames_count++];
-		*f = (struct frame){.to = target, .kind = PEER_JOIN, .from = n->memory.incarnation, .size = payload.size};
+		*f = (struct frame){.to = target,
+				    .kind = PEER_JOIN,
+				    .from = n->memory.incarnation,
+				    .size = payload.size};
 		memcpy(f->data, payload.data, payload.size);
 	}
 	return w->nodes[target].up ? 0 : -EAGAIN;
@@ -128,7 +136,8 @@ static void port_foreign(void *ctx)
 static void set_new_disk(struct world *w, int i, int name, int first_count)
 {
 	struct identity *d = &w->nodes[i].disk;
-	*d = (struct identity){.incarnation = draw(w) | 1, .origin = 0xabc, .first_count = (uint32_t)first_count};
+	*d = (struct identity){
+		.incarnation = draw(w) | 1, .origin = 0xabc, .first_count = (uint32_t)first_count};
 	snprintf(d->name, sizeof(d->name), "n%d", name);
 	snprintf(d->address, sizeof(d->address), "h:%d", 7000 + i);
 	for (int m = 0; m < first_count; m++) {
@@ -137,7 +146,8 @@ static void set_new_disk(struct world *w, int i, int name, int first_count)
 	}
 }
 
-static struct raft *new_raft(const struct world *w, const struct identity *me, const struct raft_members *members)
+static struct raft *new_raft(const struct world *w, const struct identity *me,
+			     const struct raft_members *members)
 {
 	struct raft *r;
 	struct raft_config config = {.id = me->id,
@@ -155,13 +165,15 @@ static struct raft *new_raft(const struct world *w, const struct identity *me, c
 	return r;
 }
 
-/* It has its identity: raft is there from then on, though nobody ever leads in these stories unless they say so. */
+/* It has its identity: raft is there from then on, though nobody ever leads in these stories unless
+ * they say so. */
 static void take_part(struct node *n)
 {
 	struct writer context = {0};
 	struct members first;
 	membership_first(&n->memory, &first);
-	struct raft_members raft = first.count > 0 ? members_raft(&first, &context) : (struct raft_members){0};
+	struct raft_members raft =
+		first.count > 0 ? members_raft(&first, &context) : (struct raft_members){0};
 	n->raft = new_raft(n->world, &n->memory, &raft);
 	membership_start(n->membership, n->raft, &raft);
 	writer_free(&context);
@@ -170,7 +182,8 @@ static void take_part(struct node *n)
 static void start(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
-	const struct membership_ports ports = {n, port_send, port_send_to, port_links, port_keep, port_foreign};
+	const struct membership_ports ports = {n,          port_send, port_send_to,
+					       port_links, port_keep, port_foreign};
 	n->world = w;
 	n->number = i;
 	n->memory = n->disk;
@@ -260,7 +273,8 @@ static void free_world(struct world *w)
 
 static bool is_first(const struct world *w, int i)
 {
-	return w->nodes[i].disk.id != 0 && w->nodes[i].disk.id == members_first_id(w->nodes[i].disk.name);
+	return w->nodes[i].disk.id != 0 &&
+	       w->nodes[i].disk.id == members_first_id(w->nodes[i].disk.name);
 }
 
 static int count_first(const struct world *w)
@@ -329,7 +343,8 @@ static void the_last_of_the_first_members_needs_all_that_could_have_known_it(voi
 	stop(w, 1);
 	start(w, 2);
 	run_ms(w, 3000);
-	assert_false(is_first(w, 2)); /* n2 could have begun with an n3 that has lost its data since */
+	/* n2 could have begun with an n3 that has lost its data since */
+	assert_false(is_first(w, 2));
 	start(w, 1);
 	run_ms(w, 300);
 	assert_true(is_first(w, 2));
@@ -366,7 +381,8 @@ static void every_crash_while_a_cluster_begins_is_survived(void **state)
 					start(w, i);
 				run_ms(w, 4000);
 				if (count_first(w) != count)
-					fail_msg("%d nodes, crash at %d: %d have begun", count, at, count_first(w));
+					fail_msg("%d nodes, crash at %d: %d have begun", count, at,
+						 count_first(w));
 				free_world(w);
 			}
 		}
@@ -402,8 +418,9 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 	}
 }
 
-/* The promise behind all of it: who took part under the first id of a name and lost its data never gets that id again, as long as a majority of the
- * first members kept theirs, whoever of them is away. */
+/* The promise behind all of it: who took part under the first id of a name and lost its data never
+ * gets that id again, as long as a majority of the first members kept theirs, whoever of them is
+ * away. */
 static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **state)
 {
 	(void)state;
@@ -431,13 +448,15 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 					start(w, k);
 			for (int k = 0; k < count; k++)
 				if (lost[k] && is_first(w, k))
-					fail_msg("seed %d: n%d acts again under the id that it had", (int)seed, k + 1);
+					fail_msg("seed %d: n%d acts again under the id that it had",
+						 (int)seed, k + 1);
 		}
 		free_world(w);
 	}
 }
 
-/* All of them know that they took part (identity_forget): nothing begins, and DATA/node stays as it is for the case that the data comes back. */
+/* All of them know that they took part (identity_forget): nothing begins, and DATA/node stays as it
+ * is for the case that the data comes back. */
 static void nodes_that_know_that_they_lost_their_data_begin_no_cluster(void **state)
 {
 	(void)state;
@@ -506,7 +525,9 @@ static void carry_out(struct node *n)
 			membership_changed(n->membership, r->members);
 		for (uint32_t i = 0; i < r->committed_count; i++)
 			if (r->committed[i].type == RAFT_ENTRY_CONFIG &&
-			    raft_members_decode((struct span){r->committed[i].data, r->committed[i].size}, &m) == 0)
+			    raft_members_decode(
+				    (struct span){r->committed[i].data, r->committed[i].size},
+				    &m) == 0)
 				membership_committed(n->membership, &m);
 		if (save)
 			raft_stored(n->raft, save);
@@ -538,7 +559,8 @@ static void note_done(struct store_op *op)
 	struct asked *a = (struct asked *)op;
 	a->over = true;
 	a->error = op->result.error;
-	snprintf(a->why, sizeof(a->why), "%.*s", (int)op->result.reply.size, op->result.reply.size ? (char *)op->result.reply.data : "");
+	snprintf(a->why, sizeof(a->why), "%.*s", (int)op->result.reply.size,
+		 op->result.reply.size ? (char *)op->result.reply.data : "");
 	writer_free(&op->result.reply);
 }
 
@@ -560,15 +582,20 @@ static const struct member *named(struct world *w, const char *name)
 }
 
 /* What n1 answers to a question. */
-static struct join_answer question(struct world *w, uint64_t incarnation, uint64_t challenge, bool wants_place)
+static struct join_answer question(struct world *w, uint64_t incarnation, uint64_t challenge,
+				   bool wants_place)
 {
-	struct join_ask a = {.incarnation = incarnation, .origin = 5, .challenge = challenge, .wants_place = wants_place};
+	struct join_ask a = {.incarnation = incarnation,
+			     .origin = 5,
+			     .challenge = challenge,
+			     .wants_place = wants_place};
 	struct writer bytes = {0};
 	struct join_answer answer = {0};
 	snprintf(a.who.name, sizeof(a.who.name), "n2");
 	snprintf(a.who.address, sizeof(a.who.address), "h:7001");
 	join_ask_encode(&a, &bytes);
-	struct peer_frame f = {.from = incarnation, .kind = PEER_JOIN, .payload = {bytes.data, bytes.size}};
+	struct peer_frame f = {
+		.from = incarnation, .kind = PEER_JOIN, .payload = {bytes.data, bytes.size}};
 	w->frames_count = 0;
 	membership_frame(w->nodes[0].membership, &f);
 	writer_free(&bytes);
@@ -576,7 +603,8 @@ static struct join_answer question(struct world *w, uint64_t incarnation, uint64
 	membership_tick(w->nodes[0].membership, w->now_ns);
 	carry_out(&w->nodes[0]);
 	for (int i = 0; i < w->frames_count; i++)
-		if (join_answer_decode((struct span){w->frames[i].data, w->frames[i].size}, &answer) == 0)
+		if (join_answer_decode((struct span){w->frames[i].data, w->frames[i].size},
+				       &answer) == 0)
 			return answer;
 	fail_msg("no answer");
 	return answer;
@@ -616,7 +644,8 @@ static void a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its
 	uint64_t challenge = question(w, 1002, 0, true).challenge;
 	question(w, 1002, challenge, true);
 	assert_int_equal(named(w, "n2")->id, 1002);
-	/* The first life's questions, played again, move nothing: a challenge is of one life, and of the configuration that it was given in. */
+	/* The first life's questions, played again, move nothing: a challenge is of one life, and
+	 * of the configuration that it was given in. */
 	question(w, 1001, challenge, true);
 	question(w, 1001, first, true);
 	assert_int_equal(named(w, "n2")->id, 1002);
@@ -703,8 +732,10 @@ static void a_member_with_a_cluster_of_its_own_is_told_on_both_sides(void **stat
 	/* Either may have the only current files. */
 	for (int i = 0; i < 2; i++) {
 		assert_health(w, i,
-			      i == 0 ? "this node and n2 at h:7001 belong to different clusters" : "this node and n1 at h:7000 belong");
-		assert_health(w, i, "keep the one whose files are current (compare revision in @status");
+			      i == 0 ? "this node and n2 at h:7001 belong to different clusters"
+				     : "this node and n1 at h:7000 belong");
+		assert_health(w, i,
+			      "keep the one whose files are current (compare revision in @status");
 	}
 	free_world(w);
 }
@@ -717,7 +748,8 @@ static void run_with_leader(struct world *w, int ms)
 	}
 }
 
-/* n1 was recovered, and the others' cluster= is from before there was an n1. Each is added and then started. */
+/* n1 was recovered, and the others' cluster= is from before there was an n1. Each is added and then
+ * started. */
 static void added_nodes_that_know_only_each_other_begin_no_cluster(void **state)
 {
 	(void)state;
@@ -779,8 +811,11 @@ static void a_member_that_answers_keeps_its_place(void **state)
 	ask(w, &a, &q);
 	struct raft_status status;
 	raft_status(w->nodes[0].raft, &status);
-	struct raft_message stored = {
-		.type = RAFT_APPEND_REPLY, .from = 77, .to = status.id, .term = status.term, .log_index = status.log_last};
+	struct raft_message stored = {.type = RAFT_APPEND_REPLY,
+				      .from = 77,
+				      .to = status.id,
+				      .term = status.term,
+				      .log_index = status.log_last};
 	raft_step(w->nodes[0].raft, &stored);
 	uint64_t challenge = question(w, 1001, 0, true).challenge;
 	assert_int_equal(question(w, 1001, challenge, true).verdict, JOIN_ALIVE);
@@ -793,7 +828,8 @@ static void a_member_that_answers_keeps_its_place(void **state)
 	free_world(w);
 }
 
-/* Member 77 asks n1, the leader, for the removal of n3. Gives the challenge, if that is the answer. */
+/* Member 77 asks n1, the leader, for the removal of n3. Gives the challenge, if that is the
+ * answer. */
 static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge)
 {
 	struct member_request q = {.type = MEMBER_REMOVE, .target = "n3"};
@@ -804,7 +840,10 @@ static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge
 	writer_u8(&bytes, 0);
 	writer_u64(&bytes, challenge);
 	member_request_encode(&q, &bytes);
-	struct peer_frame f = {.from = 77, .known = true, .kind = PEER_MEMBERS, .payload = {bytes.data, bytes.size}};
+	struct peer_frame f = {.from = 77,
+			       .known = true,
+			       .kind = PEER_MEMBERS,
+			       .payload = {bytes.data, bytes.size}};
 	writer_clear(&n->said);
 	membership_frame(n->membership, &f);
 	writer_free(&bytes);
@@ -815,7 +854,8 @@ static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge
 	return given;
 }
 
-static void a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated(void **state)
+static void
+a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
@@ -847,7 +887,8 @@ static bool is_linked(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* It led, and its log ends with the removal of n3, which nobody else has. n3 may lead by now, and must be heard: only it can take that back. */
+/* It led, and its log ends with the removal of n3, which nobody else has. n3 may lead by now, and
+ * must be heard: only it can take that back. */
 static void a_member_is_linked_until_its_removal_is_committed(void **state)
 {
 	(void)state;
@@ -863,7 +904,11 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	struct raft_members committed = members_raft(&first, &context);
 	struct raft_members next = members_raft(&without, &next_context);
 	raft_members_encode(&bytes, &next);
-	struct raft_entry removal = {.term = 1, .index = 1, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)bytes.size, .data = bytes.data};
+	struct raft_entry removal = {.term = 1,
+				     .index = 1,
+				     .type = RAFT_ENTRY_CONFIG,
+				     .size = (uint32_t)bytes.size,
+				     .data = bytes.data};
 	n->raft = new_raft(w, &n->memory, &committed);
 	assert_int_equal(raft_restore(n->raft, &removal), 0);
 	membership_start(n->membership, n->raft, &committed);
@@ -876,12 +921,17 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	free_world(w);
 }
 
-/* n3 was away when the cluster was restored from a snapshot, and tells of the members that there were: n1 had another id, and many changes came after. */
+/* n3 was away when the cluster was restored from a snapshot, and tells of the members that there
+ * were: n1 had another id, and many changes came after. */
 static void hear_survivor(struct world *w, int listener)
 {
 	const struct identity *me = &w->nodes[listener].memory;
-	struct join_answer a = {
-		.asked = me->incarnation, .incarnation = 77, .cluster_id = 0x999, .verdict = JOIN_RUNS, .name = "n3", .members = {0}};
+	struct join_answer a = {.asked = me->incarnation,
+				.incarnation = 77,
+				.cluster_id = 0x999,
+				.verdict = JOIN_RUNS,
+				.name = "n3",
+				.members = {0}};
 	struct writer context = {0}, table = {0}, bytes = {0};
 	struct members first, old;
 	members_first(me->first, me->first_count, &first);
@@ -987,7 +1037,8 @@ int main(void)
 		cmocka_unit_test(a_new_node_has_links_to_all_initial_members_until_it_runs_raft),
 		cmocka_unit_test(a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer),
 		cmocka_unit_test(the_last_of_the_first_members_needs_all_that_could_have_known_it),
-		cmocka_unit_test(a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five),
+		cmocka_unit_test(
+			a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five),
 		cmocka_unit_test(every_crash_while_a_cluster_begins_is_survived),
 		cmocka_unit_test(a_cluster_begins_whatever_is_lost_and_whoever_crashes),
 		cmocka_unit_test(a_minority_that_lost_its_data_never_gets_its_first_ids_again),
@@ -995,16 +1046,19 @@ int main(void)
 		cmocka_unit_test(who_is_left_without_a_majority_is_told_of_recover),
 		cmocka_unit_test(of_two_nodes_of_one_name_at_most_one_begins),
 		cmocka_unit_test(nodes_with_different_lists_do_not_begin_together),
-		cmocka_unit_test(a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its_own),
+		cmocka_unit_test(
+			a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its_own),
 		cmocka_unit_test(who_belongs_to_another_cluster_is_not_added),
 		cmocka_unit_test(who_listens_and_does_not_answer_is_not_added),
 		cmocka_unit_test(a_member_with_a_cluster_of_its_own_is_told_on_both_sides),
 		cmocka_unit_test(added_nodes_that_know_only_each_other_begin_no_cluster),
 		cmocka_unit_test(a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster),
 		cmocka_unit_test(a_member_that_answers_keeps_its_place),
-		cmocka_unit_test(a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated),
+		cmocka_unit_test(
+			a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated),
 		cmocka_unit_test(a_member_is_linked_until_its_removal_is_committed),
-		cmocka_unit_test(who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one),
+		cmocka_unit_test(
+			who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one),
 		cmocka_unit_test(a_request_that_is_repeated_is_done_once),
 		cmocka_unit_test(data_of_the_first_format_keeps_its_id_and_vouches_for_nobody),
 	};

@@ -1,4 +1,5 @@
-/* What is written can be read: now, at every revision, before and after a commit, and after a restart. */
+/* What is written can be read: now, at every revision, before and after a commit, and after a
+ * restart. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -237,12 +238,14 @@ struct seen {
 static int see(void *ctx, const struct record *r)
 {
 	struct seen *s = ctx;
-	s->size += (size_t)snprintf(s->text + s->size, sizeof s->text - s->size, "%.*s=%.*s ", (int)r->key.size, (const char *)r->key.data,
-				    (int)r->data.size, (const char *)r->data.data);
+	s->size += (size_t)snprintf(s->text + s->size, sizeof s->text - s->size, "%.*s=%.*s ",
+				    (int)r->key.size, (const char *)r->key.data, (int)r->data.size,
+				    (const char *)r->data.data);
 	return ++s->count == s->stop_after;
 }
 
-static const char *range(struct fixture *f, const char *start, const char *stop, uint64_t rev, uint64_t limit, size_t stop_after)
+static const char *range(struct fixture *f, const char *start, const char *stop, uint64_t rev,
+			 uint64_t limit, size_t stop_after)
 {
 	struct seen s;
 	s = (struct seen){.stop_after = stop_after};
@@ -398,8 +401,9 @@ static void stats_count_what_lives(void **state)
 static int join(void *ctx, struct span name, struct span value)
 {
 	struct seen *s = ctx;
-	s->size += (size_t)snprintf(s->text + s->size, sizeof s->text - s->size, "%.*s=%.*s ", (int)name.size, (const char *)name.data,
-				    (int)value.size, (const char *)value.data);
+	s->size += (size_t)snprintf(s->text + s->size, sizeof s->text - s->size, "%.*s=%.*s ",
+				    (int)name.size, (const char *)name.data, (int)value.size,
+				    (const char *)value.data);
 	return 0;
 }
 

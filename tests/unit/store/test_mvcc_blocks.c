@@ -6,7 +6,12 @@
 
 static void put_large(struct fixture *f, uint64_t ino, size_t size)
 {
-	struct record r = {.ino = ino, .mode = S_IFREG | 0644, .nlink = 1, .version = 1, .key = text("large"), .size = size};
+	struct record r = {.ino = ino,
+			   .mode = S_IFREG | 0644,
+			   .nlink = 1,
+			   .version = 1,
+			   .key = text("large"),
+			   .size = size};
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &r);
 }
@@ -165,7 +170,8 @@ static bool extends(struct fixture *f, uint64_t older, uint64_t newer)
 
 static void check_extended(struct fixture *f)
 {
-	/* 2: aaaa bb; 3: aaaa bbb; 4: the same with c after it; 5: the b are B; 6: cut to aaaa, 7: as in 2 */
+	/* 2: aaaa bb; 3: aaaa bbb; 4: the same with c after it; 5: the b are B; 6: cut to aaaa, 7:
+	 * as in 2 */
 	assert_true(extends(f, 2, 2));
 	assert_true(extends(f, 2, 3));
 	assert_true(extends(f, 3, 4));

@@ -1,4 +1,5 @@
-/* A store as a stream of chunks, and a store made of it: the same, whatever happens on the way; or refused. */
+/* A store as a stream of chunks, and a store made of it: the same, whatever happens on the way; or
+ * refused. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -27,7 +28,8 @@ static void block_put(struct fixture *f, uint64_t ino, uint32_t block, uint8_t b
 	mvcc_put_block(f->m, ino, block, (struct span){data, sizeof data});
 }
 
-/* A file of blocks, changed in its middle, renamed; small files with history; directories; metas; stages. About 2 MB. */
+/* A file of blocks, changed in its middle, renamed; small files with history; directories; metas;
+ * stages. About 2 MB. */
 static void write_much(struct fixture *f)
 {
 	put_dir(f, "d");
@@ -40,8 +42,12 @@ static void write_much(struct fixture *f)
 	delete_key(f, "d/file 07");
 	begin(f);
 	uint64_t ino = mvcc_next_ino(f->m);
-	struct record big = {
-		.mode = S_IFREG | 0644, .key = text("big"), .ino = ino, .nlink = 1, .version = 1, .size = 50 * MVCC_BLOCK_BYTES};
+	struct record big = {.mode = S_IFREG | 0644,
+			     .key = text("big"),
+			     .ino = ino,
+			     .nlink = 1,
+			     .version = 1,
+			     .size = 50 * MVCC_BLOCK_BYTES};
 	big.modified.main = big.created.main = mvcc_next_revision(f->m);
 	mvcc_put(f->m, &big);
 	for (uint32_t b = 0; b < 50; b++)
@@ -113,11 +119,13 @@ static void target_dir(const struct fixture *f, char *dir, size_t size)
 	snprintf(dir, size, "%.200s.new", f->dir);
 }
 
-static int try_load(struct fixture *f, const struct stream *s, struct span name, uint64_t cluster, struct mvcc_load **out)
+static int try_load(struct fixture *f, const struct stream *s, struct span name, uint64_t cluster,
+		    struct mvcc_load **out)
 {
 	char dir[256], why[512] = "";
 	target_dir(f, dir, sizeof dir);
-	struct mvcc_load_config config = {.dir = dir, .cluster_id = cluster, .map_bytes = (uint64_t)1 << 30, .no_sync = true};
+	struct mvcc_load_config config = {
+		.dir = dir, .cluster_id = cluster, .map_bytes = (uint64_t)1 << 30, .no_sync = true};
 	int error = mvcc_load_open(&config, name, manifest_of(s), out, why, sizeof why);
 	if (error)
 		assert_true(why[0] != 0 && !strchr(why, '\n'));
@@ -368,9 +376,13 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 	write_much(f);
 	struct stream s = take_stream(f);
 	target_dir(f, dir, sizeof dir);
-	struct mvcc_load_config config = {
-		.dir = dir, .cluster_id = 77, .keep = keep_members, .map_bytes = (uint64_t)1 << 30, .no_sync = true};
-	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, why, sizeof why), 0);
+	struct mvcc_load_config config = {.dir = dir,
+					  .cluster_id = 77,
+					  .keep = keep_members,
+					  .map_bytes = (uint64_t)1 << 30,
+					  .no_sync = true};
+	assert_int_equal(mvcc_load_open(&config, stream_name, manifest_of(&s), &l, why, sizeof why),
+			 0);
 	load_rest(l, &s);
 	open_loaded(f, 77, &g);
 	assert_string_equal(content(&g, "d/file 03", 0), content(f, "d/file 03", 0));
@@ -379,7 +391,8 @@ static void a_restored_store_begins_a_cluster_of_its_own(void **state)
 	assert_int_equal(mvcc_get_meta(g.m, text("members"), &meta, &size), 0);
 	free(meta);
 	begin(&g);
-	assert_int_equal(mvcc_stage_read(g.m, &(struct stage_id){1, 2, 3}, add_size, &staged), -ENOENT);
+	assert_int_equal(mvcc_stage_read(g.m, &(struct stage_id){1, 2, 3}, add_size, &staged),
+			 -ENOENT);
 	end(&g);
 	close_loaded(&g);
 	free_stream(&s);
@@ -447,16 +460,19 @@ static void no_byte_of_a_stream_changes_unseen(void **state)
 		assert_true(is_refused(&s, 0, (struct span){s.chunks[0].data, size}));
 	for (size_t i = 0; i < s.manifest.size; i++) {
 		s.manifest.data[i] ^= 0x10;
-		/* Neither the estimate of the bytes nor the counts are under its checksum; the counts are those of the stream. */
+		/* Neither the estimate of the bytes nor the counts are under its checksum; the
+		 * counts are those of the stream. */
 		bool estimate = i >= s.manifest.size - 8;
-		assert_true(estimate || dump_manifest_decode(manifest_of(&s), &m) || is_refused(&s, 0, chunk_of(&s, 0)));
+		assert_true(estimate || dump_manifest_decode(manifest_of(&s), &m) ||
+			    is_refused(&s, 0, chunk_of(&s, 0)));
 		s.manifest.data[i] ^= 0x10;
 	}
 	free_stream(&s);
 }
 
 /* An entry made by hand, in a stream that expects it. */
-static bool entry_is_taken(const struct stream *s, uint8_t database, const void *key, size_t key_size, const void *value, size_t value_size)
+static bool entry_is_taken(const struct stream *s, uint8_t database, const void *key,
+			   size_t key_size, const void *value, size_t value_size)
 {
 	struct dump_manifest m;
 	struct load_progress p = {0};
@@ -476,8 +492,8 @@ static bool entry_is_taken(const struct stream *s, uint8_t database, const void 
 }
 
 /* With the checksum that such entries have. */
-static bool checked_is_taken(const struct stream *s, uint8_t database, const void *key, size_t key_size, const void *value,
-			     size_t value_size)
+static bool checked_is_taken(const struct stream *s, uint8_t database, const void *key,
+			     size_t key_size, const void *value, size_t value_size)
 {
 	uint8_t bytes[16] = {0};
 	assert_in_range(value_size, 0, sizeof bytes - 4);

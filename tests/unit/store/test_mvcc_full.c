@@ -16,7 +16,8 @@ int mdb_txn_commit(MDB_txn *txn)
 	static atomic_uint turns;
 	if (!real)
 		*(void **)&real = dlsym(RTLD_NEXT, "mdb_txn_commit");
-	if (!atomic_load(&disk_full) && !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0))
+	if (!atomic_load(&disk_full) &&
+	    !(atomic_load(&half_full) && atomic_fetch_add(&turns, 1) % 2 == 0))
 		return real(txn);
 	mdb_txn_abort(txn);
 	return ENOSPC;
@@ -121,7 +122,7 @@ static void a_writer_that_waits_for_room_is_let_go_when_the_store_closes(void **
 		assert_true(clock_mono_ns() < until_ns);
 	} while (!s.full || s.buffered_bytes <= MVCC_COMMIT_BYTES);
 	assert_true(s.buffered_bytes < 3 * MVCC_COMMIT_BYTES);
-	mvcc_give_up(f->m);
+	mvcc_stop_waiting(f->m);
 	pthread_join(writer, NULL);
 	assert_int_equal(mvcc_applied(f->m), f->index);
 }
@@ -132,7 +133,7 @@ static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **sta
 	struct fixture *f = *state;
 	struct timespec until;
 	pthread_t writer;
-	mvcc_give_up(f->m);
+	mvcc_stop_waiting(f->m);
 	disk_full = true;
 	assert_int_equal(pthread_create(&writer, NULL, write_much, f), 0);
 	clock_gettime(CLOCK_REALTIME, &until);

@@ -1,4 +1,5 @@
-/* The hash of all that was put: equal for equal histories, whatever each store has compacted; different for all others. */
+/* The hash of all that was put: equal for equal histories, whatever each store has compacted;
+ * different for all others. */
 #include "tests/unit/fixtures/mvcc.h"
 
 struct pair {
@@ -135,7 +136,8 @@ static void a_restart_and_compaction_of_one_of_them_change_nothing(void **state)
 		mvcc_compact(f->m, 4);
 		end(f);
 	}
-	store_restart(&p->a); /* which commits, and so lets it compact; the other one keeps all in its buffer */
+	/* which commits, and so lets it compact; the other one keeps all in its buffer */
+	store_restart(&p->a);
 	p->a.now = p->b.now;
 	put_all(&p->a);
 	put_all(&p->b);
@@ -167,10 +169,15 @@ static void hashes_of_recent_entries_are_remembered(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(equal_histories_have_equal_hashes_and_others_not, pair_setup, pair_teardown),
-		cmocka_unit_test_setup_teardown(every_kind_of_change_counts, pair_setup, pair_teardown),
-		cmocka_unit_test_setup_teardown(a_restart_and_compaction_of_one_of_them_change_nothing, pair_setup, pair_teardown),
-		cmocka_unit_test_setup_teardown(hashes_of_recent_entries_are_remembered, pair_setup, pair_teardown),
+		cmocka_unit_test_setup_teardown(equal_histories_have_equal_hashes_and_others_not,
+						pair_setup, pair_teardown),
+		cmocka_unit_test_setup_teardown(every_kind_of_change_counts, pair_setup,
+						pair_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_restart_and_compaction_of_one_of_them_change_nothing, pair_setup,
+			pair_teardown),
+		cmocka_unit_test_setup_teardown(hashes_of_recent_entries_are_remembered, pair_setup,
+						pair_teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

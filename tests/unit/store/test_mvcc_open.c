@@ -1,4 +1,5 @@
-/* Restarting gives the same store; a file that is not ours is refused with one clear line, and left as it was. */
+/* Restarting gives the same store; a file that is not ours is refused with one clear line, and left
+ * as it was. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -21,8 +22,10 @@ static uint64_t roll(void)
 
 static int sum_record(void *ctx, const struct record *r)
 {
-	uint64_t numbers[] = {r->ino,   r->size,       r->version,       r->nlink,        (uint64_t)r->mode, r->stored.main,
-			      r->flags, r->stored.sub, r->modified.main, r->created.main, r->modified.sub};
+	uint64_t numbers[] = {r->ino,          r->size,           r->version,
+			      r->nlink,        (uint64_t)r->mode, r->stored.main,
+			      r->flags,        r->stored.sub,     r->modified.main,
+			      r->created.main, r->modified.sub};
 	uint32_t *sum = ctx;
 	*sum = crc32c(*sum, numbers, sizeof numbers);
 	*sum = crc32c(*sum, r->key.data, r->key.size);
@@ -46,7 +49,8 @@ static uint32_t sum_store(struct fixture *f)
 		int size = mvcc_key_of(f->m, ino, key);
 		sum = crc32c(sum, key, size > 0 ? (size_t)size : 0);
 	}
-	uint64_t numbers[] = {s.keys, s.live_bytes, mvcc_revision(f->m), mvcc_applied(f->m), (uint64_t)mvcc_last_time(f->m)};
+	uint64_t numbers[] = {s.keys, s.live_bytes, mvcc_revision(f->m), mvcc_applied(f->m),
+			      (uint64_t)mvcc_last_time(f->m)};
 	return crc32c(sum, numbers, sizeof numbers);
 }
 
@@ -195,7 +199,8 @@ static void a_store_of_another_format_is_refused(void **state)
 static void a_damaged_state_is_refused(void **state)
 {
 	struct fixture *f = *state;
-	struct state s = {.format = MVCC_FORMAT, .cluster_id = CLUSTER, .revision = 1, .next_ino = 2};
+	struct state s = {
+		.format = MVCC_FORMAT, .cluster_id = CLUSTER, .revision = 1, .next_ino = 2};
 	struct writer w = {0};
 	mvcc_close(f->m);
 	state_encode(&s, &w);
@@ -232,7 +237,8 @@ static void a_file_of_another_lmdb_version_is_refused(void **state)
 	struct fixture *f = *state;
 	uint32_t version = 99;
 	mvcc_close(f->m);
-	overwrite_file(f, 16 + 4, &version, sizeof version); /* mm_version, after the page header and mm_magic */
+	/* mm_version, after the page header and mm_magic */
+	overwrite_file(f, 16 + 4, &version, sizeof version);
 	expect_refusal(f, CLUSTER, -EPROTONOSUPPORT, "another version of LMDB");
 }
 
@@ -319,7 +325,10 @@ static void note_loss(void *ctx, const char *line)
 static void salvage(struct fixture *f, struct losses *l)
 {
 	char why[512] = "";
-	const struct mvcc_config config = {.dir = f->dir, .cluster_id = CLUSTER, .map_bytes = (uint64_t)1 << 32, .no_sync = true};
+	const struct mvcc_config config = {.dir = f->dir,
+					   .cluster_id = CLUSTER,
+					   .map_bytes = (uint64_t)1 << 32,
+					   .no_sync = true};
 	const struct mvcc_salvage_events events = {l, note_loss};
 	if (mvcc_salvage(&config, &events, why, sizeof why))
 		fail_msg("%s", why);
@@ -361,7 +370,11 @@ static void damaged_content_is_told_and_the_rest_can_be_read(void **state)
 	memset(block, 'b', sizeof block);
 	put_file(f, "small", "fine");
 	begin(f);
-	struct record large = {.mode = S_IFREG | 0644, .nlink = 1, .version = 1, .key = text("large\n"), .size = sizeof block};
+	struct record large = {.mode = S_IFREG | 0644,
+			       .nlink = 1,
+			       .version = 1,
+			       .key = text("large\n"),
+			       .size = sizeof block};
 	large.ino = mvcc_next_ino(f->m);
 	large.modified.main = large.created.main = mvcc_next_revision(f->m);
 	mvcc_put_block(f->m, large.ino, 0, (struct span){block, sizeof block});
@@ -416,7 +429,8 @@ static void a_full_map_stops_commits_but_not_reads(void **state)
 {
 	struct fixture *f = *state;
 	char why[256];
-	struct mvcc_config config = {.dir = f->dir, .cluster_id = CLUSTER, .map_bytes = 1 << 20, .no_sync = true};
+	struct mvcc_config config = {
+		.dir = f->dir, .cluster_id = CLUSTER, .map_bytes = 1 << 20, .no_sync = true};
 	put_file(f, "first", "1");
 	mvcc_close(f->m);
 	assert_int_equal(mvcc_open(&config, &f->m, why, sizeof why), 0);

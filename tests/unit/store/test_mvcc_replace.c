@@ -1,4 +1,5 @@
-/* A store that is replaced by a later state of itself while it is read: everybody sees the one or the other, and nobody a mixture. */
+/* A store that is replaced by a later state of itself while it is read: everybody sees the one or
+ * the other, and nobody a mixture. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/mvcc/dump.h"
@@ -46,7 +47,10 @@ static void put_large(struct fixture *f, const char *key, uint8_t byte)
 {
 	static uint8_t data[MVCC_BLOCK_BYTES];
 	struct record old = {0};
-	struct record r = {.mode = S_IFREG | 0644, .nlink = 1, .key = text(key), .size = BLOCKS * MVCC_BLOCK_BYTES};
+	struct record r = {.mode = S_IFREG | 0644,
+			   .nlink = 1,
+			   .key = text(key),
+			   .size = BLOCKS * MVCC_BLOCK_BYTES};
 	memset(data, byte, sizeof data);
 	begin(f);
 	r.modified.main = r.created.main = mvcc_next_revision(f->m);
@@ -91,8 +95,12 @@ static struct mvcc *snapshot_of_ahead(struct pair *p)
 	char why[512];
 	assert_int_equal(mvcc_flush(p->ahead.m), 0);
 	assert_int_equal(mvcc_dump_open(p->ahead.m, &d), 0);
-	struct mvcc_load_config config = {.dir = p->loaded, .cluster_id = CLUSTER, .map_bytes = (uint64_t)1 << 32, .no_sync = true};
-	assert_int_equal(mvcc_load_open(&config, text("x"), mvcc_dump_manifest(d), &l, why, sizeof why), 0);
+	struct mvcc_load_config config = {.dir = p->loaded,
+					  .cluster_id = CLUSTER,
+					  .map_bytes = (uint64_t)1 << 32,
+					  .no_sync = true};
+	assert_int_equal(
+		mvcc_load_open(&config, text("x"), mvcc_dump_manifest(d), &l, why, sizeof why), 0);
 	for (int more = 1; more;) {
 		writer_clear(&w);
 		more = mvcc_dump_read(d, &at, &w);
@@ -102,7 +110,10 @@ static struct mvcc *snapshot_of_ahead(struct pair *p)
 	mvcc_load_close(l);
 	mvcc_dump_close(d);
 	writer_free(&w);
-	struct mvcc_config open = {.dir = p->loaded, .cluster_id = CLUSTER, .map_bytes = (uint64_t)1 << 32, .no_sync = true};
+	struct mvcc_config open = {.dir = p->loaded,
+				   .cluster_id = CLUSTER,
+				   .map_bytes = (uint64_t)1 << 32,
+				   .no_sync = true};
 	assert_int_equal(mvcc_open(&open, &m, why, sizeof why), 0);
 	return m;
 }
@@ -231,7 +242,10 @@ static void put_two(struct fixture *f, const char *keys[2])
 	static uint8_t data[MVCC_BLOCK_BYTES];
 	begin(f);
 	for (uint8_t i = 0; i < 2; i++) {
-		struct record r = {.mode = S_IFREG | 0644, .nlink = 1, .key = text(keys[i]), .size = BLOCKS * MVCC_BLOCK_BYTES};
+		struct record r = {.mode = S_IFREG | 0644,
+				   .nlink = 1,
+				   .key = text(keys[i]),
+				   .size = BLOCKS * MVCC_BLOCK_BYTES};
 		memset(data, i + 1, sizeof data);
 		r.modified.main = r.created.main = mvcc_next_revision(f->m);
 		r.ino = mvcc_next_ino(f->m);
@@ -249,7 +263,11 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 		assert_int_equal(mvcc_get(f->m, text(keys[i]), 0, &r[i]), 0);
 	begin(f);
 	for (int i = 0; i < 2; i++) {
-		struct record moved = {.mode = S_IFREG | 0644, .nlink = 1, .key = text(keys[1 - i]), .ino = r[i].ino, .size = r[i].size};
+		struct record moved = {.mode = S_IFREG | 0644,
+				       .nlink = 1,
+				       .key = text(keys[1 - i]),
+				       .ino = r[i].ino,
+				       .size = r[i].size};
 		moved.modified.main = moved.created.main = mvcc_next_revision(f->m);
 		mvcc_put(f->m, &moved);
 	}
@@ -258,8 +276,10 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 		record_done(&r[i]);
 }
 
-/* What stood at the floor under the key that it has now is of the same revision, but of the other file. */
-static void an_open_file_whose_version_is_gone_is_not_taken_for_one_that_it_changed_places_with(void **state)
+/* What stood at the floor under the key that it has now is of the same revision, but of the other
+ * file. */
+static void
+an_open_file_whose_version_is_gone_is_not_taken_for_one_that_it_changed_places_with(void **state)
 {
 	struct pair *p = *state;
 	const char *keys[2] = {"a", "b"};
@@ -286,7 +306,11 @@ static void link_key(struct fixture *f, const char *key, const char *name)
 	assert_int_equal(mvcc_get(f->m, text(key), 0, &old), 0);
 	begin(f);
 	for (int i = 0; i < 2; i++) {
-		struct record r = {.mode = S_IFREG | 0644, .nlink = 2, .key = text(keys[i]), .ino = old.ino, .size = old.size};
+		struct record r = {.mode = S_IFREG | 0644,
+				   .nlink = 2,
+				   .key = text(keys[i]),
+				   .ino = old.ino,
+				   .size = old.size};
 		r.modified.main = r.created.main = mvcc_next_revision(f->m);
 		mvcc_put(f->m, &r);
 	}
@@ -339,7 +363,8 @@ static void *keep_reading(void *arg)
 			continue;
 		}
 		ssize_t n = mvcc_read(m, &r, 0, got, BLOCKS * MVCC_BLOCK_BYTES);
-		bool same = n == (ssize_t)(BLOCKS * MVCC_BLOCK_BYTES) && memcmp(got, got + 1, (size_t)n - 1) == 0;
+		bool same = n == (ssize_t)(BLOCKS * MVCC_BLOCK_BYTES) &&
+			    memcmp(got, got + 1, (size_t)n - 1) == 0;
 		if (n != -ESTALE && (!same || got[0] < last))
 			atomic_fetch_add(&x->torn, 1);
 		last = n > 0 ? got[0] : last;

@@ -69,8 +69,10 @@ static void *reader(void *arg)
 			fail_race(race, "half a command was seen", at, at_b);
 		if (i % 64 == 0) {
 			uint64_t seen[2] = {0};
-			mvcc_range(race->f->m, text("a00"), text("a01"), now, 0, pair_in_range, seen);
-			mvcc_range(race->f->m, text("b00"), text("b01"), now, 0, pair_in_range, seen);
+			mvcc_range(race->f->m, text("a00"), text("a01"), now, 0, pair_in_range,
+				   seen);
+			mvcc_range(race->f->m, text("b00"), text("b01"), now, 0, pair_in_range,
+				   seen);
 			if (seen[0] != seen[1])
 				fail_race(race, "a range saw half a command", seen[0], seen[1]);
 		}
@@ -87,7 +89,8 @@ static void *flusher(void *arg)
 		if (mvcc_flush(race->f->m))
 			fail_race(race, "flush failed", 0, 0);
 		if (mvcc_durable(race->f->m) < applied)
-			fail_race(race, "flushed but not durable", applied, mvcc_durable(race->f->m));
+			fail_race(race, "flushed but not durable", applied,
+				  mvcc_durable(race->f->m));
 		if (mvcc_durable(race->f->m) > mvcc_applied(race->f->m))
 			fail_race(race, "durable before it was applied", 0, 0);
 	}
@@ -116,7 +119,8 @@ static void wait_until(struct race *race, uint64_t reads, uint64_t commits)
 			return;
 		nanosleep(&pause, NULL);
 	}
-	fail_msg("%llu reads, %llu commits", (unsigned long long)atomic_load(&race->reads), (unsigned long long)s.commits);
+	fail_msg("%llu reads, %llu commits", (unsigned long long)atomic_load(&race->reads),
+		 (unsigned long long)s.commits);
 }
 
 static void readers_see_whole_commands_that_only_go_forward_while_commits_run(void **state)
@@ -156,7 +160,8 @@ static void *block_reader(void *arg)
 		struct record r = {0};
 		if (mvcc_get(race->f->m, text("large"), 0, &r))
 			continue;
-		if (mvcc_read(race->f->m, &r, 0, data, size) != (ssize_t)size || memchr(data, 0, size))
+		if (mvcc_read(race->f->m, &r, 0, data, size) != (ssize_t)size ||
+		    memchr(data, 0, size))
 			fail_race(race, "a block is missing", r.stored.main, 0);
 		else if (data[0] != data[size - 1] || data[0] != 1 + r.stored.main % 200)
 			fail_race(race, "a block of another version", data[0], r.stored.main);
@@ -172,7 +177,8 @@ static void write_large(struct fixture *f, uint64_t ino)
 	static uint8_t data[MVCC_BLOCK_BYTES];
 	begin(f);
 	uint64_t rev = mvcc_next_revision(f->m);
-	struct record r = {.ino = ino, .mode = S_IFREG | 0600, .nlink = 1, .version = 1, .key = text("large")};
+	struct record r = {
+		.ino = ino, .mode = S_IFREG | 0600, .nlink = 1, .version = 1, .key = text("large")};
 	r.size = 2 * MVCC_BLOCK_BYTES;
 	r.created.main = r.modified.main = rev;
 	memset(data, (int)(1 + rev % 200), sizeof data);
@@ -182,7 +188,8 @@ static void write_large(struct fixture *f, uint64_t ino)
 	end(f);
 }
 
-/* More than the buffer may hold passes through it here, so the writer has to wait for the disk now and then. */
+/* More than the buffer may hold passes through it here, so the writer has to wait for the disk now
+ * and then. */
 static void a_large_file_is_never_torn_while_its_versions_are_committed(void **state)
 {
 	struct race race = {.f = *state};

@@ -70,7 +70,8 @@ static void a_pause_of_this_node_is_no_silence_of_the_others(void **state)
 
 static void both_majorities_of_a_joint_configuration_count(void **state)
 {
-	const struct raft_members joint = {.voters = {1, 2, 3}, .voters_count = 3, .outgoing = {1, 4, 5}, .outgoing_count = 3};
+	const struct raft_members joint = {
+		.voters = {1, 2, 3}, .voters_count = 3, .outgoing = {1, 4, 5}, .outgoing_count = 3};
 	struct reach r = {0};
 
 	(void)state;
@@ -84,7 +85,8 @@ static void both_majorities_of_a_joint_configuration_count(void **state)
 
 static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
 {
-	const struct raft_members alone = {.voters = {1}, .voters_count = 1}, none = {.voters_count = 0};
+	const struct raft_members alone = {.voters = {1}, .voters_count = 1},
+				  none = {.voters_count = 0};
 	struct reach r = {0};
 
 	(void)state;

@@ -1,5 +1,6 @@
-/* Three replicas in one process, with a network that loses, repeats and delays, logs that become durable late, and nodes that crash: what callers
- * were promised must hold. Everything is drawn from a seed, which a failure prints. */
+/* Three replicas in one process, with a network that loses, repeats and delays, logs that become
+ * durable late, and nodes that crash: what callers were promised must hold. Everything is drawn
+ * from a seed, which a failure prints. */
 #include "store/server/replica.h"
 
 #include <errno.h>
@@ -100,15 +101,19 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 	struct world *w = the_world;
 	struct node *n = ctx;
 	int copies = draw(w) % 50 == 0 ? 2 : 1;
-	while (copies-- > 0 && w->frames_count < FRAMES_MAX && (int)(draw(w) % 100) >= w->loss_percent) {
-		struct frame f = {n->number, (int)to - 1, (uint8_t)kind, w->now_ns + (int64_t)(draw(w) % 8) * STEP_NS, payload.size, NULL};
+	while (copies-- > 0 && w->frames_count < FRAMES_MAX &&
+	       (int)(draw(w) % 100) >= w->loss_percent) {
+		struct frame f = {n->number,     (int)to - 1,
+				  (uint8_t)kind, w->now_ns + (int64_t)(draw(w) % 8) * STEP_NS,
+				  payload.size,  NULL};
 		f.data = malloc(payload.size + 1);
 		memcpy(f.data, payload.data, payload.size);
 		w->frames[w->frames_count++] = f;
 	}
 }
 
-static void port_save(void *ctx, uint64_t number, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static void port_save(void *ctx, uint64_t number, const struct raft_hard_state *hard,
+		      const struct raft_entry *entries, uint32_t count)
 {
 	struct world *w = the_world;
 	struct node *n = ctx;
@@ -121,8 +126,9 @@ static void port_save(void *ctx, uint64_t number, const struct raft_hard_state *
 	s->entries = calloc(count + 1, sizeof(*s->entries));
 	s->count = count;
 	for (uint32_t i = 0; i < count; i++) {
-		s->entries[i] = (struct saved_entry){entries[i].term, entries[i].index, entries[i].type, entries[i].size,
-						     malloc(entries[i].size + 1)};
+		s->entries[i] =
+			(struct saved_entry){entries[i].term, entries[i].index, entries[i].type,
+					     entries[i].size, malloc(entries[i].size + 1)};
 		memcpy(s->entries[i].data, entries[i].size ? entries[i].data : "", entries[i].size);
 	}
 	while (*end)
@@ -144,7 +150,8 @@ static bool known(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* Stands for the state machine: the command's key is the operation's number in the test, applied once. */
+/* Stands for the state machine: the command's key is the operation's number in the test, applied
+ * once. */
 static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct node *n = ctx;
@@ -154,7 +161,8 @@ static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t cou
 		n->applied = entries[i].index;
 		if (entries[i].type != RAFT_ENTRY_COMMAND)
 			continue;
-		assert_int_equal(command_decode((struct span){entries[i].data, entries[i].size}, &c), 0);
+		assert_int_equal(
+			command_decode((struct span){entries[i].data, entries[i].size}, &c), 0);
 		uint64_t id = (uint64_t)c.time_ns;
 		if (!known(n, id)) {
 			n->ids = realloc(n->ids, (n->ids_count + 1) * sizeof(*n->ids));
@@ -196,7 +204,8 @@ static void op_done(struct store_op *op)
 	}
 	for (uint64_t i = 0; i < t->acknowledged_before; i++)
 		if (!known(&w->nodes[t->node], w->acknowledged[i]))
-			fail_msg("a read missed write %llu, acknowledged before it began", (unsigned long long)w->acknowledged[i]);
+			fail_msg("a read missed write %llu, acknowledged before it began",
+				 (unsigned long long)w->acknowledged[i]);
 }
 
 /* Now and then the time is not known. */
@@ -237,7 +246,8 @@ static void start_node(struct world *w, struct node *n)
 	};
 	assert_int_equal(raft_new(&config, &n->raft), 0);
 	for (uint64_t i = 0; i < n->log_count; i++) {
-		struct raft_entry e = {n->log[i].term, n->log[i].index, n->log[i].type, n->log[i].size, n->log[i].data};
+		struct raft_entry e = {n->log[i].term, n->log[i].index, n->log[i].type,
+				       n->log[i].size, n->log[i].data};
 		assert_int_equal(raft_restore(n->raft, &e), 0);
 	}
 	n->pending = pending_new((uint64_t)n->number + 1, n->epoch, TIMEOUT_NS, NULL);
@@ -290,7 +300,8 @@ static void deliver(struct world *w)
 			continue;
 		w->frames[i--] = w->frames[--w->frames_count];
 		if (w->nodes[f.to].up)
-			replica_frame(w->nodes[f.to].replica, (uint64_t)f.from + 1, f.kind, (struct span){f.data, f.size});
+			replica_frame(w->nodes[f.to].replica, (uint64_t)f.from + 1, f.kind,
+				      (struct span){f.data, f.size});
 		free(f.data);
 	}
 }
@@ -313,7 +324,10 @@ static void submit(struct world *w, struct node *n, bool is_read)
 		return;
 	}
 	t->id = (uint64_t)w->ops_count;
-	struct command c = {.type = COMMAND_UNLINK, .time_ns = (int64_t)t->id, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = COMMAND_UNLINK,
+			    .time_ns = (int64_t)t->id,
+			    .key = {"k", 1},
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&t->op.bytes, &c);
 	pending_add_write(n->pending, &t->op, w->now_ns);
 }
@@ -345,11 +359,13 @@ static void check_same_history(struct world *w)
 {
 	for (int i = 1; i < NODES; i++) {
 		assert_int_equal(w->nodes[i].ids_count, w->nodes[0].ids_count);
-		assert_memory_equal(w->nodes[i].ids, w->nodes[0].ids, w->nodes[0].ids_count * sizeof(uint64_t));
+		assert_memory_equal(w->nodes[i].ids, w->nodes[0].ids,
+				    w->nodes[0].ids_count * sizeof(uint64_t));
 	}
 	for (uint64_t i = 0; i < w->acknowledged_count; i++)
 		if (!known(&w->nodes[0], w->acknowledged[i]))
-			fail_msg("write %llu was acknowledged and is lost", (unsigned long long)w->acknowledged[i]);
+			fail_msg("write %llu was acknowledged and is lost",
+				 (unsigned long long)w->acknowledged[i]);
 }
 
 static bool has_majority(const struct world *w)
@@ -430,7 +446,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_operation_completes_once_over_a_lossy_network),
-		cmocka_unit_test(no_acknowledged_write_is_lost_and_no_read_is_stale_when_nodes_crash),
+		cmocka_unit_test(
+			no_acknowledged_write_is_lost_and_no_read_is_stale_when_nodes_crash),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

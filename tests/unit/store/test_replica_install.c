@@ -21,7 +21,8 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 	(void)ctx, (void)to, (void)kind, (void)payload;
 }
 
-static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+		      const struct raft_entry *entries, uint32_t count)
 {
 	(void)ctx, (void)save, (void)hard, (void)entries, (void)count;
 }
@@ -52,7 +53,8 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 {
 	(void)unused;
 	struct told told = {0};
-	const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3}, four = {.voters = {1, 2, 3, 4}, .voters_count = 4};
+	const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3},
+				  four = {.voters = {1, 2, 3, 4}, .voters_count = 4};
 	struct raft_config config = {.id = 1,
 				     .members = &three,
 				     .election_ms = 100,
@@ -74,7 +76,11 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 	struct replica *r = replica_new(raft, pending, &ports);
 
 	raft_members_encode(&bytes, &four);
-	const struct raft_entry e = {.term = 3, .index = 10, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)bytes.size, .data = bytes.data};
+	const struct raft_entry e = {.term = 3,
+				     .index = 10,
+				     .type = RAFT_ENTRY_CONFIG,
+				     .size = (uint32_t)bytes.size,
+				     .data = bytes.data};
 	const struct raft_message m = {.type = RAFT_APPEND,
 				       .from = 2,
 				       .to = 1,
@@ -102,7 +108,8 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_by_it),
+		cmocka_unit_test(
+			a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_by_it),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* A snapshot on its way through the replica: in its place in the order of saves, and in use only once it is durable. */
+/* A snapshot on its way through the replica: in its place in the order of saves, and in use only
+ * once it is durable. */
 #include "store/server/log_trim.h"
 #include "store/server/replica.h"
 
@@ -26,7 +27,8 @@ struct world {
 static void tell(struct world *w, const char *format, uint64_t a, uint64_t b)
 {
 	size_t at = strlen(w->told);
-	snprintf(w->told + at, sizeof(w->told) - at, format, (unsigned long long)a, (unsigned long long)b);
+	snprintf(w->told + at, sizeof(w->told) - at, format, (unsigned long long)a,
+		 (unsigned long long)b);
 }
 
 static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
@@ -36,7 +38,8 @@ static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span p
 	w->sent++;
 }
 
-static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard, const struct raft_entry *entries, uint32_t count)
+static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+		      const struct raft_entry *entries, uint32_t count)
 {
 	struct world *w = ctx;
 	(void)hard, (void)entries;
@@ -126,7 +129,8 @@ static int teardown(void **state)
 }
 
 /* Entries from..to of term 4, and the news that `commit` is committed, from leader 2. */
-static void leader_appends(struct world *w, uint64_t from, uint64_t to, uint64_t before_term, uint64_t commit)
+static void leader_appends(struct world *w, uint64_t from, uint64_t to, uint64_t before_term,
+			   uint64_t commit)
 {
 	struct raft_entry entries[16];
 	struct writer bytes = {0};
@@ -201,7 +205,12 @@ static void a_node_whose_disk_failed_takes_none(void **state)
 static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 {
 	(void)state;
-	struct trim_facts f = {.last = 50000, .durable = 49000, .everywhere = 48000, .recent = 100, .held = UINT64_MAX, .bytes = 1 << 20};
+	struct trim_facts f = {.last = 50000,
+			       .durable = 49000,
+			       .everywhere = 48000,
+			       .recent = 100,
+			       .held = UINT64_MAX,
+			       .bytes = 1 << 20};
 	assert_int_equal(trim_point(&f), 48000);
 	/* A member is away: ten thousand entries are kept for it ... */
 	f.everywhere = 7;
@@ -217,7 +226,8 @@ static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 	/* What the store would lose in a power cut is kept in any case. */
 	f.durable = 1000;
 	assert_int_equal(trim_point(&f), 1000);
-	f = (struct trim_facts){.last = 500, .durable = 400, .everywhere = 0, .recent = 1, .held = UINT64_MAX};
+	f = (struct trim_facts){
+		.last = 500, .durable = 400, .everywhere = 0, .recent = 1, .held = UINT64_MAX};
 	assert_int_equal(trim_point(&f), 1);
 }
 

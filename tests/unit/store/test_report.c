@@ -14,9 +14,13 @@ static const struct survey cluster = {
 	.count = 4,
 	.members = {{.id = 1,
 		     .voter = true,
-		     .report = {"1", "leader", "ok", true, .commit_index = 8000, .applied_index = 8000, .matches_count = 4,
+		     .report = {"1", "leader", "ok", true, .commit_index = 8000,
+				.applied_index = 8000, .matches_count = 4,
 				.matches = {{1, 8001}, {2, 7990}, {3, 7995}, {4, 0}}}},
-		    {.id = 2, .voter = true, .report = {"1", "leader", "ok", true, .commit_index = 2003, .applied_index = 2000}},
+		    {.id = 2,
+		     .voter = true,
+		     .report = {"1", "leader", "ok", true, .commit_index = 2003,
+				.applied_index = 2000}},
 		    {.id = 3, .voter = true},
 		    {.id = 4, .heard_ns = SURVEY_UNKNOWN}}};
 
@@ -28,7 +32,8 @@ static void an_old_report_makes_neither_lag_nor_a_second_leader(void **state)
 	for (int i = 0; i < 4; i++) {
 		assert_int_equal(survey_lag(&cluster, &cluster.members[i]), lags[i]);
 		assert_string_equal(survey_role(&cluster, &cluster.members[i]), roles[i]);
-		assert_int_equal(survey_catch_up_percent(&cluster, &cluster.members[i]), SURVEY_UNKNOWN);
+		assert_int_equal(survey_catch_up_percent(&cluster, &cluster.members[i]),
+				 SURVEY_UNKNOWN);
 		assert_int_equal(survey_is_up(&cluster.members[i]), i < 3);
 	}
 }
@@ -59,7 +64,8 @@ static void a_survey_that_is_cut_short_is_refused(void **state)
 		assert_int_equal(survey_decode((struct span){w.data, size}, &v), -EBADMSG);
 	assert_int_equal(survey_decode((struct span){w.data, w.size}, &v), 0);
 	survey_encode(&again, &v);
-	assert_true(span_equal((struct span){w.data, w.size}, (struct span){again.data, again.size}));
+	assert_true(
+		span_equal((struct span){w.data, w.size}, (struct span){again.data, again.size}));
 	writer_free(&w);
 	writer_free(&again);
 }

@@ -26,7 +26,8 @@ static void by_number_all_but_the_newest_go(void **state)
 static void few_revisions_wait_for_more_or_for_a_while(void **state)
 {
 	const struct retention_rules rules = {.retain_revisions = 10000};
-	struct retention_view v = {.now_ns = 100 * SECOND, .revision = 25999, .floor = 15000, .compacted = 15000};
+	struct retention_view v = {
+		.now_ns = 100 * SECOND, .revision = 25999, .floor = 15000, .compacted = 15000};
 	struct retention r = {.last_ns = 99 * SECOND};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
@@ -43,7 +44,8 @@ static void few_revisions_wait_for_more_or_for_a_while(void **state)
 static void of_a_long_history_a_hundredth_is_worth_it(void **state)
 {
 	const struct retention_rules rules = {.retain_revisions = 1000000};
-	struct retention_view v = {.now_ns = 100 * SECOND, .revision = 1009000, .floor = 1, .compacted = 1};
+	struct retention_view v = {
+		.now_ns = 100 * SECOND, .revision = 1009000, .floor = 1, .compacted = 1};
 	struct retention r = {.last_ns = 99 * SECOND};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
@@ -68,7 +70,11 @@ static void by_age_what_is_older_goes(void **state)
 static void near_the_quota_the_oldest_history_yields_step_by_step(void **state)
 {
 	const struct retention_rules rules = {.retain_ns = 7 * SECOND, .quota = 8000};
-	struct retention_view v = {.now_ns = SECOND, .revision = 9000, .floor = 1000, .compacted = 1000, .used_bytes = 7000};
+	struct retention_view v = {.now_ns = SECOND,
+				   .revision = 9000,
+				   .floor = 1000,
+				   .compacted = 1000,
+				   .used_bytes = 7000};
 	struct retention r = {.last_ns = SECOND};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
@@ -86,7 +92,11 @@ static void near_the_quota_the_oldest_history_yields_step_by_step(void **state)
 static void when_no_history_is_left_there_is_nothing_to_do(void **state)
 {
 	const struct retention_rules rules = {.retain_ns = 7 * SECOND, .quota = 8000};
-	struct retention_view v = {.now_ns = SECOND, .revision = 9000, .floor = 9000, .compacted = 9000, .used_bytes = 9999};
+	struct retention_view v = {.now_ns = SECOND,
+				   .revision = 9000,
+				   .floor = 9000,
+				   .compacted = 9000,
+				   .used_bytes = 9999};
 	struct retention r = {0};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);

@@ -1,4 +1,5 @@
-/* Pictures of the store for clients: page by page, a page again if its answer was lost, and no longer than anybody asks. */
+/* Pictures of the store for clients: page by page, a page again if its answer was lost, and no
+ * longer than anybody asks. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -79,16 +80,24 @@ static void there_are_few_and_the_forgotten_ones_make_room(void **state)
 	for (unsigned i = 0; i < DUMPS_MAX; i++)
 		ids[i] = begin_dump(d, 0);
 	assert_int_equal(dumps_begin(d, 30 * SECOND, &id, &w), -EBUSY);
-	assert_int_equal(dumps_page(d, 30 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
+	assert_int_equal(
+		dumps_page(d, 30 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
 	dumps_expire(d, 60 * SECOND);
-	assert_int_equal(dumps_page(d, 60 * SECOND, ids[0], 0, &(struct dump_position){0}, &w, &sum), -ENOENT);
-	assert_int_equal(dumps_page(d, 60 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
+	assert_int_equal(
+		dumps_page(d, 60 * SECOND, ids[0], 0, &(struct dump_position){0}, &w, &sum),
+		-ENOENT);
+	assert_int_equal(
+		dumps_page(d, 60 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
 	assert_true(begin_dump(d, 60 * SECOND) > ids[DUMPS_MAX - 1]);
 	/* Asked for or not, none lives for more than an hour. */
 	for (int64_t s = 90; s < 3600; s += 30)
-		assert_int_equal(dumps_page(d, s * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
+		assert_int_equal(
+			dumps_page(d, s * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum),
+			0);
 	dumps_expire(d, 3600 * SECOND);
-	assert_int_equal(dumps_page(d, 3600 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), -ENOENT);
+	assert_int_equal(
+		dumps_page(d, 3600 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum),
+		-ENOENT);
 	writer_free(&w);
 	dumps_free(d);
 }

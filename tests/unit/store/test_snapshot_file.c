@@ -42,7 +42,8 @@ static int save(struct fixture *f, int chunks)
 	for (int more = 1; more && chunks > 0; chunks--) {
 		writer_clear(&w);
 		more = mvcc_dump_read(d, &at, &w);
-		assert_int_equal(snapshot_file_add(file, (struct span){w.data, w.size}, why, sizeof why), 0);
+		assert_int_equal(
+			snapshot_file_add(file, (struct span){w.data, w.size}, why, sizeof why), 0);
 		assert_int_equal(access(file_path(f), F_OK), -1);
 	}
 	writer_free(&w);
@@ -112,7 +113,8 @@ static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **stat
 	put_file(f, "a", "2");
 	assert_int_equal(mvcc_dump_open(f->m, &d), 0);
 	struct snapshot_file *file = create(f, mvcc_dump_manifest(d));
-	assert_int_equal(snapshot_file_add(file, (struct span){"rubbish", 7}, why, sizeof why), -EBADMSG);
+	assert_int_equal(snapshot_file_add(file, (struct span){"rubbish", 7}, why, sizeof why),
+			 -EBADMSG);
 	snapshot_file_abandon(file);
 	mvcc_dump_close(d);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);

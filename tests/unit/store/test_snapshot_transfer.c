@@ -1,5 +1,5 @@
-/* One member gives another a snapshot, over a network that loses, repeats and reorders, with ends that go away and come back. Both ends are state
- * machines: time is a number here. */
+/* One member gives another a snapshot, over a network that loses, repeats and reorders, with ends
+ * that go away and come back. Both ends are state machines: time is a number here. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/datadir.h"
@@ -75,9 +75,14 @@ static void put_on_wire(struct world *w, uint64_t from, uint64_t to, struct span
 	assert_int_equal(transfer_decode(payload, &f), 0);
 	note_frame(w, from, &f);
 	int copies = w->loss_percent > 0 && draw(w) % 10 == 0 ? 2 : 1;
-	for (; copies > 0 && (int)(draw(w) % 100) >= w->loss_percent && w->frames_count < FRAMES_MAX; copies--) {
+	for (;
+	     copies > 0 && (int)(draw(w) % 100) >= w->loss_percent && w->frames_count < FRAMES_MAX;
+	     copies--) {
 		struct frame *x = &w->frames[w->frames_count++];
-		*x = (struct frame){.from = from, .to = to, .due_ns = w->now_ns + (int64_t)(draw(w) % (uint64_t)(w->delay_ns + 1))};
+		*x = (struct frame){.from = from,
+				    .to = to,
+				    .due_ns = w->now_ns +
+					      (int64_t)(draw(w) % (uint64_t)(w->delay_ns + 1))};
 		if (w->meddle && from == SOURCE)
 			w->meddle(w, &f);
 		transfer_encode(&x->bytes, &f);
@@ -136,7 +141,8 @@ static void start_source(struct world *w)
 static void start_sink(struct world *w)
 {
 	const struct sink_ports ports = {w, sink_sends, sink_applied, sink_is_ready, sink_says};
-	const struct sink_config config = {.data = w->data, .cluster_id = CLUSTER, .map_bytes = 1 << 28, .no_sync = true};
+	const struct sink_config config = {
+		.data = w->data, .cluster_id = CLUSTER, .map_bytes = 1 << 28, .no_sync = true};
 	w->sink = sink_new(&config, &ports);
 }
 
@@ -243,7 +249,8 @@ static void must_be_ready(struct world *w)
 	assert_non_null(w->ready);
 	assert_int_equal(w->ready_index, w->a.index);
 	assert_int_equal(mvcc_revision(w->ready), mvcc_revision(w->a.m));
-	assert_int_equal(mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, &keys), 0);
+	assert_int_equal(
+		mvcc_count(w->ready, (struct span){NULL, 0}, (struct span){NULL, 0}, 0, &keys), 0);
 	assert_int_equal(keys, 700);
 	assert_int_equal(mvcc_get(w->ready, text("file 299"), 0, &r), 0);
 	assert_int_equal(*(const char *)r.data.data, 'a' + 999 % 26);
@@ -257,7 +264,8 @@ static void settle(struct world *w)
 	mvcc_close(w->ready);
 	w->ready = NULL;
 	w->applied = w->ready_index;
-	assert_int_equal(folders_switch(w->data), -ENOENT); /* there is no store to be replaced here */
+	/* there is no store to be replaced here */
+	assert_int_equal(folders_switch(w->data), -ENOENT);
 	sink_settled(w->sink, true);
 }
 
@@ -453,7 +461,8 @@ static void a_second_one_has_to_wait_until_the_first_is_taken(void **state)
 	while (w->chunks < 4)
 		step(w);
 	assert_int_equal(mvcc_dump_open(w->a.m, &d), 0);
-	struct transfer_frame f = {.kind = TRANSFER_OFFER, .id = 77, .manifest = mvcc_dump_manifest(d)};
+	struct transfer_frame f = {
+		.kind = TRANSFER_OFFER, .id = 77, .manifest = mvcc_dump_manifest(d)};
 	sink_frame(w->sink, 3, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
 	run_ms(w, 3000);
@@ -472,7 +481,8 @@ static void a_busy_member_is_offered_a_fresh_one_later(void **state)
 	struct world *w = world_of(state);
 	source_want(w->source, SINK);
 	step(w);
-	struct transfer_frame busy = {.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
+	struct transfer_frame busy = {
+		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
 	source_frame(w->source, SINK, &busy, w->now_ns);
 	assert_int_equal(source_floor(w->source), UINT64_MAX);
 	assert_int_equal(w->over, 0);
@@ -496,7 +506,8 @@ static void only_so_many_are_sent_at_once(void **state)
 	for (int i = 0; i < 1000; i++)
 		step(w);
 	assert_int_equal(source_floor(w->source), first);
-	/* The first two are given up after a minute; then it is the turn of the others, with what there is then. */
+	/* The first two are given up after a minute; then it is the turn of the others, with what
+	 * there is then. */
 	for (int i = 0; i < 61000; i++)
 		step(w);
 	assert_int_equal(w->over, 2);
@@ -520,7 +531,8 @@ static void when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on(voi
 	assert_int_equal(w->over, 1);
 }
 
-/* A later picture holds what others have committed since, in terms that the member may not have heard of; it is for whoever leads to give it. */
+/* A later picture holds what others have committed since, in terms that the member may not have
+ * heard of; it is for whoever leads to give it. */
 static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 {
 	struct world *w = world_of(state);
@@ -528,7 +540,8 @@ static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 	while (w->chunks < 2)
 		step(w);
 	source_lead(w->source, false);
-	struct transfer_frame busy = {.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
+	struct transfer_frame busy = {
+		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
 	source_frame(w->source, SINK, &busy, w->now_ns);
 	assert_int_equal(w->over, 1);
 	run_ms(w, 5000);
@@ -540,12 +553,15 @@ static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 	must_be_ready(w);
 }
 
-/* Members come and go: those whose log is only held back make room, or one more would wait for a snapshot for ever. */
+/* Members come and go: those whose log is only held back make room, or one more would wait for a
+ * snapshot for ever. */
 static void members_that_took_one_are_in_nobody_s_way(void **state)
 {
 	struct world *w = world_of(state);
 	for (uint64_t n = 1; n <= 16; n++) {
-		struct transfer_frame taken = {.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + n, .outcome = TRANSFER_TAKEN};
+		struct transfer_frame taken = {.kind = TRANSFER_OVER,
+					       .id = w->seed * (1 << 20) + n,
+					       .outcome = TRANSFER_TAKEN};
 		source_want(w->source, 100 + n);
 		step(w);
 		source_frame(w->source, 100 + n, &taken, w->now_ns);
@@ -578,7 +594,8 @@ static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
 	struct world *w = world_of(state);
 	char dir[300];
 	snprintf(dir, sizeof dir, "%s/" FOLDER_NEW, w->data);
-	void (*const spoils[])(struct world *, struct transfer_frame *) = {spoil_seventh, spoil_sum};
+	void (*const spoils[])(struct world *, struct transfer_frame *) = {spoil_seventh,
+									   spoil_sum};
 	for (int i = 0; i < 2; i++) {
 		w->meddle = spoils[i];
 		w->outcome = -1;
@@ -638,12 +655,23 @@ static void what_is_damaged_at_its_source_is_not_sent_and_told_each_time(void **
 static void frames_are_read_as_written_and_nothing_else_is(void **state)
 {
 	(void)state;
-	struct transfer_frame f, in[] = {
-					 {.kind = TRANSFER_OFFER, .id = 5, .manifest = {"manifest", 8}},
-					 {.kind = TRANSFER_PULL, .id = 6, .number = 7, .until = 11, .again = true, .at = {2, 3, "key"}},
-					 {.kind = TRANSFER_CHUNK, .id = 7, .number = 8, .last = true, .sum = 9, .chunk = {"chunk", 5}},
-					 {.kind = TRANSFER_OVER, .id = 8, .outcome = TRANSFER_GONE},
-				 };
+	struct transfer_frame f,
+		in[] = {
+			{.kind = TRANSFER_OFFER, .id = 5, .manifest = {"manifest", 8}},
+			{.kind = TRANSFER_PULL,
+			 .id = 6,
+			 .number = 7,
+			 .until = 11,
+			 .again = true,
+			 .at = {2, 3, "key"}},
+			{.kind = TRANSFER_CHUNK,
+			 .id = 7,
+			 .number = 8,
+			 .last = true,
+			 .sum = 9,
+			 .chunk = {"chunk", 5}},
+			{.kind = TRANSFER_OVER, .id = 8, .outcome = TRANSFER_GONE},
+		};
 	for (size_t i = 0; i < sizeof in / sizeof in[0]; i++) {
 		struct writer w = {0};
 		transfer_encode(&w, &in[i]);
@@ -660,13 +688,15 @@ static void frames_are_read_as_written_and_nothing_else_is(void **state)
 		assert_int_equal(f.chunk.size, in[i].chunk.size);
 		assert_int_equal(f.manifest.size, in[i].manifest.size);
 		for (size_t size = 0; size < w.size; size++)
-			assert_int_equal(transfer_decode((struct span){w.data, size}, &f), -EBADMSG);
+			assert_int_equal(transfer_decode((struct span){w.data, size}, &f),
+					 -EBADMSG);
 		writer_u8(&w, 0);
 		assert_int_equal(transfer_decode((struct span){w.data, w.size}, &f), -EBADMSG);
 		writer_free(&w);
 	}
 	assert_int_equal(transfer_decode((struct span){"\x05\0\0\0\0\0\0\0\0", 9}, &f), -EBADMSG);
-	assert_int_equal(transfer_decode((struct span){"\x04\0\0\0\0\0\0\0\0\x06", 10}, &f), -EBADMSG);
+	assert_int_equal(transfer_decode((struct span){"\x04\0\0\0\0\0\0\0\0\x06", 10}, &f),
+			 -EBADMSG);
 }
 
 #define story(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

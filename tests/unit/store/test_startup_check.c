@@ -1,5 +1,5 @@
-/* A start after a crash at each step of taking a snapshot: log and store belong together afterwards, without a hand being lifted; and what does
- * not belong together is refused as ever. */
+/* A start after a crash at each step of taking a snapshot: log and store belong together
+ * afterwards, without a hand being lifted; and what does not belong together is refused as ever. */
 #include "store/datadir.h"
 #include "store/mvcc/dump.h"
 #include "store/recovery/startup_check.h"
@@ -76,7 +76,10 @@ static int teardown(void **state)
 static struct mvcc *open_store(struct fixture *f, const char *folder)
 {
 	struct mvcc *m = NULL;
-	struct mvcc_config config = {.dir = below(f, folder), .cluster_id = CLUSTER, .map_bytes = 1 << 28, .no_sync = true};
+	struct mvcc_config config = {.dir = below(f, folder),
+				     .cluster_id = CLUSTER,
+				     .map_bytes = 1 << 28,
+				     .no_sync = true};
 	if (mvcc_open(&config, &m, f->why, sizeof(f->why)) < 0)
 		fail_msg("%s", f->why);
 	return m;
@@ -84,7 +87,12 @@ static struct mvcc *open_store(struct fixture *f, const char *folder)
 
 static void apply(struct mvcc *m, uint64_t index, uint64_t term)
 {
-	struct record r = {.mode = S_IFREG | 0644, .nlink = 1, .version = 1, .key = {"k", 1}, .data = {"v", 1}, .size = 1};
+	struct record r = {.mode = S_IFREG | 0644,
+			   .nlink = 1,
+			   .version = 1,
+			   .key = {"k", 1},
+			   .data = {"v", 1},
+			   .size = 1};
 	mvcc_begin(m, index, term);
 	r.ino = mvcc_next_ino(m);
 	r.modified.main = r.created.main = mvcc_next_revision(m);
@@ -94,7 +102,10 @@ static void apply(struct mvcc *m, uint64_t index, uint64_t term)
 
 static void open_log(struct fixture *f)
 {
-	struct wal_config config = {.dir = below(f, "wal"), .cluster_id = CLUSTER, .node_id = 1, .segment_bytes = 16384};
+	struct wal_config config = {.dir = below(f, "wal"),
+				    .cluster_id = CLUSTER,
+				    .node_id = 1,
+				    .segment_bytes = 16384};
 	if (wal_open(&config, &f->wal, f->why, sizeof(f->why)) < 0)
 		fail_msg("%s", f->why);
 }
@@ -106,7 +117,11 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 	open_log(f);
 	assert_int_equal(wal_save(f->wal, &hard, NULL, 0), 0);
 	for (uint64_t i = 1; i <= last; i++)
-		assert_int_equal(wal_save(f->wal, NULL, &(struct raft_entry){.term = 2, .index = i, .size = 900, .data = f}, 1), 0);
+		assert_int_equal(wal_save(f->wal, NULL,
+					  &(struct raft_entry){
+						  .term = 2, .index = i, .size = 900, .data = f},
+					  1),
+				 0);
 	f->store = open_store(f, FOLDER_STORE);
 	for (uint64_t i = 1; i <= applied; i++)
 		apply(f->store, i, 2);
@@ -125,8 +140,11 @@ static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole
 	apply(from, index, term);
 	assert_int_equal(mvcc_flush(from), 0);
 	assert_int_equal(mvcc_dump_open(from, &d), 0);
-	struct mvcc_load_config config = {.dir = below(f, FOLDER_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
-	assert_int_equal(mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l, f->why, sizeof(f->why)), 0);
+	struct mvcc_load_config config = {
+		.dir = below(f, FOLDER_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
+	assert_int_equal(mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l,
+					f->why, sizeof(f->why)),
+			 0);
 	assert_int_equal(mvcc_dump_read(d, &at, &w), 0);
 	assert_int_equal(mvcc_load_chunk(l, (struct span){w.data, w.size}), 0);
 	if (whole)
@@ -230,7 +248,10 @@ static void a_crash_after_the_log_was_emptied_finds_all_done(void **state)
 	assert_int_equal(folders_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, 100, 3), 0);
-	assert_int_equal(wal_save(f->wal, NULL, &(struct raft_entry){.term = 4, .index = 101, .size = 5, .data = f}, 1), 0);
+	assert_int_equal(
+		wal_save(f->wal, NULL,
+			 &(struct raft_entry){.term = 4, .index = 101, .size = 5, .data = f}, 1),
+		0);
 	stop(f);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_first(f->wal), 101);
@@ -275,7 +296,8 @@ static void so_is_a_snapshot_that_has_gone_on_without_its_log(void **state)
 	assert_int_equal(start(f), -EBADMSG);
 }
 
-/* Another copy of the folder was put back: what the log has promised meanwhile would be forgotten. */
+/* Another copy of the folder was put back: what the log has promised meanwhile would be
+ * forgotten. */
 static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 {
 	struct fixture *f = *state;
@@ -284,7 +306,10 @@ static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 	assert_int_equal(folders_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, 200, 3), 0);
-	assert_int_equal(wal_save(f->wal, NULL, &(struct raft_entry){.term = 4, .index = 201, .size = 5, .data = f}, 1), 0);
+	assert_int_equal(
+		wal_save(f->wal, NULL,
+			 &(struct raft_entry){.term = 4, .index = 201, .size = 5, .data = f}, 1),
+		0);
 	stop(f);
 	assert_int_equal(start(f), -EBADMSG);
 	assert_int_equal(wal_last(f->wal), 201);

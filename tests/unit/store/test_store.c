@@ -57,7 +57,8 @@ int statvfs(const char *path, struct statvfs *out)
 		*(void **)&real = dlsym(RTLD_NEXT, "statvfs");
 	int rc = real(path, out);
 	if (disk_bytes > 0)
-		*out = (struct statvfs){.f_frsize = 1, .f_blocks = disk_bytes, .f_bavail = disk_bytes};
+		*out = (struct statvfs){
+			.f_frsize = 1, .f_blocks = disk_bytes, .f_bavail = disk_bytes};
 	return rc;
 }
 
@@ -84,7 +85,9 @@ static void wake_waiter(struct store_op *op)
 
 static struct waiting new_waiting(void)
 {
-	return (struct waiting){.op = {.done = wake_waiter}, .mutex = PTHREAD_MUTEX_INITIALIZER, .done = PTHREAD_COND_INITIALIZER};
+	return (struct waiting){.op = {.done = wake_waiter},
+				.mutex = PTHREAD_MUTEX_INITIALIZER,
+				.done = PTHREAD_COND_INITIALIZER};
 }
 
 static struct command_result await(struct waiting *w)
@@ -99,11 +102,15 @@ static struct command_result await(struct waiting *w)
 	return w->op.result;
 }
 
-static struct command_result put_as(struct store *s, uint32_t uid, const char *key, const void *value, size_t size)
+static struct command_result put_as(struct store *s, uint32_t uid, const char *key,
+				    const void *value, size_t size)
 {
 	struct waiting w = new_waiting();
-	struct command c = {
-		.type = COMMAND_PUT, .uid = uid, .key = {key, strlen(key)}, .value = {value, size}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = COMMAND_PUT,
+			    .uid = uid,
+			    .key = {key, strlen(key)},
+			    .value = {value, size},
+			    .truncate_to = COMMAND_NO_TRUNCATE};
 	store_submit(s, &c, &w.op);
 	return await(&w);
 }
@@ -124,7 +131,8 @@ static struct store_config one_node(void)
 {
 	return (struct store_config){.data = data,
 				     .name = "n1",
-				     .timeout_ns = 30000000000, /* a slow disk is no matter of these stories */
+				     /* a slow disk is no matter of these stories */
+				     .timeout_ns = 30000000000,
 				     .heartbeat_ms = 50,
 				     .election_ms = 500,
 				     .max_file = 64 << 20,
@@ -150,7 +158,8 @@ static int remove_one(const char *path, const struct stat *st, int flag, struct 
 static int new_data(void **state)
 {
 	(void)state;
-	snprintf(base, sizeof(base), "%s/tallyfs-store-XXXXXX", getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp");
+	snprintf(base, sizeof(base), "%s/tallyfs-store-XXXXXX",
+		 getenv("TMPDIR") ? getenv("TMPDIR") : "/tmp");
 	bool made = mkdtemp(base);
 	snprintf(data, sizeof(data), "%s", base);
 	return made ? 0 : -1;
@@ -212,14 +221,21 @@ static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state
 	free(back);
 }
 
-/* The large write takes a place in the window of sequences at its start; 300 small ones at a time would fill it many times meanwhile. */
+/* The large write takes a place in the window of sequences at its start; 300 small ones at a time
+ * would fill it many times meanwhile. */
 static void small_writes_go_on_beside_a_large_one(void **state)
 {
 	size_t size = 48 << 20;
 	struct store *s = start();
 	struct waiting large = new_waiting(), *small = calloc(300, sizeof(*small));
-	struct command c = {.type = COMMAND_PUT, .key = {"large", 5}, .value = {calloc(1, size), size}, .truncate_to = COMMAND_NO_TRUNCATE};
-	struct command tiny = {.type = COMMAND_PUT, .key = {"small", 5}, .value = {"x", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command c = {.type = COMMAND_PUT,
+			    .key = {"large", 5},
+			    .value = {calloc(1, size), size},
+			    .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command tiny = {.type = COMMAND_PUT,
+			       .key = {"small", 5},
+			       .value = {"x", 1},
+			       .truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
 	store_submit(s, &c, &large.op);
@@ -383,7 +399,8 @@ static void expect_refusal(int error, const char *words)
 		fail_msg("\"%s\" does not say \"%s\" in one line", why, words);
 }
 
-/* What is there would hide the loss, so nothing begins; and all is as it was once the data is back. */
+/* What is there would hide the loss, so nothing begins; and all is as it was once the data is
+ * back. */
 static void a_node_alone_whose_data_is_gone_does_not_begin_with_nothing(void **state)
 {
 	struct store *s = start();
@@ -436,7 +453,8 @@ static struct identity identity_now(void)
 	return i;
 }
 
-/* Two members join and are lost again. One of them has sent an entry, and nobody here knows whether it is committed. */
+/* Two members join and are lost again. One of them has sent an entry, and nobody here knows whether
+ * it is committed. */
 static void lose_the_majority(const struct identity *me)
 {
 	char dir[256];
@@ -445,7 +463,10 @@ static void lose_the_majority(const struct identity *me)
 	struct writer context = {0}, bytes = {0}, put_bytes = {0};
 	const struct store_member list[] = {{"n1", "h:1"}, {"n2", "h:2"}, {"n3", "h:3"}};
 	snprintf(dir, sizeof(dir), "%s/wal", data);
-	assert_int_equal(wal_open(&(struct wal_config){.dir = dir, .cluster_id = me->cluster_id, .node_id = me->id}, &w, why, sizeof(why)),
+	assert_int_equal(wal_open(&(struct wal_config){.dir = dir,
+						       .cluster_id = me->cluster_id,
+						       .node_id = me->id},
+				  &w, why, sizeof(why)),
 			 0);
 	members_first(list, 3, &m);
 	struct raft_members raft = members_raft(&m, &context);
@@ -457,9 +478,16 @@ static void lose_the_majority(const struct identity *me)
 			       .truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&put_bytes, &late);
 	uint64_t last = wal_last(w), term = wal_last_term(w);
-	const struct raft_entry entries[] = {
-		{.term = term, .index = last + 1, .type = RAFT_ENTRY_CONFIG, .size = (uint32_t)bytes.size, .data = bytes.data},
-		{.term = term, .index = last + 2, .type = RAFT_ENTRY_COMMAND, .size = (uint32_t)put_bytes.size, .data = put_bytes.data}};
+	const struct raft_entry entries[] = {{.term = term,
+					      .index = last + 1,
+					      .type = RAFT_ENTRY_CONFIG,
+					      .size = (uint32_t)bytes.size,
+					      .data = bytes.data},
+					     {.term = term,
+					      .index = last + 2,
+					      .type = RAFT_ENTRY_COMMAND,
+					      .size = (uint32_t)put_bytes.size,
+					      .data = put_bytes.data}};
 	assert_int_equal(wal_save(w, NULL, entries, 2), 0);
 	wal_close(w);
 	writer_free(&context);
@@ -467,7 +495,8 @@ static void lose_the_majority(const struct identity *me)
 	writer_free(&put_bytes);
 }
 
-/* Changes the first place that holds these words, in the first file below DATA that matches the pattern. */
+/* Changes the first place that holds these words, in the first file below DATA that matches the
+ * pattern. */
 static void damage(const char *pattern, const char *words)
 {
 	char name[256];
@@ -506,7 +535,8 @@ static void recover_the_rest(struct losses *lost)
 	struct restored got;
 	assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EBADMSG);
 	assert_non_null(strstr(why, "tallyctl recover"));
-	if (store_salvage(data, &events, why, sizeof(why)) < 0 || store_recover(data, &got, why, sizeof(why)) < 0)
+	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
+	    store_recover(data, &got, why, sizeof(why)) < 0)
 		fail_msg("%s", why);
 }
 
@@ -543,7 +573,8 @@ static void plant_undecodable(const char *name)
 	char dir[256];
 	struct mvcc *m;
 	struct store *s = start();
-	const struct mvcc_config config = {.dir = dir, .cluster_id = mvcc_cluster_id(store_mvcc(s))};
+	const struct mvcc_config config = {.dir = dir,
+					   .cluster_id = mvcc_cluster_id(store_mvcc(s))};
 	assert_int_equal(barrier(s), 0);
 	store_close(s);
 	snprintf(dir, sizeof(dir), "%s/store", data);
@@ -558,7 +589,8 @@ static void expect_undecodable(const struct store_config *config)
 {
 	struct store *s;
 	assert_int_equal(store_open(config, &s, why, sizeof(why)), -EBADMSG);
-	assert_string_equal(why, path("%s/store/data.mdb: this version of tallyfs cannot decode a record that passes its checksum; "
+	assert_string_equal(why, path("%s/store/data.mdb: this version of tallyfs cannot decode a "
+				      "record that passes its checksum; "
 				      "see \"Damaged data\" in operations.md",
 				      data));
 	assert_int_equal(access(path("%s/store.damaged", data), F_OK), -1);
@@ -609,7 +641,8 @@ static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
 			fail_msg("%s", why);
 		store_close(s);
 	}
-	if (store_salvage(data, &events, why, sizeof(why)) < 0 || store_recover(data, &got, why, sizeof(why)) < 0)
+	if (store_salvage(data, &events, why, sizeof(why)) < 0 ||
+	    store_recover(data, &got, why, sizeof(why)) < 0)
 		fail_msg("%s", why);
 	assert_string_equal(lost.lines, "revision 3 of b\n");
 	assert_int_equal(got.keys, 1);
@@ -658,11 +691,13 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 	assert_int_equal(mvcc_read(store_mvcc(s), &r, 0, large, sizeof(large)), -EIO);
 	record_done(&r);
 	store_status(s, &status);
-	assert_string_equal(status.health, "this node's store is damaged: 'large' fails its checks; delete it, or write it anew");
+	assert_string_equal(status.health, "this node's store is damaged: 'large' fails its "
+					   "checks; delete it, or write it anew");
 	store_close(s);
 }
 
-/* All pages of a snapshot, or up to the one that is refused: its error. The text of the last answer is in `why`. */
+/* All pages of a snapshot, or up to the one that is refused: its error. The text of the last answer
+ * is in `why`. */
 static int fetch_snapshot(struct store *s)
 {
 	static char from[PROTOCOL_KEY_MAX];
@@ -698,7 +733,8 @@ static void a_snapshot_that_meets_damage_says_so_and_shows_it_in_health(void **s
 	assert_int_equal(fetch_snapshot(s), -EIO);
 	assert_non_null(strstr(why, "is damaged: use another endpoint"));
 	store_status(s, &status);
-	assert_non_null(strstr(status.health, "this node's store is damaged: something in it fails its checks; "));
+	assert_non_null(strstr(status.health,
+			       "this node's store is damaged: something in it fails its checks; "));
 	assert_non_null(strstr(status.health, "tallyctl recover"));
 	store_close(s);
 }
@@ -725,8 +761,10 @@ static void shell(const char *script)
 	run_done(&r);
 }
 
-/* In each of these states a crash may leave DATA. `old` is as it was before, `new` as it is when all is done. */
-static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was, struct identity now)
+/* In each of these states a crash may leave DATA. `old` is as it was before, `new` as it is when
+ * all is done. */
+static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was,
+							  struct identity now)
 {
 	static const char *const states[] = {
 		"rm -r d && cp -a old d",
@@ -753,7 +791,10 @@ static uint64_t members_version(struct store *s)
 	struct members members;
 	void *value;
 	size_t size;
-	assert_int_equal(mvcc_get_meta(store_mvcc(s), (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value, &size), 0);
+	assert_int_equal(mvcc_get_meta(store_mvcc(s),
+				       (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, &value,
+				       &size),
+			 0);
 	assert_int_equal(raft_members_decode((struct span){value, size}, &raft), 0);
 	assert_int_equal(members_decode(&raft, &members), 0);
 	free(value);
@@ -800,7 +841,10 @@ static void a_leader_watches_leases_without_reading_its_disk(void **state)
 	(void)state;
 	struct store *s = start();
 	struct waiting w = new_waiting();
-	struct command grant = {.type = COMMAND_LEASE_GRANT, .lease = 7, .ttl_s = 1, .truncate_to = COMMAND_NO_TRUNCATE};
+	struct command grant = {.type = COMMAND_LEASE_GRANT,
+				.lease = 7,
+				.ttl_s = 1,
+				.truncate_to = COMMAND_NO_TRUNCATE};
 	assert_int_equal(barrier(s), 0);
 	loop_reads = 0;
 	store_submit(s, &grant, &w.op);
@@ -813,27 +857,56 @@ static void a_leader_watches_leases_without_reading_its_disk(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(what_was_put_is_there_after_a_barrier_and_after_a_restart, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_value_larger_than_an_entry_is_staged_and_one_revision, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(small_writes_go_on_beside_a_large_one, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_value_over_max_file_or_quota_is_refused, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(the_last_twentieth_of_the_quota_is_for_root, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_large_write_of_a_user_needs_room_for_no_more_than_itself, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_large_write_that_was_refused_takes_no_room_from_the_next, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_start_that_fails_on_new_data_leaves_it_new, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_snapshot_that_meets_damage_says_so_and_shows_it_in_health, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_stays_in_place, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_node_alone_gets_back_what_is_not_damaged, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_survivor_gets_back_what_its_node_has_set_aside, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_node_alone_whose_data_is_gone_does_not_begin_with_nothing, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(so_does_one_that_was_restored_and_has_lost_its_store, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log, new_data, remove_data),
-		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk, new_data, remove_data),
+		cmocka_unit_test_setup_teardown(
+			what_was_put_is_there_after_a_barrier_and_after_a_restart, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_value_larger_than_an_entry_is_staged_and_one_revision, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(small_writes_go_on_beside_a_large_one, new_data,
+						remove_data),
+		cmocka_unit_test_setup_teardown(a_value_over_max_file_or_quota_is_refused, new_data,
+						remove_data),
+		cmocka_unit_test_setup_teardown(the_last_twentieth_of_the_quota_is_for_root,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_large_write_of_a_user_needs_room_for_no_more_than_itself, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_large_write_that_was_refused_takes_no_room_from_the_next, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(a_second_daemon_on_the_same_data_is_refused,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_start_that_fails_on_new_data_leaves_it_new,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_name_that_is_not_a_member_is_refused, new_data,
+						remove_data),
+		cmocka_unit_test_setup_teardown(a_file_that_cannot_be_read_shows_in_health,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_snapshot_that_meets_damage_says_so_and_shows_it_in_health, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(state_that_cannot_be_decoded_stays_in_place,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_node_alone_gets_back_what_is_not_damaged,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_survivor_gets_back_what_its_node_has_set_aside,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_node_without_any_data_is_not_recovered, new_data,
+						remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			a_node_alone_whose_data_is_gone_does_not_begin_with_nothing, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(
+			so_does_one_that_was_restored_and_has_lost_its_store, new_data,
+			remove_data),
+		cmocka_unit_test_setup_teardown(a_store_that_is_gone_is_made_again_from_a_whole_log,
+						new_data, remove_data),
+		cmocka_unit_test_setup_teardown(a_leader_watches_leases_without_reading_its_disk,
+						new_data, remove_data),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -107,9 +107,12 @@ static void who_is_added_learns_first_and_names_and_addresses_are_given_once(voi
 	struct members m = three(), next, after;
 	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next), 0);
 	assert_false(members_is_voter(&next, 77));
-	assert_int_equal(members_add(&next, 78, &(struct store_member){"d", "h:5"}, true, &after), -EEXIST);
-	assert_int_equal(members_add(&next, 78, &(struct store_member){"e", "h:4"}, true, &after), -EEXIST);
-	assert_int_equal(members_add(&next, 77, &(struct store_member){"e", "h:5"}, true, &after), -EEXIST);
+	assert_int_equal(members_add(&next, 78, &(struct store_member){"d", "h:5"}, true, &after),
+			 -EEXIST);
+	assert_int_equal(members_add(&next, 78, &(struct store_member){"e", "h:4"}, true, &after),
+			 -EEXIST);
+	assert_int_equal(members_add(&next, 77, &(struct store_member){"e", "h:5"}, true, &after),
+			 -EEXIST);
 	assert_int_equal(members_promote(&next, 77, &after), 0);
 	assert_true(members_is_voter(&after, 77));
 	assert_int_equal(after.raft.learners_count, 0);
@@ -129,7 +132,8 @@ static void there_is_an_end_to_members(void **state)
 		assert_int_equal(members_add(&m, id, &who, true, &next), 0);
 		m = next;
 	}
-	assert_int_equal(members_add(&m, 1, &(struct store_member){"z", "h:9"}, true, &next), -ENOSPC);
+	assert_int_equal(members_add(&m, 1, &(struct store_member){"z", "h:9"}, true, &next),
+			 -ENOSPC);
 	copied(&m); /* it still fits */
 }
 
@@ -174,7 +178,8 @@ static void while_two_majorities_are_needed_nothing_is_changed(void **state)
 	struct members m = three(), next;
 	m.raft.outgoing[0] = m.raft.voters[0];
 	m.raft.outgoing_count = 1;
-	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next), -EBUSY);
+	assert_int_equal(members_add(&m, 77, &(struct store_member){"d", "h:4"}, true, &next),
+			 -EBUSY);
 	assert_int_equal(members_remove(&m, m.raft.voters[0], &next), -EBUSY);
 	assert_int_equal(members_promote(&m, m.raft.voters[0], &next), -EBUSY);
 }
@@ -195,7 +200,8 @@ static struct raft_status leading(const struct members *m, uint64_t last)
 {
 	struct raft_status s = {.role = RAFT_LEADER, .log_last = last};
 	for (uint32_t i = 0; i < m->count; i++)
-		s.members[s.members_count++] = (struct raft_progress){.id = m->table[i].id, .match = last, .recent = true};
+		s.members[s.members_count++] =
+			(struct raft_progress){.id = m->table[i].id, .match = last, .recent = true};
 	return s;
 }
 
@@ -268,8 +274,10 @@ static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state
 	hearing_keep(&heard, &m, id_of(&m, "a"), SECOND);
 	hearing_note(&heard, id_of(&m, "c"), 3 * SECOND);
 	hearing_members_text(&m, &s, &heard, 9 * SECOND, &w);
-	snprintf(expected, sizeof(expected), "%016llx a h:1 voter 0 10\n%016llx b h:2 voter 8 10\n%016llx c h:3 voter 6 10\n",
-		 (unsigned long long)id_of(&m, "a"), (unsigned long long)id_of(&m, "b"), (unsigned long long)id_of(&m, "c"));
+	snprintf(expected, sizeof(expected),
+		 "%016llx a h:1 voter 0 10\n%016llx b h:2 voter 8 10\n%016llx c h:3 voter 6 10\n",
+		 (unsigned long long)id_of(&m, "a"), (unsigned long long)id_of(&m, "b"),
+		 (unsigned long long)id_of(&m, "c"));
 	assert_int_equal(w.size, strlen(expected));
 	assert_memory_equal(w.data, expected, w.size);
 	writer_clear(&w);
@@ -292,7 +300,8 @@ static void who_was_alone_without_an_address_may_get_one(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_first_configuration_is_the_same_whatever_the_order_of_its_list),
+		cmocka_unit_test(
+			the_first_configuration_is_the_same_whatever_the_order_of_its_list),
 		cmocka_unit_test(a_table_comes_back_as_it_was),
 		cmocka_unit_test(malformed_contexts_are_refused),
 		cmocka_unit_test(who_is_added_learns_first_and_names_and_addresses_are_given_once),
@@ -301,8 +310,10 @@ int main(void)
 		cmocka_unit_test(who_lost_its_data_keeps_name_and_wish_and_gets_another_id),
 		cmocka_unit_test(while_two_majorities_are_needed_nothing_is_changed),
 		cmocka_unit_test(members_are_called_by_name_or_by_id),
-		cmocka_unit_test(a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vote),
-		cmocka_unit_test(a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it),
+		cmocka_unit_test(
+			a_learner_is_promoted_once_it_has_caught_up_and_only_if_it_is_to_vote),
+		cmocka_unit_test(
+			a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it),
 		cmocka_unit_test(a_member_is_silent_once_nothing_came_from_it_for_a_while),
 		cmocka_unit_test(the_list_is_by_name_and_the_leader_adds_how_far_each_is),
 		cmocka_unit_test(who_was_alone_without_an_address_may_get_one),

@@ -4,37 +4,42 @@
 
 #include <stdint.h>
 
-#define COMPARE(target_, key_, relation_, number_)                                                                                         \
-	{                                                                                                                                  \
-		.target = target_, .relation = relation_, .key = text(key_), .number = number_                                             \
+#define COMPARE(target_, key_, relation_, number_)                                                 \
+	{                                                                                          \
+		.target = target_, .relation = relation_, .key = text(key_), .number = number_     \
 	}
-#define VALUE(key_, relation_, value_)                                                                                                     \
-	{                                                                                                                                  \
-		.target = TXN_VALUE, .relation = relation_, .key = text(key_), .value = text(value_)                                       \
+#define VALUE(key_, relation_, value_)                                                             \
+	{                                                                                          \
+		.target = TXN_VALUE, .relation = relation_, .key = text(key_),                     \
+		.value = text(value_)                                                              \
 	}
-#define PUT(key_, value_)                                                                                                                  \
-	{                                                                                                                                  \
-		.type = TXN_PUT, .key = text(key_), .value = text(value_)                                                                  \
+#define PUT(key_, value_)                                                                          \
+	{                                                                                          \
+		.type = TXN_PUT, .key = text(key_), .value = text(value_)                          \
 	}
-#define DEL(key_)                                                                                                                          \
-	{                                                                                                                                  \
-		.type = TXN_DELETE, .key = text(key_)                                                                                      \
+#define DEL(key_)                                                                                  \
+	{                                                                                          \
+		.type = TXN_DELETE, .key = text(key_)                                              \
 	}
-#define DEL_PREFIX(key_)                                                                                                                   \
-	{                                                                                                                                  \
-		.type = TXN_DELETE, .prefix = true, .key = text(key_)                                                                      \
+#define DEL_PREFIX(key_)                                                                           \
+	{                                                                                          \
+		.type = TXN_DELETE, .prefix = true, .key = text(key_)                              \
 	}
-#define DEL_ALL(key_)                                                                                                                      \
-	{                                                                                                                                  \
-		.type = TXN_DELETE, .recursive = true, .key = text(key_)                                                                   \
+#define DEL_ALL(key_)                                                                              \
+	{                                                                                          \
+		.type = TXN_DELETE, .recursive = true, .key = text(key_)                           \
 	}
-#define GET(key_)                                                                                                                          \
-	{                                                                                                                                  \
-		.type = TXN_GET, .key = text(key_)                                                                                         \
+#define GET(key_)                                                                                  \
+	{                                                                                          \
+		.type = TXN_GET, .key = text(key_)                                                 \
 	}
 
-#define COMPARES(...) (struct txn_compare[]){__VA_ARGS__}, sizeof((struct txn_compare[]){__VA_ARGS__}) / sizeof(struct txn_compare)
-#define OPS(...) (struct txn_op[]){__VA_ARGS__}, sizeof((struct txn_op[]){__VA_ARGS__}) / sizeof(struct txn_op)
+#define COMPARES(...)                                                                              \
+	(struct txn_compare[]){__VA_ARGS__},                                                       \
+		sizeof((struct txn_compare[]){__VA_ARGS__}) / sizeof(struct txn_compare)
+#define OPS(...)                                                                                   \
+	(struct txn_op[]){__VA_ARGS__},                                                            \
+		sizeof((struct txn_op[]){__VA_ARGS__}) / sizeof(struct txn_op)
 #define NOTHING NULL, 0
 
 static int apply_it(struct world *w, const struct txn *t)
@@ -47,8 +52,9 @@ static int apply_it(struct world *w, const struct txn *t)
 	return err;
 }
 
-static int txn(struct world *w, struct txn_compare *compares, size_t compares_count, struct txn_op *then, size_t then_count,
-	       struct txn_op *otherwise, size_t otherwise_count)
+static int txn(struct world *w, struct txn_compare *compares, size_t compares_count,
+	       struct txn_op *then, size_t then_count, struct txn_op *otherwise,
+	       size_t otherwise_count)
 {
 	struct txn t = {.compares = compares, .compares_count = (uint32_t)compares_count};
 	t.ops[TXN_THEN] = then;
@@ -90,15 +96,16 @@ static void all_comparisons_must_hold_or_the_other_branch_is_taken(void **state)
 	put(w, "a", "1");
 	put(w, "b", "2");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(txn(w, COMPARES(VALUE("a", TXN_EQUAL, "1"), VALUE("b", TXN_EQUAL, "2")), OPS(PUT("c", "then"), PUT("a", "3")),
-			     OPS(PUT("c", "else"))),
+	assert_int_equal(txn(w, COMPARES(VALUE("a", TXN_EQUAL, "1"), VALUE("b", TXN_EQUAL, "2")),
+			     OPS(PUT("c", "then"), PUT("a", "3")), OPS(PUT("c", "else"))),
 			 0);
 	assert_int_equal(w->out.result.count, 1);
 	assert_int_equal(w->out.result.revision, before + 1);
 	assert_content(w, "c", "then");
 	assert_content(w, "a", "3");
-	assert_int_equal(
-		txn(w, COMPARES(VALUE("a", TXN_EQUAL, "3"), VALUE("b", TXN_EQUAL, "x")), OPS(PUT("c", "no")), OPS(PUT("d", "else"))), 0);
+	assert_int_equal(txn(w, COMPARES(VALUE("a", TXN_EQUAL, "3"), VALUE("b", TXN_EQUAL, "x")),
+			     OPS(PUT("c", "no")), OPS(PUT("d", "else"))),
+			 0);
 	assert_int_equal(w->out.result.count, 0);
 	assert_content(w, "c", "then");
 	assert_content(w, "d", "else");
@@ -168,8 +175,9 @@ static void a_get_sees_what_the_operations_before_it_did(void **state)
 	put(w, "p/b", "x");
 	uint64_t before = mvcc_revision(w->m);
 	assert_int_equal(txn(w, NOTHING,
-			     OPS(GET("k"), PUT("k", "new"), GET("k"), PUT("made/deep", "m"), GET("made/deep"), DEL("gone"), GET("gone"),
-				 DEL_PREFIX("p/"), GET("p/b"), GET("nosuch"), DEL("nosuch"), GET("made")),
+			     OPS(GET("k"), PUT("k", "new"), GET("k"), PUT("made/deep", "m"),
+				 GET("made/deep"), DEL("gone"), GET("gone"), DEL_PREFIX("p/"),
+				 GET("p/b"), GET("nosuch"), DEL("nosuch"), GET("made")),
 			     NOTHING),
 			 0);
 	assert_got(result(w, 0), "old");
@@ -204,11 +212,13 @@ static void one_operation_that_cannot_be_done_undoes_them_all(void **state)
 	put(w, "d/x", "x");
 	make_dir(w, "empty");
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("a", "1"), PUT("f/below", "2")), NOTHING), -ENOTDIR);
+	assert_int_equal(txn(w, NOTHING, OPS(PUT("a", "1"), PUT("f/below", "2")), NOTHING),
+			 -ENOTDIR);
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("a", "1"), PUT("d", "2")), NOTHING), -EISDIR);
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("a", "1"), DEL("d")), NOTHING), -ENOTEMPTY);
 	assert_int_equal(txn(w, NOTHING, OPS(DEL("d/x"), DEL("d")), NOTHING), -ENOTEMPTY);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("empty/x", ""), DEL("empty")), NOTHING), -ENOTEMPTY);
+	assert_int_equal(txn(w, NOTHING, OPS(PUT("empty/x", ""), DEL("empty")), NOTHING),
+			 -ENOTEMPTY);
 	assert_int_equal(txn(w, NOTHING, OPS(DEL("empty"), PUT("empty/x", "")), NOTHING), -EINVAL);
 	assert_int_equal(txn(w, NOTHING, OPS(DEL("f"), PUT("f/x/y", "")), NOTHING), -EINVAL);
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("new/x", ""), DEL("new")), NOTHING), -ENOTEMPTY);
@@ -216,22 +226,35 @@ static void one_operation_that_cannot_be_done_undoes_them_all(void **state)
 	assert_false(is_there(w, "a"));
 	assert_int_equal(w->out.result.reply.size, 0);
 	assert_int_equal(txn(w, NOTHING, OPS(DEL("empty"), DEL("f"), DEL_PREFIX("d")), NOTHING), 0);
-	assert_false(is_there(w, "empty") || is_there(w, "f") || is_there(w, "d") || is_there(w, "d/x"));
+	assert_false(is_there(w, "empty") || is_there(w, "f") || is_there(w, "d") ||
+		     is_there(w, "d/x"));
 	assert_int_equal(stat_of(w, "").nlink, 2);
 }
 
 static void a_key_is_written_at_most_once(void **state)
 {
 	struct world *w = *state;
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1"), PUT("l", "1"), PUT("k", "2")), NOTHING), -EINVAL);
+	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1"), PUT("l", "1"), PUT("k", "2")), NOTHING),
+			 -EINVAL);
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1"), GET("k"), DEL("k")), NOTHING), -EINVAL);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("a/b", "1"), PUT("a.", "1"), DEL_PREFIX("a/")), NOTHING), -EINVAL);
+	assert_int_equal(
+		txn(w, NOTHING, OPS(PUT("a/b", "1"), PUT("a.", "1"), DEL_PREFIX("a/")), NOTHING),
+		-EINVAL);
 	assert_int_equal(txn(w, NOTHING, OPS(DEL_PREFIX("a"), DEL_PREFIX("ab")), NOTHING), -EINVAL);
-	assert_int_equal(txn(w, NOTHING, OPS(DEL_ALL("a"), PUT("a.", "1"), PUT("a/b", "1")), NOTHING), -EINVAL);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("a/b/c", "1"), PUT("a-", "1"), DEL_ALL("a")), NOTHING), -EINVAL);
+	assert_int_equal(
+		txn(w, NOTHING, OPS(DEL_ALL("a"), PUT("a.", "1"), PUT("a/b", "1")), NOTHING),
+		-EINVAL);
+	assert_int_equal(
+		txn(w, NOTHING, OPS(PUT("a/b/c", "1"), PUT("a-", "1"), DEL_ALL("a")), NOTHING),
+		-EINVAL);
 	/* The branch that is not taken counts too. */
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1")), OPS(PUT("k", "1"), PUT("k", "1"))), -EINVAL);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1"), DEL_PREFIX("k/"), PUT("kk", "2"), GET("k"), GET("k")), OPS(PUT("k", "3"))), 0);
+	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1")), OPS(PUT("k", "1"), PUT("k", "1"))),
+			 -EINVAL);
+	assert_int_equal(
+		txn(w, NOTHING,
+		    OPS(PUT("k", "1"), DEL_PREFIX("k/"), PUT("kk", "2"), GET("k"), GET("k")),
+		    OPS(PUT("k", "3"))),
+		0);
 	assert_content(w, "k", "1");
 }
 
@@ -241,7 +264,11 @@ static void a_recursive_deletion_leaves_what_only_begins_alike(void **state)
 	put(w, "d/x", "1");
 	put(w, "d/e/y", "1");
 	put(w, "d2", "1");
-	assert_int_equal(txn(w, NOTHING, OPS(DEL_ALL("d"), GET("d/x"), GET("d2"), DEL_ALL("gone"), PUT("d.new", "2")), NOTHING), 0);
+	assert_int_equal(
+		txn(w, NOTHING,
+		    OPS(DEL_ALL("d"), GET("d/x"), GET("d2"), DEL_ALL("gone"), PUT("d.new", "2")),
+		    NOTHING),
+		0);
 	assert_int_equal(result(w, 0).deleted, 4);
 	assert_false(result(w, 1).found);
 	assert_got(result(w, 2), "1");
@@ -288,7 +315,8 @@ static void results_that_are_too_large_are_refused_and_nothing_is_done(void **st
 	put(w, "half", half);
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1"), GET("half")), NOTHING), 0);
 	assert_got(result(w, 1), half);
-	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "2"), GET("half"), GET("half")), NOTHING), -EMSGSIZE);
+	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "2"), GET("half"), GET("half")), NOTHING),
+			 -EMSGSIZE);
 	assert_content(w, "k", "1");
 	free(half);
 }
@@ -299,7 +327,9 @@ static void a_transaction_that_only_looks_makes_no_revision(void **state)
 	put(w, "k", "1");
 	RUN(w, .type = COMMAND_SYMLINK, .key = text("l"), .key2 = text("there"));
 	uint64_t before = mvcc_revision(w->m);
-	assert_int_equal(txn(w, COMPARES(VALUE("l", TXN_EQUAL, "there")), OPS(GET("k"), GET("l"), DEL("nosuch")), NOTHING), 0);
+	assert_int_equal(txn(w, COMPARES(VALUE("l", TXN_EQUAL, "there")),
+			     OPS(GET("k"), GET("l"), DEL("nosuch")), NOTHING),
+			 0);
 	assert_got(result(w, 0), "1");
 	assert_got(result(w, 1), "there");
 	assert_int_equal(w->out.result.revision, before);
@@ -309,11 +339,18 @@ static void a_transaction_that_only_looks_makes_no_revision(void **state)
 static void a_transaction_comes_back_as_it_was_and_no_cut_of_it_does(void **state)
 {
 	(void)state;
-	struct txn_compare compares[] = {COMPARE(TXN_MOD, "a", TXN_LESS, 1u << 20), VALUE("b", TXN_NOT_EQUAL, "v")};
+	struct txn_compare compares[] = {COMPARE(TXN_MOD, "a", TXN_LESS, 1u << 20),
+					 VALUE("b", TXN_NOT_EQUAL, "v")};
 	struct txn_op then[] = {
-		{.type = TXN_PUT, .key = text("k"), .value = text("v"), .lease = 77}, DEL_PREFIX("d/"), DEL_ALL("x"), GET("k")};
+		{.type = TXN_PUT, .key = text("k"), .value = text("v"), .lease = 77},
+		DEL_PREFIX("d/"),
+		DEL_ALL("x"),
+		GET("k")};
 	struct txn_op otherwise[] = {GET("k")};
-	struct txn t = {.compares = compares, .compares_count = 2, .ops = {otherwise, then}, .ops_count = {1, 4}};
+	struct txn t = {.compares = compares,
+			.compares_count = 2,
+			.ops = {otherwise, then},
+			.ops_count = {1, 4}};
 	struct txn got;
 	struct writer w = {0};
 	txn_encode(&w, &t);

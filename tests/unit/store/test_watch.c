@@ -33,7 +33,8 @@ static int hub_teardown(void **state)
 static const char *lines_of(struct watched *x, struct watch *w, size_t soft, size_t hard)
 {
 	char text[1 << 16];
-	struct watch_batch b = {.format = watch_format_line, .bytes_soft = soft, .bytes_hard = hard};
+	struct watch_batch b = {
+		.format = watch_format_line, .bytes_soft = soft, .bytes_hard = hard};
 	size_t size = 0;
 	do {
 		writer_clear(&b.out);
@@ -69,12 +70,14 @@ static void a_watcher_sees_what_its_filter_says(void **state)
 	rename_flags(w, "other", "d/k", 0);
 	rename_flags(w, "d/k", "away", 0);
 	RUN(w, .type = COMMAND_UNLINK, .key = text("d/kk"));
-	assert_string_equal(all_lines(x, &key), "2\tput\td/k\n5\trename\tother\td/k\n6\trename\td/k\taway\n");
-	assert_string_equal(all_lines(x, &dir),
-			    "2\tput\td/k\n3\tput\td/kk\n5\trename\tother\td/k\n6\trename\td/k\taway\n7\tdelete\td/kk\n");
+	assert_string_equal(all_lines(x, &key),
+			    "2\tput\td/k\n5\trename\tother\td/k\n6\trename\td/k\taway\n");
+	assert_string_equal(all_lines(x, &dir), "2\tput\td/k\n3\tput\td/kk\n5\trename\tother\td/"
+						"k\n6\trename\td/k\taway\n7\tdelete\td/kk\n");
 	assert_string_equal(
 		all_lines(x, &all),
-		"2\tput\td\n2\tput\td/k\n3\tput\td/kk\n4\tput\tother\n5\trename\tother\td/k\n6\trename\td/k\taway\n7\tdelete\td/kk\n");
+		"2\tput\td\n2\tput\td/k\n3\tput\td/kk\n4\tput\tother\n5\trename\tother\td/"
+		"k\n6\trename\td/k\taway\n7\tdelete\td/kk\n");
 	assert_string_equal(all_lines(x, &all), "");
 	assert_false(watch_ready(x->h, &all));
 	watch_end(&key);
@@ -88,7 +91,8 @@ static void a_watcher_goes_on_from_any_revision(void **state)
 	struct watch early, late;
 	for (int i = 0; i < 10; i++)
 		put(&x->w, "k", "x");
-	/* Older than the hub, so from the store; then with the ring; then before it has come to pass. */
+	/* Older than the hub, so from the store; then with the ring; then before it has come to
+	 * pass. */
 	struct watch_hub *newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	watch_begin(newer, &early, text("k"), false, 9);
@@ -140,7 +144,8 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	assert_int_equal(b.events, 3);
 	assert_int_equal(w.next.main, 5);
 	assert_true(w.next.sub > 0);
-	assert_string_equal(lines_of(x, &w, 10, 17), "5\tput\td\n5\tput\te\n5\tput\tf\n5\tput\tg\n5\tput\th\n");
+	assert_string_equal(lines_of(x, &w, 10, 17),
+			    "5\tput\td\n5\tput\te\n5\tput\tf\n5\tput\tg\n5\tput\th\n");
 	writer_free(&b.out);
 	watch_end(&w);
 }
@@ -164,7 +169,8 @@ static void who_comes_late_misses_nothing(void **state)
 		RUN(&x->w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size});
 		snprintf(key, sizeof(key), "%d\tput\tk00000\n", i);
 		assert_string_equal(all_lines(x, &fast), key);
-		snprintf(expected + strlen(expected), sizeof(expected) - strlen(expected), "%d\tput\tk04999\n", i);
+		snprintf(expected + strlen(expected), sizeof(expected) - strlen(expected),
+			 "%d\tput\tk04999\n", i);
 	}
 	assert_string_equal(all_lines(x, &slow), expected);
 	writer_free(&pairs);
@@ -269,7 +275,8 @@ static void many_watchers_each_see_every_revision_once_while_it_is_written(void 
 	pthread_t threads[WATCHERS];
 	struct follower all[WATCHERS];
 	for (int i = 0; i < WATCHERS; i++) {
-		all[i] = (struct follower){.x = x, .from = 2 + 10 * (uint64_t)i, .soft = (size_t)8 << (3 * i)};
+		all[i] = (struct follower){
+			.x = x, .from = 2 + 10 * (uint64_t)i, .soft = (size_t)8 << (3 * i)};
 		assert_int_equal(pthread_create(&threads[i], NULL, follow, &all[i]), 0);
 	}
 	for (int i = 0; i < REVISIONS; i++)
@@ -287,7 +294,9 @@ static void names_are_escaped_as_ls_does(void **state)
 	struct writer out = {0};
 	escape_name(&out, text("a b\\c\n\t\a\b\f\r\v\033\177\"'\303\251\302\205\377\340\240\200z"));
 	writer_u8(&out, 0);
-	assert_string_equal((const char *)out.data, "a\\ b\\\\c\\n\\t\\a\\b\\f\\r\\v\\033\\177\"'\303\251\\302\\205\\377\340\240\200z");
+	assert_string_equal(
+		(const char *)out.data,
+		"a\\ b\\\\c\\n\\t\\a\\b\\f\\r\\v\\033\\177\"'\303\251\\302\\205\\377\340\240\200z");
 	writer_free(&out);
 }
 
