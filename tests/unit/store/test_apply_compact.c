@@ -1,5 +1,5 @@
 /* COMPACT, and what the commands do when history is gone. */
-#include "apply_store.h"
+#include "tests/unit/fixtures/apply_store.h"
 
 static int put_value(struct world *w, const char *key, const char *value)
 {
