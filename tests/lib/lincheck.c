@@ -1,8 +1,10 @@
 /* The history, and how it is cut into components for the search. What is done to it first, and why
  * that loses nothing:
  *   - reads of unknown outcome and what surely failed are left out: they tell nothing;
- *   - an operation of unknown outcome whose id was seen by a read took effect before that read returned, if no other operation carries the id;
- *   - contents that nobody saw, whole or as the beginning of more, cannot be told from one another but by their being there. */
+ *   - an operation of unknown outcome whose id was seen by a read took effect before that read
+ *     returned, if no other operation carries the id;
+ *   - contents that nobody saw, whole or as the beginning of more, cannot be told from one
+ *     another but by their being there. */
 #include "tests/lib/lincheck_search.h"
 
 #include <inttypes.h>

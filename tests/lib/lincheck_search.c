@@ -2,8 +2,10 @@
  * operation takes effect only when a return asks for it. A configuration is the state and the set
  * of operations under way that have taken effect; one that was met before at the same place is not
  * tried again. What keeps the search small without losing an answer:
- *   - an operation that changes nothing (a read, a refusal) takes effect at the first moment at which it fits;
- *   - of operations under way with equal effect, the one that returns first takes effect first; one of unknown outcome never returns. */
+ *   - an operation that changes nothing (a read, a refusal) takes effect at the first moment at
+ *     which it fits;
+ *   - of operations under way with equal effect, the one that returns first takes effect first;
+ *     one of unknown outcome never returns. */
 #include "tests/lib/lincheck_search.h"
 
 #include <assert.h>

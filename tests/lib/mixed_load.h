@@ -2,10 +2,12 @@
  * they were told, and hold it against what is there.
  *
  * Four kinds of files, each under a folder of its own for each round:
- *   c  counters: each is written by one thread, in turn, and read by all        (stale: a read below what was acknowledged before it began)
- *   u  exclusive creations with a name of their own                             (lost: acknowledged and not there)
- *   a  logs to which all append lines                                           (lost, or there twice)
- *   w  files that all nodes overwrite, and x  files that they create exclusively, rename to y and delete   (the checker of histories)
+ *   c  counters: each is written by one thread, in turn, and read by all (stale: a read below
+ *      what was acknowledged before it began)
+ *   u  exclusive creations with a name of their own (lost: acknowledged and not there)
+ *   a  logs to which all append lines (lost, or there twice)
+ *   w  files that all nodes overwrite, and x files that they create exclusively, rename to y and
+ *      delete (the checker of histories)
  * On the machine where a file is written others may see it half-written, or not committed yet. So
  * each shared file has a node that only reads it, and that alone does; a counter is read on all
  * nodes, and judged on those where it is not written. Everything but u goes through lincheck.h

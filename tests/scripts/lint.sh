@@ -107,6 +107,22 @@ awk '
 /[ \t]+$/ && FILENAME !~ /\.md$/ { printf "%s:%d: blanks at the end of the line\n", FILENAME, FNR; found = 1 }
 END { exit found }' $texts || bad=1
 
+# C files and the prose of documents have at most 100 columns. A tab counts up to the next eighth.
+# shellcheck disable=SC2046,SC2086
+awk '
+FNR == 1 { fenced = 0 }
+/^ *```/ { fenced = !fenced }
+FILENAME ~ /\.md$/ && (fenced || /^(\||    )/) { next }
+{
+	width = 0
+	for (i = 1; i <= (count = split($0, cell, "\t")); i++) {
+		width += length(cell[i])
+		if (i < count) width += 8 - width % 8
+	}
+	if (width > 100) { printf "%s:%d: %d columns; at most 100\n", FILENAME, FNR, width; found = 1 }
+}
+END { exit found }' $sources $(echo "$texts" | grep '\.md$') || bad=1
+
 for folder in $order; do
 	count=$(find "$folder" -maxdepth 1 -name '*.c' | wc -l)
 	[ "$count" -le 40 ] || { echo "$folder: $count .c files; at most 40"; bad=1; }

@@ -2,7 +2,8 @@
  *
  *	SEED=n [TRACE=1]     that run, twice: both must be the same; TRACE=1 prints all that happens
  *	RUNS=n [FROM=s]      n runs with the seeds from s (1) on, on all processors
- *	DRIFT=p              with either: every run has leases, and clocks run up to p % fast or slow. Above 10, stale reads are to be found
+ *	DRIFT=p              with either: every run has leases, and clocks run up to p % fast or
+ *                           slow. Above 10, stale reads are to be found
  *
  * Exit status 0: nothing was violated. */
 #include "tests/sim/campaign.h"

@@ -179,8 +179,7 @@ static void a_creation_without_a_write_makes_one_empty_file(void **state)
 	}
 }
 
-static void
-an_exclusive_creation_unlinked_before_its_close_leaves_nothing_and_frees_the_name(void **state)
+static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, CLOSED);
@@ -782,7 +781,7 @@ int main(void)
 		STORY(each_command_that_writes_makes_exactly_one_revision),
 		STORY(an_exclusive_creation_is_decided_at_open_and_published_at_close),
 		STORY(a_creation_without_a_write_makes_one_empty_file),
-		STORY(an_exclusive_creation_unlinked_before_its_close_leaves_nothing_and_frees_the_name),
+		STORY(an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the_name),
 		STORY(a_process_with_an_unpublished_file_can_start_another),
 		STORY(a_temporary_file_can_be_renamed_before_its_close),
 		STORY(a_handle_with_nothing_to_publish_publishes_nothing),

@@ -27,14 +27,18 @@
 
 /* clang-format off */
 enum kind {
-	MKDIR, RMDIR, UNLINK, RENAME, EXCHANGE, SYMLINK, READLINK, CHMOD, CHOWN, TRUNCATE, STAT, LSTAT, TIMES, LIST, ACCESS, MKFIFO, SET_XATTR, GET_XATTR,
+	MKDIR, RMDIR, UNLINK, RENAME, EXCHANGE, SYMLINK, READLINK, CHMOD, CHOWN, TRUNCATE, STAT,
+	LSTAT, TIMES, LIST, ACCESS, MKFIFO, SET_XATTR, GET_XATTR,
 	REMOVE_XATTR, LINK, READ, PUT, OPEN, /* by a path; the rest by a descriptor */
-	CLOSE, PWRITE, PREAD, FTRUNCATE, FALLOCATE, FSTAT, FCHMOD, FCHOWN, FTIMES, MAP_READ, MAP_WRITE, KINDS
+	CLOSE, PWRITE, PREAD, FTRUNCATE, FALLOCATE, FSTAT, FCHMOD, FCHOWN, FTIMES, MAP_READ,
+	MAP_WRITE, KINDS
 };
 
 static const char *const kind_names[KINDS] = {
-	"mkdir", "rmdir", "unlink", "rename", "exchange", "symlink", "readlink", "chmod", "chown", "truncate", "stat", "lstat", "utimensat", "list", "access",
-	"mkfifo", "setxattr", "getxattr", "removexattr", "link", "read", "put", "open", "close", "pwrite", "pread", "ftruncate", "fallocate", "fstat", "fchmod", "fchown",
+	"mkdir", "rmdir", "unlink", "rename", "exchange", "symlink", "readlink", "chmod", "chown",
+	"truncate", "stat", "lstat", "utimensat", "list", "access",
+	"mkfifo", "setxattr", "getxattr", "removexattr", "link", "read", "put", "open", "close",
+	"pwrite", "pread", "ftruncate", "fallocate", "fstat", "fchmod", "fchown",
 	"futimens", "read of a mapping", "write to a mapping"};
 
 /* clang-format on */

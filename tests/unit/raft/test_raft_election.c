@@ -21,8 +21,7 @@ static void a_cluster_elects_one_leader_that_all_follow(void **unused)
 	net_free(n);
 }
 
-static void
-a_member_of_a_cluster_of_one_leads_at_its_first_tick_once_its_vote_is_stored(void **unused)
+static void a_single_member_leads_at_its_first_tick_once_its_vote_is_stored(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(1, 1);
@@ -39,8 +38,7 @@ a_member_of_a_cluster_of_one_leads_at_its_first_tick_once_its_vote_is_stored(voi
 	net_free(n);
 }
 
-static void
-a_follower_campaigns_after_a_random_time_between_one_and_two_election_timeouts(void **unused)
+static void a_follower_campaigns_at_random_between_one_and_two_election_timeouts(void **unused)
 {
 	(void)unused;
 	uint64_t least = 5000, most = 0;
@@ -680,10 +678,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_cluster_elects_one_leader_that_all_follow),
+		cmocka_unit_test(a_single_member_leads_at_its_first_tick_once_its_vote_is_stored),
 		cmocka_unit_test(
-			a_member_of_a_cluster_of_one_leads_at_its_first_tick_once_its_vote_is_stored),
-		cmocka_unit_test(
-			a_follower_campaigns_after_a_random_time_between_one_and_two_election_timeouts),
+			a_follower_campaigns_at_random_between_one_and_two_election_timeouts),
 		cmocka_unit_test(
 			a_follower_gives_up_its_leader_within_one_and_a_half_election_timeouts),
 		cmocka_unit_test(a_leader_that_heartbeats_is_not_challenged),

@@ -4,7 +4,8 @@
  * kept. Run from the root of the repository.
  *
  *   members N [SEED]     begin with N members
- *   log ID TERMS TERM    (before anything else) give a member a log, an entry a digit, and a current term
+ *   log ID TERMS TERM    (before anything else) give a member a log, an entry a digit, and a
+ *                        current term
  *   tick MS [ID]         time passes in steps of 10 ms, for all or one; what is sent waits
  *   wake ID              time passes for one member, until it has something to do, and it does it
  *   deliver [COUNT]      deliver the oldest messages, or all that are on the wire now
@@ -13,9 +14,11 @@
  *   drop FROM TO         the link is cut from now on        heal    all links work again
  *   propose ID WORD      read ID      transfer ID TO      crash ID      restart ID
  *   join ID              a member that has no configuration starts; the next number
- *   change ID CONFIG     change the configuration to this one (raft_net_members.h says how it is written)
+ *   change ID CONFIG     change the configuration to this one (raft_net_members.h says how it is
+ *                        written)
  *   trim ID INDEX        entries up to there leave the log
- *   install              the oldest snapshot arrives        lose    it does not, and its sender knows
+ *   install              the oldest snapshot arrives
+ *   lose                 it does not, and its sender knows
  *   state                a line a member
  *   # comment */
 #include "tests/lib/intern.h"

@@ -113,8 +113,7 @@ static void a_restarted_member_has_what_its_log_holds_above_what_it_applied(void
 	net_free(n);
 }
 
-static void
-a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log(void **unused)
+static void a_restart_prefers_the_applied_configuration_to_older_ones_in_the_log(void **unused)
 {
 	(void)unused;
 	struct net *n = three_and_a_joiner();
@@ -269,8 +268,7 @@ static void a_member_without_a_configuration_neither_campaigns_nor_votes(void **
 	net_free(n);
 }
 
-static void
-a_member_without_a_configuration_follows_any_leader_and_has_its_configuration(void **unused)
+static void a_member_without_a_configuration_adopts_that_of_any_leader(void **unused)
 {
 	(void)unused;
 	struct net *n = three_and_a_joiner();
@@ -578,8 +576,7 @@ static void of_two_members_the_leader_may_remove_itself(void **unused)
 
 /* etcd-io/etcd: the other must not need the vote of the one that has gone, even if it never heard
  * that the removal was committed. */
-static void
-of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once(void **unused)
+static void the_last_member_leads_though_the_removed_leader_is_gone_at_once(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(2, 1);
@@ -857,8 +854,7 @@ static void a_removed_member_that_comes_back_is_taken_in_again(void **unused)
 	net_free(n);
 }
 
-static void
-reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile(void **unused)
+static void a_round_answers_its_reads_though_the_membership_changed_meanwhile(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
@@ -907,67 +903,63 @@ static void a_new_member_is_missing_from_what_is_stored_everywhere(void **unused
 	net_free(n);
 }
 
+#define TEST(body) cmocka_unit_test(body)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_first_entry_of_a_new_log_is_its_configuration),
-		cmocka_unit_test(a_change_is_in_force_from_when_it_is_in_the_log),
-		cmocka_unit_test(all_members_have_a_change_once_they_have_its_entry),
-		cmocka_unit_test(the_driver_is_told_when_the_configuration_is_another),
-		cmocka_unit_test(a_change_of_the_context_alone_reaches_everybody),
-		cmocka_unit_test(a_change_that_a_new_leader_takes_back_is_out_of_force),
-		cmocka_unit_test(a_restarted_member_has_what_its_log_holds_above_what_it_applied),
-		cmocka_unit_test(
-			a_restarted_member_keeps_what_it_applied_though_older_configurations_are_in_its_log),
-		cmocka_unit_test(a_learner_receives_the_log_but_does_not_count),
-		cmocka_unit_test(a_learner_confirms_no_read),
-		cmocka_unit_test(a_learner_reads_like_any_follower),
-		cmocka_unit_test(a_learner_never_campaigns_but_notices_that_its_leader_is_gone),
-		cmocka_unit_test(leadership_is_never_handed_to_a_learner),
-		cmocka_unit_test(the_only_voter_waits_for_leases_only_and_its_learners_follow),
-		cmocka_unit_test(a_member_without_a_configuration_neither_campaigns_nor_votes),
-		cmocka_unit_test(
-			a_member_without_a_configuration_follows_any_leader_and_has_its_configuration),
-		cmocka_unit_test(a_member_votes_for_a_candidate_that_it_does_not_know),
-		cmocka_unit_test(a_learner_votes_since_it_may_be_a_voter_without_knowing),
-		cmocka_unit_test(a_follower_reads_from_a_leader_that_it_does_not_know),
-		cmocka_unit_test(one_change_at_a_time),
-		cmocka_unit_test(
-			a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term),
-		cmocka_unit_test(
-			two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit),
-		cmocka_unit_test(a_change_that_breaks_a_rule_is_refused),
-		cmocka_unit_test(a_change_waits_its_turn_like_a_proposal),
-		cmocka_unit_test(a_learner_that_was_never_heard_is_not_promoted),
-		cmocka_unit_test(a_learner_that_fell_silent_is_not_promoted),
-		cmocka_unit_test(a_learner_that_lags_is_not_promoted),
-		cmocka_unit_test(a_promoted_learner_counts_and_can_lead),
-		cmocka_unit_test(
-			a_leader_that_removes_itself_leads_until_that_is_committed_and_hands_over),
-		cmocka_unit_test(a_leader_that_removes_itself_does_not_count_itself),
-		cmocka_unit_test(
-			what_was_proposed_behind_the_leaders_removal_still_reaches_the_others),
-		cmocka_unit_test(of_two_members_the_leader_may_remove_itself),
-		cmocka_unit_test(
-			of_two_members_the_one_that_is_left_leads_though_the_removed_leader_is_gone_at_once),
-		cmocka_unit_test(of_two_members_the_leader_removes_one_that_is_gone),
-		cmocka_unit_test(
-			a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be),
-		cmocka_unit_test(a_member_that_its_log_leaves_out_does_not_count_its_own_vote),
-		cmocka_unit_test(the_vote_of_a_stranger_does_not_count),
-		cmocka_unit_test(an_append_with_a_configuration_that_is_none_is_dropped),
-		cmocka_unit_test(a_leader_that_becomes_a_learner_steps_down_and_goes_on_learning),
-		cmocka_unit_test(a_removed_member_does_not_disturb),
-		cmocka_unit_test(answers_of_a_removed_member_mean_nothing),
-		cmocka_unit_test(a_removed_member_that_knows_it_stays_quiet),
-		cmocka_unit_test(a_removed_member_is_told),
-		cmocka_unit_test(a_member_that_is_told_of_its_removal_does_not_count),
-		cmocka_unit_test(a_removed_member_that_is_away_is_given_up),
-		cmocka_unit_test(a_removed_member_that_comes_back_is_taken_in_again),
-		cmocka_unit_test(
-			reads_that_a_round_serves_are_answered_though_the_membership_changed_meanwhile),
-		cmocka_unit_test(the_status_tells_voters_from_learners),
-		cmocka_unit_test(a_new_member_is_missing_from_what_is_stored_everywhere),
+		TEST(the_first_entry_of_a_new_log_is_its_configuration),
+		TEST(a_change_is_in_force_from_when_it_is_in_the_log),
+		TEST(all_members_have_a_change_once_they_have_its_entry),
+		TEST(the_driver_is_told_when_the_configuration_is_another),
+		TEST(a_change_of_the_context_alone_reaches_everybody),
+		TEST(a_change_that_a_new_leader_takes_back_is_out_of_force),
+		TEST(a_restarted_member_has_what_its_log_holds_above_what_it_applied),
+		TEST(a_restart_prefers_the_applied_configuration_to_older_ones_in_the_log),
+		TEST(a_learner_receives_the_log_but_does_not_count),
+		TEST(a_learner_confirms_no_read),
+		TEST(a_learner_reads_like_any_follower),
+		TEST(a_learner_never_campaigns_but_notices_that_its_leader_is_gone),
+		TEST(leadership_is_never_handed_to_a_learner),
+		TEST(the_only_voter_waits_for_leases_only_and_its_learners_follow),
+		TEST(a_member_without_a_configuration_neither_campaigns_nor_votes),
+		TEST(a_member_without_a_configuration_adopts_that_of_any_leader),
+		TEST(a_member_votes_for_a_candidate_that_it_does_not_know),
+		TEST(a_learner_votes_since_it_may_be_a_voter_without_knowing),
+		TEST(a_follower_reads_from_a_leader_that_it_does_not_know),
 	};
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	const struct CMUnitTest changes[] = {
+		TEST(one_change_at_a_time),
+		TEST(a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term),
+		TEST(two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit),
+		TEST(a_change_that_breaks_a_rule_is_refused),
+		TEST(a_change_waits_its_turn_like_a_proposal),
+		TEST(a_learner_that_was_never_heard_is_not_promoted),
+		TEST(a_learner_that_fell_silent_is_not_promoted),
+		TEST(a_learner_that_lags_is_not_promoted),
+		TEST(a_promoted_learner_counts_and_can_lead),
+		TEST(a_leader_that_removes_itself_leads_until_that_is_committed_and_hands_over),
+		TEST(a_leader_that_removes_itself_does_not_count_itself),
+		TEST(what_was_proposed_behind_the_leaders_removal_still_reaches_the_others),
+		TEST(of_two_members_the_leader_may_remove_itself),
+		TEST(the_last_member_leads_though_the_removed_leader_is_gone_at_once),
+		TEST(of_two_members_the_leader_removes_one_that_is_gone),
+		TEST(a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be),
+		TEST(a_member_that_its_log_leaves_out_does_not_count_its_own_vote),
+		TEST(the_vote_of_a_stranger_does_not_count),
+		TEST(an_append_with_a_configuration_that_is_none_is_dropped),
+		TEST(a_leader_that_becomes_a_learner_steps_down_and_goes_on_learning),
+		TEST(a_removed_member_does_not_disturb),
+		TEST(answers_of_a_removed_member_mean_nothing),
+		TEST(a_removed_member_that_knows_it_stays_quiet),
+		TEST(a_removed_member_is_told),
+		TEST(a_member_that_is_told_of_its_removal_does_not_count),
+		TEST(a_removed_member_that_is_away_is_given_up),
+		TEST(a_removed_member_that_comes_back_is_taken_in_again),
+		TEST(a_round_answers_its_reads_though_the_membership_changed_meanwhile),
+		TEST(the_status_tells_voters_from_learners),
+		TEST(a_new_member_is_missing_from_what_is_stored_everywhere),
+	};
+	return cmocka_run_group_tests(tests, NULL, NULL) +
+	       cmocka_run_group_tests(changes, NULL, NULL);
 }

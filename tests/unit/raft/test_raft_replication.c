@@ -88,8 +88,7 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	net_free(n);
 }
 
-static void
-others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later(void **unused)
+static void the_leader_applies_an_entry_that_others_committed_once_it_has_stored_it(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
@@ -667,7 +666,7 @@ int main(void)
 		cmocka_unit_test(an_entry_is_committed_once_a_majority_has_it_on_disk),
 		cmocka_unit_test(a_leader_counts_itself_only_up_to_what_it_has_stored),
 		cmocka_unit_test(
-			others_may_commit_an_entry_that_the_leader_has_not_stored_but_it_applies_it_later),
+			the_leader_applies_an_entry_that_others_committed_once_it_has_stored_it),
 		cmocka_unit_test(a_leader_commits_only_entries_of_its_own_term_by_counting),
 		cmocka_unit_test(an_append_is_acknowledged_only_once_it_is_stored),
 		cmocka_unit_test(a_heartbeat_is_acknowledged_without_waiting_for_the_disk),

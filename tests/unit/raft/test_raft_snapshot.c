@@ -163,8 +163,7 @@ static void an_attempt_that_is_over_is_probed_from_the_end_of_the_log(void **unu
 
 /* etcd-io/raft #110: with the acknowledgement of the snapshot, not with the driver's word that it
  * is over. */
-static void
-a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over(void **unused)
+static void a_member_whose_log_reaches_the_leaders_gets_entries_during_its_snapshot(void **unused)
 {
 	(void)unused;
 	struct net *n = three_needs_a_snapshot();
@@ -716,7 +715,7 @@ int main(void)
 		cmocka_unit_test(an_attempt_that_failed_is_followed_by_another),
 		cmocka_unit_test(an_attempt_that_is_over_is_probed_from_the_end_of_the_log),
 		cmocka_unit_test(
-			a_member_whose_log_reaches_the_leaders_is_sent_entries_before_its_snapshot_is_over),
+			a_member_whose_log_reaches_the_leaders_gets_entries_during_its_snapshot),
 		cmocka_unit_test(
 			one_that_falls_behind_again_waits_for_the_end_of_the_first_attempt),
 		cmocka_unit_test(a_snapshot_that_is_too_old_by_now_is_followed_by_another),

@@ -442,6 +442,16 @@ static void a_client_without_it_or_with_another_is_refused_and_counted(void **st
 	assert_int_equal(refused(n), 2);
 }
 
+static void assert_written_once(struct node *n, const char *key)
+{
+	const struct rpc_request get = {.type = REQUEST_GET, .key = span_of(key)};
+	struct client_call call;
+
+	assert_int_equal(ask(n, n->tcp, n->ours, &get, &call), 0);
+	assert_int_equal(call.response.kvs[0].version, 1);
+	client_call_done(&call);
+}
+
 /* A recorded request, sent again by somebody without the secret, over the same connection and over
  * another. */
 static void a_replayed_write_is_not_applied_again(void **state)
@@ -453,8 +463,8 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	struct store_status status;
 	node_open(n, n->ours);
 	snprintf(url, sizeof(url), "tcp://%s", n->tcp);
-	struct channel *c = channel_open(url, n->ours, &error),
-		       *attacker = channel_open(url, NULL, &error);
+	struct channel *c = channel_open(url, n->ours, &error);
+	struct channel *attacker = channel_open(url, NULL, &error);
 	assert_true(c && attacker);
 	request_encode(&request, &(struct rpc_request){.type = REQUEST_PUT,
 						       .key = span_of("k"),
@@ -498,13 +508,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	assert_true(sealed_is(got));
 	channel_message_free(message);
 	channel_close(attacker);
-	struct client_call call;
-	assert_int_equal(ask(n, n->tcp, n->ours,
-			     &(struct rpc_request){.type = REQUEST_GET, .key = span_of("k")},
-			     &call),
-			 0);
-	assert_int_equal(call.response.kvs[0].version, 1);
-	client_call_done(&call);
+	assert_written_once(n, "k");
 	writer_free(&request);
 	writer_free(&recorded);
 }

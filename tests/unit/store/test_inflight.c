@@ -242,8 +242,7 @@ static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_an
 	end_all(p);
 }
 
-static void
-an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted(void **state)
+static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void **state)
 {
 	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *late = new_op(), *cancelled = new_write();
@@ -489,8 +488,7 @@ int main(void)
 		cmocka_unit_test(reads_are_released_in_order_of_ticket_and_index),
 		cmocka_unit_test(
 			an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway),
-		cmocka_unit_test(
-			an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted),
+		cmocka_unit_test(a_late_operation_times_out_and_a_cancelled_one_is_interrupted),
 		cmocka_unit_test(the_heir_of_a_write_that_timed_out_waits_for_the_same_command),
 		cmocka_unit_test(a_write_that_was_never_sent_has_no_heir),
 		cmocka_unit_test(a_held_write_keeps_the_floor_and_goes_when_released),

@@ -854,8 +854,7 @@ static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge
 	return given;
 }
 
-static void
-a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated(void **state)
+static void a_repeated_request_does_not_carry_out_its_change_again(void **state)
 {
 	(void)state;
 	struct world *w = new_leader();
@@ -1054,8 +1053,7 @@ int main(void)
 		cmocka_unit_test(added_nodes_that_know_only_each_other_begin_no_cluster),
 		cmocka_unit_test(a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster),
 		cmocka_unit_test(a_member_that_answers_keeps_its_place),
-		cmocka_unit_test(
-			a_change_that_was_asked_for_is_not_carried_out_again_when_the_request_is_repeated),
+		cmocka_unit_test(a_repeated_request_does_not_carry_out_its_change_again),
 		cmocka_unit_test(a_member_is_linked_until_its_removal_is_committed),
 		cmocka_unit_test(
 			who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_old_one),

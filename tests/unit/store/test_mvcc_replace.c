@@ -278,8 +278,7 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 
 /* What stood at the floor under the key that it has now is of the same revision, but of the other
  * file. */
-static void
-an_open_file_whose_version_is_gone_is_not_taken_for_one_that_it_changed_places_with(void **state)
+static void an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner(void **state)
 {
 	struct pair *p = *state;
 	const char *keys[2] = {"a", "b"};
@@ -415,7 +414,7 @@ int main(void)
 		story(after_it_everything_is_as_in_the_snapshot_and_goes_on),
 		story(what_was_buffered_and_not_committed_is_gone_with_the_old_store),
 		story(an_open_file_is_read_on_if_the_snapshot_has_its_version_and_else_is_stale),
-		story(an_open_file_whose_version_is_gone_is_not_taken_for_one_that_it_changed_places_with),
+		story(an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner),
 		story(an_open_file_is_read_on_if_it_has_another_name_since),
 		story(readers_never_see_a_mixture),
 	};
