@@ -279,7 +279,7 @@ install: all
 	install -D -m 644 -t $(DESTDIR)$(ZSHDIR) cmd/packaging/completion/_*
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs README.md
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs docs/*.*
-	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/internals docs/internals/*
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/doc/tallyfs/docs/design docs/design/*
 
 # In a copy: dpkg-buildpackage cleans the tree that it builds in, and writes beside it.
 deb:

@@ -1,4 +1,4 @@
-"""Runs each block of commands in docs/operations.md as it is written, and checks what comes of it. See docs/internals/tests.md."""
+"""Runs each block of commands in docs/operations.md as it is written, and checks what comes of it. See tests/README.md."""
 import argparse
 import re
 import shutil
