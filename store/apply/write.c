@@ -188,6 +188,15 @@ static int write_find_published(struct plan *p, const struct command *c)
 	return err < 0 ? err : regular_only(&p->target->record);
 }
 
+/* The save has no data, and another node has ended its WRITE_MARK because the holder was silent. A
+ * save that was made since must not be emptied. */
+static bool write_is_overtaken(const struct plan *p, const struct command *c,
+			       const struct change *at)
+{
+	return c->write_flags & WRITE_AS_HELD && !p->hold.entry && !at->created &&
+	       at->record.rewritten > c->base;
+}
+
 int apply_write(struct plan *p, const struct command *c)
 {
 	struct edit e = {.truncate_to = c->truncate_to,
@@ -207,7 +216,11 @@ int apply_write(struct plan *p, const struct command *c)
 		return err;
 	uint32_t set = attributes_left(c, at);
 	p->merged = c->base != 0 && !at->created && at->record.modified.main != c->base;
-	if (p->merged && c->truncate_to != COMMAND_NO_TRUNCATE)
+	if (write_is_overtaken(p, c, at)) {
+		e.truncate_to = COMMAND_NO_TRUNCATE;
+		p->merged = true;
+	}
+	if (p->merged && e.truncate_to != COMMAND_NO_TRUNCATE)
 		e.kept = appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;

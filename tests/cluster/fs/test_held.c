@@ -282,6 +282,21 @@ static void a_held_save_that_timed_out_does_not_land_late(void **state)
 	shell("grep -q ^newer $b/f");
 }
 
+static void a_late_empty_save_undoes_nothing(void **state)
+{
+	(void)state;
+	c = cluster_up(3, "timeout=3s,publish_idle=0");
+	assert_int_equal(file_write(at(0, "f"), "old"), 0);
+	int fd = begin_save(0, "f", "");
+	assert_int_equal(close(dup(fd)), 0);
+	node_stop(c, 0);
+	assert_true(wait_until(saves_newer, NULL, CLUSTER_WAIT_MS));
+	node_continue(c, 0);
+	assert_int_equal(close(fd), 0);
+	assert_true(wait_until(appends_line, NULL, CLUSTER_WAIT_MS));
+	shell("grep -q ^newer $b/f");
+}
+
 static void a_held_save_keeps_its_room(void **state)
 {
 	static char part[900001];
@@ -331,6 +346,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_held_save_does_not_outlive_its_lock, cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_that_timed_out_does_not_land_late,
 					  cluster_teardown),
+		cmocka_unit_test_teardown(a_late_empty_save_undoes_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_keeps_its_room, cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
