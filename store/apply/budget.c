@@ -65,6 +65,16 @@ static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
 				 b->shared, growth);
 }
 
+/* A hold has reserved its growth. It needs more if the file has shrunk or got links since. */
+static bool room_for_held(struct plan *p, const struct command *c)
+{
+	struct mvcc_stats stats;
+	if (c->uid == 0 || p->cost.growth <= (int64_t)p->hold.entry->growth)
+		return true;
+	mvcc_stats(p->m, &stats);
+	return room_for_growth(p, command_payer(c), stats.live_bytes);
+}
+
 static uint64_t room_for_accounts(const struct command_budget *b, uint64_t live)
 {
 	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
@@ -93,7 +103,7 @@ int plan_room(struct plan *p, const struct command *c)
 		return 0;
 	plan_each_change(p, plan_cost_change);
 	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
-		return 0;
+		return room_for_held(p, c) ? 0 : -ENOSPC;
 	if (room_only_deletes(p)) {
 		/* Nobody could end a lease in smaller steps. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;

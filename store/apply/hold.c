@@ -2,7 +2,7 @@
  *
  * A WRITE with WRITE_HOLD is planned like any other, so it fails where its publication would. Then
  * the plan is dropped, and the command is stored. The room that it needs counts as used from then
- * on, so the publication of what is held is never refused for room. */
+ * on, so its publication is refused for room only if it needs more by then. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
 #include "store/state/user_share.h"

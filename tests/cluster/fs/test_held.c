@@ -312,6 +312,18 @@ static void a_held_save_keeps_its_room(void **state)
 	assert_true(has_large(at(1, "f"), part));
 }
 
+/* Each hold needs no room when it is stored. Then another machine empties its file. */
+static void held_saves_do_not_take_a_user_beyond_the_share(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s,allow_other,publish_idle=0,quota=64M");
+	assert_int_equal(chmod(c->dir, 0755), 0);
+	shell("mkdir -m 777 $a/t; " AS_USER "bash -ec 'for i in {1..6}; do truncate -s 8M $1/$i; "
+	      "exec {fd}<>$0/$i; : >&$fd; dd of=/dev/null skip=8388607 count=0 bs=1 <&$fd; "
+	      "echo >&$fd; truncate -s 0 $1/$i; done' $a/t $b/t; test $(cat $b/t/* | wc -c) -le "
+	      "33554432");
+}
+
 static void a_plain_save_is_one_log_entry(void **state)
 {
 	(void)state;
@@ -348,6 +360,8 @@ int main(void)
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_late_empty_save_undoes_nothing, cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_keeps_its_room, cluster_teardown),
+		cmocka_unit_test_teardown(held_saves_do_not_take_a_user_beyond_the_share,
+					  cluster_teardown),
 		cmocka_unit_test_teardown(a_plain_save_is_one_log_entry, cluster_teardown),
 	};
 
