@@ -384,9 +384,15 @@ void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns)
  * reach the log is applied, so the heir learns the outcome. */
 static void withdraw(struct pending *p, struct store_op *op)
 {
-	const struct command nothing = {.type = PENDING_WITHDRAWAL,
-					.truncate_to = COMMAND_NO_TRUNCATE,
-					.reservation = UINT64_MAX};
+	struct command original;
+	struct command nothing = {.type = PENDING_WITHDRAWAL,
+				  .truncate_to = COMMAND_NO_TRUNCATE,
+				  .reservation = UINT64_MAX};
+	/* The applier knows a caller's command by its clock, whichever of the two is applied. */
+	if (command_decode((struct span){op->bytes.data, op->bytes.size}, &original) == 0) {
+		nothing.clock_ns = original.clock_ns;
+		command_done(&original);
+	}
 	writer_free(&op->bytes);
 	command_encode(&op->bytes, &nothing);
 	stamp(p, op);

@@ -8,6 +8,7 @@
 
 static enum boots_verdict verdict;
 static int answer;
+static bool withdraws; /* The caller's command has expired before the entry is applied. */
 
 static void on_went_back(void *ctx, enum boots_verdict found)
 {
@@ -32,6 +33,12 @@ static void on_done(struct store_op *op)
 	writer_free(&op->result.reply);
 }
 
+static bool on_send(void *ctx, struct span command, int64_t expires_ns)
+{
+	(void)ctx, (void)command, (void)expires_ns;
+	return true;
+}
+
 /* A caller waits for sequence 1 of EPOCH, while the log has a command with these values. */
 static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence,
 				  int64_t clock_ns)
@@ -52,6 +59,13 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);
 	pending_add_write(p, &op, 0);
+	if (withdraws) {
+		op.deadline_ns = INT64_MAX;
+		pending_expire(p, &op, 0);
+		pending_send(p, 2 * SECOND, on_send, NULL);
+		assert_true(op.withdrawn);
+		withdraws = false;
+	}
 
 	c.id = (struct command_id){ORIGIN, epoch, sequence, 1};
 	c.clock_ns = clock_ns;
@@ -71,6 +85,14 @@ static void the_own_command_answers_its_caller(void **state)
 	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
 	assert_int_equal(answer, 0);
 	assert_int_equal(verdict, BOOTS_OK);
+}
+
+static void a_command_that_lands_before_its_withdrawal_is_no_rollback(void **state)
+{
+	withdraws = true;
+	apply_beside_a_caller(*state, EPOCH, 1, CLOCK_NS);
+	assert_int_equal(verdict, BOOTS_OK);
+	assert_int_equal(answer, 0);
 }
 
 static void a_command_of_an_earlier_boot_means_nothing(void **state)
@@ -106,6 +128,7 @@ int main(void)
 #define STORY(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 	const struct CMUnitTest tests[] = {
 		STORY(the_own_command_answers_its_caller),
+		STORY(a_command_that_lands_before_its_withdrawal_is_no_rollback),
 		STORY(a_command_of_an_earlier_boot_means_nothing),
 		STORY(a_command_of_another_boot_with_this_count_shows_a_rollback),
 		STORY(another_command_with_the_callers_sequence_is_no_answer),
