@@ -215,9 +215,15 @@ static bool again(const struct request *rq, int error)
 
 static void release_submit(struct request *rq);
 
+/* A mount that ends gives back its session, and all locks with it. */
+static bool release_again(const struct request *rq, int error)
+{
+	return again(rq, error) && !rq->fs->ending;
+}
+
 static void released(struct request *rq, int error)
 {
-	if (again(rq, error)) {
+	if (release_again(rq, error)) {
 		release_submit(rq);
 		return;
 	}
@@ -248,7 +254,7 @@ static void cancelled(struct request *rq, int error)
 	rq->ask->rq = NULL;
 	if (caller)
 		finish(caller, held ? 0 : error && !is_unanswered(error) ? -EIO : -EINTR);
-	if (again(rq, error))
+	if (release_again(rq, error))
 		cancel_submit(rq);
 	else if (held && !caller && !rq->ask->had)
 		release_submit(rq);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -66,6 +67,24 @@ static void calls_fail_at_once_on_a_new_node_whose_cluster_never_began(void **st
 	node_spawn(c, 1);
 	node_start(c, 0);
 	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
+}
+
+static void an_unanswered_unlock_does_not_delay_the_stop(void **state)
+{
+	(void)state;
+	struct cluster *c = cluster_up(3, "timeout=3s,lock_ttl=120s");
+	int fd = open(file_on(c, 0), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+	assert_int_equal(fsync(fd), 0);
+	assert_int_equal(flock(fd, LOCK_EX), 0);
+	node_kill(c, 1);
+	node_kill(c, 2);
+	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
+	assert_int_equal(flock(fd, LOCK_UN), -1);
+	close(fd);
+
+	double begin = now_seconds();
+	assert_int_equal(node_end(c, 0), 0);
+	assert_true(now_seconds() - begin < 3);
 }
 
 #define LATE_OPTIONS "timeout=1s,publish_idle=100ms"
@@ -298,6 +317,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		STORY(calls_fail_at_once_when_the_majority_was_silent_for_the_timeout),
 		STORY(calls_fail_at_once_on_a_new_node_whose_cluster_never_began),
+		STORY(an_unanswered_unlock_does_not_delay_the_stop),
 		STORY(a_save_that_timed_out_does_not_land_later),
 		STORY(a_save_that_timed_out_is_not_repeated_in_the_background),
 		STORY(a_change_in_the_log_of_a_lonely_leader_does_not_land_later),
