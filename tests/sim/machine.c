@@ -178,6 +178,7 @@ static void *daemon_main(void *arg)
 	while (!m->stopping)
 		fiber_wait(&m->stop_wanted, NEVER);
 	clients_await_end(m);
+	store_on_hold_question(s, NULL, NULL);
 	m->store = NULL;
 	store_close(s);
 	machine_die(m, DEATH_KILL);
