@@ -1,3 +1,4 @@
+/* datadir.c: renames and removes the directories of log and store, safely across crashes. */
 #include "store/datadir.h"
 
 #include "base/dir_sync.h"
@@ -81,7 +82,7 @@ int folders_set_aside(const char *data)
 	return rc;
 }
 
-/* After a crash in between, folders_settle sets the store aside again. */
+/* After a crash between the two renames, folders_settle sets the store aside again. */
 int folders_put_back(const char *data)
 {
 	if (!exists(data, FOLDER_STORE_ASIDE))

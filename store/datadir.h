@@ -1,19 +1,20 @@
-/* datadir.h: the store's folders under DATA. Private to store/.
+/* datadir.h: the directories inside a node's data directory (DATA). Private to store/.
  *
- *	store      the store
- *	store.new  a snapshot that is being received, or is whole and waits for its turn
- *	store.old  what a snapshot has replaced, until it is removed
- *	wal        the log
- *	wal.damaged, store.damaged   what could not be read, until the node has a new place in its cluster
+ *   store          the LMDB store
+ *   store.new      a snapshot that is being received, or waits to be installed
+ *   store.old      the store that a snapshot has replaced, until it is removed
+ *   wal            the Raft log
+ *   store.damaged  an unreadable store, set aside until the node has rejoined its cluster
+ *   wal.damaged    the log that was set aside with that store
  *
- * The switch is two renames. A crash between them leaves no `store`: the next start makes the
- * second one. The same goes for setting log and store aside. */
+ * Installing a snapshot takes two renames, and so does setting log and store aside. After a
+ * crash between the renames, the next start completes the second one. */
 #ifndef TALLY_STORE_DATADIR_H
 #define TALLY_STORE_DATADIR_H
 
 #include <stddef.h>
 
-/* The name of a store's folder: FOLDER_STORE and so on below DATA. */
+/* The names of the directories inside DATA. */
 #define FOLDER_STORE "store"
 #define FOLDER_NEW "store.new"
 #define FOLDER_OLD "store.old"
@@ -23,23 +24,21 @@
 #define FOLDER_PATH_BYTES 4200
 void folder_path(const char *data, const char *folder, char path[FOLDER_PATH_BYTES]);
 
-/* Removes a folder and the files in it. Best effort: what cannot be removed stays. */
+/* Removes a directory inside DATA, with its files. Errors are ignored. */
 void folder_remove(const char *data, const char *folder);
 
-/* Makes store.new the store, durably. Both may be open. */
+/* Durably renames store to store.old, and store.new to store. Both stores may be open. */
 int folders_switch(const char *data);
 /* Removes store.old. */
 int folders_drop_old(const char *data);
-/* The log or the store cannot be read: both give way, durably, so that this node has lost its data.
- * What was aside before is removed. */
+/* Durably renames log and store to *.damaged, and removes older directories of those names. The
+ * node then counts as having lost its data. */
 int folders_set_aside(const char *data);
-/* What is aside takes its place again, durably. For a node without a log, whose store is thus
- * empty. */
+/* Durably renames the *.damaged directories back. The node must have no log and an empty store. */
 int folders_put_back(const char *data);
-/* Removes what is aside. */
+/* Removes wal.damaged and store.damaged. */
 void folders_drop_aside(const char *data);
-/* At the start: ends a switch that was interrupted, or a setting aside, and removes what a switch
- * has replaced. */
+/* Completes the renames that a crash has interrupted, and removes store.old. Call it at startup. */
 int folders_settle(const char *data);
 
 #endif

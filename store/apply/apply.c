@@ -1,3 +1,4 @@
+/* apply.c: takes one log entry through decoding, deduplication, planning and commit. */
 #include "raft/raft.h"
 #include "store/apply/apply.h"
 #include "store/apply/commands.h"
@@ -13,16 +14,18 @@ struct apply {
 	struct mvcc *m;
 	struct sessions sessions;
 	struct reservations reservations;
-	struct leases *own_leases; /* unless others look at them too */
-	struct locks *own_locks;   /* likewise */
+	struct leases *own_leases; /* The private lease table, or NULL after apply_share_leases. */
+	struct locks *own_locks; /* The private lock table, or NULL after apply_share_locks. */
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;
-	_Atomic uint64_t written; /* ledger.written, once readers see what it counts */
+	/* A copy of ledger.written for other threads, updated once the revision is visible. */
+	_Atomic uint64_t written;
 	struct plan plan;
 	struct writer session_bytes;
 	struct writer author_bytes;
-	/* as applied, without its context; empty in a store from before it was kept */
+	/* The last applied Raft configuration, without its context. It is empty until a
+	 * configuration entry has been applied. */
 	struct raft_members members;
 };
 
@@ -192,19 +195,23 @@ int apply_share_locks(struct apply *a, struct locks *l)
 	return 0;
 }
 
-/* One decoded command on its way through. */
+/* The state of one decoded command while it is being applied. */
 struct step {
 	struct apply *a;
 	const struct command *c;
-	const struct command *planned; /* `c`, or the held WRITE that `c` publishes */
+	/* The command to plan: `c` itself, or the held WRITE that `c` publishes. */
+	const struct command *planned;
 	struct session *session;
 	bool fresh;
-	bool moved; /* the session's floor or epoch did */
+	/* True if the low-water mark or the epoch of the issuing node's dedup window has
+	 * advanced. */
+	bool moved;
 	int error;
 };
 
-/* A stage below the floor would never be dropped; one beyond the window belongs to no operation,
- * and neither do more chunks than that has places. */
+/* Rejects a chunk of a large write whose operation number is outside the dedup window. Such a
+ * chunk would never be dropped, or belongs to no operation. The size of the window also limits
+ * the chunk number. */
 static int check_stage(const struct session *s, const struct command *c)
 {
 	return c->stage < s->floor || c->stage - s->floor >= COMMAND_WINDOW ||
@@ -255,7 +262,7 @@ static void keep_stage(struct step *s)
 		s->session->stages_end = id.number + 1;
 }
 
-/* Drops the stages of operations that are over. */
+/* Drops the stored chunks of large writes whose operations have finished. */
 static void drop_stages(struct step *s)
 {
 	struct session *session = s->session;
@@ -264,7 +271,8 @@ static void drop_stages(struct step *s)
 	session->stages = session->floor < session->stages_end;
 }
 
-/* Inode numbers change hands: some are given, or one is used. */
+/* Updates the issuing node's preallocated inode numbers: marks one as used, or allocates a
+ * batch. */
 static void commit_numbers(struct step *s)
 {
 	struct plan *p = &s->a->plan;
@@ -338,7 +346,7 @@ static void fill(const struct step *s, struct apply_outcome *out)
 	}
 }
 
-/* Checks the command, then applies it; false if the disk failed before anything was put. */
+/* Plans and commits the command. Returns false if the disk failed before anything was stored. */
 static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply_outcome *out)
 {
 	struct plan *p = &s->a->plan;
@@ -358,7 +366,7 @@ static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply
 	return true;
 }
 
-/* An entry that changes nothing. */
+/* Advances the applied index over an entry that changes nothing. */
 static void pass(struct apply *a, uint64_t index, uint64_t term, struct apply_outcome *out)
 {
 	mvcc_begin(a->m, index, term);
@@ -385,7 +393,8 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	return true;
 }
 
-/* A copy of a command that is applied after its origin's session went could be applied twice. */
+/* Returns true if the issuing node is not a member. Such a node has no dedup window, so its
+ * command could be applied twice. */
 static bool is_strangers(const struct apply *a, const struct command *c)
 {
 	return a->members.voters_count > 0 && c->type != 0 &&

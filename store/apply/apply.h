@@ -1,9 +1,10 @@
-/* apply.h: the deterministic state machine: (store, command) -> (store, result), the same on every
- * node.
+/* apply.h: the deterministic state machine, which applies log entries to the store.
  *
- * It validates inside apply, never before (etcd #18667), reads no clock and no configuration, and
- * makes at most one revision. Its rules for errors are those of the system calls behind the
- * commands. One thread (apply) owns a struct apply. */
+ * Apply validates each command itself, and never relies on an earlier check (etcd #18667). It
+ * reads no clock and no options, so all nodes get the same result. A command makes at most one
+ * revision. Its errors are those of the system call that it stands for.
+ *
+ * The apply thread owns struct apply. Other threads may call only the functions that say so. */
 #ifndef TALLY_STORE_APPLY_APPLY_H
 #define TALLY_STORE_APPLY_APPLY_H
 
@@ -15,52 +16,52 @@
 struct apply;
 
 struct apply_outcome {
-	/* false: applied before, or of an older boot of its origin; the result means nothing */
+	/* False if the command is a duplicate, or is from an older boot of its node. The result
+	 * is then meaningless. */
 	bool fresh;
-	/* The command conflicts with a held save, and was skipped. Its origin is to settle the
-	 * holds, and to send it again. `own_hold` is the number of the hold that it names, or 0. */
+	/* True if the command was skipped because it conflicts with a held save. The issuing
+	 * node must settle the held saves, and send the command again. `own_hold` is the number
+	 * of the held save that the command names, or 0. */
 	bool blocked;
 	uint64_t own_hold;
 	struct command_id id;
-	int64_t clock_ns; /* The command's issuer read this time on its clock. */
-	/* enum command_type; 0 if the bytes are no command (result.error is -EBADMSG then, and id
-	 * what could be read of it) */
+	int64_t clock_ns; /* The time on the issuing node's clock when it issued the command. */
+	/* The enum command_type, or 0 if the entry can't be decoded. In that case result.error
+	 * is -EBADMSG, and `id` has the fields that could be read. */
 	uint8_t type;
-	/* This node's own disk failed or is corrupt, which other nodes do not share: this entry was
-	 * not applied, mvcc_applied stays where it was, and so it goes for all entries from now on.
-	 * result.error is -EIO. */
+	/* True if this node's disk has failed or is corrupt. Neither this entry nor any later
+	 * entry is applied, and mvcc_applied does not advance. result.error is -EIO. */
 	bool stopped;
-	struct command_result result; /* its reply is the caller's to free */
+	struct command_result result; /* The caller frees result.reply. */
 };
 
-/* Loads the sessions, the reservations, the drafts, the leases and the locks from the store. */
+/* Creates the state machine, and loads its replicated tables from the store. */
 int apply_open(struct mvcc *m, struct apply **out);
 void apply_close(struct apply *a);
-/* Another store has taken the place of the one that it works on (mvcc_replace): what it keeps of it
- * is read anew. On an error nothing is applied any more. */
+/* Reloads the replicated tables after mvcc_replace has installed a snapshot. After an error, no
+ * further entry is applied. */
 int apply_reload(struct apply *a);
-/* Was this operation applied, or given up by its origin? */
+/* Returns true if the operation was applied, or if its issuing node has abandoned it. */
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence);
-/* The drafts as applied. The cache lives as long as `a`. Any thread. */
+/* Returns the cache of drafts, which lives as long as `a`. Any thread may call this. */
 struct draft_cache *apply_drafts(struct apply *a);
-/* The held saves as applied. The table lives as long as `a`. Any thread. */
+/* Returns the table of held saves, which lives as long as `a`. Any thread may call this. */
 struct hold_table *apply_holds(struct apply *a);
-/* The bytes that all commands have stored so far (ledger.h). Any thread. */
+/* Returns the total bytes that commands have ever stored (ledger.h). Any thread may call this. */
 uint64_t apply_written(struct apply *a);
-/* From now on the leases are kept in `l`, which is the caller's, outlives `a` and is for other
- * threads to look at: what it holds is forgotten, and read from the store. Errors as of
+/* Makes apply use the caller's lease table `l`, so that other threads can read the leases. The
+ * table is cleared and loaded from the store, and must outlive `a`. Errors are those of
  * apply_open. */
 int apply_share_leases(struct apply *a, struct leases *l);
-/* The same for the locks. */
+/* Makes apply use the caller's lock table `l`, under the same rules as apply_share_leases. */
 int apply_share_locks(struct apply *a, struct locks *l);
-/* Applies log entry (index, term) that holds a configuration, encoded: it is kept as the meta
- * APPLY_MEMBERS, and what is remembered of operations of nodes that are no members any more goes.
- * From then on their commands change nothing. False: the disk failed, as `stopped` above. */
+/* Applies a log entry that holds an encoded Raft configuration, and stores the configuration
+ * under the metadata key APPLY_MEMBERS. Removed members lose their dedup windows, and their
+ * later commands are ignored. Returns false if the disk has failed (see apply_outcome.stopped). */
 bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span members);
 #define APPLY_MEMBERS "members"
-/* Applies log entry (index, term). `command` is empty for an entry without one (a new leader's
- * first): only the applied index moves. Bytes that do not decode change nothing but the applied
- * index (every node sees the same bytes). */
+/* Applies the log entry (index, term). An empty `command`, such as a new leader's first entry,
+ * only advances the applied index. So does a command that can't be decoded, on every node alike. */
 void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span command,
 		 struct apply_outcome *out);
 

@@ -1,4 +1,4 @@
-/* attr.c: modes, owners, times, sizes and user attributes. */
+/* attr.c: plans changes of mode, owner, times, size and extended attributes. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
 #include "store/command/acl.h"
@@ -20,7 +20,7 @@ static void set_owner(const struct command *c, uint32_t mask, struct record *r)
 		r->uid = c->set_uid;
 	if (mask & SET_GID)
 		r->gid = c->set_gid;
-	/* Root is treated like others, as on Linux's own file systems. */
+	/* A chown clears the set-ID bits even for root, as on Linux's local file systems. */
 	if (!S_ISDIR(r->mode))
 		attr_drop_privileges(c, r);
 }
@@ -74,7 +74,7 @@ int apply_setattr(struct plan *p, const struct command *c)
 	if (c->set_mask == 0)
 		attr_drop_privileges(c, &at->record);
 	at->attributes = !resized;
-	/* truncate(2) sets the times even where it leaves the size. */
+	/* truncate(2) updates the times even if the size stays the same. */
 	if (c->set_mask & SET_SIZE)
 		content_changed(c, &at->record);
 	attr_set(p, c, c->set_mask, at);
@@ -116,8 +116,8 @@ int apply_setxattr(struct plan *p, const struct command *c)
 	err = acl ? set_acl(c, at, &xattrs)
 		  : xattrs_set(at->record.xattrs, c->key2, c->value, c->xattr_flags, &xattrs);
 	p->target = at;
-	/* Editors set the ACL of each file that they save, and it mostly says what the mode
-	 * does. */
+	/* Editors set the ACL of each file that they save. An ACL that changes nothing makes no
+	 * revision. */
 	bool same = acl && mode == at->record.mode &&
 		    span_equal((struct span){xattrs.data, xattrs.size}, at->record.xattrs);
 	if (err == 0 && !same)
@@ -137,7 +137,7 @@ int apply_removexattr(struct plan *p, const struct command *c)
 	if (err == 0)
 		put_xattrs(p, at, &xattrs);
 	writer_free(&xattrs);
-	/* To remove an ACL that is not there is no error, as on other file systems. */
+	/* Removing an ACL that does not exist succeeds, as on other file systems. */
 	p->target = at;
 	return err == -ENODATA && acl_is_name(c->key2) ? 0 : err;
 }

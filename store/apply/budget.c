@@ -1,7 +1,8 @@
-/* budget.c: refuses a plan that costs more than the budget of its command.
+/* budget.c: refuses a plan that needs more space than the limits (the budget) in its command
+ * allow.
  *
- * The decision depends on the command, the index and the ledger alone, so all nodes decide alike.
- * docs/internals/room.md has the rules and their reasons. */
+ * The decision depends only on the command, the index and the ledger, so all nodes decide alike.
+ * docs/design/quota.md has the rules and their reasons. */
 #include "store/apply/plan.h"
 #include "store/state/draft.h"
 #include "store/state/user_share.h"
@@ -9,9 +10,10 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* A deletion may store this much more than the names that it frees: a few hard links. */
+/* A deletion may store this many bytes more than it frees, which is enough to update a few hard
+ * links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
-/* However much live data there is, the accounts may share this part of the capacity. */
+/* The users' history accounts always get at least capacity / HISTORY_PART_MIN bytes to share. */
 #define HISTORY_PART_MIN 16u
 
 static uint64_t room_stored(const struct plan_cost *cost)
@@ -19,23 +21,23 @@ static uint64_t room_stored(const struct plan_cost *cost)
 	return cost->records + cost->blocks + cost->holes;
 }
 
-/* What it will take to delete the keys that the plan adds. */
+/* Returns the space for the tombstones that will one day delete the keys that the plan adds. */
 static uint64_t room_tombstones(const struct plan_cost *cost)
 {
 	return (uint64_t)MAX(cost->tombstones, 0);
 }
 
-/* What the plan turns into history. Nothing refuses the deletion of a new key, so the tombstone and
- * the touch of its directory are charged in advance. */
+/* Returns the bytes that the plan turns into history. A deletion is never refused, so a new key
+ * pays in advance for its tombstone and for the update of its directory. */
 static uint64_t room_history_made(const struct plan_cost *cost)
 {
 	int64_t made = (int64_t)room_stored(cost) - cost->growth;
 	return (uint64_t)MAX(made, 0) + 2 * room_tombstones(cost);
 }
 
-/* Deleting is how one makes room, so it needs none. The disks keep room for all tombstones.
- * Emptying a file counts as deleting. Cutting it shorter does not, as that can be done many
- * times. */
+/* Returns true if the plan only frees space, and so needs no budget. The disks reserve space for
+ * all tombstones. Emptying a file counts as deleting. A partial truncation does not, because it
+ * can be repeated many times. */
 static bool room_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
@@ -95,7 +97,8 @@ int plan_room(struct plan *p, const struct command *c)
 	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
 		return 0;
 	if (room_only_deletes(p)) {
-		/* Nobody could end a lease in smaller steps. */
+		/* The end of a lease can't be split into smaller commands, so it has no size
+		 * limit. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
 	}

@@ -1,7 +1,7 @@
-/* commands.h: the commands, each checked and planned. Private to store/apply*.c.
+/* commands.h: one planning function for each type of command. Private to store/apply/.
  *
- * Each returns 0 or a negative errno, and has changed nothing but the plan, which is to be dropped
- * on failure. */
+ * Each function validates its command, and records the effects in the plan. It returns 0 or a
+ * negative errno, and changes nothing but the plan. After an error, the caller drops the plan. */
 #ifndef TALLY_STORE_APPLY_COMMANDS_H
 #define TALLY_STORE_APPLY_COMMANDS_H
 
@@ -34,44 +34,46 @@ int apply_lock(struct plan *p, const struct command *c);
 int apply_unlock(struct plan *p, const struct command *c);
 int apply_lock_cancel(struct plan *p, const struct command *c);
 
-/* Are the parents of the command's keys the directories that it names? -ESTALE if not. Asked before
- * any command is looked at. */
+/* Returns -ESTALE unless the parent directories of the command's keys have the inode numbers
+ * that the command expects. This is the first check of every command. */
 int name_check_dirs(struct plan *p, const struct command *c);
-/* Has the caller the rights that the command needs? -EACCES or -EPERM; -ESTALE if that depends on
- * groups which the command does not name, or for a WRITE -EAGAIN.
- * Asked after name_check_dirs. */
+/* Checks the permissions of the command's caller, after name_check_dirs. Returns 0, -EACCES or
+ * -EPERM. If the answer depends on groups that the command does not list, returns -ESTALE, or
+ * -EAGAIN for a WRITE. */
 int rights_check(struct plan *p, const struct command *c);
-/* May the caller act as the record's owner? */
+/* Returns true if the command's caller may act as the owner of the file `r`. */
 bool rights_may_own(const struct command *c, const struct record *r);
-/* May the caller set set-group-ID for the record's group? */
+/* Returns true if the command's caller may set the set-group-ID bit of the file `r`. */
 bool rights_may_setgid(const struct command *c, const struct record *r);
-/* The new file of a WRITE, `made`, is to merge into the file `at`, which has taken its name. That
- * file may get a narrower mode. -EEXIST if the two may not merge; -EISDIR; -EAGAIN as above. */
+/* Checks whether a WRITE's new file `made` may merge into the file `at`, which took the name
+ * first. The existing file may get a narrower mode. Returns -EEXIST if the merge is unsafe,
+ * -EISDIR, or -EAGAIN if the command must list the caller's groups. */
 int merge_plan(struct plan *p, const struct command *c, struct change *at,
 	       const struct record *made);
-/* Does a WRITE find its file by number, wherever that is, and not by key? */
+/* Returns true if the WRITE identifies its file by inode number, not by key. */
 bool write_by_ino(const struct command *c);
-/* Is c->key free for a new thing: nothing there (-EEXIST), in a directory (-ENOENT, -ENOTDIR), and
- * not reserved by another (-EEXIST)? Gives its place and that of its directory. */
+/* Checks that c->key can be created, and returns the changes of the key and its parent. Returns
+ * -EEXIST if the key exists or another caller has reserved it. Returns -ENOENT or -ENOTDIR for a
+ * bad parent. */
 int name_free(struct plan *p, const struct command *c, struct change **parent, struct change **at);
-/* May who asks take this name out of its directory? With the sticky bit on that one, names are for
- * their files' owners, the directory's and root: -EPERM. */
+/* Enforces the sticky bit of `parent`. Returns -EPERM unless the caller is root, or owns the
+ * file or the directory. */
 int name_removable(const struct command *c, const struct change *parent, const struct change *at);
-/* The key gets this content, borrowed until plan_commit; a key that was not there is made, with the
- * directories above it. It is attached to the lease (-ENOENT if there is none), or with 0 to
- * none. */
+/* Plans to replace the whole content of a key with `value`, which is borrowed until plan_commit.
+ * A missing key is created with its parent directories. The key is attached to `lease`, or
+ * detached if `lease` is 0. Returns -ENOENT for an unknown lease. */
 int put_whole(struct plan *p, const struct command *c, struct span key, struct span value,
 	      uint64_t lease);
-/* Sets the command's attributes that `mask` names, SET_SIZE aside. */
+/* Copies the attributes that `mask` selects from the command to the record, except SET_SIZE. */
 void attr_set(struct plan *p, const struct command *c, uint32_t mask, struct change *at);
-/* Takes away the set-ID bits that a write or a chown by the command's caller ends. */
+/* Clears the set-ID bits that Linux clears when the command's caller writes or chowns the file. */
 void attr_drop_privileges(const struct command *c, struct record *r);
-/* -EISDIR for a directory, -EINVAL for what else has no content. */
+/* Returns 0 for a regular file, -EISDIR for a directory, and -EINVAL for other file types. */
 int regular_only(const struct record *r);
-/* After its content changed: times, and the set-id bits, which do not survive a write by anybody
- * but root. */
+/* Updates a record whose content has changed. Sets the mtime, and clears the set-ID bits unless
+ * the writer is root. */
 void content_changed(const struct command *c, struct record *r);
-/* The chunks of the command's stage, joined in p->staged; -EIO if they are not all there. */
+/* Concatenates the chunks of a large write in p->staged. Returns -EIO if a chunk is missing. */
 int staged_join(struct plan *p, const struct command *c);
 
 #endif

@@ -1,5 +1,5 @@
-/* compact.c: history is given up. The floor rises here, at this entry, on every node; deleting is
- * each node's own affair, later. */
+/* compact.c: raises the compact revision, at the same log entry on every node. Each node deletes
+ * the old history later, at its own pace. */
 #include "store/apply/commands.h"
 #include "store/state/draft.h"
 

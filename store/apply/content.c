@@ -1,3 +1,4 @@
+/* content.c: turns an edit of a file into new inline content or new blocks. */
 #include "store/apply/content.h"
 
 #include <assert.h>
@@ -28,18 +29,21 @@ static uint8_t *zeroed(size_t size)
 	return memory;
 }
 
-/* An edit as it comes out: the old bytes up to `cut`, the ranges, zeros in between and up to
- * `size`. */
+/* The layout of a file after an edit. The old bytes remain up to offset `cut`, and the ranges
+ * are written over them. Zeros fill all gaps up to `size`. */
 struct result {
 	struct plan *p;
 	struct change *at;
-	const struct command_range *ranges; /* the edit's, without the one that is appended */
+	/* The ranges of the edit, except for an appended range. */
+	const struct command_range *ranges;
 	uint32_t ranges_count;
-	struct command_range last[2]; /* behind those: what is kept, what is appended */
-	uint32_t count;               /* of all ranges */
+	/* The ranges that go at the end of the file: the bytes of edit.kept, then the appended
+	 * data. */
+	struct command_range last[2];
+	uint32_t count; /* The total number of ranges in `ranges` and `last`. */
 	uint64_t cut;
 	uint64_t size;
-	bool rewrites; /* it does more than append */
+	bool rewrites; /* True if the edit does more than append. */
 };
 
 static const struct command_range *range_at(const struct result *r, uint32_t i)
@@ -52,7 +56,7 @@ static uint64_t range_end(const struct command_range *range)
 	return range->offset + range->data.size;
 }
 
-/* Reads old bytes [offset, offset + size) that lie below the old size. */
+/* Reads `size` bytes of the file's stored content. They must lie within the old file size. */
 static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t size)
 {
 	while (size > 0) {
@@ -68,7 +72,8 @@ static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t
 	return 0;
 }
 
-/* Lays the part of a range that falls into [start, start + size) over `to`. */
+/* Copies the overlapping part of a range into `to`, which holds file bytes [start, start +
+ * size). */
 static void overlay(const struct command_range *range, uint64_t start, uint8_t *to, size_t size)
 {
 	uint64_t end = min_u64(range_end(range), start + size);
@@ -109,7 +114,7 @@ static size_t block_size(const struct result *r, uint64_t number)
 	return (size_t)min_u64(MVCC_BLOCK_BYTES, r->size - number * MVCC_BLOCK_BYTES);
 }
 
-/* Makes a block writable memory of ours, holding what it is so far. */
+/* Gives a block a private, writable buffer that holds its current content. */
 static int block_own(const struct result *r, uint64_t number)
 {
 	struct block *b = block_at(r, number);
@@ -150,8 +155,9 @@ static int lay_range(const struct result *r, const struct command_range *range)
 	return 0;
 }
 
-/* The blocks that the edit touches: those of the ranges, the one that is cut inside, and the first
- * of an inline file that grows out. */
+/* Allocates content.blocks for all blocks that the edit touches. Besides the ranges, the edit
+ * can touch one old block: a partly truncated block, or block 0 of a file that outgrows its
+ * record. */
 static void blocks_span(const struct result *r, bool old_block, uint64_t old_number)
 {
 	struct content *content = &r->at->content;
@@ -216,7 +222,7 @@ static void add_last(struct result *r, struct span data)
 	r->size += data.size;
 }
 
-/* Where each range lands, and the size that comes of it. */
+/* Computes the offset of each range, and the new size of the file. */
 static int lay_out(struct result *r, const struct edit *e)
 {
 	bool appends = e->append && e->count > 0;
@@ -245,7 +251,7 @@ static int lay_out(struct result *r, const struct edit *e)
 	return r->size > CONTENT_BYTES_MAX ? -EFBIG : 0;
 }
 
-/* Reads what is kept, which lies at the end of the file as it was. */
+/* Reads the bytes at the old end of the file that the edit must preserve (edit.kept). */
 static int keep(struct result *r)
 {
 	struct span *kept = &r->last[0].data;

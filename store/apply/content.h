@@ -1,36 +1,37 @@
-/* content.h: the bytes of a file as a command changes them. Private to store/apply*.c. */
+/* content.h: plans and stores changes to the content of a file. Private to store/apply/. */
 #ifndef TALLY_STORE_APPLY_CONTENT_H
 #define TALLY_STORE_APPLY_CONTENT_H
 
 #include "store/apply/plan.h"
 
-/* The largest file that apply lets be made, whatever max_file= says: it bounds the holes that a cut
- * can make. */
+/* The hard limit on a file's size, whatever max_file= says. It bounds the number of blocks that
+ * one truncation can drop. */
 #define CONTENT_BYTES_MAX (UINT64_C(1) << 40)
 
-/* The most bytes that an edit keeps from a cut: they are in memory meanwhile. */
+/* The limit on edit.kept, because those bytes are in memory while the command is applied. */
 #define CONTENT_KEPT_MAX (64u << 20)
 
-/* First cut, then ranges laid over in order, then zeros, then what is kept, then the last range if
- * it is appended. */
+/* A change to a file's content. The steps are: truncate, write the ranges in order, and extend
+ * with zeros. Then the `kept` bytes and an appended range are added at the end. */
 struct edit {
-	/* so many bytes at the end of the file are not there for the cut, the ranges and the
-	 * zeros */
+	/* The number of bytes at the end of the file that other writers have appended. The edit
+	 * sets these bytes aside, and adds them again at the new end. */
 	uint64_t kept;
 	uint64_t truncate_to;
 	uint64_t extend_to;
-	bool append; /* the last range lands at the end, whatever its offset */
-	const struct command_range *ranges; /* borrowed until plan_commit */
+	/* If true, the last range is appended to the file, and its offset is ignored. */
+	bool append;
+	const struct command_range *ranges; /* The ranges are borrowed until plan_commit. */
 	uint32_t count;
 };
 
-/* Plans the edit of at->record (size and data change), unless it changes nothing. *changed tells.
- * -EFBIG; -EIO breaks the plan. */
+/* Plans an edit of the file, and updates size and data in at->record. *changed is false if the
+ * edit has no effect. Returns 0, -EFBIG, or -EIO, which also sets p->broken. */
 int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *changed);
-/* Puts the blocks that changed; between mvcc_begin and mvcc_end, at->record.ino being set. */
+/* Stores the changed blocks. Call it between mvcc_begin and mvcc_end, with at->record.ino set. */
 void content_commit(struct plan *p, struct change *at);
 void content_done(struct content *c);
-/* How many blocks the store has for a record. */
+/* Returns the number of blocks of a file, which is 0 if the content is inline in the record. */
 uint64_t content_blocks(const struct record *r);
 
 #endif

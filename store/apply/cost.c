@@ -1,8 +1,8 @@
-/* cost.c: sums up what a plan is going to store, and how it changes the live data.
+/* cost.c: sums up the bytes that a plan will store, and its effect on the size of the live data.
  *
- * The plan does not keep the records that it moves, deletes by prefix, or puts under the other
- * names of a file. So these are counted while they are planned. All others are counted at the end.
- * Nothing is counted for a command that is not `checked`. */
+ * The plan has no struct change for moved keys, recursively deleted keys, or the other hard
+ * links of a file. These keys are counted during planning, and all other keys at the end. A
+ * command older than format 4 (not `checked`) is not counted. */
 #include "store/apply/content.h"
 #include "store/apply/plan.h"
 #include "store/mvcc/cost.h"
@@ -10,8 +10,9 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* Attributes in blocks are read for each record, though not stored again. This part of them counts
- * towards the limit of a revision, which then bounds the time of a command too. */
+/* Extended attributes in blocks are read for each new record, but not stored again. Their size
+ * divided by READ_PART counts towards the limit of a revision, which bounds the time of a
+ * command. */
 #define READ_PART 16u
 
 static int64_t cost_live_name(uint64_t record_cost)
@@ -19,7 +20,8 @@ static int64_t cost_live_name(uint64_t record_cost)
 	return (int64_t)MAX(record_cost, MVCC_KEY_COST);
 }
 
-/* The key is deleted, or gets another record. Returns what it counted until now. */
+/* Subtracts the current record of a deleted or rewritten key from the live data. Returns the
+ * cost that the key had until now. */
 static struct cost_live cost_leave(struct plan *p, struct span key)
 {
 	const struct cost_live was = cost_at_key(p->m, key);
@@ -28,8 +30,8 @@ static struct cost_live cost_leave(struct plan *p, struct span key)
 	return was;
 }
 
-/* The file loses a name. With other names it may live on, so its blocks still count. A draft adds
- * and removes whole trees, and counts a part of the blocks for each name. */
+/* Subtracts a file's blocks from the live data when the file loses its only name. A draft
+ * replaces whole trees, so it subtracts an equal share of the blocks for each name. */
 static void cost_unlink(struct plan *p, const struct cost_live *was)
 {
 	if (was->names == 1 || (p->drafting && was->names > 0))
@@ -51,7 +53,8 @@ static void cost_record(struct plan *p, const struct record *r, size_t key_size)
 	p->cost.read += cost_of_xattrs(r) / READ_PART;
 }
 
-/* A record of an older format has its attributes in it. They go into blocks when it is put anew. */
+/* Adds the cost of moving extended attributes into blocks. This happens when a record of an
+ * older format, which has them inline, is stored again. */
 static void cost_convert(struct plan *p, const struct record *r, const struct cost_live *was)
 {
 	uint64_t cost = was->xattrs == 0 ? cost_of_xattrs(r) : 0;

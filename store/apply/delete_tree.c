@@ -1,6 +1,6 @@
-/* delete_tree.c: many keys are deleted at once: those below a directory, or, in logs of older
- * versions, all that begin with a prefix. These are whole subtrees, and all of them hang in one
- * directory. */
+/* delete_tree.c: plans recursive deletes, of a directory or of all keys with a prefix.
+ *
+ * In both cases the deleted keys form whole subtrees below one surviving directory. */
 #include "store/apply/plan.h"
 
 #include <string.h>
@@ -8,8 +8,8 @@
 struct doomed {
 	struct plan *p;
 	uint64_t count;
-	size_t parent_size; /* of the keys' deepest directory that survives */
-	int32_t dirs;       /* deleted from it */
+	size_t parent_size; /* The key length of the surviving parent directory. */
+	int32_t dirs; /* The number of subdirectories that the surviving parent loses. */
 };
 
 static int doom(void *ctx, const struct record *r)
@@ -24,7 +24,8 @@ static int doom(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* The first key after all that begin with `prefix`, in `end` (as large); empty if there is none. */
+/* Returns the first key that sorts after all keys with this prefix, or an empty span if there is
+ * none. The result lies in `end`, which must be as large as the prefix. */
 static struct span after_prefix(struct span prefix, uint8_t *end)
 {
 	const uint8_t *from = prefix.data;
@@ -62,7 +63,7 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	struct doomed d = {.p = p, .parent_size = parent->key.size};
 	memcpy(below, dir->key.data, dir->key.size);
 	below[dir->key.size] = '/';
-	/* Watchers expect a directory before what is in it, as in a prefix. */
+	/* Watchers expect the event for a directory before the events for its children. */
 	doom(&d, &dir->record);
 	int err = plan_checked(p,
 			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));

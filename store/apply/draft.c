@@ -1,5 +1,5 @@
-/* draft.c: the life of a draft (draft.h): it begins, is filled, and becomes the tree or is
- * dropped. */
+/* draft.c: applies the steps of a draft, which is a tree that is prepared for an atomic publish
+ * or rollback (store/state/draft.h). A draft is begun, filled, and then committed or dropped. */
 #include "store/apply/commands.h"
 #include "store/apply/tree.h"
 #include "store/state/lock.h"
@@ -7,7 +7,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* As undo_ns: an undo that has begun goes on at once. */
+/* A value for draft.undo_ns that is long past, so that a started automatic rollback continues at
+ * once. */
 #define UNDO_NOW_NS 1
 
 enum drafting_action {
@@ -18,13 +19,14 @@ enum drafting_action {
 	DRAFTING_DROP
 };
 
-/* What one command does to the drafts. */
+/* The planned effect of one command on the table of drafts. */
 struct drafting {
 	uint8_t action;       /* enum drafting_action */
-	struct drafts drafts; /* a copy, which is saved only if the command succeeds */
+	/* A copy of the table of drafts, which is saved only if the command succeeds. */
+	struct drafts drafts;
 	struct draft *draft;
 	struct draft_step step;
-	struct span entries; /* that the draft gets */
+	struct span entries; /* The encoded tree entries that the command adds to the draft. */
 	struct span blocks;
 	struct swap swap;
 };
@@ -68,7 +70,8 @@ static int drafting_count(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Is `undo` the undo of an unconfirmed tree that a rollback of `path` to `revision` takes back? */
+/* Returns true if `undo` is the pending automatic rollback of a publish that a rollback of
+ * `path` to `revision` reverts anyway. */
 static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
 {
 	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
@@ -148,11 +151,11 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
-	/* Deleting is how one makes room, so it needs none. */
+	/* A commit that only deletes keys needs no free space. */
 	uint64_t disk_bytes =
 		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
-	/* An undo is promised, so only the disks hold it up. The end of a lease tells their room
-	 * only along with its author. */
+	/* An automatic rollback was promised to the user, so only a lack of disk space delays
+	 * it. A lease revocation reports the free space only if it also carries an author. */
 	if (g->draft->undo_ns != 0)
 		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
@@ -179,7 +182,8 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	int err = swap_read(s);
 	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
-	d->block_entry = d->count; /* no upload may follow a copy */
+	/* Refuse further uploads, which must not follow copied blocks. */
+	d->block_entry = d->count;
 	g->blocks = (struct span){s->blocks.data, s->blocks.size};
 	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
 	if (g->action == DRAFTING_SWAP)
@@ -231,8 +235,8 @@ int plan_end_draft(struct plan *p, const struct command *c)
 	g->draft->undo_ns = UNDO_NOW_NS;
 	err = drafting_swap(p, c, g);
 	p->done = g->swap.outcome.deleted;
-	/* A file has replaced a directory above the path, so the published tree is gone already. Or
-	 * a salvaged store lacks a part of the old tree. */
+	/* The automatic rollback is abandoned if it can never succeed. Either a file has
+	 * replaced an ancestor of the path, or a salvaged store lacks part of the old tree. */
 	bool hopeless = err < 0 && err != -ENOSPC && !p->broken && plan_is_empty(p);
 	if (hopeless)
 		g->action = DRAFTING_DROP;
@@ -262,7 +266,8 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 	leases_renew(p->leases, p->m, g->draft->lease);
 }
 
-/* Drops all that the draft holds, except for the inodes that `swapped` has put into the tree. */
+/* Frees the entries, blocks and lease of a draft. The blocks of inodes that `swapped` has put
+ * into the tree remain. */
 static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
 {
 	struct stage_id behind = draft_stage(d);
@@ -293,8 +298,8 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 				   .path = g->draft->path};
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
-	/* A rollback cancels the undo of each unconfirmed tree that it takes back. In version
-	 * 0.2.0, a rollback with nothing to change does not. */
+	/* A rollback cancels the pending automatic rollback of each publish that it reverts. In
+	 * version 0.2.0, a rollback that changes no key does not. */
 	if (!changes && !g->swap.checked)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)

@@ -1,8 +1,8 @@
-/* hold.c: the part of held saves (hold.h) in a command.
+/* hold.c: plans the commands that store, extend or publish a held save (store/state/hold.h).
  *
- * A WRITE with WRITE_HOLD is planned like any other, so it fails where its publication would. Then
- * the plan is dropped, and the command is stored. The room that it needs counts as used from then
- * on, so the publication of what is held is never refused for room. */
+ * A WRITE with WRITE_HOLD is planned like a normal WRITE, so it fails with the same errors. Then
+ * the plan is dropped, and the command itself is stored. Its space counts as used from then on,
+ * so publishing a held save never fails for lack of space. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
 #include "store/state/user_share.h"
@@ -12,12 +12,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* Holds may take this part of the quota besides the live data. */
+/* Held saves may use up to quota / QUOTA_PART bytes, in addition to the live data. */
 #define QUOTA_PART 4u
-/* A hold with more parts is stored anew, as one part. */
+/* A held save with this many parts can't be extended. Its node must send it again as one part. */
 #define PARTS_MAX 1024u
 
-/* Builds the command that publishes p->hold. Returns false if the file has no place any more. */
+/* Builds the WRITE that publishes the held save. Returns false if a new file has no valid path
+ * any more. */
 static bool hold_plan_forced(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
@@ -27,7 +28,8 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold_parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* The inode number is in the session of the holder, which this command does not change. */
+	/* The preallocated inode number belongs to the holding node, so this command can't use
+	 * it. */
 	c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
@@ -45,7 +47,8 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	ph->entry = hold_find(p->holds, &id);
 	if (c->type != COMMAND_HOLD_END || !ph->entry)
 		return c;
-	/* The holder has stored another part since it was asked, so it is alive. */
+	/* The holding node has stored another part since it was queried. So it is alive, and the
+	 * held save stays. */
 	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
@@ -69,7 +72,7 @@ bool plan_hold_was_checked(const struct plan *p, const struct command *c)
 	return c->write_flags & WRITE_AS_HELD && c->hold_parts > 0 && p->hold.entry;
 }
 
-/* Puts the ranges of the hold before those of the edit. */
+/* Inserts the ranges of the held save before the ranges of the edit. */
 static int hold_prepend(struct plan *p, struct edit *e)
 {
 	struct plan_hold *ph = &p->hold;
@@ -141,7 +144,7 @@ int plan_hold_admit(struct plan *p, const struct command *c)
 		return -EBUSY;
 	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
 		return 0;
-	/* The parts may overlap, and take less as one. */
+	/* -ERANGE makes the node resend the save as one part, which is smaller if parts overlap. */
 	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
 }
 

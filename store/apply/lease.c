@@ -1,4 +1,4 @@
-/* lease.c: leases that come, go on and go, and the keys that are attached to them. */
+/* lease.c: grants, renews and revokes leases, and tracks the keys that are attached to them. */
 #include "store/apply/commands.h"
 #include "store/state/lease.h"
 
@@ -28,7 +28,8 @@ int apply_lease_keepalive(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* What is attached is a file that is there: deleting it, or moving it, would have detached it. */
+/* Plans to delete one key of a revoked lease. The key exists, because a delete or a rename would
+ * have detached it. */
 static int delete_attached(void *ctx, struct span key)
 {
 	struct plan *p = ctx;
@@ -81,8 +82,8 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 		leases_detach(p->leases, p->m, at->key);
 }
 
-/* The keys that a revoked lease takes with it are its own memory, in which the plan's changes have
- * theirs: it comes last, and needs nothing else. */
+/* The plan's changes borrow their keys from the lease that is being revoked. So the revocation,
+ * which frees those keys, comes last. */
 void plan_commit_leases(struct plan *p)
 {
 	const struct command *c = p->lease;

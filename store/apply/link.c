@@ -1,13 +1,15 @@
-/* link.c: link(2), and what the names of a file with hard links have in common.
+/* link.c: plans link(2), and keeps all hard links of a file identical.
  *
- * A command is planned as if each name were a file of its own. Where it touches a name of several
- * it notes the file, and plan_links then puts the new record under all names that are left:
- * content, attributes and the number of names are the same under each, as of the same revision.
- * History, compaction and watchers rely on that: a file ends only in a revision that has no record
- * of it.
+ * A command is first planned as if each name were a separate file, and notes the files with
+ * several names. plan_links then stores the new record under all remaining names. So content,
+ * attributes and link count are equal under each name, at every revision. History, compaction
+ * and watchers rely on this: a file ends only in a revision that has no record of it.
  *
- * plan->followers is a row of: u32 place in plan->linked of the name that has the new record, or
- * UINT32_MAX if that stays; u32 nlink; bytes key. */
+ * Each item of plan->followers describes one of those other names:
+ *
+ *   u32    index in plan->linked of the name with the new record, or UINT32_MAX if there is none
+ *   u32    new link count
+ *   bytes  key */
 #include "store/apply/commands.h"
 
 #include <errno.h>
@@ -64,7 +66,7 @@ int apply_link(struct plan *p, const struct command *c)
 	if (from->record.nlink >= COMMAND_LINKS_MAX)
 		return -EMLINK;
 	at->record = from->record;
-	at->record.memory = NULL; /* both stay with `from` */
+	at->record.memory = NULL; /* `from` keeps ownership of the record's memory and its pin. */
 	at->record.hold = NULL;
 	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
 	at->live = at->created = true;
@@ -77,13 +79,14 @@ int apply_link(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* One file and its names. */
+/* One file with hard links, and all its names. */
 struct group {
 	struct plan *p;
 	uint64_t ino;
-	const struct linked *put; /* the name through which the command changes it; NULL: none */
-	struct mvcc_list names;   /* as before the command */
-	uint32_t left;            /* names that it has afterwards */
+	/* The name through which the command changes the file, or NULL. */
+	const struct linked *put;
+	struct mvcc_list names; /* The names of the file before the command. */
+	uint32_t left; /* The number of names that the file has after the command. */
 };
 
 static bool is_moved(const struct plan *p, struct span key)
@@ -92,7 +95,7 @@ static bool is_moved(const struct plan *p, struct span key)
 	       (p->moved[1].data && key_is_below(key, p->moved[1]));
 }
 
-/* Does a name that the file had lead to it after the command, too, if under another key? */
+/* Returns true if a name of the file survives the command, perhaps below a renamed directory. */
 static bool stays(const struct group *g, struct span key)
 {
 	const struct change *at = plan_find(g->p, key);
@@ -104,9 +107,9 @@ static struct span key_of(const struct mvcc_name *name)
 	return (struct span){name->name, strlen(name->name)};
 }
 
-/* The names that the command leaves where they are, and does not put itself, are to be put as well.
- * Their records are read here to see that they can be, and again when they are put, as there may be
- * very many. */
+/* Adds the file's names that the command does not touch itself to plan->followers. Their records
+ * are read here to detect disk errors. The commit reads them again, because there may be too
+ * many to retain. */
 static int follow(const struct group *g)
 {
 	struct plan *p = g->p;
@@ -129,7 +132,8 @@ static int follow(const struct group *g)
 	return 0;
 }
 
-/* What the command noted of one file: items[0] to items[count - 1]. */
+/* Plans the new link count and the other names of one file. `items` are all notes about that
+ * file. */
 static int settle(struct plan *p, const struct linked *items, size_t count)
 {
 	struct group g = {.p = p, .ino = items[0].ino};
@@ -176,7 +180,7 @@ int plan_links(struct plan *p)
 	return err;
 }
 
-/* `r` is the name's record as it was. */
+/* Stores the new record under one other hard link. `r` is the old record of that name. */
 static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink,
 			    struct record *r)
 {
@@ -200,8 +204,8 @@ void plan_commit_links(struct plan *p)
 		struct record r = {0};
 		uint32_t put = reader_u32(&in);
 		uint32_t nlink = reader_u32(&in);
-		/* As for moves: the disk has failed since, and only a restart from the last commit
-		 * is safe. */
+		/* Planning has read this record, so the disk has just failed. The command is
+		 * half stored, and only a restart from the last commit is safe. */
 		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
 			abort();
 		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);

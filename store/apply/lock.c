@@ -1,4 +1,4 @@
-/* lock.c: locks, and what is refused to those who have lost theirs. */
+/* lock.c: applies lock commands, and refuses writes that were made under an expired lock lease. */
 #include "store/apply/commands.h"
 #include "store/state/lock.h"
 

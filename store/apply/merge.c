@@ -1,18 +1,21 @@
-/* merge.c: two machines have created a file of one name. May the later file merge into the
- * first?
+/* merge.c: decides whether two files may merge that different machines have created under one
+ * name.
  *
- * On a local disk, one creator would have opened the other's file. So the merge needs the rights
- * for such an open. It must also keep what the later creator relied on, having seen no file there:
- * that its content is as secret as its mode says, and in a sticky directory, that the file is its
- * own. */
+ * On a local disk, the later creator would have opened the first file. So a merge needs the
+ * permissions for such an open. The later creator also relies on having made a new file. Its
+ * content must stay as secret as its mode says, and in a sticky directory the creator must own
+ * the file.
+ *
+ * Throughout, `there` is the existing file, and `made` is the later file. */
 #include "store/apply/commands.h"
 #include "store/command/acl.h"
 
 #include <errno.h>
 #include <unistd.h>
 
-/* Can the owner of `there` be taken to belong to the group class of `made`? Both files have come by
- * their group or ACL in the same way, and the directory does not let every user create files. */
+/* Returns true if the owner of the existing file can be assumed to be in the group class of the
+ * new file. This holds if both files got their group or ACL in the same way, and the directory
+ * is not world-writable. */
 static bool merge_owner_is_member(const struct record *dir, const struct record *there,
 				  const struct record *made)
 {
@@ -20,8 +23,8 @@ static bool merge_owner_is_member(const struct record *dir, const struct record 
 	       (there->gid == made->gid || acl_access(made->xattrs).size > 0);
 }
 
-/* Does `there`, with the permission bits `mode`, show the content to a user whom `made` keeps
- * out? */
+/* Returns true if the existing file, with the permission bits `mode`, is readable by a user who
+ * could not read the new file. */
 static bool merge_discloses(const struct record *dir, const struct record *there, uint32_t mode,
 			    const struct record *made)
 {
@@ -36,8 +39,8 @@ static bool merge_discloses(const struct record *dir, const struct record *there
 	return there->uid != made->uid && there->uid != 0 && !(member && made->mode & S_IRGRP);
 }
 
-/* This is the rule of fs.protected_regular. In other directories, whoever could create the first
- * file can also replace the later one. */
+/* Applies the rule of fs.protected_regular to sticky directories. In other directories, the
+ * creator of the first file could replace the later file anyway. */
 static bool merge_is_foreign(const struct record *dir, const struct record *there,
 			     const struct record *made)
 {
@@ -45,8 +48,9 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
 }
 
-/* Users who hold the later file open get to the first one, and were checked by the later one's
- * rights. If these were changed after its creation, `made` does not tell what they were. */
+/* Returns true if both files have the same permissions. Users who have the new file open gain
+ * access to the existing file, but were checked only against the new file. If the command also
+ * changes mode or owner, the permissions at their open are unknown. */
 static bool merge_suits_holders(const struct command *c, const struct record *there,
 				const struct record *made)
 {
@@ -73,7 +77,7 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at,
 		return err < 0 ? err : -EISDIR;
 	if (c->reservation || !S_ISREG(there->mode) || merge_changes_owner(c, there))
 		return -EEXIST;
-	/* The files of one owner get the narrower mode, as if that one had been created first. */
+	/* If both files have one owner, the merged file gets the narrower of the two modes. */
 	bool narrows = there->uid == made->uid && acl_access(there->xattrs).size == 0;
 	uint32_t mode = narrows ? there->mode & (made->mode | ~077u) : there->mode;
 	if (merge_discloses(&parent->record, there, mode, made) ||

@@ -1,4 +1,4 @@
-/* name.c: names that come and go. */
+/* name.c: plans mkdir, mknod, symlink, rmdir, unlink and a client's delete. */
 #include "store/apply/commands.h"
 
 #include <errno.h>
@@ -34,7 +34,7 @@ int name_free(struct plan *p, const struct command *c, struct change **parent, s
 	return plan_reserved(p, c, c->key) ? -EEXIST : 0;
 }
 
-/* Makes a key that must not exist yet. */
+/* Plans to create the command's key, which must not exist yet. */
 static int make(struct plan *p, const struct command *c, uint32_t mode)
 {
 	struct change *at;
@@ -79,7 +79,7 @@ int apply_mknod(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* The live key of the command, and its parent. */
+/* Finds the command's key, which must exist, and its parent directory. */
 static int existing(struct plan *p, const struct command *c, struct change **at,
 		    struct change **parent)
 {

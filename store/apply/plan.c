@@ -1,3 +1,4 @@
+/* plan.c: the table of planned changes, path lookups through it, and the final commit. */
 #include "store/apply/content.h"
 #include "store/apply/plan.h"
 #include "store/command/acl.h"
@@ -32,7 +33,7 @@ static void slot_add(struct plan *p, size_t i)
 	p->slots[slot] = (uint32_t)i + 1;
 }
 
-/* Keeps the table at most half full. */
+/* Grows the hash table of changes, so that it is at most half full. */
 static void slots_grow(struct plan *p)
 {
 	free(p->slots);
@@ -218,7 +219,8 @@ int plan_parent(struct plan *p, struct span key, struct change **out)
 	return 0;
 }
 
-/* How many directories above `key` are missing. What is reserved will be a file. */
+/* Counts the missing ancestors of `key`. A reserved name will become a file, so it gives
+ * -ENOTDIR. */
 static int missing_above(struct plan *p, const struct command *c, struct span key, uint32_t *out)
 {
 	struct change *at;
@@ -275,8 +277,9 @@ void plan_set_xattrs(struct change *at, struct writer *xattrs)
 	*xattrs = (struct writer){0};
 }
 
-/* Every change moves it on, so that others can tell by it, although the clocks of machines differ a
- * little. What is further ahead comes from a clock that was wrong, and does not stay. */
+/* Every change advances the ctime, even if the machines' clocks differ slightly, so programs can
+ * detect changes by it. A ctime over a second in the future came from a wrong clock, and is
+ * reset. */
 int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 {
 	if (p->changed_ns > ctime_ns || ctime_ns - p->clock_ns > CLOCKS_DIFFER_NS)
@@ -346,7 +349,7 @@ bool plan_is_empty(const struct plan *p)
 	return p->doomed.size == 0 && p->moves.size == 0;
 }
 
-/* mvcc_put writes the sub-revision, which it alone knows. */
+/* Only the main revision is set here. mvcc_put fills in the sub-revision. */
 void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes)
 {
 	r->modified = (struct rev){.main = mvcc_next_revision(p->m)};
@@ -386,9 +389,9 @@ static bool lives_at(struct plan *p, struct span key, uint64_t revision)
 	return live;
 }
 
-/* The records were read once already when the plan was made, and are read again here rather than
- * held in memory, a whole subtree of them. If the disk fails exactly now the command is half put,
- * and only a restart from the last commit is safe. */
+/* Moves the keys below renamed directories. Their records are read a second time, so that a
+ * whole subtree need not stay in memory. If the disk fails now, the command is half stored, and
+ * only a restart from the last commit is safe. */
 static void commit_moves(struct plan *p)
 {
 	uint64_t before = mvcc_revision(p->m);
@@ -420,7 +423,8 @@ static void commit_delete(struct plan *p, struct change *at)
 	mvcc_tombstone(p->m, at->key);
 }
 
-/* What is attached to a lease that is revoked goes with it. */
+/* Updates the lease table. A revocation drops all attachments of its lease, so its keys are not
+ * detached one by one. */
 static void commit_leases(struct plan *p)
 {
 	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;

@@ -1,13 +1,13 @@
-/* plan.h: what one command is going to change. Private to store/apply*.c.
+/* plan.h: the plan, which lists all changes that one command will make. Private to store/apply/.
  *
- * A command is applied in two steps. First it is checked against the store, and its effects are
- * gathered here: nothing is put, readers are not held off, and an error simply drops the plan. Then
- * plan_commit puts everything, which cannot fail. Each key is put once: the changes of one
- * directory by several of its children fold together.
+ * A command is applied in two steps. Planning validates the command against the store, and
+ * collects its effects here. Planning stores nothing and blocks no reader, so an error simply
+ * drops the plan. Then plan_commit stores everything, and can't fail. Each key is stored once,
+ * even if several children change the same directory.
  *
- * Functions that look into the store return 0 or a negative errno. -EIO from the store itself sets
- * p->broken: the disk failed, and the command must be applied on no account, as other nodes do not
- * fail with it. */
+ * Functions that read the store return 0 or a negative errno. A disk error returns -EIO and sets
+ * p->broken. The command must then not be applied at all, because other nodes do not see that
+ * error. */
 #ifndef TALLY_STORE_APPLY_PLAN_H
 #define TALLY_STORE_APPLY_PLAN_H
 
@@ -21,221 +21,252 @@
 
 #define CHANGES_PER_CHUNK 16u
 
-/* Of files and directories that no system call makes. */
+/* The umask for files and directories that are created through tallyctl, not by a system call. */
 #define PLAN_UMASK 022u
 
 enum change_action {
 	CHANGE_NONE,
-	CHANGE_TOUCH, /* a directory, because of a child */
+	CHANGE_TOUCH, /* A directory gets new times, because a child was added or removed. */
 	CHANGE_PUT,
 	CHANGE_DELETE
 };
 
-/* A block of a file's new content; data NULL: as it was. */
+/* One block of a file's new content. If `data` is NULL, the block is unchanged. */
 struct block {
-	const uint8_t *data; /* borrowed from the command, or `owned` */
+	const uint8_t *data; /* The bytes are borrowed from the command, or lie in `owned`. */
 	uint8_t *owned;
 };
 
-/* The new content of a regular file. Inline content is record.data itself. */
+/* The new content of a regular file. Inline content is in record.data instead. */
 struct content {
 	bool changed;
-	struct block *blocks; /* block first + i */
+	struct block *blocks; /* blocks[i] is block number `first + i` of the file. */
 	uint64_t first;
 	uint64_t count;
-	/* stored blocks from this one on are dropped unless they are among `blocks` */
+	/* Stored blocks from this block number on are dropped, unless `blocks` replaces them. */
 	uint64_t dead_from;
-	void *memory; /* of inline content */
-	void *kept;   /* the old end of the file, which is put at another place */
+	void *memory; /* The allocation that holds new inline content. */
+	/* A copy of the old end of the file, which moves to another offset (edit.kept). */
+	void *kept;
 };
 
+/* The planned state of one key. */
 struct change {
 	struct span key;
 	uint8_t action;  /* enum change_action */
-	bool live;       /* as the plan leaves it */
-	bool created;    /* by this command, which starts its version at 1 */
-	bool attributes; /* nothing else of it changes */
-	/* its content is: it leaves the lease that it was attached to, unless `lease` is that
-	 * one */
+	bool live; /* True if the key exists once the changes planned so far are made. */
+	bool created; /* True if this command creates the key, whose version then starts at 1. */
+	bool attributes; /* True if only the attributes of the file change. */
+	/* True if the content is replaced. The key is then detached from its lease, unless
+	 * `lease` attaches it again. */
 	bool replaced;
-	bool spared;            /* a draft does not delete it */
-	int32_t links;          /* what record.nlink changes by */
-	uint64_t stored_blocks; /* of the file as the store has it; 0 if inline */
-	struct record record;   /* as the store has it, then as it is to be put */
+	bool spared; /* True if the commit of a draft must not delete the key. */
+	int32_t links; /* The amount to add to record.nlink. */
+	/* The number of blocks that the file has before the command; 0 if its content is inline. */
+	uint64_t stored_blocks;
+	/* The record, which is read from the store and then edited in place. */
+	struct record record;
 	struct content content;
-	struct writer xattrs; /* record.xattrs, if this command changes them */
-	uint64_t lease;       /* to be attached to this one; 0: none */
-	/* its new content, if all of it is put at once; borrowed from the command */
+	/* The memory behind record.xattrs, if this command changes the extended attributes. */
+	struct writer xattrs;
+	uint64_t lease; /* The lease to attach the key to, or 0. */
+	/* The new content, if put_whole has replaced all of it. It is borrowed from the command. */
 	struct span whole;
-	/* in the order in which they are put: what is made after what it is in */
+	/* The next change in the order of storing. A directory comes before its children. */
 	struct change *next_put;
 };
 
-/* A file with several names of which the command changes one, takes it away or adds it. */
+/* A note that the command changes a file with hard links, or adds or removes one of its names. */
 struct linked {
 	uint64_t ino;
-	size_t order;      /* in which they were noted */
-	struct change *at; /* the name that is put; NULL: it goes, or is among the moves */
+	size_t order; /* The position of this note among all notes, which makes sorting stable. */
+	/* The changed name, or NULL if the name is deleted or moves with its directory. */
+	struct change *at;
 };
 
-/* What a plan takes, in bytes as store/mvcc/cost.h counts them. */
+/* The space that a plan needs, in bytes as store/mvcc/cost.h counts them. */
 struct plan_cost {
-	uint64_t records; /* that it stores, with tombstones and touches */
-	uint64_t touches; /* the part of them for directories that only get new times */
+	/* The size of all new records, including tombstones and touched directories. */
+	uint64_t records;
+	uint64_t touches; /* The part of `records` for directories that only get new times. */
 	uint64_t blocks;
-	uint64_t holes; /* that mark blocks as cut off */
-	uint64_t read;  /* stands for the extended attributes that it reads, and does not store */
-	uint64_t freed_names; /* the live records of the keys that it deletes */
-	int64_t growth;       /* of the live data */
-	int64_t tombstones;   /* growth of what it takes to delete all keys */
-	bool replaces;        /* a version of a file becomes history */
-	bool moves;           /* the plan renames keys below a directory */
+	uint64_t holes; /* The size of the markers for blocks that a truncation drops. */
+	/* A nominal charge for extended attributes that the plan reads but does not store. */
+	uint64_t read;
+	uint64_t freed_names; /* The size of the live records of the keys that the plan deletes. */
+	int64_t growth; /* The change in the size of the live data. */
+	int64_t tombstones; /* The change in the space that deleting all keys would need. */
+	bool replaces; /* True if the plan turns a version of a file into history. */
+	bool moves; /* True if the plan renames the keys below a directory. */
 };
 
-/* The part of a held save in a plan (hold.c). */
+/* The state of a plan whose command refers to a held save (hold.c). */
 struct plan_hold {
-	struct hold_entry *entry;     /* the hold that the command names, or NULL */
-	struct hold_part part;        /* what a WRITE_HOLD adds */
-	struct command forced;        /* the WRITE that a HOLD_END stands for */
-	struct writer content;        /* the parts of the hold */
-	struct command_range *joined; /* the ranges of the hold and of the command */
+	struct hold_entry *entry; /* The held save that the command names, or NULL. */
+	struct hold_part part; /* The data that a WRITE_HOLD adds to the held save. */
+	/* The WRITE that is applied when a HOLD_END publishes the held save. */
+	struct command forced;
+	struct writer content; /* The stored parts of the held save, concatenated. */
+	/* The ranges of the held save, followed by those of the command. */
+	struct command_range *joined;
 };
 
 struct plan {
 	struct hold_table *holds;
 	struct plan_hold hold;
 	struct mvcc *m;
-	struct reservations *reservations; /* as before the command */
+	/* The names reserved by open(O_EXCL). Planning does not change this table. */
+	struct reservations *reservations;
 	struct sessions *sessions;
 	struct leases *leases;
 	struct locks *locks;
 	struct draft_cache *drafts;
 	struct ledger *ledger;
-	const struct command_budget *budget; /* of the command; NULL if it is not `checked` */
+	/* The command's space limits, or NULL if the command is older than format 4 (not
+	 * `checked`). */
+	const struct command_budget *budget;
 	struct plan_cost cost;
-	int64_t time_ns;    /* of the revision: later than those of all before */
-	int64_t clock_ns;   /* when it was issued, by its issuer's clock */
-	int64_t changed_ns; /* when its issuer changed what it changes, at the latest at clock_ns */
+	/* The time of the new revision, which is later than that of all earlier revisions. */
+	int64_t time_ns;
+	int64_t clock_ns; /* The time when the command was issued, by the issuing node's clock. */
+	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
+	int64_t changed_ns;
 	bool broken;
-	struct change **chunks; /* of CHANGES_PER_CHUNK each, kept from command to command */
+	/* The changes, in arrays of CHANGES_PER_CHUNK. The next command reuses the first array. */
+	struct change **chunks;
 	size_t chunks_count;
 	size_t count;
-	uint32_t *slots; /* change number + 1, by hash of the key; only used once there are many */
+	/* A hash table from key to change number + 1. Only plans with many changes use it. */
+	uint32_t *slots;
 	size_t slots_count;
 	struct change *first_put;
 	struct change *last_put;
-	struct writer doomed;   /* keys to be deleted, each as bytes */
-	struct writer prefixes; /* those whose keys are in `doomed`, likewise */
-	/* pairs (from, to) of keys, likewise: what lies below a renamed directory */
+	/* The keys that a recursive delete removes, each with a length prefix. */
+	struct writer doomed;
+	/* The key prefixes that are deleted recursively, each with a length prefix. */
+	struct writer prefixes;
+	/* The old and new key of each entry below a renamed directory, each with a length
+	 * prefix. */
 	struct writer moves;
-	bool swap;                     /* the moves go both ways: what is at `to` moves to `from` */
-	uint64_t floor;                /* the store's history below it goes; 0: stays */
-	const struct command *lease;   /* which is to be granted, renewed or revoked; or NULL */
-	const struct command *lock;    /* which changes the table of locks; or NULL */
-	const struct command *reserve; /* whose key is to be reserved; or NULL */
-	struct writer unreserved;      /* slots of reservations that end, each a u32 */
-	/* slots of reservations that go on under another key: u32, bytes */
+	bool swap; /* True for RENAME_EXCHANGE, where keys move in both directions. */
+	uint64_t floor; /* The new compact revision, or 0 if the command does not compact. */
+	/* The command, if it grants, renews or revokes a lease; else NULL. */
+	const struct command *lease;
+	const struct command *lock; /* The command, if it changes the lock table; else NULL. */
+	const struct command *reserve; /* The command, if it reserves a name; else NULL. */
+	struct writer unreserved; /* The slot numbers (u32) of the name reservations that end. */
+	/* The name reservations that a rename moves. Each is a u32 slot number and the new key. */
 	struct writer reserved_moves;
-	char ino_key[MVCC_KEY_MAX]; /* of a command that names its target by number */
+	/* The key of the target file, if the command identifies the file by inode number. */
+	char ino_key[MVCC_KEY_MAX];
 	struct writer staged;
-	struct command_range *ranges; /* decoded from `staged` */
-	struct change *target;        /* whose record becomes the result's */
-	bool merged;                  /* likewise */
-	uint64_t done;                /* the result's count */
-	uint64_t abandoned;           /* likewise */
-	uint64_t undone;              /* likewise */
-	uint64_t number;     /* the inode number that the origin was given, and uses now; or 0 */
-	struct writer reply; /* becomes the result's */
-	struct drafting *drafting; /* of draft.c; or NULL */
-	/* Of link.c: */
-	struct span moved[2]; /* the directories that the moves are from */
+	struct command_range *ranges; /* The ranges of a large write, decoded from `staged`. */
+	struct change *target; /* The change whose record is returned in command_result.attr. */
+	bool merged; /* The value for command_result.merged. */
+	uint64_t done; /* The value for command_result.count. */
+	uint64_t abandoned; /* The value for command_result.abandoned. */
+	uint64_t undone; /* The value for command_result.undone. */
+	uint64_t number; /* The preallocated inode number that the command uses up, or 0. */
+	struct writer reply; /* The value for command_result.reply. */
+	struct drafting *drafting; /* The private state of draft.c, or NULL. */
+	/* The remaining fields serve link.c, which handles hard links. */
+	struct span moved[2]; /* The old keys of the directories that the command renames. */
 	struct linked *linked;
 	size_t linked_count;
 	size_t linked_capacity;
-	struct writer followers; /* the other names of those files */
+	/* The other names of changed files with hard links. link.c describes the format. */
+	struct writer followers;
 };
 
 void plan_reset(struct plan *p);
 void plan_free(struct plan *p);
 
-/* The change of a key, made from what the store has if it is new to the plan. Lives until
- * plan_reset; borrows `key`. */
+/* Returns the plan's change for a key, and reads the key from the store on first use. The change
+ * borrows `key`, and lives until plan_reset. */
 int plan_at(struct plan *p, struct span key, struct change **out);
-/* The same if the plan has it already; else NULL. */
+/* Returns the plan's change for a key, or NULL if the plan has not read the key yet. */
 struct change *plan_find(const struct plan *p, struct span key);
-/* The live target of a command that names it by ino or key: -ESTALE, -ENOENT, -ENOTDIR. */
+/* Finds the existing file that a command names by inode number or key. Returns -ESTALE for an
+ * unknown inode number, and -ENOENT or -ENOTDIR for a missing key. */
 int plan_target(struct plan *p, const struct command *c, struct change **out);
-/* Why a key is not there: -ENOENT, or -ENOTDIR if something on its path is no directory. */
+/* Returns the error for a missing key: -ENOTDIR if an ancestor is not a directory, else -ENOENT. */
 int plan_absent(struct plan *p, struct span key);
-/* The directory that a key is in; -ENOENT or -ENOTDIR. */
+/* Finds the parent directory of a key. Returns 0, -ENOENT or -ENOTDIR. */
 int plan_parent(struct plan *p, struct span key, struct change **out);
-/* The same, made with those above it if missing (mode 0755, owner of the command). -EINVAL: one of
- * them is deleted by the same command. */
+/* Finds the parent directory of a key, and creates missing ancestors with mode 0755 for the
+ * caller. Returns -EINVAL if the same command deletes an ancestor. */
 int plan_make_parent(struct plan *p, const struct command *c, struct span key, struct change **out);
 
-/* A child of `dir` came or went, with `links` subdirectories. */
+/* Records that `dir` gains or loses a child. `links` is the change in its number of
+ * subdirectories. */
 void plan_touch(struct change *dir, int32_t links);
-/* The key is made, owned by who asks or as a setgid directory says. `mode` with S_IFMT; `umask`
- * counts unless the directory has a default ACL. */
+/* Plans to create a key that the caller owns. A set-group-ID parent passes on its group. `mode`
+ * includes the file type. `umask` applies unless the parent has a default ACL. */
 void plan_create(struct plan *p, const struct command *c, struct change *parent, struct change *at,
 		 uint32_t mode, uint32_t umask);
-/* The record gets these extended attributes, which are taken over. */
+/* Gives the record new extended attributes, and takes ownership of the buffer. */
 void plan_set_xattrs(struct change *at, struct writer *xattrs);
 void plan_delete(struct plan *p, struct change *parent, struct change *at);
-/* The key is to be put as its record stands at the end. Once or more. */
+/* Marks a key to be stored with the record that it has when planning ends. Repeated calls are
+ * fine. */
 void plan_put(struct plan *p, struct change *at);
-/* The ctime of a file or directory that had this one until now. */
+/* Returns the new ctime for a changed file or directory whose current ctime is `ctime_ns`. */
 int64_t plan_ctime(const struct plan *p, int64_t ctime_ns);
-/* An existing key gets a new version. */
+/* Plans a new version of an existing key, and updates its ctime. */
 void plan_update(struct plan *p, struct change *at);
 
-/* If this is the record of a file with several names: the command changes the file through `at`, or
- * with NULL takes one of its names away. */
+/* Notes for plan_links that the command changes the file `r` through the name `at`. With NULL,
+ * the command removes a name. Does nothing unless the file has several names. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at);
-/* The change that has the file at a live name as the plan leaves it so far: `at`, or that of
- * another of its names. *changes: a new version comes of it. */
+/* Returns the change that holds the planned state of the file: `at`, or the change of another
+ * hard link. *changes is true if the file gets a new version. */
 const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes);
-/* The last step of planning: what the command does to a file with several names is done under each
- * of them. -EINVAL: it writes the file under two. */
+/* Extends each change of a file with hard links to all its names, after the command is planned.
+ * Returns -EINVAL if the command writes one file through two names. */
 int plan_links(struct plan *p);
-/* Part of plan_commit: after the puts. */
+/* Stores the other names of changed files. plan_commit calls this after storing the changed
+ * keys. */
 void plan_commit_links(struct plan *p);
 
-/* Is a key that is not there reserved by anybody else? */
+/* Returns true if an open(O_EXCL) other than the command's own has reserved the missing key. */
 bool plan_reserved(struct plan *p, const struct command *c, struct span key);
-/* Does a user other than `uid` hold a reservation of the key, or with `below` of one below it? */
+/* Returns true if a user other than `uid` has reserved the key, or with `below`, a key below it. */
 bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, uint32_t uid);
-/* All reservations of a key end, as it is made. */
+/* Plans to end all reservations of a key, because the key is being created. */
 void plan_unreserve(struct plan *p, struct span key);
-/* The reservation that the command names ends; false if there is none. */
+/* Plans to end the name reservation that the command refers to. Returns false if there is none. */
 bool plan_unreserve_own(struct plan *p, const struct command *c);
-/* What is reserved below a directory moves with it. */
+/* Plans to move the name reservations below a renamed directory to their new keys. */
 void plan_move_reserved(struct plan *p, struct span from, struct span to);
-/* Part of plan_commit. */
+/* Updates the table of name reservations, as a step of plan_commit. */
 void plan_commit_reserved(struct plan *p);
 
-/* -ENOENT if there is no such lease; 0 is fine. */
+/* Returns 0 if the lease exists or `id` is 0, and -ENOENT otherwise. */
 int plan_check_lease(struct plan *p, uint64_t id);
-/* Parts of plan_commit: what a change does to the leases that its key has and gets; and the rest,
- * at the very end. */
+/* These steps of plan_commit update the lease table. The first attaches or detaches one changed
+ * key. The second detaches deleted and moved subtrees, and then grants, renews or revokes a
+ * lease. */
 void plan_commit_lease(struct plan *p, const struct change *at);
 void plan_commit_leases(struct plan *p);
-/* -EIO if the session that the change is made under is over. */
+/* Returns -EIO if the command was issued under a file lock whose lease has ended. */
 int plan_check_fence(struct plan *p, const struct command *c);
-/* Part of plan_commit: after the leases. */
+/* Updates the lock table. plan_commit calls this after it has updated the leases. */
 void plan_commit_locks(struct plan *p);
 
-/* Finds the hold that the command names. Returns the command to plan, which for a HOLD_END can be
- * the held WRITE. */
+/* Looks up the held save that the command names. Returns the command to plan, which is the held
+ * WRITE if a HOLD_END publishes it. */
 const struct command *plan_hold_begin(struct plan *p, const struct command *c);
-/* These tell about a WRITE_AS_HELD: whether another node has ended its hold, and whether it
- * publishes what has passed the checks of room as a hold. */
+/* These functions classify a WRITE_AS_HELD. The first returns true if another node has already
+ * ended the held save. The second returns true if the held save exists, and so has passed the
+ * quota checks. */
 bool plan_hold_was_ended(const struct plan *p, const struct command *c);
 bool plan_hold_was_checked(const struct plan *p, const struct command *c);
-/* Takes the edit with the command's own ranges, and adds those of the hold that it publishes. */
+/* Prepends the ranges of the held save to the edit `e`, if the command publishes that save.
+ * Returns -ERANGE if the command does not match the held save, or would make it too large. */
 struct edit;
 int plan_hold_ranges(struct plan *p, const struct command *c, struct edit *e);
-/* What the holds take, all of them and those of one user. The command's own hold is left out. */
+/* The resources that held saves use, in total and for one user. The held save that the command
+ * names is not counted. */
 struct hold_usage {
 	struct hold_sums {
 		uint64_t count;
@@ -244,50 +275,52 @@ struct hold_usage {
 	} all, own;
 };
 struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);
-/* The last step of planning a WRITE_HOLD. Returns -EBUSY or -ERANGE if holds have no room. */
+/* Checks the limits on held saves, as the last step of planning a WRITE_HOLD. Returns -EBUSY or
+ * -ERANGE if a limit is exceeded. */
 int plan_hold_admit(struct plan *p, const struct command *c);
-/* Stores or ends the hold of a command with this result. It is called after plan_commit. */
+/* Stores or drops the command's held save, depending on `error`. Call it after plan_commit. */
 void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index);
 void plan_reset_hold(struct plan *p);
 
-/* A lease is revoked. 1: it is that of a draft, and all is planned; 0: it is not; or an error. */
+/* Plans the end of a draft whose lease is revoked. Returns 1 if the lease belongs to a draft and
+ * planning is complete, 0 for an ordinary lease, or a negative errno. */
 int plan_end_draft(struct plan *p, const struct command *c);
-/* Parts of plan_commit and plan_reset. */
+/* These are the steps of plan_commit and plan_reset that handle drafts. */
 void plan_commit_draft(struct plan *p);
 void plan_reset_draft(struct plan *p);
 
-/* Every key that begins with `prefix` is to be deleted; how many there are is added to *count.
+/* Plans to delete every key that begins with `prefix`, and adds the number of keys to *count.
  * `prefix` is borrowed. */
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);
-/* The same for a directory that lives, and all that is below it. */
+/* Plans to delete an existing directory with all keys below it, and adds their number to *count. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);
-/* Is the key among those? */
+/* Returns true if a recursive delete in this plan covers the key. */
 bool plan_is_doomed(const struct plan *p, struct span key);
 
-/* These count a record that the plan stores without keeping it: one that moves to a key of
- * `to_size` bytes, one that is put under another name of its file, and a tombstone.
- * -ENOSPC: the revision is too large already. */
+/* These functions add the cost of a record that has no struct change: a moved key, another hard
+ * link, and a tombstone. `to_size` is the length of the new key. -ENOSPC means that the revision
+ * is already too large. */
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size);
 int plan_cost_follower(struct plan *p, const struct record *r, struct span key);
 void plan_cost_doomed(struct plan *p, struct span key);
-/* Counts a change of the finished plan. */
+/* Adds the cost of one change of the finished plan to p->cost. */
 void plan_cost_change(struct plan *p, const struct change *at);
-/* After plan_links: -ENOSPC if the plan exceeds the budget. */
+/* Returns -ENOSPC if the plan exceeds the command's budget. Call it after plan_links. */
 int plan_room(struct plan *p, const struct command *c);
-/* Before plan_commit: enters the cost in the ledger. */
+/* Charges the cost of the plan to the ledger. Call it before plan_commit. */
 void plan_commit_room(struct plan *p, const struct command *c);
 
 void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at));
-/* No revision comes of it. */
+/* Returns true if the plan changes no key, and so makes no revision. */
 bool plan_is_empty(const struct plan *p);
-/* Between mvcc_begin and mvcc_end. */
+/* Stores all planned changes. Call it between mvcc_begin and mvcc_end. */
 void plan_commit(struct plan *p);
-/* Part of it: the next version of a key, or the first if it is `created`. `attributes`: neither
- * content nor name changed. */
+/* Stores the next version of a key, or version 1 if `created` is true. `attributes` means that
+ * neither content nor name has changed. */
 void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes);
 
-/* Errors of the store that the rules of apply do not expect. Returns `err`, which is negative or
- * not. */
+/* Filters the result of an mvcc call. Success and -ENOENT pass through. Any other error sets
+ * p->broken and becomes -EIO. */
 int plan_checked(struct plan *p, int err);
 
 static inline bool change_is_dir(const struct change *at)

@@ -1,4 +1,4 @@
-/* put.c: whole files by key, one or many in one revision. */
+/* put.c: plans commands that replace the whole content of a key, such as `tallyctl put`. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
 

@@ -1,4 +1,4 @@
-/* rename.c: rename(2) and renameat2(2), of a directory with all that is below it, in one
+/* rename.c: plans rename(2) and renameat2(2). A directory moves with its subtree in one
  * revision. */
 #include "store/apply/commands.h"
 
@@ -13,7 +13,7 @@ struct rename {
 	struct change *to_parent;
 };
 
-/* Puts `moved` where `at` was. */
+/* Plans to store the record `moved` under the key of `at`. */
 static void settle(struct plan *p, struct change *at, const struct record *moved)
 {
 	at->record = *moved;
@@ -73,7 +73,7 @@ static int move_one(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Plans the moves of all that is below `from` to below `to`. */
+/* Plans to move every key below the directory `from` to the same place below `to`. */
 static int move_below(struct plan *p, struct span from, struct span to)
 {
 	char start[MVCC_KEY_MAX + 1];
@@ -113,7 +113,8 @@ static int find_both(struct plan *p, const struct command *c, struct rename *r)
 	if (!r->to->live && plan_reserved(p, c, c->key2)) {
 		if (c->rename_flags & RENAME_NOREPLACE)
 			return -EEXIST;
-		return change_is_dir(r->from) ? -ENOTDIR : 0; /* what is reserved will be a file */
+		/* The reserved target name will become a file, which a directory can't replace. */
+		return change_is_dir(r->from) ? -ENOTDIR : 0;
 	}
 	return 0;
 }
@@ -137,7 +138,7 @@ int apply_rename(struct plan *p, const struct command *c)
 	if ((err = check_flags(c->rename_flags)) < 0 || (err = find_both(p, c, &r)) < 0)
 		return err;
 	p->target = r.to;
-	/* Two names of one file: rename(2) leaves both. */
+	/* If both names are hard links to the same file, rename(2) does nothing. */
 	if (r.from == r.to || (r.to->live && r.from->record.ino == r.to->record.ino))
 		return 0;
 	if ((err = name_removable(c, r.from_parent, r.from)) < 0 ||

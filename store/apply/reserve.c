@@ -1,19 +1,19 @@
-/* reserve.c: open(2) with O_CREAT|O_EXCL: who wins is decided at open, the file is made at
- * close. */
+/* reserve.c: reserves names for open(2) with O_CREAT|O_EXCL. The reservation decides at open
+ * which caller wins, although the file is created only at close. */
 #include "store/apply/commands.h"
 #include "store/state/user_share.h"
 
 #include <errno.h>
 
-/* How often, by their number, the table is searched for dead reservations that nobody meets by
- * their key. */
+/* Expired reservations are swept out when the number of reservations is a multiple of this
+ * value. */
 #define SWEEP_EVERY 64u
 
-/* A reservation counts once more for each so many bytes of its key, so that all take at most 2
+/* A reservation counts once more for each WEIGHT_BYTES of its key. This limits the table to 2
  * MiB. */
 #define WEIGHT_BYTES 256u
 
-/* Before format 4, each reservation counts once. */
+/* Returns how much a reservation counts towards the limit. Before format 4, each counts once. */
 static uint32_t weight(const struct plan *p, size_t key_size)
 {
 	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
@@ -66,7 +66,7 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 	return false;
 }
 
-/* `key` is below `from`, and goes to the same place below `to`. */
+/* Plans to move one reservation from below the directory `from` to the same place below `to`. */
 static void move(struct plan *p, uint32_t slot, struct span from, struct span to)
 {
 	struct span key = p->reservations->slots[slot].key;
@@ -92,7 +92,8 @@ void plan_move_reserved(struct plan *p, struct span from, struct span to)
 			move(p, slot, from, to);
 		else if (key_is_below(key, to) && p->swap)
 			move(p, slot, to, from);
-		/* of a directory that is replaced, or was removed before */
+		/* The reservation lies in a directory that is replaced now, or was removed
+		 * earlier. */
 		else if (key_is_below(key, to))
 			writer_u32(&p->unreserved, slot);
 	}
@@ -112,7 +113,8 @@ void plan_commit_reserved(struct plan *p)
 		reservations_add(p->reservations, p->m, p->reserve, p->time_ns);
 }
 
-/* Ends those that are dead. Is there room for one more of this user among those that stay? */
+/* Plans to drop all expired reservations. Returns true if the user's share then allows a new
+ * reservation of weight `more`. */
 static bool sweep(struct plan *p, uint32_t uid, uint32_t more)
 {
 	const struct reservations *all = p->reservations;

@@ -1,8 +1,8 @@
-/* rights.c: checks the rights of a command's caller against the records that it changes.
+/* rights.c: checks the permissions of a command's caller against the records that it changes.
  *
  * The rules are those of Linux (may_create, may_delete, may_linkat, setattr_prepare and
- * xattr_permission). They apply only where the kernel's own decision does not stand (rights.h).
- * A key that is missing is left to the command, which reports it. */
+ * xattr_permission). They apply only if the kernel's own check used outdated attributes
+ * (store/command/rights.h). A missing key passes here, and the command reports it later. */
 #include "store/apply/commands.h"
 #include "store/command/acl.h"
 
@@ -35,7 +35,7 @@ bool rights_may_own(const struct command *c, const struct record *r)
 	return rights_stand(&c->rights, r) || rights_owns(c, r);
 }
 
-/* A name comes or goes at `key`. */
+/* Checks that the caller may add or remove a name in the parent directory of `key`. */
 static int rights_check_parent(struct plan *p, const struct command *c, struct span key)
 {
 	struct change *dir;
@@ -52,8 +52,8 @@ static int rights_check_moved(struct plan *p, const struct command *c, struct sp
 							  : rights_permit(c, &at->record, W_OK);
 }
 
-/* A name that is reserved with O_EXCL is another user's file already, so the sticky bit guards
- * it. */
+/* A name that another user has reserved with O_EXCL counts as that user's file, so the sticky
+ * bit protects it. */
 static int rights_check_reserved(struct plan *p, const struct command *c)
 {
 	struct change *dir;
@@ -63,7 +63,7 @@ static int rights_check_reserved(struct plan *p, const struct command *c)
 	return plan_reserved_by_other_user(p, c->key2, false, c->rights.caller.uid) ? -EPERM : 0;
 }
 
-/* For the same reason, a directory with such a name in it is not empty. */
+/* A directory is not empty if another user has reserved a name in it with O_EXCL. */
 static int rights_check_empty(struct plan *p, const struct command *c, struct span dir)
 {
 	return plan_reserved_by_other_user(p, dir, true, c->rights.caller.uid) ? -ENOTEMPTY : 0;
@@ -85,7 +85,7 @@ static int rights_check_rename(struct plan *p, const struct command *c)
 	return c->rename_flags & RENAME_EXCHANGE ? rights_check_moved(p, c, c->key2) : 0;
 }
 
-/* This is the rule of fs.protected_hardlinks=1, the setting of all distributions. */
+/* Applies the rule of fs.protected_hardlinks=1, which all distributions set. */
 static int rights_check_link(const struct command *c, const struct record *r)
 {
 	if (rights_owns(c, r))
@@ -110,7 +110,8 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	int err = plan_target(p, c, &at);
 	if (err < 0)
 		return err;
-	/* No decision of a kernel is enough for a user to make a program run as root. */
+	/* A user may never make a file of root set-ID, even if the user's kernel has allowed the
+	 * call. */
 	uint32_t mode = c->set_mask & SET_MODE ? c->mode : at->record.mode;
 	bool sets_mode =
 		c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
@@ -125,8 +126,9 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	return rights_check_xattr(c, &at->record);
 }
 
-/* A new file was checked when it was opened. But other machines did not see it, and root may have
- * taken over its directory there. The owner of a directory can always get the right to write. */
+/* Checks the directory of a new file again at writeback. Other machines did not see the file
+ * since its open, and root may have taken over the directory. The directory's owner always
+ * passes, because an owner can chmod it. */
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;

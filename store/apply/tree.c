@@ -1,5 +1,5 @@
-/* tree.c: turns what swap_judge has decided into changes of the plan. A directory comes before what
- * is in it. */
+/* tree.c: adds the differences that swap_judge found between a draft and the present tree to the
+ * plan. Each directory is planned before its children. */
 #include "store/apply/tree.h"
 
 #include "store/apply/content.h"
@@ -8,7 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A name came or went. Its directory may go too, or become a file. */
+/* Updates the parent of an added or deleted key, unless the parent is deleted too or becomes a
+ * file. */
 static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
 {
 	struct change *parent;
@@ -18,8 +19,8 @@ static int swap_touch_parent(struct plan *p, struct span key, int32_t links)
 	return err;
 }
 
-/* Directories above the path that are missing come back as they were, so that they protect what
- * they protected then. */
+/* Creates the missing ancestors of the draft's path. A rollback restores their old permissions,
+ * so that they protect the tree as before. */
 static int swap_make_parents(struct swap *s, const struct command *c)
 {
 	struct change *at;
@@ -41,8 +42,8 @@ static int swap_make_parents(struct swap *s, const struct command *c)
 	return err;
 }
 
-/* A published file keeps the extended attributes of its key. A new one inherits the default ACL of
- * its directory. */
+/* Computes the extended attributes of a published file. An existing key keeps its attributes,
+ * and a new key inherits the default ACL of its directory. */
 static int swap_published_xattrs(struct swap *s, const struct change *at, const struct record *want,
 				 struct writer *out)
 {
@@ -64,7 +65,7 @@ static int swap_published_xattrs(struct swap *s, const struct change *at, const 
 	return 0;
 }
 
-/* Plans the blocks of a file that stays. */
+/* Plans the new blocks of a file that keeps its inode. */
 static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const struct record *want)
 {
 	struct record source = *want;
@@ -86,7 +87,7 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 				 &changed);
 }
 
-/* The record of a file, under its first name. */
+/* Builds the new record of a file, for the first of its names. */
 static int swap_first_record(struct swap *s, struct wanted *w, struct change *at, struct record *r)
 {
 	const struct record *now = &at->record;
@@ -103,7 +104,7 @@ static int swap_first_record(struct swap *s, struct wanted *w, struct change *at
 	r->nlink = w->fate != FATE_NEW ? now->nlink : S_ISDIR(r->mode) ? 2 : w->names;
 	r->ctime_ns = plan_ctime(s->p, now->ctime_ns);
 	r->rewritten = w->fate == FATE_ATTRIBUTES ? now->rewritten : mvcc_revision(s->p->m) + 1;
-	/* The names in a directory may change in the same revision. */
+	/* A directory gets a new mtime, because its children may change in the same revision. */
 	if (w->fate == FATE_ATTRIBUTES)
 		r->mtime_ns = S_ISDIR(r->mode) ? r->ctime_ns : now->mtime_ns;
 	return err;
@@ -122,7 +123,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 		err = swap_first_record(s, w, at, &r);
 	} else {
 		r = plan_find(p, first->entry.key)->record;
-		r.memory = NULL; /* both stay with the first name */
+		/* The first name keeps ownership of the record's memory and its pin. */
+		r.memory = NULL;
 		r.hold = NULL;
 	}
 	if (err == 0 && first->fate == FATE_NEW) {
@@ -134,8 +136,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 	s->outcome.added += !at->live;
 	r.created = at->record.created;
 	r.version = at->record.version;
-	/* All names of the file are put here. With an empty record, plan_put leaves plan_links
-	 * nothing to do. */
+	/* The draft stores all names of the file itself. Clearing the record first stops
+	 * plan_put from noting the file for plan_links. */
 	record_done(&at->record);
 	plan_put(p, at);
 	at->record = r;
@@ -146,8 +148,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 	return err;
 }
 
-/* An unwanted key that has a lease stays, and so do its directories, unless a file takes the place
- * of one. */
+/* Protects a key with a lease from deletion, although the draft lacks it. Its ancestors are
+ * protected too, unless the draft replaces an ancestor with a file. */
 static int swap_spare(struct swap *s, struct span key)
 {
 	const struct wanted *above = NULL;

@@ -1,72 +1,85 @@
-/* tree.h: plans that a draft takes the place of the tree at its path. Private to store/apply*.c.
+/* tree.h: plans the commit of a draft, which replaces a whole tree. Private to store/apply/.
  *
- * swap_read finds out what is wanted, swap_judge compares this with the present, and swap_plan
- * makes the changes of the plan. Each returns 0 or an error of DRAFT_COMMIT. */
+ * swap_read loads the wanted tree, and swap_judge compares it with the present tree. swap_plan
+ * then adds the differences to the plan. Each function returns 0 or an error of DRAFT_COMMIT. */
 #ifndef TALLY_STORE_APPLY_TREE_H
 #define TALLY_STORE_APPLY_TREE_H
 
 #include "store/apply/plan.h"
 #include "store/state/draft.h"
 
+/* What the commit of a draft does to one key. */
 enum fate {
-	FATE_KEEP,       /* the key has what is wanted */
-	FATE_ATTRIBUTES, /* the file stays, with other attributes */
-	FATE_EDIT,       /* the file stays, with other content */
-	FATE_NEW         /* the key gets a new inode */
+	FATE_KEEP, /* The key already matches the draft. */
+	FATE_ATTRIBUTES, /* The file keeps its inode, and gets new attributes. */
+	FATE_EDIT, /* The file keeps its inode, and gets new content. */
+	FATE_NEW /* The key gets a new inode. */
 };
 
+/* One key of the tree that a draft describes. */
 struct wanted {
 	struct tree_entry entry;
-	uint32_t first; /* the first name of its file, which alone has the fields below */
+	/* The index of the file's first hard link. The fields below are valid only in that
+	 * entry. */
+	uint32_t first;
 	uint32_t names;
-	/* of a published directory: the most xattrs that a new key in it inherits */
+	/* For a published directory, the maximum size of the extended attributes that a new
+	 * child inherits. */
 	uint32_t heritage_bytes;
-	bool public;   /* of a directory: all users can search it and the directories above it */
+	bool public; /* True for a directory if all users can search it and all its ancestors. */
 	uint8_t fate;  /* enum fate */
-	void *content; /* of a FATE_EDIT with blocks */
+	/* The buffer for the new content of a FATE_EDIT file that is stored in blocks. */
+	void *content;
 };
 
-/* Begins zeroed, but for the first three fields. The plan borrows from it. */
+/* The state of one commit of a draft. The caller sets the first three fields, and zeroes the
+ * rest. The plan borrows memory from this struct. */
 struct swap {
 	struct plan *p;
 	const struct draft *draft;
-	bool checked; /* as in the command */
+	bool checked; /* A copy of command.checked, which selects the rules of format 4. */
 	struct writer entries;
 	struct wanted *wanted;
 	uint32_t count;
-	struct writer unwanted;      /* keys of the present tree, each as bytes */
-	uint32_t present;            /* keys in the present tree */
-	int64_t growth;              /* of the live data */
-	uint64_t records_bytes;      /* as DRAFT_RECORDS_BYTES_MAX counts them */
-	bool puts;                   /* it does more than delete */
-	uint64_t undo_records_bytes; /* what the way back would take */
+	/* The keys of the present tree that the draft lacks, each with a length prefix. */
+	struct writer unwanted;
+	uint32_t present; /* The number of keys in the present tree. */
+	int64_t growth; /* The change in the size of the live data, in bytes. */
+	/* The size of the new records, which DRAFT_RECORDS_BYTES_MAX limits. */
+	uint64_t records_bytes;
+	bool puts; /* True if the commit adds or changes a key, and does not only delete. */
+	/* The size of the records that a rollback of this commit would store. */
+	uint64_t undo_records_bytes;
 	uint64_t undo_blocks_bytes;
 	uint64_t compared_bytes;
 	uint64_t copied_bytes;
 	uint64_t edited_bytes;
-	struct writer blocks; /* old content that this command copies into the draft */
+	/* The blocks of old content that this command copies into the draft. */
+	struct writer blocks;
 	struct draft_outcome outcome;
 };
 
-/* The stage that holds the entries of a draft. No boot of a node has the epoch 0. */
+/* Returns the id under which the entries of a draft are staged. Its epoch is 0, so it can't
+ * collide with a node's chunked write. */
 static inline struct stage_id draft_stage(const struct draft *d)
 {
 	return (struct stage_id){.origin = d->lease};
 }
 
 int swap_read(struct swap *s);
-/* NULL if the key is not wanted. */
+/* Returns the draft's entry for a key, or NULL if the draft does not contain the key. */
 const struct wanted *swap_find(const struct swap *s, struct span key);
-/* The record that a first name asks for. Only that of a TREE_PAST entry has an inode number, blocks
- * and extended attributes. */
+/* Builds the record that the draft wants for a file; `w` is the file's first name. Only a
+ * TREE_PAST entry yields an inode number, blocks and extended attributes. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
-/* Does a published key keep the extended attributes of `now`? The ACL of a user's file does not
- * pass to another owner's. */
+/* Returns true if a published key keeps the extended attributes of its present record `now`. A
+ * user's file does not pass its ACL on to a file with another owner. */
 bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
 int swap_judge(struct swap *s);
-/* After swap_judge: completes undo_records_bytes and undo_blocks_bytes. */
+/* Completes undo_records_bytes and undo_blocks_bytes. Call it after swap_judge. */
 int swap_judge_undo(struct swap *s);
-/* Only if outcome.left_bytes is 0. With -ENOTDIR, the plan is still without changes. */
+/* Adds the differences between the trees to the plan. outcome.left_bytes must be 0. After
+ * -ENOTDIR, the plan is still empty. */
 int swap_plan(struct swap *s, const struct command *c);
 void swap_done(struct swap *s);
 

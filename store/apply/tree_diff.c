@@ -1,4 +1,4 @@
-/* tree_diff.c: compares the wanted tree with the present one, and copies the old content that new
+/* tree_diff.c: compares a draft with the present tree, and copies the old content that new
  * inodes need. */
 #include "store/apply/content.h"
 #include "store/apply/tree.h"
@@ -8,20 +8,20 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* The work of one command on large files. A file that there is no time to compare counts as
+/* One command compares at most this many bytes of large files. The remaining files count as
  * changed. */
 #define COMPARE_BYTES_MAX (128u << 20)
-/* Each round of copying judges all keys again, so a tree of many keys takes fewer and larger
- * rounds. */
+/* These values limit the bytes that one command copies. Each such command compares all keys
+ * again, so a tree with many keys is copied in fewer and larger rounds. */
 #define COPY_BYTES_MIN (8u << 20)
 #define COPY_BYTES_PER_KEY UINT64_C(2048)
 #define COPY_BYTES_MAX (64u << 20)
-/* Content that a file gets under its old inode number is in memory at once. This bounds it, for one
- * file and for all. */
+/* New content for an existing inode must be in memory all at once. These values limit it, for
+ * one file and for the whole commit. */
 #define EDIT_FILE_BYTES_MAX (1u << 20)
 #define EDIT_BYTES_MAX (16u << 20)
 
-/* The share of one name in the live data. */
+/* Returns the bytes of live data that one of a file's `names` hard links accounts for. */
 static int64_t judge_live_bytes(const struct record *r, uint32_t names)
 {
 	return MVCC_KEY_COST + (S_ISREG(r->mode) && names > 0 ? (int64_t)(r->size / names) : 0);
@@ -41,8 +41,8 @@ static int judge_present(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* What it takes to bring a present key back. Each name of a file counts its blocks, which errs on
- * the safe side. */
+/* Adds the space that a rollback would need to restore one present key. A file's blocks count
+ * once for each hard link, which overestimates safely. */
 static int judge_way_back(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
@@ -62,7 +62,7 @@ int swap_judge_undo(struct swap *s)
 		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_way_back, s));
 }
 
-/* A failure of the disk breaks the plan, here and below. */
+/* Reads one block of a file. A disk error sets p->broken, which judge_file checks at its end. */
 static struct span judge_read(struct swap *s, const struct record *r, uint64_t number,
 			      uint8_t *block)
 {
@@ -92,7 +92,7 @@ static bool judge_same_content(struct swap *s, const struct record *now, const s
 	return true;
 }
 
-/* Within the tree, does the present file have just the names that are wanted for it? */
+/* Returns true if the present file has exactly the hard links in the tree that the draft wants. */
 static bool judge_same_names(struct swap *s, const struct wanted *w, const struct record *now)
 {
 	struct mvcc_list list = {0};
@@ -110,13 +110,13 @@ static bool judge_same_names(struct swap *s, const struct wanted *w, const struc
 	return inside == w->names && wanted == w->names;
 }
 
-/* Do the mode and the ACL give these permissions to all users? */
+/* Returns true if the mode grants `bits`, and no ACL can take them away from a user. */
 static bool judge_open_to_all(uint32_t mode, struct span xattrs, uint32_t bits)
 {
 	return (mode & bits) == bits && acl_access(xattrs).size == 0;
 }
 
-/* Will all users be able to search the directories above a key? */
+/* Returns true if all users will be able to search all ancestors of the key. */
 static bool judge_way_is_public(struct swap *s, struct span key)
 {
 	const struct wanted *parent = key.size > 0 ? swap_find(s, key_parent(key)) : NULL;
@@ -130,8 +130,9 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 	return true;
 }
 
-/* New content in the old inode reaches all who hold the file open, whatever they may open today.
- * So a file keeps its inode only if its permissions stay, and all users can read it anyway. */
+/* Returns true if a file may get new content in its old inode. Open file descriptors would see
+ * that content, whatever their users may open today. So the permissions must stay the same, and
+ * all users must be able to read the file. */
 static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
 			   const struct record *want)
 {
@@ -153,7 +154,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	if (content && xattrs && now->mode == want->mode && now->uid == want->uid &&
 	    now->gid == want->gid)
 		return FATE_KEEP;
-	/* Names outside the tree keep the file as it is. */
+	/* The file also has hard links outside the tree, and those must keep the old inode
+	 * unchanged. */
 	if (!S_ISDIR(now->mode) && now->nlink != w->names)
 		return FATE_NEW;
 	if (content)
@@ -168,7 +170,8 @@ static enum fate judge_fate(struct swap *s, const struct wanted *w, const struct
 	return FATE_EDIT;
 }
 
-/* A new inode needs all its blocks in the draft, and so does uploaded content. */
+/* Checks that the draft has all blocks of a new inode or an uploaded file. Copies missing blocks
+ * from the old revision, up to the limit for one command. */
 static int judge_blocks(struct swap *s, const struct wanted *w, const struct record *want)
 {
 	uint8_t block[MVCC_BLOCK_BYTES];
@@ -192,6 +195,7 @@ static int judge_blocks(struct swap *s, const struct wanted *w, const struct rec
 	return 0;
 }
 
+/* Returns the size of the extended attributes that a new subdirectory of `dir` inherits. */
 static uint32_t judge_heritage(const struct record *dir)
 {
 	struct writer xattrs = {0};
@@ -201,7 +205,8 @@ static uint32_t judge_heritage(const struct record *dir)
 	return bytes;
 }
 
-/* The same of the nearest directory above a key that is wanted, or there. */
+/* Returns the size of the extended attributes that a key inherits from its nearest ancestor, in
+ * the draft or in the store. */
 static uint32_t judge_heritage_above(struct swap *s, struct span key)
 {
 	const struct wanted *parent = swap_find(s, key_parent(key));
@@ -220,8 +225,8 @@ bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const str
 	return ((now->mode ^ want->mode) & S_IFMT) == 0 && !foreign;
 }
 
-/* The most bytes of extended attributes that a published key keeps or inherits. `now` is zeroed if
- * the key is new. */
+/* Returns the maximum size of the extended attributes that a published key keeps or inherits.
+ * `now` is zeroed if the key is new. */
 static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const struct record *now,
 				     const struct record *want)
 {

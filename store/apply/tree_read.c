@@ -1,5 +1,5 @@
-/* tree_read.c: the tree that a draft asks for. Its entries come from a client, so their shape is
- * checked here. */
+/* tree_read.c: loads the entries of a draft. They come from a client, so this file checks that
+ * they form a valid tree. */
 #include "store/apply/tree.h"
 
 #include <errno.h>

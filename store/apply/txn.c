@@ -1,5 +1,5 @@
-/* txn.c: a transaction, decided and planned as one command. What its operations see is the store
- * with the plan so far over it. */
+/* txn.c: evaluates and plans a transaction as one command. Each operation sees the effects of
+ * the operations before it. */
 #include "store/apply/commands.h"
 #include "store/command/txn.h"
 
@@ -41,7 +41,7 @@ static uint64_t value_size(const struct change *at)
 	return S_ISLNK(at->record.mode) ? at->record.data.size : at->record.size;
 }
 
-/* Bytes [offset, offset + size) of what the store has, all of which must be there. */
+/* Reads `size` bytes of a key's stored value. The whole range must exist. */
 static int read_value(struct plan *p, const struct change *at, uint64_t offset, char *to,
 		      size_t size)
 {
@@ -62,7 +62,7 @@ static int read_value(struct plan *p, const struct change *at, uint64_t offset, 
 	return 0;
 }
 
-/* Reads no more of a file than there is to compare with. */
+/* Compares a key's value with `with`, like memcmp. Reads at most with.size bytes of the file. */
 static int order_values(struct plan *p, const struct change *at, struct span with, int *order)
 {
 	char chunk[COMPARE_CHUNK];
@@ -111,7 +111,8 @@ static int op_put(struct plan *p, const struct command *c, const struct txn_op *
 	return err;
 }
 
-/* A key that is not there is deleted already. A directory must have been empty, and stay so. */
+/* Plans to delete one key. A missing key is no error. A directory gives -ENOTEMPTY if the
+ * transaction has changed it, or if it has children and `recursive` is false. */
 static int delete_one(struct plan *p, struct span key, bool recursive, uint64_t *deleted)
 {
 	struct change *at;
@@ -145,8 +146,8 @@ static int op_delete(struct plan *p, const struct txn_op *op)
 	return err;
 }
 
-/* A key that this transaction has put has the revision to come. Returns the change that has its
- * value. */
+/* Fills in the metadata of a get's result. A key that this transaction has changed reports the
+ * upcoming revision. Returns the change that holds the key's value. */
 static const struct change *describe(struct plan *p, const struct change *at, struct txn_result *r)
 {
 	uint64_t next = mvcc_revision(p->m) + 1;

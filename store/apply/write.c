@@ -1,4 +1,5 @@
-/* write.c: what a handle wrote becomes the file's next version. */
+/* write.c: plans a WRITE, which turns the data written to an open file into the file's next
+ * version. */
 #include "store/apply/commands.h"
 #include "store/apply/content.h"
 #include "store/command/acl.h"
@@ -58,7 +59,8 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 	return 0;
 }
 
-/* The number that the issuer wants it to have, if it may. */
+/* Gives a new file the inode number that the issuing node chose, if that node may use the
+ * number. */
 static void take_number(struct plan *p, const struct command *c, struct change *at)
 {
 	const struct session *s = sessions_find(p->sessions, c->id.origin);
@@ -74,7 +76,8 @@ int apply_numbers(struct plan *p, const struct command *c)
 	return 0;
 }
 
-/* The permissions that a mount gave its new file at open(2). made->xattrs borrows from `xattrs`. */
+/* Builds a record with the permissions that a mount gave its new file at open(2). made->xattrs
+ * borrows from `xattrs`. */
 static int write_made(const struct command *c, struct record *made, struct writer *xattrs)
 {
 	const struct span name = {ACL_ACCESS, sizeof(ACL_ACCESS) - 1};
@@ -95,7 +98,8 @@ static bool write_is_from_mount(const struct command *c)
 	return c->checked && c->write_flags & WRITE_NUMBERED;
 }
 
-/* The directory's default ACL may have changed since the file was created. */
+/* Gives a new file the permissions that it had at open(2). The directory's default ACL may have
+ * changed since then. */
 static int keep_permissions(const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
@@ -106,7 +110,8 @@ static int keep_permissions(const struct command *c, struct change *at)
 	return err;
 }
 
-/* A mount's new file has met another file of its name. A repeated command meets the file itself. */
+/* Handles a mount's new file whose name exists already. If the existing file has the same inode
+ * number, the command is a repeat, and no merge is needed. */
 static int write_merge(struct plan *p, const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
@@ -154,8 +159,8 @@ static int write_target(struct plan *p, const struct command *c, struct change *
 	return (c->write_flags & WRITE_CREATE) ? make_target(p, c, *out) : plan_absent(p, c->key);
 }
 
-/* How many bytes others have appended to the target since c->base, if they did nothing else to it.
- * A key may be another file's by now. */
+/* Returns the number of bytes that other writers have appended since revision c->base. Returns 0
+ * if they also rewrote the file, or if the key now names another file. */
 static uint64_t appended_since(const struct command *c, const struct record *r)
 {
 	bool same = c->ino != 0 || r->created.main <= c->base;
@@ -163,8 +168,9 @@ static uint64_t appended_since(const struct command *c, const struct record *r)
 									 : 0;
 }
 
-/* Returns the attributes of the command that still count. They have waited for a close: their
- * setter may have lost the file since, and other callers may have set the mode later. */
+/* Returns the mask of the command's attributes that still apply. The attributes were deferred
+ * until close. Meanwhile the caller may have lost ownership, or another caller may have set the
+ * mode. */
 static uint32_t attributes_left(const struct command *c, const struct change *at)
 {
 	const struct permissions now = permissions_of(&at->record), *before = &c->before;
@@ -178,7 +184,8 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
-/* Another node has published the hold. Publishing it again would undo later changes. */
+/* Only looks up the file of a held save that another node has already published. Writing the
+ * save again would undo later changes. */
 static int write_find_published(struct plan *p, const struct command *c)
 {
 	struct command existing = *c;
@@ -211,7 +218,8 @@ int apply_write(struct plan *p, const struct command *c)
 		e.kept = appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;
-	/* The holder may send the same bytes again, and must not take these for appended ones. */
+	/* The holding node may send the same bytes again. Marking the file as rewritten stops
+	 * that WRITE from preserving them as another writer's append. */
 	if (wrote && c == &p->hold.forced)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;
@@ -222,13 +230,13 @@ int apply_write(struct plan *p, const struct command *c)
 	plan_update(p, at);
 	at->replaced = wrote;
 	at->attributes = !wrote;
-	/* To cut a file that was there is to change it, as for ftruncate(2), even where it leaves
-	 * the size. */
+	/* Truncating an existing file counts as a change even if the size stays the same, as for
+	 * ftruncate(2). */
 	if (wrote || (!at->created && c->truncate_to != COMMAND_NO_TRUNCATE))
 		content_changed(c, &at->record);
 	attr_set(p, c, set, at);
-	/* A user's new file has met another of its name, whose owner or group may be more
-	 * powerful. */
+	/* A user's new file has merged into an existing file, whose owner or group may be more
+	 * privileged. So the user's set-ID bits are dropped. */
 	if (set & SET_MODE && c->write_flags & WRITE_NUMBERED && !at->created && c->uid != 0)
 		at->record.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
 	return 0;

@@ -1,4 +1,4 @@
-/* What users ask of the leader (member_request.h), on its way there and back. */
+/* admin.c: forwards admin requests (member_request.h) to the leader, and returns their results. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
@@ -35,7 +35,7 @@ void membership_drop(struct membership *m)
 void membership_submit(struct membership *m, struct store_op *op)
 {
 	op->ticket = ++m->number;
-	op->sequence = 0; /* the leader's challenge, once it is known */
+	op->sequence = 0; /* This field holds the leader's nonce, once that is known. */
 	op->state = STATE_NEW;
 	op->resend_ns = 0;
 	op->next = m->ops;
@@ -134,7 +134,8 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 	}
 }
 
-/* What this node can see for itself. */
+/* Returns true if this node can see that the request has succeeded, without an answer from the
+ * leader. */
 static bool is_done(const struct membership *m, const struct member_request *q,
 		    const struct raft_status *status)
 {

@@ -1,13 +1,17 @@
-/* A hello is the payload of a PEER_JOIN, which version 0.2.0 ignores. Integers are little-endian.
+/* boots.c: the hello messages by which members detect rollbacks and clones.
  *
- *   u8 JOIN_HELLO, u8 flags (1 asks for an answer, 2 the receiver is a clone)
- *   u64 each, in the order of struct hello: cluster_id to commit.index
- *   bytes address: a u32 length, then so many
+ * A hello is the payload of a PEER_JOIN, which version 0.2.0 ignores. Integers are
+ * little-endian.
+ *
+ *   u8     JOIN_HELLO
+ *   u8     flags: 1 requests an answer, 2 tells the receiver that it is a clone
+ *   u64    each field of struct hello from cluster_id to state.commit.index, in order
+ *   bytes  address: a u32 length, then the text
  *
  * A hello is valid if `from` and `epoch` are not 0, and no byte is left over.
  *
  * A hello can be lost, late or replayed. A node believes a record about itself only if the hello
- * names its present boot, which is random. What the record says stays true for that whole boot. */
+ * names its present epoch, which is random. What the record says stays true for that whole boot. */
 #include "store/cluster/boots.h"
 
 #include "raft/wal/wal.h"
@@ -24,14 +28,15 @@
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
 #define GRACE_NS_MAX (2000 * MS)
-/* For so many grace periods after its start, a node also respects uncommitted entries of others. */
+/* For this many grace periods after its start, a node also refuses candidates that lack other
+ * members' uncommitted entries. */
 #define CAUTIOUS_GRACES 4
 
 enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
 
 /* What one member remembers about another. */
 struct boot_record {
-	uint64_t epoch;              /* Frames of this boot are accepted. 0: none yet. */
+	uint64_t epoch; /* The epoch of the member's boot whose frames are accepted, or 0. */
 	struct boots_position acked; /* The member has acknowledged this term and index. */
 	uint64_t applied;            /* The member has applied the log up to this index. */
 };
@@ -42,28 +47,32 @@ struct hello {
 	uint64_t from;
 	uint64_t to;
 	uint64_t epoch;
-	uint64_t serial;           /* Each hello of a boot has a higher one. */
-	uint64_t heard_epoch;      /* The sender has last heard this boot of the receiver. */
-	uint64_t heard_serial;     /* This is the highest serial that it has heard of that boot. */
-	uint64_t passed_epoch;     /* The sender has passed the record sent by this boot. */
-	struct boot_record record; /* The sender remembers this about the receiver. */
-	struct boots_state state;  /* The sender holds this. The term is not sent. */
+	uint64_t serial; /* The sequence number of the hello, which rises within a boot. */
+	uint64_t heard_epoch; /* The receiver's epoch that the sender has last heard. */
+	/* The highest sequence number that the sender has received from `heard_epoch`. */
+	uint64_t heard_serial;
+	/* The receiver's epoch whose record the sender has checked itself against, with success. */
+	uint64_t passed_epoch;
+	struct boot_record record; /* The sender's record about the receiver. */
+	struct boots_state state; /* The state of the sender's log. The `term` field is not sent. */
 	char address[PEER_ADDRESS_BYTES];
 };
 
 struct boot_peer {
-	uint64_t id; /* 0: the slot is free. */
+	uint64_t id; /* The member's id, or 0 if the slot is free. */
 	struct boot_record record;
 	uint64_t heard_epoch;
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
 	bool accepts_self; /* The member has said that it accepts this node's boot. */
-	int64_t used_ns;   /* The slot was last needed at this time. */
+	int64_t used_ns; /* The time when this slot was last used. */
 	int64_t hurry_until_ns;
 	int64_t asked_ns;
-	/* Another boot than the accepted one was heard. It is a restart, or a clone. */
+	/* The epoch of a boot of the member other than the accepted one. It is a restart or a
+	 * clone. */
 	uint64_t rival_epoch;
-	uint64_t rival_serial; /* This node's serial when it first heard the rival. */
+	/* The sequence number of this node's last hello when `rival_epoch` was first heard. */
+	uint64_t rival_serial;
 	char rival_address[PEER_ADDRESS_BYTES];
 };
 
@@ -75,8 +84,8 @@ struct boots {
 	int64_t grace_ns;
 	int64_t due_ns;
 	bool checked;
-	struct boots_position commit; /* No member has reported a later committed entry. */
-	struct boots_position last;   /* No member has reported a later entry. */
+	struct boots_position commit; /* The latest committed entry that any member has reported. */
+	struct boots_position last; /* The latest log entry that any member has reported. */
 	enum boots_verdict verdict;
 	uint64_t witness;
 	struct writer payload;
@@ -147,7 +156,7 @@ static void advance(struct boots_position *known, struct boots_position seen)
 		*known = seen;
 }
 
-/* Returns PEER_MEMBERS_MAX for a node that has no slot. */
+/* Returns the index of a node in b->peers, or PEER_MEMBERS_MAX if the node has no slot. */
 static size_t slot_of(const struct boots *b, uint64_t id)
 {
 	size_t i = 0;
@@ -156,7 +165,8 @@ static size_t slot_of(const struct boots *b, uint64_t id)
 	return i;
 }
 
-/* A new node takes the slot that was unused for the longest time. Each tick uses the members'. */
+/* Returns a node's slot. An unknown node takes the least recently used slot. Each tick uses the
+ * slots of all members, so those stay. */
 static struct boot_peer *peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 {
 	size_t slot = slot_of(b, id);
@@ -175,7 +185,8 @@ static struct boot_peer *peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 
 /* --- sending --- */
 
-/* With FLAG_CLONE, the hello goes to the rival instead of the member. */
+/* Sends a hello to a member. With FLAG_CLONE, the hello goes to the address of the member's
+ * clone. */
 static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags)
 {
 	const struct boots_config *c = &b->config;
@@ -212,7 +223,7 @@ static void greet(struct boots *b, struct boot_peer *p, int64_t now_ns)
 	b->due_ns = MIN(b->due_ns, p->asked_ns + pause_ns);
 }
 
-/* Returns true if each of these members has answered. */
+/* Sends the hellos that are due to these members. Returns true if all of them have answered. */
 static bool greet_all(struct boots *b, const uint64_t *ids, uint32_t count, int64_t now_ns)
 {
 	bool answered = true;
@@ -246,8 +257,8 @@ int64_t boots_deadline_ns(const struct boots *b)
 
 /* --- receiving --- */
 
-/* Compares this node with the sender's record about it. A later term may have cut the log, but
- * never below an applied entry. */
+/* Compares this node's state with the sender's record about it. A later term may have truncated
+ * the log, but never below an applied entry. */
 static enum boots_verdict judge_self(const struct boots *b, const struct hello *h)
 {
 	struct boots_state now;
@@ -264,8 +275,8 @@ static enum boots_verdict judge_self(const struct boots *b, const struct hello *
 	return BOOTS_OK;
 }
 
-/* Boots on one disk follow each other. So if the accepted boot answers a hello that was sent after
- * the rival was heard, both run, and the rival is a clone. */
+/* Detects a clone of a member. Two boots from one disk never overlap. So a second boot is a
+ * clone if the accepted boot answers a hello that was sent after the second appeared. */
 static void look_for_clone(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	if (h->epoch != p->record.epoch) {
@@ -281,8 +292,9 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 	}
 }
 
-/* Records go only to a member's own address. So a boot that has passed this node's record listens
- * there, and has forgotten nothing that this node knows of. */
+/* Accepts a member's boot once it has passed the check against this node's record. Records go
+ * only to the member's own address. So that boot listens there, and has forgotten nothing that
+ * this node knows of. */
 static void take_answer(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
@@ -324,7 +336,8 @@ bool boots_take(struct boots *b, struct span payload, int64_t now_ns)
 	struct hello h = {0};
 	if (!hello_decode(payload, &h))
 		return false;
-	/* The clone of an old snapshot may know this node by an earlier id. It is heard too. */
+	/* The clone of an old snapshot may address this node by an earlier id. Its hello is
+	 * processed, but its record is ignored. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
 	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
@@ -333,7 +346,7 @@ bool boots_take(struct boots *b, struct span payload, int64_t now_ns)
 	return true;
 }
 
-/* --- what counts --- */
+/* --- filtering frames --- */
 
 bool boots_is_checked(const struct boots *b)
 {
@@ -359,9 +372,10 @@ void boots_note(struct boots *b, const struct raft_message *m)
 			(struct boots_position){m->term, acks ? m->log_index : 0});
 }
 
-/* Raft never elects a candidate that lacks a committed entry, so the first rule changes nothing
- * unless a voter has forgotten. The second rule covers entries whose commit only the forgetful node
- * knew. It ends soon, because their holder may be gone. */
+/* Raft never elects a candidate that lacks a committed entry, so the check against b->commit
+ * matters only after a voter's rollback. The check against b->last covers entries whose commit
+ * only the rolled-back node knew of. That check ends soon after the start, because the member
+ * with those entries may be gone. */
 bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns)
 {
 	const struct boots_position candidate = {m->log_term, m->log_index};

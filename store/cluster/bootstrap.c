@@ -1,10 +1,15 @@
-/* The payloads of PEER_JOIN; integers are little-endian, bytes: a u32 length, then so many.
+/* bootstrap.c: encodes join requests and their answers, and decides how a new node gets its id.
  *
- *   question   u8 JOIN_ASK, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge, u8 wants a place (0 or 1), bytes name, bytes address
- *   answer     u8 JOIN_ANSWER, u64 incarnation that asked, u64 incarnation, u64 cluster id, u64 challenge, u8 verdict, bytes name, bytes members
+ * Both messages are payloads of PEER_JOIN. Integers are little-endian, and `bytes` is a u32
+ * length followed by the data.
  *
- * Valid: an incarnation that is not 0, a name of 1 to STORE_NAME_MAX - 1 bytes, a known verdict, no
- * byte left over. */
+ *   request  u8 JOIN_ASK, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge,
+ *            u8 wants_place (0 or 1), bytes name, bytes address
+ *   answer   u8 JOIN_ANSWER, u64 requester's incarnation, u64 incarnation, u64 cluster id,
+ *            u64 challenge, u8 verdict, bytes name, bytes members
+ *
+ * In a valid message, the requester's incarnation is not 0, and the name has 1 to STORE_NAME_MAX
+ * - 1 bytes. The verdict is known, and no byte is left over. */
 #include "store/cluster/bootstrap.h"
 
 #include <errno.h>
@@ -121,7 +126,7 @@ void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnati
 		known->founder = true;
 }
 
-/* --- the asker --- */
+/* --- the requesting node --- */
 
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin)
@@ -164,8 +169,8 @@ enum join_outcome join_look(const struct join *j, bool waited)
 		founded |= o->founded;
 		noted_running += o->answered && o->runs && o->noted;
 	}
-	/* Whoever acts under a first id has been noted by a majority, so that a later life of it is
-	 * found out. */
+	/* A node uses its initial id only after a majority has noted its incarnation. So the
+	 * node is recognized if it later returns without its data. */
 	if (founded && noted + 1 >= j->majority)
 		return JOIN_FIRST;
 	if (running > 0)
@@ -184,7 +189,8 @@ static struct join_heard *heard_of(struct join *j, const char *name)
 
 static void keep_word(struct join *j, const struct join_answer *a)
 {
-	/* A place is given by the leader alone; what others say meanwhile is not news. */
+	/* Only the leader can admit a node. So a vague answer from another member does not
+	 * replace the answer that the status line shows. */
 	bool from_leader = a->challenge != 0 || a->verdict == JOIN_GRANTED;
 	bool vague = a->verdict == JOIN_TAKEN || a->verdict == JOIN_RUNS || a->verdict == JOIN_WAIT;
 	if (!from_leader && vague && j->last != 0 && j->last != JOIN_STRANGER)
@@ -244,7 +250,7 @@ bool join_heard_cluster(const struct join *j)
 	return j->wants_place;
 }
 
-/* The names of those who have not answered, as far as they fit. */
+/* Lists the names of the initial members that have not answered, as far as they fit into `out`. */
 static void list_silent(const struct join *j, char *out, size_t size)
 {
 	size_t at = 0;

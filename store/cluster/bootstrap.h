@@ -1,76 +1,85 @@
-/* bootstrap.h: how a node whose DATA is new comes to an identity: as one of the first members of a
- * new cluster, or by being let into one that runs.
+/* bootstrap.h: the rules by which a node with an empty data directory gets its member id.
  *
- * A node that lost its data must not act under its old id: it has forgotten its votes and what it
- * had acknowledged. So a node with new DATA draws an incarnation, a random number, makes it
- * durable, and asks the others before it takes any part:
+ * A node that lost its data has forgotten its votes and acknowledgements, so it must not use its
+ * old id. So every empty node draws a random number, its incarnation, and persists it. It then
+ * sends join requests to the initial members (those in cluster=) before it starts Raft.
  *
- *   - Each of the first members notes, durably, the first incarnation of each other name that it hears of, and refuses a second one.
- *   - All that answer are new themselves: with a majority (itself counted) that noted it, and all others heard or given time to answer, the
- *     cluster begins. Those that it counted are its founders, and are told so: each of them takes part, too, once a majority has noted it.
- *   - The others run already, and a majority of them, itself not counted, noted it and heard of no other incarnation: it never took part, so
- *     it comes late to its first id.
- *   - In all other cases only the leader can give it a place (membership.h): its incarnation becomes its id, that of a learner.
+ * Each initial member durably notes the first incarnation that it sees for each name, and
+ * refuses any other. There are three outcomes:
  *
- * docs/internals/store.md ("Members") tells why that is safe. Pure: no clock, no disk, no
- * network. */
+ * - Founder. All nodes that answer are new, and a majority (including this node) has noted the
+ *   incarnation. Once the rest have answered or timed out, the cluster begins. The nodes that
+ *   were counted are told so, and each starts once a majority has noted it.
+ * - Late initial member. The cluster runs, and a majority (excluding this node) has noted this
+ *   incarnation and no other. So the node never ran before, and takes its initial id.
+ * - Otherwise only the leader can admit the node (membership.h). The node becomes a learner, and
+ *   its incarnation becomes its id.
+ *
+ * README.md explains why this is safe. The module is pure: it uses no clock, disk or network. */
 #ifndef TALLY_STORE_CLUSTER_BOOTSTRAP_H
 #define TALLY_STORE_CLUSTER_BOOTSTRAP_H
 
 #include "store/cluster/members.h"
 
+/* The answer to a join request. */
 enum join_verdict {
-	JOIN_NOTED = 1,   /* no other incarnation of the name was heard of here */
-	JOIN_FOUNDED = 2, /* the answerer's cluster was founded with this incarnation */
-	JOIN_TAKEN = 3,   /* another incarnation of that name took part: only the leader can help */
-	JOIN_WAIT = 4,    /* a place is to be given, but not yet */
-	JOIN_GRANTED = 5, /* a member, under its incarnation as the id */
-	JOIN_STRANGER = 6, /* there is no member of this name */
-	JOIN_ALIVE = 7,    /* a member of this name is alive */
-	JOIN_DIFFERS = 8,  /* new as well, but of another cluster= */
-	/* the cluster runs already, and who answers cannot know who took part: only the leader can
-	 * help */
+	/* The responder has seen no other incarnation under the requester's name. */
+	JOIN_NOTED = 1,
+	JOIN_FOUNDED = 2, /* The requester's incarnation is a founder of the responder's cluster. */
+	/* Another incarnation has used this name, so only the leader can admit the node. */
+	JOIN_TAKEN = 3,
+	JOIN_WAIT = 4, /* The request can't be decided yet, and the requester must repeat it. */
+	JOIN_GRANTED = 5, /* The requester is now a member, and its incarnation is its id. */
+	JOIN_STRANGER = 6, /* The cluster has no member of this name. */
+	JOIN_ALIVE = 7, /* A member of this name is still alive. */
+	JOIN_DIFFERS = 8, /* The responder is new too, but was started with a different cluster=. */
+	/* The cluster is running, and the responder can't tell whether the name was used before.
+	 * Only the leader can admit the node. */
 	JOIN_RUNS = 9,
 	JOIN_LAST = 9
 };
 
-/* A question, repeated until it is answered. A node that has its identity asks, too, when it hears
- * no leader: whether it is a member still. And a leader asks whoever is at the address of a
- * member-to-be. */
+/* A join request, which a new node repeats until it has an id. A member without a leader also
+ * sends it, to learn whether it was removed. A leader sends it to probe the address of a new
+ * member. */
 struct join_ask {
 	uint64_t incarnation;
-	uint64_t origin;     /* what its cluster= amounts to (identity.h) */
-	uint64_t cluster_id; /* 0: none yet */
-	uint64_t id;         /* 0: none yet */
-	/* as the leader gave it; a question without it, or one recorded earlier, moves nothing */
+	uint64_t origin; /* The hash of the sender's cluster= option (identity.h). */
+	uint64_t cluster_id; /* The sender's cluster id, or 0 if it has none yet. */
+	uint64_t id; /* The sender's member id, or 0 if it has none yet. */
+	/* The nonce that the leader gave the sender. The leader changes no member for a request
+	 * with a missing or old nonce, which prevents replays. */
 	uint64_t challenge;
-	/* it will not take its first id any more. Of a leader: whoever is asked is a member of its
-	 * cluster already */
+	/* True if the sender has given up its initial id, and needs the leader to admit it. In a
+	 * leader's probe, true means that the receiver is already in the leader's configuration. */
 	bool wants_place;
 	struct store_member who;
 };
 
 struct join_answer {
-	uint64_t asked;       /* the incarnation that asked */
-	uint64_t incarnation; /* the answerer's */
-	uint64_t cluster_id;  /* 0: it is new itself */
-	/* of the leader, that has a place for the asker, which begins no cluster any more; 0:
-	 * none */
+	uint64_t asked; /* The incarnation in the request that is being answered. */
+	uint64_t incarnation; /* The incarnation of the responder. */
+	uint64_t cluster_id; /* The responder's cluster id, or 0 if the responder is new too. */
+	/* A nonce from a leader that has a member slot for the requester, or 0. A node that has
+	 * received a nonce never founds a cluster. */
 	uint64_t challenge;
 	uint8_t verdict; /* enum join_verdict */
 	char name[STORE_NAME_MAX];
-	struct span members; /* an encoded struct raft_members, or nothing */
+	/* The responder's configuration as an encoded struct raft_members, or empty. */
+	struct span members;
 };
 
-/* The payloads of PEER_JOIN begin with a u8 that tells them apart; the tables stand in
- * bootstrap.c. */
-enum join_kind { JOIN_ASK = 1, JOIN_ANSWER = 2, JOIN_HELLO = 3 /* boots.c */ };
+/* The first byte of a PEER_JOIN payload. bootstrap.c describes requests and answers, and boots.c
+ * describes hellos. */
+enum join_kind { JOIN_ASK = 1, JOIN_ANSWER = 2, JOIN_HELLO = 3 };
 void join_ask_encode(const struct join_ask *a, struct writer *w);
-int join_ask_decode(struct span bytes, struct join_ask *out); /* -EBADMSG */
+/* Returns 0, or -EBADMSG for a malformed join request. */
+int join_ask_decode(struct span bytes, struct join_ask *out);
 void join_answer_encode(const struct join_answer *a, struct writer *w);
-int join_answer_decode(struct span bytes, struct join_answer *out); /* -EBADMSG; members borrowed */
+/* Returns 0, or -EBADMSG for a malformed answer. out->members borrows from `bytes`. */
+int join_answer_decode(struct span bytes, struct join_answer *out);
 
-/* --- what the first members note of each other --- */
+/* --- the incarnations that initial members note about each other --- */
 
 struct join_note {
 	char name[STORE_NAME_MAX];
@@ -80,24 +89,28 @@ struct join_note {
 struct join_notes {
 	struct join_note of[STORE_MEMBERS_MAX];
 	uint32_t count;
-	bool lost; /* of a node from before there were notes: it knows of nobody what it should */
+	/* True if earlier notes may be missing, after data loss or with node file format 1.
+	 * Every request then gets JOIN_TAKEN. */
+	bool lost;
 };
-/* JOIN_NOTED, JOIN_FOUNDED or JOIN_TAKEN. *added: it is a new note, to be made durable before the
- * answer goes out. */
+/* Notes a requester's incarnation, and returns JOIN_NOTED, JOIN_FOUNDED or JOIN_TAKEN. If *added
+ * is true, the caller must persist the notes before it sends the answer. */
 enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation,
 				  bool *added);
-/* The founders of the cluster that begins here. */
+/* Marks an incarnation as a founder of the cluster that this node is founding. */
 void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation);
 
-/* --- the asker --- */
+/* --- the requesting node --- */
 
+/* What one other initial member has answered to this node's join requests. */
 struct join_heard {
 	char name[STORE_NAME_MAX];
 	uint64_t incarnation;
 	bool answered;
 	bool noted;
-	bool founded; /* its cluster was founded with this incarnation */
-	bool runs;    /* it has an identity */
+	/* True if that member counts this node's incarnation as a founder of its cluster. */
+	bool founded;
+	bool runs; /* True if that member already belongs to a cluster. */
 };
 
 struct join {
@@ -105,11 +118,13 @@ struct join {
 	uint64_t incarnation;
 	uint64_t origin;
 	uint64_t challenge;
-	struct join_heard others[STORE_MEMBERS_MAX]; /* the first members but this one */
+	/* The state of each initial member other than this node. */
+	struct join_heard others[STORE_MEMBERS_MAX];
 	uint32_t others_count;
 	uint32_t majority;
 	bool wants_place;
-	enum join_verdict last; /* of the last word that was not JOIN_NOTED; 0: none */
+	/* The last answer other than JOIN_NOTED, or 0. It is used for status messages. */
+	enum join_verdict last;
 	char last_name[STORE_NAME_MAX];
 };
 
@@ -118,16 +133,17 @@ enum join_outcome { JOIN_GO_ON, JOIN_FIRST, JOIN_PLACE };
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin);
 void join_question(const struct join *j, struct join_ask *out);
-/* Takes an answer. JOIN_FIRST: take the first id, in the cluster `origin`. JOIN_PLACE: take the
- * incarnation as the id, in the answer's cluster. `waited`: the others had their time to answer. */
+/* Processes an answer to a join request. JOIN_FIRST tells the node to use its initial id, with
+ * `origin` as the cluster id. JOIN_PLACE tells it to use its incarnation as its id, in the
+ * responder's cluster. `waited` is true once the other nodes have had time to answer. */
 enum join_outcome join_take(struct join *j, const struct join_answer *a, bool waited);
-/* The same without an answer: time went by. */
+/* Decides like join_take when time has passed but no new answer has arrived. */
 enum join_outcome join_look(const struct join *j, bool waited);
-/* The founders, once join_take or join_look said JOIN_FIRST. */
+/* Marks the cluster's founders in `notes`. Call it after the outcome JOIN_FIRST. */
 void join_found(const struct join *j, struct join_notes *notes);
-/* Does it know of a cluster that runs? */
+/* Returns true if the joining node knows that a cluster is already running. */
 bool join_heard_cluster(const struct join *j);
-/* One line: what it waits for. */
+/* Writes one line for users that says what the joining node is waiting for. */
 void join_waits_for(const struct join *j, char *out, size_t size);
 
 #endif

@@ -1,4 +1,4 @@
-/* Where members are to be found: the links, and the gossip that tells others. */
+/* discovery.c: tells the transport where the members are, and gossips the configuration to them. */
 #include "store/cluster/internal.h"
 
 #include <stdlib.h>
@@ -29,8 +29,9 @@ void membership_set_links(struct membership *m)
 	struct links l = {.count = 0};
 	const struct identity *me = m->identity;
 	links_of(&m->now, &l);
-	/* Until the configuration in force is committed, one that it leaves out may lead, and only
-	 * its entries can take it back. */
+	/* Until the current configuration is committed, a member that it removes may still
+	 * become leader. This node must then receive that leader's entries, which revert the
+	 * change. */
 	links_of(&m->committed, &l);
 	if (m->book.version >= m->now.version)
 		links_of(&m->book, &l);
@@ -39,7 +40,8 @@ void membership_set_links(struct membership *m)
 			link_add(&l, m->departed[i].who.id, m->departed[i].who.who.address);
 	for (uint32_t i = 0; m->now.count == 0 && i < me->peers_count; i++)
 		link_add(&l, me->peers[i].id, me->peers[i].who.address);
-	/* These links outlast the moment between finding an identity and starting Raft. */
+	/* Links to the initial members stay until Raft has started, even if the node already has
+	 * its id. */
 	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
 		link_add(&l, members_first_id(me->first[i].name), me->first[i].address);
 	m->ports.links(m->ports.ctx, l.of, l.count);
@@ -60,7 +62,6 @@ bool membership_read(struct span bytes, struct members *out)
 	return raft_members_decode(bytes, &raft) == 0 && members_decode(&raft, out) == 0;
 }
 
-/* Where to find members, from those who know more. */
 void membership_learn(struct membership *m, const struct members *t)
 {
 	if (t->count == 0 || (m->book.count > 0 && t->version < m->book.version))
@@ -77,7 +78,7 @@ const struct members *membership_newest(const struct membership *m)
 		       : &m->now;
 }
 
-/* --- telling --- */
+/* --- gossip --- */
 
 static void tell(struct membership *m, uint64_t to)
 {

@@ -1,4 +1,4 @@
-/* What keeps this node from taking part, or its cluster from going on, in one line. */
+/* health.c: describes in one line why this node can't join, or why its cluster has no leader. */
 #include "store/cluster/internal.h"
 
 #include <inttypes.h>
@@ -20,7 +20,7 @@ void membership_note_wiped(struct membership *m, const char *name)
 	w->at_ns = m->now_ns;
 }
 
-/* How many voters came back without their data and wait for a place. */
+/* Counts and lists the voters that have lost their data, and wait to be admitted again. */
 static uint32_t count_wiped(const struct membership *m, char *names, size_t size)
 {
 	uint32_t count = 0;

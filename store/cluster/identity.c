@@ -1,3 +1,4 @@
+/* identity.c: locks the data directory, and reads and writes DATA/node. */
 #include "store/cluster/identity.h"
 
 #include "base/dir_sync.h"
@@ -23,7 +24,8 @@ static int refuse(char *why, size_t why_size, int error, const char *path, const
 	return error;
 }
 
-/* FNV-1a, with a final mix: ids need only be the same everywhere and differ for different names. */
+/* Hashes text with FNV-1a and a final mix. Ids need only be equal on all nodes, and differ for
+ * different names. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
 	for (; *text; text++)
@@ -154,7 +156,7 @@ static bool file_is_whole(const struct identity *i)
 		(i->id != 0 || i->incarnation != 0));
 }
 
-/* Format 1: a first member, from before there were incarnations. */
+/* Fills in the fields that node file format 1 lacks. Such a node is always an initial member. */
 static void read_as_first(struct identity *i)
 {
 	i->id = members_first_id(i->name);
@@ -214,7 +216,9 @@ int identity_keep(const struct identity *i, const char *data)
 {
 	char path[4200], temporary[4300];
 	if (i->notes.lost)
-		return 0; /* it never changes */
+		/* The node file stays as it is if it has format 1, or while the node waits to be
+		 * readmitted. */
+		return 0;
 	snprintf(path, sizeof(path), "%s/node", data);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	FILE *f = fopen(temporary, "we");
@@ -228,10 +232,10 @@ int identity_keep(const struct identity *i, const char *data)
 		rc = -errno;
 	if (rc == 0)
 		rc = dir_sync_entries(data);
-	return rc < 0 ? rc : dir_sync_parent(data); /* it may be new itself */
+	return rc < 0 ? rc : dir_sync_parent(data); /* DATA itself may have just been created. */
 }
 
-/* From cluster=, or of its own: a node alone. */
+/* Sets the initial members from cluster=. Without that option, this node is the only member. */
 static void set_first(struct identity *i, const struct store_config *config)
 {
 	i->first_count = config->members_count;
@@ -244,8 +248,8 @@ static void set_first(struct identity *i, const struct store_config *config)
 	qsort(i->first, i->first_count, sizeof(i->first[0]), by_name);
 }
 
-/* A cluster of one is there at once; one of more begins when its first members have met
- * (bootstrap.h). */
+/* Creates the identity of a new node. A single node gets its ids at once. Other nodes get them
+ * when the initial members have met (bootstrap.h). */
 static void describe_new(const struct store_config *config, struct identity *i)
 {
 	if (config->name)
@@ -274,7 +278,7 @@ static bool holds(const char *data, const char *part)
 	return access(path, F_OK) == 0;
 }
 
-/* A restored DATA starts for the first time. */
+/* Completes the identity of a restored data directory at its first start. */
 static int describe_restored(const struct store_config *config, struct identity *i, char *why,
 			     size_t why_size)
 {
@@ -310,7 +314,7 @@ static bool find_self(struct identity *i, const char *listen)
 	for (uint32_t m = 0; m < i->first_count; m++) {
 		if (strcmp(i->first[m].name, i->name) != 0)
 			continue;
-		/* one that others can connect to */
+		/* A wildcard in listen= is no address that other nodes can connect to. */
 		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 && listen[0] != '*';
 		snprintf(i->address, sizeof(i->address), "%s",
 			 i->first[m].address[0] || !tells ? i->first[m].address : listen);
@@ -319,7 +323,8 @@ static bool find_self(struct identity *i, const char *listen)
 	return false;
 }
 
-/* What the file said, or what is to be said in it; `changed`: it is to be written. */
+/* Completes and validates the identity. `rc` is the result of reading the node file. *changed is
+ * true if the file must be written. */
 static int describe(const struct store_config *config, struct identity *i, int rc, bool *changed,
 		    char *why, size_t why_size)
 {
@@ -354,7 +359,7 @@ static int settle(const struct store_config *config, struct identity *i, char *w
 		return refuse(why, why_size, -EBADMSG, path,
 			      "is missing although DATA holds a log or a store; put it back, or "
 			      "give another DATA");
-	/* from here on, identity_withdraw removes only what this start made */
+	/* DATA holds no older log or store here, so identity_withdraw removes only new files. */
 	i->fresh = rc == -ENOENT;
 	rc = describe(config, i, rc, &changed, why, why_size);
 	if (rc < 0)

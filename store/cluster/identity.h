@@ -1,31 +1,27 @@
-/* identity.h: who this node is: the lock and the node file under DATA. Private to store/.
+/* identity.h: this node's identity, which is stored in the data directory. Private to store/.
  *
- * DATA/lock is held (flock) by the one daemon that uses DATA. DATA/node is text:
+ * The daemon holds a flock(2) on DATA/lock. DATA/node is a text file:
  *
- *	tallyfs-node 2
- *	cluster 5f3a...                16 hex digits; missing while the node has no identity yet
- *	id 81c0...                     likewise
- *	former 77a1... 04be...         only while `tallyctl recover` is under way: the cluster and id under which store and log still are
- *	name n1
- *	incarnation 93ab...            drawn when DATA was new (bootstrap.h)
- *	unused                         only until the log is there: nothing was promised under this id
- *	member n1 10.0.0.1:7701        the first members, from cluster=; the configuration until the store holds one
- *	peer 77de... n2 10.0.0.2:7701  of a node that was let in: the members then, so that it finds them
- *	admitted 7                     likewise: the version of the configuration then
- *	noted n2 4be1... founder       what bootstrap.h notes of the others; "founder" may be missing
+ *   tallyfs-node 2
+ *   cluster 5f3a...                cluster id, 16 hex digits; missing until the node has joined
+ *   id 81c0...                     member id; missing until the node has joined
+ *   former 77a1... 04be...         during `tallyctl recover`: the old cluster id and member id
+ *   name n1
+ *   incarnation 93ab...            random number, drawn when DATA was new (bootstrap.h)
+ *   unused                         present until the log exists: the id has promised nothing
+ *   member n1 10.0.0.1:7701        an initial member, from cluster=
+ *   peer 77de... n2 10.0.0.2:7701  a member at the time when the leader admitted this node
+ *   admitted 7                     the version of the configuration at that time
+ *   noted n2 4be1... founder       another node's incarnation; "founder" is optional
  *
- * A node that finds neither log nor store, although it has used its id, has lost its data
- * (identity_forget).
+ * The initial members are the Raft configuration until the store holds one. They all derive the
+ * same cluster id from cluster=, and the same initial ids from the names. A single node draws a
+ * random cluster id.
  *
- * What `tallyctl snapshot restore` made has a cluster and no more: its name, and that it is alone,
- * are added when it first starts.
- *
- * It is written anew, and synced, when the node gets its identity and for each new note. Format 1
- * had neither id nor incarnation nor notes: the id is that of the name, and other nodes'
- * incarnations are not known.
- *
- * All first members derive the same cluster id from the same cluster= (a cluster of one draws it),
- * and the same first ids from the names. */
+ * The file is rewritten and synced when the node gets its id, and for each new note. A node that
+ * has used its id but finds neither log nor store has lost its data (identity_forget). `tallyctl
+ * snapshot restore` writes only the cluster id, and the first start adds the rest. Format 1 has
+ * no id, incarnation or notes, so the id is derived from the name. */
 #ifndef TALLY_STORE_CLUSTER_IDENTITY_H
 #define TALLY_STORE_CLUSTER_IDENTITY_H
 
@@ -39,59 +35,65 @@ struct identity_peer {
 };
 
 struct identity {
-	int lock_fd;         /* closing it gives the lock back */
-	uint64_t cluster_id; /* 0: this node has no identity yet */
-	uint64_t id;         /* likewise */
+	int lock_fd; /* The descriptor of DATA/lock. Closing it releases the lock. */
+	uint64_t cluster_id; /* The cluster id, or 0 until the node has joined a cluster. */
+	uint64_t id; /* The member id, or 0 until the node has joined a cluster. */
 	uint64_t incarnation;
-	/* of a recovery that is not complete (force_new_cluster.h); 0: there is none */
+	/* The old cluster id during an unfinished `tallyctl recover` (force_new_cluster.h), or
+	 * 0. */
 	uint64_t former_cluster_id;
-	uint64_t former_id; /* likewise */
-	uint64_t origin;    /* the cluster id that the first members amount to */
+	uint64_t former_id; /* The old member id during an unfinished `tallyctl recover`, or 0. */
+	/* The hash of the initial members, which is the id of a cluster that they found. */
+	uint64_t origin;
 	char name[STORE_NAME_MAX];
-	/* where the others reach this node, from cluster= or, of a node alone, from listen=; empty:
-	 * nowhere */
+	/* The address at which other members reach this node. It comes from cluster=, or from
+	 * listen= for a single node. It is empty if there is none. */
 	char address[128];
-	struct store_member first[STORE_MEMBERS_MAX]; /* sorted by name */
+	struct store_member first[STORE_MEMBERS_MAX]; /* The initial members, sorted by name. */
 	uint32_t first_count;
 	struct identity_peer peers[STORE_MEMBERS_MAX];
 	uint32_t peers_count;
-	/* the version of the configuration when this node was let in; 0: a first member */
+	/* The version of the configuration when the leader admitted this node; 0 for an initial
+	 * member. */
 	uint64_t admitted;
 	struct join_notes notes;
-	bool fresh;  /* DATA was new */
-	bool unused; /* nothing was promised under `id` yet, so the log may be missing */
-	/* of a node that took part: it looks for a new place, and DATA/node still has its old
-	 * identity */
+	bool fresh; /* True if this start has created the node file. */
+	/* True if the node has promised nothing under `id` yet, so a missing log is no data
+	 * loss. */
+	bool unused;
+	/* True if the node has lost its data, and waits to be admitted again. DATA/node still
+	 * holds the old identity. */
 	bool lost;
 };
 
-/* Makes DATA if it is missing, locks it, reads or writes DATA/node. config->name NULL: the name
- * that DATA has, or the host name. On failure a negative errno, one line in `why`, and nothing
- * held. */
+/* Creates DATA if it is missing, locks it, and reads or creates DATA/node. If config->name is
+ * NULL, the stored name or the host name is used. On failure, returns a negative errno with one
+ * line in `why`, and holds no lock. */
 int identity_open(const struct store_config *config, struct identity *out, char *why,
 		  size_t why_size);
-/* Locks DATA and reads DATA/node as it stands, for `tallyctl recover`. It makes nothing: -ENOENT if
- * there is no node. Else as identity_open. */
+/* Locks DATA and reads DATA/node, for `tallyctl recover`. Creates no node file, and fails with
+ * -ENOENT if there is none. Other errors are those of identity_open. */
 int identity_read(const char *data, struct identity *out, char *why, size_t why_size);
-/* If DATA was new, removes what this start made in it: a start that failed must not fix a cluster=
- * that the user may yet correct. DATA is still locked, as another start may be waiting for it. */
+/* Removes the files that a failed first start has created, so that the user can still correct
+ * cluster=. Call it while DATA is locked, because another start may be waiting for the lock. */
 void identity_withdraw(const struct identity *i, const char *data);
 void identity_close(struct identity *i);
-/* The log is there, durably: without it, a later start has lost its data. */
+/* Records that the log now exists durably. From then on, a missing log means data loss. */
 int identity_use(struct identity *i, const char *data);
-/* The log and the store are gone, and with them what this node promised under its id: it must not
- * act under that again. It gets a new incarnation, which wants a place (bootstrap.h). DATA/node
- * stays as it is until it has one, for the data may come back. -ENODATA and one line in `why` if it
- * knows of nobody to ask: then *i is as it was. */
+/* Gives up the member id after log and store were lost, because its promises are forgotten. The
+ * node gets a new incarnation, which the leader must admit (bootstrap.h). DATA/node stays
+ * unchanged until then, because the data may come back. If no other member is known, returns
+ * -ENODATA with one line in `why`, and leaves *i unchanged. */
 int identity_forget(struct identity *i, const struct store_config *config, char *why,
 		    size_t why_size);
-/* The number of a new cluster of one, or of a node. */
+/* Returns a random nonzero number, for use as a cluster id or an incarnation. */
 uint64_t identity_draw(void);
-/* Writes the node file of a restored DATA, durably. */
+/* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
-/* Writes DATA/node anew; durable when it returns. */
+/* Replaces DATA/node atomically and durably. Does nothing if i->notes.lost is set. */
 int identity_keep(const struct identity *i, const char *data);
-/* Does this node act under its name's first id, in the cluster of its first members? */
+/* Returns true if this node uses its initial id, in the cluster that its initial members
+ * founded. */
 bool identity_is_first(const struct identity *i);
 
 #endif

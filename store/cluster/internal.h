@@ -1,11 +1,12 @@
-/* internal.h: struct membership, for the files of membership*.c alone. */
+/* internal.h: the state that the files behind membership.h share. Private to store/cluster/. */
 #ifndef TALLY_STORE_CLUSTER_INTERNAL_H
 #define TALLY_STORE_CLUSTER_INTERNAL_H
 
 #include "store/cluster/membership.h"
 
 #define MS INT64_C(1000000)
-#define ASK_YOUNG_NS (25 * MS) /* while connections come up */
+/* The interval between join requests in the first YOUNG_NS, while connections come up. */
+#define ASK_YOUNG_NS (25 * MS)
 #define ASK_NS (200 * MS)
 #define YOUNG_NS (2000 * MS)
 #define GOSSIP_NS (1000 * MS)
@@ -17,26 +18,28 @@
 
 enum { GOSSIP = 1, REQUEST = 2, RESULT = 3, CHALLENGE = 4 };
 
-/* A member that left, still told so for a while. */
+/* A removed member. It receives gossip until `until_ns`, so that it learns of its removal. */
 struct departed {
 	struct member who;
 	int64_t until_ns;
 };
 
-/* Who asked for a place of a member that lost its data, lately. */
+/* A member that has lost its data, and has recently requested to be admitted again. */
 struct wiped {
 	char name[STORE_NAME_MAX];
 	int64_t at_ns;
 };
 
-/* Who listens at the address of a member-to-be. */
+/* The leader's probe of the node that listens at the address of a new member. */
 struct guest {
-	/* that of the request, which is fresh: a late answer to another one does not fit */
+	/* The new member's id. It is random, so a late answer to an earlier probe does not
+	 * match. */
 	uint64_t id;
 	int64_t began_ns;
 	bool reached;
 	bool answered;
-	uint64_t cluster_id; /* once it has answered; 0: it is new */
+	/* The cluster id in the probed node's answer; 0 if that node is new. */
+	uint64_t cluster_id;
 };
 
 struct membership {
@@ -46,24 +49,27 @@ struct membership {
 	uint64_t salt;
 	int64_t now_ns;
 	int64_t began_ns;
-	int64_t ask_ns; /* when to ask next */
-	/* when another new node was last heard of for the first time in a while, or this one
-	 * began */
+	int64_t ask_ns; /* The time of the next join request. */
+	/* The time when this node started, or last heard from another new node after a pause.
+	 * Join requests are frequent for a while afterwards. */
 	int64_t lively_ns;
-	int64_t gossip_ns; /* when to tell next */
-	int64_t leader_ns; /* when a leader was last known */
+	int64_t gossip_ns; /* The time when this node next gossips its configuration. */
+	int64_t leader_ns; /* The last time when this node knew a leader. */
 	struct join join;
-	struct raft *raft; /* NULL: no part taken yet */
+	struct raft *raft; /* The Raft instance, or NULL until membership_start. */
 	struct members now;
 	struct members committed;
-	struct members book;   /* gossip that is ahead of `now` */
-	uint64_t book_cluster; /* of a node without an identity: whose members these are */
+	/* The newest configuration that other nodes have gossiped. It may be ahead of `now`. */
+	struct members book;
+	/* The cluster that the gossiped configuration belongs to, while this node has no id. */
+	uint64_t book_cluster;
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
 	struct guest guests[GUESTS_MAX];
-	/* the leader: a member that has a cluster of its own; no name: none */
+	/* On the leader, a member whose node belongs to another cluster. The name is empty if
+	 * there is none. */
 	struct store_member stray;
-	/* the leader of another cluster that has this node as a member */
+	/* The leader of another cluster that lists this node as its member. */
 	struct store_member claimant;
 	int64_t claimed_ns;
 	bool removed;
@@ -75,27 +81,27 @@ struct membership {
 	struct writer context;
 };
 
-/* The leader: raft_change. */
+/* Proposes a new configuration with raft_change. Only the leader calls this. */
 int membership_propose(struct membership *m, const struct members *next);
 
 /* --- discovery.c --- */
 void membership_set_links(struct membership *m);
-/* It left: it is told so for a while. */
+/* Remembers a removed member for a while, so that gossip tells it of its removal. */
 void membership_note_departed(struct membership *m, const struct member *who);
 bool membership_read(struct span bytes, struct members *out);
-/* Where to find members, from those who know more. */
+/* Learns members' addresses from another node's configuration, unless a newer one is known. */
 void membership_learn(struct membership *m, const struct members *t);
 void membership_gossip(struct membership *m);
 void membership_take_gossip(struct membership *m, bool committed, struct span bytes);
 
 /* --- join.c --- */
 void membership_ask_all(struct membership *m);
-/* Of a node without an identity: whatever is due. */
+/* Does the periodic work of a node without an id: sends join requests, or founds the cluster. */
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_ask *a);
 void membership_take_answer(struct membership *m, const struct join_answer *a);
-/* What whoever asks anything of this leader has to say, as long as the configuration in force
- * stays. Never 0. */
+/* Returns the nonce that the requester `who` must echo to this leader. The nonce is never 0, and
+ * changes with each configuration. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
 
 /* --- admin.c --- */
@@ -103,23 +109,26 @@ void membership_end_requests(struct membership *m, int error, const char *why);
 void membership_take_request(struct membership *m, uint64_t from, struct reader *r);
 void membership_take_result(struct membership *m, struct reader *r);
 void membership_take_challenge(struct membership *m, struct reader *r);
-/* `status` may be NULL before raft is there. */
+/* Advances or times out this node's admin requests. `status` may be NULL before Raft has
+ * started. */
 void membership_run_requests(struct membership *m, const struct raft_status *status);
 
 /* --- probe.c --- */
-/* struct member_judge has it. */
+/* Probes the address of a node that is to be added. This is the callback member_judge.look. */
 int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
-/* False: the answer is to another question. */
+/* Records the answer to a probe. Returns false if the answer belongs to no probe. */
 bool membership_note_guest(struct membership *m, const struct join_answer *a);
-/* The leader, now and then: asks members that were never heard of. */
+/* Probes the members that have never answered. The leader calls this once a second. */
 void membership_seek_guests(struct membership *m, const struct raft_status *status);
-/* A question of another cluster. */
+/* Handles a probe from another cluster's leader, and records whether it lists this node as a
+ * member. */
 void membership_note_claim(struct membership *m, const struct join_ask *a);
-/* Leaves `out` as it is if there is nothing to say. */
+/* Writes a warning if this node and another member belong to different clusters. Otherwise `out`
+ * is unchanged. */
 void membership_guest_health(const struct membership *m, char *out, size_t size);
 
 /* --- health.c --- */
-/* A node asks for the place of a member that lost its data. */
+/* Records that a member has lost its data, and requests to be admitted again. */
 void membership_note_wiped(struct membership *m, const char *name);
 
 #endif

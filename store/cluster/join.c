@@ -1,4 +1,4 @@
-/* Questions of nodes that look for an identity or a leader, and the answers to them. */
+/* join.c: sends and answers join requests, for nodes that need an id or have no leader. */
 #include "store/cluster/internal.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 
 static void answer(struct membership *m, const struct join_ask *asked, struct join_answer *a);
 
-/* --- asking --- */
+/* --- sending requests --- */
 
 static void ask_at(struct membership *m, const char *address, uint64_t id)
 {
@@ -22,7 +22,8 @@ static void ask_table(struct membership *m, const struct members *t)
 		ask_at(m, t->table[i].who.address, t->table[i].id);
 }
 
-/* By name it may be there with an address of old. */
+/* Returns true if a member has this address. Names are not compared, because a member's address
+ * may have changed. */
 static bool lists_address(const struct members *t, const char *address)
 {
 	for (uint32_t i = 0; i < t->count; i++)
@@ -54,8 +55,8 @@ static bool waited(const struct membership *m)
 	return m->now_ns - m->began_ns >= m->election_ns / 2;
 }
 
-/* Durable before it is believed: on failure everything is as before, and it is tried again with the
- * next answer. */
+/* Persists a new identity, and then adopts it. After a failure nothing has changed, and the next
+ * answer causes a retry. */
 static void become(struct membership *m, const struct identity *wanted)
 {
 	m->keep_error = m->ports.keep(m->ports.ctx, wanted);
@@ -82,7 +83,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
-	wanted.notes = (struct join_notes){0}; /* only those with a first id need them */
+	/* Only members with an initial id need notes about other nodes. */
+	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->book.version;
 	wanted.peers_count = 0;
 	for (uint32_t i = 0; i < m->book.count; i++) {
@@ -94,7 +96,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	become(m, &wanted);
 }
 
-/* Every new node asks every other one, so the pause grows with the square of their number. */
+/* Returns the interval between a new node's first join requests. Every new node sends to every
+ * other, so the interval grows with the square of their number. */
 static int64_t ask_young_ns(const struct membership *m)
 {
 	int64_t count = m->identity->first_count;
@@ -115,8 +118,9 @@ void membership_tick_fresh(struct membership *m)
 								 : MAX(ASK_NS, ask_young_ns(m)));
 }
 
-/* More than one cluster may answer, as after a restore of which not all members know. Only a leader
- * can let this node in, so its cluster counts. */
+/* Learns the members from an answer, on a node without an id. Two clusters may answer, for
+ * example after a restore. Only a leader can admit this node, so the cluster whose leader
+ * answers wins. */
 static void learn_fresh(struct membership *m, const struct join_answer *a, const struct members *t)
 {
 	bool leads = a->challenge != 0 || a->verdict == JOIN_GRANTED;
@@ -129,8 +133,9 @@ static void learn_fresh(struct membership *m, const struct join_answer *a, const
 	membership_learn(m, t);
 }
 
-/* A member that was added is there, and new. Its cluster= may name only other new nodes, and they
- * would begin a cluster. The first members need no invitation: they know each other. */
+/* Tells a newly added, empty node that it has a member slot. Its cluster= may name only other
+ * new nodes, with which it would otherwise found a second cluster. Initial members know each
+ * other, and need no invitation. */
 static void invite(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);
@@ -156,7 +161,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 	if (a->asked != m->identity->incarnation)
 		return;
 	if (m->identity->id != 0) {
-		/* Who knows a later configuration, without this node, says that it was removed. */
+		/* This node was removed if a member has an equal or newer configuration without
+		 * it. */
 		if (tells && a->cluster_id == m->identity->cluster_id &&
 		    a->verdict == JOIN_STRANGER && t.version >= m->now.version &&
 		    !members_find(&t, m->identity->id))
@@ -176,8 +182,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 
 /* --- answering --- */
 
-/* A place that was given makes another configuration, so whoever lost its data again cannot be put
- * out by what it asked in an earlier life. */
+/* The nonce depends on the configuration, and each admission changes the configuration. So a
+ * replay of an old join request can't evict a member. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who)
 {
 	uint64_t z = (m->salt ^ who ^ m->now.version * 0xd6e8feb86659fd93u) + 0x9e3779b97f4a7c15u;
@@ -195,8 +201,8 @@ static const struct raft_progress *progress_of(const struct raft_status *s, uint
 	return NULL;
 }
 
-/* The leader: a node without data asks for the place of `old`, which it cannot be any more. Whoever
- * still answers under that id keeps it. */
+/* Handles the request of an empty node to replace the member `old`. Only the leader replaces a
+ * member, and only if the member no longer responds under its old id. */
 static enum join_verdict give_place(struct membership *m, const struct join_ask *a,
 				    const struct member *old, uint64_t *challenge)
 {
@@ -207,7 +213,8 @@ static enum join_verdict give_place(struct membership *m, const struct join_ask 
 		return JOIN_WAIT;
 	*challenge = membership_challenge(m, a->incarnation);
 	const struct raft_progress *p = progress_of(&status, old->id);
-	/* A member that was only just added is given time to be heard from, but nothing was. */
+	/* A newly added learner counts as recently active at first, although it has never
+	 * answered. */
 	bool alive = p && p->recent && (p->match > 0 || p->voter);
 	if (old->id == m->identity->id || alive)
 		return JOIN_ALIVE;
@@ -280,7 +287,7 @@ static void answer(struct membership *m, const struct join_ask *asked, struct jo
 			 (struct span){m->payload.data, m->payload.size});
 }
 
-/* Another new node is there: this one's own questions may have waited for it. */
+/* Sends the next join request at once, because another new node has just appeared. */
 static void hurry(struct membership *m)
 {
 	if (m->ask_ns <= m->now_ns + ask_young_ns(m))
@@ -294,11 +301,11 @@ void membership_take_ask(struct membership *m, const struct join_ask *a)
 	if (a->incarnation == m->identity->incarnation)
 		return;
 	if (a->id != 0 && a->cluster_id != m->identity->cluster_id) {
-		/* The leader of another cluster asks before it adds this node (probe.c). */
+		/* The leader of another cluster is probing this node (probe.c). */
 		out.verdict = JOIN_STRANGER;
 		membership_note_claim(m, a);
 	} else if (a->id != 0) {
-		/* One that hears no leader: does it still belong? */
+		/* A member without a leader wants to know whether it has been removed. */
 		if (m->now.count == 0)
 			return;
 		out.verdict = members_find(&m->now, a->id) || !membership_is_committed(m)

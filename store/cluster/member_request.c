@@ -1,9 +1,12 @@
-/* A request; integers are little-endian, bytes: a u32 length, then so many.
+/* member_request.c: encodes admin requests, and executes them on the leader.
  *
- *   u8 type, u8 votes (0 or 1), u64 id, bytes target (<= 127), bytes name (<= STORE_NAME_MAX - 1), bytes address (<= 127)
+ * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
- * Valid: a known type; ADD: an id, a name of printable characters without blanks and any of = / , :
- * @, an address; the others: a target. */
+ *   u8 type, u8 votes (0 or 1), u64 id, bytes target (<= 127),
+ *   bytes name (<= STORE_NAME_MAX - 1), bytes address (<= 127)
+ *
+ * A valid request has a known type. MEMBER_ADD needs an id, an address, and a name of printable
+ * characters without blanks or any of "=/,:@". The other types need a target. */
 #include "store/cluster/member_request.h"
 
 #include <errno.h>
@@ -91,7 +94,8 @@ static const struct raft_progress *progress_of(const struct member_judge *j, uin
 	return NULL;
 }
 
-/* Proposes it. What stands in the way only for now is asked again. */
+/* Proposes the configuration `next`. Returns -EINPROGRESS on success and for temporary errors,
+ * so that the sender repeats the request. */
 static int change(struct member_judge *j, const struct members *next, const struct member *who,
 		  char *why)
 {
@@ -166,7 +170,8 @@ static int remove_it(struct member_judge *j, const struct member *who, char *why
 			      "without %s the voters that answer now would be no majority: nothing "
 			      "could be written any more",
 			      who->who.name);
-	/* Who hands over first interrupts nobody: the next leader is asked the same again. */
+	/* A leader transfers leadership before its own removal, which avoids an outage. The
+	 * sender then repeats the request to the new leader. */
 	if (who->id == j->status->id) {
 		rc = raft_transfer(j->raft, 0);
 		return rc == 0 || rc == -EAGAIN

@@ -1,9 +1,9 @@
-/* member_request.h: what users ask of the leader: members to be added, promoted, removed;
- * leadership to be moved. Private to store/.
+/* member_request.h: admin requests to the leader, which add, promote or remove a member, or
+ * transfer leadership. Private to store/.
  *
- * A request is repeated, with the same number, until it is answered or its time is up, so each
- * answer is a look at what is: done (the configuration in force has it, and is committed), not yet,
- * or why not. The leader remembers only which requests it has seen begin. */
+ * The sender repeats a request under the same number until it is answered or times out. So the
+ * leader answers from its current state: done, in progress, or refused. A change is done once
+ * its configuration is committed. The leader remembers only which requests it has begun. */
 #ifndef TALLY_STORE_CLUSTER_MEMBER_REQUEST_H
 #define TALLY_STORE_CLUSTER_MEMBER_REQUEST_H
 
@@ -20,16 +20,17 @@ enum member_request_type {
 
 struct member_request {
 	uint8_t type;
-	bool votes;              /* ADD: to be promoted once it has caught up */
-	uint64_t id;             /* ADD: a fresh one, drawn by who asks */
-	char target[128];        /* the others: a name, or an id in hex */
-	struct store_member who; /* ADD */
+	/* For MEMBER_ADD: true if the learner is to be promoted once it has caught up. */
+	bool votes;
+	uint64_t id; /* For MEMBER_ADD: a random id for the new member, drawn by the sender. */
+	char target[128]; /* For all types but MEMBER_ADD: the member's name, or its id in hex. */
+	struct store_member who; /* For MEMBER_ADD: the name and address of the new member. */
 };
 
-/* The table stands in member_request.c. */
+/* Encodes a request. member_request.c describes the format. */
 void member_request_encode(const struct member_request *q, struct writer *w);
 bool member_request_valid(const struct member_request *q);
-/* -EBADMSG; whatever follows is left */
+/* Decodes a request, and leaves any following bytes in `r`. Returns 0 or -EBADMSG. */
 int member_request_decode(struct reader *r, struct member_request *out);
 
 struct member_asked {
@@ -39,24 +40,26 @@ struct member_asked {
 };
 #define MEMBER_ASKED_MAX 16
 
-/* The leader's view: what a request is judged by. */
+/* The leader's state, against which admin requests are evaluated. */
 struct member_judge {
 	struct raft *raft;
 	const struct raft_status *status;
 	const struct members *now;
-	bool committed; /* `now` is, and is not joint */
+	bool committed; /* True if the configuration `now` is committed and not joint. */
 	int64_t now_ns;
-	int64_t again_ns; /* a hand-over that came to nothing by then is begun again */
+	/* A leadership transfer that has not succeeded after this time is started again. */
+	int64_t again_ns;
 	struct member_asked asked[MEMBER_ASKED_MAX];
 	uint32_t asked_next;
-	/* May what is at the address of an ADD become a member? 0: yes; -EINPROGRESS: ask again;
-	 * else one line in `why`. */
+	/* Checks whether the node at the address of a MEMBER_ADD may join. Returns 0 if so,
+	 * -EINPROGRESS while the probe runs, or another error with one line in `why`. */
 	int (*look)(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 	void *look_ctx;
 };
 
-/* Carries the request on. `begun`: who asks was told -EINPROGRESS before, by this leader or an
- * earlier one. 0: done; -EINPROGRESS: ask again; else one line in `why`. */
+/* Advances an admin request on the leader. `begun` is true if any leader has already answered it
+ * with -EINPROGRESS. Returns 0 when done, -EINPROGRESS if the sender must repeat it, or another
+ * error with one line in `why`. */
 int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
 			 const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 

@@ -1,16 +1,18 @@
-/* The context of a configuration; integers are little-endian, bytes: a u32 length, then so many.
+/* members.c: encodes and changes the member table, which is the context of a Raft configuration.
+ *
+ * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
  *   u8   format 1
  *   u64  version
- *   u8   count, and for each:
+ *   u8   count, and for each member:
  *     u64    id
  *     u64    added
  *     u8     flags    enum member_flag
  *     bytes  name     1 to STORE_NAME_MAX - 1
- *     bytes  address  HOST:PORT, or none
+ *     bytes  address  HOST:PORT, or empty
  *
- * Valid: a known format, no byte left over, no id twice, and an entry for every id of the
- * configuration. Entries of ids that are not in it (any more) mean nothing. */
+ * A valid table has a known format, no byte left over, and no id twice. It has an entry for
+ * every id in the configuration. Entries for other ids are ignored. */
 #include "store/cluster/members.h"
 
 #include <errno.h>
@@ -125,7 +127,7 @@ const struct member *members_find(const struct members *m, uint64_t id)
 	return raft_members_has(&m->raft, id) ? entry_of(m, id) : NULL;
 }
 
-/* While a configuration is joint a name may stand for two ids: the one that stays is meant. */
+/* In a joint configuration, a name can have two ids. This function returns the id that stays. */
 const struct member *members_named(const struct members *m, const char *name)
 {
 	const struct member *found = NULL;
@@ -189,7 +191,7 @@ static void entry_drop(struct members *m, uint64_t id)
 	m->count = kept;
 }
 
-/* Entries of ids that a joint configuration has left behind. */
+/* Drops the table entries whose ids are no longer in the Raft configuration. */
 static void sweep(struct members *m)
 {
 	for (uint32_t i = m->count; i-- > 0;)

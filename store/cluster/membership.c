@@ -1,17 +1,20 @@
-/* The payloads of PEER_MEMBERS; integers are little-endian, bytes: a u32 length, then so many.
+/* membership.c: dispatches the frames and timers of the membership state machine.
+ *
+ * These are the payloads of PEER_MEMBERS. Integers are little-endian, and `bytes` is a u32
+ * length followed by the data.
  *
  *   gossip    u8 1, u8 committed (0 or 1), bytes an encoded struct raft_members
  *   request   u8 2, u64 number, u8 begun (0 or 1), u64 challenge, a request (member_request.c)
- *   result    u8 3, u64 number, u32 error (an errno as two's complement of its negative), bytes why
+ *   result    u8 3, u64 number, u32 error (0 or a negative errno), bytes why
  *   challenge u8 4, u64 number, u64 challenge
  *
- * A request moves nothing unless it has the leader's challenge, which belongs to the leader's boot,
- * to who asks, to the number and to the configuration in force: what was recorded on the wire
- * cannot be carried out a second time.
+ * The leader executes a request only if it echoes the challenge. This nonce depends on the
+ * leader's boot, the sender, the request number and the configuration. So a recorded request
+ * can't be replayed.
  *
- * Gossip may come from a stranger, for a member that was away does not know who was added
- * meanwhile: it says only where members are to be found, and an older one than is known changes
- * nothing. The others are taken from members alone. */
+ * Gossip is accepted from unknown nodes, because a member that was away does not know the
+ * members added since. Gossip that is older than the known configuration is ignored. The other
+ * payloads are accepted only from members. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
@@ -142,8 +145,8 @@ static void lead(struct membership *m, const struct raft_status *status)
 	}
 }
 
-/* No leader for long: is this node still a member, and do the others know all those that it needs
- * votes of? */
+/* Runs when this node has had no leader for a while. It checks whether the node is still a
+ * member, and gossips the configuration so that all voters know each other. */
 static void look_around(struct membership *m)
 {
 	if (m->now_ns >= m->ask_ns) {
@@ -160,7 +163,8 @@ static void tick_member(struct membership *m)
 	raft_status(m->raft, &status);
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;
-		/* Whoever leads holds this node for a member, or did so a moment ago. */
+		/* A leader is in contact, so this node counts as a member again, unless a
+		 * configuration says otherwise. */
 		m->removed &=
 			!members_find(&m->now, m->identity->id) || m->book.version > m->now.version;
 	}
@@ -178,8 +182,8 @@ void membership_tick(struct membership *m, int64_t now_ns)
 	m->now_ns = now_ns;
 	if (m->began_ns == 0) {
 		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
-		/* A new node asks all initial members, and the transport keeps few links to
-		 * others. */
+		/* Set up the links to all initial members now. A new node contacts them all, and
+		 * the transport allows only a few links to unknown nodes. */
 		membership_set_links(m);
 	}
 	if (m->identity->id == 0) {

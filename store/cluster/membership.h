@@ -1,15 +1,12 @@
-/* membership.h: this node's part in who belongs to the cluster. Private to store/.
+/* membership.h: the state machine for this node's membership in the cluster. Private to store/.
  *
- * Before it has an identity it asks for one (bootstrap.h). With one it answers those who ask; as
- * the leader it gives places to nodes that come back without their data, promotes learners that
- * have caught up, tells all members the configuration in force, and carries out requests
- * (member_request.h). A node that hears no leader asks whether it still belongs; one that was
- * removed keeps quiet.
+ * A node without an id sends join requests (bootstrap.h), and a node with an id answers them.
+ * The leader readmits nodes that lost their data, and promotes learners that have caught up. It
+ * also gossips the configuration, and executes admin requests (member_request.h). A node without
+ * a leader checks whether it is still a member. A removed node starts no elections.
  *
- * No thread, no clock, no disk: one thread owns it (the replica loop), time comes in as a value,
- * outputs go through struct membership_ports. That is all that a simulator needs: it calls
- * membership_tick and membership_frame as the loop does, and membership_submit for `tallyctl
- * member`. */
+ * The module has no thread, clock or disk, so the simulator can drive it too. The replica loop
+ * owns it, and passes in the time. All output goes through callbacks. */
 #ifndef TALLY_STORE_CLUSTER_MEMBERSHIP_H
 #define TALLY_STORE_CLUSTER_MEMBERSHIP_H
 
@@ -19,69 +16,73 @@
 
 struct membership_ports {
 	void *ctx;
-	/* To a member; best effort. */
+	/* Sends a frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, enum peer_kind kind, struct span payload);
-	/* A PEER_JOIN to whoever listens at an address; best effort. 0: somebody does. */
+	/* Sends a PEER_JOIN frame to an address. The frame may get lost. Returns 0 if a node
+	 * listens there. */
 	int (*send_to)(void *ctx, const char *address, uint64_t to, struct span payload);
-	/* Frames go to these, and are taken from these, from now on. */
+	/* Sets the members with which the transport exchanges frames from now on. */
 	void (*links)(void *ctx, const struct peer_member *members, uint32_t count);
-	/* Makes the identity durable before it returns. A negative errno: it is not, and nothing
-	 * may come of it. */
+	/* Persists the identity before it returns. After a negative errno, the node must not act
+	 * on the new identity. */
 	int (*keep)(void *ctx, const struct identity *identity);
-	/* Somebody asked who does not belong here. */
+	/* Reports a join request from a node that is not a member. */
 	void (*foreign)(void *ctx);
 };
 
 struct membership;
 
-/* `identity` is read and changed by the membership alone from now on, but for identity_use; the
- * caller frees it after the membership. `salt` is random. */
+/* Creates the state machine. From now on only this module and identity_use may access
+ * `identity`. The caller frees `identity` after membership_free. `salt` must be random. */
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
 				  const struct membership_ports *ports);
-/* Ends what is submitted with -ESHUTDOWN. */
+/* Frees the state machine, and fails pending admin requests with -ESHUTDOWN. */
 void membership_free(struct membership *m);
 
-/* The configuration to open raft with when the store holds none: that of the first members, or for
- * a node that was let in the empty one. */
+/* Returns the configuration to start Raft with if the store holds none. An initial member gets
+ * the initial members, and a node that the leader admitted gets an empty configuration. */
 void membership_first(const struct identity *identity, struct members *out);
-/* The node has its identity, and takes part with `raft`, which runs in the configuration in force.
- * `committed`: what is known to be so. */
+/* Attaches the Raft instance, once the node has its id. `committed` is the last configuration
+ * that is known to be committed. */
 void membership_start(struct membership *m, struct raft *raft,
 		      const struct raft_members *committed);
 
-/* Inputs. After any number of them: membership_tick. */
+/* These functions report a received frame, a new configuration, and a committed configuration.
+ * Call membership_tick after any number of them. */
 void membership_frame(struct membership *m, const struct peer_frame *f);
 void membership_changed(struct membership *m, const struct raft_members *in_force);
 void membership_committed(struct membership *m, const struct raft_members *committed);
-/* A request of this node's users. op->bytes holds it, encoded; op->done is called with result.error
- * and one line in result.reply. */
+/* Submits an admin request from this node, which is encoded in op->bytes. op->done is called
+ * with result.error, and with one line of text in result.reply. */
 void membership_submit(struct membership *m, struct store_op *op);
 
-/* Ends all that was submitted, with -EINTR. */
+/* Fails all pending admin requests with -EINTR. */
 void membership_drop(struct membership *m);
 
-/* Does whatever is due. */
+/* Sends the messages and proposes the changes that are due. */
 void membership_tick(struct membership *m, int64_t now_ns);
-/* When membership_tick should be called again if nothing else happens. */
+/* Returns the time of the next membership_tick, if no input arrives before. */
 int64_t membership_deadline_ns(const struct membership *m);
 
-/* The configuration in force; empty while none is known. Lives until the next input. */
+/* Returns the current configuration, which is empty while none is known. The result is valid
+ * until the next input. */
 const struct members *membership_now(const struct membership *m);
-/* The same; but a node that is not in it yet takes the one that others have told it. For people
- * only. */
+/* Returns the current configuration, or a newer gossiped one while this node is not in its own
+ * configuration yet. Use it only for display. */
 const struct members *membership_newest(const struct membership *m);
-/* Is the configuration in force committed, and not joint? */
+/* Returns true if the current configuration is committed and not joint. */
 bool membership_is_committed(const struct membership *m);
-/* It is new, and knows of no cluster that runs. */
+/* Returns true if this node has no id yet, and knows of no running cluster. */
 bool membership_begins(const struct membership *m);
-/* It was removed: it must not ask for votes. */
+/* Returns true if this node was removed from the cluster. It must then not request votes. */
 bool membership_is_removed(const struct membership *m);
-/* It was removed, and a later identity of its name has its place and its address. */
+/* Returns true if this node was removed, and replaced by a new id with the same name and
+ * address. */
 bool membership_is_replaced(const struct membership *m);
-/* A member has a cluster of its own: this one, or one that it leads. */
+/* Returns true if this node is listed by another cluster, or leads a member of another cluster. */
 bool membership_is_torn(const struct membership *m);
-/* One line if there is anything that keeps this node from taking part, or that its cluster suffers
- * from; else an empty one. */
+/* Writes one line about what keeps this node from joining, or its cluster from working. The line
+ * is empty if all is well. */
 void membership_health(const struct membership *m, char *out, size_t size);
 
 #endif

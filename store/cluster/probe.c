@@ -1,6 +1,7 @@
-/* Whom the address of a new member leads to. A node that has an identity keeps it, and would never
- * join: so the leader asks before it adds one, and afterwards as long as nothing was heard of
- * it. */
+/* probe.c: finds out which node listens at the address of a new member.
+ *
+ * A node that already belongs to a cluster would never join. So the leader probes the address
+ * before it adds the member, and afterwards until the member responds. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
@@ -64,7 +65,7 @@ int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBE
 			q->who.address);
 		return -EHOSTUNREACH;
 	}
-	/* It need not run yet. */
+	/* No node listens at the address. A member may be added before it is started. */
 	if (!g->reached && waited_ns >= NOBODY_NS)
 		return 0;
 	ask(m, g, q->who.address, false);
@@ -112,7 +113,8 @@ bool membership_is_torn(const struct membership *m)
 	return m->stray.name[0] || (m->claimant.name[0] && m->now_ns - m->claimed_ns < CLAIM_NS);
 }
 
-/* Both sides say the same: either may have the only current files, as after `tallyctl recover`. */
+/* Both nodes print the same advice, because either cluster may have the only current files, as
+ * after `tallyctl recover`. */
 void membership_guest_health(const struct membership *m, char *out, size_t size)
 {
 	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;

@@ -1,13 +1,14 @@
-/* force_new_cluster.c: the steps of store_recover. Each is durable before the next one begins, and
- * may be repeated.
+/* force_new_cluster.c: the steps of store_recover. Each step can be repeated, and is durable
+ * before the next step begins.
  *
- *   1. DATA/node gets the new identity. It also names the former one, under which store and log still are.
- *   2. The store applies the rest of the log. Then it gets the new cluster id and a configuration with one member.
- *   3. The log begins anew behind the store.
- *   4. DATA/node no longer names the former identity.
+ * 1. DATA/node gets the new identity. It also names the former identity, which store and log
+ *    still carry.
+ * 2. The store applies the rest of the log. Then it gets the new cluster id, and a configuration
+ *    with one member.
+ * 3. A new, empty log begins after the store's applied index.
+ * 4. The former identity is removed from DATA/node.
  *
- * The new id differs from the old one, so what is remembered of the node's old operations does not
- * concern its new ones. */
+ * The node gets a new member id, so its old dedup window does not affect its new operations. */
 #include "store/recovery/force_new_cluster.h"
 
 #include "store/apply/apply.h"
@@ -22,10 +23,11 @@
 
 struct survivor {
 	const char *data;
-	struct identity me; /* as it is to be */
+	struct identity me; /* The identity that the node has after the recovery. */
 	bool resumed;
 	struct mvcc *store;
-	struct wal *log; /* the old one; NULL once the store has all of it */
+	/* The old log until step 3, or NULL if a resumed recovery no longer needs it. */
+	struct wal *log;
 	struct apply *apply;
 	char *why;
 	size_t why_size;
@@ -37,7 +39,7 @@ static int survivor_refuse(const struct survivor *s, int error, const char *part
 	return error;
 }
 
-/* A new identity, unless an interrupted recovery has left one. */
+/* Draws a new identity, unless an interrupted recovery has already stored one. */
 static int survivor_plan(struct survivor *s)
 {
 	struct identity was = s->me;
@@ -80,7 +82,8 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
 	return wal_open(&config, &s->log, s->why, s->why_size);
 }
 
-/* A store that has the new cluster id needs the old log no more. */
+/* Opens the store and the old log. If the store already has the new cluster id, the old log is
+ * not needed. */
 static int survivor_open(struct survivor *s)
 {
 	int rc = folders_settle(s->data);
@@ -127,9 +130,9 @@ static int survivor_take_log(struct survivor *s)
 	return rc < 0 ? survivor_refuse(s, rc, FOLDER_LOG) : 0;
 }
 
-/* Like an entry of the log that follows the last one. Its term is new, too. Nodes that join believe
- * the configuration with the highest version, and may hear of the old cluster as well. Each of its
- * configurations took an entry, so no version is above the index. */
+/* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
+ * nodes trust the configuration with the highest version, and may also hear from the old
+ * cluster. The log index serves as the version, because no old version can exceed it. */
 static int survivor_found(struct survivor *s)
 {
 	const struct identity *me = &s->me;

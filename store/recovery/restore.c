@@ -1,3 +1,4 @@
+/* restore.c: loads a snapshot file into a temporary directory, and renames that to DATA. */
 #include "store/recovery/restore.h"
 
 #include "base/dir_sync.h"
@@ -13,7 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define PART ".restoring" /* DATA until it is whole */
+/* The suffix of the data directory's name until the restore is complete. */
+#define PART ".restoring"
 
 struct restoring {
 	char part[PATH_MAX];
@@ -37,15 +39,16 @@ static bool begins(struct span name, const char *prefix)
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
 
-/* A node of the new cluster may have the name of an old one, and its operations count from 1 again.
- * Programs that held locks are not on it. */
+/* Selects the metadata to restore. Dedup windows are dropped, because a new node may reuse an
+ * old name and count its operations from 1. Locks, reservations and held saves belong to
+ * processes of the old cluster. */
 static bool keep_meta(struct span name)
 {
 	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") &&
 	       !begins(name, "members") && !begins(name, "hold/");
 }
 
-/* The same for an interrupted restore: nothing of it is used. */
+/* Removes the temporary directory of a failed or interrupted restore. */
 static int remove_part(const struct restoring *r)
 {
 	char node[PATH_MAX + 8];
@@ -58,7 +61,7 @@ static int remove_part(const struct restoring *r)
 	return rc;
 }
 
-/* Nothing, or an empty directory, whose place rename(2) takes. */
+/* Returns true if the path is missing or an empty directory, so that rename(2) can replace it. */
 static bool vacant(const char *path)
 {
 	struct stat st;

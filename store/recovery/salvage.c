@@ -1,3 +1,4 @@
+/* salvage.c: drops the damaged parts of a node's store and log, and reports each loss. */
 #include "store/recovery/salvage.h"
 
 #include "raft/wal/wal.h"
@@ -25,8 +26,8 @@ struct salvage {
 	size_t why_size;
 };
 
-/* A node that found the damage when it started has moved both aside, and waits for a copy from the
- * others with nothing. */
+/* Moves log and store back into place. A node that found the damage at startup has set both
+ * aside, to wait for a copy from other members. */
 static int salvage_settle(const struct salvage *s)
 {
 	char dir[FOLDER_PATH_BYTES];
@@ -62,7 +63,8 @@ static int salvage_look(const struct salvage *s)
 	return rc;
 }
 
-/* The store has all but the changes of the last moments, so little is lost with the log. */
+/* Truncates a damaged log. Little is lost, because the store has all but the most recent
+ * changes. */
 static int salvage_log(struct salvage *s)
 {
 	char dir[FOLDER_PATH_BYTES], line[160];
@@ -146,6 +148,7 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, ch
 	if (s.store)
 		mvcc_close(s.store);
 	identity_close(&me);
-	/* An interrupted recovery has gone on with a store that was whole. */
+	/* During an interrupted recovery, -EPERM means that the store has the new cluster id
+	 * already. Such a store was intact. */
 	return rc == -EPERM && me.former_id ? 0 : rc;
 }

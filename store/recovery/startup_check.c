@@ -1,3 +1,5 @@
+/* startup_check.c: compares the log with the store at startup, and explains a mismatch to the
+ * user. */
 #include "store/recovery/startup_check.h"
 
 #include "base/log.h"
@@ -17,7 +19,7 @@ static int note_term(void *ctx, const struct raft_entry *entry)
 	return 0;
 }
 
-/* -ERANGE if the log does not reach there. */
+/* Finds the term of a log entry. Returns -ERANGE if the log does not cover the index. */
 static int term_of(struct wal *w, uint64_t index, uint64_t *term)
 {
 	if (index + 1 < wal_first(w) || index > wal_last(w))
@@ -54,7 +56,7 @@ int recover_look(const struct mvcc *m, const char *data, char *why, size_t why_s
 	return -EBADMSG;
 }
 
-/* The store of a log that was trimmed. */
+/* Reports the error that the store is empty although the start of the log has been trimmed. */
 static int refuse_without_store(struct wal *w, const char *data, char *why, size_t why_size)
 {
 	snprintf(why, why_size,
@@ -74,8 +76,8 @@ int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size
 	if (rc == -ERANGE && applied == 0)
 		return refuse_without_store(w, data, why, why_size);
 	if (rc == 0 || rc == -ERANGE) {
-		/* A log that begins beyond the snapshot has promised what lies between: it is not
-		 * the one that the snapshot was to replace. */
+		/* A log that begins after the snapshot's index proves that the node acknowledged
+		 * later entries. Such a log must not be reset. */
 		bool beyond = wal_first(w) > applied + 1;
 		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
 			rc = begin_anew(w, index, term);

@@ -1,4 +1,4 @@
-/* startup_check.h: whether the log and the store that a start finds belong together. Private to
+/* startup_check.h: checks at startup that the log and the store belong together. Private to
  * store/. */
 #ifndef TALLY_STORE_RECOVERY_STARTUP_CHECK_H
 #define TALLY_STORE_RECOVERY_STARTUP_CHECK_H
@@ -6,14 +6,13 @@
 #include "raft/wal/wal.h"
 #include "store/mvcc/mvcc.h"
 
-/* What is left of a node that took part before. 0: its log is there. -ENODATA: there is neither a
- * log nor anything in the store. -EBADMSG and one line in `why`: the store has data, and only the
- * log is gone. */
+/* Checks what data a node that has run before still has. Returns 0 if the log exists, and
+ * -ENODATA if there is no log and the store is empty. Returns -EBADMSG with one line in `why` if
+ * only the log is missing. */
 int recover_look(const struct mvcc *m, const char *data, char *why, size_t why_size);
-/* They do if the log reaches up to what the store has applied, in the same term, without a gap. If
- * not, and the store is as a snapshot left it, the log is emptied and begins behind that: a crash
- * came between the two (or the store was restored). Any other difference is refused with one line
- * in `why`. */
+/* Checks that the log reaches the store's last applied entry, with the same term. If it does
+ * not, and the store is a freshly installed or restored snapshot, the log is reset to begin
+ * after the snapshot. Any other mismatch returns an error with one line in `why`. */
 int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size);
 
 #endif

@@ -1,3 +1,4 @@
+/* export.c: the table of snapshots that clients are fetching. */
 #include "store/snapshot/export.h"
 
 #include "base/crc32c.h"
@@ -7,13 +8,14 @@
 #include <stdlib.h>
 
 struct slot {
-	uint64_t id; /* 0: free */
+	uint64_t id; /* The id of the export, or 0 if the slot is free. */
 	struct mvcc_dump *dump;
 	int64_t begun_ns;
 	int64_t used_ns;
-	uint64_t pages;  /* given so far */
-	uint32_t sum;    /* of them */
-	uint32_t before; /* of those before the last */
+	uint64_t pages; /* The number of pages that the client has been sent. */
+	uint32_t sum; /* The checksum of all pages sent. */
+	/* The checksum without the last page, in case the client requests that page again. */
+	uint32_t before;
 };
 
 struct dumps {

@@ -1,9 +1,9 @@
-/* export.h: pictures of the store that clients fetch page by page (tallyctl snapshot save). Private
- * to store/.
+/* export.h: snapshots that clients fetch page by page (`tallyctl snapshot save`). Private to
+ * store/.
  *
- * Each holds a read transaction of LMDB, so there are few, and one that nobody asks for any more is
- * ended. A page may be asked for again, as its answer may be lost. Any thread; a page is read under
- * a lock of its own dump's. */
+ * Each export holds an LMDB read transaction, so their number is limited, and idle exports
+ * expire. A client may request the last page again, because the answer may get lost. Any thread
+ * may call these functions. One mutex guards all exports, also while a page is read. */
 #ifndef TALLY_STORE_SNAPSHOT_EXPORT_H
 #define TALLY_STORE_SNAPSHOT_EXPORT_H
 
@@ -15,21 +15,22 @@
 
 struct dumps;
 
-/* `seed` differs from boot to boot, so that no number means a dump of an earlier one. */
+/* Creates the table of exports. `seed` must differ for each boot, so that export ids are not
+ * reused. */
 struct dumps *dumps_new(struct mvcc *m, uint64_t seed);
-/* NULL is fine. */
+/* Ends all exports, and frees the table. `d` may be NULL. */
 void dumps_free(struct dumps *d);
 
-/* Takes a picture, which includes all that is applied now: waits for the disk. Appends its
- * manifest. -EBUSY: DUMPS_MAX are being fetched. */
+/* Starts an export of all that is applied now, and appends its manifest to `manifest`. Waits for
+ * an LMDB commit. Returns -EBUSY if DUMPS_MAX exports are open. */
 int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *manifest);
-/* Page `number`, from 0, that begins at *at, which moves to its end; *sum: of all pages so far. 1:
- * there is more, 0: that was the last. -ENOENT: no such dump any more; -EINVAL: neither the next
- * page nor the last one again. */
+/* Reads page `number` (from 0), which begins at *at, and advances *at. *sum is the checksum of
+ * all pages so far. Returns 1 if more pages follow, and 0 for the last page. Returns -ENOENT if
+ * the export has ended, and -EINVAL unless the page is the next or the previous one. */
 int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 	       struct dump_position *at, struct writer *chunk, uint32_t *sum);
 void dumps_end(struct dumps *d, uint64_t id);
-/* Ends those that are idle or old; never waits. */
+/* Ends the exports that are idle or too old. Never blocks. */
 void dumps_expire(struct dumps *d, int64_t now_ns);
 
 #endif

@@ -1,14 +1,17 @@
-/* A snapshot file (little-endian)
+/* file.c: reads and writes snapshot files.
  *
- *	head    0 u64 magic "tallysnp"   8 u32 format (1)   12 u32 bytes of the manifest
- *	       16 manifest (store/mvcc/dump_chunk.c), then u32 CRC32C of all before
- *	chunk   0 u32 bytes, not 0       4 u32 CRC32C of the chunk   8 the chunk (store/mvcc/dump_chunk.c)
- *	...
- *	end     0 u32 0                  4 u32 sum: CRC32C of all chunks one after the other
- *	        8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
+ * Integers are little-endian, and each field follows its offset. store/mvcc/dump_chunk.c
+ * describes the manifest and the chunks.
  *
- * Valid: nothing follows the end, and the chunks are all that the manifest says, in order, each
- * entry good. */
+ *   head    0 u64 magic "tallysnp"   8 u32 format (1)   12 u32 bytes of the manifest
+ *           16 manifest, then u32 CRC32C of all bytes before
+ *   chunk   0 u32 bytes, not 0       4 u32 CRC32C of the chunk   8 the chunk
+ *   ...
+ *   end     0 u32 0                  4 u32 CRC32C of all chunks, concatenated
+ *           8 u64 bytes of all chunks   16 u64 chunks   24 u32 CRC32C of bytes 0..23
+ *
+ * In a valid file, nothing follows the end. The chunks are in order, hold only valid entries,
+ * and match the manifest. */
 #include "store/snapshot/file.h"
 
 #include "base/crc32c.h"
@@ -22,7 +25,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MAGIC UINT64_C(0x706e73796c6c6174) /* "tallysnp" */
+#define MAGIC UINT64_C(0x706e73796c6c6174) /* The magic number is "tallysnp" in ASCII. */
 #define FORMAT 1u
 #define HEAD_BYTES 16u
 #define END_BYTES 28u
@@ -32,7 +35,8 @@ struct snapshot_file {
 	char path[PATH_MAX];
 	char temporary[PATH_MAX + 8];
 	struct writer manifest_bytes;
-	struct dump_manifest manifest; /* borrows from manifest_bytes */
+	/* The decoded manifest, which borrows from manifest_bytes. */
+	struct dump_manifest manifest;
 	struct load_progress progress;
 	uint8_t *chunk;
 	bool over;
@@ -168,14 +172,14 @@ void snapshot_file_abandon(struct snapshot_file *f)
 	snapshot_file_close(f);
 }
 
-/* False at the end of the file, or when it cannot be read. */
+/* Reads exactly `size` bytes. Returns false at the end of the file, or after a read error. */
 static bool get(struct snapshot_file *f, void *out, size_t size)
 {
 	return fread(out, 1, size, f->stream) == size;
 }
 
-/* Does the checksum fit with our format number in place of the stored one? `size` bytes come before
- * the checksum. */
+/* Returns true if the header's checksum matches when FORMAT replaces the stored format number.
+ * This tells a damaged number from another format. The checksum lies at offset `size`. */
 static bool head_is_ours(const uint8_t *bytes, size_t size)
 {
 	const uint32_t format = FORMAT;
@@ -244,7 +248,7 @@ const struct load_progress *snapshot_file_progress(const struct snapshot_file *f
 	return &f->progress;
 }
 
-/* The end, whose first eight bytes have been read. */
+/* Reads and verifies the file's trailer, whose first eight bytes are already in `bytes`. */
 static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], char *why, size_t why_size)
 {
 	const struct load_progress *p = &f->progress;

@@ -1,12 +1,15 @@
-/* The payload of a PEER_SNAPSHOT frame (little-endian; bytes: a u32 length, then so many bytes)
+/* protocol.c: encodes and decodes the payload of a PEER_SNAPSHOT frame.
  *
- *	u8 kind, u64 id, then
- *	1 OFFER   bytes manifest (store/mvcc/dump_chunk.c)
- *	2 PULL    u64 number, u64 until, u8 again (0, 1), position (store/mvcc/dump_chunk.c)
- *	3 CHUNK   u64 number, u8 last (0, 1), u32 sum, bytes chunk
- *	4 OVER    u8 outcome (enum transfer_outcome)
+ * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
- * Valid: a known kind and outcome, lengths within their limits, flags 0 or 1, no byte left over. */
+ *   u8 kind, u64 id, then
+ *   1 OFFER   bytes manifest (store/mvcc/dump_chunk.c)
+ *   2 PULL    u64 number, u64 until, u8 again (0, 1), position (store/mvcc/dump_chunk.c)
+ *   3 CHUNK   u64 number, u8 last (0, 1), u32 sum, bytes chunk
+ *   4 OVER    u8 outcome (enum transfer_outcome)
+ *
+ * A valid payload has a known kind and outcome, lengths within their limits, and no byte left
+ * over. */
 #include "store/snapshot/protocol.h"
 
 #include <errno.h>

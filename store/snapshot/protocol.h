@@ -1,11 +1,13 @@
-/* protocol.h: what two members say to each other while one gives the other a snapshot: the payload
- * of a PEER_SNAPSHOT frame. Private to store/.
+/* protocol.h: the payloads of PEER_SNAPSHOT frames, by which one member sends a snapshot to
+ * another. Private to store/.
  *
- *	source -> sink  OFFER   I have one for you                sink -> source  PULL  send chunks, from here to there
- *	source -> sink  CHUNK   one of them                       either way      OVER  that is the end of it
+ *   OFFER  sender to receiver  announces a snapshot
+ *   PULL   receiver to sender  requests a range of chunks
+ *   CHUNK  sender to receiver  carries one chunk
+ *   OVER   either direction    ends the transfer
  *
- * The sink asks, a few chunks ahead, so it sets the pace, and asks again for what got lost. The
- * source keeps a read transaction, and where it stands. The table stands in protocol.c. */
+ * The receiver requests a few chunks ahead, so it sets the pace. It also requests lost chunks
+ * again. The sender holds a read transaction and its position. protocol.c describes the format. */
 #ifndef TALLY_STORE_SNAPSHOT_PROTOCOL_H
 #define TALLY_STORE_SNAPSHOT_PROTOCOL_H
 
@@ -14,31 +16,32 @@
 enum transfer_kind { TRANSFER_OFFER = 1, TRANSFER_PULL = 2, TRANSFER_CHUNK = 3, TRANSFER_OVER = 4 };
 
 enum transfer_outcome {
-	TRANSFER_TAKEN = 1,    /* sink: it is in place */
-	TRANSFER_NEEDLESS = 2, /* sink: it has as much already */
-	TRANSFER_BUSY = 3,     /* sink: it is taking another one */
-	TRANSFER_FAILED = 4,   /* sink: it was damaged, or the disk did not take it */
-	TRANSFER_GONE = 5      /* source: it has no such snapshot, or not for this member */
+	TRANSFER_TAKEN = 1, /* The receiver has installed the snapshot. */
+	/* The receiver has already applied all that the snapshot contains. */
+	TRANSFER_NEEDLESS = 2,
+	TRANSFER_BUSY = 3, /* The receiver is loading another snapshot. */
+	TRANSFER_FAILED = 4, /* The receiver found the snapshot damaged, or could not store it. */
+	TRANSFER_GONE = 5 /* The sender has no such snapshot for this member. */
 };
 
 struct transfer_frame {
 	uint8_t kind;
-	uint64_t id;          /* of the snapshot, given by its source */
-	struct span manifest; /* OFFER */
-	uint64_t number;      /* PULL: the first chunk wanted; CHUNK: which it is, from 0 */
-	uint64_t until;       /* PULL: chunks below this one may be sent */
-	/* PULL: something was lost: begin at `number`, which lies behind `at`, even if it was sent
-	 * before */
+	uint64_t id; /* The id that the sender gave the snapshot. */
+	struct span manifest; /* In an OFFER: the manifest of the snapshot. */
+	uint64_t number; /* In a PULL: the first chunk requested. In a CHUNK: its number, from 0. */
+	uint64_t until; /* In a PULL: the sender may send the chunks with numbers below this one. */
+	/* In a PULL: true if the sender must restart at chunk `number`, which follows the
+	 * position `at`. The receiver sets it when it starts, and after a loss. */
 	bool again;
 	struct dump_position at;
-	bool last;    /* CHUNK */
-	uint32_t sum; /* CHUNK: of all chunks up to this one */
+	bool last; /* In a CHUNK: true for the last chunk of the snapshot. */
+	uint32_t sum; /* In a CHUNK: the checksum of all chunks up to and including this one. */
 	struct span chunk;
-	uint8_t outcome; /* OVER */
+	uint8_t outcome; /* In an OVER: the enum transfer_outcome. */
 };
 
 void transfer_encode(struct writer *w, const struct transfer_frame *f);
-/* Spans are borrowed from `bytes`. -EBADMSG if malformed. */
+/* Decodes a payload. The spans in *out borrow from `bytes`. Returns 0 or -EBADMSG. */
 int transfer_decode(struct span bytes, struct transfer_frame *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* receive.c: pulls a snapshot from another member, and loads it into DATA/store.new. */
 #include "store/snapshot/receive.h"
 
 #include "store/apply/apply.h"
@@ -18,15 +19,17 @@ struct sink {
 	enum sink_state state;
 	uint64_t from;
 	uint64_t id;
-	struct dump_manifest manifest; /* its numbers; `state` is not kept */
-	struct mvcc_load *load;        /* while PULLING */
-	uint64_t until;                /* asked for below this */
+	/* The manifest of the incoming snapshot, with its `state` field cleared. */
+	struct dump_manifest manifest;
+	/* The loader that writes the chunks. It exists only in state PULLING. */
+	struct mvcc_load *load;
+	uint64_t until; /* The chunks with numbers below this one have been requested. */
 	uint64_t resumed_bytes;
-	int64_t again_ns; /* when to ask again */
+	int64_t again_ns; /* The time at which the request is repeated if no chunk arrives. */
 	uint32_t attempts;
-	bool gap; /* asked again for what was lost, and not had it yet */
+	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
 	char why[512];
-	struct writer payload; /* scratch */
+	struct writer payload; /* A reusable buffer for encoding frames. */
 };
 
 struct sink *sink_new(const struct sink_config *config, const struct sink_ports *ports)
@@ -95,7 +98,7 @@ static void become_idle(struct sink *k)
 	k->id = 0;
 }
 
-/* What was taken is of no use. */
+/* Ends the transfer with this outcome, and deletes the chunks received so far. */
 static void discard(struct sink *k, uint8_t outcome)
 {
 	send_over(k, k->from, k->id, outcome);
@@ -110,8 +113,8 @@ static void fail(struct sink *k, int error)
 	discard(k, TRANSFER_FAILED);
 }
 
-/* Sessions and the like are read when the store is put in place; what cannot be read then must be
- * known before. */
+/* Checks that apply can load its tables from the received store. A failure must show before the
+ * store is installed. */
 static int try_apply(struct mvcc *m)
 {
 	struct apply *a;
@@ -153,7 +156,7 @@ static void complete(struct sink *k, uint32_t sum)
 		hand_over(k);
 }
 
-/* What is left of it from before is gone on with. */
+/* Starts loading an offered snapshot, or resumes an interrupted transfer of the same snapshot. */
 static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
 {
 	struct writer name = {0};
@@ -192,7 +195,8 @@ static void take_offer(struct sink *k, uint64_t from, const struct transfer_fram
 	struct dump_manifest m;
 	if (k->state != IDLE && from == k->from && f->id == k->id)
 		return;
-	/* A source has one for each member: an older one of the same is gone. */
+	/* Drop the current transfer if its sender has gone silent, or offers a new snapshot. A
+	 * sender has only one snapshot for each member. */
 	bool gone = k->state == PULLING && (from == k->from || k->attempts >= SINK_DOUBT);
 	if (gone)
 		become_idle(k);
@@ -217,7 +221,8 @@ static void take_chunk(struct sink *k, const struct transfer_frame *f, int64_t n
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	if (f->number != p->chunks) {
-		/* One in between was lost. What follows it is not kept; one question is enough. */
+		/* The chunk is a duplicate, or an earlier chunk was lost. Drop it, and request a
+		 * lost chunk only once. */
 		if (f->number > p->chunks && !k->gap) {
 			k->gap = true;
 			pull(k, true, now_ns);

@@ -1,61 +1,65 @@
-/* receive.h: the side of a transfer that lacks the snapshot, as a state machine without thread and
+/* receive.h: the receiving side of a snapshot transfer, as a state machine without a thread or
  * clock. Private to store/.
  *
- * One snapshot at a time is taken into DATA/store.new. Chunks are pulled SINK_AHEAD at most ahead
- * of what has been stored, so the disk here sets the pace; what does not come is asked for again. A
- * source that does not answer any more is given up, and what was taken is kept: the same snapshot,
- * offered again, goes on from there, after a crash too. Another one that is offered meanwhile has
- * to wait.
+ * The receiver loads one snapshot at a time into DATA/store.new, and other offers must wait. It
+ * requests at most SINK_AHEAD chunks beyond those stored, so its disk sets the pace. If the
+ * sender stops answering, the receiver gives up but retains the chunks. A new offer of the same
+ * snapshot resumes from there, even after a crash.
  *
- * When it is whole and verified it is opened, all of it, and handed over through ports.ready; then
- * the sink waits for sink_settled. */
+ * A complete and verified snapshot is opened as a store, and passed to the `ready` callback. The
+ * receiver then waits for sink_settled. */
 #ifndef TALLY_STORE_SNAPSHOT_RECEIVE_H
 #define TALLY_STORE_SNAPSHOT_RECEIVE_H
 
 #include "store/snapshot/protocol.h"
 
 #define SINK_AHEAD 4u
-#define SINK_AGAIN_NS INT64_C(1000000000) /* asked again when nothing came for so long */
-#define SINK_ATTEMPTS 15u                 /* then the source is given up */
-#define SINK_DOUBT 3u                     /* or now, if another one has something to offer */
+/* The receiver repeats its request after this time without a chunk. */
+#define SINK_AGAIN_NS INT64_C(1000000000)
+/* The receiver gives up on a sender after this many unanswered requests. */
+#define SINK_ATTEMPTS 15u
+/* After this many unanswered requests, the receiver accepts another sender's offer. */
+#define SINK_DOUBT 3u
 
 struct sink_config {
-	const char *data; /* DATA; borrowed for the sink's life */
+	/* The path of the data directory, borrowed for the receiver's lifetime. */
+	const char *data;
 	uint64_t cluster_id;
-	uint64_t map_bytes; /* as for mvcc_open */
-	bool no_sync;       /* tests only */
+	uint64_t map_bytes; /* The size of LMDB's memory map, as for mvcc_open. */
+	bool no_sync; /* If true, nothing is synced to disk. Only tests set this. */
 };
 
 struct sink_ports {
 	void *ctx;
-	/* Best effort. */
+	/* Sends a PEER_SNAPSHOT frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, struct span payload);
-	/* The log entry that this node has applied: what is not beyond it is not needed. */
+	/* Returns this node's applied index. A snapshot that is not newer is declined. */
 	uint64_t (*applied)(void *ctx);
-	/* The store as of (index, term), open, in DATA/store.new: the receiver's from here on.
-	 * Answered by sink_settled. */
+	/* Hands over the open store in DATA/store.new, which is current as of (index, term). The
+	 * callee owns the store, and must later call sink_settled. */
 	void (*ready)(void *ctx, struct mvcc *store, uint64_t index, uint64_t term);
-	/* A line for the log. */
+	/* Writes one line to the daemon's log. */
 	void (*say)(void *ctx, const char *line);
 };
 
 struct sink_stats {
-	uint64_t id; /* of the snapshot that is being taken, or put in place; 0: none */
+	uint64_t id; /* The id of the snapshot that is being received or installed, or 0. */
 	uint64_t bytes;
-	uint64_t resumed_bytes; /* of those, from before this run */
-	uint64_t total_bytes;   /* about */
+	/* The part of `bytes` that an earlier, interrupted transfer had stored. */
+	uint64_t resumed_bytes;
+	uint64_t total_bytes; /* The estimated size of the whole snapshot. */
 };
 
 struct sink;
 
 struct sink *sink_new(const struct sink_config *config, const struct sink_ports *ports);
-/* Keeps what was taken. NULL is fine. */
+/* Frees the receiver, and leaves the received chunks on disk. `k` may be NULL. */
 void sink_free(struct sink *k);
 
-/* Inputs; then sink_run. */
+/* Handles a received frame. Call sink_run afterwards. */
 void sink_frame(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns);
-/* The store that was handed over is in place; or it was not needed (it is closed by now), and its
- * folder goes. */
+/* Reports what happened to the store from the `ready` callback. If `taken` is true, it was
+ * installed. Otherwise the caller has closed it, and its directory is removed. */
 void sink_settled(struct sink *k, bool taken);
 void sink_run(struct sink *k, int64_t now_ns);
 int64_t sink_deadline_ns(const struct sink *k);

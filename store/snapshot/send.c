@@ -1,3 +1,4 @@
+/* send.c: offers snapshots to members, and sends their chunks at a limited rate. */
 #include "store/snapshot/send.h"
 
 #include "base/crc32c.h"
@@ -9,27 +10,32 @@
 
 enum session_state {
 	FREE,
-	WAITING, /* for its turn, until due_ns at least */
-	OFFERED, /* nothing was pulled yet */
+	WAITING, /* The transfer waits for its turn, and at least until due_ns. */
+	OFFERED, /* The snapshot was offered, and the member has requested no chunk yet. */
 	SENDING,
-	LINGERING /* taken: the log behind it is kept for a while */
+	/* The member has installed the snapshot. The log after it is retained for a while. */
+	LINGERING
 };
 
 struct session {
 	enum session_state state;
 	uint64_t to;
 	uint64_t id;
-	struct mvcc_dump *dump; /* while OFFERED or SENDING */
-	uint64_t index;         /* of the snapshot */
-	/* WAITING: not before; OFFERED, SENDING: the next offer; LINGERING: the end */
+	/* The open snapshot. It exists only in the states OFFERED and SENDING. */
+	struct mvcc_dump *dump;
+	uint64_t index; /* The last log index that the snapshot contains. */
+	/* The time of the next step. A WAITING transfer may start then, an open transfer repeats
+	 * its offer, and a LINGERING transfer ends. */
 	int64_t due_ns;
 	int64_t heard_ns;
-	uint64_t next; /* the chunk to be sent next, and where it begins */
+	/* The number of the next chunk to send, which begins at the position `at`. */
+	uint64_t next;
 	struct dump_position at;
 	uint64_t until;
-	uint64_t summed; /* chunks that `sum` covers: all that were ever sent */
+	uint64_t summed; /* The number of distinct chunks sent so far. `sum` is their checksum. */
 	uint32_t sum;
-	uint64_t chunks; /* how many there are; UINT64_MAX while that is not known */
+	/* The total number of chunks, or UINT64_MAX until the last chunk has been read. */
+	uint64_t chunks;
 };
 
 struct source {
@@ -37,10 +43,11 @@ struct source {
 	struct source_ports ports;
 	uint64_t last_id;
 	bool leads;
-	int64_t pace_ns; /* no chunk before */
-	size_t turn;     /* whose session is looked at first */
+	int64_t pace_ns; /* The rate limit allows no chunk before this time. */
+	/* The index of the transfer that is served first, for round-robin scheduling. */
+	size_t turn;
 	struct session sessions[SESSIONS_MAX];
-	struct writer payload; /* scratch */
+	struct writer payload; /* A reusable buffer for encoding frames. */
 	struct writer chunk;
 };
 
@@ -102,7 +109,7 @@ static struct session *session_of(struct source *s, uint64_t to)
 	return unused;
 }
 
-/* The one that has lingered for the longest makes room. */
+/* Returns the oldest LINGERING transfer, whose slot can be reused, or NULL. */
 static struct session *make_room(struct source *s)
 {
 	struct session *oldest = NULL;
@@ -140,9 +147,10 @@ static void offer(struct source *s, struct session *x, int64_t now_ns)
 		     .kind = TRANSFER_OFFER, .id = x->id, .manifest = mvcc_dump_manifest(x->dump)});
 }
 
-/* Back to the end of the line, without a picture of a state that grows old. A new one is for the
- * leader to take: in one that another member takes may be what was committed in terms that `to` has
- * not heard of, and it would vouch for that to the leader whom it still follows. */
+/* Closes a transfer's snapshot, and queues the transfer again if this node is the leader. Only a
+ * leader may open a new snapshot. A follower's snapshot could hold entries from terms that the
+ * receiver does not know. The receiver would then wrongly acknowledge them to its outdated
+ * leader. */
 static void put_off(struct source *s, struct session *x, int64_t until_ns)
 {
 	uint64_t to = x->to;
@@ -192,13 +200,14 @@ static void finish(struct source *s, struct session *x, int64_t now_ns, uint8_t 
 	s->ports.over(s->ports.ctx, to);
 }
 
-/* False if it asks for what it cannot have had. */
+/* Handles a PULL. Returns false if the receiver restarts beyond the chunks that were ever sent. */
 static bool pull(struct session *x, const struct transfer_frame *f)
 {
 	if (f->again) {
 		if (f->number > x->summed)
 			return false;
-		/* Nothing but the sum is missing: an empty chunk brings it again. */
+		/* The receiver has all chunks but lacks the final checksum. An empty chunk
+		 * carries it again. */
 		if (f->number == x->chunks)
 			x->chunks = UINT64_MAX;
 		x->next = f->number;

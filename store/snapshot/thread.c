@@ -1,3 +1,4 @@
+/* thread.c: the snapshot thread, and its queues to and from the replica loop. */
 #include "store/snapshot/thread.h"
 
 #include "base/clock.h"
@@ -13,9 +14,9 @@
 #define MEMBERS_MAX 16u
 
 struct frame {
-	uint64_t member; /* from or to */
+	uint64_t member; /* The member that sent the frame, or that is to receive it. */
 	struct span payload;
-	/* the payload follows */
+	/* The bytes of the payload follow this struct in the same allocation. */
 };
 
 struct frames {
@@ -26,13 +27,14 @@ struct frames {
 struct snapshots {
 	struct snapshots_config config;
 	pthread_t thread;
-	struct source *source; /* the thread's own, like the sink */
+	struct source *source; /* Only the snapshot thread uses `source` and `sink`. */
 	struct sink *sink;
 	_Atomic uint64_t floor;
-	_Atomic uint64_t taken; /* of the sink's snapshot */
+	/* The number of bytes of the incoming snapshot that have been stored. */
+	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
 
-	pthread_mutex_t mutex; /* guards what follows */
+	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t work;
 	bool stop;
 	struct frames in;
@@ -81,7 +83,7 @@ static void add_once(uint64_t *list, size_t *count, uint64_t id)
 		list[(*count)++] = id;
 }
 
-/* --- ports of source and sink: the thread --- */
+/* --- callbacks of the sender and the receiver, which run on the snapshot thread --- */
 
 static void port_send(void *ctx, uint64_t to, struct span payload)
 {
@@ -135,7 +137,7 @@ static void port_say(void *ctx, const char *line)
 
 /* --- the thread --- */
 
-/* What has come in, taken out of the lock. */
+/* A copy of the queued input, which the thread processes without holding the mutex. */
 struct work {
 	struct frames in;
 	uint64_t wanted[MEMBERS_MAX];
@@ -154,7 +156,8 @@ static int64_t deadline_of(const struct snapshots *t)
 	return source_ns < sink_ns ? source_ns : sink_ns;
 }
 
-/* With the mutex: waits until something has come in or is due. False: stop. */
+/* Waits until input arrives or a timer is due. The caller holds the mutex. Returns false if the
+ * thread must stop. */
 static bool await(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
@@ -191,7 +194,8 @@ static void take_frame(struct snapshots *t, const struct frame *frame, int64_t n
 	struct transfer_frame f;
 	if (transfer_decode(frame->payload, &f) < 0)
 		return;
-	/* The end of a transfer is said by either side; whoever has it knows its number. */
+	/* Both the sender and the receiver see each frame, because an OVER can be meant for
+	 * either. Each ignores frames of unknown transfers. */
 	source_frame(t->source, frame->member, &f, now_ns);
 	sink_frame(t->sink, frame->member, &f, now_ns);
 }
@@ -289,7 +293,7 @@ void snapshots_free(struct snapshots *t)
 	free(t);
 }
 
-/* --- the loop --- */
+/* --- calls from the replica loop --- */
 
 void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload)
 {

@@ -1,8 +1,8 @@
-/* thread.h: the thread that gives and takes snapshots: its disk reads and writes hold up neither
+/* thread.h: the thread that sends and receives snapshots, so that their disk I/O blocks neither
  * the replica loop nor apply. Private to store/.
  *
- * It runs a source and a sink (send.h, receive.h). Frames come from the loop and go back to it,
- * through two short queues that drop what is too much, as the network does. */
+ * The thread runs one sender (send.h) and one receiver (receive.h). It exchanges frames with the
+ * replica loop through two short queues. A full queue drops frames, as the network does. */
 #ifndef TALLY_STORE_SNAPSHOT_THREAD_H
 #define TALLY_STORE_SNAPSHOT_THREAD_H
 
@@ -13,46 +13,48 @@ struct snapshots;
 
 struct snapshots_config {
 	struct mvcc *mvcc;
-	const char *data; /* DATA; borrowed while it runs */
+	const char *data; /* The path of the data directory, borrowed while the thread runs. */
 	uint64_t cluster_id;
 	uint64_t epoch;
 	void *ctx;
-	void (*wake)(void *ctx); /* there is something for snapshots_deliver. Any thread */
+	/* Tells the replica loop to call snapshots_deliver. Any thread may call it. */
+	void (*wake)(void *ctx);
 };
 
-/* Ends the process if it cannot start a thread. */
+/* Starts the snapshot thread. Aborts the process if the thread can't be created. */
 struct snapshots *snapshots_start(const struct snapshots_config *config);
-/* Ends the thread. NULL is fine for both. */
+/* These functions join the thread, and then free its state. Both accept NULL. */
 void snapshots_stop(struct snapshots *t);
 void snapshots_free(struct snapshots *t);
 
-/* --- from the loop; none waits --- */
+/* --- calls from the replica loop, which never wait for the disk --- */
 
 void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload);
 void snapshots_want(struct snapshots *t, uint64_t to);
 void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
-/* source_floor, as of late. */
+/* Returns a recent value of source_floor: the index after which the log must retain all entries. */
 uint64_t snapshots_floor(const struct snapshots *t);
 
-/* How much of a snapshot this node has taken, and of how many bytes, about; 0 of 0: it takes none.
- * Any thread. */
+/* Returns the bytes received so far, and the estimated size of the incoming snapshot. Both are 0
+ * if no snapshot is being received. Any thread may call this. */
 void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total);
 
-/* What the thread has for the loop. */
+/* The callbacks through which snapshots_deliver passes the thread's output to the replica loop. */
 struct snapshots_events {
 	void *ctx;
 	void (*send)(void *ctx, uint64_t to, struct span payload);
 	void (*over)(void *ctx, uint64_t to);
-	/* This node's store is damaged; see send.h. */
+	/* Reports that this node's store is damaged, so no snapshot can be sent (send.h). */
 	void (*damaged)(void *ctx);
-	/* A store as of (index, term): see receive.h. Answered by snapshots_settled. */
+	/* Hands over a received store that is current as of (index, term). The callee must later
+	 * call snapshots_settled. */
 	void (*ready)(void *ctx, struct mvcc *store, uint64_t index, uint64_t term);
 };
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events);
 
-/* The store that was ready is in place (NULL), or was not wanted: it is closed and removed. Any
- * thread. */
+/* Reports what happened to a received store. Pass NULL if it was installed. Otherwise pass the
+ * store, which the thread closes and removes. Any thread may call this. */
 void snapshots_settled(struct snapshots *t, struct mvcc *unwanted);
 
 #endif
