@@ -15,7 +15,7 @@ struct apply {
 	struct sessions sessions;
 	struct reservations reservations;
 	struct leases *own_leases; /* The private lease table, or NULL after apply_share_leases. */
-	struct locks *own_locks; /* The private lock table, or NULL after apply_share_locks. */
+	struct locks *own_locks;   /* The private lock table, or NULL after apply_share_locks. */
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;

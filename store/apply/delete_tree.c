@@ -9,7 +9,7 @@ struct doomed {
 	struct plan *p;
 	uint64_t count;
 	size_t parent_size; /* The key length of the surviving parent directory. */
-	int32_t dirs; /* The number of subdirectories that the surviving parent loses. */
+	int32_t dirs;       /* The number of subdirectories that the surviving parent loses. */
 };
 
 static int doom(void *ctx, const struct record *r)

@@ -21,7 +21,7 @@ enum drafting_action {
 
 /* The planned effect of one command on the table of drafts. */
 struct drafting {
-	uint8_t action;       /* enum drafting_action */
+	uint8_t action; /* enum drafting_action */
 	/* A copy of the table of drafts, which is saved only if the command succeeds. */
 	struct drafts drafts;
 	struct draft *draft;

@@ -86,7 +86,7 @@ struct group {
 	/* The name through which the command changes the file, or NULL. */
 	const struct linked *put;
 	struct mvcc_list names; /* The names of the file before the command. */
-	uint32_t left; /* The number of names that the file has after the command. */
+	uint32_t left;          /* The number of names that the file has after the command. */
 };
 
 static bool is_moved(const struct plan *p, struct span key)

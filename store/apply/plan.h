@@ -54,13 +54,13 @@ struct content {
 struct change {
 	struct span key;
 	uint8_t action;  /* enum change_action */
-	bool live; /* True if the key exists once the changes planned so far are made. */
-	bool created; /* True if this command creates the key, whose version then starts at 1. */
+	bool live;       /* True if the key exists once the changes planned so far are made. */
+	bool created;    /* True if this command creates the key, whose version then starts at 1. */
 	bool attributes; /* True if only the attributes of the file change. */
 	/* True if the content is replaced. The key is then detached from its lease, unless
 	 * `lease` attaches it again. */
 	bool replaced;
-	bool spared; /* True if the commit of a draft must not delete the key. */
+	bool spared;   /* True if the commit of a draft must not delete the key. */
 	int32_t links; /* The amount to add to record.nlink. */
 	/* The number of blocks that the file has before the command; 0 if its content is inline. */
 	uint64_t stored_blocks;
@@ -94,16 +94,16 @@ struct plan_cost {
 	/* A nominal charge for extended attributes that the plan reads but does not store. */
 	uint64_t read;
 	uint64_t freed_names; /* The size of the live records of the keys that the plan deletes. */
-	int64_t growth; /* The change in the size of the live data. */
-	int64_t tombstones; /* The change in the space that deleting all keys would need. */
-	bool replaces; /* True if the plan turns a version of a file into history. */
-	bool moves; /* True if the plan renames the keys below a directory. */
+	int64_t growth;       /* The change in the size of the live data. */
+	int64_t tombstones;   /* The change in the space that deleting all keys would need. */
+	bool replaces;        /* True if the plan turns a version of a file into history. */
+	bool moves;           /* True if the plan renames the keys below a directory. */
 };
 
 /* The state of a plan whose command refers to a held save (hold.c). */
 struct plan_hold {
 	struct hold_entry *entry; /* The held save that the command names, or NULL. */
-	struct hold_part part; /* The data that a WRITE_HOLD adds to the held save. */
+	struct hold_part part;    /* The data that a WRITE_HOLD adds to the held save. */
 	/* The WRITE that is applied when a HOLD_END publishes the held save. */
 	struct command forced;
 	struct writer content; /* The stored parts of the held save, concatenated. */
@@ -148,11 +148,11 @@ struct plan {
 	/* The old and new key of each entry below a renamed directory, each with a length
 	 * prefix. */
 	struct writer moves;
-	bool swap; /* True for RENAME_EXCHANGE, where keys move in both directions. */
+	bool swap;      /* True for RENAME_EXCHANGE, where keys move in both directions. */
 	uint64_t floor; /* The new compact revision, or 0 if the command does not compact. */
 	/* The command, if it grants, renews or revokes a lease; else NULL. */
 	const struct command *lease;
-	const struct command *lock; /* The command, if it changes the lock table; else NULL. */
+	const struct command *lock;    /* The command, if it changes the lock table; else NULL. */
 	const struct command *reserve; /* The command, if it reserves a name; else NULL. */
 	struct writer unreserved; /* The slot numbers (u32) of the name reservations that end. */
 	/* The name reservations that a rename moves. Each is a u32 slot number and the new key. */
@@ -162,12 +162,12 @@ struct plan {
 	struct writer staged;
 	struct command_range *ranges; /* The ranges of a large write, decoded from `staged`. */
 	struct change *target; /* The change whose record is returned in command_result.attr. */
-	bool merged; /* The value for command_result.merged. */
-	uint64_t done; /* The value for command_result.count. */
-	uint64_t abandoned; /* The value for command_result.abandoned. */
-	uint64_t undone; /* The value for command_result.undone. */
-	uint64_t number; /* The preallocated inode number that the command uses up, or 0. */
-	struct writer reply; /* The value for command_result.reply. */
+	bool merged;           /* The value for command_result.merged. */
+	uint64_t done;         /* The value for command_result.count. */
+	uint64_t abandoned;    /* The value for command_result.abandoned. */
+	uint64_t undone;       /* The value for command_result.undone. */
+	uint64_t number;       /* The preallocated inode number that the command uses up, or 0. */
+	struct writer reply;   /* The value for command_result.reply. */
 	struct drafting *drafting; /* The private state of draft.c, or NULL. */
 	/* The remaining fields serve link.c, which handles hard links. */
 	struct span moved[2]; /* The old keys of the directories that the command renames. */

@@ -10,10 +10,10 @@
 
 /* What the commit of a draft does to one key. */
 enum fate {
-	FATE_KEEP, /* The key already matches the draft. */
+	FATE_KEEP,       /* The key already matches the draft. */
 	FATE_ATTRIBUTES, /* The file keeps its inode, and gets new attributes. */
-	FATE_EDIT, /* The file keeps its inode, and gets new content. */
-	FATE_NEW /* The key gets a new inode. */
+	FATE_EDIT,       /* The file keeps its inode, and gets new content. */
+	FATE_NEW         /* The key gets a new inode. */
 };
 
 /* One key of the tree that a draft describes. */
@@ -26,8 +26,8 @@ struct wanted {
 	/* For a published directory, the maximum size of the extended attributes that a new
 	 * child inherits. */
 	uint32_t heritage_bytes;
-	bool public; /* True for a directory if all users can search it and all its ancestors. */
-	uint8_t fate;  /* enum fate */
+	bool public;  /* True for a directory if all users can search it and all its ancestors. */
+	uint8_t fate; /* enum fate */
 	/* The buffer for the new content of a FATE_EDIT file that is stored in blocks. */
 	void *content;
 };
@@ -44,7 +44,7 @@ struct swap {
 	/* The keys of the present tree that the draft lacks, each with a length prefix. */
 	struct writer unwanted;
 	uint32_t present; /* The number of keys in the present tree. */
-	int64_t growth; /* The change in the size of the live data, in bytes. */
+	int64_t growth;   /* The change in the size of the live data, in bytes. */
 	/* The size of the new records, which DRAFT_RECORDS_BYTES_MAX limits. */
 	uint64_t records_bytes;
 	bool puts; /* True if the commit adds or changes a key, and does not only delete. */

@@ -47,7 +47,7 @@ struct hello {
 	uint64_t from;
 	uint64_t to;
 	uint64_t epoch;
-	uint64_t serial; /* The sequence number of the hello, which rises within a boot. */
+	uint64_t serial;      /* The sequence number of the hello, which rises within a boot. */
 	uint64_t heard_epoch; /* The receiver's epoch that the sender has last heard. */
 	/* The highest sequence number that the sender has received from `heard_epoch`. */
 	uint64_t heard_serial;
@@ -65,7 +65,7 @@ struct boot_peer {
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
 	bool accepts_self; /* The member has said that it accepts this node's boot. */
-	int64_t used_ns; /* The time when this slot was last used. */
+	int64_t used_ns;   /* The time when this slot was last used. */
 	int64_t hurry_until_ns;
 	int64_t asked_ns;
 	/* The epoch of a boot of the member other than the accepted one. It is a restart or a
@@ -85,7 +85,7 @@ struct boots {
 	int64_t due_ns;
 	bool checked;
 	struct boots_position commit; /* The latest committed entry that any member has reported. */
-	struct boots_position last; /* The latest log entry that any member has reported. */
+	struct boots_position last;   /* The latest log entry that any member has reported. */
 	enum boots_verdict verdict;
 	uint64_t witness;
 	struct writer payload;

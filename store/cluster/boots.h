@@ -21,9 +21,9 @@ struct boots_position {
 
 /* The current state of this node's log. */
 struct boots_state {
-	uint64_t term; /* The current Raft term. */
+	uint64_t term;                /* The current Raft term. */
 	uint64_t applied;             /* The log is durable at least up to this index. */
-	struct boots_position last; /* The last entry of the log. */
+	struct boots_position last;   /* The last entry of the log. */
 	struct boots_position commit; /* The last entry that is known to be committed. */
 };
 
@@ -34,7 +34,7 @@ enum boots_verdict {
 	BOOTS_FORGOTTEN, /* This node lacks entries or a term that it had made durable. */
 	/* A member has received hellos of this boot that this process has not sent yet. */
 	BOOTS_REWOUND,
-	BOOTS_CLONE      /* The members accept another running node with this identity. */
+	BOOTS_CLONE /* The members accept another running node with this identity. */
 };
 
 struct boots_config {

@@ -28,10 +28,10 @@ enum join_verdict {
 	JOIN_FOUNDED = 2, /* The requester's incarnation is a founder of the responder's cluster. */
 	/* Another incarnation has used this name, so only the leader can admit the node. */
 	JOIN_TAKEN = 3,
-	JOIN_WAIT = 4, /* The request can't be decided yet, and the requester must repeat it. */
-	JOIN_GRANTED = 5, /* The requester is now a member, and its incarnation is its id. */
+	JOIN_WAIT = 4,     /* The request can't be decided yet, and the requester must repeat it. */
+	JOIN_GRANTED = 5,  /* The requester is now a member, and its incarnation is its id. */
 	JOIN_STRANGER = 6, /* The cluster has no member of this name. */
-	JOIN_ALIVE = 7, /* A member of this name is still alive. */
+	JOIN_ALIVE = 7,    /* A member of this name is still alive. */
 	JOIN_DIFFERS = 8, /* The responder is new too, but was started with a different cluster=. */
 	/* The cluster is running, and the responder can't tell whether the name was used before.
 	 * Only the leader can admit the node. */
@@ -44,9 +44,9 @@ enum join_verdict {
  * member. */
 struct join_ask {
 	uint64_t incarnation;
-	uint64_t origin; /* The hash of the sender's cluster= option (identity.h). */
+	uint64_t origin;     /* The hash of the sender's cluster= option (identity.h). */
 	uint64_t cluster_id; /* The sender's cluster id, or 0 if it has none yet. */
-	uint64_t id; /* The sender's member id, or 0 if it has none yet. */
+	uint64_t id;         /* The sender's member id, or 0 if it has none yet. */
 	/* The nonce that the leader gave the sender. The leader changes no member for a request
 	 * with a missing or old nonce, which prevents replays. */
 	uint64_t challenge;
@@ -57,9 +57,9 @@ struct join_ask {
 };
 
 struct join_answer {
-	uint64_t asked; /* The incarnation in the request that is being answered. */
+	uint64_t asked;       /* The incarnation in the request that is being answered. */
 	uint64_t incarnation; /* The incarnation of the responder. */
-	uint64_t cluster_id; /* The responder's cluster id, or 0 if the responder is new too. */
+	uint64_t cluster_id;  /* The responder's cluster id, or 0 if the responder is new too. */
 	/* A nonce from a leader that has a member slot for the requester, or 0. A node that has
 	 * received a nonce never founds a cluster. */
 	uint64_t challenge;

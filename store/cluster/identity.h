@@ -35,9 +35,9 @@ struct identity_peer {
 };
 
 struct identity {
-	int lock_fd; /* The descriptor of DATA/lock. Closing it releases the lock. */
+	int lock_fd;         /* The descriptor of DATA/lock. Closing it releases the lock. */
 	uint64_t cluster_id; /* The cluster id, or 0 until the node has joined a cluster. */
-	uint64_t id; /* The member id, or 0 until the node has joined a cluster. */
+	uint64_t id;         /* The member id, or 0 until the node has joined a cluster. */
 	uint64_t incarnation;
 	/* The old cluster id during an unfinished `tallyctl recover` (force_new_cluster.h), or
 	 * 0. */

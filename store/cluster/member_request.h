@@ -22,7 +22,7 @@ struct member_request {
 	uint8_t type;
 	/* For MEMBER_ADD: true if the learner is to be promoted once it has caught up. */
 	bool votes;
-	uint64_t id; /* For MEMBER_ADD: a random id for the new member, drawn by the sender. */
+	uint64_t id;      /* For MEMBER_ADD: a random id for the new member, drawn by the sender. */
 	char target[128]; /* For all types but MEMBER_ADD: the member's name, or its id in hex. */
 	struct store_member who; /* For MEMBER_ADD: the name and address of the new member. */
 };

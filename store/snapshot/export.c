@@ -13,7 +13,7 @@ struct slot {
 	int64_t begun_ns;
 	int64_t used_ns;
 	uint64_t pages; /* The number of pages that the client has been sent. */
-	uint32_t sum; /* The checksum of all pages sent. */
+	uint32_t sum;   /* The checksum of all pages sent. */
 	/* The checksum without the last page, in case the client requests that page again. */
 	uint32_t before;
 };

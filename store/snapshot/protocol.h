@@ -19,14 +19,14 @@ enum transfer_outcome {
 	TRANSFER_TAKEN = 1, /* The receiver has installed the snapshot. */
 	/* The receiver has already applied all that the snapshot contains. */
 	TRANSFER_NEEDLESS = 2,
-	TRANSFER_BUSY = 3, /* The receiver is loading another snapshot. */
+	TRANSFER_BUSY = 3,   /* The receiver is loading another snapshot. */
 	TRANSFER_FAILED = 4, /* The receiver found the snapshot damaged, or could not store it. */
-	TRANSFER_GONE = 5 /* The sender has no such snapshot for this member. */
+	TRANSFER_GONE = 5    /* The sender has no such snapshot for this member. */
 };
 
 struct transfer_frame {
 	uint8_t kind;
-	uint64_t id; /* The id that the sender gave the snapshot. */
+	uint64_t id;          /* The id that the sender gave the snapshot. */
 	struct span manifest; /* In an OFFER: the manifest of the snapshot. */
 	uint64_t number; /* In a PULL: the first chunk requested. In a CHUNK: its number, from 0. */
 	uint64_t until; /* In a PULL: the sender may send the chunks with numbers below this one. */
@@ -34,7 +34,7 @@ struct transfer_frame {
 	 * position `at`. The receiver sets it when it starts, and after a loss. */
 	bool again;
 	struct dump_position at;
-	bool last; /* In a CHUNK: true for the last chunk of the snapshot. */
+	bool last;    /* In a CHUNK: true for the last chunk of the snapshot. */
 	uint32_t sum; /* In a CHUNK: the checksum of all chunks up to and including this one. */
 	struct span chunk;
 	uint8_t outcome; /* In an OVER: the enum transfer_outcome. */

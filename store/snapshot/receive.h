@@ -26,7 +26,7 @@ struct sink_config {
 	const char *data;
 	uint64_t cluster_id;
 	uint64_t map_bytes; /* The size of LMDB's memory map, as for mvcc_open. */
-	bool no_sync; /* If true, nothing is synced to disk. Only tests set this. */
+	bool no_sync;       /* If true, nothing is synced to disk. Only tests set this. */
 };
 
 struct sink_ports {
