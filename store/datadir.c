@@ -31,14 +31,14 @@ void folder_remove(const char *data, const char *folder)
 	rmdir(path);
 }
 
-static bool exists(const char *data, const char *folder)
+static bool folder_exists(const char *data, const char *folder)
 {
 	char path[FOLDER_PATH_BYTES];
 	folder_path(data, folder, path);
 	return access(path, F_OK) == 0;
 }
 
-static int move(const char *data, const char *from, const char *to)
+static int folder_rename(const char *data, const char *from, const char *to)
 {
 	char a[FOLDER_PATH_BYTES], b[FOLDER_PATH_BYTES];
 	folder_path(data, from, a);
@@ -50,9 +50,9 @@ int folders_switch(const char *data)
 {
 	int rc = folders_drop_old(data);
 	if (rc == 0)
-		rc = move(data, FOLDER_STORE, FOLDER_OLD);
+		rc = folder_rename(data, FOLDER_STORE, FOLDER_OLD);
 	if (rc == 0)
-		rc = move(data, FOLDER_NEW, FOLDER_STORE);
+		rc = folder_rename(data, FOLDER_NEW, FOLDER_STORE);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
@@ -73,10 +73,10 @@ int folders_set_aside(const char *data)
 {
 	int rc = 0;
 	folders_drop_aside(data);
-	if (exists(data, FOLDER_LOG))
-		rc = move(data, FOLDER_LOG, FOLDER_LOG_ASIDE);
-	if (rc == 0 && exists(data, FOLDER_STORE))
-		rc = move(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
+	if (folder_exists(data, FOLDER_LOG))
+		rc = folder_rename(data, FOLDER_LOG, FOLDER_LOG_ASIDE);
+	if (rc == 0 && folder_exists(data, FOLDER_STORE))
+		rc = folder_rename(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);
 	return rc;
@@ -85,28 +85,29 @@ int folders_set_aside(const char *data)
 /* After a crash between the two renames, folders_settle sets the store aside again. */
 int folders_put_back(const char *data)
 {
-	if (!exists(data, FOLDER_STORE_ASIDE))
+	if (!folder_exists(data, FOLDER_STORE_ASIDE))
 		return 0;
 	folder_remove(data, FOLDER_LOG);
 	folder_remove(data, FOLDER_STORE);
-	int rc = move(data, FOLDER_STORE_ASIDE, FOLDER_STORE);
-	if (rc == 0 && exists(data, FOLDER_LOG_ASIDE))
-		rc = move(data, FOLDER_LOG_ASIDE, FOLDER_LOG);
+	int rc = folder_rename(data, FOLDER_STORE_ASIDE, FOLDER_STORE);
+	if (rc == 0 && folder_exists(data, FOLDER_LOG_ASIDE))
+		rc = folder_rename(data, FOLDER_LOG_ASIDE, FOLDER_LOG);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
 int folders_settle(const char *data)
 {
 	int rc = 0;
-	if (exists(data, FOLDER_LOG_ASIDE) && !exists(data, FOLDER_LOG) &&
-	    !exists(data, FOLDER_STORE_ASIDE) && exists(data, FOLDER_STORE))
-		rc = move(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
+	if (folder_exists(data, FOLDER_LOG_ASIDE) && !folder_exists(data, FOLDER_LOG) &&
+	    !folder_exists(data, FOLDER_STORE_ASIDE) && folder_exists(data, FOLDER_STORE))
+		rc = folder_rename(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
-	if (!exists(data, FOLDER_OLD))
+	if (!folder_exists(data, FOLDER_OLD))
 		return 0;
-	if (!exists(data, FOLDER_STORE))
-		rc = move(data, exists(data, FOLDER_NEW) ? FOLDER_NEW : FOLDER_OLD, FOLDER_STORE);
+	if (!folder_exists(data, FOLDER_STORE))
+		rc = folder_rename(data, folder_exists(data, FOLDER_NEW) ? FOLDER_NEW : FOLDER_OLD,
+				   FOLDER_STORE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);
 	return rc < 0 ? rc : folders_drop_old(data);

@@ -80,7 +80,7 @@ static int load_drafts(struct apply *a)
 	return err;
 }
 
-static int load(struct apply *a)
+static int load_tables(struct apply *a)
 {
 	int err = sessions_load(&a->sessions, a->m);
 	if (err == 0)
@@ -106,7 +106,7 @@ int apply_reload(struct apply *a)
 	reservations_done(&a->reservations);
 	sessions_done(&a->sessions);
 	a->members = (struct raft_members){0};
-	int err = load(a);
+	int err = load_tables(a);
 	a->plan.broken |= err < 0;
 	return err;
 }
@@ -132,7 +132,7 @@ int apply_open(struct mvcc *m, struct apply **out)
 	pthread_mutex_init(&a->drafts.mutex, NULL);
 	a->plan.leases = a->own_leases = leases_new();
 	a->plan.locks = a->own_locks = locks_new();
-	int err = load(a);
+	int err = load_tables(a);
 	if (err < 0) {
 		apply_close(a);
 		return err;
@@ -248,12 +248,12 @@ static void step_plan(struct step *s)
 	if (s->error == 0)
 		s->error = plan_links(p);
 	if (s->error == 0)
-		s->error = plan_room(p, c);
+		s->error = plan_check_budget(p, c);
 	if (s->error == 0 && command_holds(c))
 		s->error = plan_hold_admit(p, c);
 }
 
-static void keep_stage(struct step *s)
+static void store_stage_chunk(struct step *s)
 {
 	const struct stage_id id = {s->c->id.origin, s->c->id.epoch, s->c->stage};
 	mvcc_stage_put(s->a->m, &id, s->c->stage_chunk, s->c->value);
@@ -298,11 +298,11 @@ static void step_commit(struct step *s)
 		mvcc_set_author(a->m, (struct span){a->author_bytes.data, a->author_bytes.size});
 	}
 	if (s->fresh && s->error == 0 && !command_holds(s->c)) {
-		plan_commit_room(&a->plan, s->planned);
+		plan_commit_budget(&a->plan, s->planned);
 		plan_commit(&a->plan);
 		commit_numbers(s);
 		if (s->c->type == COMMAND_STAGE)
-			keep_stage(s);
+			store_stage_chunk(s);
 	}
 	if (s->moved && session->stages)
 		drop_stages(s);
@@ -314,13 +314,13 @@ static void step_commit(struct step *s)
 	}
 }
 
-static void stop(struct apply_outcome *out)
+static void outcome_stop(struct apply_outcome *out)
 {
 	out->stopped = true;
 	out->result = (struct command_result){.error = -EIO};
 }
 
-static void fill(const struct step *s, struct apply_outcome *out)
+static void outcome_fill(const struct step *s, struct apply_outcome *out)
 {
 	struct plan *p = &s->a->plan;
 	out->fresh = s->fresh;
@@ -360,14 +360,14 @@ static bool step_run(struct step *s, uint64_t index, uint64_t term, struct apply
 		plan_commit_hold(p, s->c, s->error, index);
 	uint64_t revision = mvcc_end(s->a->m, changes ? p->time_ns : mvcc_last_time(s->a->m));
 	atomic_store(&s->a->written, s->a->ledger.written);
-	fill(s, out);
+	outcome_fill(s, out);
 	out->result.changed = changes;
 	out->result.revision = revision;
 	return true;
 }
 
 /* Advances the applied index over an entry that changes nothing. */
-static void pass(struct apply *a, uint64_t index, uint64_t term, struct apply_outcome *out)
+static void skip_entry(struct apply *a, uint64_t index, uint64_t term, struct apply_outcome *out)
 {
 	mvcc_begin(a->m, index, term);
 	out->result.revision = mvcc_end(a->m, mvcc_last_time(a->m));
@@ -380,7 +380,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	if (a->plan.broken)
 		return false;
 	if (raft_members_decode(members, &next) < 0) {
-		pass(a, index, term, &ignored);
+		skip_entry(a, index, term, &ignored);
 		return true;
 	}
 	mvcc_begin(a->m, index, term);
@@ -395,13 +395,13 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 
 /* Returns true if the issuing node is not a member. Such a node has no dedup window, so its
  * command could be applied twice. */
-static bool is_strangers(const struct apply *a, const struct command *c)
+static bool is_from_non_member(const struct apply *a, const struct command *c)
 {
 	return a->members.voters_count > 0 && c->type != 0 &&
 	       !raft_members_has(&a->members, c->id.origin);
 }
 
-static bool is_blocked(struct apply *a, const struct command *c)
+static bool is_blocked_by_hold(struct apply *a, const struct command *c)
 {
 	if (a->holds.count == 0 || c->type == 0 ||
 	    apply_has_seen(a, c->id.origin, c->id.epoch, c->id.sequence))
@@ -417,18 +417,18 @@ void apply_entry(struct apply *a, uint64_t index, uint64_t term, struct span com
 	int err = command.size > 0 ? command_decode(command, &c) : 0;
 	*out = (struct apply_outcome){.type = c.type, .result.error = err};
 	out->fresh = command.size > 0 && command_peek_id(command, &out->id) == 0;
-	if (!a->plan.broken && is_strangers(a, &c)) {
-		pass(a, index, term, out);
+	if (!a->plan.broken && is_from_non_member(a, &c)) {
+		skip_entry(a, index, term, out);
 		out->fresh = false;
-	} else if (!a->plan.broken && is_blocked(a, &c)) {
-		pass(a, index, term, out);
+	} else if (!a->plan.broken && is_blocked_by_hold(a, &c)) {
+		skip_entry(a, index, term, out);
 		out->fresh = false;
 		out->blocked = true;
 		out->own_hold = c.hold.number;
 	} else if (!a->plan.broken && c.type == 0)
-		pass(a, index, term, out);
+		skip_entry(a, index, term, out);
 	else if (a->plan.broken || !step_run(&s, index, term, out))
-		stop(out);
+		outcome_stop(out);
 	plan_reset(&a->plan);
 	command_done(&c);
 }

@@ -16,29 +16,29 @@
 /* The users' history accounts always get at least capacity / HISTORY_PART_MIN bytes to share. */
 #define HISTORY_PART_MIN 16u
 
-static uint64_t room_stored(const struct plan_cost *cost)
+static uint64_t budget_stored(const struct plan_cost *cost)
 {
 	return cost->records + cost->blocks + cost->holes;
 }
 
 /* Returns the space for the tombstones that will one day delete the keys that the plan adds. */
-static uint64_t room_tombstones(const struct plan_cost *cost)
+static uint64_t budget_tombstones(const struct plan_cost *cost)
 {
 	return (uint64_t)MAX(cost->tombstones, 0);
 }
 
 /* Returns the bytes that the plan turns into history. A deletion is never refused, so a new key
  * pays in advance for its tombstone and for the update of its directory. */
-static uint64_t room_history_made(const struct plan_cost *cost)
+static uint64_t budget_history_made(const struct plan_cost *cost)
 {
-	int64_t made = (int64_t)room_stored(cost) - cost->growth;
-	return (uint64_t)MAX(made, 0) + 2 * room_tombstones(cost);
+	int64_t made = (int64_t)budget_stored(cost) - cost->growth;
+	return (uint64_t)MAX(made, 0) + 2 * budget_tombstones(cost);
 }
 
 /* Returns true if the plan only frees space, and so needs no budget. The disks reserve space for
  * all tombstones. Emptying a file counts as deleting. A partial truncation does not, because it
  * can be repeated many times. */
-static bool room_only_deletes(const struct plan *p)
+static bool budget_only_deletes(const struct plan *p)
 {
 	const struct plan_cost *cost = &p->cost;
 	bool ends = cost->freed_names > 0 ||
@@ -47,12 +47,12 @@ static bool room_only_deletes(const struct plan *p)
 	return ends && cost->growth < 0 && cost->blocks == 0 && !cost->moves && small;
 }
 
-static bool room_is_within(uint64_t bytes, uint64_t most)
+static bool budget_is_within(uint64_t bytes, uint64_t most)
 {
 	return most == 0 || bytes <= most;
 }
 
-static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
+static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live)
 {
 	const struct command_budget *b = p->budget;
 	uint64_t growth = (uint64_t)MAX(p->cost.growth, 0);
@@ -60,34 +60,34 @@ static bool room_for_growth(struct plan *p, uint32_t uid, uint64_t live)
 		return true;
 	const struct hold_usage held = plan_hold_usage(p, uid);
 	live += held.all.growth;
-	if (!room_is_within(live + growth, b->live_max))
+	if (!budget_is_within(live + growth, b->live_max))
 		return false;
 	return b->shared == 0 ||
 	       user_share_allows(uid, mvcc_owned_bytes(p->m, uid) + held.own.growth, live,
 				 b->shared, growth);
 }
 
-static uint64_t room_for_accounts(const struct command_budget *b, uint64_t live)
+static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t live)
 {
 	return MAX(b->capacity - MIN(live, b->capacity), b->capacity / HISTORY_PART_MIN);
 }
 
-static bool room_spares_history(struct plan *p, uint32_t uid, uint64_t live)
+static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live)
 {
 	const struct command_budget *b = p->budget;
-	uint64_t floor = mvcc_compact_revision(p->m), room = room_for_accounts(b, live);
+	uint64_t floor = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
 	uint64_t written =
-		p->ledger->written + room_stored(&p->cost) + 2 * room_tombstones(&p->cost);
+		p->ledger->written + budget_stored(&p->cost) + 2 * budget_tombstones(&p->cost);
 	if (b->capacity == 0 || written <= b->written_free)
 		return true;
 	if (!ledger_others_have_history(p->ledger, uid, floor))
 		return true;
 	struct ledger now = *p->ledger;
 	ledger_forgive(&now, p->time_ns, room, floor);
-	return ledger_allows(&now, uid, room_history_made(&p->cost), room);
+	return ledger_allows(&now, uid, budget_history_made(&p->cost), room);
 }
 
-int plan_room(struct plan *p, const struct command *c)
+int plan_check_budget(struct plan *p, const struct command *c)
 {
 	const struct plan_cost *cost = &p->cost;
 	struct mvcc_stats stats;
@@ -96,38 +96,38 @@ int plan_room(struct plan *p, const struct command *c)
 	plan_each_change(p, plan_cost_change);
 	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
 		return 0;
-	if (room_only_deletes(p)) {
+	if (budget_only_deletes(p)) {
 		/* The end of a lease can't be split into smaller commands, so it has no size
 		 * limit. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
 	}
-	uint64_t written = p->ledger->written + room_stored(cost) + room_tombstones(cost);
-	if (!room_is_within(written, p->budget->written_max))
+	uint64_t written = p->ledger->written + budget_stored(cost) + budget_tombstones(cost);
+	if (!budget_is_within(written, p->budget->written_max))
 		return -ENOSPC;
-	if (!room_is_within(cost->records + cost->read, p->budget->revision_max))
+	if (!budget_is_within(cost->records + cost->read, p->budget->revision_max))
 		return -ENOSPC;
 	mvcc_stats(p->m, &stats);
-	if (!room_for_growth(p, command_payer(c), stats.live_bytes))
+	if (!budget_allows_growth(p, command_payer(c), stats.live_bytes))
 		return -ENOSPC;
-	return room_spares_history(p, command_payer(c), stats.live_bytes) ? 0 : -ENOSPC;
+	return budget_spares_history(p, command_payer(c), stats.live_bytes) ? 0 : -ENOSPC;
 }
 
-void plan_commit_room(struct plan *p, const struct command *c)
+void plan_commit_budget(struct plan *p, const struct command *c)
 {
 	const struct command_budget *b = p->budget;
 	struct ledger *l = p->ledger;
 	struct mvcc_stats stats;
-	if (!b || room_stored(&p->cost) == 0)
+	if (!b || budget_stored(&p->cost) == 0)
 		return;
-	l->written += room_stored(&p->cost) + room_tombstones(&p->cost);
+	l->written += budget_stored(&p->cost) + budget_tombstones(&p->cost);
 	if (p->cost.replaces)
 		ledger_note_replaced(l, command_payer(c), mvcc_next_revision(p->m));
 	if (b->capacity > 0) {
 		mvcc_stats(p->m, &stats);
-		uint64_t room = room_for_accounts(b, stats.live_bytes);
+		uint64_t room = budget_for_accounts(b, stats.live_bytes);
 		ledger_forgive(l, p->time_ns, room, mvcc_compact_revision(p->m));
-		uint64_t made = room_history_made(&p->cost);
+		uint64_t made = budget_history_made(&p->cost);
 		ledger_charge(l, command_payer(c), made, b->capacity, mvcc_next_revision(p->m));
 	}
 	ledger_save(p->m, l);

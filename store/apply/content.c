@@ -21,7 +21,7 @@ uint64_t content_blocks(const struct record *r)
 	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? blocks_for(r->size) : 0;
 }
 
-static uint8_t *zeroed(size_t size)
+static uint8_t *alloc_zeroed(size_t size)
 {
 	uint8_t *memory = calloc(1, size ? size : 1);
 	if (!memory)
@@ -74,7 +74,8 @@ static int read_old(const struct result *r, uint64_t offset, uint8_t *to, size_t
 
 /* Copies the overlapping part of a range into `to`, which holds file bytes [start, start +
  * size). */
-static void overlay(const struct command_range *range, uint64_t start, uint8_t *to, size_t size)
+static void overlay_range(const struct command_range *range, uint64_t start, uint8_t *to,
+			  size_t size)
 {
 	uint64_t end = min_u64(range_end(range), start + size);
 	uint64_t begin = range->offset > start ? range->offset : start;
@@ -91,14 +92,14 @@ static int build_inline(const struct result *r)
 		r->at->record.data = range_at(r, 0)->data;
 		return 0;
 	}
-	uint8_t *bytes = zeroed(size);
+	uint8_t *bytes = alloc_zeroed(size);
 	int err = read_old(r, 0, bytes, (size_t)min_u64(r->cut, size));
 	if (err < 0) {
 		free(bytes);
 		return err;
 	}
 	for (uint32_t i = 0; i < r->count; i++)
-		overlay(range_at(r, i), 0, bytes, size);
+		overlay_range(range_at(r, i), 0, bytes, size);
 	content->memory = bytes;
 	r->at->record.data = (struct span){bytes, size};
 	return 0;
@@ -121,7 +122,7 @@ static int block_own(const struct result *r, uint64_t number)
 	uint64_t start = number * MVCC_BLOCK_BYTES;
 	if (b->owned)
 		return 0;
-	uint8_t *memory = zeroed(MVCC_BLOCK_BYTES);
+	uint8_t *memory = alloc_zeroed(MVCC_BLOCK_BYTES);
 	int err = 0;
 	if (b->data)
 		memcpy(memory, b->data, block_size(r, number));
@@ -150,7 +151,7 @@ static int lay_range(const struct result *r, const struct command_range *range)
 		int err = block_own(r, number);
 		if (err < 0)
 			return err;
-		overlay(range, start, b->owned, size);
+		overlay_range(range, start, b->owned, size);
 	}
 	return 0;
 }
@@ -201,7 +202,7 @@ static int build_blocks(const struct result *r)
 	return 0;
 }
 
-static int build(const struct result *r)
+static int build_content(const struct result *r)
 {
 	struct record *record = &r->at->record;
 	int err;
@@ -252,10 +253,10 @@ static int lay_out(struct result *r, const struct edit *e)
 }
 
 /* Reads the bytes at the old end of the file that the edit must preserve (edit.kept). */
-static int keep(struct result *r)
+static int read_kept_tail(struct result *r)
 {
 	struct span *kept = &r->last[0].data;
-	r->at->content.kept = zeroed(kept->size);
+	r->at->content.kept = alloc_zeroed(kept->size);
 	kept->data = r->at->content.kept;
 	return read_old(r, r->at->record.size - kept->size, r->at->content.kept, kept->size);
 }
@@ -272,9 +273,9 @@ int content_edit(struct plan *p, struct change *at, const struct edit *e, bool *
 	if (r.rewrites)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	content_done(&at->content);
-	if (e->kept > 0 && (err = keep(&r)) < 0)
+	if (e->kept > 0 && (err = read_kept_tail(&r)) < 0)
 		return err;
-	return build(&r);
+	return build_content(&r);
 }
 
 static bool is_pending(const struct content *c, uint64_t number)

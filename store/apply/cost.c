@@ -90,7 +90,7 @@ int plan_cost_follower(struct plan *p, const struct record *r, struct span key)
 	return cost_check(p);
 }
 
-void plan_cost_doomed(struct plan *p, struct span key)
+void plan_cost_deleted(struct plan *p, struct span key)
 {
 	if (!p->budget)
 		return;

@@ -5,19 +5,19 @@
 
 #include <string.h>
 
-struct doomed {
+struct deletion {
 	struct plan *p;
 	uint64_t count;
 	size_t parent_size; /* The key length of the surviving parent directory. */
 	int32_t dirs;       /* The number of subdirectories that the surviving parent loses. */
 };
 
-static int doom(void *ctx, const struct record *r)
+static int add_to_delete(void *ctx, const struct record *r)
 {
-	struct doomed *d = ctx;
-	writer_bytes(&d->p->doomed, r->key.data, r->key.size);
+	struct deletion *d = ctx;
+	writer_bytes(&d->p->to_delete, r->key.data, r->key.size);
 	plan_note_link(d->p, r, NULL);
-	plan_cost_doomed(d->p, r->key);
+	plan_cost_deleted(d->p, r->key);
 	d->count++;
 	if (S_ISDIR(r->mode) && key_parent(r->key).size == d->parent_size)
 		d->dirs++;
@@ -42,9 +42,9 @@ static struct span after_prefix(struct span prefix, uint8_t *end)
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 {
 	uint8_t end[MVCC_KEY_MAX];
-	struct doomed d = {.p = p, .parent_size = key_parent(prefix).size};
-	int err = plan_checked(p,
-			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	struct deletion d = {.p = p, .parent_size = key_parent(prefix).size};
+	int err = plan_checked(
+		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
 	if (err < 0 || d.count == 0)
 		return err;
 	struct change *parent;
@@ -60,13 +60,13 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 {
 	uint8_t below[MVCC_KEY_MAX + 1], end[MVCC_KEY_MAX + 1];
 	struct span prefix = {below, dir->key.size + 1};
-	struct doomed d = {.p = p, .parent_size = parent->key.size};
+	struct deletion d = {.p = p, .parent_size = parent->key.size};
 	memcpy(below, dir->key.data, dir->key.size);
 	below[dir->key.size] = '/';
 	/* Watchers expect the event for a directory before the events for its children. */
-	doom(&d, &dir->record);
-	int err = plan_checked(p,
-			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	add_to_delete(&d, &dir->record);
+	int err = plan_checked(
+		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
 	if (err < 0)
 		return err;
 	plan_touch(parent, -d.dirs);
@@ -77,7 +77,7 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	return 0;
 }
 
-bool plan_is_doomed(const struct plan *p, struct span key)
+bool plan_deletes_key(const struct plan *p, struct span key)
 {
 	struct reader prefixes = reader_over(p->prefixes.data, p->prefixes.size);
 	while (reader_left(&prefixes) > 0) {

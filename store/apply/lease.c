@@ -87,7 +87,7 @@ void plan_commit_lease(struct plan *p, const struct change *at)
 void plan_commit_leases(struct plan *p)
 {
 	const struct command *c = p->lease;
-	detach_all(p, &p->doomed);
+	detach_all(p, &p->to_delete);
 	detach_all(p, &p->moves);
 	if (c && c->type == COMMAND_LEASE_GRANT)
 		leases_grant(p->leases, p->m, c->lease, c->ttl_s);

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void note(struct plan *p, uint64_t ino, struct change *at)
+static void note_linked(struct plan *p, uint64_t ino, struct change *at)
 {
 	if (p->linked_count == p->linked_capacity) {
 		p->linked_capacity = p->linked_capacity ? 2 * p->linked_capacity : 16;
@@ -36,7 +36,7 @@ static bool has_links(const struct record *r)
 void plan_note_link(struct plan *p, const struct record *r, struct change *at)
 {
 	if (has_links(r))
-		note(p, r->ino, at);
+		note_linked(p, r->ino, at);
 }
 
 const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes)
@@ -73,7 +73,7 @@ int apply_link(struct plan *p, const struct command *c)
 	plan_unreserve(p, c->key);
 	plan_put(p, at);
 	if (at->record.nlink == 1)
-		note(p, at->record.ino, at);
+		note_linked(p, at->record.ino, at);
 	plan_touch(parent, 0);
 	p->target = at;
 	return 0;
@@ -96,13 +96,13 @@ static bool is_moved(const struct plan *p, struct span key)
 }
 
 /* Returns true if a name of the file survives the command, perhaps below a renamed directory. */
-static bool stays(const struct group *g, struct span key)
+static bool name_survives(const struct group *g, struct span key)
 {
 	const struct change *at = plan_find(g->p, key);
-	return !plan_is_doomed(g->p, key) && (!at || (at->live && at->record.ino == g->ino));
+	return !plan_deletes_key(g->p, key) && (!at || (at->live && at->record.ino == g->ino));
 }
 
-static struct span key_of(const struct mvcc_name *name)
+static struct span link_name_key(const struct mvcc_name *name)
 {
 	return (struct span){name->name, strlen(name->name)};
 }
@@ -110,14 +110,14 @@ static struct span key_of(const struct mvcc_name *name)
 /* Adds the file's names that the command does not touch itself to plan->followers. Their records
  * are read here to detect disk errors. The commit reads them again, because there may be too
  * many to retain. */
-static int follow(const struct group *g)
+static int plan_followers(const struct group *g)
 {
 	struct plan *p = g->p;
 	for (size_t i = 0; i < g->names.count; i++) {
-		struct span key = key_of(&g->names.names[i]);
+		struct span key = link_name_key(&g->names.names[i]);
 		const struct change *at = plan_find(p, key);
 		struct record r = {0};
-		if (is_moved(p, key) || !stays(g, key) || (at && at->action == CHANGE_PUT))
+		if (is_moved(p, key) || !name_survives(g, key) || (at && at->action == CHANGE_PUT))
 			continue;
 		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
 		if (err == 0)
@@ -134,7 +134,7 @@ static int follow(const struct group *g)
 
 /* Plans the new link count and the other names of one file. `items` are all notes about that
  * file. */
-static int settle(struct plan *p, const struct linked *items, size_t count)
+static int plan_link_group(struct plan *p, const struct linked *items, size_t count)
 {
 	struct group g = {.p = p, .ino = items[0].ino};
 	for (size_t i = 0; i < count; i++) {
@@ -147,17 +147,17 @@ static int settle(struct plan *p, const struct linked *items, size_t count)
 	if (err < 0)
 		return err;
 	for (size_t i = 0; i < g.names.count; i++)
-		g.left += stays(&g, key_of(&g.names.names[i]));
+		g.left += name_survives(&g, link_name_key(&g.names.names[i]));
 	if (g.put) {
 		g.left += g.put->at->created;
 		g.put->at->record.nlink = g.left;
 	}
-	err = follow(&g);
+	err = plan_followers(&g);
 	mvcc_list_done(&g.names);
 	return err;
 }
 
-static int by_file(const void *a, const void *b)
+static int compare_linked(const void *a, const void *b)
 {
 	const struct linked *x = a, *y = b;
 	if (x->ino != y->ino)
@@ -171,11 +171,11 @@ int plan_links(struct plan *p)
 	size_t count = p->linked_count;
 	int err = 0;
 	if (count > 1)
-		qsort(p->linked, count, sizeof(*items), by_file);
+		qsort(p->linked, count, sizeof(*items), compare_linked);
 	for (size_t from = 0, to; from < count && err == 0; from = to) {
 		for (to = from + 1; to < count && items[to].ino == items[from].ino;)
 			to++;
-		err = settle(p, &items[from], to - from);
+		err = plan_link_group(p, &items[from], to - from);
 	}
 	return err;
 }

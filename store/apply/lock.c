@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-static bool is_over(struct plan *p, uint64_t session)
+static bool lock_lease_ended(struct plan *p, uint64_t session)
 {
 	uint32_t ttl_s;
 	return leases_renewals(p->leases, session, &ttl_s) == 0;
@@ -12,14 +12,14 @@ static bool is_over(struct plan *p, uint64_t session)
 
 int plan_check_fence(struct plan *p, const struct command *c)
 {
-	if (c->checked && c->fence && is_over(p, c->fence))
+	if (c->checked && c->fence && lock_lease_ended(p, c->fence))
 		return -EIO;
-	return (c->write_flags & WRITE_FENCED) && is_over(p, c->lease) ? -EIO : 0;
+	return (c->write_flags & WRITE_FENCED) && lock_lease_ended(p, c->lease) ? -EIO : 0;
 }
 
 int apply_lock(struct plan *p, const struct command *c)
 {
-	if (is_over(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.session))
 		return -EIO;
 	int waits = locks_check(p->locks, &c->lock, c->lock_flags & LOCK_WAITS);
 	if (waits < 0)
@@ -31,7 +31,7 @@ int apply_lock(struct plan *p, const struct command *c)
 
 int apply_unlock(struct plan *p, const struct command *c)
 {
-	if (is_over(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.session))
 		return -EIO;
 	p->lock = c;
 	return c->lock_flags & LOCK_BY_HANDLE ? 0 : locks_check_release(p->locks, &c->lock);
@@ -39,7 +39,7 @@ int apply_unlock(struct plan *p, const struct command *c)
 
 int apply_lock_cancel(struct plan *p, const struct command *c)
 {
-	if (is_over(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.session))
 		return -EIO;
 	p->lock = c;
 	return 0;

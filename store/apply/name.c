@@ -35,7 +35,7 @@ int name_free(struct plan *p, const struct command *c, struct change **parent, s
 }
 
 /* Plans to create the command's key, which must not exist yet. */
-static int make(struct plan *p, const struct command *c, uint32_t mode)
+static int plan_new_name(struct plan *p, const struct command *c, uint32_t mode)
 {
 	struct change *at;
 	struct change *parent;
@@ -51,12 +51,12 @@ static int make(struct plan *p, const struct command *c, uint32_t mode)
 
 int apply_mkdir(struct plan *p, const struct command *c)
 {
-	return make(p, c, S_IFDIR | (c->mode & 07777));
+	return plan_new_name(p, c, S_IFDIR | (c->mode & 07777));
 }
 
 int apply_symlink(struct plan *p, const struct command *c)
 {
-	int err = make(p, c, S_IFLNK | 0777);
+	int err = plan_new_name(p, c, S_IFLNK | 0777);
 	if (err < 0)
 		return err;
 	p->target->record.data = c->key2;
@@ -72,7 +72,7 @@ int apply_mknod(struct plan *p, const struct command *c)
 		return -EPERM;
 	if (!device && type != S_IFREG && type != S_IFIFO && type != S_IFSOCK)
 		return -EINVAL;
-	int err = make(p, c, type | (c->mode & 07777));
+	int err = plan_new_name(p, c, type | (c->mode & 07777));
 	if (err < 0)
 		return err;
 	p->target->record.rdev = device ? c->rdev : 0;
@@ -80,8 +80,8 @@ int apply_mknod(struct plan *p, const struct command *c)
 }
 
 /* Finds the command's key, which must exist, and its parent directory. */
-static int existing(struct plan *p, const struct command *c, struct change **at,
-		    struct change **parent)
+static int find_existing_name(struct plan *p, const struct command *c, struct change **at,
+			      struct change **parent)
 {
 	int err = plan_at(p, c->key, at);
 	if (err < 0)
@@ -101,7 +101,7 @@ int apply_rmdir(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct change *parent;
-	int err = existing(p, c, &at, &parent);
+	int err = find_existing_name(p, c, &at, &parent);
 	if (err < 0 || (err = name_removable(c, parent, at)) < 0)
 		return err;
 	if (!change_is_dir(at))
@@ -116,7 +116,7 @@ int apply_unlink(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct change *parent;
-	int err = existing(p, c, &at, &parent);
+	int err = find_existing_name(p, c, &at, &parent);
 	if (err < 0 || (err = name_removable(c, parent, at)) < 0)
 		return err;
 	if (change_is_dir(at))
@@ -131,7 +131,7 @@ int apply_delete(struct plan *p, const struct command *c)
 	struct change *parent;
 	if (c->prefix)
 		return plan_delete_prefix(p, c->key, &p->done);
-	int err = existing(p, c, &at, &parent);
+	int err = find_existing_name(p, c, &at, &parent);
 	if (err < 0)
 		return err;
 	if (change_is_dir(at) && c->recursive)

@@ -16,7 +16,7 @@ static struct change *change_of(const struct plan *p, size_t i)
 	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
 }
 
-static uint64_t hash(struct span key)
+static uint64_t hash_plan_key(struct span key)
 {
 	const uint8_t *at = key.data;
 	uint64_t h = UINT64_C(0xcbf29ce484222325);
@@ -27,7 +27,7 @@ static uint64_t hash(struct span key)
 
 static void slot_add(struct plan *p, size_t i)
 {
-	size_t slot = hash(change_of(p, i)->key) & (p->slots_count - 1);
+	size_t slot = hash_plan_key(change_of(p, i)->key) & (p->slots_count - 1);
 	while (p->slots[slot])
 		slot = (slot + 1) & (p->slots_count - 1);
 	p->slots[slot] = (uint32_t)i + 1;
@@ -55,14 +55,14 @@ struct change *plan_find(const struct plan *p, struct span key)
 				return change_of(p, i);
 		return NULL;
 	}
-	for (size_t slot = hash(key) & (p->slots_count - 1); p->slots[slot];
+	for (size_t slot = hash_plan_key(key) & (p->slots_count - 1); p->slots[slot];
 	     slot = (slot + 1) & (p->slots_count - 1))
 		if (span_equal(change_of(p, p->slots[slot] - 1)->key, key))
 			return change_of(p, p->slots[slot] - 1);
 	return NULL;
 }
 
-static struct change *append(struct plan *p, struct span key)
+static struct change *append_change(struct plan *p, struct span key)
 {
 	size_t chunk = p->count / CHANGES_PER_CHUNK;
 	if (chunk == p->chunks_count) {
@@ -96,7 +96,7 @@ void plan_reset(struct plan *p)
 	free(p->slots);
 	p->slots = NULL;
 	p->slots_count = p->count = 0;
-	struct writer *kept[] = {&p->doomed,     &p->prefixes,       &p->reply,  &p->moves,
+	struct writer *kept[] = {&p->to_delete,  &p->prefixes,       &p->reply,  &p->moves,
 				 &p->unreserved, &p->reserved_moves, &p->staged, &p->followers};
 	for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {
 		writer_clear(kept[i]);
@@ -129,7 +129,7 @@ void plan_free(struct plan *p)
 	while (p->chunks_count > 0)
 		free(p->chunks[--p->chunks_count]);
 	free(p->chunks);
-	writer_free(&p->doomed);
+	writer_free(&p->to_delete);
 	writer_free(&p->prefixes);
 	writer_free(&p->reply);
 	writer_free(&p->moves);
@@ -167,7 +167,7 @@ int plan_at(struct plan *p, struct span key, struct change **out)
 		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
 		if (err < 0 && err != -ENOENT)
 			return err;
-		at = append(p, key);
+		at = append_change(p, key);
 		at->record = r;
 		at->live = err == 0;
 		at->stored_blocks = at->live ? content_blocks(&r) : 0;
@@ -346,7 +346,7 @@ bool plan_is_empty(const struct plan *p)
 	for (size_t i = 0; i < p->count; i++)
 		if (change_of(p, i)->action != CHANGE_NONE)
 			return false;
-	return p->doomed.size == 0 && p->moves.size == 0;
+	return p->to_delete.size == 0 && p->moves.size == 0;
 }
 
 /* Only the main revision is set here. mvcc_put fills in the sub-revision. */
@@ -435,9 +435,9 @@ static void commit_leases(struct plan *p)
 
 void plan_commit(struct plan *p)
 {
-	struct reader doomed = reader_over(p->doomed.data, p->doomed.size);
-	while (reader_left(&doomed) > 0)
-		mvcc_tombstone(p->m, reader_bytes(&doomed, MVCC_KEY_MAX));
+	struct reader to_delete = reader_over(p->to_delete.data, p->to_delete.size);
+	while (reader_left(&to_delete) > 0)
+		mvcc_tombstone(p->m, reader_bytes(&to_delete, MVCC_KEY_MAX));
 	commit_all(p, CHANGE_DELETE, commit_delete);
 	for (struct change *at = p->first_put; at; at = at->next_put)
 		commit_put(p, at);

@@ -142,7 +142,7 @@ struct plan {
 	struct change *first_put;
 	struct change *last_put;
 	/* The keys that a recursive delete removes, each with a length prefix. */
-	struct writer doomed;
+	struct writer to_delete;
 	/* The key prefixes that are deleted recursively, each with a length prefix. */
 	struct writer prefixes;
 	/* The old and new key of each entry below a renamed directory, each with a length
@@ -295,20 +295,20 @@ int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count);
 /* Plans to delete an existing directory with all keys below it, and adds their number to *count. */
 int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, uint64_t *count);
 /* Returns true if a recursive delete in this plan covers the key. */
-bool plan_is_doomed(const struct plan *p, struct span key);
+bool plan_deletes_key(const struct plan *p, struct span key);
 
 /* These functions add the cost of a record that has no struct change: a moved key, another hard
  * link, and a tombstone. `to_size` is the length of the new key. -ENOSPC means that the revision
  * is already too large. */
 int plan_cost_move(struct plan *p, const struct record *r, size_t to_size);
 int plan_cost_follower(struct plan *p, const struct record *r, struct span key);
-void plan_cost_doomed(struct plan *p, struct span key);
+void plan_cost_deleted(struct plan *p, struct span key);
 /* Adds the cost of one change of the finished plan to p->cost. */
 void plan_cost_change(struct plan *p, const struct change *at);
 /* Returns -ENOSPC if the plan exceeds the command's budget. Call it after plan_links. */
-int plan_room(struct plan *p, const struct command *c);
+int plan_check_budget(struct plan *p, const struct command *c);
 /* Charges the cost of the plan to the ledger. Call it before plan_commit. */
-void plan_commit_room(struct plan *p, const struct command *c);
+void plan_commit_budget(struct plan *p, const struct command *c);
 
 void plan_each_change(struct plan *p, void (*fn)(struct plan *p, const struct change *at));
 /* Returns true if the plan changes no key, and so makes no revision. */

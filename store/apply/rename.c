@@ -14,7 +14,7 @@ struct rename {
 };
 
 /* Plans to store the record `moved` under the key of `at`. */
-static void settle(struct plan *p, struct change *at, const struct record *moved)
+static void place_record(struct plan *p, struct change *at, const struct record *moved)
 {
 	at->record = *moved;
 	at->record.ctime_ns = plan_ctime(p, moved->ctime_ns);
@@ -23,7 +23,7 @@ static void settle(struct plan *p, struct change *at, const struct record *moved
 	plan_put(p, at);
 }
 
-static void replace(struct plan *p, struct rename *r)
+static void rename_replace(struct plan *p, struct rename *r)
 {
 	bool dir = change_is_dir(r->from);
 	bool replaces_dir = r->to->live && change_is_dir(r->to);
@@ -31,17 +31,17 @@ static void replace(struct plan *p, struct rename *r)
 		plan_note_link(p, &r->to->record, NULL);
 	plan_delete(p, r->from_parent, r->from);
 	record_done(&r->to->record);
-	settle(p, r->to, &r->from->record);
+	place_record(p, r->to, &r->from->record);
 	memset(&r->from->record, 0, sizeof(r->from->record));
 	plan_touch(r->to_parent, (int32_t)dir - (int32_t)replaces_dir);
 }
 
-static void exchange(struct plan *p, struct rename *r)
+static void rename_exchange(struct plan *p, struct rename *r)
 {
 	int32_t links = (int32_t)change_is_dir(r->from) - (int32_t)change_is_dir(r->to);
 	struct record old = r->to->record;
-	settle(p, r->to, &r->from->record);
-	settle(p, r->from, &old);
+	place_record(p, r->to, &r->from->record);
+	place_record(p, r->from, &old);
 	plan_touch(r->from_parent, -links);
 	plan_touch(r->to_parent, links);
 }
@@ -158,8 +158,8 @@ int apply_rename(struct plan *p, const struct command *c)
 	if (change_is_dir(r.from) || (swap && change_is_dir(r.to)))
 		plan_move_reserved(p, c->key, c->key2);
 	if (swap)
-		exchange(p, &r);
+		rename_exchange(p, &r);
 	else
-		replace(p, &r);
+		rename_replace(p, &r);
 	return 0;
 }

@@ -14,12 +14,12 @@
 #define WEIGHT_BYTES 256u
 
 /* Returns how much a reservation counts towards the limit. Before format 4, each counts once. */
-static uint32_t weight(const struct plan *p, size_t key_size)
+static uint32_t reserve_weight(const struct plan *p, size_t key_size)
 {
 	return p->budget ? 1 + (uint32_t)key_size / WEIGHT_BYTES : 1;
 }
 
-static bool is_live(const struct plan *p, uint32_t slot)
+static bool slot_is_live(const struct plan *p, uint32_t slot)
 {
 	return reservation_is_live(&p->reservations->slots[slot], p->sessions, p->time_ns);
 }
@@ -29,7 +29,7 @@ bool plan_reserved(struct plan *p, const struct command *c, struct span key)
 	const struct reservations *all = p->reservations;
 	uint32_t slot = reservations_find(all, key, 0);
 	for (; slot < RESERVATIONS_MAX; slot = reservations_find(all, key, slot + 1))
-		if (is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
+		if (slot_is_live(p, slot) && !reservation_is_own(&all->slots[slot], c))
 			return true;
 	return false;
 }
@@ -42,7 +42,7 @@ bool plan_reserved_by_other_user(struct plan *p, struct span key, bool below, ui
 		if (!r->key.data || r->uid == uid ||
 		    !(below ? key_is_below(r->key, key) : span_equal(r->key, key)))
 			continue;
-		if (is_live(p, slot))
+		if (slot_is_live(p, slot))
 			return true;
 	}
 	return false;
@@ -67,11 +67,12 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 }
 
 /* Plans to move one reservation from below the directory `from` to the same place below `to`. */
-static void move(struct plan *p, uint32_t slot, struct span from, struct span to)
+static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to)
 {
 	struct span key = p->reservations->slots[slot].key;
 	size_t rest = key.size - from.size;
-	if (to.size + rest > MVCC_KEY_MAX || weight(p, to.size + rest) > weight(p, key.size)) {
+	if (to.size + rest > MVCC_KEY_MAX ||
+	    reserve_weight(p, to.size + rest) > reserve_weight(p, key.size)) {
 		writer_u32(&p->unreserved, slot);
 		return;
 	}
@@ -89,9 +90,9 @@ void plan_move_reserved(struct plan *p, struct span from, struct span to)
 		if (!key.data)
 			continue;
 		if (key_is_below(key, from))
-			move(p, slot, from, to);
+			move_reservation(p, slot, from, to);
 		else if (key_is_below(key, to) && p->swap)
-			move(p, slot, to, from);
+			move_reservation(p, slot, to, from);
 		/* The reservation lies in a directory that is replaced now, or was removed
 		 * earlier. */
 		else if (key_is_below(key, to))
@@ -115,15 +116,15 @@ void plan_commit_reserved(struct plan *p)
 
 /* Plans to drop all expired reservations. Returns true if the user's share then allows a new
  * reservation of weight `more`. */
-static bool sweep(struct plan *p, uint32_t uid, uint32_t more)
+static bool sweep_reservations(struct plan *p, uint32_t uid, uint32_t more)
 {
 	const struct reservations *all = p->reservations;
 	uint32_t left = 0, own = 0;
 	for (uint32_t slot = 0; slot < all->end; slot++) {
 		if (!all->slots[slot].key.data)
 			continue;
-		if (is_live(p, slot)) {
-			uint32_t counts = weight(p, all->slots[slot].key.size);
+		if (slot_is_live(p, slot)) {
+			uint32_t counts = reserve_weight(p, all->slots[slot].key.size);
 			left += counts;
 			own += all->slots[slot].uid == uid ? counts : 0;
 		} else {
@@ -133,7 +134,7 @@ static bool sweep(struct plan *p, uint32_t uid, uint32_t more)
 	return user_share_allows(uid, own, left, RESERVATIONS_MAX, more);
 }
 
-static int reserve(struct plan *p, const struct command *c)
+static int plan_reservation(struct plan *p, const struct command *c)
 {
 	struct change *at;
 	struct change *parent;
@@ -141,10 +142,12 @@ static int reserve(struct plan *p, const struct command *c)
 	if (err < 0)
 		return err;
 	uint32_t count = p->reservations->count;
-	uint32_t most = count * weight(p, MVCC_KEY_MAX), more = weight(p, c->key.size);
+	uint32_t most = count * reserve_weight(p, MVCC_KEY_MAX),
+		 more = reserve_weight(p, c->key.size);
 	/* Fast path: assume that all reservations are this user's, and have the longest keys. */
 	bool roomy = user_share_allows(c->uid, most, most, RESERVATIONS_MAX, more);
-	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) && !sweep(p, c->uid, more))
+	if ((!roomy || (count > 0 && count % SWEEP_EVERY == 0)) &&
+	    !sweep_reservations(p, c->uid, more))
 		return -EBUSY;
 	plan_unreserve(p, c->key);
 	p->reserve = c;
@@ -154,6 +157,6 @@ static int reserve(struct plan *p, const struct command *c)
 int apply_reserve(struct plan *p, const struct command *c)
 {
 	if (c->reservation == 0)
-		return reserve(p, c);
+		return plan_reservation(p, c);
 	return plan_unreserve_own(p, c) ? 0 : -ENOENT;
 }

@@ -80,11 +80,8 @@ static int swap_edit(struct swap *s, struct wanted *w, struct change *at, const 
 		abort();
 	const struct command_range range = {.data = {w->content, want->size}};
 	int err = plan_checked(s->p, (int)mvcc_read(s->p->m, &source, 0, w->content, want->size));
-	return err < 0 ? err
-		       : content_edit(
-				 s->p, at,
-				 &(struct edit){.truncate_to = 0, .ranges = &range, .count = 1},
-				 &changed);
+	const struct edit whole = {.truncate_to = 0, .ranges = &range, .count = 1};
+	return err < 0 ? err : content_edit(s->p, at, &whole, &changed);
 }
 
 /* Builds the new record of a file, for the first of its names. */

@@ -25,7 +25,7 @@ struct wanted {
 	uint32_t names;
 	/* For a published directory, the maximum size of the extended attributes that a new
 	 * child inherits. */
-	uint32_t heritage_bytes;
+	uint32_t inherited_bytes;
 	bool public;  /* True for a directory if all users can search it and all its ancestors. */
 	uint8_t fate; /* enum fate */
 	/* The buffer for the new content of a FATE_EDIT file that is stored in blocks. */

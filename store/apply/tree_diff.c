@@ -43,7 +43,7 @@ static int judge_present(void *ctx, const struct record *r)
 
 /* Adds the space that a rollback would need to restore one present key. A file's blocks count
  * once for each hard link, which overestimates safely. */
-static int judge_way_back(void *ctx, const struct record *r)
+static int judge_undo_cost(void *ctx, const struct record *r)
 {
 	struct swap *s = ctx;
 	const struct wanted *w = swap_find(s, r->key);
@@ -59,7 +59,7 @@ static int judge_way_back(void *ctx, const struct record *r)
 int swap_judge_undo(struct swap *s)
 {
 	return plan_checked(
-		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_way_back, s));
+		s->p, tree_each(s->p->m, s->draft->path, (struct span){0}, 0, judge_undo_cost, s));
 }
 
 /* Reads one block of a file. A disk error sets p->broken, which judge_file checks at its end. */
@@ -196,7 +196,7 @@ static int judge_blocks(struct swap *s, const struct wanted *w, const struct rec
 }
 
 /* Returns the size of the extended attributes that a new subdirectory of `dir` inherits. */
-static uint32_t judge_heritage(const struct record *dir)
+static uint32_t inherited_size(const struct record *dir)
 {
 	struct writer xattrs = {0};
 	acl_inherit(dir->xattrs, 0, &(uint32_t){S_IFDIR | 0777}, &xattrs);
@@ -207,15 +207,15 @@ static uint32_t judge_heritage(const struct record *dir)
 
 /* Returns the size of the extended attributes that a key inherits from its nearest ancestor, in
  * the draft or in the store. */
-static uint32_t judge_heritage_above(struct swap *s, struct span key)
+static uint32_t inherited_size_above(struct swap *s, struct span key)
 {
 	const struct wanted *parent = swap_find(s, key_parent(key));
 	struct change *at;
 	if (parent)
-		return parent->heritage_bytes;
+		return parent->inherited_bytes;
 	while (key.size > 0 && plan_at(s->p, key = key_parent(key), &at) == 0)
 		if (at->live)
-			return judge_heritage(&at->record);
+			return inherited_size(&at->record);
 	return 0;
 }
 
@@ -231,8 +231,8 @@ static size_t judge_published_xattrs(struct swap *s, struct wanted *w, const str
 				     const struct record *want)
 {
 	bool keeps = swap_keeps_xattrs(s, now, want);
-	w->heritage_bytes = keeps ? judge_heritage(now) : judge_heritage_above(s, w->entry.key);
-	return keeps ? now->xattrs.size : w->heritage_bytes;
+	w->inherited_bytes = keeps ? inherited_size(now) : inherited_size_above(s, w->entry.key);
+	return keeps ? now->xattrs.size : w->inherited_bytes;
 }
 
 static int judge_file(struct swap *s, struct wanted *w)

@@ -8,7 +8,7 @@
 
 #define COMPARE_CHUNK 4096u
 
-static bool holds(uint8_t relation, int order)
+static bool relation_holds(uint8_t relation, int order)
 {
 	switch (relation) {
 	case TXN_EQUAL:
@@ -22,7 +22,7 @@ static bool holds(uint8_t relation, int order)
 	}
 }
 
-static uint64_t number_of(const struct change *at, uint8_t target)
+static uint64_t compared_number(const struct change *at, uint8_t target)
 {
 	if (!at->live)
 		return 0;
@@ -82,7 +82,7 @@ static int order_values(struct plan *p, const struct change *at, struct span wit
 	return 0;
 }
 
-static int compare(struct plan *p, const struct txn_compare *c, bool *out)
+static int evaluate_compare(struct plan *p, const struct txn_compare *c, bool *out)
 {
 	struct change *at;
 	int order = 0;
@@ -96,10 +96,10 @@ static int compare(struct plan *p, const struct txn_compare *c, bool *out)
 		if ((err = order_values(p, at, c->value, &order)) < 0)
 			return err;
 	} else {
-		uint64_t number = number_of(at, c->target);
+		uint64_t number = compared_number(at, c->target);
 		order = (number > c->number) - (number < c->number);
 	}
-	*out = holds(c->relation, order);
+	*out = relation_holds(c->relation, order);
 	return 0;
 }
 
@@ -148,7 +148,8 @@ static int op_delete(struct plan *p, const struct txn_op *op)
 
 /* Fills in the metadata of a get's result. A key that this transaction has changed reports the
  * upcoming revision. Returns the change that holds the key's value. */
-static const struct change *describe(struct plan *p, const struct change *at, struct txn_result *r)
+static const struct change *describe_txn_key(struct plan *p, const struct change *at,
+					     struct txn_result *r)
 {
 	uint64_t next = mvcc_revision(p->m) + 1;
 	bool changes;
@@ -169,11 +170,11 @@ static int op_get(struct plan *p, const struct txn_op *op)
 	int err = plan_at(p, op->key, &at);
 	if (err < 0)
 		return err;
-	if (!has_value(at) || plan_is_doomed(p, op->key)) {
+	if (!has_value(at) || plan_deletes_key(p, op->key)) {
 		txn_result_encode(&p->reply, &r, 0);
 		return 0;
 	}
-	const struct change *file = describe(p, at, &r);
+	const struct change *file = describe_txn_key(p, at, &r);
 	uint64_t size = value_size(file);
 	if (size > TXN_RESULTS_MAX || p->reply.size + size > TXN_RESULTS_MAX)
 		return -EMSGSIZE;
@@ -206,7 +207,7 @@ int apply_txn(struct plan *p, const struct command *c)
 	bool all = true;
 	int err = txn_decode(c->value, &t);
 	for (uint32_t i = 0; i < t.compares_count && all && err == 0; i++)
-		err = compare(p, &t.compares[i], &all);
+		err = evaluate_compare(p, &t.compares[i], &all);
 	if (err == 0)
 		err = run_branch(p, c, t.ops[all], t.ops_count[all]);
 	txn_done(&t);

@@ -25,7 +25,7 @@ struct joined {
 	uint32_t chunks;
 };
 
-static int join(void *ctx, struct span chunk)
+static int append_staged_chunk(void *ctx, struct span chunk)
 {
 	struct joined *j = ctx;
 	writer_raw(j->out, chunk.data, chunk.size);
@@ -37,7 +37,7 @@ int staged_join(struct plan *p, const struct command *c)
 {
 	struct joined j = {.out = &p->staged};
 	struct stage_id id = {c->id.origin, c->id.epoch, c->stage};
-	int err = plan_checked(p, mvcc_stage_read(p->m, &id, join, &j));
+	int err = plan_checked(p, mvcc_stage_read(p->m, &id, append_staged_chunk, &j));
 	if (err < 0 || (c->stage_chunk != 0 && c->stage_chunk != j.chunks))
 		return -EIO;
 	return 0;
@@ -61,7 +61,7 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
 
 /* Gives a new file the inode number that the issuing node chose, if that node may use the
  * number. */
-static void take_number(struct plan *p, const struct command *c, struct change *at)
+static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
 {
 	const struct session *s = sessions_find(p->sessions, c->id.origin);
 	if (!(c->write_flags & WRITE_NUMBERED) || !s || !session_may_use(s, c->ino))
@@ -136,7 +136,7 @@ static int make_target(struct plan *p, const struct command *c, struct change *a
 	plan_create(p, c, parent, at, S_IFREG | (c->mode & 07777), (uint32_t)c->umask);
 	if (c->write_flags & WRITE_NUMBERED)
 		at->record.gid = c->gid;
-	take_number(p, c, at);
+	use_preallocated_ino(p, c, at);
 	return write_is_from_mount(c) ? keep_permissions(c, at) : 0;
 }
 

@@ -7,7 +7,8 @@
 
 enum { STATE_NEW, STATE_BEGUN };
 
-static void finish(struct membership *m, struct store_op *op, int error, const char *why)
+static void finish_admin_request(struct membership *m, struct store_op *op, int error,
+				 const char *why)
 {
 	struct store_op **at = &m->ops;
 	while (*at && *at != op)
@@ -24,7 +25,7 @@ static void finish(struct membership *m, struct store_op *op, int error, const c
 void membership_end_requests(struct membership *m, int error, const char *why)
 {
 	while (m->ops)
-		finish(m, m->ops, error, why);
+		finish_admin_request(m, m->ops, error, why);
 }
 
 void membership_drop(struct membership *m)
@@ -52,8 +53,8 @@ static void send_result(struct membership *m, uint64_t to, uint64_t number, int 
 	writer_u64(&m->payload, number);
 	writer_u32(&m->payload, (uint32_t)error);
 	writer_string(&m->payload, why);
-	m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
-		      (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
+			  (struct span){m->payload.data, m->payload.size});
 }
 
 static void send_challenge(struct membership *m, uint64_t to, uint64_t number, uint64_t challenge)
@@ -62,12 +63,12 @@ static void send_challenge(struct membership *m, uint64_t to, uint64_t number, u
 	writer_u8(&m->payload, CHALLENGE);
 	writer_u64(&m->payload, number);
 	writer_u64(&m->payload, challenge);
-	m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
-		      (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
+			  (struct span){m->payload.data, m->payload.size});
 }
 
-static int judge(struct membership *m, const struct raft_status *status, uint64_t from,
-		 uint64_t number, bool begun, const struct member_request *q, char *why)
+static int execute_on_leader(struct membership *m, const struct raft_status *status, uint64_t from,
+			     uint64_t number, bool begun, const struct member_request *q, char *why)
 {
 	struct member_judge *j = &m->judge;
 	j->raft = m->raft;
@@ -75,7 +76,7 @@ static int judge(struct membership *m, const struct raft_status *status, uint64_
 	j->now = &m->now;
 	j->committed = membership_is_committed(m);
 	j->now_ns = m->now_ns;
-	j->look = membership_look_at;
+	j->look = membership_probe_address;
 	j->look_ctx = m;
 	return member_request_judge(j, from, number, begun, q, why);
 }
@@ -95,8 +96,8 @@ void membership_take_request(struct membership *m, uint64_t from, struct reader 
 	if (status.role == RAFT_LEADER && said != challenge)
 		send_challenge(m, from, number, challenge);
 	else if (status.role == RAFT_LEADER)
-		send_result(m, from, number, judge(m, &status, from, number, begun == 1, &q, why),
-			    why);
+		send_result(m, from, number,
+			    execute_on_leader(m, &status, from, number, begun == 1, &q, why), why);
 }
 
 void membership_take_result(struct membership *m, struct reader *r)
@@ -115,7 +116,7 @@ void membership_take_result(struct membership *m, struct reader *r)
 		if (error == -EINPROGRESS)
 			op->state = STATE_BEGUN;
 		else
-			finish(m, op, error, why);
+			finish_admin_request(m, op, error, why);
 		return;
 	}
 }
@@ -136,8 +137,8 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 
 /* Returns true if this node can see that the request has succeeded, without an answer from the
  * leader. */
-static bool is_done(const struct membership *m, const struct member_request *q,
-		    const struct raft_status *status)
+static bool admin_request_done(const struct membership *m, const struct member_request *q,
+			       const struct raft_status *status)
 {
 	const struct member *who =
 		q->type == MEMBER_ADD ? NULL : members_called(&m->now, q->target);
@@ -154,32 +155,33 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 	writer_u8(&m->payload, op->state == STATE_BEGUN);
 	writer_u64(&m->payload, op->sequence);
 	writer_raw(&m->payload, op->bytes.data, op->bytes.size);
-	m->ports.send(m->ports.ctx, leader, PEER_MEMBERS,
-		      (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send(m->callbacks.ctx, leader, PEER_MEMBERS,
+			  (struct span){m->payload.data, m->payload.size});
 	op->resend_ns = m->now_ns + RESEND_NS;
 }
 
-static void carry_on(struct membership *m, struct store_op *op, const struct raft_status *status)
+static void advance_admin_request(struct membership *m, struct store_op *op,
+				  const struct raft_status *status)
 {
 	char why[MEMBER_WHY_BYTES] = "";
 	struct member_request q;
 	struct reader r = reader_over(op->bytes.data, op->bytes.size);
 	int rc = -EINPROGRESS;
 	if (member_request_decode(&r, &q) < 0 || !reader_done(&r)) {
-		finish(m, op, -EINVAL, "not a request");
+		finish_admin_request(m, op, -EINVAL, "not a request");
 		return;
 	}
-	if (is_done(m, &q, status))
+	if (admin_request_done(m, &q, status))
 		rc = 0;
 	else if (status->role == RAFT_LEADER)
-		rc = judge(m, status, m->identity->id, op->ticket, op->state == STATE_BEGUN, &q,
-			   why);
+		rc = execute_on_leader(m, status, m->identity->id, op->ticket,
+				       op->state == STATE_BEGUN, &q, why);
 	else if (status->leader != 0 && m->now_ns >= op->resend_ns)
 		send_request(m, op, status->leader);
 	if (rc == -EINPROGRESS && status->role == RAFT_LEADER)
 		op->state = STATE_BEGUN;
 	if (rc != -EINPROGRESS)
-		finish(m, op, rc, why);
+		finish_admin_request(m, op, rc, why);
 }
 
 void membership_run_requests(struct membership *m, const struct raft_status *status)
@@ -188,10 +190,11 @@ void membership_run_requests(struct membership *m, const struct raft_status *sta
 	for (struct store_op *op = m->ops; op; op = next) {
 		next = op->next;
 		if (m->now_ns >= op->deadline_ns)
-			finish(m, op, -ETIMEDOUT,
-			       "the cluster did not answer in time; the change may still take "
-			       "effect");
+			finish_admin_request(
+				m, op, -ETIMEDOUT,
+				"the cluster did not answer in time; the change may still take "
+				"effect");
 		else if (m->raft)
-			carry_on(m, op, status);
+			advance_admin_request(m, op, status);
 	}
 }

@@ -145,19 +145,19 @@ void boots_free(struct boots *b)
 	free(b);
 }
 
-static bool is_behind(struct boots_position a, struct boots_position b)
+static bool position_before(struct boots_position a, struct boots_position b)
 {
 	return a.term < b.term || (a.term == b.term && a.index < b.index);
 }
 
-static void advance(struct boots_position *known, struct boots_position seen)
+static void advance_position(struct boots_position *known, struct boots_position seen)
 {
-	if (is_behind(*known, seen))
+	if (position_before(*known, seen))
 		*known = seen;
 }
 
 /* Returns the index of a node in b->peers, or PEER_MEMBERS_MAX if the node has no slot. */
-static size_t slot_of(const struct boots *b, uint64_t id)
+static size_t boot_slot_of(const struct boots *b, uint64_t id)
 {
 	size_t i = 0;
 	while (i < PEER_MEMBERS_MAX && b->peers[i].id != id)
@@ -167,9 +167,9 @@ static size_t slot_of(const struct boots *b, uint64_t id)
 
 /* Returns a node's slot. An unknown node takes the least recently used slot. Each tick uses the
  * slots of all members, so those stay. */
-static struct boot_peer *peer_of(struct boots *b, uint64_t id, int64_t now_ns)
+static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 {
-	size_t slot = slot_of(b, id);
+	size_t slot = boot_slot_of(b, id);
 	if (slot == PEER_MEMBERS_MAX) {
 		slot = 0;
 		for (size_t i = 1; i < PEER_MEMBERS_MAX; i++)
@@ -208,30 +208,31 @@ static void send_hello(struct boots *b, const struct boot_peer *p, uint8_t flags
 		(struct span){b->payload.data, b->payload.size});
 }
 
-static bool is_settled(const struct boot_peer *p)
+static bool handshake_done(const struct boot_peer *p)
 {
 	return p->accepts_self && p->record.epoch == p->heard_epoch;
 }
 
-static void greet(struct boots *b, struct boot_peer *p, int64_t now_ns)
+static void send_due_hello(struct boots *b, struct boot_peer *p, int64_t now_ns)
 {
-	int64_t pause_ns = !is_settled(p) && now_ns < p->hurry_until_ns ? HELLO_SOON_NS : HELLO_NS;
+	int64_t pause_ns =
+		!handshake_done(p) && now_ns < p->hurry_until_ns ? HELLO_SOON_NS : HELLO_NS;
 	if (now_ns - p->asked_ns >= pause_ns) {
-		send_hello(b, p, is_settled(p) ? 0 : FLAG_ASKS);
+		send_hello(b, p, handshake_done(p) ? 0 : FLAG_ASKS);
 		p->asked_ns = now_ns;
 	}
 	b->due_ns = MIN(b->due_ns, p->asked_ns + pause_ns);
 }
 
 /* Sends the hellos that are due to these members. Returns true if all of them have answered. */
-static bool greet_all(struct boots *b, const uint64_t *ids, uint32_t count, int64_t now_ns)
+static bool send_due_hellos(struct boots *b, const uint64_t *ids, uint32_t count, int64_t now_ns)
 {
 	bool answered = true;
 	for (uint32_t i = 0; i < count; i++) {
 		if (ids[i] == b->config.self)
 			continue;
-		struct boot_peer *p = peer_of(b, ids[i], now_ns);
-		greet(b, p, now_ns);
+		struct boot_peer *p = boot_peer_of(b, ids[i], now_ns);
+		send_due_hello(b, p, now_ns);
 		answered &= p->passed_epoch != 0;
 	}
 	return answered;
@@ -242,9 +243,9 @@ void boots_tick(struct boots *b, const struct raft_members *members, int64_t now
 	b->due_ns = now_ns + HELLO_NS;
 	if (b->verdict != BOOTS_OK)
 		return;
-	bool answered = greet_all(b, members->voters, members->voters_count, now_ns);
-	answered &= greet_all(b, members->outgoing, members->outgoing_count, now_ns);
-	greet_all(b, members->learners, members->learners_count, now_ns);
+	bool answered = send_due_hellos(b, members->voters, members->voters_count, now_ns);
+	answered &= send_due_hellos(b, members->outgoing, members->outgoing_count, now_ns);
+	send_due_hellos(b, members->learners, members->learners_count, now_ns);
 	b->checked |= answered || now_ns - b->began_ns >= b->grace_ns;
 	if (!b->checked)
 		b->due_ns = MIN(b->due_ns, b->began_ns + b->grace_ns);
@@ -259,7 +260,7 @@ int64_t boots_deadline_ns(const struct boots *b)
 
 /* Compares this node's state with the sender's record about it. A later term may have truncated
  * the log, but never below an applied entry. */
-static enum boots_verdict judge_self(const struct boots *b, const struct hello *h)
+static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
 {
 	struct boots_state now;
 	b->config.state(b->config.ctx, &now);
@@ -269,7 +270,7 @@ static enum boots_verdict judge_self(const struct boots *b, const struct hello *
 		return BOOTS_REPEATED;
 	if (h->heard_serial > b->serial)
 		return BOOTS_REWOUND;
-	if (is_behind((struct boots_position){now.term, now.last.index}, h->record.acked) ||
+	if (position_before((struct boots_position){now.term, now.last.index}, h->record.acked) ||
 	    now.last.index < h->record.applied)
 		return BOOTS_FORGOTTEN;
 	return BOOTS_OK;
@@ -295,7 +296,7 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 /* Accepts a member's boot once it has passed the check against this node's record. Records go
  * only to the member's own address. So that boot listens there, and has forgotten nothing that
  * this node knows of. */
-static void take_answer(struct boots *b, struct boot_peer *p, const struct hello *h)
+static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
 	if (h->passed_epoch == b->config.epoch && !wal_epoch_conflicts(h->epoch, p->record.epoch))
@@ -306,18 +307,18 @@ static void take_answer(struct boots *b, struct boot_peer *p, const struct hello
 	p->record.applied = MAX(p->record.applied, h->state.applied);
 }
 
-static void take_hello(struct boots *b, const struct hello *h, int64_t now_ns)
+static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns)
 {
-	struct boot_peer *p = peer_of(b, h->from, now_ns);
+	struct boot_peer *p = boot_peer_of(b, h->from, now_ns);
 	const struct boot_peer before = *p;
 	if (h->heard_epoch == b->config.epoch) {
-		b->verdict = judge_self(b, h);
+		b->verdict = check_own_record(b, h);
 		b->witness = h->from;
 		if (b->verdict != BOOTS_OK)
 			return;
-		advance(&b->commit, h->state.commit);
-		advance(&b->last, h->state.last);
-		take_answer(b, p, h);
+		advance_position(&b->commit, h->state.commit);
+		advance_position(&b->last, h->state.last);
+		accept_checked_boot(b, p, h);
 	}
 	if (h->epoch != p->heard_epoch)
 		p->hurry_until_ns = now_ns + HURRY_NS;
@@ -342,7 +343,7 @@ bool boots_take(struct boots *b, struct span payload, int64_t now_ns)
 		h.heard_epoch = 0;
 	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
 	    h.from != b->config.self)
-		take_hello(b, &h, now_ns);
+		receive_hello(b, &h, now_ns);
 	return true;
 }
 
@@ -355,7 +356,7 @@ bool boots_is_checked(const struct boots *b)
 
 bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch)
 {
-	size_t slot = slot_of(b, from);
+	size_t slot = boot_slot_of(b, from);
 	return boots_is_checked(b) && slot < PEER_MEMBERS_MAX && epoch != 0 &&
 	       b->peers[slot].record.epoch == epoch;
 }
@@ -366,10 +367,10 @@ void boots_note(struct boots *b, const struct raft_message *m)
 	bool acks = m->type == RAFT_APPEND_REPLY && !m->reject;
 	bool votes = m->type == RAFT_VOTE || (m->type == RAFT_VOTE_REPLY && !m->reject);
 	bool leads = m->type == RAFT_APPEND || m->type == RAFT_HEARTBEAT;
-	size_t slot = slot_of(b, m->from);
+	size_t slot = boot_slot_of(b, m->from);
 	if (slot < PEER_MEMBERS_MAX && (acks || votes || leads))
-		advance(&b->peers[slot].record.acked,
-			(struct boots_position){m->term, acks ? m->log_index : 0});
+		advance_position(&b->peers[slot].record.acked,
+				 (struct boots_position){m->term, acks ? m->log_index : 0});
 }
 
 /* Raft never elects a candidate that lacks a committed entry, so the check against b->commit
@@ -381,10 +382,10 @@ bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t n
 	const struct boots_position candidate = {m->log_term, m->log_index};
 	if (m->type != RAFT_PREVOTE && m->type != RAFT_VOTE)
 		return true;
-	if (is_behind(candidate, b->commit))
+	if (position_before(candidate, b->commit))
 		return false;
 	return now_ns - b->began_ns >= CAUTIOUS_GRACES * b->grace_ns ||
-	       !is_behind(candidate, b->last);
+	       !position_before(candidate, b->last);
 }
 
 enum boots_verdict boots_verdict(const struct boots *b, uint64_t *witness)

@@ -187,7 +187,7 @@ static struct join_heard *heard_of(struct join *j, const char *name)
 	return NULL;
 }
 
-static void keep_word(struct join *j, const struct join_answer *a)
+static void remember_verdict(struct join *j, const struct join_answer *a)
 {
 	/* Only the leader can admit a node. So a vague answer from another member does not
 	 * replace the answer that the status line shows. */
@@ -216,7 +216,7 @@ enum join_outcome join_take(struct join *j, const struct join_answer *a, bool wa
 		o->founded |= a->verdict == JOIN_FOUNDED && a->cluster_id == j->origin;
 	}
 	if (a->verdict != JOIN_NOTED)
-		keep_word(j, a);
+		remember_verdict(j, a);
 	switch ((enum join_verdict)a->verdict) {
 	case JOIN_GRANTED:
 		return a->cluster_id != 0 ? JOIN_PLACE : JOIN_GO_ON;

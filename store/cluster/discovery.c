@@ -33,8 +33,8 @@ void membership_set_links(struct membership *m)
 	 * become leader. This node must then receive that leader's entries, which revert the
 	 * change. */
 	links_of(&m->committed, &l);
-	if (m->book.version >= m->now.version)
-		links_of(&m->book, &l);
+	if (m->gossiped.version >= m->now.version)
+		links_of(&m->gossiped, &l);
 	for (uint32_t i = 0; i < DEPARTED_MAX; i++)
 		if (m->departed[i].until_ns > m->now_ns)
 			link_add(&l, m->departed[i].who.id, m->departed[i].who.who.address);
@@ -44,7 +44,7 @@ void membership_set_links(struct membership *m)
 	 * its id. */
 	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
 		link_add(&l, members_first_id(me->first[i].name), me->first[i].address);
-	m->ports.links(m->ports.ctx, l.of, l.count);
+	m->callbacks.links(m->callbacks.ctx, l.of, l.count);
 }
 
 void membership_note_departed(struct membership *m, const struct member *who)
@@ -64,27 +64,27 @@ bool membership_read(struct span bytes, struct members *out)
 
 void membership_learn(struct membership *m, const struct members *t)
 {
-	if (t->count == 0 || (m->book.count > 0 && t->version < m->book.version))
+	if (t->count == 0 || (m->gossiped.count > 0 && t->version < m->gossiped.version))
 		return;
-	m->book = *t;
+	m->gossiped = *t;
 	membership_set_links(m);
 }
 
 const struct members *membership_newest(const struct membership *m)
 {
-	return m->now.count == 0 || (m->book.version > m->now.version &&
+	return m->now.count == 0 || (m->gossiped.version > m->now.version &&
 				     !members_find(&m->now, m->identity->id))
-		       ? &m->book
+		       ? &m->gossiped
 		       : &m->now;
 }
 
 /* --- gossip --- */
 
-static void tell(struct membership *m, uint64_t to)
+static void send_gossip_to(struct membership *m, uint64_t to)
 {
 	if (to != m->identity->id)
-		m->ports.send(m->ports.ctx, to, PEER_MEMBERS,
-			      (struct span){m->payload.data, m->payload.size});
+		m->callbacks.send(m->callbacks.ctx, to, PEER_MEMBERS,
+				  (struct span){m->payload.data, m->payload.size});
 }
 
 void membership_gossip(struct membership *m)
@@ -99,10 +99,10 @@ void membership_gossip(struct membership *m)
 	writer_free(&bytes);
 	for (uint32_t i = 0; i < m->now.count; i++)
 		if (members_find(&m->now, m->now.table[i].id))
-			tell(m, m->now.table[i].id);
+			send_gossip_to(m, m->now.table[i].id);
 	for (uint32_t i = 0; i < DEPARTED_MAX; i++)
 		if (m->departed[i].until_ns > m->now_ns)
-			tell(m, m->departed[i].who.id);
+			send_gossip_to(m, m->departed[i].who.id);
 	m->gossip_ns = m->now_ns + GOSSIP_NS;
 }
 

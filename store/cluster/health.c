@@ -51,7 +51,8 @@ static void member_health(const struct membership *m, char *out, size_t size)
 			 "removed from the cluster (as of its configuration %" PRIu64
 			 "); serial reads are answered, nothing else; to join anew it needs new "
 			 "DATA",
-			 m->book.version > m->now.version ? m->book.version : m->now.version);
+			 m->gossiped.version > m->now.version ? m->gossiped.version
+							      : m->now.version);
 	else if (m->now.count == 0 && status.leader == 0)
 		snprintf(out, size, "let in, and waits for the leader to send what it lacks");
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
@@ -69,14 +70,14 @@ static void member_health(const struct membership *m, char *out, size_t size)
 		snprintf(out, size, "no leader: a majority of the %u members does not answer",
 			 voters);
 	else
-		membership_guest_health(m, out, size);
+		membership_probe_health(m, out, size);
 }
 
 void membership_health(const struct membership *m, char *out, size_t size)
 {
 	out[0] = '\0';
-	if (m->keep_error < 0)
-		snprintf(out, size, "DATA/node cannot be written: %s", strerror(-m->keep_error));
+	if (m->persist_error < 0)
+		snprintf(out, size, "DATA/node cannot be written: %s", strerror(-m->persist_error));
 	else if (m->identity->id == 0)
 		join_waits_for(&m->join, out, size);
 	else if (m->raft)

@@ -18,7 +18,7 @@
 #define NODE_FILE_HEAD "tallyfs-node "
 #define NODE_FILE_FORMAT 2
 
-static int refuse(char *why, size_t why_size, int error, const char *path, const char *what)
+static int identity_error(char *why, size_t why_size, int error, const char *path, const char *what)
 {
 	snprintf(why, why_size, "%s: %s", path, what);
 	return error;
@@ -48,7 +48,7 @@ uint64_t identity_draw(void)
 	return drawn;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_initial_members(const void *a, const void *b)
 {
 	const struct store_member *x = a, *y = b;
 	return strcmp(x->name, y->name);
@@ -76,13 +76,14 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 		return error;
 	}
 	if (stat(data, &st) < 0)
-		return refuse(why, why_size, -errno, data, strerror(errno));
+		return identity_error(why, why_size, -errno, data, strerror(errno));
 	if (!S_ISDIR(st.st_mode))
-		return refuse(why, why_size, -ENOTDIR, data,
-			      "is not a directory; DATA is the directory where this node keeps its "
-			      "store");
+		return identity_error(
+			why, why_size, -ENOTDIR, data,
+			"is not a directory; DATA is the directory where this node keeps its "
+			"store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
-		return refuse(why, why_size, -ENAMETOOLONG, data, "the path is too long");
+		return identity_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
 	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (*fd < 0) {
 		int error = -errno;
@@ -95,10 +96,11 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 		close(*fd);
 		*fd = -1;
 		if (error == -EWOULDBLOCK)
-			return refuse(why, why_size, -EBUSY, data,
-				      "is in use by another tallyfs daemon; stop that one, or give "
-				      "another DATA");
-		return refuse(why, why_size, error, path, strerror(-error));
+			return identity_error(
+				why, why_size, -EBUSY, data,
+				"is in use by another tallyfs daemon; stop that one, or give "
+				"another DATA");
+		return identity_error(why, why_size, error, path, strerror(-error));
 	}
 	return 0;
 }
@@ -182,8 +184,8 @@ static int read_node_file(const char *path, struct identity *i, char *why, size_
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
-		refuse(why, why_size, rc, path,
-		       "is damaged or of another version; put it back as it was");
+		identity_error(why, why_size, rc, path,
+			       "is damaged or of another version; put it back as it was");
 	return rc;
 }
 
@@ -245,7 +247,7 @@ static void set_first(struct identity *i, const struct store_config *config)
 		i->first[0] = (struct store_member){0};
 		memcpy(i->first[0].name, i->name, sizeof(i->name));
 	}
-	qsort(i->first, i->first_count, sizeof(i->first[0]), by_name);
+	qsort(i->first, i->first_count, sizeof(i->first[0]), compare_initial_members);
 }
 
 /* Creates the identity of a new node. A single node gets its ids at once. Other nodes get them
@@ -271,7 +273,7 @@ int identity_write_unnamed(const char *data, uint64_t cluster_id)
 	return identity_keep(&i, data);
 }
 
-static bool holds(const char *data, const char *part)
+static bool datadir_contains(const char *data, const char *part)
 {
 	char path[4200];
 	snprintf(path, sizeof(path), "%s/%s", data, part);
@@ -283,8 +285,8 @@ static int describe_restored(const struct store_config *config, struct identity 
 			     size_t why_size)
 {
 	uint64_t cluster_id = i->cluster_id;
-	if (!holds(config->data, "store"))
-		return refuse(
+	if (!datadir_contains(config->data, "store"))
+		return identity_error(
 			why, why_size, -ENODATA, config->data,
 			"was restored from a snapshot, but its store/ is gone: restore it again");
 	describe_new(config, i);
@@ -325,8 +327,8 @@ static bool find_self(struct identity *i, const char *listen)
 
 /* Completes and validates the identity. `rc` is the result of reading the node file. *changed is
  * true if the file must be written. */
-static int describe(const struct store_config *config, struct identity *i, int rc, bool *changed,
-		    char *why, size_t why_size)
+static int complete_identity(const struct store_config *config, struct identity *i, int rc,
+			     bool *changed, char *why, size_t why_size)
 {
 	*changed = true;
 	if (i->fresh) {
@@ -334,8 +336,9 @@ static int describe(const struct store_config *config, struct identity *i, int r
 		return 0;
 	}
 	if (rc == 0 && i->former_id != 0)
-		return refuse(why, why_size, -EINVAL, config->data,
-			      "was not recovered completely; run `tallyctl recover` on it again");
+		return identity_error(
+			why, why_size, -EINVAL, config->data,
+			"was not recovered completely; run `tallyctl recover` on it again");
 	if (rc == 0 && is_unnamed(i))
 		return describe_restored(config, i, why, why_size);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;
@@ -349,19 +352,22 @@ static int describe(const struct store_config *config, struct identity *i, int r
 	return rc;
 }
 
-static int settle(const struct store_config *config, struct identity *i, char *why, size_t why_size)
+static int load_or_create_identity(const struct store_config *config, struct identity *i, char *why,
+				   size_t why_size)
 {
 	char path[4200];
 	bool changed;
 	snprintf(path, sizeof(path), "%s/node", config->data);
 	int rc = read_node_file(path, i, why, why_size);
-	if (rc == -ENOENT && (holds(config->data, "wal") || holds(config->data, "store")))
-		return refuse(why, why_size, -EBADMSG, path,
-			      "is missing although DATA holds a log or a store; put it back, or "
-			      "give another DATA");
+	if (rc == -ENOENT &&
+	    (datadir_contains(config->data, "wal") || datadir_contains(config->data, "store")))
+		return identity_error(
+			why, why_size, -EBADMSG, path,
+			"is missing although DATA holds a log or a store; put it back, or "
+			"give another DATA");
 	/* DATA holds no older log or store here, so identity_withdraw removes only new files. */
 	i->fresh = rc == -ENOENT;
-	rc = describe(config, i, rc, &changed, why, why_size);
+	rc = complete_identity(config, i, rc, &changed, why, why_size);
 	if (rc < 0)
 		return rc;
 	i->origin = origin_of(i);
@@ -370,7 +376,7 @@ static int settle(const struct store_config *config, struct identity *i, char *w
 		return -EINVAL;
 	}
 	rc = changed ? identity_keep(i, config->data) : 0;
-	return rc < 0 ? refuse(why, why_size, rc, path, strerror(-rc)) : 0;
+	return rc < 0 ? identity_error(why, why_size, rc, path, strerror(-rc)) : 0;
 }
 
 int identity_open(const struct store_config *config, struct identity *out, char *why,
@@ -379,7 +385,7 @@ int identity_open(const struct store_config *config, struct identity *out, char 
 	*out = (struct identity){.lock_fd = -1};
 	int rc = lock_data(config->data, &out->lock_fd, why, why_size);
 	if (rc == 0)
-		rc = settle(config, out, why, why_size);
+		rc = load_or_create_identity(config, out, why, why_size);
 	if (rc < 0) {
 		identity_withdraw(out, config->data);
 		identity_close(out);
@@ -393,7 +399,8 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 	char path[4200];
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (access(path, F_OK) < 0)
-		return refuse(why, why_size, -errno, data, "is not the data directory of a node");
+		return identity_error(why, why_size, -errno, data,
+				      "is not the data directory of a node");
 	*out = (struct identity){.lock_fd = -1};
 	int rc = lock_data(data, &out->lock_fd, why, why_size);
 	if (rc == 0)

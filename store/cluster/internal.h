@@ -14,7 +14,7 @@
 #define DEPARTED_NS (10000 * MS)
 #define DEPARTED_MAX 8u
 #define WIPED_NS (2000 * MS)
-#define GUESTS_MAX 8u
+#define PROBES_MAX 8u
 
 enum { GOSSIP = 1, REQUEST = 2, RESULT = 3, CHALLENGE = 4 };
 
@@ -31,7 +31,7 @@ struct wiped {
 };
 
 /* The leader's probe of the node that listens at the address of a new member. */
-struct guest {
+struct probe {
 	/* The new member's id. It is random, so a late answer to an earlier probe does not
 	 * match. */
 	uint64_t id;
@@ -44,7 +44,7 @@ struct guest {
 
 struct membership {
 	struct identity *identity;
-	struct membership_ports ports;
+	struct membership_ports callbacks;
 	int64_t election_ns;
 	uint64_t salt;
 	int64_t now_ns;
@@ -60,12 +60,12 @@ struct membership {
 	struct members now;
 	struct members committed;
 	/* The newest configuration that other nodes have gossiped. It may be ahead of `now`. */
-	struct members book;
+	struct members gossiped;
 	/* The cluster that the gossiped configuration belongs to, while this node has no id. */
-	uint64_t book_cluster;
+	uint64_t gossiped_cluster;
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
-	struct guest guests[GUESTS_MAX];
+	struct probe probes[PROBES_MAX];
 	/* On the leader, a member whose node belongs to another cluster. The name is empty if
 	 * there is none. */
 	struct store_member stray;
@@ -76,7 +76,7 @@ struct membership {
 	struct member_judge judge;
 	struct store_op *ops;
 	uint64_t number;
-	int keep_error;
+	int persist_error;
 	struct writer payload;
 	struct writer context;
 };
@@ -115,17 +115,17 @@ void membership_run_requests(struct membership *m, const struct raft_status *sta
 
 /* --- probe.c --- */
 /* Probes the address of a node that is to be added. This is the callback member_judge.look. */
-int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
+int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 /* Records the answer to a probe. Returns false if the answer belongs to no probe. */
-bool membership_note_guest(struct membership *m, const struct join_answer *a);
+bool membership_note_probe(struct membership *m, const struct join_answer *a);
 /* Probes the members that have never answered. The leader calls this once a second. */
-void membership_seek_guests(struct membership *m, const struct raft_status *status);
+void membership_probe_silent(struct membership *m, const struct raft_status *status);
 /* Handles a probe from another cluster's leader, and records whether it lists this node as a
  * member. */
 void membership_note_claim(struct membership *m, const struct join_ask *a);
 /* Writes a warning if this node and another member belong to different clusters. Otherwise `out`
  * is unchanged. */
-void membership_guest_health(const struct membership *m, char *out, size_t size);
+void membership_probe_health(const struct membership *m, char *out, size_t size);
 
 /* --- health.c --- */
 /* Records that a member has lost its data, and requests to be admitted again. */

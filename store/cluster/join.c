@@ -5,21 +5,22 @@
 #include <string.h>
 #include <sys/param.h>
 
-static void answer(struct membership *m, const struct join_ask *asked, struct join_answer *a);
+static void send_join_answer(struct membership *m, const struct join_ask *asked,
+			     struct join_answer *a);
 
 /* --- sending requests --- */
 
-static void ask_at(struct membership *m, const char *address, uint64_t id)
+static void request_join_at(struct membership *m, const char *address, uint64_t id)
 {
 	if (address[0] && strcmp(address, m->identity->address) != 0)
-		m->ports.send_to(m->ports.ctx, address, id,
-				 (struct span){m->payload.data, m->payload.size});
+		m->callbacks.send_to(m->callbacks.ctx, address, id,
+				     (struct span){m->payload.data, m->payload.size});
 }
 
-static void ask_table(struct membership *m, const struct members *t)
+static void request_join_from(struct membership *m, const struct members *t)
 {
 	for (uint32_t i = 0; i < t->count; i++)
-		ask_at(m, t->table[i].who.address, t->table[i].id);
+		request_join_at(m, t->table[i].who.address, t->table[i].id);
 }
 
 /* Returns true if a member has this address. Names are not compared, because a member's address
@@ -35,45 +36,46 @@ static bool lists_address(const struct members *t, const char *address)
 void membership_ask_all(struct membership *m)
 {
 	const struct identity *me = m->identity;
-	const struct members *known = m->book.version > m->now.version ? &m->book : &m->now;
+	const struct members *known = m->gossiped.version > m->now.version ? &m->gossiped : &m->now;
 	struct join_ask a;
 	join_question(&m->join, &a);
 	a.cluster_id = me->cluster_id;
 	a.id = me->id;
 	writer_clear(&m->payload);
 	join_ask_encode(&a, &m->payload);
-	ask_table(m, known);
+	request_join_from(m, known);
 	for (uint32_t i = 0; i < me->first_count; i++)
 		if (!lists_address(known, me->first[i].address))
-			ask_at(m, me->first[i].address, members_first_id(me->first[i].name));
+			request_join_at(m, me->first[i].address,
+					members_first_id(me->first[i].name));
 	for (uint32_t i = 0; known->count == 0 && i < me->peers_count; i++)
-		ask_at(m, me->peers[i].who.address, me->peers[i].id);
+		request_join_at(m, me->peers[i].who.address, me->peers[i].id);
 }
 
-static bool waited(const struct membership *m)
+static bool answers_are_due(const struct membership *m)
 {
 	return m->now_ns - m->began_ns >= m->election_ns / 2;
 }
 
 /* Persists a new identity, and then adopts it. After a failure nothing has changed, and the next
  * answer causes a retry. */
-static void become(struct membership *m, const struct identity *wanted)
+static void adopt_identity(struct membership *m, const struct identity *wanted)
 {
-	m->keep_error = m->ports.keep(m->ports.ctx, wanted);
-	if (m->keep_error < 0)
+	m->persist_error = m->callbacks.keep(m->callbacks.ctx, wanted);
+	if (m->persist_error < 0)
 		return;
 	*m->identity = *wanted;
 	membership_set_links(m);
 }
 
-static void become_first(struct membership *m)
+static void become_initial_member(struct membership *m)
 {
 	struct identity wanted = *m->identity;
 	wanted.cluster_id = wanted.origin;
 	wanted.id = members_first_id(wanted.name);
 	wanted.unused = true;
 	join_found(&m->join, &wanted.notes);
-	become(m, &wanted);
+	adopt_identity(m, &wanted);
 }
 
 static void become_member(struct membership *m, const struct join_answer *a)
@@ -85,15 +87,15 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.lost = false;
 	/* Only members with an initial id need notes about other nodes. */
 	wanted.notes = (struct join_notes){0};
-	wanted.admitted = m->book.version;
+	wanted.admitted = m->gossiped.version;
 	wanted.peers_count = 0;
-	for (uint32_t i = 0; i < m->book.count; i++) {
-		const struct member *one = &m->book.table[i];
+	for (uint32_t i = 0; i < m->gossiped.count; i++) {
+		const struct member *one = &m->gossiped.table[i];
 		if (one->who.address[0] && one->id != wanted.id)
 			wanted.peers[wanted.peers_count++] =
 				(struct identity_peer){one->id, one->who};
 	}
-	become(m, &wanted);
+	adopt_identity(m, &wanted);
 }
 
 /* Returns the interval between a new node's first join requests. Every new node sends to every
@@ -106,8 +108,8 @@ static int64_t ask_young_ns(const struct membership *m)
 
 void membership_tick_fresh(struct membership *m)
 {
-	if (join_look(&m->join, waited(m)) == JOIN_FIRST) {
-		become_first(m);
+	if (join_look(&m->join, answers_are_due(m)) == JOIN_FIRST) {
+		become_initial_member(m);
 		return;
 	}
 	if (m->now_ns < m->ask_ns)
@@ -124,19 +126,19 @@ void membership_tick_fresh(struct membership *m)
 static void learn_fresh(struct membership *m, const struct join_answer *a, const struct members *t)
 {
 	bool leads = a->challenge != 0 || a->verdict == JOIN_GRANTED;
-	if (m->book.count > 0 && a->cluster_id != m->book_cluster) {
+	if (m->gossiped.count > 0 && a->cluster_id != m->gossiped_cluster) {
 		if (!leads)
 			return;
-		m->book.count = 0;
+		m->gossiped.count = 0;
 	}
-	m->book_cluster = a->cluster_id;
+	m->gossiped_cluster = a->cluster_id;
 	membership_learn(m, t);
 }
 
 /* Tells a newly added, empty node that it has a member slot. Its cluster= may name only other
  * new nodes, with which it would otherwise found a second cluster. Initial members know each
  * other, and need no invitation. */
-static void invite(struct membership *m, const struct join_answer *a)
+static void invite_new_member(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);
 	struct join_answer out = {.verdict = JOIN_WAIT,
@@ -147,14 +149,14 @@ static void invite(struct membership *m, const struct join_answer *a)
 	if (a->cluster_id != 0 || strcmp(one->who.name, a->name) != 0)
 		return;
 	asked.who = one->who;
-	answer(m, &asked, &out);
+	send_join_answer(m, &asked, &out);
 }
 
 void membership_take_answer(struct membership *m, const struct join_answer *a)
 {
 	struct members t = {0};
-	if (membership_note_guest(m, a)) {
-		invite(m, a);
+	if (membership_note_probe(m, a)) {
+		invite_new_member(m, a);
 		return;
 	}
 	bool tells = a->members.size > 0 && membership_read(a->members, &t) && t.count > 0;
@@ -173,10 +175,11 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 	}
 	if (tells)
 		learn_fresh(m, a, &t);
-	enum join_outcome outcome = join_take(&m->join, a, waited(m));
+	enum join_outcome outcome = join_take(&m->join, a, answers_are_due(m));
 	if (outcome == JOIN_FIRST)
-		become_first(m);
-	else if (outcome == JOIN_PLACE && m->book.count > 0 && m->book_cluster == a->cluster_id)
+		become_initial_member(m);
+	else if (outcome == JOIN_PLACE && m->gossiped.count > 0 &&
+		 m->gossiped_cluster == a->cluster_id)
 		become_member(m, a);
 }
 
@@ -193,7 +196,7 @@ uint64_t membership_challenge(const struct membership *m, uint64_t who)
 	return z ? z : 1;
 }
 
-static const struct raft_progress *progress_of(const struct raft_status *s, uint64_t id)
+static const struct raft_progress *join_progress_of(const struct raft_status *s, uint64_t id)
 {
 	for (uint32_t i = 0; i < s->members_count; i++)
 		if (s->members[i].id == id)
@@ -203,8 +206,8 @@ static const struct raft_progress *progress_of(const struct raft_status *s, uint
 
 /* Handles the request of an empty node to replace the member `old`. Only the leader replaces a
  * member, and only if the member no longer responds under its old id. */
-static enum join_verdict give_place(struct membership *m, const struct join_ask *a,
-				    const struct member *old, uint64_t *challenge)
+static enum join_verdict readmit_member(struct membership *m, const struct join_ask *a,
+					const struct member *old, uint64_t *challenge)
 {
 	struct raft_status status;
 	struct members next;
@@ -212,7 +215,7 @@ static enum join_verdict give_place(struct membership *m, const struct join_ask 
 	if (status.role != RAFT_LEADER)
 		return JOIN_WAIT;
 	*challenge = membership_challenge(m, a->incarnation);
-	const struct raft_progress *p = progress_of(&status, old->id);
+	const struct raft_progress *p = join_progress_of(&status, old->id);
 	/* A newly added learner counts as recently active at first, although it has never
 	 * answered. */
 	bool alive = p && p->recent && (p->match > 0 || p->voter);
@@ -224,7 +227,7 @@ static enum join_verdict give_place(struct membership *m, const struct join_ask 
 	return JOIN_WAIT;
 }
 
-static bool is_first_member(const struct identity *me, const char *name)
+static bool is_initial_member(const struct identity *me, const char *name)
 {
 	for (uint32_t i = 0; i < me->first_count; i++)
 		if (strcmp(me->first[i].name, name) == 0)
@@ -232,29 +235,29 @@ static bool is_first_member(const struct identity *me, const char *name)
 	return false;
 }
 
-static enum join_verdict take_note(struct membership *m, const struct join_ask *a)
+static enum join_verdict note_incarnation(struct membership *m, const struct join_ask *a)
 {
 	struct identity wanted = *m->identity;
 	bool added;
-	if (!is_first_member(m->identity, a->who.name))
+	if (!is_initial_member(m->identity, a->who.name))
 		return JOIN_DIFFERS;
 	enum join_verdict verdict =
 		join_notes_take(&wanted.notes, a->who.name, a->incarnation, &added);
 	if (!added)
 		return verdict;
-	m->keep_error = m->ports.keep(m->ports.ctx, &wanted);
-	if (m->keep_error < 0)
+	m->persist_error = m->callbacks.keep(m->callbacks.ctx, &wanted);
+	if (m->persist_error < 0)
 		return JOIN_WAIT;
 	m->identity->notes = wanted.notes;
 	return verdict;
 }
 
-static enum join_verdict judge_fresh(struct membership *m, const struct join_ask *a,
+static enum join_verdict decide_join(struct membership *m, const struct join_ask *a,
 				     uint64_t *challenge)
 {
 	const struct member *one = members_named(&m->now, a->who.name);
 	if (!one) {
-		m->ports.foreign(m->ports.ctx);
+		m->callbacks.foreign(m->callbacks.ctx);
 		return JOIN_STRANGER;
 	}
 	if (one->id == a->incarnation)
@@ -262,12 +265,13 @@ static enum join_verdict judge_fresh(struct membership *m, const struct join_ask
 	bool notes = identity_is_first(m->identity) && a->origin == m->identity->origin &&
 		     one->id == members_first_id(a->who.name);
 	if (!a->wants_place)
-		return notes ? take_note(m, a) : JOIN_RUNS;
+		return notes ? note_incarnation(m, a) : JOIN_RUNS;
 	membership_note_wiped(m, a->who.name);
-	return give_place(m, a, one, challenge);
+	return readmit_member(m, a, one, challenge);
 }
 
-static void answer(struct membership *m, const struct join_ask *asked, struct join_answer *a)
+static void send_join_answer(struct membership *m, const struct join_ask *asked,
+			     struct join_answer *a)
 {
 	struct writer raft_bytes = {0};
 	a->asked = asked->incarnation;
@@ -282,13 +286,13 @@ static void answer(struct membership *m, const struct join_ask *asked, struct jo
 	writer_clear(&m->payload);
 	join_answer_encode(a, &m->payload);
 	writer_free(&raft_bytes);
-	m->ports.send_to(m->ports.ctx, asked->who.address,
-			 asked->id ? asked->id : asked->incarnation,
-			 (struct span){m->payload.data, m->payload.size});
+	m->callbacks.send_to(m->callbacks.ctx, asked->who.address,
+			     asked->id ? asked->id : asked->incarnation,
+			     (struct span){m->payload.data, m->payload.size});
 }
 
 /* Sends the next join request at once, because another new node has just appeared. */
-static void hurry(struct membership *m)
+static void hurry_join_request(struct membership *m)
 {
 	if (m->ask_ns <= m->now_ns + ask_young_ns(m))
 		return;
@@ -312,13 +316,13 @@ void membership_take_ask(struct membership *m, const struct join_ask *a)
 				      ? JOIN_WAIT
 				      : JOIN_STRANGER;
 	} else if (m->identity->id == 0) {
-		out.verdict = (uint8_t)(a->origin == m->identity->origin ? take_note(m, a)
+		out.verdict = (uint8_t)(a->origin == m->identity->origin ? note_incarnation(m, a)
 									 : JOIN_DIFFERS);
-		hurry(m);
+		hurry_join_request(m);
 	} else if (m->now.count > 0) {
-		out.verdict = (uint8_t)judge_fresh(m, a, &out.challenge);
+		out.verdict = (uint8_t)decide_join(m, a, &out.challenge);
 	} else {
 		return;
 	}
-	answer(m, a, &out);
+	send_join_answer(m, a, &out);
 }

@@ -58,10 +58,10 @@ int member_request_decode(struct reader *r, struct member_request *out)
 	return 0;
 }
 
-static int refuse(char *why, int error, const char *format, ...)
+static int refuse_change(char *why, int error, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
-static int refuse(char *why, int error, const char *format, ...)
+static int refuse_change(char *why, int error, const char *format, ...)
 {
 	va_list args;
 	va_start(args, format);
@@ -70,7 +70,8 @@ static int refuse(char *why, int error, const char *format, ...)
 	return error;
 }
 
-static struct member_asked *asked(struct member_judge *j, uint64_t from, uint64_t number)
+static struct member_asked *find_begun_request(struct member_judge *j, uint64_t from,
+					       uint64_t number)
 {
 	for (uint32_t i = 0; i < MEMBER_ASKED_MAX; i++)
 		if (j->asked[i].from == from && j->asked[i].number == number)
@@ -78,15 +79,15 @@ static struct member_asked *asked(struct member_judge *j, uint64_t from, uint64_
 	return NULL;
 }
 
-static void remember(struct member_judge *j, uint64_t from, uint64_t number)
+static void remember_request(struct member_judge *j, uint64_t from, uint64_t number)
 {
-	struct member_asked *a = asked(j, from, number);
+	struct member_asked *a = find_begun_request(j, from, number);
 	if (!a)
 		a = &j->asked[j->asked_next++ % MEMBER_ASKED_MAX];
 	*a = (struct member_asked){from, number, j->now_ns};
 }
 
-static const struct raft_progress *progress_of(const struct member_judge *j, uint64_t id)
+static const struct raft_progress *judge_progress_of(const struct member_judge *j, uint64_t id)
 {
 	for (uint32_t i = 0; i < j->status->members_count; i++)
 		if (j->status->members[i].id == id)
@@ -96,26 +97,26 @@ static const struct raft_progress *progress_of(const struct member_judge *j, uin
 
 /* Proposes the configuration `next`. Returns -EINPROGRESS on success and for temporary errors,
  * so that the sender repeats the request. */
-static int change(struct member_judge *j, const struct members *next, const struct member *who,
-		  char *why)
+static int propose_change(struct member_judge *j, const struct members *next,
+			  const struct member *who, char *why)
 {
 	struct writer context = {0};
 	struct raft_members raft = members_raft(next, &context);
 	int rc = raft_change(j->raft, &raft);
 	writer_free(&context);
-	const struct raft_progress *p = who ? progress_of(j, who->id) : NULL;
+	const struct raft_progress *p = who ? judge_progress_of(j, who->id) : NULL;
 	if (rc == 0 || rc == -EBUSY || rc == -EAGAIN || rc == -ENOBUFS)
 		return -EINPROGRESS;
 	if (rc == -ESTALE)
-		return refuse(why, rc,
-			      "%s has not caught up: it %s, and holds the log up to %" PRIu64
-			      " of %" PRIu64,
-			      who->who.name, p && p->recent ? "answers" : "does not answer",
-			      p ? p->match : 0, j->status->log_last);
-	return refuse(why, rc, "%s", strerror(-rc));
+		return refuse_change(why, rc,
+				     "%s has not caught up: it %s, and holds the log up to %" PRIu64
+				     " of %" PRIu64,
+				     who->who.name, p && p->recent ? "answers" : "does not answer",
+				     p ? p->match : 0, j->status->log_last);
+	return refuse_change(why, rc, "%s", strerror(-rc));
 }
 
-static int add(struct member_judge *j, const struct member_request *q, char *why)
+static int execute_add(struct member_judge *j, const struct member_request *q, char *why)
 {
 	struct members next;
 	for (uint32_t i = 0; i < j->now->count; i++) {
@@ -125,72 +126,76 @@ static int add(struct member_judge *j, const struct member_request *q, char *why
 		if (one->added == q->id)
 			return j->committed ? 0 : -EINPROGRESS;
 		if (strcmp(one->who.name, q->who.name) == 0)
-			return refuse(why, -EEXIST, "%s is a member already, at %s", one->who.name,
-				      one->who.address);
+			return refuse_change(why, -EEXIST, "%s is a member already, at %s",
+					     one->who.name, one->who.address);
 		if (strcmp(one->who.address, q->who.address) == 0)
-			return refuse(why, -EEXIST, "%s is the address of %s", q->who.address,
-				      one->who.name);
+			return refuse_change(why, -EEXIST, "%s is the address of %s",
+					     q->who.address, one->who.name);
 		if (one->id == j->status->id && one->who.address[0] == '\0')
-			return refuse(why, -EINVAL,
-				      "%s listens on no network: start it with listen=HOST:PORT",
-				      one->who.name);
+			return refuse_change(
+				why, -EINVAL,
+				"%s listens on no network: start it with listen=HOST:PORT",
+				one->who.name);
 	}
 	int rc = members_add(j->now, q->id, &q->who, q->votes, &next);
 	if (rc == -ENOSPC)
-		return refuse(why, rc, "there are %d members already, and no room for another",
-			      STORE_MEMBERS_MAX);
+		return refuse_change(why, rc,
+				     "there are %d members already, and no room for another",
+				     STORE_MEMBERS_MAX);
 	if (rc == 0)
 		rc = j->look(j->look_ctx, q, why);
 	else
 		rc = -EINPROGRESS;
-	return rc < 0 ? rc : change(j, &next, NULL, why);
+	return rc < 0 ? rc : propose_change(j, &next, NULL, why);
 }
 
-static int promote(struct member_judge *j, bool seen, const struct member *who, char *why)
+static int execute_promote(struct member_judge *j, bool seen, const struct member *who, char *why)
 {
 	struct members next;
 	if (members_is_voter(j->now, who->id) && !seen)
-		return refuse(why, -EEXIST, "%s votes already", who->who.name);
+		return refuse_change(why, -EEXIST, "%s votes already", who->who.name);
 	if (members_is_voter(j->now, who->id))
 		return j->committed ? 0 : -EINPROGRESS;
 	return members_promote(j->now, who->id, &next) < 0 ? -EINPROGRESS
-							   : change(j, &next, who, why);
+							   : propose_change(j, &next, who, why);
 }
 
-static int remove_it(struct member_judge *j, const struct member *who, char *why)
+static int execute_remove(struct member_judge *j, const struct member *who, char *why)
 {
 	struct members next;
 	int rc = members_remove(j->now, who->id, &next);
 	if (rc == -EINVAL)
-		return refuse(why, rc, "%s is the last voter", who->who.name);
+		return refuse_change(why, rc, "%s is the last voter", who->who.name);
 	if (rc < 0)
 		return -EINPROGRESS;
 	if (members_is_voter(j->now, who->id) && !members_stand_without(j->now, who->id, j->status))
-		return refuse(why, -EPERM,
-			      "without %s the voters that answer now would be no majority: nothing "
-			      "could be written any more",
-			      who->who.name);
+		return refuse_change(
+			why, -EPERM,
+			"without %s the voters that answer now would be no majority: nothing "
+			"could be written any more",
+			who->who.name);
 	/* A leader transfers leadership before its own removal, which avoids an outage. The
 	 * sender then repeats the request to the new leader. */
 	if (who->id == j->status->id) {
 		rc = raft_transfer(j->raft, 0);
 		return rc == 0 || rc == -EAGAIN
 			       ? -EINPROGRESS
-			       : refuse(why, rc, "there is nobody to hand leadership to");
+			       : refuse_change(why, rc, "there is nobody to hand leadership to");
 	}
-	return change(j, &next, who, why);
+	return propose_change(j, &next, who, why);
 }
 
-static int move_leader(struct member_judge *j, const struct member_asked *seen,
-		       const struct member *who, char *why)
+static int execute_move_leader(struct member_judge *j, const struct member_asked *seen,
+			       const struct member *who, char *why)
 {
-	const struct raft_progress *p = progress_of(j, who->id);
+	const struct raft_progress *p = judge_progress_of(j, who->id);
 	if (who->id == j->status->id)
 		return 0;
 	if (!members_is_voter(j->now, who->id))
-		return refuse(why, -EINVAL, "%s is a learner: it cannot lead", who->who.name);
+		return refuse_change(why, -EINVAL, "%s is a learner: it cannot lead",
+				     who->who.name);
 	if (!p || !p->recent)
-		return refuse(why, -EHOSTUNREACH, "%s does not answer", who->who.name);
+		return refuse_change(why, -EHOSTUNREACH, "%s does not answer", who->who.name);
 	if (!seen || j->now_ns >= seen->at_ns + j->again_ns)
 		raft_transfer(j->raft, who->id);
 	return -EINPROGRESS;
@@ -199,24 +204,24 @@ static int move_leader(struct member_judge *j, const struct member_asked *seen,
 int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
 			 const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {
-	const struct member_asked *seen = asked(j, from, number);
+	const struct member_asked *seen = find_begun_request(j, from, number);
 	const struct member *who = q->type == MEMBER_ADD ? NULL : members_called(j->now, q->target);
 	int rc;
 	begun |= seen != NULL;
 	why[0] = '\0';
 	if (q->type == MEMBER_ADD)
-		rc = add(j, q, why);
+		rc = execute_add(j, q, why);
 	else if (!who && begun && q->type == MEMBER_REMOVE)
 		rc = j->committed ? 0 : -EINPROGRESS;
 	else if (!who)
-		rc = refuse(why, -ENOENT, "%s: no such member", q->target);
+		rc = refuse_change(why, -ENOENT, "%s: no such member", q->target);
 	else if (q->type == MEMBER_PROMOTE)
-		rc = promote(j, begun, who, why);
+		rc = execute_promote(j, begun, who, why);
 	else if (q->type == MEMBER_REMOVE)
-		rc = remove_it(j, who, why);
+		rc = execute_remove(j, who, why);
 	else
-		rc = move_leader(j, seen, who, why);
+		rc = execute_move_leader(j, seen, who, why);
 	if (rc == -EINPROGRESS && (!seen || j->now_ns >= seen->at_ns + j->again_ns))
-		remember(j, from, number);
+		remember_request(j, from, number);
 	return rc;
 }

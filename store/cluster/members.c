@@ -23,7 +23,7 @@
 
 #define FORMAT 1u
 
-static int by_name(const void *a, const void *b)
+static int compare_member_names(const void *a, const void *b)
 {
 	const struct member *x = a, *y = b;
 	return strcmp(x->who.name, y->who.name);
@@ -37,7 +37,7 @@ void members_first(const struct store_member *list, uint32_t count, struct membe
 		out->table[i] = (struct member){
 			.id = id, .added = id, .flags = MEMBER_VOTES, .who = list[i]};
 	}
-	qsort(out->table, count, sizeof(out->table[0]), by_name);
+	qsort(out->table, count, sizeof(out->table[0]), compare_member_names);
 	for (uint32_t i = 0; i < count; i++)
 		out->raft.voters[out->raft.voters_count++] = out->table[i].id;
 }
@@ -50,7 +50,7 @@ static const struct member *entry_of(const struct members *m, uint64_t id)
 	return NULL;
 }
 
-static bool take_entry(struct reader *r, struct members *m)
+static bool decode_member_entry(struct reader *r, struct members *m)
 {
 	struct member one = {.id = reader_u64(r)};
 	one.added = reader_u64(r);
@@ -91,7 +91,7 @@ int members_decode(const struct raft_members *raft, struct members *out)
 	if (count > STORE_MEMBERS_MAX)
 		return -EBADMSG;
 	for (uint32_t i = 0; i < count; i++)
-		if (!take_entry(&r, &m))
+		if (!decode_member_entry(&r, &m))
 			return -EBADMSG;
 	if (!reader_done(&r) || !all_listed(&m, m.raft.voters, m.raft.voters_count) ||
 	    !all_listed(&m, m.raft.outgoing, m.raft.outgoing_count) ||
@@ -173,7 +173,7 @@ static void list_drop(uint64_t *ids, uint32_t *count, uint64_t id)
 	*count = kept;
 }
 
-static int begin(const struct members *now, struct members *next)
+static int begin_next_version(const struct members *now, struct members *next)
 {
 	if (now->raft.outgoing_count > 0)
 		return -EBUSY;
@@ -192,7 +192,7 @@ static void entry_drop(struct members *m, uint64_t id)
 }
 
 /* Drops the table entries whose ids are no longer in the Raft configuration. */
-static void sweep(struct members *m)
+static void drop_stale_entries(struct members *m)
 {
 	for (uint32_t i = m->count; i-- > 0;)
 		if (!raft_members_has(&m->raft, m->table[i].id))
@@ -211,10 +211,10 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		struct members *next)
 {
 	struct members m;
-	int rc = begin(now, &m);
+	int rc = begin_next_version(now, &m);
 	if (rc < 0)
 		return rc;
-	sweep(&m);
+	drop_stale_entries(&m);
 	if (entry_of(&m, id) || members_named(&m, who->name) || address_taken(&m, who->address))
 		return -EEXIST;
 	if (m.count == STORE_MEMBERS_MAX)
@@ -229,7 +229,7 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 int members_promote(const struct members *now, uint64_t id, struct members *next)
 {
 	struct members m;
-	int rc = begin(now, &m);
+	int rc = begin_next_version(now, &m);
 	if (rc < 0)
 		return rc;
 	if (!members_find(&m, id))
@@ -241,7 +241,7 @@ int members_promote(const struct members *now, uint64_t id, struct members *next
 	for (uint32_t i = 0; i < m.count; i++)
 		if (m.table[i].id == id)
 			m.table[i].flags |= MEMBER_VOTES;
-	sweep(&m);
+	drop_stale_entries(&m);
 	*next = m;
 	return 0;
 }
@@ -249,7 +249,7 @@ int members_promote(const struct members *now, uint64_t id, struct members *next
 int members_remove(const struct members *now, uint64_t id, struct members *next)
 {
 	struct members m;
-	int rc = begin(now, &m);
+	int rc = begin_next_version(now, &m);
 	if (rc < 0)
 		return rc;
 	if (!members_find(&m, id))
@@ -258,7 +258,7 @@ int members_remove(const struct members *now, uint64_t id, struct members *next)
 	list_drop(m.raft.learners, &m.raft.learners_count, id);
 	if (m.raft.voters_count == 0)
 		return -EINVAL;
-	sweep(&m);
+	drop_stale_entries(&m);
 	*next = m;
 	return 0;
 }
@@ -289,10 +289,10 @@ int members_locate(const struct members *now, uint64_t id, const char *address,
 		   struct members *next)
 {
 	struct members m;
-	int rc = begin(now, &m);
+	int rc = begin_next_version(now, &m);
 	if (rc < 0)
 		return rc;
-	sweep(&m);
+	drop_stale_entries(&m);
 	for (uint32_t i = 0; i < m.count; i++) {
 		if (m.table[i].id != id)
 			continue;
@@ -342,5 +342,5 @@ bool members_due(const struct members *m, const struct raft_status *status, stru
 
 void members_sort(struct members *m)
 {
-	qsort(m->table, m->count, sizeof(m->table[0]), by_name);
+	qsort(m->table, m->count, sizeof(m->table[0]), compare_member_names);
 }

@@ -22,13 +22,13 @@
 #include <string.h>
 
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
-				  const struct membership_ports *ports)
+				  const struct membership_ports *callbacks)
 {
 	struct membership *m = calloc(1, sizeof(*m));
 	if (!m)
 		abort();
 	m->identity = identity;
-	m->ports = *ports;
+	m->callbacks = *callbacks;
 	m->election_ns = election_ms * MS;
 	m->salt = salt;
 	m->number = salt;
@@ -129,7 +129,7 @@ void membership_frame(struct membership *m, const struct peer_frame *f)
 	}
 }
 
-static void lead(struct membership *m, const struct raft_status *status)
+static void tick_leader(struct membership *m, const struct raft_status *status)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct members next;
@@ -141,13 +141,13 @@ static void lead(struct membership *m, const struct raft_status *status)
 		membership_propose(m, &next);
 	if (m->now_ns >= m->gossip_ns) {
 		membership_gossip(m);
-		membership_seek_guests(m, status);
+		membership_probe_silent(m, status);
 	}
 }
 
 /* Runs when this node has had no leader for a while. It checks whether the node is still a
  * member, and gossips the configuration so that all voters know each other. */
-static void look_around(struct membership *m)
+static void tick_leaderless(struct membership *m)
 {
 	if (m->now_ns >= m->ask_ns) {
 		membership_ask_all(m);
@@ -165,15 +165,15 @@ static void tick_member(struct membership *m)
 		m->leader_ns = m->now_ns;
 		/* A leader is in contact, so this node counts as a member again, unless a
 		 * configuration says otherwise. */
-		m->removed &=
-			!members_find(&m->now, m->identity->id) || m->book.version > m->now.version;
+		m->removed &= !members_find(&m->now, m->identity->id) ||
+			      m->gossiped.version > m->now.version;
 	}
 	if (status.role != RAFT_LEADER)
 		m->stray.name[0] = '\0';
 	if (status.role == RAFT_LEADER)
-		lead(m, &status);
+		tick_leader(m, &status);
 	else if (m->now_ns - m->leader_ns >= 2 * m->election_ns)
-		look_around(m);
+		tick_leaderless(m);
 	membership_run_requests(m, &status);
 }
 
@@ -223,7 +223,7 @@ bool membership_is_replaced(const struct membership *m)
 	if (!m->removed)
 		return false;
 	const struct member *self = members_find(&m->now, m->identity->id);
-	const struct member *heir = members_named(&m->book, m->identity->name);
-	return self && heir && heir->id != self->id && heir->added == self->added &&
-	       strcmp(heir->who.address, self->who.address) == 0;
+	const struct member *successor = members_named(&m->gossiped, m->identity->name);
+	return self && successor && successor->id != self->id && successor->added == self->added &&
+	       strcmp(successor->who.address, self->who.address) == 0;
 }

@@ -35,7 +35,7 @@ struct membership;
 /* Creates the state machine. From now on only this module and identity_use may access
  * `identity`. The caller frees `identity` after membership_free. `salt` must be random. */
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
-				  const struct membership_ports *ports);
+				  const struct membership_ports *callbacks);
 /* Frees the state machine, and fails pending admin requests with -ESHUTDOWN. */
 void membership_free(struct membership *m);
 

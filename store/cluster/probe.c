@@ -13,20 +13,20 @@
 #define CLAIM_NS (3 * GOSSIP_NS)
 #define KEEP_CURRENT "keep the one whose files are current (compare revision in @status)"
 
-static struct guest *guest_of(struct membership *m, uint64_t id)
+static struct probe *probe_of(struct membership *m, uint64_t id)
 {
-	struct guest *oldest = &m->guests[0];
-	for (uint32_t i = 0; i < GUESTS_MAX; i++) {
-		if (m->guests[i].id == id)
-			return &m->guests[i];
-		if (m->guests[i].began_ns < oldest->began_ns)
-			oldest = &m->guests[i];
+	struct probe *oldest = &m->probes[0];
+	for (uint32_t i = 0; i < PROBES_MAX; i++) {
+		if (m->probes[i].id == id)
+			return &m->probes[i];
+		if (m->probes[i].began_ns < oldest->began_ns)
+			oldest = &m->probes[i];
 	}
-	*oldest = (struct guest){.id = id, .began_ns = m->now_ns};
+	*oldest = (struct probe){.id = id, .began_ns = m->now_ns};
 	return oldest;
 }
 
-static void ask(struct membership *m, struct guest *g, const char *address, bool added)
+static void send_probe(struct membership *m, struct probe *g, const char *address, bool added)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
 	struct join_ask a = {.incarnation = g->id,
@@ -38,14 +38,14 @@ static void ask(struct membership *m, struct guest *g, const char *address, bool
 	a.who = self->who;
 	writer_clear(&m->payload);
 	join_ask_encode(&a, &m->payload);
-	g->reached |= m->ports.send_to(m->ports.ctx, address, g->id,
-				       (struct span){m->payload.data, m->payload.size}) == 0;
+	g->reached |= m->callbacks.send_to(m->callbacks.ctx, address, g->id,
+					   (struct span){m->payload.data, m->payload.size}) == 0;
 }
 
-int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
+int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES])
 {
 	struct membership *m = ctx;
-	struct guest *g = guest_of(m, q->id);
+	struct probe *g = probe_of(m, q->id);
 	int64_t waited_ns = m->now_ns - g->began_ns;
 	if (g->answered && g->cluster_id == 0)
 		return 0;
@@ -68,14 +68,14 @@ int membership_look_at(void *ctx, const struct member_request *q, char why[MEMBE
 	/* No node listens at the address. A member may be added before it is started. */
 	if (!g->reached && waited_ns >= NOBODY_NS)
 		return 0;
-	ask(m, g, q->who.address, false);
+	send_probe(m, g, q->who.address, false);
 	return -EINPROGRESS;
 }
 
-bool membership_note_guest(struct membership *m, const struct join_answer *a)
+bool membership_note_probe(struct membership *m, const struct join_answer *a)
 {
-	for (uint32_t i = 0; i < GUESTS_MAX; i++) {
-		struct guest *g = &m->guests[i];
+	for (uint32_t i = 0; i < PROBES_MAX; i++) {
+		struct probe *g = &m->probes[i];
 		if (g->id != a->asked)
 			continue;
 		g->answered = true;
@@ -85,7 +85,7 @@ bool membership_note_guest(struct membership *m, const struct join_answer *a)
 	return false;
 }
 
-void membership_seek_guests(struct membership *m, const struct raft_status *status)
+void membership_probe_silent(struct membership *m, const struct raft_status *status)
 {
 	m->stray.name[0] = '\0';
 	for (uint32_t i = 0; i < status->members_count; i++) {
@@ -93,8 +93,8 @@ void membership_seek_guests(struct membership *m, const struct raft_status *stat
 		const struct member *one = members_find(&m->now, p->id);
 		if (!one || p->id == m->identity->id || p->recent || p->match > 0)
 			continue;
-		struct guest *g = guest_of(m, p->id);
-		ask(m, g, one->who.address, true);
+		struct probe *g = probe_of(m, p->id);
+		send_probe(m, g, one->who.address, true);
 		if (g->answered && g->cluster_id != 0 && g->cluster_id != m->identity->cluster_id)
 			m->stray = one->who;
 	}
@@ -115,7 +115,7 @@ bool membership_is_torn(const struct membership *m)
 
 /* Both nodes print the same advice, because either cluster may have the only current files, as
  * after `tallyctl recover`. */
-void membership_guest_health(const struct membership *m, char *out, size_t size)
+void membership_probe_health(const struct membership *m, char *out, size_t size)
 {
 	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;
 	if (membership_is_torn(m))

@@ -33,7 +33,7 @@ struct survivor {
 	size_t why_size;
 };
 
-static int survivor_refuse(const struct survivor *s, int error, const char *part)
+static int survivor_error(const struct survivor *s, int error, const char *part)
 {
 	snprintf(s->why, s->why_size, "%s/%s: %s", s->data, part, strerror(-error));
 	return error;
@@ -88,7 +88,7 @@ static int survivor_open(struct survivor *s)
 {
 	int rc = folders_settle(s->data);
 	if (rc < 0)
-		return survivor_refuse(s, rc, FOLDER_STORE);
+		return survivor_error(s, rc, FOLDER_STORE);
 	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
 		rc = survivor_open_store(s, s->me.former_cluster_id);
 		if (rc == 0)
@@ -97,14 +97,14 @@ static int survivor_open(struct survivor *s)
 			rc = recover_log(s->log, s->store, s->data, s->why, s->why_size);
 	}
 	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
-		survivor_refuse(s, rc, FOLDER_STORE);
+		survivor_error(s, rc, FOLDER_STORE);
 	return rc;
 }
 
-static int survivor_keep(struct survivor *s)
+static int survivor_persist(struct survivor *s)
 {
 	int rc = identity_keep(&s->me, s->data);
-	return rc < 0 ? survivor_refuse(s, rc, "node") : 0;
+	return rc < 0 ? survivor_error(s, rc, "node") : 0;
 }
 
 static int survivor_apply(void *ctx, const struct raft_entry *e)
@@ -121,13 +121,13 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 	return outcome.stopped ? -EIO : 0;
 }
 
-static int survivor_take_log(struct survivor *s)
+static int survivor_apply_log(struct survivor *s)
 {
 	uint64_t next = mvcc_applied(s->store) + 1;
 	if (!s->log || next > wal_last(s->log))
 		return 0;
 	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
-	return rc < 0 ? survivor_refuse(s, rc, FOLDER_LOG) : 0;
+	return rc < 0 ? survivor_error(s, rc, FOLDER_LOG) : 0;
 }
 
 /* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
@@ -150,7 +150,7 @@ static int survivor_found(struct survivor *s)
 	int rc = applied ? mvcc_flush(s->store) : -EIO;
 	writer_free(&context);
 	writer_free(&bytes);
-	return rc < 0 ? survivor_refuse(s, rc, FOLDER_STORE) : 0;
+	return rc < 0 ? survivor_error(s, rc, FOLDER_STORE) : 0;
 }
 
 static int survivor_begin_log(struct survivor *s)
@@ -162,7 +162,7 @@ static int survivor_begin_log(struct survivor *s)
 	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
 	if (rc == 0 &&
 	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
-		survivor_refuse(s, rc, FOLDER_LOG);
+		survivor_error(s, rc, FOLDER_LOG);
 	return rc;
 }
 
@@ -172,15 +172,15 @@ static int survivor_run(struct survivor *s)
 	if (rc == 0)
 		rc = survivor_open(s);
 	if (rc == 0)
-		rc = survivor_keep(s);
+		rc = survivor_persist(s);
 	if (rc == 0)
-		rc = survivor_take_log(s);
+		rc = survivor_apply_log(s);
 	if (rc == 0)
 		rc = survivor_found(s);
 	if (rc == 0)
 		rc = survivor_begin_log(s);
 	s->me.former_id = 0;
-	return rc < 0 ? rc : survivor_keep(s);
+	return rc < 0 ? rc : survivor_persist(s);
 }
 
 int store_recover(const char *data, struct restored *out, char *why, size_t why_size)

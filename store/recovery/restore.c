@@ -28,13 +28,13 @@ struct restoring {
 	void (*progress)(uint64_t done_bytes, uint64_t total_bytes);
 };
 
-static int refuse(const struct restoring *r, int error, const char *path, const char *what)
+static int restore_error(const struct restoring *r, int error, const char *path, const char *what)
 {
 	snprintf(r->why, r->why_size, "%s: %s", path, what);
 	return error;
 }
 
-static bool begins(struct span name, const char *prefix)
+static bool meta_has_prefix(struct span name, const char *prefix)
 {
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
@@ -42,10 +42,11 @@ static bool begins(struct span name, const char *prefix)
 /* Selects the metadata to restore. Dedup windows are dropped, because a new node may reuse an
  * old name and count its operations from 1. Locks, reservations and held saves belong to
  * processes of the old cluster. */
-static bool keep_meta(struct span name)
+static bool restores_meta(struct span name)
 {
-	return !begins(name, "session/") && !begins(name, "reserve/") && !begins(name, "lock/") &&
-	       !begins(name, "members") && !begins(name, "hold/");
+	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&
+	       !meta_has_prefix(name, "lock/") && !meta_has_prefix(name, "members") &&
+	       !meta_has_prefix(name, "hold/");
 }
 
 /* Removes the temporary directory of a failed or interrupted restore. */
@@ -62,7 +63,7 @@ static int remove_part(const struct restoring *r)
 }
 
 /* Returns true if the path is missing or an empty directory, so that rename(2) can replace it. */
-static bool vacant(const char *path)
+static bool path_is_vacant(const char *path)
 {
 	struct stat st;
 	if (lstat(path, &st) < 0)
@@ -78,26 +79,27 @@ static bool vacant(const char *path)
 	return !e;
 }
 
-static int begin(struct restoring *r, const char *data)
+static int create_temporary_dir(struct restoring *r, const char *data)
 {
 	size_t size = strlen(data);
 	while (size > 1 && data[size - 1] == '/')
 		size--;
-	if (!vacant(data))
-		return refuse(r, -EEXIST, data,
-			      "exists already, and is no empty directory: give the name of a new "
-			      "data directory");
+	if (!path_is_vacant(data))
+		return restore_error(
+			r, -EEXIST, data,
+			"exists already, and is no empty directory: give the name of a new "
+			"data directory");
 	if ((size_t)snprintf(r->part, sizeof(r->part), "%.*s" PART, (int)size, data) >=
 	    sizeof(r->part))
-		return refuse(r, -ENAMETOOLONG, data, "the path is too long");
+		return restore_error(r, -ENAMETOOLONG, data, "the path is too long");
 	snprintf(r->store, sizeof(r->store), "%s/store", r->part);
 	int rc = remove_part(r);
 	if (rc == 0 && mkdir(r->part, 0700) < 0)
 		rc = -errno;
-	return rc < 0 ? refuse(r, rc, r->part, strerror(-rc)) : 0;
+	return rc < 0 ? restore_error(r, rc, r->part, strerror(-rc)) : 0;
 }
 
-static int take_chunks(struct restoring *r)
+static int load_file_chunks(struct restoring *r)
 {
 	struct span chunk;
 	int rc;
@@ -107,12 +109,12 @@ static int take_chunks(struct restoring *r)
 		dump_count_add(r->count, chunk);
 		rc = mvcc_load_chunk(r->load, chunk);
 		if (rc < 0)
-			return refuse(r, rc, r->store, strerror(-rc));
+			return restore_error(r, rc, r->store, strerror(-rc));
 	}
 	if (rc < 0)
 		return rc;
 	rc = mvcc_load_finish(r->load, snapshot_file_progress(r->file)->sum);
-	return rc < 0 ? refuse(r, rc, r->store, strerror(-rc)) : 0;
+	return rc < 0 ? restore_error(r, rc, r->store, strerror(-rc)) : 0;
 }
 
 static int fill_store(struct restoring *r, const char *file, struct restored *out)
@@ -121,12 +123,12 @@ static int fill_store(struct restoring *r, const char *file, struct restored *ou
 	if (rc < 0)
 		return rc;
 	struct mvcc_load_config config = {
-		.dir = r->store, .cluster_id = out->cluster_id, .keep = keep_meta};
+		.dir = r->store, .cluster_id = out->cluster_id, .keep = restores_meta};
 	r->count = dump_count_new();
 	rc = mvcc_load_open(&config, (struct span){"restore", 7},
 			    snapshot_file_manifest_bytes(r->file), &r->load, r->why, r->why_size);
 	if (rc == 0)
-		rc = take_chunks(r);
+		rc = load_file_chunks(r);
 	out->revision = snapshot_file_manifest(r->file)->revision;
 	out->keys = dump_count_keys(r->count);
 	mvcc_load_close(r->load);
@@ -135,14 +137,14 @@ static int fill_store(struct restoring *r, const char *file, struct restored *ou
 	return rc;
 }
 
-static int publish(struct restoring *r, const char *data)
+static int rename_into_place(struct restoring *r, const char *data)
 {
 	int rc = dir_sync_entries(r->part);
 	if (rc == 0 && rename(r->part, data) < 0)
 		rc = -errno;
 	if (rc == 0)
 		rc = dir_sync_parent(data);
-	return rc < 0 ? refuse(r, rc, data, strerror(-rc)) : 0;
+	return rc < 0 ? restore_error(r, rc, data, strerror(-rc)) : 0;
 }
 
 int store_restore(const char *file, const char *data,
@@ -151,17 +153,17 @@ int store_restore(const char *file, const char *data,
 {
 	struct restoring r = {.why = why, .why_size = why_size, .progress = progress};
 	struct restored got = {.cluster_id = identity_draw()};
-	int rc = begin(&r, data);
+	int rc = create_temporary_dir(&r, data);
 	if (rc < 0)
 		return rc;
 	rc = fill_store(&r, file, &got);
 	if (rc == 0) {
 		rc = identity_write_unnamed(r.part, got.cluster_id);
 		if (rc < 0)
-			refuse(&r, rc, r.part, strerror(-rc));
+			restore_error(&r, rc, r.part, strerror(-rc));
 	}
 	if (rc == 0)
-		rc = publish(&r, data);
+		rc = rename_into_place(&r, data);
 	if (rc < 0) {
 		remove_part(&r);
 		return rc;

@@ -53,7 +53,7 @@ static int salvage_open_store(struct salvage *s)
 	return rc == 0 ? mvcc_open(&config, &s->store, s->why, s->why_size) : rc;
 }
 
-static int salvage_look(const struct salvage *s)
+static int salvage_check_data(const struct salvage *s)
 {
 	int rc = recover_look(s->store, s->data, s->why, s->why_size);
 	if (rc == -ENODATA)
@@ -140,7 +140,7 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, ch
 	if (rc == 0 && s.id != 0)
 		rc = salvage_open_store(&s);
 	if (rc == 0 && s.store)
-		rc = salvage_look(&s);
+		rc = salvage_check_data(&s);
 	if (rc == 0 && s.store)
 		rc = salvage_log(&s);
 	if (rc == 0 && s.store)

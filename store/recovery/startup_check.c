@@ -31,7 +31,7 @@ static int term_of(struct wal *w, uint64_t index, uint64_t *term)
 	return wal_read(w, index, index + 1, SIZE_MAX, note_term, term);
 }
 
-static int begin_anew(struct wal *w, uint64_t index, uint64_t term)
+static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 {
 	log_info("the store is a snapshot as of entry %llu: the log begins behind it",
 		 (unsigned long long)index);
@@ -80,15 +80,14 @@ int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size
 		 * later entries. Such a log must not be reset. */
 		bool beyond = wal_first(w) > applied + 1;
 		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
-			rc = begin_anew(w, index, term);
+			rc = reset_log_to_snapshot(w, index, term);
 		else
 			rc = -EBADMSG;
 	}
 	if (rc == -EBADMSG)
 		snprintf(why, why_size,
 			 "%s: the store has applied entry %llu of term %llu, but the log in wal/ "
-			 "holds %llu to %llu%s: one of them is not "
-			 "the "
+			 "holds %llu to %llu%s: one of them is not the "
 			 "latest; put the latest of both back",
 			 data, (unsigned long long)applied,
 			 (unsigned long long)mvcc_applied_term(m), (unsigned long long)wal_first(w),

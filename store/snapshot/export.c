@@ -52,7 +52,7 @@ void dumps_free(struct dumps *d)
 	free(d);
 }
 
-static struct slot *find(struct dumps *d, uint64_t id)
+static struct slot *find_export(struct dumps *d, uint64_t id)
 {
 	for (unsigned i = 0; i < DUMPS_MAX; i++)
 		if (d->slots[i].id == id)
@@ -68,7 +68,7 @@ int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *ma
 		return rc;
 	dumps_expire(d, now_ns);
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = find(d, 0);
+	struct slot *s = find_export(d, 0);
 	rc = s ? mvcc_dump_open(d->mvcc, &dump) : -EBUSY;
 	if (rc == 0) {
 		*s = (struct slot){
@@ -102,7 +102,7 @@ int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 {
 	int rc = -ENOENT;
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = id ? find(d, id) : NULL;
+	struct slot *s = id ? find_export(d, id) : NULL;
 	if (s) {
 		s->used_ns = now_ns;
 		rc = read_page(s, number, at, chunk);
@@ -115,7 +115,7 @@ int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 void dumps_end(struct dumps *d, uint64_t id)
 {
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = id ? find(d, id) : NULL;
+	struct slot *s = id ? find_export(d, id) : NULL;
 	if (s)
 		end_slot(s);
 	pthread_mutex_unlock(&d->mutex);

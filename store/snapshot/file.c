@@ -42,19 +42,20 @@ struct snapshot_file {
 	bool over;
 };
 
-static int refuse(char *why, size_t why_size, int error, const char *path, const char *what)
+static int snapshot_error(char *why, size_t why_size, int error, const char *path, const char *what)
 {
 	snprintf(why, why_size, "%s: %s", path, what);
 	return error;
 }
 
-static int failed(char *why, size_t why_size, const char *path)
+static int snapshot_io_error(char *why, size_t why_size, const char *path)
 {
 	int error = errno ? -errno : -EIO;
-	return refuse(why, why_size, error, path, strerror(-error));
+	return snapshot_error(why, why_size, error, path, strerror(-error));
 }
 
-static int damaged(const struct snapshot_file *f, char *why, size_t why_size, const char *what)
+static int snapshot_damaged(const struct snapshot_file *f, char *why, size_t why_size,
+			    const char *what)
 {
 	snprintf(why, why_size, "%s is damaged: %s", f->path, what);
 	return -EBADMSG;
@@ -81,7 +82,7 @@ void snapshot_file_close(struct snapshot_file *f)
 	free(f);
 }
 
-static bool put(struct snapshot_file *f, const void *data, size_t size)
+static bool write_exactly(struct snapshot_file *f, const void *data, size_t size)
 {
 	errno = 0;
 	return fwrite(data, 1, size, f->stream) == size;
@@ -95,7 +96,7 @@ static bool put_head(struct snapshot_file *f)
 	writer_u32(&w, (uint32_t)f->manifest_bytes.size);
 	writer_raw(&w, f->manifest_bytes.data, f->manifest_bytes.size);
 	writer_u32(&w, crc32c(0, w.data, w.size));
-	bool done = put(f, w.data, w.size);
+	bool done = write_exactly(f, w.data, w.size);
 	writer_free(&w);
 	return done;
 }
@@ -105,9 +106,11 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 {
 	struct dump_manifest m;
 	if (strlen(path) >= PATH_MAX)
-		return refuse(why, why_size, -ENAMETOOLONG, "the file", "its name is too long");
+		return snapshot_error(why, why_size, -ENAMETOOLONG, "the file",
+				      "its name is too long");
 	if (dump_manifest_decode(manifest, &m))
-		return refuse(why, why_size, -EBADMSG, path, "what was received is no snapshot");
+		return snapshot_error(why, why_size, -EBADMSG, path,
+				      "what was received is no snapshot");
 	struct snapshot_file *f = file_new(path);
 	writer_raw(&f->manifest_bytes, manifest.data, manifest.size);
 	dump_manifest_decode((struct span){f->manifest_bytes.data, f->manifest_bytes.size},
@@ -115,7 +118,7 @@ int snapshot_file_create(const char *path, struct span manifest, struct snapshot
 	int fd = open(f->temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	f->stream = fd < 0 ? NULL : fdopen(fd, "w");
 	if (!f->stream || !put_head(f)) {
-		int rc = failed(why, why_size, f->temporary);
+		int rc = snapshot_io_error(why, why_size, f->temporary);
 		snapshot_file_abandon(f);
 		return rc;
 	}
@@ -127,12 +130,13 @@ int snapshot_file_add(struct snapshot_file *f, struct span chunk, char *why, siz
 {
 	struct writer w = {0};
 	if (chunk.size == 0 || dump_chunk_check(&f->manifest, chunk, &f->progress))
-		return refuse(why, why_size, -EBADMSG, f->path, "what was received is damaged");
+		return snapshot_error(why, why_size, -EBADMSG, f->path,
+				      "what was received is damaged");
 	writer_u32(&w, (uint32_t)chunk.size);
 	writer_u32(&w, crc32c(0, chunk.data, chunk.size));
-	bool done = put(f, w.data, w.size) && put(f, chunk.data, chunk.size);
+	bool done = write_exactly(f, w.data, w.size) && write_exactly(f, chunk.data, chunk.size);
 	writer_free(&w);
-	return done ? 0 : failed(why, why_size, f->temporary);
+	return done ? 0 : snapshot_io_error(why, why_size, f->temporary);
 }
 
 static bool put_end(struct snapshot_file *f)
@@ -143,7 +147,7 @@ static bool put_end(struct snapshot_file *f)
 	writer_u64(&w, f->progress.bytes);
 	writer_u64(&w, f->progress.chunks);
 	writer_u32(&w, crc32c(0, w.data, w.size));
-	bool done = put(f, w.data, w.size);
+	bool done = write_exactly(f, w.data, w.size);
 	writer_free(&w);
 	return done;
 }
@@ -152,11 +156,11 @@ int snapshot_file_finish(struct snapshot_file *f, char *why, size_t why_size)
 {
 	int rc = 0;
 	if (dump_end_check(&f->manifest, &f->progress, f->progress.sum))
-		rc = refuse(why, why_size, -EBADMSG, f->path,
-			    "what was received is not the whole snapshot");
+		rc = snapshot_error(why, why_size, -EBADMSG, f->path,
+				    "what was received is not the whole snapshot");
 	else if (!put_end(f) || fflush(f->stream) != 0 || fsync(fileno(f->stream)) != 0 ||
 		 rename(f->temporary, f->path) != 0 || dir_sync_parent(f->path) < 0)
-		rc = failed(why, why_size, f->path);
+		rc = snapshot_io_error(why, why_size, f->path);
 	if (rc < 0)
 		snapshot_file_abandon(f);
 	else
@@ -173,7 +177,7 @@ void snapshot_file_abandon(struct snapshot_file *f)
 }
 
 /* Reads exactly `size` bytes. Returns false at the end of the file, or after a read error. */
-static bool get(struct snapshot_file *f, void *out, size_t size)
+static bool read_exactly(struct snapshot_file *f, void *out, size_t size)
 {
 	return fread(out, 1, size, f->stream) == size;
 }
@@ -191,15 +195,17 @@ static bool head_is_ours(const uint8_t *bytes, size_t size)
 static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 {
 	uint8_t bytes[HEAD_BYTES + DUMP_MANIFEST_BYTES_MAX + 4];
-	if (!get(f, bytes, HEAD_BYTES))
-		return damaged(f, why, why_size, "too short for a snapshot");
+	if (!read_exactly(f, bytes, HEAD_BYTES))
+		return snapshot_damaged(f, why, why_size, "too short for a snapshot");
 	struct reader r = reader_over(bytes, HEAD_BYTES);
 	uint64_t magic = reader_u64(&r);
 	uint32_t format = reader_u32(&r);
 	uint32_t size = reader_u32(&r);
 	if (magic != MAGIC)
-		return refuse(why, why_size, -EBADMSG, f->path, "not a snapshot of tallyfs");
-	bool whole = size <= DUMP_MANIFEST_BYTES_MAX && get(f, bytes + HEAD_BYTES, size + 4);
+		return snapshot_error(why, why_size, -EBADMSG, f->path,
+				      "not a snapshot of tallyfs");
+	bool whole =
+		size <= DUMP_MANIFEST_BYTES_MAX && read_exactly(f, bytes + HEAD_BYTES, size + 4);
 	bool ours = whole && head_is_ours(bytes, HEAD_BYTES + size);
 	if (format != FORMAT && !ours) {
 		snprintf(why, why_size,
@@ -209,11 +215,11 @@ static int read_head(struct snapshot_file *f, char *why, size_t why_size)
 		return -EBADMSG;
 	}
 	if (!whole)
-		return damaged(f, why, why_size, "its head is not whole");
+		return snapshot_damaged(f, why, why_size, "its head is not whole");
 	writer_raw(&f->manifest_bytes, bytes + HEAD_BYTES, size);
 	if (format != FORMAT || !ours ||
 	    dump_manifest_decode((struct span){f->manifest_bytes.data, size}, &f->manifest))
-		return damaged(f, why, why_size, "its head fails its check");
+		return snapshot_damaged(f, why, why_size, "its head fails its check");
 	return 0;
 }
 
@@ -224,7 +230,7 @@ int snapshot_file_open(const char *path, struct snapshot_file **out, char *why, 
 	f->chunk = malloc(DUMP_CHUNK_BYTES_MAX);
 	if (!f->chunk)
 		abort();
-	int rc = f->stream ? read_head(f, why, why_size) : failed(why, why_size, path);
+	int rc = f->stream ? read_head(f, why, why_size) : snapshot_io_error(why, why_size, path);
 	if (rc < 0) {
 		snapshot_file_close(f);
 		return rc;
@@ -252,17 +258,17 @@ const struct load_progress *snapshot_file_progress(const struct snapshot_file *f
 static int read_end(struct snapshot_file *f, uint8_t bytes[END_BYTES], char *why, size_t why_size)
 {
 	const struct load_progress *p = &f->progress;
-	if (!get(f, bytes + 8, END_BYTES - 8))
-		return damaged(f, why, why_size, "it is cut off");
+	if (!read_exactly(f, bytes + 8, END_BYTES - 8))
+		return snapshot_damaged(f, why, why_size, "it is cut off");
 	struct reader r = reader_over(bytes + 4, END_BYTES - 4);
 	uint32_t sum = reader_u32(&r);
 	uint64_t size = reader_u64(&r);
 	uint64_t chunks = reader_u64(&r);
 	if (reader_u32(&r) != crc32c(0, bytes, END_BYTES - 4) || size != p->bytes ||
 	    chunks != p->chunks || dump_end_check(&f->manifest, p, sum))
-		return damaged(f, why, why_size, "the checksum of the whole is not right");
+		return snapshot_damaged(f, why, why_size, "the checksum of the whole is not right");
 	if (fgetc(f->stream) != EOF)
-		return damaged(f, why, why_size, "something follows its end");
+		return snapshot_damaged(f, why, why_size, "something follows its end");
 	f->over = true;
 	return 0;
 }
@@ -272,18 +278,18 @@ int snapshot_file_next(struct snapshot_file *f, struct span *chunk, char *why, s
 	uint8_t bytes[END_BYTES];
 	if (f->over)
 		return 0;
-	if (!get(f, bytes, 8))
-		return damaged(f, why, why_size, "it is cut off");
+	if (!read_exactly(f, bytes, 8))
+		return snapshot_damaged(f, why, why_size, "it is cut off");
 	struct reader r = reader_over(bytes, 8);
 	uint32_t size = reader_u32(&r);
 	uint32_t crc = reader_u32(&r);
 	if (size == 0)
 		return read_end(f, bytes, why, why_size);
-	if (size > DUMP_CHUNK_BYTES_MAX || !get(f, f->chunk, size))
-		return damaged(f, why, why_size, "a chunk is cut off");
+	if (size > DUMP_CHUNK_BYTES_MAX || !read_exactly(f, f->chunk, size))
+		return snapshot_damaged(f, why, why_size, "a chunk is cut off");
 	*chunk = (struct span){f->chunk, size};
 	if (crc32c(0, f->chunk, size) != crc ||
 	    dump_chunk_check(&f->manifest, *chunk, &f->progress))
-		return damaged(f, why, why_size, "a chunk fails its check");
+		return snapshot_damaged(f, why, why_size, "a chunk fails its check");
 	return 1;
 }

@@ -14,7 +14,7 @@ enum sink_state { IDLE, PULLING, HANDED_OVER };
 
 struct sink {
 	struct sink_config config;
-	struct sink_ports ports;
+	struct sink_ports callbacks;
 	char dir[FOLDER_PATH_BYTES];
 	enum sink_state state;
 	uint64_t from;
@@ -32,13 +32,13 @@ struct sink {
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
 
-struct sink *sink_new(const struct sink_config *config, const struct sink_ports *ports)
+struct sink *sink_new(const struct sink_config *config, const struct sink_ports *callbacks)
 {
 	struct sink *k = calloc(1, sizeof(*k));
 	if (!k)
 		abort();
 	k->config = *config;
-	k->ports = *ports;
+	k->callbacks = *callbacks;
 	folder_path(config->data, FOLDER_NEW, k->dir);
 	return k;
 }
@@ -52,42 +52,45 @@ void sink_free(struct sink *k)
 	free(k);
 }
 
-static void send(struct sink *k, uint64_t to, const struct transfer_frame *f)
+static void send_to_sender(struct sink *k, uint64_t to, const struct transfer_frame *f)
 {
 	writer_clear(&k->payload);
 	transfer_encode(&k->payload, f);
-	k->ports.send(k->ports.ctx, to, (struct span){k->payload.data, k->payload.size});
+	k->callbacks.send(k->callbacks.ctx, to, (struct span){k->payload.data, k->payload.size});
 }
 
 static void send_over(struct sink *k, uint64_t to, uint64_t id, uint8_t outcome)
 {
-	send(k, to, &(struct transfer_frame){.kind = TRANSFER_OVER, .id = id, .outcome = outcome});
+	send_to_sender(
+		k, to,
+		&(struct transfer_frame){.kind = TRANSFER_OVER, .id = id, .outcome = outcome});
 }
 
-static void say(struct sink *k, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void receiver_log(struct sink *k, const char *format, ...)
+	__attribute__((format(printf, 2, 3)));
 
-static void say(struct sink *k, const char *format, ...)
+static void receiver_log(struct sink *k, const char *format, ...)
 {
 	char line[700];
 	va_list args;
 	va_start(args, format);
 	vsnprintf(line, sizeof(line), format, args);
 	va_end(args);
-	k->ports.say(k->ports.ctx, line);
+	k->callbacks.say(k->callbacks.ctx, line);
 }
 
-static void pull(struct sink *k, bool again, int64_t now_ns)
+static void request_chunks(struct sink *k, bool again, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	k->until = p->chunks + SINK_AHEAD;
 	k->again_ns = now_ns + SINK_AGAIN_NS;
-	send(k, k->from,
-	     &(struct transfer_frame){.kind = TRANSFER_PULL,
-				      .id = k->id,
-				      .number = p->chunks,
-				      .until = k->until,
-				      .again = again,
-				      .at = p->at});
+	send_to_sender(k, k->from,
+		       &(struct transfer_frame){.kind = TRANSFER_PULL,
+						.id = k->id,
+						.number = p->chunks,
+						.until = k->until,
+						.again = again,
+						.at = p->at});
 }
 
 static void become_idle(struct sink *k)
@@ -99,18 +102,18 @@ static void become_idle(struct sink *k)
 }
 
 /* Ends the transfer with this outcome, and deletes the chunks received so far. */
-static void discard(struct sink *k, uint8_t outcome)
+static void discard_transfer(struct sink *k, uint8_t outcome)
 {
 	send_over(k, k->from, k->id, outcome);
 	become_idle(k);
 	mvcc_load_remove(k->dir);
 }
 
-static void fail(struct sink *k, int error)
+static void fail_transfer(struct sink *k, int error)
 {
 	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
-	say(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
-	discard(k, TRANSFER_FAILED);
+	receiver_log(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
+	discard_transfer(k, TRANSFER_FAILED);
 }
 
 /* Checks that apply can load its tables from the received store. A failure must show before the
@@ -140,24 +143,25 @@ static void hand_over(struct sink *k)
 			mvcc_close(store);
 	}
 	if (rc < 0) {
-		fail(k, rc);
+		fail_transfer(k, rc);
 		return;
 	}
 	k->state = HANDED_OVER;
-	k->ports.ready(k->ports.ctx, store, k->manifest.index, k->manifest.term);
+	k->callbacks.ready(k->callbacks.ctx, store, k->manifest.index, k->manifest.term);
 }
 
-static void complete(struct sink *k, uint32_t sum)
+static void complete_transfer(struct sink *k, uint32_t sum)
 {
 	int rc = mvcc_load_finish(k->load, sum);
 	if (rc < 0)
-		fail(k, rc);
+		fail_transfer(k, rc);
 	else
 		hand_over(k);
 }
 
 /* Starts loading an offered snapshot, or resumes an interrupted transfer of the same snapshot. */
-static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
+static void begin_transfer(struct sink *k, uint64_t from, const struct transfer_frame *f,
+			   int64_t now_ns)
 {
 	struct writer name = {0};
 	struct mvcc_load_config config = {.dir = k->dir,
@@ -175,22 +179,22 @@ static void begin(struct sink *k, uint64_t from, const struct transfer_frame *f,
 				k->why, sizeof(k->why));
 	writer_free(&name);
 	if (rc < 0) {
-		fail(k, rc);
+		fail_transfer(k, rc);
 		return;
 	}
 	k->state = PULLING;
 	k->resumed_bytes = mvcc_load_progress(k->load)->bytes;
-	say(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on",
-	    (unsigned long long)k->manifest.index, (unsigned long long)k->manifest.bytes,
-	    (unsigned long long)k->resumed_bytes);
+	receiver_log(k, "taking a snapshot as of entry %llu, about %llu bytes, from %llu on",
+		     (unsigned long long)k->manifest.index, (unsigned long long)k->manifest.bytes,
+		     (unsigned long long)k->resumed_bytes);
 	if (mvcc_load_is_complete(k->load))
-		complete(k, mvcc_load_progress(k->load)->sum);
+		complete_transfer(k, mvcc_load_progress(k->load)->sum);
 	else
-		pull(k, true, now_ns);
+		request_chunks(k, true, now_ns);
 }
 
-static void take_offer(struct sink *k, uint64_t from, const struct transfer_frame *f,
-		       int64_t now_ns)
+static void receive_offer(struct sink *k, uint64_t from, const struct transfer_frame *f,
+			  int64_t now_ns)
 {
 	struct dump_manifest m;
 	if (k->state != IDLE && from == k->from && f->id == k->id)
@@ -208,16 +212,16 @@ static void take_offer(struct sink *k, uint64_t from, const struct transfer_fram
 		send_over(k, from, f->id, TRANSFER_FAILED);
 		return;
 	}
-	if (m.index <= k->ports.applied(k->ports.ctx)) {
+	if (m.index <= k->callbacks.applied(k->callbacks.ctx)) {
 		send_over(k, from, f->id, TRANSFER_NEEDLESS);
 		return;
 	}
 	k->manifest = m;
 	k->manifest.state = (struct span){NULL, 0};
-	begin(k, from, f, now_ns);
+	begin_transfer(k, from, f, now_ns);
 }
 
-static void take_chunk(struct sink *k, const struct transfer_frame *f, int64_t now_ns)
+static void receive_chunk(struct sink *k, const struct transfer_frame *f, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	if (f->number != p->chunks) {
@@ -225,7 +229,7 @@ static void take_chunk(struct sink *k, const struct transfer_frame *f, int64_t n
 		 * lost chunk only once. */
 		if (f->number > p->chunks && !k->gap) {
 			k->gap = true;
-			pull(k, true, now_ns);
+			request_chunks(k, true, now_ns);
 		}
 		return;
 	}
@@ -234,20 +238,20 @@ static void take_chunk(struct sink *k, const struct transfer_frame *f, int64_t n
 	k->again_ns = now_ns + SINK_AGAIN_NS;
 	int rc = f->chunk.size > 0 ? mvcc_load_chunk(k->load, f->chunk) : f->last ? 0 : -EBADMSG;
 	if (rc < 0)
-		fail(k, rc);
+		fail_transfer(k, rc);
 	else if (f->last)
-		complete(k, f->sum);
+		complete_transfer(k, f->sum);
 	else if (k->until - p->chunks <= SINK_AHEAD / 2)
-		pull(k, false, now_ns);
+		request_chunks(k, false, now_ns);
 }
 
 void sink_frame(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
 {
 	bool mine = k->state == PULLING && from == k->from && f->id == k->id;
 	if (f->kind == TRANSFER_OFFER)
-		take_offer(k, from, f, now_ns);
+		receive_offer(k, from, f, now_ns);
 	else if (f->kind == TRANSFER_CHUNK && mine)
-		take_chunk(k, f, now_ns);
+		receive_chunk(k, f, now_ns);
 	else if (f->kind == TRANSFER_OVER && mine)
 		become_idle(k);
 }
@@ -269,10 +273,11 @@ void sink_run(struct sink *k, int64_t now_ns)
 	if (k->state != PULLING || now_ns < k->again_ns)
 		return;
 	if (++k->attempts < SINK_ATTEMPTS) {
-		pull(k, true, now_ns);
+		request_chunks(k, true, now_ns);
 		return;
 	}
-	say(k, "the member that sends a snapshot does not answer any more: what was taken is kept");
+	receiver_log(k, "the member that sends a snapshot does not answer any more: what was taken "
+			"is kept");
 	become_idle(k);
 }
 

@@ -13,6 +13,7 @@
 
 #include "store/snapshot/protocol.h"
 
+/* The receiver requests at most this many chunks beyond those that it has stored. */
 #define SINK_AHEAD 4u
 /* The receiver repeats its request after this time without a chunk. */
 #define SINK_AGAIN_NS INT64_C(1000000000)
@@ -52,7 +53,7 @@ struct sink_stats {
 
 struct sink;
 
-struct sink *sink_new(const struct sink_config *config, const struct sink_ports *ports);
+struct sink *sink_new(const struct sink_config *config, const struct sink_ports *callbacks);
 /* Frees the receiver, and leaves the received chunks on disk. `k` may be NULL. */
 void sink_free(struct sink *k);
 

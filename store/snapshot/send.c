@@ -6,9 +6,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#define SESSIONS_MAX 16
+#define TRANSFERS_MAX 16
 
-enum session_state {
+enum transfer_state {
 	FREE,
 	WAITING, /* The transfer waits for its turn, and at least until due_ns. */
 	OFFERED, /* The snapshot was offered, and the member has requested no chunk yet. */
@@ -17,8 +17,8 @@ enum session_state {
 	LINGERING
 };
 
-struct session {
-	enum session_state state;
+struct transfer {
+	enum transfer_state state;
 	uint64_t to;
 	uint64_t id;
 	/* The open snapshot. It exists only in the states OFFERED and SENDING. */
@@ -40,29 +40,29 @@ struct session {
 
 struct source {
 	struct mvcc *mvcc;
-	struct source_ports ports;
+	struct source_ports callbacks;
 	uint64_t last_id;
 	bool leads;
 	int64_t pace_ns; /* The rate limit allows no chunk before this time. */
 	/* The index of the transfer that is served first, for round-robin scheduling. */
 	size_t turn;
-	struct session sessions[SESSIONS_MAX];
+	struct transfer transfers[TRANSFERS_MAX];
 	struct writer payload; /* A reusable buffer for encoding frames. */
 	struct writer chunk;
 };
 
-struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *ports)
+struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *callbacks)
 {
 	struct source *s = calloc(1, sizeof(*s));
 	if (!s)
 		abort();
 	s->mvcc = m;
-	s->ports = *ports;
+	s->callbacks = *callbacks;
 	s->last_id = seed << 20;
 	return s;
 }
 
-static void close_dump(struct session *x)
+static void close_dump(struct transfer *x)
 {
 	mvcc_dump_close(x->dump);
 	x->dump = NULL;
@@ -72,105 +72,106 @@ void source_free(struct source *s)
 {
 	if (!s)
 		return;
-	for (size_t i = 0; i < SESSIONS_MAX; i++)
-		close_dump(&s->sessions[i]);
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		close_dump(&s->transfers[i]);
 	writer_free(&s->payload);
 	writer_free(&s->chunk);
 	free(s);
 }
 
-static bool is_open(const struct session *x)
+static bool transfer_is_open(const struct transfer *x)
 {
 	return x->state == OFFERED || x->state == SENDING;
 }
 
-static void end_session(struct session *x)
+static void end_transfer(struct transfer *x)
 {
 	close_dump(x);
-	*x = (struct session){.state = FREE};
+	*x = (struct transfer){.state = FREE};
 }
 
-static void send(struct source *s, uint64_t to, const struct transfer_frame *f)
+static void send_to_receiver(struct source *s, uint64_t to, const struct transfer_frame *f)
 {
 	writer_clear(&s->payload);
 	transfer_encode(&s->payload, f);
-	s->ports.send(s->ports.ctx, to, (struct span){s->payload.data, s->payload.size});
+	s->callbacks.send(s->callbacks.ctx, to, (struct span){s->payload.data, s->payload.size});
 }
 
-static struct session *session_of(struct source *s, uint64_t to)
+static struct transfer *transfer_of(struct source *s, uint64_t to)
 {
-	struct session *unused = NULL;
-	for (size_t i = 0; i < SESSIONS_MAX; i++) {
-		if (s->sessions[i].state != FREE && s->sessions[i].to == to)
-			return &s->sessions[i];
-		if (s->sessions[i].state == FREE && !unused)
-			unused = &s->sessions[i];
+	struct transfer *unused = NULL;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		if (s->transfers[i].state != FREE && s->transfers[i].to == to)
+			return &s->transfers[i];
+		if (s->transfers[i].state == FREE && !unused)
+			unused = &s->transfers[i];
 	}
 	return unused;
 }
 
 /* Returns the oldest LINGERING transfer, whose slot can be reused, or NULL. */
-static struct session *make_room(struct source *s)
+static struct transfer *oldest_lingering(struct source *s)
 {
-	struct session *oldest = NULL;
-	for (size_t i = 0; i < SESSIONS_MAX; i++)
-		if (s->sessions[i].state == LINGERING &&
-		    (!oldest || s->sessions[i].due_ns < oldest->due_ns))
-			oldest = &s->sessions[i];
+	struct transfer *oldest = NULL;
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		if (s->transfers[i].state == LINGERING &&
+		    (!oldest || s->transfers[i].due_ns < oldest->due_ns))
+			oldest = &s->transfers[i];
 	return oldest;
 }
 
 void source_want(struct source *s, uint64_t to)
 {
 	s->leads = true;
-	struct session *x = session_of(s, to);
+	struct transfer *x = transfer_of(s, to);
 	if (!x)
-		x = make_room(s);
-	if (!x || x->state == WAITING || is_open(x))
+		x = oldest_lingering(s);
+	if (!x || x->state == WAITING || transfer_is_open(x))
 		return;
-	*x = (struct session){.state = WAITING, .to = to};
+	*x = (struct transfer){.state = WAITING, .to = to};
 }
 
 void source_lead(struct source *s, bool leads)
 {
 	s->leads = leads;
-	for (size_t i = 0; !leads && i < SESSIONS_MAX; i++)
-		if (s->sessions[i].state == WAITING || s->sessions[i].state == OFFERED)
-			end_session(&s->sessions[i]);
+	for (size_t i = 0; !leads && i < TRANSFERS_MAX; i++)
+		if (s->transfers[i].state == WAITING || s->transfers[i].state == OFFERED)
+			end_transfer(&s->transfers[i]);
 }
 
-static void offer(struct source *s, struct session *x, int64_t now_ns)
+static void send_offer(struct source *s, struct transfer *x, int64_t now_ns)
 {
 	x->due_ns = now_ns + SOURCE_OFFER_NS;
-	send(s, x->to,
-	     &(struct transfer_frame){
-		     .kind = TRANSFER_OFFER, .id = x->id, .manifest = mvcc_dump_manifest(x->dump)});
+	send_to_receiver(s, x->to,
+			 &(struct transfer_frame){.kind = TRANSFER_OFFER,
+						  .id = x->id,
+						  .manifest = mvcc_dump_manifest(x->dump)});
 }
 
 /* Closes a transfer's snapshot, and queues the transfer again if this node is the leader. Only a
  * leader may open a new snapshot. A follower's snapshot could hold entries from terms that the
  * receiver does not know. The receiver would then wrongly acknowledge them to its outdated
  * leader. */
-static void put_off(struct source *s, struct session *x, int64_t until_ns)
+static void defer_transfer(struct source *s, struct transfer *x, int64_t until_ns)
 {
 	uint64_t to = x->to;
-	end_session(x);
+	end_transfer(x);
 	if (s->leads)
-		*x = (struct session){.state = WAITING, .to = to, .due_ns = until_ns};
+		*x = (struct transfer){.state = WAITING, .to = to, .due_ns = until_ns};
 	else
-		s->ports.over(s->ports.ctx, to);
+		s->callbacks.over(s->callbacks.ctx, to);
 }
 
-static void open_session(struct source *s, struct session *x, int64_t now_ns)
+static void open_transfer(struct source *s, struct transfer *x, int64_t now_ns)
 {
 	struct dump_manifest m;
 	int rc = mvcc_dump_open(s->mvcc, &x->dump);
 	if (rc == 0)
 		rc = dump_manifest_decode(mvcc_dump_manifest(x->dump), &m);
 	if (rc < 0) {
-		put_off(s, x, now_ns + SOURCE_FAILED_NS);
+		defer_transfer(s, x, now_ns + SOURCE_FAILED_NS);
 		if (rc == -EIO)
-			s->ports.damaged(s->ports.ctx);
+			s->callbacks.damaged(s->callbacks.ctx);
 		return;
 	}
 	x->state = OFFERED;
@@ -178,30 +179,31 @@ static void open_session(struct source *s, struct session *x, int64_t now_ns)
 	x->index = m.index;
 	x->heard_ns = now_ns;
 	x->chunks = UINT64_MAX;
-	offer(s, x, now_ns);
+	send_offer(s, x, now_ns);
 }
 
-static void finish(struct source *s, struct session *x, int64_t now_ns, uint8_t outcome)
+static void finish_transfer(struct source *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
 {
 	uint64_t to = x->to;
 	if (outcome == TRANSFER_BUSY || outcome == TRANSFER_FAILED) {
-		put_off(s, x,
+		defer_transfer(
+			s, x,
 			now_ns + (outcome == TRANSFER_BUSY ? SOURCE_RETRY_NS : SOURCE_FAILED_NS));
 		return;
 	}
 	close_dump(x);
 	if (outcome == TRANSFER_TAKEN)
-		*x = (struct session){.state = LINGERING,
-				      .to = to,
-				      .index = x->index,
-				      .due_ns = now_ns + SOURCE_IDLE_NS};
+		*x = (struct transfer){.state = LINGERING,
+				       .to = to,
+				       .index = x->index,
+				       .due_ns = now_ns + SOURCE_IDLE_NS};
 	else
-		end_session(x);
-	s->ports.over(s->ports.ctx, to);
+		end_transfer(x);
+	s->callbacks.over(s->callbacks.ctx, to);
 }
 
 /* Handles a PULL. Returns false if the receiver restarts beyond the chunks that were ever sent. */
-static bool pull(struct session *x, const struct transfer_frame *f)
+static bool receive_pull(struct transfer *x, const struct transfer_frame *f)
 {
 	if (f->again) {
 		if (f->number > x->summed)
@@ -221,26 +223,27 @@ static bool pull(struct session *x, const struct transfer_frame *f)
 
 void source_caught_up(struct source *s, uint64_t to)
 {
-	struct session *x = session_of(s, to);
+	struct transfer *x = transfer_of(s, to);
 	if (x && x->state == LINGERING)
-		end_session(x);
+		end_transfer(x);
 }
 
 void source_frame(struct source *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
 {
-	struct session *x = session_of(s, from);
-	bool known = x && is_open(x) && x->to == from && x->id == f->id;
+	struct transfer *x = transfer_of(s, from);
+	bool known = x && transfer_is_open(x) && x->to == from && x->id == f->id;
 	if (f->kind == TRANSFER_OVER) {
 		if (known)
-			finish(s, x, now_ns, f->outcome);
+			finish_transfer(s, x, now_ns, f->outcome);
 		return;
 	}
 	if (f->kind != TRANSFER_PULL)
 		return;
-	if (!known || !pull(x, f)) {
-		send(s, from,
-		     &(struct transfer_frame){
-			     .kind = TRANSFER_OVER, .id = f->id, .outcome = TRANSFER_GONE});
+	if (!known || !receive_pull(x, f)) {
+		send_to_receiver(s, from,
+				 &(struct transfer_frame){.kind = TRANSFER_OVER,
+							  .id = f->id,
+							  .outcome = TRANSFER_GONE});
 		return;
 	}
 	x->state = SENDING;
@@ -248,22 +251,23 @@ void source_frame(struct source *s, uint64_t from, const struct transfer_frame *
 	x->due_ns = now_ns + SOURCE_OFFER_NS;
 }
 
-static bool has_chunk(const struct session *x)
+static bool has_chunk(const struct transfer *x)
 {
 	return x->state == SENDING && x->next < x->until && x->next < x->chunks;
 }
 
-static void send_chunk(struct source *s, struct session *x, int64_t now_ns)
+static void send_chunk(struct source *s, struct transfer *x, int64_t now_ns)
 {
 	writer_clear(&s->chunk);
 	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
 	if (rc < 0) {
-		send(s, x->to,
-		     &(struct transfer_frame){
-			     .kind = TRANSFER_OVER, .id = x->id, .outcome = TRANSFER_GONE});
-		put_off(s, x, now_ns + SOURCE_FAILED_NS);
+		send_to_receiver(s, x->to,
+				 &(struct transfer_frame){.kind = TRANSFER_OVER,
+							  .id = x->id,
+							  .outcome = TRANSFER_GONE});
+		defer_transfer(s, x, now_ns + SOURCE_FAILED_NS);
 		if (rc == -EIO)
-			s->ports.damaged(s->ports.ctx);
+			s->callbacks.damaged(s->callbacks.ctx);
 		return;
 	}
 	if (x->next == x->summed) {
@@ -272,24 +276,24 @@ static void send_chunk(struct source *s, struct session *x, int64_t now_ns)
 	}
 	if (rc == 0)
 		x->chunks = x->next + 1;
-	send(s, x->to,
-	     &(struct transfer_frame){.kind = TRANSFER_CHUNK,
-				      .id = x->id,
-				      .number = x->next,
-				      .last = rc == 0,
-				      .sum = x->sum,
-				      .chunk = {s->chunk.data, s->chunk.size}});
+	send_to_receiver(s, x->to,
+			 &(struct transfer_frame){.kind = TRANSFER_CHUNK,
+						  .id = x->id,
+						  .number = x->next,
+						  .last = rc == 0,
+						  .sum = x->sum,
+						  .chunk = {s->chunk.data, s->chunk.size}});
 	x->next++;
 	s->pace_ns = now_ns + (int64_t)(s->chunk.size * UINT64_C(1000000000) / SOURCE_BYTES_PER_S);
 }
 
 static void send_one(struct source *s, int64_t now_ns)
 {
-	for (size_t i = 0; i < SESSIONS_MAX; i++) {
-		struct session *x = &s->sessions[(s->turn + i) % SESSIONS_MAX];
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		struct transfer *x = &s->transfers[(s->turn + i) % TRANSFERS_MAX];
 		if (!has_chunk(x))
 			continue;
-		s->turn = (s->turn + i + 1) % SESSIONS_MAX;
+		s->turn = (s->turn + i + 1) % TRANSFERS_MAX;
 		send_chunk(s, x, now_ns);
 		return;
 	}
@@ -298,33 +302,33 @@ static void send_one(struct source *s, int64_t now_ns)
 static size_t open_count(const struct source *s)
 {
 	size_t count = 0;
-	for (size_t i = 0; i < SESSIONS_MAX; i++)
-		count += is_open(&s->sessions[i]);
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		count += transfer_is_open(&s->transfers[i]);
 	return count;
 }
 
-static void run_session(struct source *s, struct session *x, int64_t now_ns)
+static void run_transfer(struct source *s, struct transfer *x, int64_t now_ns)
 {
 	uint64_t to = x->to;
 	if (x->state == FREE || now_ns < x->due_ns)
 		return;
 	if (x->state == LINGERING) {
-		end_session(x);
+		end_transfer(x);
 	} else if (x->state == WAITING) {
 		if (open_count(s) < SOURCE_AT_ONCE)
-			open_session(s, x, now_ns);
+			open_transfer(s, x, now_ns);
 	} else if (now_ns - x->heard_ns >= SOURCE_IDLE_NS) {
-		end_session(x);
-		s->ports.over(s->ports.ctx, to);
+		end_transfer(x);
+		s->callbacks.over(s->callbacks.ctx, to);
 	} else {
-		offer(s, x, now_ns);
+		send_offer(s, x, now_ns);
 	}
 }
 
 void source_run(struct source *s, int64_t now_ns)
 {
-	for (size_t i = 0; i < SESSIONS_MAX; i++)
-		run_session(s, &s->sessions[i], now_ns);
+	for (size_t i = 0; i < TRANSFERS_MAX; i++)
+		run_transfer(s, &s->transfers[i], now_ns);
 	if (now_ns >= s->pace_ns)
 		send_one(s, now_ns);
 }
@@ -333,8 +337,8 @@ int64_t source_deadline_ns(const struct source *s)
 {
 	int64_t deadline = INT64_MAX;
 	bool full = open_count(s) >= SOURCE_AT_ONCE;
-	for (size_t i = 0; i < SESSIONS_MAX; i++) {
-		const struct session *x = &s->sessions[i];
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		const struct transfer *x = &s->transfers[i];
 		if (x->state != FREE && !(x->state == WAITING && full) && x->due_ns < deadline)
 			deadline = x->due_ns;
 		if (has_chunk(x) && s->pace_ns < deadline)
@@ -346,9 +350,9 @@ int64_t source_deadline_ns(const struct source *s)
 uint64_t source_floor(const struct source *s)
 {
 	uint64_t floor = UINT64_MAX;
-	for (size_t i = 0; i < SESSIONS_MAX; i++) {
-		const struct session *x = &s->sessions[i];
-		if ((is_open(x) || x->state == LINGERING) && x->index < floor)
+	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
+		const struct transfer *x = &s->transfers[i];
+		if ((transfer_is_open(x) || x->state == LINGERING) && x->index < floor)
 			floor = x->index;
 	}
 	return floor;

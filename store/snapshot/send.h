@@ -40,7 +40,7 @@ struct source_ports {
 struct source;
 
 /* Creates the sender. `seed` must differ for each boot, so that snapshot ids are not reused. */
-struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *ports);
+struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *callbacks);
 /* Frees the sender. `s` may be NULL. */
 void source_free(struct source *s);
 

@@ -85,7 +85,7 @@ static void add_once(uint64_t *list, size_t *count, uint64_t id)
 
 /* --- callbacks of the sender and the receiver, which run on the snapshot thread --- */
 
-static void port_send(void *ctx, uint64_t to, struct span payload)
+static void on_send(void *ctx, uint64_t to, struct span payload)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -94,7 +94,7 @@ static void port_send(void *ctx, uint64_t to, struct span payload)
 	t->config.wake(t->config.ctx);
 }
 
-static void port_over(void *ctx, uint64_t to)
+static void on_over(void *ctx, uint64_t to)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -103,7 +103,7 @@ static void port_over(void *ctx, uint64_t to)
 	t->config.wake(t->config.ctx);
 }
 
-static void port_damaged(void *ctx)
+static void on_damaged(void *ctx)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -112,13 +112,13 @@ static void port_damaged(void *ctx)
 	t->config.wake(t->config.ctx);
 }
 
-static uint64_t port_applied(void *ctx)
+static uint64_t on_applied(void *ctx)
 {
 	struct snapshots *t = ctx;
 	return mvcc_applied(t->config.mvcc);
 }
 
-static void port_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
+static void on_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -129,7 +129,7 @@ static void port_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t t
 	t->config.wake(t->config.ctx);
 }
 
-static void port_say(void *ctx, const char *line)
+static void on_log(void *ctx, const char *line)
 {
 	(void)ctx;
 	log_info("%s", line);
@@ -158,7 +158,7 @@ static int64_t deadline_of(const struct snapshots *t)
 
 /* Waits until input arrives or a timer is due. The caller holds the mutex. Returns false if the
  * thread must stop. */
-static bool await(struct snapshots *t)
+static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
 	struct timespec until = {.tv_sec = deadline_ns / 1000000000,
@@ -173,7 +173,7 @@ static bool await(struct snapshots *t)
 	return !t->stop;
 }
 
-static void take_in(struct snapshots *t, struct work *w)
+static void dequeue_input(struct snapshots *t, struct work *w)
 {
 	w->in = t->in;
 	t->in.count = 0;
@@ -189,7 +189,7 @@ static void take_in(struct snapshots *t, struct work *w)
 	t->unwanted = NULL;
 }
 
-static void take_frame(struct snapshots *t, const struct frame *frame, int64_t now_ns)
+static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64_t now_ns)
 {
 	struct transfer_frame f;
 	if (transfer_decode(frame->payload, &f) < 0)
@@ -200,7 +200,7 @@ static void take_frame(struct snapshots *t, const struct frame *frame, int64_t n
 	sink_frame(t->sink, frame->member, &f, now_ns);
 }
 
-static void carry_out(struct snapshots *t, struct work *w)
+static void process_input(struct snapshots *t, struct work *w)
 {
 	struct sink_stats stats;
 	if (w->settled) {
@@ -216,7 +216,7 @@ static void carry_out(struct snapshots *t, struct work *w)
 	for (size_t i = 0; i < w->wanted_count; i++)
 		source_want(t->source, w->wanted[i]);
 	for (size_t i = 0; i < w->in.count; i++)
-		take_frame(t, w->in.items[i], clock_mono_ns());
+		dispatch_frame(t, w->in.items[i], clock_mono_ns());
 	frames_drop(&w->in);
 	source_run(t->source, clock_mono_ns());
 	sink_run(t->sink, clock_mono_ns());
@@ -226,15 +226,15 @@ static void carry_out(struct snapshots *t, struct work *w)
 	atomic_store(&t->total, stats.total_bytes);
 }
 
-static void *run(void *arg)
+static void *snapshot_thread_main(void *arg)
 {
 	struct snapshots *t = arg;
 	struct work w;
 	pthread_mutex_lock(&t->mutex);
-	while (await(t)) {
-		take_in(t, &w);
+	while (wait_for_input(t)) {
+		dequeue_input(t, &w);
 		pthread_mutex_unlock(&t->mutex);
-		carry_out(t, &w);
+		process_input(t, &w);
 		pthread_mutex_lock(&t->mutex);
 	}
 	pthread_mutex_unlock(&t->mutex);
@@ -243,8 +243,8 @@ static void *run(void *arg)
 
 struct snapshots *snapshots_start(const struct snapshots_config *config)
 {
-	struct source_ports source = {NULL, port_send, port_over, port_damaged};
-	struct sink_ports sink = {NULL, port_send, port_applied, port_ready, port_say};
+	struct source_ports source = {NULL, on_send, on_over, on_damaged};
+	struct sink_ports sink = {NULL, on_send, on_applied, on_ready, on_log};
 	struct sink_config into = {.data = config->data, .cluster_id = config->cluster_id};
 	pthread_condattr_t attr;
 	struct snapshots *t = calloc(1, sizeof(*t));
@@ -260,7 +260,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_cond_init(&t->work, &attr);
 	pthread_condattr_destroy(&attr);
-	if (thread_start(&t->thread, "snapshot", run, t) != 0)
+	if (thread_start(&t->thread, "snapshot", snapshot_thread_main, t) != 0)
 		abort();
 	return t;
 }
