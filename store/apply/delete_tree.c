@@ -1,30 +1,31 @@
-/* delete_tree.c: many keys are deleted at once: those below a directory, or, in logs of older
- * versions, all that begin with a prefix. These are whole subtrees, and all of them hang in one
- * directory. */
+/* delete_tree.c: plans recursive deletes, of a directory or of all keys with a prefix.
+ *
+ * In both cases the deleted keys form whole subtrees below one surviving directory. */
 #include "store/apply/plan.h"
 
 #include <string.h>
 
-struct doomed {
+struct deletion {
 	struct plan *p;
 	uint64_t count;
-	size_t parent_size; /* of the keys' deepest directory that survives */
-	int32_t dirs;       /* deleted from it */
+	size_t parent_size; /* The key length of the surviving parent directory. */
+	int32_t dirs;       /* The number of subdirectories that the surviving parent loses. */
 };
 
-static int doom(void *ctx, const struct record *r)
+static int add_to_delete(void *ctx, const struct record *r)
 {
-	struct doomed *d = ctx;
-	writer_bytes(&d->p->doomed, r->key.data, r->key.size);
+	struct deletion *d = ctx;
+	writer_bytes(&d->p->to_delete, r->key.data, r->key.size);
 	plan_note_link(d->p, r, NULL);
-	plan_cost_doomed(d->p, r->key);
+	plan_cost_deleted(d->p, r->key);
 	d->count++;
 	if (S_ISDIR(r->mode) && key_parent(r->key).size == d->parent_size)
 		d->dirs++;
 	return 0;
 }
 
-/* The first key after all that begin with `prefix`, in `end` (as large); empty if there is none. */
+/* Returns the first key that sorts after all keys with this prefix, or an empty span if there is
+ * none. The result lies in `end`, which must be as large as the prefix. */
 static struct span after_prefix(struct span prefix, uint8_t *end)
 {
 	const uint8_t *from = prefix.data;
@@ -41,9 +42,9 @@ static struct span after_prefix(struct span prefix, uint8_t *end)
 int plan_delete_prefix(struct plan *p, struct span prefix, uint64_t *count)
 {
 	uint8_t end[MVCC_KEY_MAX];
-	struct doomed d = {.p = p, .parent_size = key_parent(prefix).size};
-	int err = plan_checked(p,
-			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	struct deletion d = {.p = p, .parent_size = key_parent(prefix).size};
+	int err = plan_checked(
+		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
 	if (err < 0 || d.count == 0)
 		return err;
 	struct change *parent;
@@ -59,13 +60,13 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 {
 	uint8_t below[MVCC_KEY_MAX + 1], end[MVCC_KEY_MAX + 1];
 	struct span prefix = {below, dir->key.size + 1};
-	struct doomed d = {.p = p, .parent_size = parent->key.size};
+	struct deletion d = {.p = p, .parent_size = parent->key.size};
 	memcpy(below, dir->key.data, dir->key.size);
 	below[dir->key.size] = '/';
-	/* Watchers expect a directory before what is in it, as in a prefix. */
-	doom(&d, &dir->record);
-	int err = plan_checked(p,
-			       mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, doom, &d));
+	/* Watchers expect the event for a directory before the events for its children. */
+	add_to_delete(&d, &dir->record);
+	int err = plan_checked(
+		p, mvcc_range(p->m, prefix, after_prefix(prefix, end), 0, 0, add_to_delete, &d));
 	if (err < 0)
 		return err;
 	plan_touch(parent, -d.dirs);
@@ -76,7 +77,7 @@ int plan_delete_tree(struct plan *p, struct change *parent, struct change *dir, 
 	return 0;
 }
 
-bool plan_is_doomed(const struct plan *p, struct span key)
+bool plan_deletes_key(const struct plan *p, struct span key)
 {
 	struct reader prefixes = reader_over(p->prefixes.data, p->prefixes.size);
 	while (reader_left(&prefixes) > 0) {

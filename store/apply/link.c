@@ -1,20 +1,22 @@
-/* link.c: link(2), and what the names of a file with hard links have in common.
+/* link.c: plans link(2), and keeps all hard links of a file identical.
  *
- * A command is planned as if each name were a file of its own. Where it touches a name of several
- * it notes the file, and plan_links then puts the new record under all names that are left:
- * content, attributes and the number of names are the same under each, as of the same revision.
- * History, compaction and watchers rely on that: a file ends only in a revision that has no record
- * of it.
+ * A command is first planned as if each name were a separate file, and notes the files with
+ * several names. plan_links then stores the new record under all remaining names. So content,
+ * attributes and link count are equal under each name, at every revision. History, compaction
+ * and watchers rely on this: a file ends only in a revision that has no record of it.
  *
- * plan->followers is a row of: u32 place in plan->linked of the name that has the new record, or
- * UINT32_MAX if that stays; u32 nlink; bytes key. */
+ * Each item of plan->followers describes one of those other names:
+ *
+ *   u32    index in plan->linked of the name with the new record, or UINT32_MAX if there is none
+ *   u32    new link count
+ *   bytes  key */
 #include "store/apply/commands.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-static void note(struct plan *p, uint64_t ino, struct change *at)
+static void note_linked(struct plan *p, uint64_t ino, struct change *at)
 {
 	if (p->linked_count == p->linked_capacity) {
 		p->linked_capacity = p->linked_capacity ? 2 * p->linked_capacity : 16;
@@ -34,7 +36,7 @@ static bool has_links(const struct record *r)
 void plan_note_link(struct plan *p, const struct record *r, struct change *at)
 {
 	if (has_links(r))
-		note(p, r->ino, at);
+		note_linked(p, r->ino, at);
 }
 
 const struct change *plan_file(const struct plan *p, const struct change *at, bool *changes)
@@ -64,26 +66,27 @@ int apply_link(struct plan *p, const struct command *c)
 	if (from->record.nlink >= COMMAND_LINKS_MAX)
 		return -EMLINK;
 	at->record = from->record;
-	at->record.memory = NULL; /* both stay with `from` */
+	at->record.memory = NULL; /* `from` keeps ownership of the record's memory and its pin. */
 	at->record.hold = NULL;
 	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
 	at->live = at->created = true;
 	plan_unreserve(p, c->key);
 	plan_put(p, at);
 	if (at->record.nlink == 1)
-		note(p, at->record.ino, at);
+		note_linked(p, at->record.ino, at);
 	plan_touch(parent, 0);
 	p->target = at;
 	return 0;
 }
 
-/* One file and its names. */
+/* One file with hard links, and all its names. */
 struct group {
 	struct plan *p;
 	uint64_t ino;
-	const struct linked *put; /* the name through which the command changes it; NULL: none */
-	struct mvcc_list names;   /* as before the command */
-	uint32_t left;            /* names that it has afterwards */
+	/* The name through which the command changes the file, or NULL. */
+	const struct linked *put;
+	struct mvcc_list names; /* The names of the file before the command. */
+	uint32_t left;          /* The number of names that the file has after the command. */
 };
 
 static bool is_moved(const struct plan *p, struct span key)
@@ -92,29 +95,29 @@ static bool is_moved(const struct plan *p, struct span key)
 	       (p->moved[1].data && key_is_below(key, p->moved[1]));
 }
 
-/* Does a name that the file had lead to it after the command, too, if under another key? */
-static bool stays(const struct group *g, struct span key)
+/* Returns true if a name of the file survives the command, perhaps below a renamed directory. */
+static bool name_survives(const struct group *g, struct span key)
 {
 	const struct change *at = plan_find(g->p, key);
-	return !plan_is_doomed(g->p, key) && (!at || (at->live && at->record.ino == g->ino));
+	return !plan_deletes_key(g->p, key) && (!at || (at->live && at->record.ino == g->ino));
 }
 
-static struct span key_of(const struct mvcc_name *name)
+static struct span link_name_key(const struct mvcc_name *name)
 {
 	return (struct span){name->name, strlen(name->name)};
 }
 
-/* The names that the command leaves where they are, and does not put itself, are to be put as well.
- * Their records are read here to see that they can be, and again when they are put, as there may be
- * very many. */
-static int follow(const struct group *g)
+/* Adds the file's names that the command does not touch itself to plan->followers. Their records
+ * are read here to detect disk errors. The commit reads them again, because there may be too
+ * many to retain. */
+static int plan_followers(const struct group *g)
 {
 	struct plan *p = g->p;
 	for (size_t i = 0; i < g->names.count; i++) {
-		struct span key = key_of(&g->names.names[i]);
+		struct span key = link_name_key(&g->names.names[i]);
 		const struct change *at = plan_find(p, key);
 		struct record r = {0};
-		if (is_moved(p, key) || !stays(g, key) || (at && at->action == CHANGE_PUT))
+		if (is_moved(p, key) || !name_survives(g, key) || (at && at->action == CHANGE_PUT))
 			continue;
 		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
 		if (err == 0)
@@ -129,8 +132,9 @@ static int follow(const struct group *g)
 	return 0;
 }
 
-/* What the command noted of one file: items[0] to items[count - 1]. */
-static int settle(struct plan *p, const struct linked *items, size_t count)
+/* Plans the new link count and the other names of one file. `items` are all notes about that
+ * file. */
+static int plan_link_group(struct plan *p, const struct linked *items, size_t count)
 {
 	struct group g = {.p = p, .ino = items[0].ino};
 	for (size_t i = 0; i < count; i++) {
@@ -143,17 +147,17 @@ static int settle(struct plan *p, const struct linked *items, size_t count)
 	if (err < 0)
 		return err;
 	for (size_t i = 0; i < g.names.count; i++)
-		g.left += stays(&g, key_of(&g.names.names[i]));
+		g.left += name_survives(&g, link_name_key(&g.names.names[i]));
 	if (g.put) {
 		g.left += g.put->at->created;
 		g.put->at->record.nlink = g.left;
 	}
-	err = follow(&g);
+	err = plan_followers(&g);
 	mvcc_list_done(&g.names);
 	return err;
 }
 
-static int by_file(const void *a, const void *b)
+static int compare_linked(const void *a, const void *b)
 {
 	const struct linked *x = a, *y = b;
 	if (x->ino != y->ino)
@@ -167,16 +171,16 @@ int plan_links(struct plan *p)
 	size_t count = p->linked_count;
 	int err = 0;
 	if (count > 1)
-		qsort(p->linked, count, sizeof(*items), by_file);
+		qsort(p->linked, count, sizeof(*items), compare_linked);
 	for (size_t from = 0, to; from < count && err == 0; from = to) {
 		for (to = from + 1; to < count && items[to].ino == items[from].ino;)
 			to++;
-		err = settle(p, &items[from], to - from);
+		err = plan_link_group(p, &items[from], to - from);
 	}
 	return err;
 }
 
-/* `r` is the name's record as it was. */
+/* Stores the new record under one other hard link. `r` is the old record of that name. */
 static void commit_follower(struct plan *p, const struct change *put, uint32_t nlink,
 			    struct record *r)
 {
@@ -200,8 +204,8 @@ void plan_commit_links(struct plan *p)
 		struct record r = {0};
 		uint32_t put = reader_u32(&in);
 		uint32_t nlink = reader_u32(&in);
-		/* As for moves: the disk has failed since, and only a restart from the last commit
-		 * is safe. */
+		/* Planning has read this record, so the disk has just failed. The command is
+		 * half stored, and only a restart from the last commit is safe. */
 		if (mvcc_get(p->m, reader_bytes(&in, MVCC_KEY_MAX), before, &r) < 0)
 			abort();
 		commit_follower(p, put == UINT32_MAX ? NULL : p->linked[put].at, nlink, &r);

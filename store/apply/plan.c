@@ -1,3 +1,4 @@
+/* plan.c: the table of planned changes, path lookups through it, and the final commit. */
 #include "store/apply/content.h"
 #include "store/apply/plan.h"
 #include "store/command/acl.h"
@@ -15,7 +16,7 @@ static struct change *change_of(const struct plan *p, size_t i)
 	return &p->chunks[i / CHANGES_PER_CHUNK][i % CHANGES_PER_CHUNK];
 }
 
-static uint64_t hash(struct span key)
+static uint64_t hash_plan_key(struct span key)
 {
 	const uint8_t *at = key.data;
 	uint64_t h = UINT64_C(0xcbf29ce484222325);
@@ -26,13 +27,13 @@ static uint64_t hash(struct span key)
 
 static void slot_add(struct plan *p, size_t i)
 {
-	size_t slot = hash(change_of(p, i)->key) & (p->slots_count - 1);
+	size_t slot = hash_plan_key(change_of(p, i)->key) & (p->slots_count - 1);
 	while (p->slots[slot])
 		slot = (slot + 1) & (p->slots_count - 1);
 	p->slots[slot] = (uint32_t)i + 1;
 }
 
-/* Keeps the table at most half full. */
+/* Grows the hash table of changes, so that it is at most half full. */
 static void slots_grow(struct plan *p)
 {
 	free(p->slots);
@@ -54,14 +55,14 @@ struct change *plan_find(const struct plan *p, struct span key)
 				return change_of(p, i);
 		return NULL;
 	}
-	for (size_t slot = hash(key) & (p->slots_count - 1); p->slots[slot];
+	for (size_t slot = hash_plan_key(key) & (p->slots_count - 1); p->slots[slot];
 	     slot = (slot + 1) & (p->slots_count - 1))
 		if (span_equal(change_of(p, p->slots[slot] - 1)->key, key))
 			return change_of(p, p->slots[slot] - 1);
 	return NULL;
 }
 
-static struct change *append(struct plan *p, struct span key)
+static struct change *append_change(struct plan *p, struct span key)
 {
 	size_t chunk = p->count / CHANGES_PER_CHUNK;
 	if (chunk == p->chunks_count) {
@@ -95,7 +96,7 @@ void plan_reset(struct plan *p)
 	free(p->slots);
 	p->slots = NULL;
 	p->slots_count = p->count = 0;
-	struct writer *kept[] = {&p->doomed,     &p->prefixes,       &p->reply,  &p->moves,
+	struct writer *kept[] = {&p->to_delete,  &p->prefixes,       &p->reply,  &p->moves,
 				 &p->unreserved, &p->reserved_moves, &p->staged, &p->followers};
 	for (size_t i = 0; i < sizeof(kept) / sizeof(kept[0]); i++) {
 		writer_clear(kept[i]);
@@ -128,7 +129,7 @@ void plan_free(struct plan *p)
 	while (p->chunks_count > 0)
 		free(p->chunks[--p->chunks_count]);
 	free(p->chunks);
-	writer_free(&p->doomed);
+	writer_free(&p->to_delete);
 	writer_free(&p->prefixes);
 	writer_free(&p->reply);
 	writer_free(&p->moves);
@@ -166,7 +167,7 @@ int plan_at(struct plan *p, struct span key, struct change **out)
 		int err = plan_checked(p, mvcc_get(p->m, key, 0, &r));
 		if (err < 0 && err != -ENOENT)
 			return err;
-		at = append(p, key);
+		at = append_change(p, key);
 		at->record = r;
 		at->live = err == 0;
 		at->stored_blocks = at->live ? content_blocks(&r) : 0;
@@ -218,7 +219,8 @@ int plan_parent(struct plan *p, struct span key, struct change **out)
 	return 0;
 }
 
-/* How many directories above `key` are missing. What is reserved will be a file. */
+/* Counts the missing ancestors of `key`. A reserved name will become a file, so it gives
+ * -ENOTDIR. */
 static int missing_above(struct plan *p, const struct command *c, struct span key, uint32_t *out)
 {
 	struct change *at;
@@ -275,8 +277,9 @@ void plan_set_xattrs(struct change *at, struct writer *xattrs)
 	*xattrs = (struct writer){0};
 }
 
-/* Every change moves it on, so that others can tell by it, although the clocks of machines differ a
- * little. What is further ahead comes from a clock that was wrong, and does not stay. */
+/* Every change advances the ctime, even if the machines' clocks differ slightly, so programs can
+ * detect changes by it. A ctime over a second in the future came from a wrong clock, and is
+ * reset. */
 int64_t plan_ctime(const struct plan *p, int64_t ctime_ns)
 {
 	if (p->changed_ns > ctime_ns || ctime_ns - p->clock_ns > CLOCKS_DIFFER_NS)
@@ -343,10 +346,10 @@ bool plan_is_empty(const struct plan *p)
 	for (size_t i = 0; i < p->count; i++)
 		if (change_of(p, i)->action != CHANGE_NONE)
 			return false;
-	return p->doomed.size == 0 && p->moves.size == 0;
+	return p->to_delete.size == 0 && p->moves.size == 0;
 }
 
-/* mvcc_put writes the sub-revision, which it alone knows. */
+/* Only the main revision is set here. mvcc_put fills in the sub-revision. */
 void plan_commit_record(struct plan *p, struct record *r, bool created, bool attributes)
 {
 	r->modified = (struct rev){.main = mvcc_next_revision(p->m)};
@@ -386,9 +389,9 @@ static bool lives_at(struct plan *p, struct span key, uint64_t revision)
 	return live;
 }
 
-/* The records were read once already when the plan was made, and are read again here rather than
- * held in memory, a whole subtree of them. If the disk fails exactly now the command is half put,
- * and only a restart from the last commit is safe. */
+/* Moves the keys below renamed directories. Their records are read a second time, so that a
+ * whole subtree need not stay in memory. If the disk fails now, the command is half stored, and
+ * only a restart from the last commit is safe. */
 static void commit_moves(struct plan *p)
 {
 	uint64_t before = mvcc_revision(p->m);
@@ -420,7 +423,8 @@ static void commit_delete(struct plan *p, struct change *at)
 	mvcc_tombstone(p->m, at->key);
 }
 
-/* What is attached to a lease that is revoked goes with it. */
+/* Updates the lease table. A revocation drops all attachments of its lease, so its keys are not
+ * detached one by one. */
 static void commit_leases(struct plan *p)
 {
 	bool revokes = p->lease && p->lease->type == COMMAND_LEASE_REVOKE;
@@ -431,9 +435,9 @@ static void commit_leases(struct plan *p)
 
 void plan_commit(struct plan *p)
 {
-	struct reader doomed = reader_over(p->doomed.data, p->doomed.size);
-	while (reader_left(&doomed) > 0)
-		mvcc_tombstone(p->m, reader_bytes(&doomed, MVCC_KEY_MAX));
+	struct reader to_delete = reader_over(p->to_delete.data, p->to_delete.size);
+	while (reader_left(&to_delete) > 0)
+		mvcc_tombstone(p->m, reader_bytes(&to_delete, MVCC_KEY_MAX));
 	commit_all(p, CHANGE_DELETE, commit_delete);
 	for (struct change *at = p->first_put; at; at = at->next_put)
 		commit_put(p, at);

@@ -1,4 +1,4 @@
-/* rename.c: rename(2) and renameat2(2), of a directory with all that is below it, in one
+/* rename.c: plans rename(2) and renameat2(2). A directory moves with its subtree in one
  * revision. */
 #include "store/apply/commands.h"
 
@@ -13,8 +13,8 @@ struct rename {
 	struct change *to_parent;
 };
 
-/* Puts `moved` where `at` was. */
-static void settle(struct plan *p, struct change *at, const struct record *moved)
+/* Plans to store the record `moved` under the key of `at`. */
+static void place_record(struct plan *p, struct change *at, const struct record *moved)
 {
 	at->record = *moved;
 	at->record.ctime_ns = plan_ctime(p, moved->ctime_ns);
@@ -23,7 +23,7 @@ static void settle(struct plan *p, struct change *at, const struct record *moved
 	plan_put(p, at);
 }
 
-static void replace(struct plan *p, struct rename *r)
+static void rename_replace(struct plan *p, struct rename *r)
 {
 	bool dir = change_is_dir(r->from);
 	bool replaces_dir = r->to->live && change_is_dir(r->to);
@@ -31,17 +31,17 @@ static void replace(struct plan *p, struct rename *r)
 		plan_note_link(p, &r->to->record, NULL);
 	plan_delete(p, r->from_parent, r->from);
 	record_done(&r->to->record);
-	settle(p, r->to, &r->from->record);
+	place_record(p, r->to, &r->from->record);
 	memset(&r->from->record, 0, sizeof(r->from->record));
 	plan_touch(r->to_parent, (int32_t)dir - (int32_t)replaces_dir);
 }
 
-static void exchange(struct plan *p, struct rename *r)
+static void rename_exchange(struct plan *p, struct rename *r)
 {
 	int32_t links = (int32_t)change_is_dir(r->from) - (int32_t)change_is_dir(r->to);
 	struct record old = r->to->record;
-	settle(p, r->to, &r->from->record);
-	settle(p, r->from, &old);
+	place_record(p, r->to, &r->from->record);
+	place_record(p, r->from, &old);
 	plan_touch(r->from_parent, -links);
 	plan_touch(r->to_parent, links);
 }
@@ -73,7 +73,7 @@ static int move_one(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Plans the moves of all that is below `from` to below `to`. */
+/* Plans to move every key below the directory `from` to the same place below `to`. */
 static int move_below(struct plan *p, struct span from, struct span to)
 {
 	char start[MVCC_KEY_MAX + 1];
@@ -113,7 +113,8 @@ static int find_both(struct plan *p, const struct command *c, struct rename *r)
 	if (!r->to->live && plan_reserved(p, c, c->key2)) {
 		if (c->rename_flags & RENAME_NOREPLACE)
 			return -EEXIST;
-		return change_is_dir(r->from) ? -ENOTDIR : 0; /* what is reserved will be a file */
+		/* The reserved target name will become a file, which a directory can't replace. */
+		return change_is_dir(r->from) ? -ENOTDIR : 0;
 	}
 	return 0;
 }
@@ -137,7 +138,7 @@ int apply_rename(struct plan *p, const struct command *c)
 	if ((err = check_flags(c->rename_flags)) < 0 || (err = find_both(p, c, &r)) < 0)
 		return err;
 	p->target = r.to;
-	/* Two names of one file: rename(2) leaves both. */
+	/* If both names are hard links to the same file, rename(2) does nothing. */
 	if (r.from == r.to || (r.to->live && r.from->record.ino == r.to->record.ino))
 		return 0;
 	if ((err = name_removable(c, r.from_parent, r.from)) < 0 ||
@@ -157,8 +158,8 @@ int apply_rename(struct plan *p, const struct command *c)
 	if (change_is_dir(r.from) || (swap && change_is_dir(r.to)))
 		plan_move_reserved(p, c->key, c->key2);
 	if (swap)
-		exchange(p, &r);
+		rename_exchange(p, &r);
 	else
-		replace(p, &r);
+		rename_replace(p, &r);
 	return 0;
 }

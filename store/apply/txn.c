@@ -1,5 +1,5 @@
-/* txn.c: a transaction, decided and planned as one command. What its operations see is the store
- * with the plan so far over it. */
+/* txn.c: evaluates and plans a transaction as one command. Each operation sees the effects of
+ * the operations before it. */
 #include "store/apply/commands.h"
 #include "store/command/txn.h"
 
@@ -8,7 +8,7 @@
 
 #define COMPARE_CHUNK 4096u
 
-static bool holds(uint8_t relation, int order)
+static bool relation_holds(uint8_t relation, int order)
 {
 	switch (relation) {
 	case TXN_EQUAL:
@@ -22,7 +22,7 @@ static bool holds(uint8_t relation, int order)
 	}
 }
 
-static uint64_t number_of(const struct change *at, uint8_t target)
+static uint64_t compared_number(const struct change *at, uint8_t target)
 {
 	if (!at->live)
 		return 0;
@@ -41,7 +41,7 @@ static uint64_t value_size(const struct change *at)
 	return S_ISLNK(at->record.mode) ? at->record.data.size : at->record.size;
 }
 
-/* Bytes [offset, offset + size) of what the store has, all of which must be there. */
+/* Reads `size` bytes of a key's stored value. The whole range must exist. */
 static int read_value(struct plan *p, const struct change *at, uint64_t offset, char *to,
 		      size_t size)
 {
@@ -62,7 +62,7 @@ static int read_value(struct plan *p, const struct change *at, uint64_t offset, 
 	return 0;
 }
 
-/* Reads no more of a file than there is to compare with. */
+/* Compares a key's value with `with`, like memcmp. Reads at most with.size bytes of the file. */
 static int order_values(struct plan *p, const struct change *at, struct span with, int *order)
 {
 	char chunk[COMPARE_CHUNK];
@@ -82,7 +82,7 @@ static int order_values(struct plan *p, const struct change *at, struct span wit
 	return 0;
 }
 
-static int compare(struct plan *p, const struct txn_compare *c, bool *out)
+static int evaluate_compare(struct plan *p, const struct txn_compare *c, bool *out)
 {
 	struct change *at;
 	int order = 0;
@@ -96,10 +96,10 @@ static int compare(struct plan *p, const struct txn_compare *c, bool *out)
 		if ((err = order_values(p, at, c->value, &order)) < 0)
 			return err;
 	} else {
-		uint64_t number = number_of(at, c->target);
+		uint64_t number = compared_number(at, c->target);
 		order = (number > c->number) - (number < c->number);
 	}
-	*out = holds(c->relation, order);
+	*out = relation_holds(c->relation, order);
 	return 0;
 }
 
@@ -111,7 +111,8 @@ static int op_put(struct plan *p, const struct command *c, const struct txn_op *
 	return err;
 }
 
-/* A key that is not there is deleted already. A directory must have been empty, and stay so. */
+/* Plans to delete one key. A missing key is no error. A directory gives -ENOTEMPTY if the
+ * transaction has changed it, or if it has children and `recursive` is false. */
 static int delete_one(struct plan *p, struct span key, bool recursive, uint64_t *deleted)
 {
 	struct change *at;
@@ -145,9 +146,10 @@ static int op_delete(struct plan *p, const struct txn_op *op)
 	return err;
 }
 
-/* A key that this transaction has put has the revision to come. Returns the change that has its
- * value. */
-static const struct change *describe(struct plan *p, const struct change *at, struct txn_result *r)
+/* Fills in the metadata of a get's result. A key that this transaction has changed reports the
+ * upcoming revision. Returns the change that holds the key's value. */
+static const struct change *describe_txn_key(struct plan *p, const struct change *at,
+					     struct txn_result *r)
 {
 	uint64_t next = mvcc_revision(p->m) + 1;
 	bool changes;
@@ -168,11 +170,11 @@ static int op_get(struct plan *p, const struct txn_op *op)
 	int err = plan_at(p, op->key, &at);
 	if (err < 0)
 		return err;
-	if (!has_value(at) || plan_is_doomed(p, op->key)) {
+	if (!has_value(at) || plan_deletes_key(p, op->key)) {
 		txn_result_encode(&p->reply, &r, 0);
 		return 0;
 	}
-	const struct change *file = describe(p, at, &r);
+	const struct change *file = describe_txn_key(p, at, &r);
 	uint64_t size = value_size(file);
 	if (size > TXN_RESULTS_MAX || p->reply.size + size > TXN_RESULTS_MAX)
 		return -EMSGSIZE;
@@ -205,7 +207,7 @@ int apply_txn(struct plan *p, const struct command *c)
 	bool all = true;
 	int err = txn_decode(c->value, &t);
 	for (uint32_t i = 0; i < t.compares_count && all && err == 0; i++)
-		err = compare(p, &t.compares[i], &all);
+		err = evaluate_compare(p, &t.compares[i], &all);
 	if (err == 0)
 		err = run_branch(p, c, t.ops[all], t.ops_count[all]);
 	txn_done(&t);

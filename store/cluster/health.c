@@ -1,4 +1,4 @@
-/* What keeps this node from taking part, or its cluster from going on, in one line. */
+/* health.c: describes in one line why this node can't join, or why its cluster has no leader. */
 #include "store/cluster/internal.h"
 
 #include <inttypes.h>
@@ -20,7 +20,7 @@ void membership_note_wiped(struct membership *m, const char *name)
 	w->at_ns = m->now_ns;
 }
 
-/* How many voters came back without their data and wait for a place. */
+/* Counts and lists the voters that have lost their data, and wait to be admitted again. */
 static uint32_t count_wiped(const struct membership *m, char *names, size_t size)
 {
 	uint32_t count = 0;
@@ -51,7 +51,8 @@ static void member_health(const struct membership *m, char *out, size_t size)
 			 "removed from the cluster (as of its configuration %" PRIu64
 			 "); serial reads are answered, nothing else; to join anew it needs new "
 			 "DATA",
-			 m->book.version > m->now.version ? m->book.version : m->now.version);
+			 m->gossiped.version > m->now.version ? m->gossiped.version
+							      : m->now.version);
 	else if (m->now.count == 0 && status.leader == 0)
 		snprintf(out, size, "let in, and waits for the leader to send what it lacks");
 	else if (status.leader == 0 && wiped > 0 && voters - wiped < voters / 2 + 1)
@@ -69,14 +70,14 @@ static void member_health(const struct membership *m, char *out, size_t size)
 		snprintf(out, size, "no leader: a majority of the %u members does not answer",
 			 voters);
 	else
-		membership_guest_health(m, out, size);
+		membership_probe_health(m, out, size);
 }
 
 void membership_health(const struct membership *m, char *out, size_t size)
 {
 	out[0] = '\0';
-	if (m->keep_error < 0)
-		snprintf(out, size, "DATA/node cannot be written: %s", strerror(-m->keep_error));
+	if (m->persist_error < 0)
+		snprintf(out, size, "DATA/node cannot be written: %s", strerror(-m->persist_error));
 	else if (m->identity->id == 0)
 		join_waits_for(&m->join, out, size);
 	else if (m->raft)

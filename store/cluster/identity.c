@@ -1,3 +1,4 @@
+/* identity.c: locks the data directory, and reads and writes DATA/node. */
 #include "store/cluster/identity.h"
 
 #include "base/dir_sync.h"
@@ -17,13 +18,14 @@
 #define NODE_FILE_HEAD "tallyfs-node "
 #define NODE_FILE_FORMAT 2
 
-static int refuse(char *why, size_t why_size, int error, const char *path, const char *what)
+static int identity_error(char *why, size_t why_size, int error, const char *path, const char *what)
 {
 	snprintf(why, why_size, "%s: %s", path, what);
 	return error;
 }
 
-/* FNV-1a, with a final mix: ids need only be the same everywhere and differ for different names. */
+/* Hashes text with FNV-1a and a final mix. Ids need only be equal on all nodes, and differ for
+ * different names. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
 	for (; *text; text++)
@@ -46,7 +48,7 @@ uint64_t identity_draw(void)
 	return drawn;
 }
 
-static int by_name(const void *a, const void *b)
+static int compare_initial_members(const void *a, const void *b)
 {
 	const struct store_member *x = a, *y = b;
 	return strcmp(x->name, y->name);
@@ -74,13 +76,14 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 		return error;
 	}
 	if (stat(data, &st) < 0)
-		return refuse(why, why_size, -errno, data, strerror(errno));
+		return identity_error(why, why_size, -errno, data, strerror(errno));
 	if (!S_ISDIR(st.st_mode))
-		return refuse(why, why_size, -ENOTDIR, data,
-			      "is not a directory; DATA is the directory where this node keeps its "
-			      "store");
+		return identity_error(
+			why, why_size, -ENOTDIR, data,
+			"is not a directory; DATA is the directory where this node keeps its "
+			"store");
 	if ((size_t)snprintf(path, sizeof(path), "%s/lock", data) >= sizeof(path))
-		return refuse(why, why_size, -ENAMETOOLONG, data, "the path is too long");
+		return identity_error(why, why_size, -ENAMETOOLONG, data, "the path is too long");
 	*fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (*fd < 0) {
 		int error = -errno;
@@ -93,10 +96,11 @@ static int lock_data(const char *data, int *fd, char *why, size_t why_size)
 		close(*fd);
 		*fd = -1;
 		if (error == -EWOULDBLOCK)
-			return refuse(why, why_size, -EBUSY, data,
-				      "is in use by another tallyfs daemon; stop that one, or give "
-				      "another DATA");
-		return refuse(why, why_size, error, path, strerror(-error));
+			return identity_error(
+				why, why_size, -EBUSY, data,
+				"is in use by another tallyfs daemon; stop that one, or give "
+				"another DATA");
+		return identity_error(why, why_size, error, path, strerror(-error));
 	}
 	return 0;
 }
@@ -154,7 +158,7 @@ static bool file_is_whole(const struct identity *i)
 		(i->id != 0 || i->incarnation != 0));
 }
 
-/* Format 1: a first member, from before there were incarnations. */
+/* Fills in the fields that node file format 1 lacks. Such a node is always an initial member. */
 static void read_as_first(struct identity *i)
 {
 	i->id = members_first_id(i->name);
@@ -180,8 +184,8 @@ static int read_node_file(const char *path, struct identity *i, char *why, size_
 	if (rc == 0 && !file_is_whole(i))
 		rc = -EBADMSG;
 	if (rc < 0)
-		refuse(why, why_size, rc, path,
-		       "is damaged or of another version; put it back as it was");
+		identity_error(why, why_size, rc, path,
+			       "is damaged or of another version; put it back as it was");
 	return rc;
 }
 
@@ -214,7 +218,9 @@ int identity_keep(const struct identity *i, const char *data)
 {
 	char path[4200], temporary[4300];
 	if (i->notes.lost)
-		return 0; /* it never changes */
+		/* The node file stays as it is if it has format 1, or while the node waits to be
+		 * readmitted. */
+		return 0;
 	snprintf(path, sizeof(path), "%s/node", data);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
 	FILE *f = fopen(temporary, "we");
@@ -228,10 +234,10 @@ int identity_keep(const struct identity *i, const char *data)
 		rc = -errno;
 	if (rc == 0)
 		rc = dir_sync_entries(data);
-	return rc < 0 ? rc : dir_sync_parent(data); /* it may be new itself */
+	return rc < 0 ? rc : dir_sync_parent(data); /* DATA itself may have just been created. */
 }
 
-/* From cluster=, or of its own: a node alone. */
+/* Sets the initial members from cluster=. Without that option, this node is the only member. */
 static void set_first(struct identity *i, const struct store_config *config)
 {
 	i->first_count = config->members_count;
@@ -241,11 +247,11 @@ static void set_first(struct identity *i, const struct store_config *config)
 		i->first[0] = (struct store_member){0};
 		memcpy(i->first[0].name, i->name, sizeof(i->name));
 	}
-	qsort(i->first, i->first_count, sizeof(i->first[0]), by_name);
+	qsort(i->first, i->first_count, sizeof(i->first[0]), compare_initial_members);
 }
 
-/* A cluster of one is there at once; one of more begins when its first members have met
- * (bootstrap.h). */
+/* Creates the identity of a new node. A single node gets its ids at once. Other nodes get them
+ * when the initial members have met (bootstrap.h). */
 static void describe_new(const struct store_config *config, struct identity *i)
 {
 	if (config->name)
@@ -267,20 +273,20 @@ int identity_write_unnamed(const char *data, uint64_t cluster_id)
 	return identity_keep(&i, data);
 }
 
-static bool holds(const char *data, const char *part)
+static bool datadir_contains(const char *data, const char *part)
 {
 	char path[4200];
 	snprintf(path, sizeof(path), "%s/%s", data, part);
 	return access(path, F_OK) == 0;
 }
 
-/* A restored DATA starts for the first time. */
+/* Completes the identity of a restored data directory at its first start. */
 static int describe_restored(const struct store_config *config, struct identity *i, char *why,
 			     size_t why_size)
 {
 	uint64_t cluster_id = i->cluster_id;
-	if (!holds(config->data, "store"))
-		return refuse(
+	if (!datadir_contains(config->data, "store"))
+		return identity_error(
 			why, why_size, -ENODATA, config->data,
 			"was restored from a snapshot, but its store/ is gone: restore it again");
 	describe_new(config, i);
@@ -310,7 +316,7 @@ static bool find_self(struct identity *i, const char *listen)
 	for (uint32_t m = 0; m < i->first_count; m++) {
 		if (strcmp(i->first[m].name, i->name) != 0)
 			continue;
-		/* one that others can connect to */
+		/* A wildcard in listen= is no address that other nodes can connect to. */
 		bool tells = listen && strncmp(listen, "0.0.0.0:", 8) != 0 && listen[0] != '*';
 		snprintf(i->address, sizeof(i->address), "%s",
 			 i->first[m].address[0] || !tells ? i->first[m].address : listen);
@@ -319,9 +325,10 @@ static bool find_self(struct identity *i, const char *listen)
 	return false;
 }
 
-/* What the file said, or what is to be said in it; `changed`: it is to be written. */
-static int describe(const struct store_config *config, struct identity *i, int rc, bool *changed,
-		    char *why, size_t why_size)
+/* Completes and validates the identity. `rc` is the result of reading the node file. *changed is
+ * true if the file must be written. */
+static int complete_identity(const struct store_config *config, struct identity *i, int rc,
+			     bool *changed, char *why, size_t why_size)
 {
 	*changed = true;
 	if (i->fresh) {
@@ -329,8 +336,9 @@ static int describe(const struct store_config *config, struct identity *i, int r
 		return 0;
 	}
 	if (rc == 0 && i->former_id != 0)
-		return refuse(why, why_size, -EINVAL, config->data,
-			      "was not recovered completely; run `tallyctl recover` on it again");
+		return identity_error(
+			why, why_size, -EINVAL, config->data,
+			"was not recovered completely; run `tallyctl recover` on it again");
 	if (rc == 0 && is_unnamed(i))
 		return describe_restored(config, i, why, why_size);
 	*changed = rc == 0 && i->id == 0 && config->members_count > 1;
@@ -344,19 +352,22 @@ static int describe(const struct store_config *config, struct identity *i, int r
 	return rc;
 }
 
-static int settle(const struct store_config *config, struct identity *i, char *why, size_t why_size)
+static int load_or_create_identity(const struct store_config *config, struct identity *i, char *why,
+				   size_t why_size)
 {
 	char path[4200];
 	bool changed;
 	snprintf(path, sizeof(path), "%s/node", config->data);
 	int rc = read_node_file(path, i, why, why_size);
-	if (rc == -ENOENT && (holds(config->data, "wal") || holds(config->data, "store")))
-		return refuse(why, why_size, -EBADMSG, path,
-			      "is missing although DATA holds a log or a store; put it back, or "
-			      "give another DATA");
-	/* from here on, identity_withdraw removes only what this start made */
+	if (rc == -ENOENT &&
+	    (datadir_contains(config->data, "wal") || datadir_contains(config->data, "store")))
+		return identity_error(
+			why, why_size, -EBADMSG, path,
+			"is missing although DATA holds a log or a store; put it back, or "
+			"give another DATA");
+	/* DATA holds no older log or store here, so identity_withdraw removes only new files. */
 	i->fresh = rc == -ENOENT;
-	rc = describe(config, i, rc, &changed, why, why_size);
+	rc = complete_identity(config, i, rc, &changed, why, why_size);
 	if (rc < 0)
 		return rc;
 	i->origin = origin_of(i);
@@ -365,7 +376,7 @@ static int settle(const struct store_config *config, struct identity *i, char *w
 		return -EINVAL;
 	}
 	rc = changed ? identity_keep(i, config->data) : 0;
-	return rc < 0 ? refuse(why, why_size, rc, path, strerror(-rc)) : 0;
+	return rc < 0 ? identity_error(why, why_size, rc, path, strerror(-rc)) : 0;
 }
 
 int identity_open(const struct store_config *config, struct identity *out, char *why,
@@ -374,7 +385,7 @@ int identity_open(const struct store_config *config, struct identity *out, char 
 	*out = (struct identity){.lock_fd = -1};
 	int rc = lock_data(config->data, &out->lock_fd, why, why_size);
 	if (rc == 0)
-		rc = settle(config, out, why, why_size);
+		rc = load_or_create_identity(config, out, why, why_size);
 	if (rc < 0) {
 		identity_withdraw(out, config->data);
 		identity_close(out);
@@ -388,7 +399,8 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
 	char path[4200];
 	snprintf(path, sizeof(path), "%s/node", data);
 	if (access(path, F_OK) < 0)
-		return refuse(why, why_size, -errno, data, "is not the data directory of a node");
+		return identity_error(why, why_size, -errno, data,
+				      "is not the data directory of a node");
 	*out = (struct identity){.lock_fd = -1};
 	int rc = lock_data(data, &out->lock_fd, why, why_size);
 	if (rc == 0)

@@ -1,13 +1,14 @@
-/* force_new_cluster.c: the steps of store_recover. Each is durable before the next one begins, and
- * may be repeated.
+/* force_new_cluster.c: the steps of store_recover. Each step can be repeated, and is durable
+ * before the next step begins.
  *
- *   1. DATA/node gets the new identity. It also names the former one, under which store and log still are.
- *   2. The store applies the rest of the log. Then it gets the new cluster id and a configuration with one member.
- *   3. The log begins anew behind the store.
- *   4. DATA/node no longer names the former identity.
+ * 1. DATA/node gets the new identity. It also names the former identity, which store and log
+ *    still carry.
+ * 2. The store applies the rest of the log. Then it gets the new cluster id, and a configuration
+ *    with one member.
+ * 3. A new, empty log begins after the store's applied index.
+ * 4. The former identity is removed from DATA/node.
  *
- * The new id differs from the old one, so what is remembered of the node's old operations does not
- * concern its new ones. */
+ * The node gets a new member id, so its old dedup window does not affect its new operations. */
 #include "store/recovery/force_new_cluster.h"
 
 #include "store/apply/apply.h"
@@ -22,22 +23,23 @@
 
 struct survivor {
 	const char *data;
-	struct identity me; /* as it is to be */
+	struct identity me; /* The identity that the node has after the recovery. */
 	bool resumed;
 	struct mvcc *store;
-	struct wal *log; /* the old one; NULL once the store has all of it */
+	/* The old log until step 3, or NULL if a resumed recovery no longer needs it. */
+	struct wal *log;
 	struct apply *apply;
 	char *why;
 	size_t why_size;
 };
 
-static int survivor_refuse(const struct survivor *s, int error, const char *part)
+static int survivor_error(const struct survivor *s, int error, const char *part)
 {
 	snprintf(s->why, s->why_size, "%s/%s: %s", s->data, part, strerror(-error));
 	return error;
 }
 
-/* A new identity, unless an interrupted recovery has left one. */
+/* Draws a new identity, unless an interrupted recovery has already stored one. */
 static int survivor_plan(struct survivor *s)
 {
 	struct identity was = s->me;
@@ -80,12 +82,13 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
 	return wal_open(&config, &s->log, s->why, s->why_size);
 }
 
-/* A store that has the new cluster id needs the old log no more. */
+/* Opens the store and the old log. If the store already has the new cluster id, the old log is
+ * not needed. */
 static int survivor_open(struct survivor *s)
 {
 	int rc = folders_settle(s->data);
 	if (rc < 0)
-		return survivor_refuse(s, rc, FOLDER_STORE);
+		return survivor_error(s, rc, FOLDER_STORE);
 	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
 		rc = survivor_open_store(s, s->me.former_cluster_id);
 		if (rc == 0)
@@ -94,14 +97,14 @@ static int survivor_open(struct survivor *s)
 			rc = recover_log(s->log, s->store, s->data, s->why, s->why_size);
 	}
 	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
-		survivor_refuse(s, rc, FOLDER_STORE);
+		survivor_error(s, rc, FOLDER_STORE);
 	return rc;
 }
 
-static int survivor_keep(struct survivor *s)
+static int survivor_persist(struct survivor *s)
 {
 	int rc = identity_keep(&s->me, s->data);
-	return rc < 0 ? survivor_refuse(s, rc, "node") : 0;
+	return rc < 0 ? survivor_error(s, rc, "node") : 0;
 }
 
 static int survivor_apply(void *ctx, const struct raft_entry *e)
@@ -118,18 +121,18 @@ static int survivor_apply(void *ctx, const struct raft_entry *e)
 	return outcome.stopped ? -EIO : 0;
 }
 
-static int survivor_take_log(struct survivor *s)
+static int survivor_apply_log(struct survivor *s)
 {
 	uint64_t next = mvcc_applied(s->store) + 1;
 	if (!s->log || next > wal_last(s->log))
 		return 0;
 	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
-	return rc < 0 ? survivor_refuse(s, rc, FOLDER_LOG) : 0;
+	return rc < 0 ? survivor_error(s, rc, FOLDER_LOG) : 0;
 }
 
-/* Like an entry of the log that follows the last one. Its term is new, too. Nodes that join believe
- * the configuration with the highest version, and may hear of the old cluster as well. Each of its
- * configurations took an entry, so no version is above the index. */
+/* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
+ * nodes trust the configuration with the highest version, and may also hear from the old
+ * cluster. The log index serves as the version, because no old version can exceed it. */
 static int survivor_found(struct survivor *s)
 {
 	const struct identity *me = &s->me;
@@ -147,7 +150,7 @@ static int survivor_found(struct survivor *s)
 	int rc = applied ? mvcc_flush(s->store) : -EIO;
 	writer_free(&context);
 	writer_free(&bytes);
-	return rc < 0 ? survivor_refuse(s, rc, FOLDER_STORE) : 0;
+	return rc < 0 ? survivor_error(s, rc, FOLDER_STORE) : 0;
 }
 
 static int survivor_begin_log(struct survivor *s)
@@ -159,7 +162,7 @@ static int survivor_begin_log(struct survivor *s)
 	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
 	if (rc == 0 &&
 	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
-		survivor_refuse(s, rc, FOLDER_LOG);
+		survivor_error(s, rc, FOLDER_LOG);
 	return rc;
 }
 
@@ -169,15 +172,15 @@ static int survivor_run(struct survivor *s)
 	if (rc == 0)
 		rc = survivor_open(s);
 	if (rc == 0)
-		rc = survivor_keep(s);
+		rc = survivor_persist(s);
 	if (rc == 0)
-		rc = survivor_take_log(s);
+		rc = survivor_apply_log(s);
 	if (rc == 0)
 		rc = survivor_found(s);
 	if (rc == 0)
 		rc = survivor_begin_log(s);
 	s->me.former_id = 0;
-	return rc < 0 ? rc : survivor_keep(s);
+	return rc < 0 ? rc : survivor_persist(s);
 }
 
 int store_recover(const char *data, struct restored *out, char *why, size_t why_size)

@@ -1,3 +1,4 @@
+/* export.c: the table of snapshots that clients are fetching. */
 #include "store/snapshot/export.h"
 
 #include "base/crc32c.h"
@@ -7,13 +8,14 @@
 #include <stdlib.h>
 
 struct slot {
-	uint64_t id; /* 0: free */
+	uint64_t id; /* The id of the export, or 0 if the slot is free. */
 	struct mvcc_dump *dump;
 	int64_t begun_ns;
 	int64_t used_ns;
-	uint64_t pages;  /* given so far */
-	uint32_t sum;    /* of them */
-	uint32_t before; /* of those before the last */
+	uint64_t pages; /* The number of pages that the client has been sent. */
+	uint32_t sum;   /* The checksum of all pages sent. */
+	/* The checksum without the last page, in case the client requests that page again. */
+	uint32_t before;
 };
 
 struct dumps {
@@ -50,7 +52,7 @@ void dumps_free(struct dumps *d)
 	free(d);
 }
 
-static struct slot *find(struct dumps *d, uint64_t id)
+static struct slot *find_export(struct dumps *d, uint64_t id)
 {
 	for (unsigned i = 0; i < DUMPS_MAX; i++)
 		if (d->slots[i].id == id)
@@ -66,7 +68,7 @@ int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *ma
 		return rc;
 	dumps_expire(d, now_ns);
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = find(d, 0);
+	struct slot *s = find_export(d, 0);
 	rc = s ? mvcc_dump_open(d->mvcc, &dump) : -EBUSY;
 	if (rc == 0) {
 		*s = (struct slot){
@@ -100,7 +102,7 @@ int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 {
 	int rc = -ENOENT;
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = id ? find(d, id) : NULL;
+	struct slot *s = id ? find_export(d, id) : NULL;
 	if (s) {
 		s->used_ns = now_ns;
 		rc = read_page(s, number, at, chunk);
@@ -113,7 +115,7 @@ int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 void dumps_end(struct dumps *d, uint64_t id)
 {
 	pthread_mutex_lock(&d->mutex);
-	struct slot *s = id ? find(d, id) : NULL;
+	struct slot *s = id ? find_export(d, id) : NULL;
 	if (s)
 		end_slot(s);
 	pthread_mutex_unlock(&d->mutex);

@@ -1,3 +1,4 @@
+/* thread.c: the snapshot thread, and its queues to and from the replica loop. */
 #include "store/snapshot/thread.h"
 
 #include "base/clock.h"
@@ -13,9 +14,9 @@
 #define MEMBERS_MAX 16u
 
 struct frame {
-	uint64_t member; /* from or to */
+	uint64_t member; /* The member that sent the frame, or that is to receive it. */
 	struct span payload;
-	/* the payload follows */
+	/* The bytes of the payload follow this struct in the same allocation. */
 };
 
 struct frames {
@@ -26,13 +27,14 @@ struct frames {
 struct snapshots {
 	struct snapshots_config config;
 	pthread_t thread;
-	struct source *source; /* the thread's own, like the sink */
+	struct source *source; /* Only the snapshot thread uses `source` and `sink`. */
 	struct sink *sink;
 	_Atomic uint64_t floor;
-	_Atomic uint64_t taken; /* of the sink's snapshot */
+	/* The number of bytes of the incoming snapshot that have been stored. */
+	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
 
-	pthread_mutex_t mutex; /* guards what follows */
+	pthread_mutex_t mutex; /* The mutex guards all fields below. */
 	pthread_cond_t work;
 	bool stop;
 	struct frames in;
@@ -81,9 +83,9 @@ static void add_once(uint64_t *list, size_t *count, uint64_t id)
 		list[(*count)++] = id;
 }
 
-/* --- ports of source and sink: the thread --- */
+/* --- callbacks of the sender and the receiver, which run on the snapshot thread --- */
 
-static void port_send(void *ctx, uint64_t to, struct span payload)
+static void on_send(void *ctx, uint64_t to, struct span payload)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -92,7 +94,7 @@ static void port_send(void *ctx, uint64_t to, struct span payload)
 	t->config.wake(t->config.ctx);
 }
 
-static void port_over(void *ctx, uint64_t to)
+static void on_over(void *ctx, uint64_t to)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -101,7 +103,7 @@ static void port_over(void *ctx, uint64_t to)
 	t->config.wake(t->config.ctx);
 }
 
-static void port_damaged(void *ctx)
+static void on_damaged(void *ctx)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -110,13 +112,13 @@ static void port_damaged(void *ctx)
 	t->config.wake(t->config.ctx);
 }
 
-static uint64_t port_applied(void *ctx)
+static uint64_t on_applied(void *ctx)
 {
 	struct snapshots *t = ctx;
 	return mvcc_applied(t->config.mvcc);
 }
 
-static void port_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
+static void on_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
 {
 	struct snapshots *t = ctx;
 	pthread_mutex_lock(&t->mutex);
@@ -127,7 +129,7 @@ static void port_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t t
 	t->config.wake(t->config.ctx);
 }
 
-static void port_say(void *ctx, const char *line)
+static void on_log(void *ctx, const char *line)
 {
 	(void)ctx;
 	log_info("%s", line);
@@ -135,7 +137,7 @@ static void port_say(void *ctx, const char *line)
 
 /* --- the thread --- */
 
-/* What has come in, taken out of the lock. */
+/* A copy of the queued input, which the thread processes without holding the mutex. */
 struct work {
 	struct frames in;
 	uint64_t wanted[MEMBERS_MAX];
@@ -154,8 +156,9 @@ static int64_t deadline_of(const struct snapshots *t)
 	return source_ns < sink_ns ? source_ns : sink_ns;
 }
 
-/* With the mutex: waits until something has come in or is due. False: stop. */
-static bool await(struct snapshots *t)
+/* Waits until input arrives or a timer is due. The caller holds the mutex. Returns false if the
+ * thread must stop. */
+static bool wait_for_input(struct snapshots *t)
 {
 	int64_t deadline_ns = deadline_of(t);
 	struct timespec until = {.tv_sec = deadline_ns / 1000000000,
@@ -170,7 +173,7 @@ static bool await(struct snapshots *t)
 	return !t->stop;
 }
 
-static void take_in(struct snapshots *t, struct work *w)
+static void dequeue_input(struct snapshots *t, struct work *w)
 {
 	w->in = t->in;
 	t->in.count = 0;
@@ -186,17 +189,18 @@ static void take_in(struct snapshots *t, struct work *w)
 	t->unwanted = NULL;
 }
 
-static void take_frame(struct snapshots *t, const struct frame *frame, int64_t now_ns)
+static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64_t now_ns)
 {
 	struct transfer_frame f;
 	if (transfer_decode(frame->payload, &f) < 0)
 		return;
-	/* The end of a transfer is said by either side; whoever has it knows its number. */
+	/* Both the sender and the receiver see each frame, because an OVER can be meant for
+	 * either. Each ignores frames of unknown transfers. */
 	source_frame(t->source, frame->member, &f, now_ns);
 	sink_frame(t->sink, frame->member, &f, now_ns);
 }
 
-static void carry_out(struct snapshots *t, struct work *w)
+static void process_input(struct snapshots *t, struct work *w)
 {
 	struct sink_stats stats;
 	if (w->settled) {
@@ -212,7 +216,7 @@ static void carry_out(struct snapshots *t, struct work *w)
 	for (size_t i = 0; i < w->wanted_count; i++)
 		source_want(t->source, w->wanted[i]);
 	for (size_t i = 0; i < w->in.count; i++)
-		take_frame(t, w->in.items[i], clock_mono_ns());
+		dispatch_frame(t, w->in.items[i], clock_mono_ns());
 	frames_drop(&w->in);
 	source_run(t->source, clock_mono_ns());
 	sink_run(t->sink, clock_mono_ns());
@@ -222,15 +226,15 @@ static void carry_out(struct snapshots *t, struct work *w)
 	atomic_store(&t->total, stats.total_bytes);
 }
 
-static void *run(void *arg)
+static void *snapshot_thread_main(void *arg)
 {
 	struct snapshots *t = arg;
 	struct work w;
 	pthread_mutex_lock(&t->mutex);
-	while (await(t)) {
-		take_in(t, &w);
+	while (wait_for_input(t)) {
+		dequeue_input(t, &w);
 		pthread_mutex_unlock(&t->mutex);
-		carry_out(t, &w);
+		process_input(t, &w);
 		pthread_mutex_lock(&t->mutex);
 	}
 	pthread_mutex_unlock(&t->mutex);
@@ -239,8 +243,8 @@ static void *run(void *arg)
 
 struct snapshots *snapshots_start(const struct snapshots_config *config)
 {
-	struct source_ports source = {NULL, port_send, port_over, port_damaged};
-	struct sink_ports sink = {NULL, port_send, port_applied, port_ready, port_say};
+	struct source_ports source = {NULL, on_send, on_over, on_damaged};
+	struct sink_ports sink = {NULL, on_send, on_applied, on_ready, on_log};
 	struct sink_config into = {.data = config->data, .cluster_id = config->cluster_id};
 	pthread_condattr_t attr;
 	struct snapshots *t = calloc(1, sizeof(*t));
@@ -256,7 +260,7 @@ struct snapshots *snapshots_start(const struct snapshots_config *config)
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
 	pthread_cond_init(&t->work, &attr);
 	pthread_condattr_destroy(&attr);
-	if (thread_start(&t->thread, "snapshot", run, t) != 0)
+	if (thread_start(&t->thread, "snapshot", snapshot_thread_main, t) != 0)
 		abort();
 	return t;
 }
@@ -289,7 +293,7 @@ void snapshots_free(struct snapshots *t)
 	free(t);
 }
 
-/* --- the loop --- */
+/* --- calls from the replica loop --- */
 
 void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload)
 {
