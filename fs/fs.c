@@ -1,3 +1,4 @@
+/* fs.c: mounts, serves and unmounts the file system, and wires the modules of fs/ together. */
 #include "fs/fs.h"
 
 #include "base/log.h"
@@ -40,41 +41,42 @@
 
 #define MAX_WRITE (1u << 20)
 
-/* What libfuse complained about last: its only way to say why it cannot mount. */
-static char libfuse_said[256];
+/* The last message that libfuse logged. The log is libfuse's only way to say why a mount failed. */
+static char libfuse_message[256];
 
-static void keep_libfuse_words(enum fuse_log_level level, const char *format, va_list arguments)
+static void save_libfuse_message(enum fuse_log_level level, const char *format, va_list arguments)
 {
 	if (level >= FUSE_LOG_DEBUG) {
 		vdprintf(STDERR_FILENO, format, arguments);
 		return;
 	}
-	vsnprintf(libfuse_said, sizeof(libfuse_said), format, arguments);
-	libfuse_said[strcspn(libfuse_said, "\n")] = '\0';
-	log_warn("%s", libfuse_said);
+	vsnprintf(libfuse_message, sizeof(libfuse_message), format, arguments);
+	libfuse_message[strcspn(libfuse_message, "\n")] = '\0';
+	log_warn("%s", libfuse_message);
 }
 
-static void tell_ready(struct fs *fs)
+static void report_mount_ready(struct fs *fs)
 {
 	if (fs->config.ready && !fs->ready_told)
 		fs->config.ready(fs->config.ready_ctx);
 	fs->ready_told = true;
 }
 
-static void owner_set(struct request *rq, int error)
+static void root_claimed(struct request *rq, int error)
 {
 	if (error)
 		log_warn("the root directory could not be given to the mounting user: error %d",
 			 -error);
-	tell_ready(rq->fs);
+	report_mount_ready(rq->fs);
 	request_end(rq);
 }
 
-static bool to_be_claimed(struct fs *fs)
+static bool should_claim_root(struct fs *fs)
 {
 	struct record r = {0};
 
-	/* What it has not copied yet is not new. */
+	/* A node that has not finished copying the cluster's data cannot tell whether the store is
+	 * new. */
 	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
 		return false;
@@ -83,8 +85,8 @@ static bool to_be_claimed(struct fs *fs)
 	return pristine;
 }
 
-/* The root directory of a new store is root's. A user who mounts one is to be able to write to it,
- * as soon as it is ready. */
+/* Gives the root directory of a new store to the mounting user, who could otherwise not write to
+ * it. The mount reports readiness afterwards. */
 static void claim_root(struct fs *fs)
 {
 	struct request *rq = request_new(fs, NULL);
@@ -93,41 +95,42 @@ static void claim_root(struct fs *fs)
 	c.set_mask = SET_UID | SET_GID;
 	c.set_uid = geteuid();
 	c.set_gid = getegid();
-	request_submit(rq, &c, owner_set);
+	request_submit(rq, &c, root_claimed);
 }
 
 static void op_init(void *userdata, struct fuse_conn_info *conn)
 {
 	struct fs *fs = userdata;
 
-	/* Linux 6.18 (protocol 7.45) does, and Linux 7.3 (7.46) does not:
+	/* Linux 6.18 (protocol 7.45) repeats a failed LOOKUP, and Linux 7.3 (7.46) does not. See
 	 * findings/fuse-hidden-error-unmounts.sh. */
 	fs->lookup_repeats = conn->proto_minor < 46;
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
-	/* Beyond this limit the kernel would keep RELEASE back, and held_save.c relies on its place
-	 * in the queue. */
+	/* Beyond max_background the kernel delays RELEASE requests, and held_save.c relies on their
+	 * order in the queue. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
-	/* An inode stands for one version, so the kernel may keep pages and targets of links for as
-	 * long as it knows the inode. */
+	/* An inode represents one version of a file, so the kernel may cache pages and symlink
+	 * targets for the inode's lifetime. */
 	conn->want |= conn->capable & (FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_POSIX_LOCKS |
 				       FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
-	/* The store decides whether the umask or a default ACL counts. */
+	/* The store decides whether the umask or a default ACL applies to a new file. */
 	conn->want |=
 		conn->capable & (FUSE_CAP_DONT_MASK | (fs->config.acl ? FUSE_CAP_POSIX_ACL : 0));
 	fs->config.acl = conn->want & FUSE_CAP_POSIX_ACL;
 	conn->want &=
 		~(unsigned)(FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_WRITEBACK_CACHE |
 			    FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE);
-	/* Reading a directory with attributes saves lookups only where the kernel keeps names. */
+	/* READDIRPLUS saves lookups only if the kernel caches names, which it does not on a
+	 * linearizable mount. */
 	if (fs->config.linearizable)
 		conn->want &= ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
-	if (to_be_claimed(fs))
+	if (should_claim_root(fs))
 		claim_root(fs);
 	else
-		tell_ready(fs);
+		report_mount_ready(fs);
 }
 
 static const struct fuse_lowlevel_ops operations = {
@@ -211,21 +214,21 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 	int error = 0;
 
 	build_options(&fs->config, &args);
-	fuse_set_log_func(keep_libfuse_words);
+	fuse_set_log_func(save_libfuse_message);
 	const struct fuse_lowlevel_ops counted = counted_operations(&operations);
 	fs->session = fuse_session_new(&args, &counted, sizeof(counted), fs);
 	fuse_opt_free_args(&args);
 	if (!fs->session)
 		error = -EINVAL;
-	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_said,
-			    sizeof(libfuse_said)) != 0)
+	else if (fusermount(fs->session, fs->config.mountpoint, libfuse_message,
+			    sizeof(libfuse_message)) != 0)
 		error = -ENODEV;
 	if (!error)
 		error = connection_open(fs);
 	if (error)
 		snprintf(why, why_size, "cannot mount on %s: %s", fs->config.mountpoint,
-			 libfuse_said[0] ? libfuse_said
-					 : "is /dev/fuse there, and may this user mount?");
+			 libfuse_message[0] ? libfuse_message
+					    : "is /dev/fuse there, and may this user mount?");
 	else
 		fs->mounted = true;
 	if (fs->mounted && !mountpoint_device(fs->config.mountpoint, &fs->device))
@@ -331,12 +334,12 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 	close(end_fd);
 	if (fs->init_error)
 		return fs->init_error;
-	/* What the kernel says if it cut the connection while a request was read: an end like any
-	 * other. */
+	/* ECONNABORTED is a normal end: the kernel closed the connection while a worker was reading
+	 * a request. */
 	return error < 0 && error != -ECONNABORTED ? error : 0;
 }
 
-/* Until all requests that were taken are answered; false if that takes too long. */
+/* Waits until all accepted requests are answered. Returns false if the deadline passes first. */
 static bool wait_idle(struct fs *fs, const struct timespec *until)
 {
 	fs->ending = true;
@@ -348,23 +351,23 @@ static bool wait_idle(struct fs *fs, const struct timespec *until)
 	return idle;
 }
 
-/* The kernel is done with it: unmounted, or aborted. */
-static bool is_severed(struct fs *fs)
+/* Returns whether the kernel has closed the FUSE connection, by an unmount or an abort. */
+static bool kernel_has_disconnected(struct fs *fs)
 {
 	struct pollfd connection = {.fd = fuse_session_fd(fs->session)};
 
 	return poll(&connection, 1, 0) == 1 && (connection.revents & POLLERR);
 }
 
-static bool is_seen(const struct fs *fs)
+static bool is_at_mountpoint(const struct fs *fs)
 {
 	dev_t seen;
 
 	return mountpoint_device(fs->config.mountpoint, &seen) && seen == fs->device;
 }
 
-/* Ends the connection, and all calls that wait in it, without an unmount. */
-static void cut(struct fs *fs)
+/* Closes the FUSE connection without unmounting, which fails all system calls that wait on it. */
+static void close_fuse_device(struct fs *fs)
 {
 	int nobody = open("/dev/null", O_RDWR | O_CLOEXEC);
 
@@ -374,16 +377,16 @@ static void cut(struct fs *fs)
 	close(nobody);
 }
 
-/* libfuse detaches whatever is seen at the mount point: after a lazy unmount that is another's. And
- * it detaches nothing if the connection was severed, by an unmount or by an abort, which leaves the
- * mount there, dead. */
-static void detach(struct fs *fs)
+/* Unmounts, and works around two habits of libfuse. libfuse unmounts whatever is at the mount
+ * point, which after a lazy unmount may be another file system. It also unmounts nothing once the
+ * connection is closed, although an abort leaves a dead mount behind. */
+static void detach_mount(struct fs *fs)
 {
-	if (fs->mounted && (!fs->device || is_severed(fs) || is_seen(fs)))
+	if (fs->mounted && (!fs->device || kernel_has_disconnected(fs) || is_at_mountpoint(fs)))
 		fuse_session_unmount(fs->session);
 	else
-		cut(fs);
-	if (fs->mounted && is_seen(fs))
+		close_fuse_device(fs);
+	if (fs->mounted && is_at_mountpoint(fs))
 		mountpoint_clear(fs->config.mountpoint);
 }
 
@@ -403,7 +406,7 @@ void fs_unmount(struct fs *fs)
 	lock_owners_end(fs->lock_owners);
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_sec += fs->settings->timeout_ns / 1000000000 + 1;
-	/* While the connection is there, whoever waits still gets the answer. */
+	/* Waiting callers can get their replies only while the connection is open. */
 	if (wait_idle(fs, &until)) {
 		publish_closed(fs);
 		wait_idle(fs, &until);
@@ -411,9 +414,9 @@ void fs_unmount(struct fs *fs)
 	lock_session_end(fs->lock_session, &until);
 	connection_close(fs);
 	if (fs->keeps_mountpoint)
-		cut(fs);
+		close_fuse_device(fs);
 	else
-		detach(fs);
+		detach_mount(fs);
 	fs->mounted = false;
 }
 
@@ -422,11 +425,12 @@ void fs_free(struct fs *fs)
 	if (!fs)
 		return;
 	offload_end(fs);
-	/* A read on that thread may have queued its stream again, whose poll needs the session. */
+	/* A read on the offload thread may have queued its watch stream again. The stream's poll
+	 * handle needs the FUSE session. */
 	streams_end(fs->streams);
 	follow_end(fs->changes);
 	names_end(fs);
-	/* It answers those who waited for it. */
+	/* Stopping page invalidation answers the requests that waited for it. */
 	page_inval_end(fs);
 	assert(fs->under_way == 0);
 	if (fs->session)

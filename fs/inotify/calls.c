@@ -1,3 +1,4 @@
+/* calls.c: makes the system calls that cause the kernel to raise inotify events. */
 #include "fs/inotify/calls.h"
 
 #include <errno.h>
@@ -11,13 +12,14 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-static int result(int rc)
+static int errno_of_call(int rc)
 {
 	return rc < 0 ? -errno : 0;
 }
 
-/* On this mount? Asks nobody. */
-static int is_ours(int directory, const char *name, dev_t device)
+/* Returns 0 if the file is on the mount with this device number, or -EXDEV if not. It sends no FUSE
+ * request. */
+static int check_on_mount(int directory, const char *name, dev_t device)
 {
 	struct statx st;
 	int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT |
@@ -28,14 +30,14 @@ static int is_ours(int directory, const char *name, dev_t device)
 	return makedev(st.stx_dev_major, st.stx_dev_minor) == device ? 0 : -EXDEV;
 }
 
-/* The root of the mount. -EXDEV: something else is seen there. */
+/* Opens the root of the mount. Returns -EXDEV if another file system is at the mount point. */
 static int open_root(const char *mountpoint, dev_t device)
 {
 	int fd = open(mountpoint, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
 	if (fd < 0)
 		return -errno;
-	int error = is_ours(fd, "", device);
+	int error = check_on_mount(fd, "", device);
 	if (!error)
 		return fd;
 	close(fd);
@@ -53,7 +55,7 @@ static int open_below(int directory, const char *name, int flags, mode_t mode)
 	return fd < 0 ? -errno : fd;
 }
 
-static int open_directory(const struct calls_stage *s)
+static int open_directory(const struct calls_target *s)
 {
 	int root = open_root(s->mountpoint, s->device);
 
@@ -64,7 +66,8 @@ static int open_directory(const struct calls_stage *s)
 	return fd;
 }
 
-/* The size that is set is the file's: the operation that gets it answers so. */
+/* Raises IN_MODIFY with ftruncate(2) if `content` is set, and closes the file. The daemon ignores
+ * the truncation, and replies with the real size. */
 static int change_and_close(int fd, bool content, bool (*is_open)(void *ctx), void *ctx)
 {
 	int error = 0;
@@ -72,12 +75,12 @@ static int change_and_close(int fd, bool content, bool (*is_open)(void *ctx), vo
 	if (fd < 0)
 		return fd;
 	if (content)
-		error = is_open(ctx) ? result(ftruncate(fd, 0)) : -ECANCELED;
+		error = is_open(ctx) ? errno_of_call(ftruncate(fd, 0)) : -ECANCELED;
 	close(fd);
 	return error;
 }
 
-static int make_in(int directory, const struct calls_stage *s, uint32_t mode, bool content,
+static int make_in(int directory, const struct calls_target *s, uint32_t mode, bool content,
 		   bool (*is_open)(void *ctx), void *ctx)
 {
 	switch (mode & S_IFMT) {
@@ -87,19 +90,19 @@ static int make_in(int directory, const struct calls_stage *s, uint32_t mode, bo
 						   mode & 07777),
 					content, is_open, ctx);
 	case S_IFDIR:
-		return result(mkdirat(directory, s->name, mode & 07777));
+		return errno_of_call(mkdirat(directory, s->name, mode & 07777));
 	case S_IFLNK:
-		return result(symlinkat("-", directory, s->name));
+		return errno_of_call(symlinkat("-", directory, s->name));
 	case S_IFCHR:
 	case S_IFBLK:
-		return result(mknodat(directory, s->name, mode, makedev(1, 3)));
+		return errno_of_call(mknodat(directory, s->name, mode, makedev(1, 3)));
 	default:
-		return result(mknodat(directory, s->name, mode, 0));
+		return errno_of_call(mknodat(directory, s->name, mode, 0));
 	}
 }
 
-int calls_make(const struct calls_stage *s, uint32_t mode, bool content, bool (*is_open)(void *ctx),
-	       void *ctx)
+int calls_make(const struct calls_target *s, uint32_t mode, bool content,
+	       bool (*is_open)(void *ctx), void *ctx)
 {
 	int directory = open_directory(s);
 
@@ -110,7 +113,7 @@ int calls_make(const struct calls_stage *s, uint32_t mode, bool content, bool (*
 	return error;
 }
 
-int calls_modify(const struct calls_stage *s, bool (*is_open)(void *ctx), void *ctx)
+int calls_modify(const struct calls_target *s, bool (*is_open)(void *ctx), void *ctx)
 {
 	int directory = open_directory(s);
 
@@ -121,35 +124,35 @@ int calls_modify(const struct calls_stage *s, bool (*is_open)(void *ctx), void *
 	return change_and_close(fd, true, is_open, ctx);
 }
 
-int calls_touch(const struct calls_stage *s)
+int calls_touch(const struct calls_target *s)
 {
 	int directory = open_directory(s);
 
 	if (directory < 0)
 		return directory;
-	int error = is_ours(directory, s->name, s->device);
+	int error = check_on_mount(directory, s->name, s->device);
 	if (!error)
-		error = result(utimensat(directory, s->name, NULL, AT_SYMLINK_NOFOLLOW));
+		error = errno_of_call(utimensat(directory, s->name, NULL, AT_SYMLINK_NOFOLLOW));
 	close(directory);
 	return error;
 }
 
-int calls_remove(const struct calls_stage *s, bool is_directory)
+int calls_remove(const struct calls_target *s, bool is_directory)
 {
 	int directory = open_directory(s);
 
 	if (directory < 0)
 		return directory;
-	int error = result(unlinkat(directory, s->name, is_directory ? AT_REMOVEDIR : 0));
+	int error = errno_of_call(unlinkat(directory, s->name, is_directory ? AT_REMOVEDIR : 0));
 	close(directory);
 	return error;
 }
 
-int calls_rename(const struct calls_stage *s, const struct calls_stage *s2)
+int calls_rename(const struct calls_target *s, const struct calls_target *s2)
 {
 	int from = open_directory(s);
 	int to = from < 0 ? from : open_directory(s2);
-	int error = to < 0 ? to : result(renameat(from, s->name, to, s2->name));
+	int error = to < 0 ? to : errno_of_call(renameat(from, s->name, to, s2->name));
 
 	if (to >= 0)
 		close(to);
@@ -165,7 +168,7 @@ int calls_statfs(const char *mountpoint, dev_t device)
 
 	if (root < 0)
 		return root;
-	int error = result(fstatfs(root, &st));
+	int error = errno_of_call(fstatfs(root, &st));
 	close(root);
 	return error;
 }

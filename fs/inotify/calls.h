@@ -1,8 +1,9 @@
-/* calls.h: the system calls that repeat a change on the daemon's own mount. Private to inotify*.c.
+/* calls.h: the system calls that replay a remote change on the daemon's own mount. Private to
+ * fs/inotify.
  *
- * Nothing is kept open between two of them, as that would hold up an unmount. They touch nothing
- * but this mount: the way leads over no symbolic link and onto no other mount, and content is cut
- * only through a file of which the file system has said that it is open for this. 0 or a negative
+ * No descriptor stays open between calls, because that would block an unmount. The calls touch only
+ * this mount: paths cross no symbolic link and no mount point. A file is truncated only after
+ * `is_open` confirms that the daemon opened it for the replay. All functions return 0 or a negative
  * errno. */
 #ifndef TALLY_FS_INOTIFY_CALLS_H
 #define TALLY_FS_INOTIFY_CALLS_H
@@ -11,23 +12,28 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct calls_stage {
+struct calls_target {
 	const char *mountpoint;
 	dev_t device;
-	const char *directory; /* below the mount; "" is its root */
-	const char *name;      /* in it */
+	/* The parent directory, relative to the mount point. "" is the root. */
+	const char *directory;
+	const char *name; /* The name of the file within `directory`. */
 };
 
-/* IN_CREATE; of a file also IN_OPEN, IN_CLOSE_WRITE and, with content, IN_MODIFY between them. */
-int calls_make(const struct calls_stage *s, uint32_t mode, bool content, bool (*is_open)(void *ctx),
-	       void *ctx);
-/* IN_OPEN, IN_MODIFY, IN_CLOSE_WRITE. */
-int calls_modify(const struct calls_stage *s, bool (*is_open)(void *ctx), void *ctx);
-/* IN_ATTRIB. */
-int calls_touch(const struct calls_stage *s);
-int calls_remove(const struct calls_stage *s, bool directory);
-int calls_rename(const struct calls_stage *s, const struct calls_stage *s2);
-/* A request to the daemon that no cache answers. */
+/* Raises IN_CREATE. A regular file also gets IN_OPEN, IN_MODIFY if `content` is set, and
+ * IN_CLOSE_WRITE. */
+int calls_make(const struct calls_target *s, uint32_t mode, bool content,
+	       bool (*is_open)(void *ctx), void *ctx);
+/* Raises IN_OPEN, IN_MODIFY and IN_CLOSE_WRITE. */
+int calls_modify(const struct calls_target *s, bool (*is_open)(void *ctx), void *ctx);
+/* Raises IN_ATTRIB. */
+int calls_touch(const struct calls_target *s);
+/* Raises IN_DELETE. */
+int calls_remove(const struct calls_target *s, bool directory);
+/* Raises IN_MOVED_FROM and IN_MOVED_TO. */
+int calls_rename(const struct calls_target *s, const struct calls_target *s2);
+/* Calls statfs(2) on the mount. No kernel cache answers this call, so it always reaches the
+ * daemon. */
 int calls_statfs(const char *mountpoint, dev_t device);
 
 #endif

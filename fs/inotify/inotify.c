@@ -1,3 +1,4 @@
+/* inotify.c: the replay thread, which turns the store's events into system calls on the mount. */
 #include "fs/inotify/internal.h"
 
 #include "base/log.h"
@@ -13,9 +14,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-/* A directory that was deleted: its turn comes after what the same revision deleted in it. */
-struct doomed {
-	struct doomed *next;
+/* A deleted directory whose replay is postponed until the deletions inside it, from the same
+ * revision, have been replayed. */
+struct deleted_dir {
+	struct deleted_dir *next;
 	struct mvcc_event event;
 	char key[];
 };
@@ -24,26 +26,30 @@ struct inotify {
 	struct fs *fs;
 	struct follow *follow;
 	struct fuse_lowlevel_ops operations;
+	/* True once the FUSE handlers have recognised the replay thread. */
 	atomic_bool seen;
-	pthread_mutex_t scene_lock;
-	struct scene scene;
-	/* the thread's own */
-	struct doomed *doomed;
-	struct writer renamed; /* the key of the directory whose rename was repeated last... */
-	uint64_t renamed_at;   /* ... and when: what lies in it went along */
-	uint64_t refused;      /* scenes that the kernel would not have */
-	bool lost_told;
+	pthread_mutex_t replay_lock;
+	struct replay replay;
+	/* Only the replay thread uses the fields below. */
+	struct deleted_dir *deleted_dir;
+	/* The old path of the last directory whose rename was replayed. */
+	struct writer renamed;
+	/* The revision of that directory rename. Its events for paths below `renamed` are
+	 * skipped. */
+	uint64_t renamed_at;
+	uint64_t refused; /* The number of replays whose system call failed. */
+	bool lost_logged;
 };
 
-struct scene *inotify_scene(struct inotify *i)
+struct replay *inotify_replay_lock(struct inotify *i)
 {
-	pthread_mutex_lock(&i->scene_lock);
-	return &i->scene;
+	pthread_mutex_lock(&i->replay_lock);
+	return &i->replay;
 }
 
-void inotify_scene_done(struct inotify *i)
+void inotify_replay_unlock(struct inotify *i)
 {
-	pthread_mutex_unlock(&i->scene_lock);
+	pthread_mutex_unlock(&i->replay_lock);
 }
 
 void inotify_seen(struct inotify *i)
@@ -56,21 +62,21 @@ const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i)
 	return &i->operations;
 }
 
-/* --- scenes --- */
+/* --- replays --- */
 
-static void scene_begin(struct inotify *i, const struct scene *s)
+static void replay_begin(struct inotify *i, const struct replay *s)
 {
-	struct scene *to = inotify_scene(i);
+	struct replay *to = inotify_replay_lock(i);
 
 	*to = *s;
 	to->on = true;
-	inotify_scene_done(i);
+	inotify_replay_unlock(i);
 }
 
-static void scene_end(struct inotify *i, int error)
+static void replay_end(struct inotify *i, int error)
 {
-	inotify_scene(i)->on = false;
-	inotify_scene_done(i);
+	inotify_replay_lock(i)->on = false;
+	inotify_replay_unlock(i);
 	if (error && error != -ENOENT && error != -EXDEV && !follow_stopping(i->follow) &&
 	    i->refused++ == 0)
 		log_warn("a change made elsewhere raises no inotify event on this mount: %s",
@@ -80,21 +86,23 @@ static void scene_end(struct inotify *i, int error)
 static bool is_open(void *ctx)
 {
 	struct inotify *i = ctx;
-	bool opened = inotify_scene(i)->opened;
+	bool opened = inotify_replay_lock(i)->opened;
 
-	inotify_scene_done(i);
+	inotify_replay_unlock(i);
 	return opened;
 }
 
-/* A key, split; the name ends with a NUL. */
-struct place {
+/* A path, split into its parent directory and its last name. Both strings end with a NUL. */
+struct split_path {
 	char name[NAME_MAX + 1];
 	char directory[MVCC_KEY_MAX + 1];
-	struct inode *known; /* the directory, held; NULL: the kernel does not know it */
+	/* The parent's inode, with a reference, or NULL if the kernel does not know the parent. */
+	struct inode *known;
 };
 
-/* false: there is nothing to repeat under such a name. */
-static bool place_of(struct fs *fs, struct span key, struct place *p)
+/* Splits a key into *p. Returns false for a name that cannot be replayed, because it is too long or
+ * is a virtual name. */
+static bool split_key(struct fs *fs, struct span key, struct split_path *p)
 {
 	const char *text = key.data;
 	const char *slash = memrchr(text, '/', key.size);
@@ -114,11 +122,11 @@ static bool place_of(struct fs *fs, struct span key, struct place *p)
 	return true;
 }
 
-/* What a key was at a revision; ino 0: not there. */
-static struct scene_name name_at(struct fs *fs, const struct place *p, struct span key,
-				 uint64_t rev)
+/* Returns what the key led to at a revision. The inode number is 0 if the key did not exist. */
+static struct replay_name name_at(struct fs *fs, const struct split_path *p, struct span key,
+				  uint64_t rev)
 {
-	struct scene_name n = {.name = p->name, .key = key};
+	struct replay_name n = {.name = p->name, .key = key};
 	struct record r = {0};
 
 	if (mvcc_get(fs->mvcc, key, rev, &r) == 0) {
@@ -145,135 +153,138 @@ static bool had_content(struct fs *fs, const struct mvcc_event *e)
 	return content;
 }
 
-/* Where the scene plays: the directory by the path that it has from here. */
-static struct calls_stage stage_of(struct inotify *i, const struct place *p)
+/* Returns the path on this mount at which the replay makes its system calls. */
+static struct calls_target target_of(struct inotify *i, const struct split_path *p)
 {
-	return (struct calls_stage){.mountpoint = i->fs->config.mountpoint,
-				    .device = i->fs->device,
-				    .directory = p->directory,
-				    .name = p->name};
+	return (struct calls_target){.mountpoint = i->fs->config.mountpoint,
+				     .device = i->fs->device,
+				     .directory = p->directory,
+				     .name = p->name};
 }
 
-static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const struct place *p);
+static void replay_delete(struct inotify *i, const struct mvcc_event *e,
+			  const struct split_path *p);
 
-static void repeat_put(struct inotify *i, const struct mvcc_event *e, const struct place *p)
+static void replay_put(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
 {
 	struct fs *fs = i->fs;
-	struct scene s = {
+	struct replay s = {
 		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
-	struct calls_stage stage = stage_of(i, p);
+	struct calls_target target = target_of(i, p);
 	int error;
 
 	s.name = name_at(fs, p, e->key, e->rev.main - 1);
 	bool made = s.name.ino != e->ino;
 	if (made && s.name.ino != 0) {
 		char key[MVCC_KEY_MAX];
-		/* Another thing is in its place. A directory that was exchanged lives on, and must
-		 * keep its watches. */
+		/* The name now leads to another file, so the old file's deletion is replayed first.
+		 * An exchanged directory is skipped: it still exists, and must keep its watches. */
 		if (S_ISDIR(s.name.mode) && mvcc_key_of(fs->mvcc, s.name.ino, key) >= 0)
 			return;
-		repeat_delete(i, e, p);
+		replay_delete(i, e, p);
 		s.name.ino = 0;
 	}
-	scene_begin(i, &s);
+	replay_begin(i, &s);
 	if (made)
-		error = calls_make(&stage, e->mode, S_ISREG(e->mode) && had_content(fs, e), is_open,
-				   i);
+		error = calls_make(&target, e->mode, S_ISREG(e->mode) && had_content(fs, e),
+				   is_open, i);
 	else if (S_ISREG(e->mode) && !e->attributes)
-		error = calls_modify(&stage, is_open, i);
+		error = calls_modify(&target, is_open, i);
 	else
-		error = calls_touch(&stage);
-	scene_end(i, error);
+		error = calls_touch(&target);
+	replay_end(i, error);
 }
 
-static void repeat_delete(struct inotify *i, const struct mvcc_event *e, const struct place *p)
+static void replay_delete(struct inotify *i, const struct mvcc_event *e, const struct split_path *p)
 {
-	struct scene s = {.before = e->rev.main - 1, .at = e->rev.main};
-	struct calls_stage stage = stage_of(i, p);
+	struct replay s = {.before = e->rev.main - 1, .at = e->rev.main};
+	struct calls_target target = target_of(i, p);
 
 	s.name = name_at(i->fs, p, e->key, e->rev.main - 1);
 	if (s.name.ino == 0)
 		return;
-	scene_begin(i, &s);
-	scene_end(i, calls_remove(&stage, S_ISDIR(s.name.mode)));
+	replay_begin(i, &s);
+	replay_end(i, calls_remove(&target, S_ISDIR(s.name.mode)));
 }
 
-static void repeat_rename(struct inotify *i, const struct mvcc_event *e, const struct place *p,
-			  const struct place *p2)
+static void replay_rename(struct inotify *i, const struct mvcc_event *e, const struct split_path *p,
+			  const struct split_path *p2)
 {
-	struct scene s = {
+	struct replay s = {
 		.before = e->rev.main - 1, .at = e->rev.main, .ino = e->ino, .mode = e->mode};
-	struct calls_stage stage = stage_of(i, p), stage2 = stage_of(i, p2);
+	struct calls_target target = target_of(i, p), target2 = target_of(i, p2);
 
 	s.name = name_at(i->fs, p, e->key, e->rev.main - 1);
 	s.name2 = name_at(i->fs, p2, e->to, e->rev.main - 1);
 	if (s.name.ino != e->ino)
 		return;
-	scene_begin(i, &s);
-	scene_end(i, calls_rename(&stage, &stage2));
+	replay_begin(i, &s);
+	replay_end(i, calls_rename(&target, &target2));
 }
 
 /* --- events --- */
 
-static bool below(const struct writer *directory, struct span key)
+static bool is_below_dir(const struct writer *directory, struct span key)
 {
 	return key.size > directory->size &&
 	       memcmp(key.data, directory->data, directory->size) == 0 &&
 	       ((const char *)key.data)[directory->size] == '/';
 }
 
-static void on_rename(struct inotify *i, const struct mvcc_event *e)
+static void replay_rename_event(struct inotify *i, const struct mvcc_event *e)
 {
-	struct place p, p2;
+	struct split_path p, p2;
 
-	if (e->rev.main == i->renamed_at && below(&i->renamed, e->key))
+	if (e->rev.main == i->renamed_at && is_below_dir(&i->renamed, e->key))
 		return;
 	if (S_ISDIR(e->mode)) {
 		writer_clear(&i->renamed);
 		writer_raw(&i->renamed, e->key.data, e->key.size);
 		i->renamed_at = e->rev.main;
 	}
-	bool first = place_of(i->fs, e->key, &p), second = place_of(i->fs, e->to, &p2);
+	bool first = split_key(i->fs, e->key, &p), second = split_key(i->fs, e->to, &p2);
 	if (first && second && (p.known || p2.known))
-		repeat_rename(i, e, &p, &p2);
+		replay_rename(i, e, &p, &p2);
 	if (first)
 		inode_put(&i->fs->inodes, p.known);
 	if (second)
 		inode_put(&i->fs->inodes, p2.known);
 }
 
-static void on_one(struct inotify *i, const struct mvcc_event *e)
+static void replay_put_or_delete(struct inotify *i, const struct mvcc_event *e)
 {
-	struct place p;
+	struct split_path p;
 
-	if (!place_of(i->fs, e->key, &p))
+	if (!split_key(i->fs, e->key, &p))
 		return;
 	if (p.known && e->type == MVCC_EVENT_PUT)
-		repeat_put(i, e, &p);
+		replay_put(i, e, &p);
 	else if (p.known)
-		repeat_delete(i, e, &p);
+		replay_delete(i, e, &p);
 	inode_put(&i->fs->inodes, p.known);
 }
 
-/* The last one first: what lies in another comes after it in a revision. */
-static void end_doomed(struct inotify *i)
+/* Replays the postponed directory deletions in reverse order, because a revision lists a directory
+ * before its subdirectories. */
+static void replay_deleted_dirs(struct inotify *i)
 {
-	while (i->doomed) {
-		struct doomed *d = i->doomed;
-		i->doomed = d->next;
+	while (i->deleted_dir) {
+		struct deleted_dir *d = i->deleted_dir;
+		i->deleted_dir = d->next;
 		if (!follow_stopping(i->follow))
-			on_one(i, &d->event);
+			replay_put_or_delete(i, &d->event);
 		free(d);
 	}
 }
 
-/* Of what the kernel does not know anyway: no, which costs no look into the store. */
+/* Returns whether a delete event removed a directory. If the kernel does not know the parent, it
+ * returns false without reading the store. */
 static bool was_known_directory(struct fs *fs, const struct mvcc_event *e)
 {
 	struct record r = {0};
-	struct place p;
+	struct split_path p;
 
-	if (!place_of(fs, e->key, &p) || !p.known)
+	if (!split_key(fs, e->key, &p) || !p.known)
 		return false;
 	inode_put(&fs->inodes, p.known);
 	bool directory = mvcc_get(fs->mvcc, e->key, e->rev.main - 1, &r) == 0 && S_ISDIR(r.mode);
@@ -282,54 +293,54 @@ static bool was_known_directory(struct fs *fs, const struct mvcc_event *e)
 	return directory;
 }
 
-static void put_off(struct inotify *i, const struct mvcc_event *e)
+static void postpone_dir_delete(struct inotify *i, const struct mvcc_event *e)
 {
-	struct doomed *d = malloc(sizeof(*d) + e->key.size);
+	struct deleted_dir *d = malloc(sizeof(*d) + e->key.size);
 
 	if (!d)
 		abort();
-	*d = (struct doomed){.next = i->doomed, .event = *e};
+	*d = (struct deleted_dir){.next = i->deleted_dir, .event = *e};
 	memcpy(d->key, e->key.data, e->key.size);
 	d->event.key.data = d->key;
-	i->doomed = d;
+	i->deleted_dir = d;
 }
 
-static void on_event(void *ctx, const struct mvcc_event *e)
+static void replay_event(void *ctx, const struct mvcc_event *e)
 {
 	struct inotify *i = ctx;
 
-	if (i->doomed && i->doomed->event.rev.main != e->rev.main)
-		end_doomed(i);
+	if (i->deleted_dir && i->deleted_dir->event.rev.main != e->rev.main)
+		replay_deleted_dirs(i);
 	if (!i->seen || own_revisions_has(i->fs->own_revisions, e->rev.main))
 		return;
 	if (e->type == MVCC_EVENT_RENAME)
-		on_rename(i, e);
+		replay_rename_event(i, e);
 	else if (e->type == MVCC_EVENT_DELETE && was_known_directory(i->fs, e))
-		put_off(i, e);
+		postpone_dir_delete(i, e);
 	else
-		on_one(i, e);
+		replay_put_or_delete(i, e);
 }
 
-static int on_idle(void *ctx)
+static int replay_idle(void *ctx)
 {
-	end_doomed(ctx);
+	replay_deleted_dirs(ctx);
 	return -1;
 }
 
-static void on_lost(void *ctx, uint64_t revision)
+static void replay_lost(void *ctx, uint64_t revision)
 {
 	struct inotify *i = ctx;
 
-	if (!i->lost_told)
+	if (!i->lost_logged)
 		log_warn("inotify: changes before revision %llu were compacted before their events "
 			 "could be raised",
 			 (unsigned long long)revision);
-	i->lost_told = true;
+	i->lost_logged = true;
 }
 
-/* Waits until the mount answers, and makes sure that this thread is recognised: what is meant to
- * change nothing would change all else. */
-static void on_begun(void *ctx)
+/* Waits until the mount answers, and checks that the FUSE handlers recognise this thread. Otherwise
+ * the replayed calls would really change files. */
+static void replay_thread_started(void *ctx)
 {
 	struct inotify *i = ctx;
 	struct fs *fs = i->fs;
@@ -349,11 +360,14 @@ struct inotify *inotify_start(struct fs *fs)
 	if (!i)
 		abort();
 	i->fs = fs;
-	pthread_mutex_init(&i->scene_lock, NULL);
+	pthread_mutex_init(&i->replay_lock, NULL);
 	fs->own_revisions = own_revisions_new();
 	inotify_recognise(fs->operations, &i->operations);
-	const struct follow_events events = {
-		.ctx = i, .begun = on_begun, .event = on_event, .idle = on_idle, .lost = on_lost};
+	const struct follow_events events = {.ctx = i,
+					     .begun = replay_thread_started,
+					     .event = replay_event,
+					     .idle = replay_idle,
+					     .lost = replay_lost};
 	int error = follow_start(store_watch(fs->store), "inotify", &events, &i->follow);
 	if (!error)
 		return i;
@@ -374,12 +388,12 @@ void inotify_end(struct inotify *i)
 	if (!i)
 		return;
 	follow_end(i->follow);
-	while (i->doomed) {
-		struct doomed *next = i->doomed->next;
-		free(i->doomed);
-		i->doomed = next;
+	while (i->deleted_dir) {
+		struct deleted_dir *next = i->deleted_dir->next;
+		free(i->deleted_dir);
+		i->deleted_dir = next;
 	}
 	writer_free(&i->renamed);
-	pthread_mutex_destroy(&i->scene_lock);
+	pthread_mutex_destroy(&i->replay_lock);
 	free(i);
 }

@@ -1,30 +1,28 @@
-/* inotify.h: real inotify events for what other nodes change (-o inotify).
+/* inotify.h: raises real inotify events for changes made by other nodes (-o inotify).
  *
- * The kernel raises events only for what goes through it. So a thread of its own repeats each
- * change that was not made by this mount on this mount: it opens, makes, removes, renames, by
- * system calls; and the operations recognise it by its thread id and change nothing, but answer so
- * that the kernel's names come to stand as the store has them. One repetition is a scene: what the
- * names in it were before it, at that revision, whatever the store says by now. The kernel keeps
- * none of the names that a scene gives it.
+ * The kernel raises events only for system calls that go through it. So a thread replays each
+ * remote change with system calls on this mount. The FUSE handlers recognise that thread by its id,
+ * and change nothing. They answer from the revision before the change, so that the kernel's
+ * dentries end up matching the store. The kernel caches none of the names that a replay gives it.
  *
- * Only what the kernel may have a watch on is repeated: what lies in a directory that it knows.
- * Whatever the mount made itself is left out. */
+ * Only changes in directories that the kernel knows are replayed, since only those can have
+ * watches. Changes made through this mount are skipped. */
 #ifndef TALLY_FS_INOTIFY_INOTIFY_H
 #define TALLY_FS_INOTIFY_INOTIFY_H
 
 #include "fs/fuse/mount.h"
 
-/* Begins; the repetitions begin once the mount answers. NULL if there can be none, which is
- * logged. */
+/* Starts the replay thread, which begins once the mount answers. On failure it logs the reason and
+ * returns NULL. */
 struct inotify *inotify_start(struct fs *fs);
-/* No further scene. Does not wait: one may be on, and ends at the latest when the mount goes. NULL
- * is fine. */
+/* Tells the replay thread to stop, without waiting. A replay in progress ends at the latest with
+ * the unmount. `i` may be NULL. */
 void inotify_stop(struct inotify *i);
-/* Waits for the end of the thread. After the session was destroyed: then nothing holds it in the
- * kernel. NULL is fine. */
+/* Joins the replay thread and frees `i`, which may be NULL. Call it after the FUSE session is
+ * destroyed, so that the thread cannot be blocked in the kernel. */
 void inotify_end(struct inotify *i);
 
-/* The operations of `fs` with the thread recognised in them. */
+/* Returns the mount's FUSE handlers, wrapped so that they recognise the replay thread. */
 const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i);
 
 #endif

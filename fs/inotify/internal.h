@@ -1,11 +1,10 @@
-/* internal.h: what is being repeated, as its thread and the operations share it. Private to
- * inotify*.c.
+/* internal.h: the replay in progress, which the replay thread shares with the FUSE handlers.
+ * Private to fs/inotify.
  *
- * The thread fills it in, makes one system call, and sees afterwards what came of it; the
- * operations of that call read it on other threads. The kernel believes names that it knows, which
- * may stand for something newer or older. So operations that only give a name are refused (ESTALE)
- * until the name was looked up within the scene: the kernel then walks again, asking for each
- * name. */
+ * The thread fills in struct replay and makes its system calls. The handlers of those calls read
+ * the struct on worker threads. The kernel's cached dentries may be newer or older than the
+ * replayed revision. So UNLINK, RMDIR and RENAME fail with ESTALE until their names were looked up
+ * during the replay. The kernel then walks the path again, and looks up each name. */
 #ifndef TALLY_FS_INOTIFY_INTERNAL_H
 #define TALLY_FS_INOTIFY_INTERNAL_H
 
@@ -13,38 +12,42 @@
 
 #include <sys/stat.h>
 
-/* A name in a directory, before the scene. */
-struct scene_name {
-	uint64_t parent; /* inode number of the directory */
+/* A directory entry as it was before the replayed change. */
+struct replay_name {
+	uint64_t parent; /* The inode number of the parent directory. */
 	struct span key;
 	const char *name;
-	uint64_t ino; /* 0: it is not there */
+	uint64_t ino; /* The inode number of the file, or 0 if the name did not exist. */
 	uint32_t mode;
 	bool looked_up;
 };
 
-struct scene {
+struct replay {
+	/* True while a replay is in progress. */
 	bool on;
-	uint64_t before; /* the revision at which the names stood so */
-	uint64_t at;     /* the revision that is repeated */
-	struct scene_name name;
-	struct scene_name name2; /* of a rename */
-	uint64_t ino;            /* what is made, opened, changed, moved */
+	/* The revision before the change. `name` and `name2` describe that revision. */
+	uint64_t before;
+	uint64_t at; /* The revision of the replayed change. */
+	struct replay_name name;
+	struct replay_name name2; /* The target of a rename. */
+	uint64_t ino; /* The inode number of the file that is created, changed or moved. */
 	uint32_t mode;
-	bool opened; /* the file is open, by a handle that writes nothing */
+	/* True once the replay has opened the file, with a handle that writes nothing. */
+	bool opened;
 };
 
-/* The scene's lock, held by whoever looks at it. */
-struct scene *inotify_scene(struct inotify *i);
-void inotify_scene_done(struct inotify *i);
-/* A request that always reaches the daemon came from the thread. */
+/* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */
+struct replay *inotify_replay_lock(struct inotify *i);
+void inotify_replay_unlock(struct inotify *i);
+/* Records that a FUSE handler has recognised the STATFS request of the replay thread. */
 void inotify_seen(struct inotify *i);
-/* Did the thread that repeats send this request? */
-static inline bool inotify_acts(fuse_req_t req)
+/* Returns whether the replay thread sent this request. */
+static inline bool inotify_is_replay(fuse_req_t req)
 {
 	return fuse_req_ctx(req)->pid == fs_of(req)->repeater;
 }
-/* Fills `to` with the operations of `from`, the thread recognised in them. */
+/* Copies the FUSE handlers from `from` to `to`, and wraps those that must recognise the replay
+ * thread. */
 void inotify_recognise(const struct fuse_lowlevel_ops *from, struct fuse_lowlevel_ops *to);
 
 #endif

@@ -1,5 +1,7 @@
-/* The operations, as the thread that repeats remote changes is answered. Its handles are 0, so that
- * they are recognised whoever sends the last words about them. */
+/* ops.c: the FUSE handlers that answer the replay thread without changing anything.
+ *
+ * The thread's file handles are 0, so FLUSH and RELEASE recognise them whichever thread sends the
+ * request. */
 #include "fs/inotify/internal.h"
 
 #include "fs/cache/entry.h"
@@ -11,9 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The record of what had this inode number: under this key now, else at that revision. */
-static int find_record(struct fs *fs, const struct scene_name *n, uint64_t rev, uint64_t ino,
-		       struct record *r)
+/* Reads the record of file `ino` under the name's key: the current record if it matches, or else
+ * the record at `rev`. */
+static int find_replay_record(struct fs *fs, const struct replay_name *n, uint64_t rev,
+			      uint64_t ino, struct record *r)
 {
 	int error = mvcc_get(fs->mvcc, n->key, 0, r);
 
@@ -25,12 +28,12 @@ static int find_record(struct fs *fs, const struct scene_name *n, uint64_t rev, 
 }
 
 struct found {
-	struct inode *inode; /* with one more lookup */
+	struct inode *inode; /* The inode, with its lookup count raised for the reply. */
 	struct stat st;
 };
 
-/* The kernel's own inode of a file, so that a watch on it goes on: of several the one that is open,
- * or that was looked up most. */
+/* Returns an inode that the kernel already has for the file, so that watches on it get the event,
+ * or NULL. It prefers the inode with the most handles, and then with the most lookups. */
 static struct inode *known_file(struct fs *fs, uint64_t ino)
 {
 	struct inode **all, *best = NULL;
@@ -58,13 +61,13 @@ static struct inode *known_file(struct fs *fs, uint64_t ino)
 	return best;
 }
 
-static struct found enter(struct fs *fs, struct inode *parent, const struct scene_name *n,
-			  uint64_t rev, uint64_t ino, uint32_t mode)
+static struct found replay_inode(struct fs *fs, struct inode *parent, const struct replay_name *n,
+				 uint64_t rev, uint64_t ino, uint32_t mode)
 {
 	struct record r = {.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	struct found f;
 
-	if (find_record(fs, n, rev, ino, &r))
+	if (find_replay_record(fs, n, rev, ino, &r))
 		r = (struct record){.ino = ino, .mode = mode, .nlink = S_ISDIR(mode) ? 2 : 1};
 	attr_from_record(&r, 0, &f.st);
 	if (S_ISDIR(mode)) {
@@ -82,31 +85,34 @@ static struct found enter(struct fs *fs, struct inode *parent, const struct scen
 	return f;
 }
 
-static bool is(struct fs *fs, const struct scene_name *n, fuse_ino_t parent, const char *name)
+static bool is_replayed_name(struct fs *fs, const struct replay_name *n, fuse_ino_t parent,
+			     const char *name)
 {
 	return n->name && inode_of(fs, parent)->ino == n->parent && strcmp(n->name, name) == 0;
 }
 
-/* The scene, if it is on, with its lock held; else the request is refused, and NULL. */
-static struct scene *scene_of(fuse_req_t req)
+/* Returns the replay in progress, locked. If there is none, it fails the request and returns
+ * NULL. */
+static struct replay *lock_replay_or_fail(fuse_req_t req)
 {
 	struct inotify *i = fs_of(req)->inotify;
-	struct scene *s = inotify_scene(i);
+	struct replay *s = inotify_replay_lock(i);
 
 	if (s->on)
 		return s;
-	inotify_scene_done(i);
+	inotify_replay_unlock(i);
 	request_refuse(req, -ECANCELED);
 	return NULL;
 }
 
-static void scene_over(fuse_req_t req)
+static void unlock_replay(fuse_req_t req)
 {
-	inotify_scene_done(fs_of(req)->inotify);
+	inotify_replay_unlock(fs_of(req)->inotify);
 }
 
-/* A directory that is gone lets the daemon alone in. */
-static void stat_dir(struct fs *fs, struct inode *n, struct stat *st)
+/* Reads a directory's attributes. A deleted directory is shown with mode 0700 and the daemon's
+ * user, so that only the daemon can enter it. */
+static void stat_replay_dir(struct fs *fs, struct inode *n, struct stat *st)
 {
 	char key[INODE_KEY_SIZE];
 	struct record r = {0};
@@ -133,24 +139,24 @@ static void recognise_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_i
 	struct inode *n = inode_of(fs, ino);
 	struct stat st;
 
-	if (!inotify_acts(req) || n->kind != INODE_DIR) {
+	if (!inotify_is_replay(req) || n->kind != INODE_DIR) {
 		op_getattr(req, ino, file);
 		return;
 	}
-	stat_dir(fs, n, &st);
+	stat_replay_dir(fs, n, &st);
 	request_attr(request_new(fs, req), &st, 0);
 }
 
-/* The way to a scene leads through directories as the kernel knows them, which may be gone or moved
- * by now. */
-static void walk(fuse_req_t req, fuse_ino_t parent, const char *name)
+/* Looks up a directory on the path to a replayed name. It answers as the kernel knows the
+ * directory, which may since have been moved or deleted. */
+static void lookup_ancestor(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
 	struct inode *n = inode_at(&fs->inodes, inode_of(fs, parent), name);
 	struct stat st;
 
 	if (n && n->kind == INODE_DIR) {
-		stat_dir(fs, n, &st);
+		stat_replay_dir(fs, n, &st);
 		inode_remember(&fs->inodes, n);
 		entry_reply(request_new(fs, req), n, &st, 0, 0);
 	} else {
@@ -163,24 +169,24 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 {
 	struct fs *fs = fs_of(req);
 
-	if (!inotify_acts(req)) {
+	if (!inotify_is_replay(req)) {
 		op_lookup(req, parent, name);
 		return;
 	}
-	struct scene *s = inotify_scene(fs->inotify);
-	struct scene_name *n = !s->on                            ? NULL
-			       : is(fs, &s->name, parent, name)  ? &s->name
-			       : is(fs, &s->name2, parent, name) ? &s->name2
-								 : NULL;
+	struct replay *s = inotify_replay_lock(fs->inotify);
+	struct replay_name *n = !s->on                                          ? NULL
+				: is_replayed_name(fs, &s->name, parent, name)  ? &s->name
+				: is_replayed_name(fs, &s->name2, parent, name) ? &s->name2
+										: NULL;
 	struct found f = {0};
 	if (n) {
 		n->looked_up = true;
 		if (n->ino)
-			f = enter(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode);
+			f = replay_inode(fs, inode_of(fs, parent), n, s->before, n->ino, n->mode);
 	}
-	inotify_scene_done(fs->inotify);
+	inotify_replay_unlock(fs->inotify);
 	if (!n) {
-		walk(req, parent, name);
+		lookup_ancestor(req, parent, name);
 		return;
 	}
 	struct request *rq = request_new(fs, req);
@@ -190,21 +196,21 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 		request_error(rq, -ENOENT);
 }
 
-/* What the scene makes under this name. node NULL: it makes nothing there, and the request was
- * refused. */
-static struct found make(fuse_req_t req, fuse_ino_t parent, const char *name)
+/* Returns the inode that the replay creates under this name. If the replay creates nothing there,
+ * the request is failed and the returned inode is NULL. */
+static struct found replay_create(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
 	struct found f = {0};
-	struct scene *s = scene_of(req);
+	struct replay *s = lock_replay_or_fail(req);
 
 	if (!s)
 		return f;
-	if (is(fs, &s->name, parent, name) && !s->name.ino)
-		f = enter(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode);
+	if (is_replayed_name(fs, &s->name, parent, name) && !s->name.ino)
+		f = replay_inode(fs, inode_of(fs, parent), &s->name, s->at, s->ino, s->mode);
 	if (f.inode)
 		s->opened = true;
-	scene_over(req);
+	unlock_replay(req);
 	if (!f.inode)
 		request_refuse(req, -ECANCELED);
 	return f;
@@ -212,7 +218,7 @@ static struct found make(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	struct found f = make(req, parent, name);
+	struct found f = replay_create(req, parent, name);
 
 	if (f.inode)
 		entry_reply(request_new(fs_of(req), req), f.inode, &f.st, 0, 0);
@@ -220,22 +226,24 @@ static void make_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void recognise_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-	inotify_acts(req) ? make_name(req, parent, name) : op_mkdir(req, parent, name, mode);
+	inotify_is_replay(req) ? make_name(req, parent, name) : op_mkdir(req, parent, name, mode);
 }
 
 static void recognise_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 			    dev_t rdev)
 {
-	inotify_acts(req) ? make_name(req, parent, name) : op_mknod(req, parent, name, mode, rdev);
+	inotify_is_replay(req) ? make_name(req, parent, name)
+			       : op_mknod(req, parent, name, mode, rdev);
 }
 
 static void recognise_symlink(fuse_req_t req, const char *target, fuse_ino_t parent,
 			      const char *name)
 {
-	inotify_acts(req) ? make_name(req, parent, name) : op_symlink(req, target, parent, name);
+	inotify_is_replay(req) ? make_name(req, parent, name)
+			       : op_symlink(req, target, parent, name);
 }
 
-static void describe(struct fuse_file_info *file)
+static void fill_replay_handle(struct fuse_file_info *file)
 {
 	file->fh = 0;
 	file->direct_io = 1;
@@ -247,16 +255,16 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 {
 	struct fs *fs = fs_of(req);
 
-	if (!inotify_acts(req)) {
+	if (!inotify_is_replay(req)) {
 		op_create(req, parent, name, mode, file);
 		return;
 	}
-	struct found f = make(req, parent, name);
+	struct found f = replay_create(req, parent, name);
 	if (!f.inode)
 		return;
 	struct request *rq = request_new(fs, req);
 	struct fuse_entry_param e = entry_param(fs, f.inode, &f.st, 0, 0);
-	describe(file);
+	fill_replay_handle(file);
 	request_answers(rq, 0);
 	if (fuse_reply_create(req, &e, file) == -ENOENT)
 		inode_forget(&fs->inodes, f.inode, 1);
@@ -267,44 +275,45 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 {
 	struct fs *fs = fs_of(req);
 
-	if (!inotify_acts(req)) {
+	if (!inotify_is_replay(req)) {
 		op_open(req, ino, file);
 		return;
 	}
-	struct scene *s = scene_of(req);
+	struct replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
 	bool right = inode_of(fs, ino)->ino == s->ino;
 	s->opened = right;
-	scene_over(req);
+	unlock_replay(req);
 	struct request *rq = request_new(fs, req);
 	if (!right) {
 		request_error(rq, -ESTALE);
 		return;
 	}
-	describe(file);
+	fill_replay_handle(file);
 	request_answers(rq, 0);
 	fuse_reply_open(req, file);
 	request_end(rq);
 }
 
-/* The kernel is told the attributes as they are now, for no time at all. */
+/* The replay thread's SETATTR changes nothing. The reply has the current attributes, with a cache
+ * timeout of 0. */
 static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int set,
 			      struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
 	struct stat st;
 
-	if (!inotify_acts(req)) {
+	if (!inotify_is_replay(req)) {
 		op_setattr(req, ino, attr, set, file);
 		return;
 	}
-	struct scene *s = scene_of(req);
+	struct replay *s = lock_replay_or_fail(req);
 	if (!s)
 		return;
 	struct inode *n = inode_of(fs, ino);
 	bool right = n->ino == s->ino;
-	scene_over(req);
+	unlock_replay(req);
 	if (right && n->kind == INODE_DIR) {
 		op_getattr(req, ino, NULL);
 		return;
@@ -332,31 +341,32 @@ static void remove_dir(struct fs *fs, struct inode *parent, const char *name, ui
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
-	struct scene *s = scene_of(req);
+	struct replay *s = lock_replay_or_fail(req);
 	int error = -ECANCELED;
 
 	if (!s)
 		return;
-	if (is(fs, &s->name, parent, name))
+	if (is_replayed_name(fs, &s->name, parent, name))
 		error = s->name.looked_up ? 0 : -ESTALE;
 	if (!error)
 		remove_dir(fs, inode_of(fs, parent), name, s->name.ino);
-	scene_over(req);
+	unlock_replay(req);
 	request_refuse(req, error);
 }
 
 static void recognise_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_acts(req) ? remove_name(req, parent, name) : op_unlink(req, parent, name);
+	inotify_is_replay(req) ? remove_name(req, parent, name) : op_unlink(req, parent, name);
 }
 
 static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	inotify_acts(req) ? remove_name(req, parent, name) : op_rmdir(req, parent, name);
+	inotify_is_replay(req) ? remove_name(req, parent, name) : op_rmdir(req, parent, name);
 }
 
-/* A file has no place, unless it is being made here: then it keeps that. */
-static void move_dir(struct fs *fs, const struct scene *s, fuse_ino_t parent, fuse_ino_t parent2)
+/* Moves a renamed directory's inode in the tree of names. Stored files are not in that tree, and a
+ * new file of this mount keeps its name. */
+static void move_dir(struct fs *fs, const struct replay *s, fuse_ino_t parent, fuse_ino_t parent2)
 {
 	if (S_ISDIR(s->mode))
 		inode_rename(&fs->inodes, inode_of(fs, parent), s->name.name, inode_of(fs, parent2),
@@ -367,24 +377,25 @@ static void rename_names(fuse_req_t req, fuse_ino_t parent, const char *name, fu
 			 const char *name2)
 {
 	struct fs *fs = fs_of(req);
-	struct scene *s = scene_of(req);
+	struct replay *s = lock_replay_or_fail(req);
 	int error = -ECANCELED;
 
 	if (!s)
 		return;
-	if (is(fs, &s->name, parent, name) && is(fs, &s->name2, parent2, name2))
+	if (is_replayed_name(fs, &s->name, parent, name) &&
+	    is_replayed_name(fs, &s->name2, parent2, name2))
 		error = s->name.looked_up && s->name2.looked_up ? 0 : -ESTALE;
 	if (!error)
 		move_dir(fs, s, parent, parent2);
-	scene_over(req);
+	unlock_replay(req);
 	request_refuse(req, error);
 }
 
 static void recognise_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 			     fuse_ino_t parent2, const char *name2, unsigned flags)
 {
-	inotify_acts(req) ? rename_names(req, parent, name, parent2, name2)
-			  : op_rename(req, parent, name, parent2, name2, flags);
+	inotify_is_replay(req) ? rename_names(req, parent, name, parent2, name2)
+			       : op_rename(req, parent, name, parent2, name2, flags);
 }
 
 static void recognise_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -402,7 +413,7 @@ static void recognise_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_i
 
 static void recognise_statfs(fuse_req_t req, fuse_ino_t ino)
 {
-	if (inotify_acts(req))
+	if (inotify_is_replay(req))
 		inotify_seen(fs_of(req)->inotify);
 	op_statfs(req, ino);
 }

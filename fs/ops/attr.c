@@ -1,3 +1,4 @@
+/* attr.c: GETATTR, SETATTR, READLINK and STATFS. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
@@ -21,13 +22,14 @@
 #include <unistd.h>
 
 #define STATFS_BLOCK 4096u
-/* A version that was replaced elsewhere: a bind mount of it is to see the next one. */
+/* How long the kernel may cache the attributes of a replaced version. It is short, so that a bind
+ * mount of the file sees the next version. */
 #define SUPERSEDED_SECONDS 1.0
 
-/* --- reading attributes: what an inode shows is known here, so nothing waits for the cluster
- * --- */
+/* --- reading attributes --- */
 
-/* If the directory has left its path, the kernel walks the path again. */
+/* Reads a directory's attributes. Returns -ESTALE if the directory has left its path, so that the
+ * kernel walks the path again. */
 static int stat_dir(struct request *rq, struct stat *st)
 {
 	struct fs *fs = rq->fs;
@@ -69,7 +71,8 @@ static void stat_file(struct inode *n, struct stat *st)
 static void getattr_file(struct request *rq, int error)
 {
 	(void)error;
-	/* A read with O_DIRECT has to ask whether the file has grown. */
+	/* With O_DIRECT handles the kernel must not cache attributes, so that each read sees
+	 * whether the file has grown. */
 	if (rq->inode->direct_handles)
 		request_attr(rq, &rq->attr, 0);
 	else
@@ -80,7 +83,8 @@ static void getattr_file(struct request *rq, int error)
 static void getattr_dir(struct request *rq)
 {
 	struct stat st;
-	/* The way to @status, which tells why the store can't be read, leads through the root. */
+	/* The root stays accessible when the store is unreadable, because users need @status to
+	 * learn the reason. */
 	int error = rq->inode == &rq->fs->inodes.root ? 0 : store_readable(rq->fs->store);
 
 	if (!error)
@@ -129,7 +133,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 }
 
-/* --- setting them --- */
+/* --- setting attributes --- */
 
 static void setattr_reply(struct request *rq, int error)
 {
@@ -139,8 +143,8 @@ static void setattr_reply(struct request *rq, int error)
 		page_inval_await(rq, rq->inode, getattr_file);
 }
 
-/* What the request sets, and for whom. */
-static struct attr_change requested(const struct request *rq)
+/* Returns the attribute change that the request asks for, with the user who makes it. */
+static struct attr_change requested_attr_change(const struct request *rq)
 {
 	struct attr_change a = attr_change_from(&rq->attr, rq->to_set);
 
@@ -150,16 +154,17 @@ static struct attr_change requested(const struct request *rq)
 	return a;
 }
 
-/* The file was replaced or deleted since this call has looked it up: so it was changed first, and
- * is gone now. */
-static void set_gone(struct request *rq)
+/* Handles a SETATTR on a file that was replaced or deleted after the lookup. The change counts as
+ * made before the deletion, and affects only this inode. */
+static void setattr_deleted(struct request *rq)
 {
 	struct inode *n = rq->inode;
-	struct attr_change a = requested(rq);
+	struct attr_change a = requested_attr_change(rq);
 	struct stat st;
 
 	changes_of_names(rq->fs, n->ino);
-	/* Apply has checked no right. A program can still be run from a deleted file. */
+	/* Apply has not checked permissions, so they are checked here. They still matter, because a
+	 * deleted file can be executed. */
 	int error = permission_check_setattr(rq, n, &a);
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
@@ -176,11 +181,11 @@ static void set_gone(struct request *rq)
 static void setattr_done(struct request *rq, int error)
 {
 	if (error == -ESTALE && changes_is_deleted(rq->fs, rq->inode)) {
-		set_gone(rq);
+		setattr_deleted(rq);
 		return;
 	}
-	/* The kernel may have sent an empty SETATTR for a write, which an old owner may still
-	 * make. */
+	/* The kernel may send an empty SETATTR before a write. A former owner with an open
+	 * descriptor may still write, so this is no error. */
 	if (error == -EPERM && rq->inode->writers &&
 	    attr_change_from(&rq->attr, rq->to_set).mask == 0) {
 		setattr_reply(rq, 0);
@@ -199,7 +204,8 @@ static void setattr_done(struct request *rq, int error)
 	}
 }
 
-/* Fits the command and the pending attributes of a file to each other. n->file.lock is held. */
+/* Reconciles a SETATTR command with the file's pending attribute changes. The caller holds
+ * n->file.lock. */
 static void setattr_prepare(struct request *rq, const struct attr_change *a, struct command *c)
 {
 	struct file *f = &rq->inode->file;
@@ -212,15 +218,16 @@ static void setattr_prepare(struct request *rq, const struct attr_change *a, str
 	file_heed_attr(f, a);
 }
 
-/* Not while a publication is under way, which may set the same attributes: nobody knows which of
- * two commands is applied first. */
+/* Submits a SETATTR command. It first waits for a writeback in flight, which may set the same
+ * attributes: two commands can be applied in either order. */
 static void setattr_submit(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct command c = request_command(rq, COMMAND_SETATTR);
-	struct attr_change a = requested(rq);
+	struct attr_change a = requested_attr_change(rq);
 
-	/* What the store will refuse must not change what is pending. */
+	/* A command that a read-only store would reject must not alter the file's pending
+	 * attributes. */
 	if (!error)
 		error = store_writable(rq->fs->store);
 	if (error) {
@@ -244,10 +251,10 @@ static void setattr_submit(struct request *rq, int error)
 	request_submit(rq, &c, setattr_done);
 }
 
-/* The kernel holds back what programs have written to mappings until this is answered, so it cannot
- * drop the file's pages before. It takes the file to be as long as was asked for, and drops them
+/* Replies to a truncation without waiting for page invalidation, because the kernel blocks writes
+ * of mapped pages until this reply. The kernel assumes the requested size, and drops the pages
  * itself. */
-static void resized(struct request *rq, int error)
+static void truncate_reply(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct stat st;
@@ -265,10 +272,10 @@ static void resized(struct request *rq, int error)
 	request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
 
-/* The size is one more change to the content. truncate(2) has no close after it: if nobody writes
- * to the file, it is published at once. It cuts what the file is by now. While a publication is
- * under way, nobody knows what others have appended before it. */
-static void resize(struct request *rq, int error)
+/* Records a truncation as a pending change of the content. No close follows truncate(2), so a file
+ * without writers is written back at once. The truncation first waits for a writeback in flight,
+ * which may reveal appends by other machines. */
+static void truncate_file(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -284,7 +291,7 @@ static void resize(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->publishing) {
 		pthread_mutex_unlock(&n->file.lock);
-		publish_await(rq, resize);
+		publish_await(rq, truncate_file);
 		return;
 	}
 	error = fence_write(fs, n, h, h ? h->uid : rq->uid);
@@ -304,29 +311,30 @@ static void resize(struct request *rq, int error)
 	bool publish = !error && !h && !handle_others_write(n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
 	if (publish)
-		publish_start(rq, resized);
+		publish_start(rq, truncate_reply);
 	else
-		resized(rq, error);
+		truncate_reply(rq, error);
 }
 
-static void resize_by_path(struct request *rq, int error)
+static void truncate_by_path(struct request *rq, int error)
 {
 	if (!error && rq->uid && request_may_be_behind(rq))
-		request_barrier(rq, resize);
+		request_barrier(rq, truncate_file);
 	else
-		resize(rq, error);
+		truncate_file(rq, error);
 }
 
-/* Apply checks the pending attributes of a file for one user, and takes all of them or none. */
+/* Returns whether this user may add to the pending attribute changes. Apply checks them all for one
+ * user, and accepts all or none. */
 static bool may_join(const struct attr_change *pending, uint32_t uid)
 {
 	return pending->setter == uid || (!pending->setter && !(pending->mask & SET_PERMISSIONS));
 }
 
-/* Those who write to a file and set its attributes mean one change, as cp -p and touch do: so they
- * go along with the content. What others set on a file in the store is a change of its own. A file
- * without a name concerns those alone who have it open. n->file.lock is held. */
-static bool goes_along(const struct request *rq, bool *own)
+/* Returns whether an attribute change joins the file's pending content. It does if the caller is
+ * writing the file, as cp -p and touch do. It also does for a new or deleted file, which has no
+ * record to change. *own tells whether the caller is a writer. The caller holds n->file.lock. */
+static bool joins_content(const struct request *rq, bool *own)
 {
 	const struct inode *n = rq->inode;
 	const struct file *f = &n->file;
@@ -338,12 +346,15 @@ static bool goes_along(const struct request *rq, bool *own)
 	return *own && alone && (n->publishing || file_pending(f));
 }
 
-/* How a change of attributes that goes along with the content reaches the store. */
+/* The ways in which an attribute change reaches the store while the file has pending content. */
 enum route {
-	ROUTE_CLOSE, /* It takes no right from any user, and waits for the close. */
-	ROUTE_AHEAD, /* It does no harm to the old content, and goes alone. */
-	ROUTE_NOW,   /* It is published now, with the content. */
-	/* It would open old content to other users, so the content is published first. */
+	/* The change takes no permission from any user, so it waits for the close. */
+	ROUTE_CLOSE,
+	/* The change is harmless to the old content, so it is sent as its own command. */
+	ROUTE_AHEAD,
+	ROUTE_NOW, /* The change is written back now, together with the content. */
+	/* The change would expose old content to other users, so the new content is committed
+	 * first. */
 	ROUTE_AFTER
 };
 
@@ -353,8 +364,9 @@ static bool changes_owner(const struct record *now, const struct attr_change *a)
 	       (a->mask & SET_GID && a->gid != now->gid);
 }
 
-/* `now` is the record in the store. A chown that changes nothing is taken out of `a`. Any other
- * chown never waits: the kernel would keep the new owner even if the content is refused. */
+/* Routes an attribute change that joins pending content. `now` is the record in the store. A chown
+ * that changes nothing is removed from `a`. Any other chown never waits for the close: the kernel
+ * would keep the new owner even if the content is rejected. */
 static enum route route_of(const struct record *now, struct attr_change *a)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
@@ -368,8 +380,9 @@ static enum route route_of(const struct record *now, struct attr_change *a)
 	return ROUTE_CLOSE;
 }
 
-/* Routes a change of the permissions of a stored file. Old content is what the store has and this
- * mount has overwritten, or the other way round. n->file.lock is held. */
+/* Routes a permission change of a stored file so that it exposes no old content. Content is old if
+ * this mount has overwritten it but the store still has it, or the reverse. The caller holds
+ * n->file.lock. */
 static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a,
 				    bool along)
 {
@@ -391,7 +404,7 @@ static enum route route_permissions(struct fs *fs, const struct inode *n, struct
 static void setattr_file(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
-	struct attr_change a = requested(rq);
+	struct attr_change a = requested_attr_change(rq);
 	bool own;
 
 	if (error || (error = permission_check_setattr(rq, n, &a))) {
@@ -401,10 +414,10 @@ static void setattr_file(struct request *rq, int error)
 	bool waits = !n->file.version && !publish_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	bool gone = n->file.unlinked, made = !n->file.version;
-	/* A publication that is under way may change the permissions that these are compared
-	 * with. */
+	/* A permission change waits for a writeback in flight, which may alter the stored
+	 * permissions that decide its route. */
 	waits = waits || (n->publishing && !made && a.mask & SET_PERMISSIONS);
-	enum route route = goes_along(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
+	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;
 	if (!gone && !made && a.mask & SET_PERMISSIONS &&
@@ -428,9 +441,9 @@ static void setattr_file(struct request *rq, int error)
 		setattr_submit(rq, 0);
 }
 
-/* A user's change that concerns set-ID bits is a command of its own: the file may have another
- * owner by the close. A change that may wait for the close is compared with what the cluster has
- * now. */
+/* Starts a SETATTR on a file. A non-root change that involves set-ID bits is its own command,
+ * because the file may have another owner by the close. A change that may wait for the close first
+ * passes a read barrier, to be compared with the current record. */
 static void setattr_begin(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -445,7 +458,7 @@ static void setattr_begin(struct request *rq, int error)
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
 	bool stored = n->file.version && !n->file.unlinked;
-	bool along = stored && goes_along(rq, &own);
+	bool along = stored && joins_content(rq, &own);
 	pthread_mutex_unlock(&n->file.lock);
 	bool grants = a.mask & SET_MODE &&
 		      (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
@@ -457,9 +470,9 @@ static void setattr_begin(struct request *rq, int error)
 		setattr_file(rq, 0);
 }
 
-/* A SETATTR that names nothing asks for the loss of the set-ID bits (FUSE_HANDLE_KILLPRIV_V2). The
- * kernel sends it without a check for chown(-1, -1), and also before a write to a file with such
- * bits. Only root and the owner change the file by it. A write takes the bits away by itself. */
+/* Handles an empty SETATTR, which asks to clear the set-ID bits (FUSE_HANDLE_KILLPRIV_V2). The
+ * kernel sends it unchecked for chown(-1, -1), and before a write to a file with such bits. It
+ * changes the file only for root and the owner. A write clears the bits by itself. */
 static void drop_privileges(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -501,16 +514,16 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 	else if (n->kind != INODE_FILE)
 		request_error(rq, -EROFS);
 	else if (resizes && !file)
-		stale_name_check(rq, resize_by_path);
+		stale_name_check(rq, truncate_by_path);
 	else if (resizes)
-		resize(rq, 0);
+		truncate_file(rq, 0);
 	else if (empty)
 		drop_privileges(rq);
 	else
 		stale_name_check_attributes(rq, setattr_begin);
 }
 
-/* --- the rest --- */
+/* --- READLINK and STATFS --- */
 
 static int link_target(struct fs *fs, struct inode *n, struct record *r)
 {
@@ -538,7 +551,7 @@ void op_readlink(fuse_req_t req, fuse_ino_t ino)
 	fuse_reply_readlink(req, target);
 }
 
-/* Local, so that df never waits for the cluster. */
+/* STATFS uses only local state, so that df(1) never waits for the cluster. */
 void op_statfs(fuse_req_t req, fuse_ino_t ino)
 {
 	struct fs *fs = fs_of(req);

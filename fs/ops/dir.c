@@ -1,3 +1,4 @@
+/* dir.c: OPENDIR, READDIR, READDIRPLUS and RELEASEDIR. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/entry.h"
@@ -14,10 +15,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The least that an entry with attributes takes of an answer. */
+/* The minimum size in bytes of one entry in a READDIRPLUS reply. */
 #define PLUS_ENTRY_MIN 160u
 
-static void open_reply(struct request *rq)
+static void opendir_reply(struct request *rq)
 {
 	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid);
 
@@ -26,7 +27,7 @@ static void open_reply(struct request *rq)
 		return;
 	}
 	rq->file.fh = (uint64_t)(uintptr_t)d;
-	/* The past does not change. */
+	/* A directory at a past revision never changes, so the kernel may cache its listing. */
 	rq->file.cache_readdir = rq->file.keep_cache = rq->inode->kind == INODE_PAST;
 	request_answers(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
@@ -34,7 +35,8 @@ static void open_reply(struct request *rq)
 	request_end(rq);
 }
 
-/* The directory has left its path during this call. It is listed wherever it is. */
+/* Checks read permission on a directory that was moved during this call. The directory is listed at
+ * its new path. */
 static int check_moved(struct request *rq)
 {
 	struct record r = {0};
@@ -46,7 +48,8 @@ static int check_moved(struct request *rq)
 	return error;
 }
 
-/* The kernel walks the path again if its directory is not there any more. */
+/* Opens a directory of the current tree. If the directory has left its path, ESTALE makes the
+ * kernel walk the path again. */
 static void opendir_live(struct request *rq, int error)
 {
 	if (!error)
@@ -59,10 +62,11 @@ static void opendir_live(struct request *rq, int error)
 	if (error && error != -ENOENT)
 		request_error(rq, error);
 	else
-		open_reply(rq);
+		opendir_reply(rq);
 }
 
-/* May the caller list a past directory, or the newest version in NAME@? */
+/* Checks that the caller may list a directory at a past revision. For a version list (NAME@), the
+ * newest version decides. */
 static int may_list(struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -86,7 +90,7 @@ static void opendir_past(struct request *rq, int error)
 	if (error)
 		request_error(rq, error);
 	else
-		open_reply(rq);
+		opendir_reply(rq);
 }
 
 void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
@@ -111,8 +115,9 @@ void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	}
 }
 
-/* Attributes wait until the kernel has dropped stale pages: such a file is listed without. */
-static bool stat_file(struct inode *n, struct stat *st)
+/* Reads a file's attributes. Returns false while the kernel is dropping the file's stale pages; the
+ * file is then listed without attributes. */
+static bool stat_listed_file(struct inode *n, struct stat *st)
 {
 	pthread_mutex_lock(&n->file.lock);
 	bool ready = !n->dropping;
@@ -121,10 +126,10 @@ static bool stat_file(struct inode *n, struct stat *st)
 	return ready;
 }
 
-/* An entry with the attributes of what it leads to, which counts as a lookup; its size, which is
- * more than `left` if it does not fit. */
-static size_t add_plus(struct request *rq, char *at, size_t left, const char *name,
-		       const struct stat *st, off_t next)
+/* Adds one READDIRPLUS entry, which counts as a lookup if it has attributes. Returns the entry's
+ * size, which exceeds `left` if the entry does not fit. */
+static size_t add_plus_entry(struct request *rq, char *at, size_t left, const char *name,
+			     const struct stat *st, off_t next)
 {
 	struct fs *fs = rq->fs;
 	struct fuse_entry_param e = {.attr = *st};
@@ -138,8 +143,9 @@ static size_t add_plus(struct request *rq, char *at, size_t left, const char *na
 	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
 	    attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
-		/* The kernel would forget the ACL of what it knows. */
-		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_file(n, &e.attr))) {
+		/* An inode that the kernel already caches is listed without attributes, which would
+		 * make the kernel forget its ACL. */
+		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
 			prune_charge(rq, n);
 			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n),
 					entry_attr_seconds(n));
@@ -155,7 +161,7 @@ static size_t add_plus(struct request *rq, char *at, size_t left, const char *na
 	return used;
 }
 
-/* The answer to a READDIR on its way. */
+/* A READDIR reply that is being built. */
 struct answer {
 	struct request *rq;
 	char *buffer;
@@ -168,7 +174,7 @@ static bool add_entry(void *ctx, const char *name, const struct stat *st, off_t 
 	struct request *rq = a->rq;
 	char *at = a->buffer + a->used;
 	size_t left = rq->size - a->used;
-	size_t size = rq->flags ? add_plus(rq, at, left, name, st, next)
+	size_t size = rq->flags ? add_plus_entry(rq, at, left, name, st, next)
 				: fuse_add_direntry(rq->req, at, left, name, st, next);
 
 	if (size <= left)
@@ -189,11 +195,11 @@ static void readdir_now(struct request *rq, int error)
 	if (!error)
 		error = directory_read(rq->fs, d, rq->offset, add_entry, &a);
 	pthread_mutex_unlock(&d->lock);
-	/* The entries count as lookups, so they must reach the kernel. The next read fails
-	 * again. */
+	/* Entries that were already added count as lookups, so they are sent despite an error. The
+	 * next READDIR reports the error. */
 	if (a.used)
 		error = 0;
-	/* Removed since it was opened: it has no names any more. */
+	/* A directory that was removed after it was opened is listed as empty. */
 	if (error == -ENOENT || error == -ENOTDIR)
 		error = 0;
 	if (error)
@@ -203,7 +209,8 @@ static void readdir_now(struct request *rq, int error)
 	free(a.buffer);
 }
 
-/* NAME@ follows its path, so each listing may show versions of another file. */
+/* A version list (NAME@) belongs to a path, which may lead to another file each time. So each
+ * listing checks permissions again. */
 static void readdir_versions(struct request *rq, int error)
 {
 	readdir_now(rq, error ? error : may_list(rq));
@@ -226,8 +233,8 @@ static void read_directory(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
 	bool again = offset == 0 && d->filled, begins = offset == 0 || !d->filled;
 	bool seeks = offset != 0 && !directory_is_near(d, offset);
 	pthread_mutex_unlock(&d->lock);
-	/* OPENDIR passed the barrier for the first time; rewinddir(3) is to see what is there
-	 * now. */
+	/* OPENDIR passed the read barrier for the first listing. A listing after rewinddir(3) needs
+	 * a new barrier. */
 	if (rq->inode->kind == INODE_VERSIONS && (rq->uid ? begins : again))
 		offload_read(rq, readdir_versions);
 	else if (again && rq->inode->kind == INODE_DIR)

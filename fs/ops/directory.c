@@ -1,3 +1,5 @@
+/* directory.c: reads the names of an open directory from the store, in parts and at stable
+ * offsets. */
 #include "fs/ops/directory.h"
 
 #include "fs/virtual/history.h"
@@ -10,14 +12,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Names that are read from the store at a time. */
+/* The number of names that are read from the store at a time. */
 #define PART_NAMES 64u
-/* A directory can be renamed between two looks at it. */
-#define LOOKS_MAX 8
+/* The number of attempts to find a directory's path, since the directory can be renamed between two
+ * reads of the store. */
+#define FIND_ATTEMPTS_MAX 8
 /* An open directory keeps at most this many listings. */
 #define LISTINGS_MAX 64u
-/* An offset has the number of its listing between the low and the high bits of its index. So it
- * fits the 31 bits that telldir(3) has in a 32-bit program, up to 16 million names. */
+/* A readdir offset has the listing's number between the low and the high bits of the entry's index.
+ * So up to 16 million names fit the 31 bits that telldir(3) has in a 32-bit program. */
 #define LOW_BITS 24
 #define NUMBER_BITS 7
 #define LOW_MASK ((UINT64_C(1) << LOW_BITS) - 1)
@@ -61,7 +64,7 @@ static void drop_listings(struct directory_listing **from)
 	}
 }
 
-static void empty(struct directory *d)
+static void clear_directory(struct directory *d)
 {
 	drop_listings(&d->listing);
 	free(d->versions);
@@ -77,7 +80,7 @@ void directory_close(struct fs *fs, struct directory *d)
 	if (d->next)
 		d->next->at = d->at;
 	pthread_mutex_unlock(&fs->open_lock);
-	empty(d);
+	clear_directory(d);
 	budget_count(&fs->open_budget, &d->part, d->part.uid, 0);
 	inode_put(&fs->inodes, d->inode);
 	pthread_mutex_destroy(&d->lock);
@@ -117,8 +120,8 @@ static bool is_stored(struct fs *fs, struct inode *dir, const char *name)
 	       mvcc_locate(fs->mvcc, (struct span){key, (size_t)size}, &ino, &stored) == 0;
 }
 
-/* Lists the files that programs on this mount are making. Call it before the revision is chosen,
- * so that a file that is published meanwhile is not missed. */
+/* Lists this mount's new files in the directory that are not in the store yet. Call it before the
+ * revision is chosen, so that a file that is committed meanwhile is not missed. */
 static void list_created(struct fs *fs, const struct directory *d, struct directory_listing *l)
 {
 	struct inode **changed;
@@ -145,14 +148,15 @@ static void list_created(struct fs *fs, const struct directory *d, struct direct
 	l->created_bytes = text.capacity + names.capacity;
 }
 
-/* Chooses the present revision. The listing is that of the directory which was opened, wherever it
- * is by now. Another directory in its place may be closed to the reader. */
+/* Points the listing at the current revision and the directory's current path. It follows the
+ * opened directory across renames, because the reader may have no right to another directory at the
+ * old path. */
 static int find_live(struct fs *fs, struct directory *d, struct directory_listing *l)
 {
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&fs->inodes, d->inode, NULL, key, &d->parent_ino);
 
-	for (int looks = 0; size >= 0 && looks < LOOKS_MAX; looks++) {
+	for (int looks = 0; size >= 0 && looks < FIND_ATTEMPTS_MAX; looks++) {
 		struct record r = {0};
 		uint64_t rev = mvcc_revision(fs->mvcc);
 		int error = mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, rev, &r);
@@ -173,7 +177,7 @@ static int find_live(struct fs *fs, struct directory *d, struct directory_listin
 	return size < 0 ? size : -ESTALE;
 }
 
-/* Makes `l` the newest listing. It replaces the one before if both have the same names. */
+/* Makes `l` the newest listing. It replaces the previous listing if both have the same names. */
 static void add_listing(struct directory *d, struct directory_listing *l)
 {
 	struct directory_listing *before = d->listing, **end = &d->listing;
@@ -192,7 +196,7 @@ static void add_listing(struct directory *d, struct directory_listing *l)
 	drop_listings(end);
 }
 
-static bool charge(struct fs *fs, struct directory *d)
+static bool charge_directory(struct fs *fs, struct directory *d)
 {
 	size_t bytes = DIRECTORY_COST + (d->versions ? malloc_usable_size(d->versions) : 0);
 
@@ -211,7 +215,7 @@ int directory_fill(struct fs *fs, struct directory *d)
 	if (!l)
 		abort();
 	if (n->kind == INODE_VERSIONS) {
-		empty(d);
+		clear_directory(d);
 		error = revision_list(fs, n, &d->versions, &d->versions_count);
 	} else if (n->kind == INODE_PAST) {
 		l->rev = n->rev;
@@ -221,12 +225,12 @@ int directory_fill(struct fs *fs, struct directory *d)
 		error = find_live(fs, d, l);
 	}
 	add_listing(d, l);
-	if (!error && !charge(fs, d)) {
+	if (!error && !charge_directory(fs, d)) {
 		drop_listings(&l->older);
-		error = charge(fs, d) ? 0 : -ENOMEM;
+		error = charge_directory(fs, d) ? 0 : -ENOMEM;
 	}
 	if (error)
-		empty(d);
+		clear_directory(d);
 	d->filled = !error;
 	return error;
 }
@@ -253,19 +257,20 @@ static struct directory_listing *listing_of(const struct directory *d, off_t off
 	return l ? l : d->listing;
 }
 
-/* One directory_read on its way. */
+/* The state of one call of directory_read. */
 struct reading {
 	struct directory *d;
 	struct directory_listing *l;
-	size_t index;   /* of the next entry to be given */
-	size_t wanted;  /* The read begins at this place among the names. */
-	size_t created; /* This many of l->created lie before l->end. */
+	size_t index;  /* The index of the next entry to emit, counting "." and "..". */
+	size_t wanted; /* The index of the first name to emit, not counting "." and "..". */
+	/* The number of new files (l->created) that sort before the position l->end. */
+	size_t created;
 	directory_take *take;
 	void *ctx;
 	bool full;
 };
 
-static void give(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
+static void emit_entry(struct reading *r, const char *name, uint64_t ino, uint64_t rev, mode_t mode)
 {
 	const struct stat st = {.st_ino = attr_ino(ino, rev), .st_mode = mode};
 
@@ -273,7 +278,7 @@ static void give(struct reading *r, const char *name, uint64_t ino, uint64_t rev
 	r->index += !r->full;
 }
 
-static void give_versions(struct reading *r)
+static void emit_versions(struct reading *r)
 {
 	const struct directory *d = r->d;
 	char text[32];
@@ -281,32 +286,34 @@ static void give_versions(struct reading *r)
 	while (!r->full && r->index - 2 < d->versions_count) {
 		uint64_t rev = d->versions[r->index - 2].rev.main;
 		snprintf(text, sizeof(text), "%" PRIu64, rev);
-		give(r, text, d->inode->number, rev, 0); /* whatever type it had then */
+		/* Mode 0 reports an unknown file type, since the type may differ between
+		 * versions. */
+		emit_entry(r, text, d->inode->number, rev, 0);
 	}
 }
 
-static void set_place(struct directory_place *p, const struct directory_place *to)
+static void set_position(struct directory_place *p, const struct directory_place *to)
 {
 	p->index = to->index;
 	set_text(&p->after, to->after.data, to->after.size);
 }
 
-/* Moves l->end over a name, and gives the name if the read has reached its start. */
-static void pass(struct reading *r, const struct mvcc_name *n)
+/* Advances l->end past a name, and emits the name if the read has reached its starting offset. */
+static void pass_name(struct reading *r, const struct mvcc_name *n)
 {
 	struct directory_listing *l = r->l;
 
 	if (l->end.index == r->wanted)
-		set_place(&l->start, &l->end);
+		set_position(&l->start, &l->end);
 	if (l->end.index >= r->wanted)
-		give(r, n->name, n->ino, r->d->inode->rev, n->mode);
+		emit_entry(r, n->name, n->ino, r->d->inode->rev, n->mode);
 	if (r->full)
 		return;
 	l->end.index++;
 	set_text(&l->end.after, n->name, strlen(n->name));
 }
 
-/* Does the next unpublished file have this name, or one that comes before it? */
+/* Returns whether the next uncommitted new file sorts at or before `name`. */
 static bool created_is_due(const struct reading *r, struct span name)
 {
 	const char *next =
@@ -318,21 +325,22 @@ static bool created_is_due(const struct reading *r, struct span name)
 static void pass_created(struct reading *r, struct span up_to)
 {
 	while (!r->full && created_is_due(r, up_to))
-		pass(r, &r->l->created.names[r->created++]);
+		pass_name(r, &r->l->created.names[r->created++]);
 }
 
-/* A file that was published while the listing began is in both lists, and is given once. */
+/* Merges a batch of stored names with the new files. A file that was committed as the listing began
+ * is in both lists, and is emitted once. */
 static void pass_part(struct reading *r, const struct mvcc_list *part)
 {
 	for (size_t i = 0; i < part->count && !r->full; i++) {
 		const struct span name = {part->names[i].name, strlen(part->names[i].name)};
 		pass_created(r, name);
 		if (!r->full && !span_equal(name, span_of(&r->l->end.after)))
-			pass(r, &part->names[i]);
+			pass_name(r, &part->names[i]);
 	}
 }
 
-static int give_names(struct fs *fs, struct reading *r)
+static int emit_names(struct fs *fs, struct reading *r)
 {
 	struct directory_listing *l = r->l;
 	struct writer last = {0};
@@ -340,8 +348,8 @@ static int give_names(struct fs *fs, struct reading *r)
 
 	r->wanted = r->index - 2;
 	if (r->wanted < l->end.index)
-		set_place(&l->end,
-			  r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
+		set_position(&l->end,
+			     r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
 	while (created_is_due(r, span_of(&l->end.after)))
 		r->created++;
 	for (bool more = true; more && !error && !r->full;) {
@@ -361,7 +369,7 @@ static int give_names(struct fs *fs, struct reading *r)
 		mvcc_list_done(&part);
 	}
 	while (!error && !r->full && r->created < l->created.count)
-		pass(r, &l->created.names[r->created++]);
+		pass_name(r, &l->created.names[r->created++]);
 	writer_free(&last);
 	return error;
 }
@@ -388,11 +396,11 @@ int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_t
 
 	while (!r.full && r.index < 2) {
 		uint64_t ino = r.index == 1 && d->parent_ino ? d->parent_ino : n->ino;
-		give(&r, r.index ? ".." : ".", ino ? ino : n->number, n->rev, S_IFDIR);
+		emit_entry(&r, r.index ? ".." : ".", ino ? ino : n->number, n->rev, S_IFDIR);
 	}
 	if (n->kind == INODE_VERSIONS) {
-		give_versions(&r);
+		emit_versions(&r);
 		return 0;
 	}
-	return r.full ? 0 : give_names(fs, &r);
+	return r.full ? 0 : emit_names(fs, &r);
 }

@@ -2,71 +2,82 @@
  *
  * A listing shows the names of one revision, chosen when reading begins. An open directory keeps
  * only that revision and its position, and reads the names from the store in parts. If compaction
- * removes the revision of a live directory, the listing goes on in the present after the same
- * name. Files that are not published yet stand in order among the stored names, so publishing one
- * moves no position.
+ * removes the revision, a listing of the current tree continues at the newest revision, after the
+ * same name. New files that are not committed yet are sorted among the stored names, so committing
+ * one shifts no offset.
  *
  * A read at offset 0 begins a new listing, and seekdir(3) to the start looks just like
- * rewinddir(3). So an offset names its listing, and an open directory keeps earlier listings. */
+ * rewinddir(3). So each offset identifies its listing, and an open directory keeps earlier
+ * listings. */
 #ifndef TALLY_FS_OPS_DIRECTORY_H
 #define TALLY_FS_OPS_DIRECTORY_H
 
 #include "fs/fuse/request.h"
 
-/* What an open directory costs its user, besides the memory of what it points to. */
+/* The bytes that an open directory is charged to its user's memory budget, besides the memory that
+ * it points to. */
 #define DIRECTORY_COST 1024u
 
 /* A position among the names of a listing, without "." and "..". */
 struct directory_place {
 	size_t index;
-	struct writer after; /* the name before it; empty at the first one */
+	/* The name before this position. It is empty at the start of the listing. */
+	struct writer after;
 };
 
-/* The names of a live or past directory at one revision. */
+/* The names of a directory at one revision. */
 struct directory_listing {
-	/* The open directory had this listing before, unless it is NULL. */
+	/* The previous listing of the same open directory, or NULL. */
 	struct directory_listing *older;
 	uint32_t number;   /* The offsets of the listing contain this number. */
-	struct writer key; /* The directory has this key at `rev`. */
+	struct writer key; /* The path of the directory at revision `rev`. */
 	uint64_t rev;
-	/* A live directory had last changed in this revision when the listing began. */
+	/* The revision of the directory's last change before the listing began. It is 0 for a past
+	 * revision. */
 	uint64_t changed;
-	/* Where the last read began and ended. The kernel may take only a part of an answer. */
+	/* The positions at which the last read began and ended. Both are kept because the kernel
+	 * may consume only part of a reply. */
 	struct directory_place start, end;
-	struct mvcc_list created; /* files in it that were not in the store yet, sorted */
-	size_t created_bytes;     /* `created` takes this much memory. */
+	/* The directory's new files that were not in the store yet, sorted by name. */
+	struct mvcc_list created;
+	size_t created_bytes; /* The memory that `created` uses, in bytes. */
 };
 
 struct directory {
-	struct inode *inode;    /* held */
-	struct directory *next; /* of all that are open, under fs->open_lock */
+	struct inode *inode; /* The directory's inode. This struct holds a reference to it. */
+	/* Links the list of all open directories, which fs->open_lock guards. */
+	struct directory *next;
 	struct directory **at;
-	uint32_t uid;         /* the user who opened it */
-	pthread_mutex_t lock; /* over what follows */
+	uint32_t uid;         /* The user who opened the directory. */
+	pthread_mutex_t lock; /* Guards all fields below. */
 	bool filled;
-	struct budget_part part; /* of fs->open_budget */
-	uint64_t parent_ino;     /* of "..", in the live tree; else 0 */
-	/* This is the newest listing; NULL before the first read. */
+	struct budget_part part; /* This directory's share of fs->open_budget. */
+	uint64_t parent_ino;     /* The inode number of "..", or 0 outside the current tree. */
+	/* The newest listing, or NULL before the first read. */
 	struct directory_listing *listing;
-	struct mvcc_version *versions; /* of NAME@ */
+	/* The file's versions, if this directory is a version list (NAME@). */
+	struct mvcc_version *versions;
 	size_t versions_count;
 };
 
-/* Takes an entry; `next` is the position after it. Returns false if the entry does not fit. */
+/* Receives one directory entry; `next` is the offset after it. Returns false if the entry does not
+ * fit. */
 typedef bool directory_take(void *ctx, const char *name, const struct stat *st, off_t next);
 
-/* Returns NULL if the user has too much open. */
+/* Opens a directory. Returns NULL if the user's budget for open files is exhausted. */
 struct directory *directory_open(struct fs *fs, struct inode *n, uint32_t uid);
 void directory_close(struct fs *fs, struct directory *d);
-/* The end of the file system: those whose RELEASEDIR the kernel did not send any more. No other
- * thread is left. */
+/* Closes the directories for which the kernel sent no RELEASEDIR before the unmount. No other
+ * thread may be running. */
 void directories_drop(struct fs *fs);
-/* Begins a listing (anew). -ENOENT: the directory was removed. -ENOMEM: its user has too much open.
- * d->lock is held. */
+/* Begins a new listing. Returns -ENOENT if the directory was removed, or -ENOMEM if the user's
+ * budget for open files is exhausted. The caller holds d->lock. */
 int directory_fill(struct fs *fs, struct directory *d);
-/* Can a read begin at this position without going over many names first? d->lock is held. */
+/* Returns whether a read can begin at this offset without skipping many names first. The caller
+ * holds d->lock. */
 bool directory_is_near(const struct directory *d, off_t offset);
-/* Gives the entries from `offset` on, "." and ".." first. d->lock is held. */
+/* Passes the entries from `offset` on to `take`, with "." and ".." first. The caller holds
+ * d->lock. */
 int directory_read(struct fs *fs, struct directory *d, off_t offset, directory_take *take,
 		   void *ctx);
 

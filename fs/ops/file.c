@@ -1,3 +1,5 @@
+/* file.c: the operations on an open file: READ, WRITE, FALLOCATE, POLL, FSYNC, FLUSH and
+ * RELEASE. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/mapping.h"
@@ -65,9 +67,10 @@ void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset, struct f
 		read_file(rq, size, offset);
 }
 
-/* n->file.lock is held. After a refusal the close of this handle fails, and publishes nothing. Nor
- * is the rest published before, unless somebody writes on. */
-static int written(struct fs *fs, struct handle *h, int error)
+/* Records the result of a write. After a failed write, the handle's close fails and commits
+ * nothing. The idle timer also skips the file until the next successful write. The caller holds
+ * n->file.lock. */
+static int record_write_result(struct fs *fs, struct handle *h, int error)
 {
 	struct inode *n = h->inode;
 
@@ -93,7 +96,8 @@ static void write_synced(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* For a handle that bypasses its pages, the kernel leaves O_SYNC and set-ID bits to the daemon. */
+/* Finishes a write through a direct_io handle, for which the kernel leaves O_SYNC and set-ID bits
+ * to the daemon. */
 static void write_uncached(struct request *rq, size_t size)
 {
 	rq->size = size;
@@ -110,15 +114,16 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	struct fs *fs = fs_of(req);
 	struct handle *h = handle_of(file);
 	struct inode *n = h->inode;
-	/* A page of a shared mapping comes with any handle's flags, and goes where it is. */
+	/* The kernel writes a mapped page with the flags of an arbitrary handle, so O_APPEND is
+	 * ignored for such a page. */
 	bool append = file->flags & O_APPEND && !file->writepage;
 	uint64_t at = (uint64_t)offset;
 
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* make(1) sets O_APPEND on its output. After `> f` that is part of one save, which can be
-	 * held. */
+	/* make(1) sets O_APPEND on its output. After `> f` such appends become plain writes, so
+	 * that they can be part of one held save. */
 	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
 		append = false;
 		at = end;
@@ -133,11 +138,11 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		permission_before_write(fs, n, fuse_req_ctx(req));
 		error = file_write_at(&n->file, data, size, &at, append, fuse_req_ctx(req)->uid);
 	}
-	error = written(fs, h, error);
+	error = record_write_result(fs, h, error);
 	if (!error && !h->uncached)
 		mapping_cached(n, (uint64_t)offset, data, size);
-	/* The kernel's pages keep bytes that were refused, and lack bytes that bypassed them. If
-	 * others have appended, the kernel has the bytes where it took the end to be. */
+	/* The kernel's pages are wrong after a rejected write or a direct_io write. They are also
+	 * wrong if other machines have appended, so that this append landed at another offset. */
 	if (error || h->uncached || at != (uint64_t)offset)
 		page_inval(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -149,9 +154,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 		fuse_reply_write(req, size);
 }
 
-/* Zeros in [offset, offset + size), as far as the file goes. */
-static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size,
-		 const struct fuse_ctx *caller)
+/* Writes zeros to [offset, offset + size), but not beyond the end of the file. */
+static int punch_hole(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size,
+		      const struct fuse_ctx *caller)
 {
 	struct inode *n = h->inode;
 	uint64_t end = file_size(&n->file);
@@ -171,10 +176,9 @@ static int punch(struct fs *fs, struct handle *h, uint64_t offset, uint64_t size
 	return error;
 }
 
-/* No space is set aside for a file: what counts is its size. Mode 0 makes it as large as asked for,
- * and never smaller, so it waits like ftruncate(2) for a publication that is under way: others may
- * have appended before it. */
-static void allocate(struct request *rq, int error)
+/* Implements fallocate(2) without reserving space. Mode 0 only grows the file. Like ftruncate(2),
+ * it waits for a writeback in flight, which may reveal appends by other machines. */
+static void fallocate_file(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -189,18 +193,19 @@ static void allocate(struct request *rq, int error)
 	if (fence_write(fs, n, rq->handle, rq->handle->uid) != 0)
 		error = -EIO;
 	else if (rq->flags == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
-		error = written(fs, rq->handle,
-				punch(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
+		error = record_write_result(
+			fs, rq->handle,
+			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
 	else if (rq->flags)
 		error = -EOPNOTSUPP;
 	else if (end > file_size(&n->file) && !(waits = n->publishing) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
-		error = written(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
+		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
-		publish_await(rq, allocate);
+		publish_await(rq, fallocate_file);
 	else
 		request_error(rq, error);
 }
@@ -213,10 +218,10 @@ void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t 
 	rq->flags = (unsigned)mode;
 	rq->offset = offset;
 	rq->size = (size_t)size;
-	allocate(rq, 0);
+	fallocate_file(rq, 0);
 }
 
-/* All files but @watch can be read and written at any time, as on every file system. */
+/* All files except @watch are always ready for reading and writing, as on any file system. */
 void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
 	     struct fuse_pollhandle *handle)
 {
@@ -229,8 +234,9 @@ void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file,
 	fuse_reply_poll(req, POLLIN | POLLOUT | POLLRDNORM | POLLWRNORM);
 }
 
-/* Later writes are published all the same, as on a disk that has lost a page. */
-static void tell_stored(struct request *rq, int error)
+/* Replies to FSYNC or FLUSH, with an error if earlier writes were lost. Later writes are still
+ * committed, as on a disk that has lost a page. */
+static void sync_reply(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
@@ -257,20 +263,23 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	if (error)
 		request_refuse(req, error);
 	else
-		publish_by_handle(file_request(req, ino, file), tell_stored);
+		publish_by_handle(file_request(req, ino, file), sync_reply);
 }
 
-/* close(2), dup2(2) and the end of a process each close one duplicate of a descriptor, and the
- * kernel does not tell which is the last. Whatever the process that opened the file has written, or
- * let others write, is published when it closes one. A child's close of what it inherited publishes
- * nothing: its parent goes on. A shell closes a duplicate before anything is written to `> f`, so
- * an empty file waits for the second close; RELEASE sees to what is left. */
-static bool closes(const struct handle *h, pid_t thread)
+/* Returns whether this FLUSH should start a writeback. close(2), dup2(2) and process exit each
+ * close one duplicate of a descriptor, and the kernel does not tell which is the last.
+ *
+ * A close by the process that opened the file commits what was written through the handle. A
+ * child's close of an inherited descriptor commits nothing, because the parent may write more. A
+ * shell closes a duplicate of `> f` before any write, so an empty file waits for the second close.
+ * RELEASE commits whatever is left. */
+static bool flush_starts_writeback(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
 	bool data = file_has_data(&n->file), wrote = h->wrote > n->published;
 	bool sent = wrote && n->publishing && h->wrote <= n->generation;
-	/* Attributes alone come from those who have it open, by whatever descriptor. */
+	/* If only attributes are pending, the close of any handle commits them, since any
+	 * descriptor may have set them. */
 	bool own = sent || (data && (wrote || write_buffer_empty(&n->file.written)));
 
 	return (own || (h->may_end_empty && !data)) && handle_closed_by_opener(h, thread);
@@ -282,7 +291,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	struct handle *h = handle_of(file);
 	struct inode *n = h->inode;
 
-	/* Kernels before 5.16 ask here for what is only read. */
+	/* Kernels before 5.16 send FLUSH for read-only handles too. */
 	if (n->kind != INODE_FILE) {
 		request_refuse(req, 0);
 		return;
@@ -293,12 +302,13 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
 	bool pending = file_pending(&n->file) || n->publishing;
-	/* Once a file is held, the close of any duplicate may be the last one. */
+	/* Once the handle has a held save, the close of any duplicate may be the last one. */
 	bool publish = !error && pending && h->writes &&
-		       (n->held.by == h || closes(h, fuse_req_ctx(req)->pid));
+		       (n->held.by == h || flush_starts_writeback(h, fuse_req_ctx(req)->pid));
 	bool holds = h->flushed;
 	if (error) {
-		/* What was refused in part is not to be seen elsewhere. */
+		/* A write through this handle failed, so other machines must not see the incomplete
+		 * file. */
 		publish_give_up(fs, n, h);
 	} else if (pending && h->writes && !publish && !unlocks) {
 		n->put_off = true;
@@ -314,13 +324,14 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	} else if (publish) {
 		struct request *rq = file_request(req, ino, file);
 		rq->holds = holds;
-		publish_start(rq, tell_stored);
+		publish_start(rq, sync_reply);
 	} else {
 		request_refuse(req, error ? error : lost);
 	}
 }
 
-/* The kernel has no duplicate left, and nobody waits for this. */
+/* RELEASE arrives after the last duplicate of a descriptor is closed. No program waits for the
+ * reply. */
 void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 {
 	struct fs *fs = fs_of(req);
@@ -334,18 +345,19 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		bool wrote = h->wrote > n->generation;
 		held = holder_release(n, h) && holder_is_current(n) && !n->publishing;
 		wrote = wrote || held;
-		/* What another was refused is given up, but not what was written by way of this
-		 * one. */
+		/* Pending changes are discarded if this handle got an error. After another handle's
+		 * error they are kept if this handle wrote some of them. */
 		if (h->writes && (h->refused || (n->failed && !wrote) ||
 				  (h->timed_out && !n->unreported && !held))) {
 			publish_give_up(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
-			/* What the cluster holds does not depend on this mount any more. */
+			/* From now on no program can get an error for this handle's changes. A held
+			 * save is exempt, because the cluster already stores it. */
 			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
 					 (n->publishing || file_pending(&n->file));
 		}
-		/* What is changed from now on goes with another's close, or by itself. */
+		/* Later changes are committed by another handle's close, or by the idle timer. */
 		n->writers -= h->writes;
 		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);

@@ -21,7 +21,8 @@ static struct request *lock_request(fuse_req_t req, fuse_ino_t ino, struct fuse_
 	return rq;
 }
 
-/* A past revision never changes, and control files are nobody's. */
+/* Only files of the current tree can be locked. For past revisions and control files, this replies
+ * with ENOLCK and returns false. */
 static bool can_lock(struct request *rq)
 {
 	if (rq->inode->kind == INODE_FILE)
@@ -40,7 +41,8 @@ static void lock_or_unlock(struct request *rq, bool unlock)
 		locks_get(rq);
 }
 
-/* The range as libfuse has it: from the start of the file, length 0 to the end of all files. */
+/* Converts libfuse's lock range. It counts from the start of the file, and length 0 means no upper
+ * limit. */
 static void set_range(struct lock *to, const struct flock *from)
 {
 	to->start = (uint64_t)from->l_start;
@@ -96,7 +98,7 @@ static void getlk_settled(struct request *rq, int error)
 	request_barrier(rq, getlk_now);
 }
 
-/* On any mount: what is decided by the cluster is asked of the cluster. */
+/* F_GETLK passes a read barrier even on a serial mount, because the cluster decides all locks. */
 void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struct flock *lock)
 {
 	struct request *rq = lock_request(req, ino, file, LOCK_KIND_POSIX);

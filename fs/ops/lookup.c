@@ -1,3 +1,4 @@
+/* lookup.c: LOOKUP and FORGET. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -16,7 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The inode of a file that the kernel knew already needs no look at its record. */
+/* Returns the existing inode of the file's current version, without reading its record, or NULL. */
 static struct inode *lookup_known(struct fs *fs, struct span key)
 {
 	uint64_t ino;
@@ -27,9 +28,9 @@ static struct inode *lookup_known(struct fs *fs, struct span key)
 		       : NULL;
 }
 
-/* What the store has under rq->name; or in *there, with one more lookup, the inode of a file that
- * the kernel knew already, or that was made on this mount and is not in the store yet. */
-static int find(struct request *rq, struct record *r, struct inode **there)
+/* Looks up rq->name. If the file has an inode already, or is new on this mount, *there gets the
+ * inode with its lookup count raised. Otherwise *r gets the record from the store. */
+static int find_name(struct request *rq, struct record *r, struct inode **there)
 {
 	struct inodes *t = &rq->fs->inodes;
 	char key[INODE_KEY_SIZE];
@@ -48,14 +49,14 @@ static int find(struct request *rq, struct record *r, struct inode **there)
 		*there = n;
 	}
 	inode_put(t, n);
-	/* It may have been published between the two looks. */
+	/* A new file may have been committed between the two checks, so the store is read again. */
 	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
 }
 
-/* After a look-up that timed out, the same system call can send another: for the same name, if an
- * older kernel knew it, or for the next name of its path. The caller has waited for timeout=
- * already. */
-#define AGAIN_NS INT64_C(100000000)
+/* A LOOKUP within this time after a timeout belongs to the same system call, and does not wait for
+ * timeout= again. Such a LOOKUP asks for the next name of the path, or on older kernels for the
+ * same name. */
+#define SAME_CALL_NS INT64_C(100000000)
 
 static struct timed_out *last_timeout(struct request *rq)
 {
@@ -80,8 +81,9 @@ static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 	last->at_ns = clock_mono_ns();
 }
 
-/* A name that the kernel knows to be a directory may lag, so it needs no quorum. After an error
- * older kernels would unmount whatever is mounted below. */
+/* Answers a timed-out LOOKUP of a known directory from local state, and returns whether it did.
+ * Directory names may lag anyway. After an error, older kernels would unmount whatever is mounted
+ * below. */
 static bool answer_known_dir(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -112,17 +114,18 @@ static void lookup_timed_out(struct request *rq)
 	request_error(rq, -ETIMEDOUT);
 }
 
-/* True once for each that has timed out. */
-static bool has_waited(struct request *rq)
+/* Returns whether this LOOKUP continues a system call that has just timed out. It returns true once
+ * for each timeout. */
+static bool call_has_timed_out(struct request *rq)
 {
 	struct timed_out *last = last_timeout(rq);
 
 	return (last->name == name_hash(rq) || (last->dir && last->dir == rq->inode->number)) &&
-	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < AGAIN_NS;
+	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < SAME_CALL_NS;
 }
 
-/* May the caller learn what `find` has found (`found` is 0) or not found (-ENOENT)? For a stale
- * directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
+/* Checks that the caller may learn the result of a lookup, which `found` gives as 0 or -ENOENT. For
+ * a stale directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
 static int lookup_check(struct request *rq, uint64_t revision, int found, struct record *r)
 {
 	int error = found == 0 ? permission_check_found(rq, rq->inode, revision)
@@ -139,7 +142,8 @@ static int lookup_check(struct request *rq, uint64_t revision, int found, struct
 	return stale_dir_lookup(rq, rewalked, r);
 }
 
-/* The thread that follows changes may have passed the directory before it had an inode. */
+/* Updates a new directory inode's permissions. The event thread may have handled a change before
+ * the inode existed. */
 static void lookup_follow(struct request *rq, struct inode *n, struct span key)
 {
 	struct record r = {0};
@@ -155,7 +159,7 @@ static void lookup_live(struct request *rq, int error)
 	struct record r = {0};
 	uint64_t revision = mvcc_revision(rq->fs->mvcc);
 
-	if (!error && ((error = find(rq, &r, &there)) == 0 || error == -ENOENT))
+	if (!error && ((error = find_name(rq, &r, &there)) == 0 || error == -ENOENT))
 		error = lookup_check(rq, revision, error, &r);
 	if (there && (error || rq->by_path)) {
 		inode_forget(&rq->fs->inodes, there, 1);
@@ -181,8 +185,9 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Revision paths and @watch check today's permissions themselves, but not that a name exists.
- * They go by the path of their directory, so root needs no second walk unless a link is on it. */
+/* Checks the parent directory for a revision path or @watch. These check current permissions
+ * themselves, but not that a name exists. They use their directory's path, so root needs no second
+ * walk unless the path contains a symlink. */
 static int lookup_check_special(struct request *rq, int error)
 {
 	if (error)
@@ -214,15 +219,15 @@ static void lookup_in_live(struct request *rq)
 
 	switch (p.shape) {
 	case PATH_PLAIN:
-		if (!has_waited(rq))
+		if (!call_has_timed_out(rq))
 			request_read(rq, lookup_live);
 		else if (!answer_known_dir(rq))
 			request_error(rq, -ETIMEDOUT);
 		break;
 	case PATH_REVISION:
 	case PATH_TIME:
-		/* What others than root may read depends on the permissions of today, and so on the
-		 * cluster. */
+		/* Root reads a past revision locally. Other users need a read barrier, because
+		 * current permissions decide what they may read. */
 		if (rq->uid == 0 && revision_reached(rq->fs, &p))
 			revision_lookup(rq, store_readable(rq->fs->store));
 		else

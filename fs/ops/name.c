@@ -1,3 +1,4 @@
+/* name.c: the operations on names: MKDIR, MKNOD, SYMLINK, LINK, RMDIR, UNLINK and RENAME. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -24,12 +25,13 @@ static struct request *named_request(fuse_req_t req, fuse_ino_t parent, const ch
 	return rq;
 }
 
-/* Submits `c` for rq->name in the directory that the kernel means. */
+/* Submits `c` for rq->name. The command carries the parent's inode number, so it fails if that
+ * directory was replaced. */
 static void submit_named(struct request *rq, struct command *c, request_step *next)
 {
 	char key[INODE_KEY_SIZE];
 	int size = inode_key(&rq->fs->inodes, rq->inode, rq->name, key, &c->dir_ino);
-	/* rq->number is the file that an unlink removes. */
+	/* For an unlink, rq->number is the inode number of the file to remove. */
 	int error = size < 0 ? size
 			     : fence_name(rq->fs, (struct span){key, (size_t)size}, rq->number,
 					  rq->uid, &c->fence);
@@ -43,9 +45,9 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 	request_submit(rq, c, next);
 }
 
-/* --- making --- */
+/* --- creating names --- */
 
-static void made(struct request *rq, int error)
+static void make_name_done(struct request *rq, int error)
 {
 	const struct record *attr = &rq->op.result.attr;
 	struct record r = {0};
@@ -54,20 +56,21 @@ static void made(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	/* The result lacks the ACL, which belongs to the permissions. */
+	/* The command's result lacks the ACL, which permission checks need, so the full record is
+	 * read. */
 	bool whole = mvcc_get_stored(rq->fs->mvcc, attr->stored, &r) == 0;
 	entry_reply_live(rq, entry_live(rq, rq->name, whole ? &r : attr, &rq->attr));
 	record_done(&r);
 }
 
-static void make(struct request *rq, struct command *c)
+static void submit_make_name(struct request *rq, struct command *c)
 {
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
 	if (error)
 		request_error(rq, error);
 	else
-		submit_named(rq, c, made);
+		submit_named(rq, c, make_name_done);
 }
 
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
@@ -77,7 +80,7 @@ void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 
 	c.mode = S_IFDIR | (mode & 07777);
 	c.umask = fuse_req_ctx(req)->umask;
-	make(rq, &c);
+	submit_make_name(rq, &c);
 }
 
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
@@ -86,7 +89,7 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 	struct command c = request_command(rq, COMMAND_SYMLINK);
 
 	c.key2 = (struct span){target, strlen(target)};
-	make(rq, &c);
+	submit_make_name(rq, &c);
 }
 
 void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
@@ -97,15 +100,15 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 	c.mode = mode & S_IFMT ? mode : mode | S_IFREG;
 	c.umask = fuse_req_ctx(req)->umask;
 	c.rdev = rdev;
-	make(rq, &c);
+	submit_make_name(rq, &c);
 }
 
-/* Both names lead to the same inode. */
-static void linked(struct request *rq, int error)
+/* Completes a LINK. The file's existing inodes get the new link count. */
+static void link_done(struct request *rq, int error)
 {
 	if (!error)
 		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
-	made(rq, error);
+	make_name_done(rq, error);
 }
 
 static void link_submit(struct request *rq, int error)
@@ -119,11 +122,12 @@ static void link_submit(struct request *rq, int error)
 	rq->inode = rq->held2;
 	c.ino = rq->inode2->ino;
 	permission_attach_target(rq, rq->inode2, &c);
-	submit_named(rq, &c, linked);
+	submit_named(rq, &c, link_done);
 }
 
-/* With fs.protected_hardlinks=0 the kernel lets a reader get this far. Apply refuses the link, but
- * only after the publication. */
+/* Returns whether the caller's link(2) may start a writeback of the file. With
+ * fs.protected_hardlinks=0 a mere reader gets this far, and apply would reject the link only after
+ * the writeback. */
 static bool may_link(struct request *rq, struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -132,7 +136,7 @@ static bool may_link(struct request *rq, struct inode *n)
 	return trusted || permission_check_file(rq, n, W_OK) == 0;
 }
 
-static void link_publish(struct request *rq, int error)
+static void link_write_back(struct request *rq, int error)
 {
 	if (error)
 		request_error(rq, error);
@@ -155,17 +159,19 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 		request_error(rq, error);
 		return;
 	}
-	/* What is being written is to be read under the new name, too. */
+	/* Pending changes are written back first, so that they are visible under the new name
+	 * too. */
 	rq->held2 = rq->inode;
 	inode_hold(&fs->inodes, rq->held2);
 	rq->inode = rq->inode2;
-	stale_name_check(rq, link_publish);
+	stale_name_check(rq, link_write_back);
 }
 
 /* --- removing --- */
 
-/* May a name that exists be removed or moved away? */
-static int removable(const struct fs *fs, const struct inode *parent, const char *name)
+/* Returns 0 if the name may be removed or renamed, or -EROFS for a past revision or a control
+ * file. */
+static int check_removable(const struct fs *fs, const struct inode *parent, const char *name)
 {
 	return parent->kind == INODE_DIR && entry_parse(fs, parent, name).shape == PATH_PLAIN
 		       ? 0
@@ -174,7 +180,8 @@ static int removable(const struct fs *fs, const struct inode *parent, const char
 
 static void dir_removed(struct request *rq, int error)
 {
-	/* What is made there next is another directory. */
+	/* The inode leaves the tree of names, so that a new directory at this path gets a new
+	 * inode. */
 	if (!error && rq->held)
 		inode_remove(&rq->fs->inodes, rq->held);
 	request_error(rq, error);
@@ -193,7 +200,7 @@ static void rmdir_submit(struct request *rq, int error)
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
-	int error = removable(rq->fs, rq->inode, name);
+	int error = check_removable(rq->fs, rq->inode, name);
 
 	rq->held = error ? NULL : inode_at(&rq->fs->inodes, rq->inode, name);
 	if (!error && rq->held && inode_has_created(&rq->fs->inodes, rq->held))
@@ -204,7 +211,7 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 		permission_revalidate(rq, rmdir_submit);
 }
 
-/* The number of what the store has under a name; 0: nothing. */
+/* Returns the inode number that the store has under a name, or 0 if the name does not exist. */
 static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 {
 	char key[INODE_KEY_SIZE];
@@ -218,14 +225,15 @@ static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 	return ino;
 }
 
-/* The command of the request has moved or removed a name of the file with this number. */
+/* Updates the inodes of file `ino` after the request's command has moved or removed one of its
+ * names. */
 static void name_changed(struct request *rq, uint64_t ino)
 {
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
 	changes_of_names(rq->fs, ino);
 }
 
-static void unlinked(struct request *rq, int error)
+static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->number)
 		name_changed(rq, rq->number);
@@ -237,11 +245,11 @@ static void unlink_submit(struct request *rq)
 	struct command c = request_command(rq, COMMAND_UNLINK);
 
 	rq->number = ino_at(rq->fs, rq->inode, rq->name);
-	submit_named(rq, &c, unlinked);
+	submit_named(rq, &c, unlink_done);
 }
 
-/* A file that was made on this mount is gone. Another machine may have made one of that name
- * meanwhile. */
+/* Finishes the unlink of an uncommitted new file. If another machine has created the same name
+ * meanwhile, that file is removed too. */
 static void unlink_rest(struct request *rq, int error)
 {
 	(void)error;
@@ -251,7 +259,8 @@ static void unlink_rest(struct request *rq, int error)
 		request_error(rq, 0);
 }
 
-/* What is being published comes first: it would make the name again. */
+/* Unlinks a file that was new on this mount. It waits for a writeback in flight, which would create
+ * the name again. */
 static void unlink_created(struct request *rq, int error)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
@@ -288,7 +297,7 @@ static void unlink_created(struct request *rq, int error)
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct request *rq = named_request(req, parent, name);
-	int error = removable(rq->fs, rq->inode, name);
+	int error = check_removable(rq->fs, rq->inode, name);
 
 	if (error) {
 		request_error(rq, error);
@@ -300,7 +309,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	rq->held = n;
-	/* No command follows for a file that is not in the store, so apply checks nothing. */
+	/* Apply never checks the unlink of a file that is not in the store, so permissions are
+	 * checked here. */
 	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
 		request_error(rq, error);
 		return;
@@ -312,7 +322,7 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 /* --- renaming --- */
 
-static void renamed(struct request *rq, int error)
+static void rename_done(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 
@@ -328,7 +338,8 @@ static void renamed(struct request *rq, int error)
 	request_error(rq, 0);
 }
 
-/* A directory that moves to another parent needs a right of its own. */
+/* Adds a moved directory to the command's permission checks. A directory that changes its parent
+ * needs write permission itself. */
 static void attach_moved(struct request *rq, struct inode *parent, const char *name,
 			 struct command *c)
 {
@@ -371,11 +382,12 @@ static void rename_submit(struct request *rq, int error)
 	if (error)
 		request_error(rq, error);
 	else
-		request_submit(rq, &c, renamed);
+		request_submit(rq, &c, rename_done);
 }
 
-/* The new file with this name, held; or NULL. If the store has the name too, another user's new
- * file does not count: the caller has not seen it, and must not fail with it. */
+/* Returns the uncommitted new file with this name, with a reference, or NULL. If the store has the
+ * name too, another user's new file is ignored: the caller has not seen it, and must not fail
+ * because of it. */
 static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);
@@ -391,7 +403,7 @@ static struct inode *created_at(struct request *rq, struct inode *parent, const 
 	return hidden ? NULL : n;
 }
 
-/* The file with this name that is new or has changes to publish, held; or NULL. */
+/* Returns the new or dirty file with this name, with a reference, or NULL. */
 static struct inode *changed_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct fs *fs = rq->fs;
@@ -415,8 +427,9 @@ static struct inode *changed_at(struct request *rq, struct inode *parent, const 
 	return n;
 }
 
-/* Takes over the reference to `n`, which may be NULL. */
-static void rename_publish(struct request *rq, struct inode *n, request_step *next)
+/* Writes back `n` before a rename, unless it is NULL, and calls `next`. Takes over the reference to
+ * `n`. */
+static void rename_write_back(struct request *rq, struct inode *n, request_step *next)
 {
 	inode_put(&rq->fs->inodes, rq->held);
 	rq->held = n;
@@ -428,16 +441,16 @@ static void rename_publish(struct request *rq, struct inode *n, request_step *ne
 	}
 }
 
-/* A file that is to be replaced has to be in the store before: published afterwards, under its
- * name, it would land in the one that has replaced it. */
-static void rename_publish_other(struct request *rq, int error)
+/* Writes back the target of a rename. A new file that was committed after the rename would
+ * overwrite the file that replaced it. */
+static void rename_write_back_target(struct request *rq, int error)
 {
 	if (error)
 		rename_submit(rq, error);
 	else if (rq->flags & RENAME_EXCHANGE)
-		rename_publish(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
+		rename_write_back(rq, changed_at(rq, rq->inode2, rq->name2), rename_submit);
 	else
-		rename_publish(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
+		rename_write_back(rq, created_at(rq, rq->inode2, rq->name2), rename_submit);
 }
 
 static void rename_begin(struct request *rq, int error)
@@ -448,8 +461,8 @@ static void rename_begin(struct request *rq, int error)
 	}
 	rq->held2 = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->held2);
-	/* What was written is there under the new name from the beginning. */
-	rename_publish(rq, changed_at(rq, rq->inode, rq->name), rename_publish_other);
+	/* The source is written back first, so that the new name never shows old content. */
+	rename_write_back(rq, changed_at(rq, rq->inode, rq->name), rename_write_back_target);
 }
 
 static bool is_known_dir(struct fs *fs, struct inode *parent, const char *name)
@@ -466,7 +479,7 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 {
 	struct request *rq = named_request(req, parent, name);
 	struct fs *fs = rq->fs;
-	int error = removable(fs, rq->inode, name);
+	int error = check_removable(fs, rq->inode, name);
 
 	rq->inode2 = inode_of(fs, parent2);
 	rq->name2 = strdup(name2);
@@ -477,7 +490,8 @@ void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t p
 		error = entry_admissible(fs, rq->inode2, name2);
 	if (!error && flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		error = -EINVAL;
-	/* The store takes a directory for empty while its files are not published. */
+	/* The store considers a directory empty while its new files are uncommitted, so the mount
+	 * checks for them. */
 	struct inode *replaced = error || flags ? NULL : inode_at(&fs->inodes, rq->inode2, name2);
 	if (replaced && inode_has_created(&fs->inodes, replaced) &&
 	    replaced->ino == ino_at(fs, rq->inode2, name2))

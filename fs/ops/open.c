@@ -1,3 +1,4 @@
+/* open.c: OPEN and CREATE. */
 #include "fs/ops/ops.h"
 
 #include "base/clock.h"
@@ -24,21 +25,22 @@
 #include <string.h>
 #include <unistd.h>
 
-static bool writing(int flags)
+static bool opens_for_writing(int flags)
 {
 	return (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC);
 }
 
 /* The rights that open(2) needs with these flags, as for access(2). */
-static unsigned wanted(int flags)
+static unsigned access_for_flags(int flags)
 {
 	if (flags & OPEN_EXEC)
 		return X_OK;
-	return ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | (writing(flags) ? W_OK : 0);
+	return ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | (opens_for_writing(flags) ? W_OK : 0);
 }
 
-/* An inode stands for one version, so the kernel's pages of it are always right. */
-static void describe(struct fuse_file_info *file, struct handle *h)
+/* Fills in the reply to an open. An inode represents one version of a file, so the kernel may keep
+ * its cached pages. */
+static void fill_open_reply(struct fuse_file_info *file, struct handle *h)
 {
 	file->fh = (uint64_t)(uintptr_t)h;
 	file->keep_cache = 1;
@@ -46,10 +48,11 @@ static void describe(struct fuse_file_info *file, struct handle *h)
 	file->noflush = !h->writes;
 }
 
-/* Opens what rq->inode stands for. The kernel protects programs that run, but with O_TRUNC it
- * leaves that to the file system. -EAGAIN: O_TRUNC is to cut what the file is once the publication
- * that is under way has ended. The same goes for another user's new file, which may merge into a
- * file with other permissions. */
+/* Creates a handle for `n`, and applies O_TRUNC. The kernel leaves the ETXTBSY check for O_TRUNC to
+ * the file system.
+ *
+ * Returns -EAGAIN if the open must wait for the writeback in flight. O_TRUNC needs that wait. So
+ * does another user's new file, which may merge into a file with other permissions. */
 static int open_file(struct request *rq, struct inode *n, struct handle **out)
 {
 	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
@@ -100,7 +103,7 @@ static void open_now(struct request *rq, int error)
 	struct handle *h = NULL;
 
 	if (!error && rq->inode->kind == INODE_FILE)
-		error = permission_check_file(rq, rq->inode, wanted(rq->file.flags));
+		error = permission_check_file(rq, rq->inode, access_for_flags(rq->file.flags));
 	if (!error)
 		error = open_file(rq, rq->inode, &h);
 	if (error == -EAGAIN) {
@@ -111,7 +114,7 @@ static void open_now(struct request *rq, int error)
 		request_error(rq, error);
 		return;
 	}
-	describe(&rq->file, h);
+	fill_open_reply(&rq->file, h);
 	request_answers(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
 		handle_close(rq->fs, h);
@@ -126,11 +129,11 @@ static void open_live(struct request *rq, int error)
 		page_inval_await(rq, rq->inode, open_now);
 }
 
-/* Names are kept on a serial mount. The file is to be the one that its name leads to by now, as far
- * as this node knows. */
+/* Opens a file on a serial mount, where the kernel caches names. The inode must be the newest
+ * version that this node knows for the name. */
 static void open_newest(struct request *rq, int error)
 {
-	open_live(rq, error ? error : stale_name_check_open(rq, writing(rq->file.flags)));
+	open_live(rq, error ? error : stale_name_check_open(rq, opens_for_writing(rq->file.flags)));
 }
 
 static void open_past(struct request *rq, int error)
@@ -139,7 +142,7 @@ static void open_past(struct request *rq, int error)
 	struct record r = {0};
 	unsigned want = rq->file.flags & OPEN_EXEC ? R_OK | X_OK : R_OK;
 
-	if (writing(rq->file.flags))
+	if (opens_for_writing(rq->file.flags))
 		error = -EROFS;
 	if (!error)
 		error = past_get(rq, (struct span){n->key, n->key_size}, n->rev, want, &r);
@@ -147,7 +150,8 @@ static void open_past(struct request *rq, int error)
 	open_now(rq, error);
 }
 
-/* @status shows the revision, and @watch begins at it. */
+/* Opens a control file, after closed held saves are committed: @status shows the current revision,
+ * and @watch starts from it. */
 static void open_control(struct request *rq, int error)
 {
 	(void)error;
@@ -171,9 +175,9 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		break;
 	case INODE_FILE:
 		changes_catch_up(fs, rq->inode);
-		/* The LOOKUP of the same call has passed a barrier on a linearizable mount. A
-		 * writer passes one in any case. */
-		if (writing(file->flags) && request_may_be_behind(rq))
+		/* On a linearizable mount, the LOOKUP of the same call has passed a read barrier. A
+		 * writer needs a barrier on any mount. */
+		if (opens_for_writing(file->flags) && request_may_be_behind(rq))
 			request_barrier(rq, next);
 		else
 			next(rq, store_readable(fs->store));
@@ -193,7 +197,7 @@ static void create_answer(struct request *rq, int error)
 
 	(void)error;
 	prune_charge(rq, n);
-	describe(&rq->file, rq->handle);
+	fill_open_reply(&rq->file, rq->handle);
 	request_answers(rq, 0);
 	if (fuse_reply_create(rq->req, &e, &rq->file) == -ENOENT) {
 		inode_forget(&rq->fs->inodes, n, 1);
@@ -202,14 +206,14 @@ static void create_answer(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Opens the file, which has the lookup for the answer already. */
+/* Opens `n` for a CREATE. The inode's lookup count must already include the reply. */
 static void create_reply(struct request *rq, struct inode *n)
 {
 	int error = open_file(rq, n, &rq->handle);
 
 	if (error) {
 		inode_forget(&rq->fs->inodes, n, 1);
-		/* The kernel opens it anew. */
+		/* ESTALE makes the kernel repeat the open. */
 		request_error(rq, error == -EAGAIN ? -ESTALE : error);
 	} else {
 		page_inval_await(rq, n, create_answer);
@@ -227,7 +231,8 @@ static struct credentials *creator_of(const struct request *rq)
 	return c;
 }
 
-/* The file is on this mount alone until it is published, so that no other machine sees it empty. */
+/* Creates a file that exists only on this mount until its first writeback, so that no other machine
+ * sees it empty. */
 static void create_new(struct request *rq, const struct record *dir, uint64_t reservation)
 {
 	bool inherits = dir->mode & S_ISGID;
@@ -258,8 +263,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	n->made_ns = clock_mono_ns();
 	n->creator = creator;
 	n->creator_thread = rq->pid;
-	/* It is empty, and keeps the mode that it is made with. But of what another machine makes
-	 * there meanwhile nothing is to be left. */
+	/* O_TRUNC on a new file records a truncation but keeps the mode. The truncation erases what
+	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC) {
 		file_truncate(&n->file, 0, 0);
 		publish_note_emptied(n, rq->file.flags);
@@ -270,8 +275,9 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	create_reply(rq, n);
 }
 
-/* The directory that the kernel means, in *dir. -ESTALE: another one has its place, so the path is
- * to be walked again. -EACCES: the caller may not create a file in it. */
+/* Reads the record of the parent directory into *dir. Returns -ESTALE if the directory was
+ * replaced, so that the kernel walks the path again. Returns -EACCES if the caller may not create a
+ * file there. */
 static int find_directory(struct request *rq, struct record *dir)
 {
 	char key[INODE_KEY_SIZE];
@@ -294,8 +300,8 @@ static int find_child(struct request *rq, struct record *r)
 	return size < 0 ? size : mvcc_get(rq->fs->mvcc, (struct span){key, (size_t)size}, 0, r);
 }
 
-/* The name was free when it was looked up. If it is not any more, what is there is opened, as
- * open(2) without O_EXCL asks for. */
+/* Creates a file without O_EXCL. If the name has been taken since its LOOKUP, the existing file is
+ * opened instead. */
 static void create_now(struct request *rq, int error)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -309,8 +315,8 @@ static void create_now(struct request *rq, int error)
 	if (!error && S_ISREG(r.mode) && rq->uid == 0 && r.uid == 0)
 		create_reply(rq, inode_file(t, &r, false));
 	else if (!error || made)
-		/* The kernel has not judged whether the caller may open this: it looks the name up
-		 * again. */
+		/* The kernel has not checked the caller's permission on the existing file. ESTALE
+		 * makes it look the name up again. */
 		request_error(rq, -ESTALE);
 	else if (error == -ENOENT)
 		create_new(rq, &dir, 0);
@@ -321,7 +327,7 @@ static void create_now(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* O_EXCL: the cluster decided that this open makes the file. */
+/* Continues an O_EXCL create after the cluster has answered the request to reserve the name. */
 static void create_reserved(struct request *rq, int error)
 {
 	struct record dir = {0};
@@ -332,8 +338,8 @@ static void create_reserved(struct request *rq, int error)
 	if (!error) {
 		create_new(rq, &dir, reservation);
 	} else {
-		/* The store is past waiting for the operation, so it cannot come into effect behind
-		 * the one that takes it back. */
+		/* The reservation may exist, so it is released. The store no longer retries the
+		 * first command, which therefore cannot take effect after the release. */
 		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
 			publish_give_back(rq->fs, reservation);
 		request_error(rq, error);
@@ -341,7 +347,7 @@ static void create_reserved(struct request *rq, int error)
 	record_done(&dir);
 }
 
-static void reserve(struct request *rq)
+static void reserve_name(struct request *rq)
 {
 	struct command c = request_command(rq, COMMAND_RESERVE);
 	char key[INODE_KEY_SIZE];
@@ -364,16 +370,17 @@ static void create_numbered(struct request *rq, int error)
 	if (error)
 		request_error(rq, error);
 	else if (rq->file.flags & O_EXCL)
-		reserve(rq);
+		reserve_name(rq);
 	else if (request_has_looked(rq))
-		/* The kernel never remembers that a name is missing, so a LOOKUP within this same
-		 * open(2) has just passed a barrier. */
+		/* The kernel caches no negative dentries here, so a LOOKUP in this same open(2) has
+		 * just passed a read barrier. */
 		create_now(rq, 0);
 	else
 		request_barrier(rq, create_now);
 }
 
-/* Another machine may have removed a file that was locked here. */
+/* Returns -EIO if a lost lock fences the name. Another machine may have removed a file that this
+ * mount had locked. */
 static int create_fenced(struct request *rq)
 {
 	char key[INODE_KEY_SIZE];
@@ -401,8 +408,8 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 		error = create_fenced(rq);
 	if (!error && rq->uid && !budget_allows(&fs->open_budget, rq->uid, HANDLE_COST))
 		error = -ENFILE;
-	/* Before it takes a number: what is refused over and over would use them up, and new ones
-	 * come from the log, which may have no room. */
+	/* Free space is checked before an inode number is taken. Repeated failures would use up the
+	 * numbers, and new numbers need a log entry, which needs space. */
 	if (!error)
 		error = store_admit(fs->store, MVCC_KEY_COST, rq->uid);
 	if (error)

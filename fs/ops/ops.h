@@ -1,5 +1,7 @@
-/* ops.h: the operations of the low-level FUSE interface. Thin: what they mean is in the files that
- * they call. */
+/* ops.h: the handlers of libfuse's low-level interface, grouped by the file that defines them.
+ *
+ * Each handler runs on a worker thread, and follows the contract in fuse_lowlevel.h. It may reply
+ * later from another thread. */
 #ifndef TALLY_FS_OPS_OPS_H
 #define TALLY_FS_OPS_OPS_H
 

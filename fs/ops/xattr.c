@@ -1,3 +1,4 @@
+/* xattr.c: GETXATTR, LISTXATTR, SETXATTR and REMOVEXATTR, including POSIX ACLs. */
 #include "fs/ops/ops.h"
 
 #include "fs/cache/permission.h"
@@ -23,7 +24,8 @@ static bool is_acl(const char *name)
 	return acl_is_name((struct span){name, strlen(name)});
 }
 
-/* The kernel asks for security.* with many calls, and is told at once that there is none. */
+/* Only user.* attributes and ACLs are supported. The kernel often asks for security.*, and gets
+ * EOPNOTSUPP at once. */
 static int name_supported(const struct fs *fs, const char *name)
 {
 	return (strncmp(name, "user.", 5) == 0 && name[5]) || (fs->config.acl && is_acl(name))
@@ -44,8 +46,9 @@ static void reply_sized(struct request *rq, const void *data, size_t size)
 	}
 }
 
-/* user.tallyfs.*: what the store knows about the key. */
-static int own_value(const struct record *r, const char *name, char text[32])
+/* Formats a virtual user.tallyfs.* attribute, which shows a revision or the version of the record.
+ * Returns its length or -ENODATA. */
+static int virtual_xattr_value(const struct record *r, const char *name, char text[32])
 {
 	uint64_t number;
 
@@ -62,22 +65,23 @@ static int own_value(const struct record *r, const char *name, char text[32])
 	return snprintf(text, 32, "%" PRIu64, number);
 }
 
-/* Does the store have a record of it? */
+/* Returns whether the store has a record for this inode. */
 static bool has_record(const struct inode *n)
 {
 	return (n->kind == INODE_DIR && !n->gone) || n->kind == INODE_PAST ||
 	       (n->kind == INODE_FILE && n->file.version);
 }
 
-/* The record that the inode stands for; an empty one if there is none. In the past, who reads a
- * value needs to be allowed to read the file. */
-static int find_record(struct request *rq, struct record *r)
+/* Reads the inode's record, or leaves *r empty if there is none. At a past revision, reading a
+ * value requires read permission on the file. */
+static int find_xattr_record(struct request *rq, struct record *r)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
 	char key[INODE_KEY_SIZE];
 
-	/* The ACL belongs to the attributes, which the LOOKUP has allowed. */
+	/* An ACL needs no further check: it is part of the attributes, to which LOOKUP has allowed
+	 * access. */
 	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
 		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
 	if (n->kind == INODE_PAST)
@@ -92,7 +96,8 @@ static int find_record(struct request *rq, struct record *r)
 	return error == -ENOENT ? -ESTALE : error;
 }
 
-/* The kernel fetches access ACLs for its own checks. User attributes need the right to read. */
+/* Checks permission to read an attribute in the current tree. User attributes need read permission.
+ * Access ACLs need none, because the kernel fetches them for its own checks. */
 static int check_live(struct request *rq, const struct record *r)
 {
 	struct inode *n = rq->inode;
@@ -115,7 +120,7 @@ static void reply_from_record(struct request *rq,
 	int error = has_record(rq->inode) ? store_readable(rq->fs->store) : 0;
 
 	if (!error)
-		error = find_record(rq, &r);
+		error = find_xattr_record(rq, &r);
 	if (!error)
 		error = check_live(rq, &r);
 	if (error)
@@ -125,8 +130,8 @@ static void reply_from_record(struct request *rq,
 	record_done(&r);
 }
 
-/* An ACL agrees with the mode that is shown, which may have been set here and not be published
- * yet. */
+/* Adjusts an ACL to the mode that stat(2) shows, which may include an uncommitted chmod on this
+ * mount. */
 static struct span fit_to_mode(struct request *rq, struct span acl)
 {
 	struct file *f = &rq->inode->file;
@@ -147,7 +152,7 @@ static void reply_value(struct request *rq, const struct record *r)
 	int error;
 
 	if (strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0) {
-		int size = own_value(r, rq->name, text);
+		int size = virtual_xattr_value(r, rq->name, text);
 		error = size < 0 ? size : 0;
 		value = (struct span){text, size < 0 ? 0 : (size_t)size};
 	} else {
@@ -240,15 +245,16 @@ static bool has_cached_owner(const struct request *rq)
 	return cached.uid == r->uid && cached.gid == r->gid && !((cached.mode ^ r->mode) & S_ISVTX);
 }
 
-static void changed(struct request *rq, int error)
+static void xattr_change_done(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
 		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
-	/* The kernel takes no attributes with this answer, so it may still have another owner. */
+	/* The reply to SETXATTR carries no attributes. So the new permissions count as cached only
+	 * if the kernel already has the right owner. */
 	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
-	/* The file was replaced since this call has looked it up: so it was changed first, and is
-	 * gone now. */
+	/* If the file was replaced after the lookup, the call succeeds: the change counts as made
+	 * before the replacement. */
 	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
@@ -265,11 +271,11 @@ static void change_submit(struct request *rq, int error)
 	c.value = (struct span){rq->value.data, rq->value.size};
 	c.xattr_flags = rq->flags;
 	permission_attach_target(rq, rq->inode, &c);
-	request_submit(rq, &c, changed);
+	request_submit(rq, &c, xattr_change_done);
 }
 
-/* May the change of a file's ACL give a right to some user? Editors mostly set the ACL that is
- * there. */
+/* Returns whether this change of a file's ACL may give some user a new permission. Editors mostly
+ * set the ACL that the file already has. */
 static bool acl_may_grant(const struct request *rq)
 {
 	const struct span name = {rq->name, strlen(rq->name)},
@@ -288,9 +294,10 @@ static bool acl_may_grant(const struct request *rq)
 	return grants;
 }
 
-/* The cluster can change only what it has. A mode that was set before an ACL counts before it. An
- * ACL must not open content that has been overwritten here. */
-static bool to_be_published(const struct request *rq)
+/* Returns whether the file needs a writeback before an attribute changes. A new file does, because
+ * the cluster does not have it yet. So does a pending chmod before an ACL change, to keep their
+ * order. So does overwritten content that a new ACL could expose. */
+static bool needs_writeback_first(const struct request *rq)
 {
 	struct file *f = &rq->inode->file;
 
@@ -305,14 +312,14 @@ static bool to_be_published(const struct request *rq)
 
 static void change_file(struct request *rq, int error)
 {
-	if (!error && to_be_published(rq))
+	if (!error && needs_writeback_first(rq))
 		publish_start(rq, change_submit);
 	else
 		change_submit(rq, error);
 }
 
-/* rq->to_set: set it, else remove it. */
-static void change(struct request *rq)
+/* Sets the extended attribute if rq->to_set is nonzero, and removes it otherwise. */
+static void change_xattr(struct request *rq)
 {
 	const struct inode *n = rq->inode;
 	int error = name_supported(rq->fs, rq->name);
@@ -329,11 +336,13 @@ static void change(struct request *rq)
 		stale_name_check_attributes(rq, change_file);
 }
 
-/* Is who asks in the file's group? The kernel checks all else about ACLs. */
+/* Returns whether the caller is in the file's group. The kernel makes all other checks for setting
+ * an ACL. */
 static bool in_group(struct request *rq)
 {
 	struct record r = {0};
-	bool found = find_record(rq, &r) == 0 && caller_in_group(fuse_req_ctx(rq->req), r.gid);
+	bool found =
+		find_xattr_record(rq, &r) == 0 && caller_in_group(fuse_req_ctx(rq->req), r.gid);
 
 	record_done(&r);
 	return found;
@@ -351,7 +360,7 @@ void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const char *v
 	if (strcmp(name, ACL_ACCESS) == 0 && !in_group(rq))
 		rq->flags |= COMMAND_XATTR_OUTSIDER;
 	rq->to_set = 1;
-	change(rq);
+	change_xattr(rq);
 }
 
 void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
@@ -360,5 +369,5 @@ void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 	struct request *rq = request_new(fs, req);
 
 	request_name(rq, inode_of(fs, ino), name);
-	change(rq);
+	change_xattr(rq);
 }

@@ -1,3 +1,4 @@
+/* direct_read.c: serves O_DIRECT reads from the newest record in the store. */
 #include "fs/sync/direct_read.h"
 
 #include "fs/cache/page_inval.h"
@@ -8,14 +9,14 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-/* A page fault in a mapping comes with the descriptor's flags too, but without a lock owner. */
+/* A page fault in a mapping also carries the descriptor's flags, but has no lock owner. */
 bool direct_read_is(const struct fuse_file_info *file)
 {
 	return file->flags & O_DIRECT && file->lock_owner;
 }
 
-/* A file that is new or deleted has no newer record. The file's lock is held, and no publication is
- * in flight. */
+/* Reads the newest record, with pending writes laid over it. A new or deleted file has no newer
+ * record. The caller holds file.lock, and no writeback is in flight. */
 static ssize_t direct_read_newest(struct request *rq, void *buffer)
 {
 	struct fs *fs = rq->fs;
@@ -37,7 +38,8 @@ static ssize_t direct_read_newest(struct request *rq, void *buffer)
 	return got < 0 ? got : (ssize_t)size;
 }
 
-/* The newest record may or may not contain a publication in flight, so the read waits for it. */
+/* A read waits for the file's writeback in flight, because the newest record may or may not contain
+ * that writeback. */
 static void direct_read_now(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;

@@ -1,3 +1,4 @@
+/* fence.c: the table of fences, which reject changes to a file after a lock on the file is lost. */
 #include "fs/sync/fence.h"
 
 #include "base/log.h"
@@ -18,17 +19,20 @@ struct fence {
 	TAILQ_ENTRY(fence) by_age;
 	LIST_ENTRY(fence) by_ino;
 	struct handle *handle;
-	struct lock lock; /* This is the first lock. Its owner is 0 if there were several. */
-	bool for_all;     /* The fence applies to all users, not only to lock.uid. */
-	bool logged;      /* The log has named this fence. */
+	/* The first lock that the handle took. Its owner is 0 if the handle has locks of several
+	 * owners. */
+	struct lock lock;
+	bool for_all; /* The fence applies to all users, not only to lock.uid. */
+	bool logged;  /* True once a rejection by this fence has been logged. */
 	size_t key_size;
 	char key[]; /* The file had this name when it was locked. */
 };
 
 struct fences {
-	pthread_mutex_t lock; /* It guards the table, and `fence` in each handle. */
-	atomic_uint count;    /* Writers read the count without the lock. */
-	/* One session is valid at a time, so lost fences come first in this list. */
+	pthread_mutex_t lock; /* Guards this table, and the `fence` field of each handle. */
+	atomic_uint count;    /* The number of fences. Write paths read it without the mutex. */
+	/* All fences, oldest first. Only one lock lease is valid at a time, so the fences of lost
+	 * leases come first. */
 	TAILQ_HEAD(, fence) all;
 	LIST_HEAD(fence_bucket, fence) buckets[FENCE_BUCKETS];
 };
@@ -68,7 +72,7 @@ static bool fence_is_lost(struct fs *fs, const struct fence *f)
 
 /* --- adding and removing --- */
 
-/* t->lock is held. */
+/* Creates the fence of rq->handle. The caller holds t->lock. */
 static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
 {
 	struct fence *f = calloc(1, sizeof(*f) + key.size);
@@ -86,7 +90,7 @@ static struct fence *fence_insert(struct fences *t, const struct request *rq, st
 	return rq->handle->fence = f;
 }
 
-/* t->lock is held. */
+/* Unlinks and frees a fence. The caller holds t->lock. */
 static void fence_delete(struct fences *t, struct fence *f)
 {
 	TAILQ_REMOVE(&t->all, f, by_age);
@@ -168,8 +172,8 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 	return for_all;
 }
 
-/* Frees the pending writes of `n` from the session. Returns whether a publication in flight still
- * names it. */
+/* Makes the pending writes of `n` independent of the lock lease, if the file has no fence left.
+ * Returns whether a writeback in flight still names the lease. */
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -181,7 +185,7 @@ static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
 	return in_flight;
 }
 
-static void fence_landed(struct request *rq, int error)
+static void fence_writeback_done(struct request *rq, int error)
 {
 	(void)error;
 	fence_detach(rq->fs, rq->inode, rq->number);
@@ -189,16 +193,16 @@ static void fence_landed(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* The mount gives up a session that no handle needs. That must not overtake the publication. Takes
- * over the reference to `n`. */
-static void fence_keep_session(struct fs *fs, struct inode *n, uint64_t session)
+/* Keeps the lock lease alive until the writeback in flight ends. Otherwise the mount could revoke
+ * the unused lease first, and the writeback would fail. Takes over the reference to `n`. */
+static void fence_retain_lease(struct fs *fs, struct inode *n, uint64_t session)
 {
 	struct request *rq = request_new(fs, NULL);
 
 	rq->inode = rq->held = n;
 	rq->number = session;
 	lock_session_use(fs->lock_session, 1);
-	publish_await(rq, fence_landed);
+	publish_await(rq, fence_writeback_done);
 }
 
 void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
@@ -209,7 +213,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 	pthread_mutex_lock(&t->lock);
 	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
 		next = LIST_NEXT(f, by_ino);
-		/* The order matters: apply ends a session before it removes its locks. */
+		/* The order of these checks matters: apply ends a lease before it removes the
+		 * lease's locks. */
 		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 &&
 		    !fence_is_lost(fs, f))
 			fence_delete(t, f);
@@ -218,7 +223,7 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 	size_t count = inodes_of(&fs->inodes, ino, &inodes);
 	for (size_t i = 0; i < count; i++) {
 		if (fence_detach(fs, inodes[i], session))
-			fence_keep_session(fs, inodes[i], session);
+			fence_retain_lease(fs, inodes[i], session);
 		else
 			inode_put(&fs->inodes, inodes[i]);
 	}
@@ -227,7 +232,7 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 
 /* --- checking --- */
 
-/* The table's lock is held. */
+/* Logs the first rejection by this fence, and returns -EIO. The caller holds the table's mutex. */
 static int fence_refuse(struct fence *f)
 {
 	if (!f->logged)
@@ -244,7 +249,7 @@ static bool fence_applies(const struct fence *f, uint32_t uid)
 	return f->for_all || f->lock.uid == uid;
 }
 
-/* The table's lock is held. */
+/* Checks the fences on a file by inode number. The caller holds the table's mutex. */
 static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *session)
 {
 	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f;
@@ -258,7 +263,7 @@ static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t 
 	return 0;
 }
 
-/* The table's lock is held. */
+/* Checks whether a lost lock was taken under this path. The caller holds the table's mutex. */
 static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
 {
 	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f);
@@ -292,12 +297,13 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	if (!t->count)
 		return 0;
 	pthread_mutex_lock(&t->lock);
-	/* The handle's writes name its own session, and fence_write has checked that. */
+	/* A handle with its own lock skips other fences: fence_write has already checked the
+	 * handle's lease. */
 	bool holds = h && h->fence && h->lock_session;
 	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
 	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, session);
 	pthread_mutex_unlock(&t->lock);
-	/* Only a lost lock makes the file's name matter. */
+	/* The file's path needs checking only if some lock has been lost. */
 	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
 	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, session)
 			: error;
@@ -333,7 +339,8 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	int error = fence_check_inode(fs, n, h, uid, &session);
 	if (error)
 		return error;
-	/* More writes under the same session are refused together with the earlier ones. */
+	/* If the lease is unchanged, earlier writes stay: the cluster accepts or rejects them
+	 * together with this write. */
 	if (n->session != session)
 		fence_drop_lost_writes(fs, n);
 	if (h && h->fenced)

@@ -1,16 +1,16 @@
 /* fence.h: keeps this mount from changing a file after it has lost a lock on the file.
  *
  * Programs often lock one descriptor and write through another, as `flock f sh -c '... > f'` does.
- * So a fence belongs to the file. While the lock lasts, each change of the file names the lock's
- * session, and the cluster refuses the change if that session has ended. Once the mount knows that
- * the session is lost, changes fail at once with EIO. The fence then also covers the name that the
- * file had when it was locked, because another machine may have replaced the file.
+ * So a fence belongs to the file. While the lock lasts, each change of the file names the lock
+ * lease (lock_lease.h). The cluster rejects the change if that lease has ended. Once the mount
+ * knows that the lease is lost, changes fail at once with EIO. The fence then also covers the path
+ * that the file had when it was locked, because another machine may have replaced the file.
  *
  * A fence applies to the user who took the lock. It applies to all users if the lock is exclusive
- * and that user may write the file. So a user who may only read never stops another's writes.
+ * and that user may write the file. So a user who may only read never stops another user's writes.
  *
- * A handle has at most one fence. Any thread may call these functions. The table's lock is taken
- * after a file's lock. */
+ * A handle has at most one fence. Any thread may call these functions. The table's mutex is taken
+ * after an inode's file.lock. Parameters named `session` are ids of lock leases. */
 #ifndef TALLY_FS_SYNC_FENCE_H
 #define TALLY_FS_SYNC_FENCE_H
 
@@ -20,15 +20,15 @@
 struct fences *fences_new(void);
 void fences_free(struct fences *t);
 
-/* The lock in rq->ask was granted to rq->handle. Takes the file's lock. */
+/* Adds a fence after the lock in rq->ask was granted to rq->handle. Takes file.lock. */
 void fence_add(struct request *rq);
-/* Ends the fence of the handle, if it has one. */
+/* Removes the fence of the handle, if it has one. */
 void fence_remove(struct fs *fs, struct handle *h);
-/* The same if the handle's locks are lost, and all belong to this owner (struct lock). */
+/* Removes the handle's fence if its locks are lost and all belong to this lock owner. */
 void fence_remove_lost(struct fs *fs, struct handle *h, uint64_t owner);
-/* The cluster has released locks of this session on the file. Ends the fences of handles that have
- * no lock left. After the last one, pending writes no longer depend on the session. Takes the locks
- * of the file's inodes. */
+/* Call this after the cluster has released locks of this lease on the file. It removes the fences
+ * of handles that have no lock left. Once the file has no fence, pending writes no longer depend on
+ * the lease. Takes file.lock of each inode of the file. */
 void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session);
 
 /* Returns whether this mount has any fence. It takes no lock. */
@@ -38,16 +38,17 @@ bool fence_exists(struct fs *fs, uint64_t ino);
 /* Returns whether the handle has a fence that applies to all users. */
 bool fence_is_for_all(struct fs *fs, const struct handle *h);
 
-/* Call this before the content of `n` changes, with n->file.lock held. `h` is the handle of the
- * change, or NULL if there is none, or if the kernel chose it. Returns -EIO if the file is fenced
- * for this user. A handle that holds a valid lock passes the fences of other handles. */
+/* Call this before the content of `n` changes, with n->file.lock held. `h` is the handle that makes
+ * the change. It is NULL if there is none, or for a mapped page, where the kernel picks any handle.
+ * Returns -EIO if the file is fenced for this user. A handle that holds a valid lock passes the
+ * fences of other handles. */
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid);
-/* Drops what was written to `n` under a session that is lost, so that later writes do not publish
- * it. The handles that wrote it fail from then on. n->file.lock is held. */
+/* Drops the writes to `n` that were made under a lost lock lease, so that no later writeback
+ * commits them. The handles that wrote them fail from then on. The caller holds n->file.lock. */
 void fence_drop_lost_writes(struct fs *fs, struct inode *n);
-/* Call this before a user creates, removes or replaces the name `key`. `ino` is the file that has
- * the name, or 0. Returns -EIO if either is fenced. If the file is locked here, *session becomes
- * the session that the command has to name. */
+/* Call this before a user creates, removes or replaces the path `key`. `ino` is the file at that
+ * path, or 0. Returns -EIO if the path or the file is fenced. If this mount has locked the file,
+ * *session becomes the lease that the command must name. */
 int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *session);
 
 #endif

@@ -1,3 +1,5 @@
+/* held_save.c: stores a file's pending changes in the cluster at close, unseen by readers until
+ * RELEASE. */
 #include "fs/sync/held_save.h"
 
 #include "base/clock.h"
@@ -5,8 +7,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A larger save takes so long that a second commit does not matter. */
+/* The largest save that is sent without waiting for the previous writeback. A larger save takes so
+ * long that the wait does not matter. */
 #define NEXT_BYTES_MAX (64u << 10)
+/* The longest time that held_save_await_closed waits. */
 #define AWAIT_NS INT64_C(1000000000)
 
 /* --- commands --- */
@@ -15,7 +19,8 @@ static bool holder_suits(struct fs *fs, const struct inode *n, const struct hand
 {
 	if (store_format(fs->store) < MVCC_FORMAT_CHECKS || h->appends || n->file.written.tail.size)
 		return false;
-	/* The RELEASE of one writer does not tell that another one has finished. */
+	/* A save is not held while another handle has uncommitted writes: this handle's RELEASE
+	 * would commit them unfinished. */
 	for (const struct handle *other = n->writing; other; other = other->writing_next)
 		if (other != h && other->writes && other->wrote > n->published)
 			return false;
@@ -37,8 +42,8 @@ void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	struct held *held = &n->held;
 
 	held->flags = by ? WRITE_HOLD : holder_is_current(n) ? WRITE_AS_HELD : 0;
-	/* A crash of this machine must not leave an empty file for a program that has not written
-	 * yet. */
+	/* A file without data is only marked. Then a crash of this machine leaves no empty file for
+	 * a program that has not written yet. */
 	if (by && held->parts == 0 && !file_has_data(&n->file))
 		held->flags |= WRITE_MARK;
 	held->from = held->parts > 0 ? n->file.changed_from : 0;
@@ -96,8 +101,8 @@ void holder_settle(struct fs *fs, struct inode *n, int error)
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
-		/* A close has returned for what is held. Apply finds the file even if this mount
-		 * cannot. */
+		/* close(2) has already succeeded for the held data, so the cluster must commit it.
+		 * Apply finds the file even if this mount cannot. */
 		holder_end(fs, n, true);
 	} else if (error) {
 		held->changed = true;
@@ -166,7 +171,8 @@ static void holder_next_done(struct request *rq, int error)
 		request_submit(rq, &drop, request_error);
 }
 
-/* The save replaces all content, so its command does not depend on the version before it. */
+/* Only a save that replaces all content is sent early, because its command does not depend on the
+ * previous version. */
 void holder_send_next(struct request *rq, request_step *done)
 {
 	struct fs *fs = rq->fs;
@@ -258,9 +264,10 @@ void holder_await_closed(struct request *rq, request_step *next)
 	request_barrier(rq, holder_awaited);
 }
 
-/* --- questions --- */
+/* --- telling the cluster which held files are still open --- */
 
-/* Returns the number of the file's hold if the kernel has not released its handle, or else 0. */
+/* Returns the number of the file's held save if the kernel has not released its handle, or else
+ * 0. */
 static uint64_t holder_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -290,9 +297,9 @@ void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t o
 	fuse_reply_none(req);
 }
 
-/* The kernel queues RELEASE before the last close(2) returns. It answers FUSE_NOTIFY_RETRIEVE with
- * a request at the end of the same queue. So that request marks the moment at which all earlier
- * closes are known, however busy other programs keep the queue. */
+/* Sends FUSE_NOTIFY_RETRIEVE as a marker. The kernel queues RELEASE before the last close(2)
+ * returns, and answers the marker at the end of the same queue. So when the answer arrives, the
+ * daemon has seen all earlier closes, however busy the queue is. */
 static void holder_ask_kernel(void *ctx)
 {
 	struct fs *fs = ctx;

@@ -1,58 +1,69 @@
 /* held_save.h: the mount's side of held saves (store/state/hold.h).
  *
  * The kernel does not tell which close(2) is the last one of an open file. So once an open file has
- * had a FLUSH, the next ones only hold what is pending: the cluster stores it, and shows it to no
- * reader. RELEASE publishes it. A hold travels like a publication (writeback.h), but what it sends
- * stays pending here.
+ * had a FLUSH, later FLUSH requests only "hold" the pending changes. The cluster then stores the
+ * changes, but shows them to no reader. RELEASE commits them. A hold is sent like a writeback
+ * (writeback.h), but its changes stay pending on this mount.
  *
- * Functions that take an inode need its file.lock. */
+ * The caller holds file.lock of any inode that it passes. */
 #ifndef TALLY_FS_SYNC_HELD_SAVE_H
 #define TALLY_FS_SYNC_HELD_SAVE_H
 
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* From now on the mount answers the store's questions about its holds, or no longer. */
+/* Start and stop answering the store's queries about which held saves are still open. */
 void holder_start(struct fs *fs);
 void holder_stop(struct fs *fs);
-/* The operation for FUSE_NOTIFY_REPLY. */
+/* Handles FUSE_NOTIFY_REPLY: tells the store which held saves are still open. */
 void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
 			   struct fuse_bufvec *data);
 
-/* For a call that shows revisions, and passes no barrier. Waits until the saves that were closed on
- * this mount are published, but at most a second, and not without a majority. `next` gets 0. */
+/* Waits until the held saves that were closed on this mount are committed. Use it for calls that
+ * show revisions without a read barrier. It waits at most a second, and not at all without a
+ * quorum. `next` always gets 0. */
 void holder_await_closed(struct request *rq, request_step *next);
 
-/* May a close of this handle hold what is pending, in place of publishing it? */
+/* Returns whether a close of this handle may hold the pending changes instead of committing
+ * them. */
 bool holder_is_possible(struct fs *fs, const struct inode *n, const struct handle *h);
-/* Does the cluster hold exactly what is pending? */
+/* Returns whether the file's held save contains exactly the file's pending changes. */
 bool holder_is_current(const struct inode *n);
-/* Call this before the file is frozen. `by` is the handle to hold it for, or NULL to publish it. */
+/* Prepares the file's next command. Call it before file_freeze. `by` is the handle to hold the
+ * changes for, or NULL to commit them. */
 void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by);
-/* Adds the hold to the command of the frozen file, and leaves out the ranges that are held. */
+/* Adds the held save's number to a write command, and removes the byte ranges that the cluster
+ * already holds. */
 void holder_fill(const struct inode *n, struct command *c);
-/* Takes the result of that command. */
+/* Updates n->held with the result of the file's write command. */
 void holder_settle(struct fs *fs, struct inode *n, int error);
-/* The kernel has released the handle. Returns whether the file is held for it. */
+/* Call this at RELEASE of a handle. Returns whether the file's save is held for that handle. */
 bool holder_release(struct inode *n, const struct handle *h);
 
-/* A loop of `echo x > f` would wait for two commits in each turn. So its publication is deferred
- * (struct store_op), the next open does not wait for it, and the next hold follows it at once. */
+/* A loop of `echo x > f` would wait for two log commits in each turn. So in a loop the writeback is
+ * deferred (struct store_op), and the next open does not wait for it. The next hold is sent right
+ * behind it. */
 
-/* Did the handle, which was held and is released now, follow right after another such one? */
+/* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
+ * after the previous such RELEASE. */
 bool holder_in_loop(struct fs *fs, const struct handle *h);
-/* Is the command in flight the publication of a closed and held save, to a file in the store? */
+/* Returns whether the command in flight commits a closed held save to a file that exists in the
+ * store. */
 bool holder_is_publishing(const struct inode *n);
-/* rq is a close that has to wait for a publication. Sends its hold now, if that is possible. `done`
- * gets the result after holder_adopt_next. Without that call, the hold is dropped. */
+/* Sends the hold of a close early, if possible, while the close `rq` waits for the previous
+ * writeback. `done` gets the result if held_save_adopt_next has been called. Otherwise the hold is
+ * dropped. */
 void holder_send_next(struct request *rq, request_step *done);
-/* The publication has succeeded, and `next` was n->held.next before holder_settle. Freezes the
- * file, so that the hold of `next` is the command in flight. */
+/* Makes the early hold `next` the file's command in flight, and freezes the file. Call it after the
+ * previous writeback has succeeded. `next` is the value that n->held.next had before
+ * held_save_settle. */
 void holder_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
-/* Forgets the file's hold, and returns the command that ends it in the cluster. */
+/* Forgets the file's held save, and returns the command that ends it in the cluster. The command
+ * commits the data if `publishes` is set, and drops it otherwise. */
 struct command holder_take(struct fs *fs, struct inode *n, bool publishes);
-/* The same if the file has a hold, and submits the command. No caller waits for it. */
+/* Ends the file's held save, if any, by submitting the command of held_save_take in the
+ * background. */
 void holder_end(struct fs *fs, struct inode *n, bool publishes);
 
 #endif

@@ -1,3 +1,4 @@
+/* lock_lease.c: obtains, renews and revokes the lease to which this mount's file locks belong. */
 #include "fs/sync/lock_lease.h"
 
 #include "base/clock.h"
@@ -11,37 +12,42 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#define AGAIN_NS INT64_C(100000000)
+/* The delay before a failed renewal is retried. */
+#define RENEW_RETRY_NS INT64_C(100000000)
 
 struct lock_session {
 	struct fs *fs;
 	void (*lost)(struct fs *fs);
-	pthread_mutex_t lock; /* over all of it */
+	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
-	pthread_t thread; /* renews; made for the first session */
+	pthread_t thread; /* The renewal thread. It starts with the first lease. */
 	bool runs;
 	bool closing;
 	int64_t ttl_ns;
-	uint64_t id; /* 0: none */
+	uint64_t id; /* The id of the current lease, or 0 if there is none. */
+	/* The monotonic time at which the lease expires on this mount. */
 	int64_t until_ns;
-	int64_t renew_ns;      /* when to renew it next */
-	uint64_t granting;     /* 0: none is */
-	uint32_t under_way;    /* operations */
-	bool renewing;         /* one of them is a renewal */
-	int users;             /* handles that need it */
-	struct request *joins; /* waiting for the one that is being granted, by rq->queued */
+	int64_t renew_ns;   /* The monotonic time of the next renewal. */
+	uint64_t granting;  /* The id of the lease that is being granted, or 0. */
+	uint32_t in_flight; /* The number of lease commands in flight. */
+	bool renewing;      /* True while a renewal is in flight. */
+	int users;          /* The number of handles and requests that need the lease. */
+	/* The requests that wait for the lease to be granted, linked by rq->queued. */
+	struct request *joins;
 };
 
-/* A command about a session. */
-struct turn {
-	struct store_op op; /* first: done() casts back */
+/* A lease command in flight: a grant, a renewal or a revocation. */
+struct lease_command {
+	/* This field must be first: the completion callback casts its address to the whole
+	 * struct. */
+	struct store_op op;
 	struct lock_session *s;
 	uint8_t type;
 	uint64_t id;
 	int64_t sent_ns;
 };
 
-static void *run(void *ctx);
+static void *lease_thread_main(void *ctx);
 
 struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs))
 {
@@ -61,7 +67,7 @@ struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs)
 	return s;
 }
 
-static void end_thread(struct lock_session *s)
+static void stop_lease_thread(struct lock_session *s)
 {
 	pthread_mutex_lock(&s->lock);
 	bool runs = s->runs;
@@ -77,14 +83,15 @@ void lock_session_free(struct lock_session *s)
 {
 	if (!s)
 		return;
-	end_thread(s);
-	assert(s->under_way == 0 && !s->joins);
+	stop_lease_thread(s);
+	assert(s->in_flight == 0 && !s->joins);
 	pthread_cond_destroy(&s->changed);
 	pthread_mutex_destroy(&s->lock);
 	free(s);
 }
 
-/* s->lock is held, for this and those below up to the next function without such words. */
+/* Restarts the lease's lifetime from the time at which the command was sent. The caller holds
+ * s->lock. */
 static void start_ttl(struct lock_session *s, int64_t sent_ns)
 {
 	s->until_ns = sent_ns + s->ttl_ns;
@@ -92,7 +99,10 @@ static void start_ttl(struct lock_session *s, int64_t sent_ns)
 	pthread_cond_broadcast(&s->changed);
 }
 
-static struct request *granted(struct lock_session *s, const struct turn *t, int error)
+/* Records the result of a grant, and returns the requests that waited for it. The caller holds
+ * s->lock. */
+static struct request *lease_granted(struct lock_session *s, const struct lease_command *t,
+				     int error)
 {
 	struct request *joins = s->joins;
 
@@ -107,8 +117,9 @@ static struct request *granted(struct lock_session *s, const struct turn *t, int
 	return joins;
 }
 
-/* What is not answered is asked again until its time is over. True: it is lost. */
-static bool renewed(struct lock_session *s, const struct turn *t, int error)
+/* Records the result of a renewal, and returns whether the lease is lost. A failed renewal is
+ * retried until the lease expires. The caller holds s->lock. */
+static bool lease_renewed(struct lock_session *s, const struct lease_command *t, int error)
 {
 	s->renewing = false;
 	if (t->id != s->id)
@@ -121,12 +132,12 @@ static bool renewed(struct lock_session *s, const struct turn *t, int error)
 		s->id = 0;
 		return true;
 	}
-	s->renew_ns = clock_mono_ns() + AGAIN_NS;
+	s->renew_ns = clock_mono_ns() + RENEW_RETRY_NS;
 	pthread_cond_broadcast(&s->changed);
 	return false;
 }
 
-static void go_on(struct request *joins, uint64_t id, int error)
+static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 {
 	while (joins) {
 		struct request *rq = joins;
@@ -137,7 +148,7 @@ static void go_on(struct request *joins, uint64_t id, int error)
 	}
 }
 
-static void tell_lost(struct lock_session *s, uint64_t id)
+static void report_lease_lost(struct lock_session *s, uint64_t id)
 {
 	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files "
 		 "fail until their holders close them",
@@ -145,9 +156,9 @@ static void tell_lost(struct lock_session *s, uint64_t id)
 	s->lost(s->fs);
 }
 
-static void done(struct store_op *op)
+static void lease_command_done(struct store_op *op)
 {
-	struct turn *t = (struct turn *)op;
+	struct lease_command *t = (struct lease_command *)op;
 	struct lock_session *s = t->s;
 	struct request *joins = NULL;
 	int error = op->result.error;
@@ -157,77 +168,79 @@ static void done(struct store_op *op)
 		error = -ETIMEDOUT;
 	pthread_mutex_lock(&s->lock);
 	if (t->type == COMMAND_LEASE_GRANT)
-		joins = granted(s, t, error);
+		joins = lease_granted(s, t, error);
 	else if (t->type == COMMAND_LEASE_KEEPALIVE)
-		lost = renewed(s, t, error);
+		lost = lease_renewed(s, t, error);
 	pthread_mutex_unlock(&s->lock);
 	if (lost)
-		tell_lost(s, t->id);
-	go_on(joins, t->id, error == -EINTR ? -ETIMEDOUT : error);
+		report_lease_lost(s, t->id);
+	resume_lease_waiters(joins, t->id, error == -EINTR ? -ETIMEDOUT : error);
 	pthread_mutex_lock(&s->lock);
-	s->under_way--;
+	s->in_flight--;
 	pthread_cond_broadcast(&s->changed);
 	pthread_mutex_unlock(&s->lock);
 	free(t);
 }
 
-static void submit(struct lock_session *s, enum command_type type, uint64_t id)
+/* Submits a lease command. The caller holds s->lock. */
+static void submit_lease_command(struct lock_session *s, enum command_type type, uint64_t id)
 {
 	struct command c = {.type = (uint8_t)type,
 			    .truncate_to = COMMAND_NO_TRUNCATE,
 			    .lease = id,
 			    .ttl_s = s->fs->config.lock_ttl_s};
-	struct turn *t = calloc(1, sizeof(*t));
+	struct lease_command *t = calloc(1, sizeof(*t));
 
 	if (!t)
 		abort();
-	*t = (struct turn){.op = {.done = done},
-			   .s = s,
-			   .type = (uint8_t)type,
-			   .id = id,
-			   .sent_ns = clock_mono_ns()};
-	s->under_way++;
+	*t = (struct lease_command){.op = {.done = lease_command_done},
+				    .s = s,
+				    .type = (uint8_t)type,
+				    .id = id,
+				    .sent_ns = clock_mono_ns()};
+	s->in_flight++;
 	store_submit(s->fs->store, &c, &t->op);
 }
 
-static bool is_alive(const struct lock_session *s)
+static bool lease_is_alive(const struct lock_session *s)
 {
 	return s->id && clock_mono_ns() < s->until_ns;
 }
 
-static void begin(struct lock_session *s)
+/* Requests a new lease with a random id. The caller holds s->lock. */
+static void request_new_lease(struct lock_session *s)
 {
 	while (s->granting == 0)
 		if (getrandom(&s->granting, sizeof(s->granting), 0) != (ssize_t)sizeof(s->granting))
 			s->granting = 0;
 	if (!s->runs) {
 		s->runs = true;
-		if (thread_start(&s->thread, "locks", run, s) != 0)
+		if (thread_start(&s->thread, "locks", lease_thread_main, s) != 0)
 			abort();
 	}
-	submit(s, COMMAND_LEASE_GRANT, s->granting);
+	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);
 }
 
-/* Renews it, or gives it back if nobody has needed it since. */
-static void renew(struct lock_session *s)
+/* Renews the lease, or revokes it if it has no users. The caller holds s->lock. */
+static void renew_or_revoke(struct lock_session *s)
 {
 	if (s->users > 0) {
 		s->renewing = true;
-		submit(s, COMMAND_LEASE_KEEPALIVE, s->id);
+		submit_lease_command(s, COMMAND_LEASE_KEEPALIVE, s->id);
 		return;
 	}
-	submit(s, COMMAND_LEASE_REVOKE, s->id);
+	submit_lease_command(s, COMMAND_LEASE_REVOKE, s->id);
 	s->id = 0;
 }
 
-static void wait_until(struct lock_session *s, int64_t at_ns)
+static void lease_wait_until(struct lock_session *s, int64_t at_ns)
 {
 	struct timespec at = {at_ns / 1000000000, at_ns % 1000000000};
 
 	pthread_cond_timedwait(&s->changed, &s->lock, &at);
 }
 
-static void *run(void *ctx)
+static void *lease_thread_main(void *ctx)
 {
 	struct lock_session *s = ctx;
 
@@ -236,15 +249,15 @@ static void *run(void *ctx)
 		uint64_t id = s->id;
 		if (!id) {
 			pthread_cond_wait(&s->changed, &s->lock);
-		} else if (!is_alive(s)) {
+		} else if (!lease_is_alive(s)) {
 			s->id = 0;
 			pthread_mutex_unlock(&s->lock);
-			tell_lost(s, id);
+			report_lease_lost(s, id);
 			pthread_mutex_lock(&s->lock);
 		} else if (!s->renewing && clock_mono_ns() >= s->renew_ns) {
-			renew(s);
+			renew_or_revoke(s);
 		} else {
-			wait_until(s, s->renewing ? s->until_ns : s->renew_ns);
+			lease_wait_until(s, s->renewing ? s->until_ns : s->renew_ns);
 		}
 	}
 	pthread_mutex_unlock(&s->lock);
@@ -261,15 +274,15 @@ void lock_session_join(struct request *rq, request_step *next)
 	pthread_mutex_lock(&s->lock);
 	if (s->closing) {
 		error = -EIO;
-	} else if (is_alive(s)) {
+	} else if (lease_is_alive(s)) {
 		id = s->id;
 		s->users++;
 	} else {
 		rq->queued = s->joins;
 		s->joins = rq;
-		/* What is not alive any more is lost in any case: the thread says so. */
+		/* An expired lease is simply replaced. The renewal thread reports its loss. */
 		if (!s->granting)
-			begin(s);
+			request_new_lease(s);
 		pthread_mutex_unlock(&s->lock);
 		return;
 	}
@@ -296,7 +309,7 @@ bool lock_session_valid(struct lock_session *s, uint64_t id)
 uint64_t lock_session_now(struct lock_session *s)
 {
 	pthread_mutex_lock(&s->lock);
-	uint64_t id = is_alive(s) ? s->id : 0;
+	uint64_t id = lease_is_alive(s) ? s->id : 0;
 	pthread_mutex_unlock(&s->lock);
 	return id;
 }
@@ -316,26 +329,27 @@ void lock_session_lost(struct lock_session *s, uint64_t id)
 		s->id = 0;
 	pthread_mutex_unlock(&s->lock);
 	if (lost)
-		tell_lost(s, id);
+		report_lease_lost(s, id);
 }
 
-/* What cannot be given back runs out by itself: there is nothing to wait for after that. */
-static struct timespec end_of(const struct lock_session *s, const struct timespec *until)
+/* Returns how long to wait for the revocation: until the deadline, or until the lease expires
+ * anyway. */
+static struct timespec revoke_deadline(const struct lock_session *s, const struct timespec *until)
 {
 	struct timespec runs_out = {s->until_ns / 1000000000, s->until_ns % 1000000000};
 
-	return is_alive(s) && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
+	return lease_is_alive(s) && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
 }
 
 void lock_session_end(struct lock_session *s, const struct timespec *until)
 {
-	end_thread(s);
+	stop_lease_thread(s);
 	pthread_mutex_lock(&s->lock);
-	struct timespec end = end_of(s, until);
-	if (is_alive(s))
-		submit(s, COMMAND_LEASE_REVOKE, s->id);
+	struct timespec end = revoke_deadline(s, until);
+	if (lease_is_alive(s))
+		submit_lease_command(s, COMMAND_LEASE_REVOKE, s->id);
 	s->id = 0;
-	while (s->under_way && pthread_cond_timedwait(&s->changed, &s->lock, &end) == 0)
+	while (s->in_flight && pthread_cond_timedwait(&s->changed, &s->lock, &end) == 0)
 		;
 	pthread_mutex_unlock(&s->lock);
 }

@@ -1,12 +1,15 @@
-/* lock_lease.h: the session under which this mount holds locks: a lease in the cluster, kept alive
- * while there is need.
+/* lock_lease.h: the cluster lease to which all file locks of this mount belong.
  *
- * It is granted for the first lock, renewed every third of its time, and given back once no handle
- * has locks any more, and at the end. Its time is counted from before its last answered renewal was
- * sent, so it is over here before it is anywhere else. Then, or when the cluster says that it has
- * ended, it is lost: whoever had locks under it has none, and the next lock begins another one.
- * Clocks are not trusted all the same: what is written under a session that has ended is refused by
- * the cluster (WRITE_FENCED). */
+ * The lease is granted for the first lock, and renewed after each third of its lifetime. It is
+ * revoked when no handle has locks any more, and at unmount. The mount counts the lifetime from
+ * before it sent the last successful renewal. So the lease expires here before it expires on any
+ * other node.
+ *
+ * The lease is "lost" when it expires, or when the cluster reports its end. All its locks are then
+ * gone, and the next lock obtains a new lease. Correctness does not depend on clocks: the cluster
+ * rejects a write that names an ended lease (WRITE_FENCED).
+ *
+ * Fields named `session` contain the id of such a lease. Any thread may call these functions. */
 #ifndef TALLY_FS_SYNC_LOCK_LEASE_H
 #define TALLY_FS_SYNC_LOCK_LEASE_H
 
@@ -16,26 +19,28 @@
 
 struct lock_session;
 
-/* `lost` is called, with no lock held, whenever a session is lost. */
+/* Creates the lease state. `lost` is called, with no mutex held, whenever a lease is lost. */
 struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs));
-/* After store_stop. */
+/* Frees the lease state. Call it after store_stop. */
 void lock_session_free(struct lock_session *s);
 
-/* Goes on with `next` once there is a session, which is then rq->ask->lock.session, and counts one
- * use more; or with an error. */
+/* Obtains a lease if there is none, and counts one more user of it. Then calls `next` with the
+ * lease id in rq->ask->lock.session, or with an error. */
 void lock_session_join(struct request *rq, request_step *next);
-/* Is this one alive? */
+/* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
 bool lock_session_is(struct lock_session *s, uint64_t id);
-/* The same, and this node has not applied its end. The mount may learn of that only later. */
+/* Like lock_lease_is_current, but also checks that this node has not applied the end of the
+ * lease. */
 bool lock_session_valid(struct lock_session *s, uint64_t id);
-/* The one that is alive, or 0. */
+/* Returns the id of the current lease, or 0 if there is none or it has expired. */
 uint64_t lock_session_now(struct lock_session *s);
-/* How many handles need it. */
+/* Adds `change` to the number of the lease's users. A lease without users is revoked at its next
+ * renewal. */
 void lock_session_use(struct lock_session *s, int change);
-/* The cluster said that it has ended. */
+/* Marks the lease as lost, after the cluster has reported its end. */
 void lock_session_lost(struct lock_session *s, uint64_t id);
-/* Nobody joins any more; the session is given back, if the cluster answers until then and before it
- * has run out. */
+/* Revokes the lease at unmount, and rejects further users. Waits for the cluster until the
+ * monotonic time `until`, or until the lease expires. */
 void lock_session_end(struct lock_session *s, const struct timespec *until);
 
 #endif

@@ -1,3 +1,5 @@
+/* lock_owners.c: polls the processes that own fcntl(2) read locks, and unlocks for those that have
+ * exited. */
 #include "fs/sync/lock_owners.h"
 
 #include "base/clock.h"
@@ -17,25 +19,29 @@
 #include <unistd.h>
 
 #define CHECK_NS INT64_C(50000000)
-/* A caller goes to sleep just after it has sent its request. It gets this many milliseconds. */
+/* The longest wait, in milliseconds, for a calling thread to fall asleep after it has sent its FUSE
+ * request. */
 #define ASLEEP_MS_MAX 100
 
 struct lock_owner {
 	LIST_ENTRY(lock_owner) link;
-	struct lock lock;        /* It names the session, file, owner and process. */
-	struct request *release; /* The process has ended, and this request releases its locks. */
+	struct lock lock; /* Identifies the lease, file, lock owner and process. */
+	/* The request that releases the locks after the process has exited, or NULL. */
+	struct request *release;
 };
 
 struct lock_owners {
 	struct fs *fs;
-	pthread_mutex_t lock; /* It guards all fields below. */
+	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
-	pthread_t thread; /* It starts with the first lock. */
+	pthread_t thread; /* The polling thread. It starts with the first watched lock. */
 	bool runs;
 	bool ending;
 	LIST_HEAD(, lock_owner) owners;
-	struct request *granted;  /* These requests wait for the thread to look at their callers. */
-	struct request *settling; /* These requests wait for a release. */
+	/* Granted lock requests whose system call the polling thread has yet to inspect. */
+	struct request *granted;
+	/* Lock requests that wait until the locks of an exited process are released. */
+	struct request *settling;
 };
 
 struct lock_owners *lock_owners_new(struct fs *fs)
@@ -82,7 +88,8 @@ void lock_owners_free(struct lock_owners *t)
 
 /* --- processes --- */
 
-/* A zombie has ended too. A process that cannot be checked counts as running. */
+/* Returns whether the process has exited or is a zombie. A process that cannot be checked counts as
+ * running. */
 static bool process_has_ended(uint32_t pid)
 {
 	struct pollfd p = {.fd = (int)syscall(SYS_pidfd_open, (pid_t)pid, 0), .events = POLLIN};
@@ -94,11 +101,12 @@ static bool process_has_ended(uint32_t pid)
 	return ended;
 }
 
-/* FUSE sends the same request for a lock of a process and for an open file description lock, which
- * must outlive the process. Only the caller's system call tells them apart.
+/* Returns whether the thread is taking a lock that belongs to its process. FUSE sends the same
+ * request for an open file description lock, which must outlive the process. Only the thread's
+ * system call tells them apart.
  *
- * The read waits for an execve(2) of that process which has passed its point of no return. No
- * execve(2) gets that far while the thread waits for this daemon. */
+ * Reading /proc/TID/syscall blocks while the process is past the point of no return in execve(2).
+ * No execve(2) gets that far while the thread waits for this daemon. */
 static bool thread_locks_for_process(pid_t thread)
 {
 	char name[64], text[256];
@@ -214,8 +222,8 @@ void lock_owners_settle(struct request *rq, request_step *next)
 
 /* --- watching --- */
 
-/* Forgets the owners that hold no lock, and releases those that have ended. t->lock is held, and
- * is given up in between. */
+/* Forgets the owners that hold no lock, and releases the locks of those that have exited. The
+ * caller holds t->lock, which is dropped temporarily. */
 static void owners_check(struct lock_owners *t)
 {
 	struct request *releases = NULL;
@@ -236,7 +244,7 @@ static void owners_check(struct lock_owners *t)
 	pthread_mutex_lock(&t->lock);
 }
 
-/* t->lock is held. */
+/* Returns whether the owner of this lock is already watched. The caller holds t->lock. */
 static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 {
 	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))
@@ -246,7 +254,8 @@ static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 	return false;
 }
 
-/* Takes one request from t->granted. t->lock is held, and is given up in between. */
+/* Takes one request from t->granted, and watches its process if the lock belongs to the process.
+ * The caller holds t->lock, which is dropped temporarily. */
 static void owners_add(struct lock_owners *t)
 {
 	struct request *rq = t->granted;
@@ -298,7 +307,7 @@ void lock_owners_watch(struct request *rq, request_step *next)
 	struct lock_owners *t = rq->fs->lock_owners;
 	const struct lock *lock = &rq->ask->lock;
 
-	/* A process in another PID namespace may have no number here. */
+	/* A process in another PID namespace may have PID 0 here, and cannot be watched. */
 	if (lock->kind != LOCK_KIND_POSIX || rq->handle->writing_at || !rq->fs->skips_flush ||
 	    !lock->pid || rq->pid <= 0) {
 		next(rq, 0);

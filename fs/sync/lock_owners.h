@@ -12,17 +12,17 @@
 #include "fs/fuse/request.h"
 
 struct lock_owners *lock_owners_new(struct fs *fs);
-/* Ends the thread. Call it before the mount waits for its last requests. */
+/* Stops the polling thread. Call it before the mount waits for its last requests. */
 void lock_owners_end(struct lock_owners *t);
-/* Call it when no request is left. NULL is fine. */
+/* Frees the table, which may be NULL. Call it when no request is left. */
 void lock_owners_free(struct lock_owners *t);
 
-/* The lock in rq->ask was granted, and its caller still waits. Watches the caller's process if the
- * lock needs that, and goes on with `next`, which always gets 0. */
+/* Starts watching the calling process if the lock in rq->ask needs that. Call it after the grant
+ * and before the reply. `next` always gets 0. */
 void lock_owners_watch(struct request *rq, request_step *next);
-/* Goes on with `next` once no process that has ended has such locks on rq->inode. Every fcntl(2)
- * request has to pass here: the kernel soon gives the owner number of an ended process to a new
- * one, whose locks must not be released with the old ones. */
+/* Calls `next` once no exited process has watched locks on rq->inode. Every fcntl(2) lock request
+ * must call this. The kernel soon gives an exited process's owner id to a new process, whose locks
+ * must not be released with the old ones. */
 void lock_owners_settle(struct request *rq, request_step *next);
 
 #endif

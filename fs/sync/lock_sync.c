@@ -1,3 +1,4 @@
+/* lock_sync.c: visits all inodes of a file before and after a lock on the file changes hands. */
 #include "fs/sync/lock_sync.h"
 
 #include "fs/cache/mapping.h"
@@ -34,8 +35,9 @@ static void sync_begin(struct request *rq, bool (*visit)(struct request *rq), re
 	sync_continue(rq, 0);
 }
 
-/* `dirty` says that mapped pages of the inode were just written back. */
-static bool sync_publish(struct request *rq, bool dirty)
+/* Starts a writeback of the visited inode if it was changed under the lock, and returns whether it
+ * did. `dirty` is true if the kernel has just written mapped pages of the inode. */
+static bool sync_commit(struct request *rq, bool dirty)
 {
 	struct inode *n = rq->inode;
 
@@ -56,11 +58,12 @@ static void sync_written_back(struct request *rq, int error)
 	bool dirty = n->mapping.writebacks != rq->ask->sync.writebacks;
 	pthread_mutex_unlock(&n->file.lock);
 	rq->ask->found_dirty = rq->ask->found_dirty || dirty;
-	if (!sync_publish(rq, dirty))
+	if (!sync_commit(rq, dirty))
 		sync_continue(rq, error);
 }
 
-/* The kernel writes a dirty page back before it drops the page, and waits for the answer. */
+/* Makes the kernel drop the inode's pages. The kernel first sends a WRITE for each dirty page, and
+ * waits for the reply. */
 static bool sync_write_back(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -72,7 +75,7 @@ static bool sync_write_back(struct request *rq)
 		page_inval(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!possible)
-		return sync_publish(rq, false);
+		return sync_commit(rq, false);
 	page_inval_await(rq, n, sync_written_back);
 	return true;
 }
@@ -82,14 +85,14 @@ void lock_sync_write_back(struct request *rq, request_step *next)
 	sync_begin(rq, sync_write_back, next);
 }
 
-static void sync_move_on(struct request *rq, int error)
+static void sync_advance(struct request *rq, int error)
 {
 	if (error)
 		sync_continue(rq, error);
 	else if (changes_refresh(rq->fs, rq->inode))
 		page_inval_await(rq, rq->inode, sync_continue);
 	else
-		publish_await(rq, sync_move_on);
+		publish_await(rq, sync_advance);
 }
 
 static bool sync_refresh(struct request *rq)
@@ -102,7 +105,7 @@ static bool sync_refresh(struct request *rq)
 	bool own = mapping_possible(n) && handle_writes(n, rq->pid, rq->uid);
 	pthread_mutex_unlock(&n->file.lock);
 	if (own)
-		sync_move_on(rq, 0);
+		sync_advance(rq, 0);
 	return own;
 }
 

@@ -4,18 +4,18 @@
  * one of them, and write to or map another.
  *
  * Both functions take the file from rq->inode and keep their state in rq->ask. They go on with
- * `next`, with 0 or the error of a publication. No thread waits. */
+ * `next`, with 0 or the error of a writeback. No thread waits. */
 #ifndef TALLY_FS_SYNC_LOCK_SYNC_H
 #define TALLY_FS_SYNC_LOCK_SYNC_H
 
 #include "fs/fuse/request.h"
 
-/* Has the kernel write back and drop the pages of each inode that may have a writable mapping.
- * Sets rq->ask->found_dirty if a page was written. With rq->ask->publishes it then publishes what
- * was written under the lock to the inodes other than rq->inode. */
+/* Makes the kernel write out and drop the pages of each inode that may have a writable mapping.
+ * Sets rq->ask->found_dirty if a page was written. With rq->ask->publishes it then commits the
+ * changes made under the lock to inodes other than rq->inode. */
 void lock_sync_write_back(struct request *rq, request_step *next);
-/* The lock was granted. Moves the other inodes that the caller may have mapped on to the
- * newest version. */
+/* Call this after a lock is granted. It advances the file's other inodes that the caller may have
+ * mapped to the newest version. */
 void lock_sync_refresh(struct request *rq, request_step *next);
 
 #endif

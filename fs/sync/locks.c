@@ -1,3 +1,4 @@
+/* locks.c: takes, waits for, cancels and releases file locks through the cluster. */
 #include "fs/sync/locks.h"
 
 #include "fs/cache/page_inval.h"
@@ -18,14 +19,16 @@
 #include <stdlib.h>
 
 struct lock_waits {
-	pthread_mutex_t lock; /* before that of the store's table */
+	/* Guards this struct. Take it before the mutex of the store's lock table. */
+	pthread_mutex_t lock;
 	struct request *parked;
 	bool ended;
-	uint64_t requests; /* numbers given out */
+	uint64_t requests; /* The last number that was given to a lock request. */
+	/* The last lock number that was given to a handle. */
 	uint64_t handles;
 };
 
-static void woken(void *ctx);
+static void wake_lock_waiters(void *ctx);
 static void parked_interrupted(fuse_req_t req, void *data);
 
 void lock_waits_begin(struct fs *fs)
@@ -36,7 +39,7 @@ void lock_waits_begin(struct fs *fs)
 		abort();
 	pthread_mutex_init(&w->lock, NULL);
 	fs->lock_waits = w;
-	locks_listen(store_locks(fs->store), woken, fs);
+	locks_listen(store_locks(fs->store), wake_lock_waiters, fs);
 }
 
 void lock_waits_free(struct fs *fs)
@@ -48,7 +51,7 @@ void lock_waits_free(struct fs *fs)
 	free(fs->lock_waits);
 }
 
-static struct locks *table(const struct fs *fs)
+static struct locks *lock_table_of(const struct fs *fs)
 {
 	return store_locks(fs->store);
 }
@@ -84,9 +87,9 @@ bool locks_lost(const struct fs *fs, const struct handle *h)
 	return h->lock_session && !lock_session_is(fs->lock_session, h->lock_session);
 }
 
-/* --- the handle's part --- */
+/* --- a handle's use of the lock lease --- */
 
-static int begin_ask(struct request *rq)
+static int begin_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 	uint64_t session = rq->ask->lock.session;
@@ -99,43 +102,44 @@ static int begin_ask(struct request *rq)
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* The handle was counted before. */
+	/* A handle that had locks already counts as a user of the lease, so the new count is
+	 * undone. */
 	if (had)
 		lock_session_use(rq->fs->lock_session, -1);
 	return lost ? -EIO : 0;
 }
 
-/* A handle without locks, and with nothing to publish that was written under one, is free of its
- * session. */
-static void let_session_go(struct fs *fs, struct handle *h, const struct lock *lock)
+/* Ends the handle's use of the lock lease if the handle has no locks and the file has no
+ * uncommitted changes. The caller holds file.lock. */
+static void release_unused_lease(struct fs *fs, struct handle *h, const struct lock *lock)
 {
 	const struct inode *n = h->inode;
 
 	if (!h->lock_session || h->lock_asks || n->publishing || file_pending(&n->file) ||
 	    locks_lost(fs, h))
 		return;
-	if (locks_of_handle(table(fs), lock) > 0)
+	if (locks_of_handle(lock_table_of(fs), lock) > 0)
 		return;
 	h->lock_session = 0;
 	lock_session_use(fs->lock_session, -1);
 }
 
-static void end_ask(struct request *rq)
+static void end_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
-	/* An flock(2) that waited in vain has given up the lock that the handle had. */
-	if (locks_of_handle(table(rq->fs), &rq->ask->lock) == 0)
+	/* A failed flock(2) conversion has given up the lock that the handle had before. */
+	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	pthread_mutex_lock(&h->inode->file.lock);
 	h->lock_asks--;
-	let_session_go(rq->fs, h, &rq->ask->lock);
+	release_unused_lease(rq->fs, h, &rq->ask->lock);
 	pthread_mutex_unlock(&h->inode->file.lock);
 }
 
 static void finish_refreshed(struct request *rq, int error)
 {
-	end_ask(rq);
+	end_lock_request(rq);
 	request_error(rq, error);
 }
 
@@ -151,9 +155,9 @@ static void finish_dropped(struct request *rq, int error)
 	mapping_claim(rq, finish_claimed);
 }
 
-/* What the holder before wrote is to be read from here on. So a publication that was under way is
- * to be over. */
-static void refresh(struct request *rq, int error)
+/* Advances the inode, so that the new lock holder reads what the previous holder wrote. A writeback
+ * in flight must end first. */
+static void refresh_locked_inode(struct request *rq, int error)
 {
 	if (error) {
 		finish_refreshed(rq, error);
@@ -161,11 +165,11 @@ static void refresh(struct request *rq, int error)
 		fence_add(rq);
 		page_inval_await(rq, rq->inode, finish_dropped);
 	} else {
-		publish_await(rq, refresh);
+		publish_await(rq, refresh_locked_inode);
 	}
 }
 
-static void finish(struct request *rq, int error)
+static void finish_lock_request(struct request *rq, int error)
 {
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
@@ -175,12 +179,12 @@ static void finish(struct request *rq, int error)
 		finish_refreshed(rq, error);
 		return;
 	}
-	lock_sync_refresh(rq, refresh);
+	lock_sync_refresh(rq, refresh_locked_inode);
 }
 
-/* --- commands that must take effect, whoever waits for them --- */
+/* --- unlocks and cancellations, which are retried even if no caller waits --- */
 
-static struct command command_of(const struct request *rq, enum command_type type)
+static struct command lock_command_of(const struct request *rq, enum command_type type)
 {
 	struct command c = request_command(rq, type);
 
@@ -189,7 +193,7 @@ static struct command command_of(const struct request *rq, enum command_type typ
 	return c;
 }
 
-static struct request *background(struct fs *fs, const struct lock_ask *ask)
+static struct request *background_lock_request(struct fs *fs, const struct lock_ask *ask)
 {
 	struct request *rq = request_new(fs, NULL);
 
@@ -201,23 +205,24 @@ static struct request *background(struct fs *fs, const struct lock_ask *ask)
 	return rq;
 }
 
-static bool is_unanswered(int error)
+static bool lock_is_unanswered(int error)
 {
 	return error == -ETIMEDOUT || error == -EINTR;
 }
 
-/* While the session lasts a lock that nobody knows of would keep others waiting; afterwards it is
- * gone. */
-static bool again(const struct request *rq, int error)
+/* Returns whether to retry an unanswered command. A forgotten lock would block other programs for
+ * as long as the lease lasts. */
+static bool should_retry_lock(const struct request *rq, int error)
 {
-	return is_unanswered(error) && lock_session_is(rq->fs->lock_session, rq->ask->lock.session);
+	return lock_is_unanswered(error) &&
+	       lock_session_is(rq->fs->lock_session, rq->ask->lock.session);
 }
 
 static void release_submit(struct request *rq);
 
-static void released(struct request *rq, int error)
+static void release_done(struct request *rq, int error)
 {
-	if (again(rq, error)) {
+	if (should_retry_lock(rq, error)) {
 		release_submit(rq);
 		return;
 	}
@@ -230,25 +235,28 @@ static void released(struct request *rq, int error)
 
 static void release_submit(struct request *rq)
 {
-	struct command c = command_of(rq, COMMAND_UNLOCK);
+	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
 
 	c.lock_flags = rq->ask->by_handle ? LOCK_BY_HANDLE : 0;
-	request_submit(rq, &c, released);
+	request_submit(rq, &c, release_done);
 }
 
 static void cancel_submit(struct request *rq);
 
-/* What was granted all the same is the caller's, if it still waits. Else it goes back, unless the
- * handle had locks before, of which this may be the stronger form. */
-static void cancelled(struct request *rq, int error)
+/* Handles the result of a cancel. If the lock was granted first, a caller that still waits keeps
+ * it. Without a caller the lock is released, unless the handle had locks before, which this lock
+ * may have upgraded. */
+static void cancel_done(struct request *rq, int error)
 {
 	struct request *caller = rq->ask->rq;
 	bool held = !error && rq->op.result.count;
 
 	rq->ask->rq = NULL;
 	if (caller)
-		finish(caller, held ? 0 : error && !is_unanswered(error) ? -EIO : -EINTR);
-	if (again(rq, error))
+		finish_lock_request(caller, held                                  ? 0
+					    : error && !lock_is_unanswered(error) ? -EIO
+										  : -EINTR);
+	if (should_retry_lock(rq, error))
 		cancel_submit(rq);
 	else if (held && !caller && !rq->ask->had)
 		release_submit(rq);
@@ -258,24 +266,24 @@ static void cancelled(struct request *rq, int error)
 
 static void cancel_submit(struct request *rq)
 {
-	struct command c = command_of(rq, COMMAND_LOCK_CANCEL);
+	struct command c = lock_command_of(rq, COMMAND_LOCK_CANCEL);
 
-	request_submit(rq, &c, cancelled);
+	request_submit(rq, &c, cancel_done);
 }
 
-/* `caller` is told what came of it, or nobody if it is NULL. */
-static void cancel(struct fs *fs, const struct lock_ask *ask, struct request *caller)
+/* Cancels a lock request in the cluster. `caller` gets the outcome, unless it is NULL. */
+static void cancel_lock_request(struct fs *fs, const struct lock_ask *ask, struct request *caller)
 {
-	struct request *rq = background(fs, ask);
+	struct request *rq = background_lock_request(fs, ask);
 
 	rq->ask->rq = caller;
 	cancel_submit(rq);
 }
 
-/* --- those who wait --- */
+/* --- requests that wait for a lock --- */
 
-/* w->lock is held. */
-static void unpark(struct lock_waits *w, struct request *rq)
+/* Removes a request from the list of lock waiters. The caller holds w->lock. */
+static void unpark_waiter(struct lock_waits *w, struct request *rq)
 {
 	struct lock_ask *ask = rq->ask;
 
@@ -286,7 +294,8 @@ static void unpark(struct lock_waits *w, struct request *rq)
 	ask->next = ask->prev = NULL;
 }
 
-/* libfuse holds a lock of `req`, so the request cannot end meanwhile (finish). */
+/* Handles a signal for a waiting lock request. libfuse holds the mutex of `req`, which keeps the
+ * request from ending meanwhile. */
 static void parked_interrupted(fuse_req_t req, void *data)
 {
 	struct request *rq = data;
@@ -298,13 +307,13 @@ static void parked_interrupted(fuse_req_t req, void *data)
 	bool parked = rq->ask->parked;
 	rq->ask->interrupted = true;
 	if (parked)
-		unpark(w, rq);
+		unpark_waiter(w, rq);
 	pthread_mutex_unlock(&w->lock);
 	if (parked)
-		cancel(rq->fs, rq->ask, rq);
+		cancel_lock_request(rq->fs, rq->ask, rq);
 }
 
-static void park(struct request *rq)
+static void park_waiter(struct request *rq)
 {
 	struct lock_waits *w = rq->fs->lock_waits;
 	struct lock_ask *ask = rq->ask;
@@ -322,15 +331,16 @@ static void park(struct request *rq)
 	}
 	pthread_mutex_unlock(&w->lock);
 	if (ended)
-		finish(rq, -EIO);
+		finish_lock_request(rq, -EIO);
 	else if (interrupted)
-		cancel(rq->fs, ask, rq);
+		cancel_lock_request(rq->fs, ask, rq);
 	else if (!lock_session_is(rq->fs->lock_session, rq->ask->lock.session))
 		lock_waits_lost(rq->fs);
 }
 
-/* Takes those out who do not wait any more, linked by their next. */
-static struct request *take(struct fs *fs, bool (*over)(struct fs *fs, const struct lock_ask *ask))
+/* Removes the waiters for which `over` returns true, and returns them linked by ask->next. */
+static struct request *take_waiters(struct fs *fs,
+				    bool (*over)(struct fs *fs, const struct lock_ask *ask))
 {
 	struct lock_waits *w = fs->lock_waits;
 	struct request *taken = NULL;
@@ -340,7 +350,7 @@ static struct request *take(struct fs *fs, bool (*over)(struct fs *fs, const str
 		next = rq->ask->next;
 		if (!over(fs, rq->ask))
 			continue;
-		unpark(w, rq);
+		unpark_waiter(w, rq);
 		rq->ask->next = taken;
 		taken = rq;
 	}
@@ -348,24 +358,24 @@ static struct request *take(struct fs *fs, bool (*over)(struct fs *fs, const str
 	return taken;
 }
 
-static bool has_turned(struct fs *fs, const struct lock_ask *ask)
+static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
 {
-	return !locks_waits(table(fs), ask->lock.ino, ask->lock.session, ask->request);
+	return !locks_waits(lock_table_of(fs), ask->lock.ino, ask->lock.session, ask->request);
 }
 
-static bool is_lost(struct fs *fs, const struct lock_ask *ask)
+static bool waiter_is_lost(struct fs *fs, const struct lock_ask *ask)
 {
 	return !lock_session_is(fs->lock_session, ask->lock.session);
 }
 
-static bool is_any(struct fs *fs, const struct lock_ask *ask)
+static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 {
 	(void)fs;
 	(void)ask;
 	return true;
 }
 
-static bool session_stands(struct fs *fs, uint64_t session)
+static bool lease_is_in_store(struct fs *fs, uint64_t session)
 {
 	uint32_t ttl_s;
 	int64_t remaining_ns;
@@ -374,34 +384,34 @@ static bool session_stands(struct fs *fs, uint64_t session)
 			   NULL) == 0;
 }
 
-/* On the thread of apply: who is not in the table any more was granted, or its session has
- * ended. */
-static void woken(void *ctx)
+/* Runs on the apply thread when waiters have left the store's lock table. Each of them was either
+ * granted its lock, or its lease has ended. */
+static void wake_lock_waiters(void *ctx)
 {
 	struct fs *fs = ctx;
-	struct request *taken = take(fs, has_turned);
+	struct request *taken = take_waiters(fs, waiter_is_decided);
 
 	while (taken) {
 		struct request *rq = taken;
 		taken = rq->ask->next;
 		rq->ask->next = NULL;
-		finish(rq, session_stands(fs, rq->ask->lock.session) ? 0 : -EIO);
+		finish_lock_request(rq, lease_is_in_store(fs, rq->ask->lock.session) ? 0 : -EIO);
 	}
 }
 
-static void finish_all(struct request *taken)
+static void fail_waiters(struct request *taken)
 {
 	while (taken) {
 		struct request *rq = taken;
 		taken = rq->ask->next;
 		rq->ask->next = NULL;
-		finish(rq, -EIO);
+		finish_lock_request(rq, -EIO);
 	}
 }
 
 void lock_waits_lost(struct fs *fs)
 {
-	finish_all(take(fs, is_lost));
+	fail_waiters(take_waiters(fs, waiter_is_lost));
 }
 
 void lock_waits_end(struct fs *fs)
@@ -409,45 +419,45 @@ void lock_waits_end(struct fs *fs)
 	pthread_mutex_lock(&fs->lock_waits->lock);
 	fs->lock_waits->ended = true;
 	pthread_mutex_unlock(&fs->lock_waits->lock);
-	finish_all(take(fs, is_any));
+	fail_waiters(take_waiters(fs, any_waiter));
 }
 
-/* --- asking --- */
+/* --- taking a lock --- */
 
-static void asked(struct request *rq, int error)
+static void lock_command_done(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
 
 	if (!error && !rq->op.result.count) {
-		park(rq);
+		park_waiter(rq);
 		return;
 	}
 	if (error == -EINTR) {
-		cancel(rq->fs, ask, rq);
+		cancel_lock_request(rq->fs, ask, rq);
 		return;
 	}
 	if (error == -ETIMEDOUT)
-		cancel(rq->fs, ask, NULL);
-	if (error == -EIO && !session_stands(rq->fs, ask->lock.session))
+		cancel_lock_request(rq->fs, ask, NULL);
+	if (error == -EIO && !lease_is_in_store(rq->fs, ask->lock.session))
 		lock_session_lost(rq->fs->lock_session, ask->lock.session);
-	finish(rq, error);
+	finish_lock_request(rq, error);
 }
 
-static void joined(struct request *rq, int error)
+static void submit_lock_command(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
 
 	if (!error)
-		error = begin_ask(rq);
+		error = begin_lock_request(rq);
 	if (error) {
 		request_error(rq, error);
 		return;
 	}
 	ask->lock.ino = rq->inode->ino;
-	struct command c = command_of(rq, COMMAND_LOCK);
+	struct command c = lock_command_of(rq, COMMAND_LOCK);
 	c.lock_flags = ask->waits ? LOCK_WAITS : 0;
 	rq->impatient = ask->waits;
-	request_submit(rq, &c, asked);
+	request_submit(rq, &c, lock_command_done);
 }
 
 static bool handle_lost(const struct fs *fs, struct handle *h)
@@ -458,8 +468,8 @@ static bool handle_lost(const struct fs *fs, struct handle *h)
 	return lost;
 }
 
-/* Is something pending that was written under the request's lock, and is this lock one that speaks
- * for all writers? */
+/* Returns whether the file has uncommitted changes made under a lock, and the request's lock covers
+ * all writers. */
 static bool covers_writes(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -470,7 +480,7 @@ static bool covers_writes(struct request *rq)
 	return under_lock && rq->ask->publishes;
 }
 
-static void publish_for_lock(struct request *rq, request_step *next)
+static void writeback_for_lock(struct request *rq, request_step *next)
 {
 	if (covers_writes(rq))
 		publish_start(rq, next);
@@ -478,49 +488,52 @@ static void publish_for_lock(struct request *rq, request_step *next)
 		publish_by_handle(rq, next);
 }
 
-static void ask_published(struct request *rq, int error)
+static void lock_after_writeback(struct request *rq, int error)
 {
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
 	if (error)
 		request_error(rq, error);
 	else
-		lock_session_join(rq, joined);
+		lock_session_join(rq, submit_lock_command);
 }
 
-/* A file that exists for its maker alone so far is published: others who make it must come to lock
- * the same. And what a shell cuts off before it asks must not go after others have written under
- * their lock. */
-static void ask_written_back(struct request *rq, int error)
+/* Commits two kinds of pending change before the lock is requested. A new file is committed, so
+ * that all machines that create it lock the same file. A truncation, as by `> f`, is committed so
+ * that it cannot erase what other lock holders write later. */
+static void lock_after_page_flush(struct request *rq, int error)
 {
 	struct file *f = &rq->inode->file;
 
 	pthread_mutex_lock(&f->lock);
 	fence_drop_lost_writes(rq->fs, rq->inode);
 	bool publishes = !f->version || file_cuts(f);
-	/* A pending ftruncate(2), as before mmap(2), would keep the inode from moving on. */
+	/* A pending ftruncate(2), as before mmap(2), would keep the inode from advancing to a newer
+	 * version. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
-	/* Any caller may publish a new lock file, which has no content to wait for. */
+	/* Any caller may commit a new, empty lock file, because no unfinished content can be
+	 * exposed. */
 	bool bare = !f->version && !file_has_data(f) && !rq->inode->publishing &&
 		    (!rq->inode->emptied_ns ||
 		     (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
-		publish_start(rq, ask_published);
+		publish_start(rq, lock_after_writeback);
 	else if (!error && (publishes || resized || rq->ask->publishes))
-		publish_for_lock(rq, ask_published);
+		writeback_for_lock(rq, lock_after_writeback);
 	else
-		ask_published(rq, error);
+		lock_after_writeback(rq, error);
 }
 
-static void ask_settled(struct request *rq, int error)
+static void lock_after_owner_check(struct request *rq, int error)
 {
 	(void)error;
-	lock_sync_write_back(rq, ask_written_back);
+	lock_sync_write_back(rq, lock_after_page_flush);
 }
 
-/* A read lock that replaces a write lock lets other machines in, like an unlock. */
+/* Returns whether the request replaces a write lock with a read lock. Like an unlock, that lets
+ * other machines read the file. */
 static bool downgrades(const struct request *rq)
 {
 	struct lock held = rq->ask->lock, found;
@@ -530,35 +543,35 @@ static bool downgrades(const struct request *rq)
 	const struct lock reader = {
 		.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
 	return !held.exclusive && fence_is_for_all(rq->fs, rq->handle) &&
-	       locks_conflict(table(rq->fs), &reader, &found) && found.session == held.session &&
-	       found.owner == held.owner;
+	       locks_conflict(lock_table_of(rq->fs), &reader, &found) &&
+	       found.session == held.session && found.owner == held.owner;
 }
 
 void locks_get(struct request *rq)
 {
 	rq->ask->publishes = downgrades(rq);
 	if (rq->ask->lock.kind == LOCK_KIND_POSIX)
-		lock_owners_settle(rq, ask_settled);
+		lock_owners_settle(rq, lock_after_owner_check);
 	else
-		ask_settled(rq, 0);
+		lock_after_owner_check(rq, 0);
 }
 
-/* --- giving back --- */
+/* --- releasing a lock --- */
 
-static void given_back(struct request *rq, int error)
+static void unlock_done(struct request *rq, int error)
 {
 	struct handle *h = rq->handle;
 
-	if (again(rq, error))
-		release_submit(background(rq->fs, rq->ask));
+	if (should_retry_lock(rq, error))
+		release_submit(background_lock_request(rq->fs, rq->ask));
 	if (!error)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	pthread_mutex_lock(&h->inode->file.lock);
 	if (!error)
-		let_session_go(rq->fs, h, &rq->ask->lock);
+		release_unused_lease(rq->fs, h, &rq->ask->lock);
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* A session that is over has no locks: nothing is left to give back, but for the data,
-	 * which was told of. */
+	/* A close does not fail just because the lease has ended: its locks are gone anyway. An
+	 * error of the writeback is in ask->error. */
 	if (rq->ask->closes && error == -EIO)
 		error = 0;
 	if (rq->ask->error || error || rq->ask->closes)
@@ -567,11 +580,11 @@ static void given_back(struct request *rq, int error)
 		mapping_claim(rq, request_error);
 }
 
-/* A close was told that nobody knows of its data. They may still land, and the next holder must not
- * have the lock before that. */
+/* Releases the lock of a close whose writeback timed out. The data may still commit, so the lock is
+ * kept until the outcome is known. */
 static void unlock_settled(struct request *rq, int error)
 {
-	if (again(rq, error))
+	if (should_retry_lock(rq, error))
 		publish_await(rq, unlock_settled);
 	else if (lock_session_is(rq->fs->lock_session, rq->ask->lock.session))
 		release_submit(rq);
@@ -581,16 +594,16 @@ static void unlock_settled(struct request *rq, int error)
 
 static void unlock_later(const struct request *rq)
 {
-	struct request *later = background(rq->fs, rq->ask);
+	struct request *later = background_lock_request(rq->fs, rq->ask);
 
 	later->inode = later->held = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->inode);
 	publish_await(later, unlock_settled);
 }
 
-/* The data first. A close gives the lock back whatever became of them; who gives it back by itself
- * can try again. */
-static void unlock_published(struct request *rq, int error)
+/* Sends the unlock after the writeback. A close releases the lock even if the writeback failed. An
+ * explicit unlock fails instead, so that the program can retry. */
+static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
 	uint64_t session = lock_session_now(rq->fs->lock_session);
@@ -611,30 +624,30 @@ static void unlock_published(struct request *rq, int error)
 	}
 	ask->lock.session = session;
 	ask->lock.ino = rq->inode->ino;
-	if (is_unanswered(error) && rq->inode->publishing) {
+	if (lock_is_unanswered(error) && rq->inode->publishing) {
 		unlock_later(rq);
 		request_error(rq, error);
 		return;
 	}
-	struct command c = command_of(rq, COMMAND_UNLOCK);
-	request_submit(rq, &c, given_back);
+	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
+	request_submit(rq, &c, unlock_done);
 }
 
-static void unlock_written_back(struct request *rq, int error)
+static void unlock_after_page_flush(struct request *rq, int error)
 {
 	if (error)
-		unlock_published(rq, error);
+		unlock_after_writeback(rq, error);
 	else
-		publish_for_lock(rq, unlock_published);
+		writeback_for_lock(rq, unlock_after_writeback);
 }
 
 void locks_give_back(struct request *rq, int error)
 {
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
 	if (error)
-		unlock_written_back(rq, error);
+		unlock_after_page_flush(rq, error);
 	else
-		lock_sync_write_back(rq, unlock_written_back);
+		lock_sync_write_back(rq, unlock_after_page_flush);
 }
 
 bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
@@ -644,41 +657,44 @@ bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
 			  .owner = owner,
 			  .kind = LOCK_KIND_POSIX};
 
-	return of.session && h->inode->kind == INODE_FILE && locks_owner_has(table(fs), &of);
+	return of.session && h->inode->kind == INODE_FILE &&
+	       locks_owner_has(lock_table_of(fs), &of);
 }
 
-static void drop_published(struct request *rq, int error);
+static void drop_after_writeback(struct request *rq, int error);
 
-/* rq->flags tells whether the handle that is gone may publish the file. */
-static void drop_publish(struct request *rq)
+/* Writes the file back before the locks of a released handle go. rq->flags is nonzero if that
+ * handle was allowed to start a writeback. */
+static void drop_start_writeback(struct request *rq)
 {
 	if (rq->flags || covers_writes(rq))
-		publish_quietly(rq, drop_published);
+		publish_quietly(rq, drop_after_writeback);
 	else
-		publish_await(rq, drop_published);
+		publish_await(rq, drop_after_writeback);
 }
 
-/* While the cluster does not answer, the lock stays, as long as the session does. */
-static void drop_published(struct request *rq, int error)
+/* While the writeback gets no answer, it is retried and the lock is kept, for as long as the lease
+ * lasts. */
+static void drop_after_writeback(struct request *rq, int error)
 {
 	struct lock_session *s = rq->fs->lock_session;
 
-	if (again(rq, error)) {
-		drop_publish(rq);
+	if (should_retry_lock(rq, error)) {
+		drop_start_writeback(rq);
 		return;
 	}
 	if (lock_session_is(s, rq->ask->lock.session))
 		release_submit(rq);
 	else
-		released(rq, -EIO);
+		release_done(rq, -EIO);
 }
 
-static void drop_written_back(struct request *rq, int error)
+static void drop_after_page_flush(struct request *rq, int error)
 {
-	if (again(rq, error))
-		lock_sync_write_back(rq, drop_written_back);
+	if (should_retry_lock(rq, error))
+		lock_sync_write_back(rq, drop_after_page_flush);
 	else
-		drop_publish(rq);
+		drop_start_writeback(rq);
 }
 
 static void drop_claim(struct fs *fs, const struct handle *h)
@@ -690,7 +706,7 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 				 .handle = h->lock_number,
 				 .kind = LOCK_KIND_POSIX};
 	if (h->claim_session && lock_session_is(fs->lock_session, h->claim_session))
-		release_submit(background(fs, &ask));
+		release_submit(background_lock_request(fs, &ask));
 }
 
 void locks_drop_handle(struct fs *fs, struct handle *h)
@@ -711,15 +727,15 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 				 .kind = LOCK_KIND_POSIX};
 	h->lock_session = 0;
 	if (!lock_session_is(fs->lock_session, ask.lock.session) ||
-	    locks_of_handle(table(fs), &ask.lock) == 0) {
+	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
 		lock_session_use(fs->lock_session, -1);
 		return;
 	}
-	struct request *rq = background(fs, &ask);
+	struct request *rq = background_lock_request(fs, &ask);
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
 	pthread_mutex_lock(&h->inode->file.lock);
 	rq->flags = h->opened_ns || handle_may_publish(h, 0);
 	pthread_mutex_unlock(&h->inode->file.lock);
-	lock_sync_write_back(rq, drop_written_back);
+	lock_sync_write_back(rq, drop_after_page_flush);
 }

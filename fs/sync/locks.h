@@ -1,10 +1,11 @@
-/* locks.h: what flock(2) and fcntl(2) ask this mount for, on its way through the cluster.
+/* locks.h: cluster-wide flock(2) and fcntl(2) locks.
  *
- * A lock is decided by a command. Who has to wait is parked: no thread is held, and no time is set,
- * until apply says on this node that the waiter was granted, or the caller is interrupted, or the
- * session is lost. An interrupt is a command too, so whether it or the grant came first is decided
- * once for all. What was written under a lock is published before the lock is given back, and a
- * handle that gets one reads the file as it is then. */
+ * A command in the log decides each lock. A request that must wait is parked, without a thread or a
+ * timeout. The wait ends when this node applies the grant, a signal arrives, or the lock lease is
+ * lost. A cancellation is a command too, so all nodes agree whether it or the grant came first.
+ *
+ * Changes made under a lock are committed before the lock is released. A handle that gets a lock
+ * reads the newest version of the file. */
 #ifndef TALLY_FS_SYNC_LOCKS_H
 #define TALLY_FS_SYNC_LOCKS_H
 
@@ -12,31 +13,33 @@
 #include "fs/sync/lock_request.h"
 
 struct lock_waits;
-/* Makes fs->lock_waits. From here on the store wakes waiters, from a thread of its own: the rest of
- * the fs is there already. */
+/* Creates fs->lock_waits. The store's apply thread may wake waiters from then on, so the rest of
+ * `fs` must be initialized. */
 void lock_waits_begin(struct fs *fs);
 void lock_waits_free(struct fs *fs);
-/* The end of the file system: whoever waits for a lock is let go with -EIO. */
+/* Fails all waiting lock requests with -EIO at unmount. */
 void lock_waits_end(struct fs *fs);
-/* The session was lost: so are its waiters. */
+/* Fails the waiting lock requests of a lost lock lease with -EIO. */
 void lock_waits_lost(struct fs *fs);
 
-/* Each of them replies and ends the request, whose rq->handle the kernel holds open. rq->ask says
- * what: made by locks_ask_new. */
+/* Allocates rq->ask for a lock on the whole file, through rq->handle. The kernel must keep the
+ * handle open until the reply. */
 struct lock_ask *locks_ask_new(struct request *rq, enum lock_kind kind, uint64_t owner);
+/* Takes the lock in rq->ask, replies to the kernel, and ends the request. */
 void locks_get(struct request *rq);
-/* What was written is published before, unless there is an error to tell of it already. */
+/* Releases the lock in rq->ask, replies to the kernel, and ends the request. Pending changes are
+ * written back first, unless `error` is already set. */
 void locks_give_back(struct request *rq, int error);
 
-/* close(2) by this owner: has it fcntl locks on the file, by whichever handle? They go with any
- * close. */
+/* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX
+ * releases them at any close(2) of the file. */
 bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner);
-/* The last close: what was set through the handle goes, after what was written is published, and
- * nobody waits for it. */
+/* Releases all locks of a handle at its RELEASE, in the background. Pending changes are written
+ * back first. */
 void locks_drop_handle(struct fs *fs, struct handle *h);
 
-/* The lock of the handle's file is held: had it locks, under a session that is lost? Then nothing
- * that it writes may land. */
+/* Returns whether the handle had locks under a lease that is lost. Its writes must then never
+ * commit. The caller holds file.lock. */
 bool locks_lost(const struct fs *fs, const struct handle *h);
 
 #endif

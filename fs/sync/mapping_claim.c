@@ -1,10 +1,13 @@
+/* mapping_claim.c: takes and checks the claims that keep a file used as shared memory on one
+ * machine. */
 #include "fs/sync/mapping_claim.h"
 
 #include "base/log.h"
 #include "fs/sync/lock_lease.h"
 #include "fs/sync/lock_request.h"
 
-/* An open looks at this many claims. A claim stops counting shortly before it is released. */
+/* An open checks at most this many claims. It must look past claims that no longer count but are
+ * not yet released. */
 #define CLAIMS_CHECKED_MAX 16
 
 static bool has_only_read_locks(struct fs *fs, const struct lock *lock)

@@ -16,11 +16,11 @@
 /* A claim locks the file's inode number with this bit set. */
 #define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
 
-/* rq->handle has just got or released the lock in rq->ask. Claims the file if it is used as shared
- * memory, and goes on with `next`. A claim that fails is logged, and `next` always gets 0. */
+/* Claims the file if it is used as shared memory. Call it after rq->handle has taken or released
+ * the lock in rq->ask. A failed claim is logged, and `next` always gets 0. */
 void mapping_claim(struct request *rq, request_step *next);
-/* `h` was just opened. If another machine has claimed the file, this takes h->mappable away, sets
- * h->uncached and logs the reason. Takes the file's lock. */
+/* Call this for a newly opened handle. If another machine has claimed the file, it clears
+ * h->mappable, sets h->uncached and logs the reason. Takes file.lock. */
 void mapping_claim_check(struct fs *fs, struct handle *h);
 
 #endif

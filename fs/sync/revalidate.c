@@ -1,3 +1,4 @@
+/* revalidate.c: applies the store's events to this mount's inodes and to the kernel's caches. */
 #include "fs/sync/revalidate.h"
 
 #include "base/clock.h"
@@ -14,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An answer with the old version's attributes may be on its way for so long. */
+/* A reply with a replaced version's attributes may take this long to reach the kernel. */
 #define CATCH_UP_NS INT64_C(1000000000)
 
 bool changes_is_deleted(struct fs *fs, const struct inode *n)
@@ -24,8 +25,9 @@ bool changes_is_deleted(struct fs *fs, const struct inode *n)
 	return n->kind == INODE_FILE && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
 }
 
-/* n->file.lock is held. */
-static void move_on(struct fs *fs, struct inode *n)
+/* Advances the inode to the file's newest version, and invalidates its pages. The caller holds
+ * n->file.lock. */
+static void advance_inode(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
 
@@ -40,8 +42,9 @@ static void move_on(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* file_take_over, and the kernel is going to be told. n->file.lock is held. */
-static bool take_over(struct fs *fs, struct inode *n, struct record *r)
+/* Advances the inode to `r` if the existing bytes are unchanged, and returns whether it did. The
+ * caller holds n->file.lock, and must notify the kernel. */
+static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r)
 {
 	uint64_t size = file_size(&n->file);
 	bool taken = file_take_over(&n->file, fs->mvcc, r) == 1;
@@ -52,7 +55,8 @@ static bool take_over(struct fs *fs, struct inode *n, struct record *r)
 	return taken;
 }
 
-/* Only attributes or names differ from what the inode stands for. n->file.lock is held. */
+/* Returns whether record `r` has the same content as the inode's version. The caller holds
+ * n->file.lock. */
 static bool has_content_of(const struct inode *n, const struct record *r)
 {
 	const struct file *f = &n->file;
@@ -101,7 +105,7 @@ void changes_catch_up(struct fs *fs, struct inode *n)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->superseded && !n->handles && !n->publishing && !n->marked &&
 	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
-		move_on(fs, n);
+		advance_inode(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 }
 
@@ -114,8 +118,8 @@ bool changes_newest(struct fs *fs, struct inode *n)
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
 	bool behind = r.modified.main > f->version, busy = n->handles || n->publishing || n->marked;
 	if (behind && !busy)
-		move_on(fs, n);
-	else if (behind && f->loaded && !n->publishing && take_over(fs, n, &r))
+		advance_inode(fs, n);
+	else if (behind && f->loaded && !n->publishing && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
 	bool current = error != -ENOENT && (n->publishing || f->version >= r.modified.main);
 	pthread_mutex_unlock(&f->lock);
@@ -130,7 +134,7 @@ bool changes_refresh(struct fs *fs, struct inode *n)
 	pthread_mutex_lock(&f->lock);
 	bool ready = !n->publishing;
 	if (ready && f->version && !f->unlinked && f->written.truncate_to == COMMAND_NO_TRUNCATE)
-		move_on(fs, n);
+		advance_inode(fs, n);
 	pthread_mutex_unlock(&f->lock);
 	return ready;
 }
@@ -143,9 +147,8 @@ static void supersede(struct fs *fs, struct inode *n)
 	page_inval_attr(fs, n);
 }
 
-/* The kernel opens fifos, sockets and devices without a request, so their inodes take new
- * attributes at once. If the file is deleted by now, its last permissions are not known, and it
- * gets none. */
+/* The kernel opens FIFOs, sockets and devices without a request, so their inodes take new
+ * attributes at once. A deleted file loses all permissions, because its last ones are unknown. */
 static void follow_special(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -162,8 +165,8 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 static void follow_again(struct request *rq, int error);
 
-/* The file has a newer version than the inode stands for, unless that was made here. What is being
- * published may be on top of that version. */
+/* Updates an inode after its file has changed in `revision`. A writeback in flight may build on
+ * that revision, so the update waits for the writeback. */
 static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 {
 	struct record r = {0};
@@ -183,7 +186,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	}
 	if (behind && n->handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		inode_set_apart(n, &r);
-		taken = take_over(fs, n, &r);
+		taken = advance_if_appended(fs, n, &r);
 		n->superseded = n->superseded && !taken;
 	}
 	if (taken && (uint64_t)n->file.st.st_size != size)
@@ -214,15 +217,16 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* An event can pass while a LOOKUP makes the inode. So the first open does not rely on
- * `superseded`. */
+/* The event thread can miss an inode that a LOOKUP is just creating. So the first open checks the
+ * store, and does not rely on `superseded`. */
 void changes_opened(struct fs *fs, struct inode *n)
 {
 	if (!atomic_exchange(&n->opened, true) || n->superseded)
 		follow_newest(fs, n);
 }
 
-/* No name leads to the file any more. Those who have it open see that. */
+/* Marks all inodes of a deleted file as unlinked, so that open descriptors see a link count of
+ * 0. */
 static void set_unlinked(struct fs *fs, uint64_t ino)
 {
 	struct inode **found;
@@ -267,7 +271,7 @@ static void follow_files(struct fs *fs, const struct mvcc_event *e)
 	free(found);
 }
 
-/* The kernel asks for the attributes of a directory again. */
+/* Invalidates the kernel's cached attributes of the directory at this path. */
 static void follow_directory(struct fs *fs, const char *path, size_t size)
 {
 	struct inode *n = inode_walk(&fs->inodes, path, size);
@@ -277,8 +281,9 @@ static void follow_directory(struct fs *fs, const char *path, size_t size)
 	inode_put(&fs->inodes, n);
 }
 
-/* The key is that of a directory which was made, moved or given attributes in this revision.
- * A later change has an event of its own, and may be one that this mount has not answered yet. */
+/* Updates the cached permissions of a directory that was created, moved or changed in `revision`. A
+ * later change is skipped: it has its own event, and this mount may not have replied to its request
+ * yet. */
 static void follow_permissions(struct fs *fs, struct span key, uint64_t revision)
 {
 	struct inode *n = inode_walk(&fs->inodes, key.data, key.size);
@@ -297,7 +302,8 @@ static void follow_parent(struct fs *fs, struct span key)
 	follow_directory(fs, key.data, slash ? (size_t)(slash - (const char *)key.data) : 0);
 }
 
-/* What a rename or a new tree has replaced is told of by no event of its own. */
+/* Updates the file that a rename or a new tree has replaced at `key`. That file gets no event of
+ * its own. */
 static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_event *e)
 {
 	struct record r = {0};
@@ -319,7 +325,7 @@ static void follow_names(struct fs *fs, const struct mvcc_event *e)
 	names_changed(fs, e->to, e);
 }
 
-static void on_event(void *ctx, const struct mvcc_event *e)
+static void revalidate_event(void *ctx, const struct mvcc_event *e)
 {
 	struct fs *fs = ctx;
 
@@ -342,8 +348,8 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	follow_names(fs, e);
 }
 
-/* The root directory has no events, so any change of a directory may have been one of the root. */
-static void on_passed(void *ctx, uint64_t revision)
+/* The root directory has no events. So the root is checked whenever any directory has changed. */
+static void revalidate_root(void *ctx, uint64_t revision)
 {
 	struct fs *fs = ctx;
 	struct record r = {0};
@@ -359,7 +365,7 @@ static void on_passed(void *ctx, uint64_t revision)
 	fs->followed = revision;
 }
 
-static int on_idle(void *ctx)
+static int run_idle_timer(void *ctx)
 {
 	return publish_due(ctx);
 }
@@ -372,7 +378,7 @@ static bool is_unlinked(struct inode *n)
 	return unlinked;
 }
 
-static void look_again(struct fs *fs, struct inode *n)
+static void revalidate_inode(struct fs *fs, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
 		char key[INODE_KEY_SIZE];
@@ -382,15 +388,17 @@ static void look_again(struct fs *fs, struct inode *n)
 		page_inval_attr(fs, n);
 		return;
 	}
-	/* A file that is gone may have had other permissions before. */
+	/* A deleted file's permissions may have changed before the deletion, so its cached
+	 * attributes are invalidated. */
 	if (changes_is_deleted(fs, n) && !is_unlinked(n))
 		follow_file(fs, n, UINT64_MAX);
 	changes_of_names(fs, n->ino);
 	follow_newest(fs, n);
 }
 
-/* Changes were missed, so anything that the kernel knows may have changed. */
-static void on_lost(void *ctx, uint64_t revision)
+/* Revalidates all live inodes after events were missed, because anything that the kernel caches may
+ * have changed. */
+static void revalidate_all(void *ctx, uint64_t revision)
 {
 	struct fs *fs = ctx;
 	struct inode **live;
@@ -398,7 +406,7 @@ static void on_lost(void *ctx, uint64_t revision)
 
 	(void)revision;
 	for (size_t i = 0; i < count; i++) {
-		look_again(fs, live[i]);
+		revalidate_inode(fs, live[i]);
 		inode_put(&fs->inodes, live[i]);
 	}
 	free(live);
@@ -407,10 +415,10 @@ static void on_lost(void *ctx, uint64_t revision)
 int changes_start(struct fs *fs)
 {
 	const struct follow_events events = {.ctx = fs,
-					     .event = on_event,
-					     .idle = on_idle,
-					     .passed = on_passed,
-					     .lost = on_lost};
+					     .event = revalidate_event,
+					     .idle = run_idle_timer,
+					     .passed = revalidate_root,
+					     .lost = revalidate_all};
 
 	fs->followed = mvcc_revision(fs->mvcc);
 	return follow_start(store_watch(fs->store), "changes", &events, &fs->changes);

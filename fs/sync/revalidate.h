@@ -1,41 +1,45 @@
-/* revalidate.h: a thread that follows what changes in the store, and keeps inodes and the kernel's
- * attributes up to date.
+/* revalidate.h: keeps inodes and the kernel's caches up to date with the store.
  *
- * An open file whose newer version differs only in attributes, names or appended bytes goes on to
- * stand for that: tail -f shows what was added on another machine. All others stay what they are;
- * the next look-up of the name leads to another inode. */
+ * An inode represents one version of a file. An open inode "advances" to a newer version that
+ * differs only in attributes, names or appended bytes. So tail -f shows what another machine
+ * appends. After other changes the inode keeps its version, and the next LOOKUP of the name returns
+ * a new inode.
+ *
+ * A thread follows the store's events. Any thread may call these functions, without file.lock
+ * held. */
 #ifndef TALLY_FS_SYNC_REVALIDATE_H
 #define TALLY_FS_SYNC_REVALIDATE_H
 
 #include "fs/fuse/request.h"
 
-/* A negative errno if there can be no thread. */
+/* Starts the thread that follows the store's events. Returns 0 or a negative errno. */
 int changes_start(struct fs *fs);
 
-/* Is the inode that of a file which has no name in the store any more? */
+/* Returns whether `n` is a file that has no name in the store. */
 bool changes_is_deleted(struct fs *fs, const struct inode *n);
 
-/* A command of this mount left a file with these attributes. Its inodes go on to stand for them,
- * unless others changed the content meanwhile; `told` then shows the attributes, and keeps its
- * content and size. The kernel gets the attributes of `told` with the reply; NULL: of none. */
+/* Advances a file's inodes after a command of this mount has given the file the attributes `attr`.
+ * `told` is the inode whose attributes the reply carries to the kernel, or NULL. If the content has
+ * changed meanwhile, no inode advances: `told` then shows the new attributes with its old content
+ * and size. */
 void changes_made_here(struct fs *fs, struct inode *told, const struct record *attr);
-/* A name of the file with this number came, went or changed. Its inodes go on likewise. If no name
- * is left, those who have the file open see that. */
+/* Updates a file's inodes after one of its names was added, removed or renamed. If no name is left,
+ * the inodes are marked as unlinked. */
 void changes_of_names(struct fs *fs, uint64_t ino);
-/* The file was just opened. It gets what was appended since its LOOKUP, as if it had been open
- * then. */
+/* Call this after a file is opened. It gives the inode the bytes that were appended since its
+ * LOOKUP. */
 void changes_opened(struct fs *fs, struct inode *n);
-/* A bind mount of a file never looks its name up. So the inode moves on to the file's newest
- * version when it is used, once nobody has it open and the version was replaced a while ago. */
+/* Advances an inode that is not open and whose version was replaced over a second ago. A
+ * bind-mounted file needs this, because the kernel never looks its name up again. */
 void changes_catch_up(struct fs *fs, struct inode *n);
-/* The same at once, for somebody who opens the file by a name that the kernel has kept; if the file
- * has only grown, also while others have it open. Returns false if the inode still stands for an
- * old version, or the file has no name any more. What is being published may be that newer version,
- * or lands on top of it. */
+/* Advances an inode at once, for an open through a name that the kernel has cached. An inode that
+ * is already open advances only if the existing bytes are unchanged. Returns false if the inode is
+ * still out of date or the file is deleted. An inode with a writeback in flight counts as up to
+ * date. */
 bool changes_newest(struct fs *fs, struct inode *n);
-/* The inode goes on to the newest version now, whoever has it open: its reader was granted a lock.
- * What was written here since stays on top of it; but if the file was cut here, it stays as it is.
- * Returns false while something of it is being published: then nothing happens. */
+/* Advances an inode to the newest version even if it is open, as a newly granted lock requires.
+ * Pending writes stay on top of that version. An inode with a pending truncation does not advance.
+ * Returns false, and does nothing, while a writeback is in flight. */
 bool changes_refresh(struct fs *fs, struct inode *n);
 
 #endif

@@ -1,3 +1,5 @@
+/* stale_name.c: detects calls that reached a file through an outdated dentry, and fails them with
+ * ESTALE. */
 #include "fs/sync/stale_name.h"
 
 #include "base/clock.h"
@@ -10,10 +12,10 @@
 
 /* A request within this time after ESTALE can be the kernel's repetition of the call. */
 #define REPEAT_NS INT64_C(5000000000)
-/* A call that has just used a name can take a while to arrive. */
+/* How long the kernel may use a cached name, plus a second for the resulting request to arrive. */
 #define CACHED_NS ((int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9))
 
-/* Can the kernel have reached the file by a cached name? */
+/* Returns whether the kernel may have reached the file through a cached name. */
 static bool stale_name_is_cached(const struct request *rq)
 {
 	int64_t named_ns = rq->inode->named_ns;
@@ -22,8 +24,8 @@ static bool stale_name_is_cached(const struct request *rq)
 	       rq->arrived_ns - named_ns < CACHED_NS;
 }
 
-/* Can the file have lost a name since the kernel was given one? A name that has moved has a new
- * `created`. A file with hard links can lose a name with any new version. */
+/* Returns whether the file may have lost a name since the kernel cached it. A rename changes the
+ * record's `created` revision. A file with hard links can lose a name with any new version. */
 static bool stale_name_is_lost(const struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -37,9 +39,9 @@ static bool stale_name_is_lost(const struct request *rq)
 	return error == -ENOENT || changed > n->named_revision;
 }
 
-/* Returns -ESTALE for a stale name, but only once in a call. The repeated call has looked its name
- * up after the barrier, so whatever has replaced the file since then counts as later. A path such
- * as /proc/self/fd/3 leads to the same inode again. */
+/* Returns -ESTALE for a stale name, but only once in a system call. The repeated call has looked
+ * the name up after the read barrier, so any newer replacement is ordered after the call. A path
+ * such as /proc/self/fd/3 leads to the same inode again. */
 static int stale_name_refuse(const struct request *rq, bool stale)
 {
 	struct rewalks *walks = &rq->fs->walks;
@@ -85,7 +87,8 @@ static void stale_name_attributes_checked(struct request *rq, int error)
 	rq->after(rq, error);
 }
 
-/* A program that sets attributes while it saves a file needs no barrier here. */
+/* Returns whether the caller has the file open for writing. Such a caller sets attributes without a
+ * read barrier. */
 static bool stale_name_is_writer(const struct request *rq)
 {
 	struct inode *n = rq->inode;

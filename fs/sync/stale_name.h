@@ -14,15 +14,16 @@
  * -ESTALE, or the error of the barrier. Other mounts than serial ones call `next` at once.
  * Uses rq->after. */
 void stale_name_check(struct request *rq, request_step *next);
-/* The same for a change of attributes. Its request looks alike by path and through a descriptor,
- * and the kernel repeats no call through a descriptor. So a process that has opened the file is
- * taken to mean its descriptor, and gets no ESTALE. */
+/* Like stale_name_check, for a change of attributes. FUSE does not tell chmod(2) from fchmod(2),
+ * and the kernel repeats no call through a descriptor. So a process that has the file open never
+ * gets ESTALE. */
 void stale_name_check_attributes(struct request *rq, request_step *next);
-/* Checks an OPEN of rq->inode on a serial mount by what this node has now. Returns 0 or -ESTALE. */
+/* Checks an OPEN of rq->inode on a serial mount against this node's state, without a read barrier.
+ * Returns 0 or -ESTALE. */
 int stale_name_check_open(const struct request *rq, bool writes);
 
-/* This mount has renamed or unlinked the file with this number in `revision`, so the kernel has
- * corrected its name. */
+/* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then
+ * already correct. */
 void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision);
 
 #endif

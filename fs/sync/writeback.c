@@ -1,3 +1,7 @@
+/* writeback.c: sends a file's pending changes to the cluster as one command, and handles the
+ * result.
+ *
+ * README.md draws the states: clean, dirty, in flight, detached, failed and needs retry. */
 #include "fs/sync/writeback.h"
 
 #include "base/clock.h"
@@ -16,15 +20,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* How often files are looked at, as a share of publish_idle=. */
-#define LOOKS_PER_IDLE 4
-/* With publish_idle=0 only that is published again which failed behind a close. */
-#define AGAIN_NS INT64_C(1000000000)
-/* The idle timer spares a file for so long after it was opened with O_TRUNC. */
+/* The idle timer checks dirty files this many times in each publish_idle= period. */
+#define CHECKS_PER_IDLE 4
+/* With publish_idle=0, the timer only retries failed background writebacks, after this delay. */
+#define WRITEBACK_RETRY_NS INT64_C(1000000000)
+/* The idle timer skips a file for this long after the file was opened with O_TRUNC. */
 #define EMPTIED_NS INT64_C(60000000000)
 
-/* The thread sleeps as long as nothing is pending. */
-static void publish_set_timer(struct fs *fs)
+/* Arms the idle timer, and wakes the event thread, which sleeps while no file is dirty. */
+static void arm_idle_timer(struct fs *fs)
 {
 	if (!atomic_exchange(&fs->publish_timer, true))
 		follow_stir(fs->changes);
@@ -39,7 +43,7 @@ void publish_later(struct fs *fs, struct inode *n)
 		return;
 	n->marked = true;
 	if (inode_mark_changed(&fs->inodes, n) && fs->config.publish_idle_ns)
-		publish_set_timer(fs);
+		arm_idle_timer(fs);
 }
 
 void publish_note_emptied(struct inode *n, int flags)
@@ -58,14 +62,15 @@ bool publish_note_user(struct inode *n, uint32_t uid)
 	return !late;
 }
 
-static void unmark(struct fs *fs, struct inode *n)
+/* Moves a file without pending changes to the clean state. The caller holds n->file.lock. */
+static void mark_clean(struct fs *fs, struct inode *n)
 {
 	if (file_pending(&n->file))
 		return;
 	n->emptied_ns = 0;
 	if (!n->publishing)
 		holder_end(fs, n, false);
-	/* Whoever writes next may need no lock. */
+	/* The next writer may hold no lock, so the file no longer depends on the lock lease. */
 	n->session = 0;
 	n->unreported &= n->publishing;
 	if (!n->marked)
@@ -91,7 +96,7 @@ uint64_t publish_unlink(struct fs *fs, struct inode *n)
 	n->file.st.st_nlink = 0;
 	n->reservation = 0;
 	inode_remove(&fs->inodes, n);
-	unmark(fs, n);
+	mark_clean(fs, n);
 	return reservation;
 }
 
@@ -103,12 +108,13 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
-	/* A close has returned for what is held. It is dropped only if a later call has failed. */
+	/* A held save is committed, because close(2) has succeeded for it. It is dropped only if a
+	 * later call has failed. */
 	if (!n->publishing)
 		holder_end(fs, n, !told && holder_is_current(n));
 	n->held.changed = true;
 	file_discard(f);
-	/* What is on its way cannot be called back. */
+	/* A command in flight cannot be recalled. */
 	if (n->publishing) {
 		n->abandoned = !n->unreported;
 		page_inval(fs, n);
@@ -120,7 +126,7 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 		if (reservation)
 			publish_give_back(fs, reservation);
 	}
-	unmark(fs, n);
+	mark_clean(fs, n);
 	page_inval(fs, n);
 }
 
@@ -128,7 +134,7 @@ void publish_discard_deleted(struct fs *fs, struct inode *n)
 {
 	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
 		return;
-	/* The kernel may keep an owner that came with the discarded content. */
+	/* The kernel may have cached an owner that was set together with the discarded content. */
 	permission_forget(fs, n);
 	page_inval(fs, n);
 }
@@ -139,31 +145,33 @@ void publish_file_closed(struct fs *fs, struct inode *n)
 		n->file.changed_while_run = false;
 		page_inval(fs, n);
 	}
-	/* The kernel may keep the inode of a deleted file for long. */
+	/* The kernel may keep the inode of a deleted file for a long time, so its buffer is freed
+	 * now. */
 	publish_discard_deleted(fs, n);
 }
 
-/* The cluster did not answer in time. */
+/* Returns whether the wait ended without an answer from the cluster, so that the outcome is
+ * unknown. */
 static bool is_unanswered(int error)
 {
 	return error == -ETIMEDOUT || error == -EINTR || error == -ESHUTDOWN;
 }
 
-static void take_back(struct inode *n, void (*thaw)(struct file *f))
+static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
 	thaw(&n->file);
-	/* It is still what was written under that lock. */
+	/* The restored changes were made under a lock, and still depend on its lease. */
 	if (n->sent_session)
 		n->session = n->sent_session;
 }
 
-/* `decided`: it may have taken effect. Then it is not sent again, as that could undo what others
- * did since. */
+/* Handles a failed writeback. `decided` is true if the command may have taken effect. Its changes
+ * are then not sent again, because that could undo other machines' later changes. */
 static void settle_failed(struct fs *fs, struct inode *n, int error, bool decided)
 {
 	struct file *f = &n->file;
 
-	/* The kernel may have seen attributes that the file is not going to have. */
+	/* The kernel may have cached attributes that the file will now never have. */
 	if (f->sent_attr.mask & SET_PERMISSIONS) {
 		permission_forget(fs, n);
 		page_inval_attr(fs, n);
@@ -172,8 +180,8 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 		f->unlinked = true;
 		f->st.st_nlink = 0;
 	} else if (!f->version && (error == -EEXIST || error == -EACCES)) {
-		/* The name is another file's, or closed to the creator. No later try may take
-		 * it. */
+		/* Another file has taken the name, or the creator has lost the right to it. The new
+		 * file is unlinked, so that no retry can take the name. */
 		uint64_t reservation = publish_unlink(fs, n);
 		if (reservation)
 			publish_give_back(fs, reservation);
@@ -192,14 +200,14 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 			page_inval(fs, n);
 		}
 	}
-	take_back(n, file_thaw);
-	/* It was closed meanwhile. */
+	restore_pending(n, file_thaw);
+	/* The file may have been deleted and closed during the writeback. */
 	publish_discard_deleted(fs, n);
 }
 
-/* The file stands for what was committed, which others' changes may be part of. -ESTALE: that is
- * gone already. */
-static int settle_published(struct fs *fs, struct inode *n, const struct command_result *result)
+/* Advances the inode to the committed version, which may include changes of other machines. Returns
+ * -ESTALE if that version is already gone. */
+static int settle_committed(struct fs *fs, struct inode *n, const struct command_result *result)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -239,16 +247,18 @@ static int settle_published(struct fs *fs, struct inode *n, const struct command
 	return 0;
 }
 
-static void told_nobody(struct request *rq, int error);
+static void background_writeback_done(struct request *rq, int error);
 
-/* Ends a request that has waited for a publication. Changes that a caller was told had timed out
- * must not land much later: their command expires, and the timer does not repeat it. That does not
- * hold if they are mixed with changes whose writer can't be told. */
-static void report(struct request *rq, int error)
+/* Completes a request that has waited for a writeback. If the caller gets a timeout, its changes
+ * must not commit much later. So the command expires, and the timer does not retry it. The
+ * exception is a command that includes changes of a writer that has gone and cannot get an
+ * error. */
+static void complete_waiter(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 
-	if (is_unanswered(error) && rq->req && !rq->only_waits && rq->after != told_nobody) {
+	if (is_unanswered(error) && rq->req && !rq->only_waits &&
+	    rq->after != background_writeback_done) {
 		pthread_mutex_lock(&n->file.lock);
 		if (rq->handle)
 			rq->handle->timed_out = error == -ETIMEDOUT;
@@ -263,8 +273,9 @@ static void report(struct request *rq, int error)
 	rq->after(rq, error);
 }
 
-/* If the cluster does not answer, each would wait for timeout= again: so they fail along. */
-static void resume(struct request *waiting, int error)
+/* Resumes the requests that were queued behind a writeback. After a timeout or shutdown they all
+ * fail too, or each would wait for timeout= again. */
+static void resume_waiters(struct request *waiting, int error)
 {
 	bool fail = error == -ESHUTDOWN || error == -ETIMEDOUT;
 
@@ -272,9 +283,9 @@ static void resume(struct request *waiting, int error)
 		struct request *next = waiting->queued;
 		waiting->queued = NULL;
 		if (fail || (waiting->only_waits && !error))
-			report(waiting, error);
+			complete_waiter(waiting, error);
 		else if (waiting->only_waits)
-			/* one before it may have tried again */
+			/* An earlier request in this list may have started a new writeback. */
 			publish_await(waiting, waiting->after);
 		else
 			publish_start(waiting, waiting->after);
@@ -282,7 +293,8 @@ static void resume(struct request *waiting, int error)
 	}
 }
 
-/* Is the directory that a new file is to be in where this mount has it by now? */
+/* Returns whether the store has a new file's parent directory at the path that this mount now knows
+ * for it. */
 static bool has_directory(struct fs *fs, struct inode *n)
 {
 	char key[INODE_KEY_SIZE];
@@ -297,8 +309,9 @@ static bool has_directory(struct fs *fs, struct inode *n)
 	return has;
 }
 
-/* It holds the inode until the outcome is known. */
-static struct request *heir_new(struct request *rq)
+/* Creates the detached request, which takes over a writeback if its caller stops waiting. It keeps
+ * a reference to the inode until the outcome is known. */
+static struct request *detached_request_new(struct request *rq)
 {
 	struct request *heir = request_new(rq->fs, NULL);
 
@@ -310,9 +323,9 @@ static struct request *heir_new(struct request *rq)
 	return heir;
 }
 
-/* The caller is told that nobody knows. The publication stays under way, and the heir waits for
- * it. */
-static void let_go(struct request *rq, int error)
+/* Fails the caller after a timeout or signal. The writeback stays in flight, and the detached
+ * request waits for its outcome. */
+static void detach_writeback(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	struct request *waiting = NULL;
@@ -324,14 +337,15 @@ static void let_go(struct request *rq, int error)
 		n->waiting = NULL;
 	}
 	pthread_mutex_unlock(&n->file.lock);
-	report(rq, error);
-	resume(waiting, error);
+	complete_waiter(rq, error);
+	resume_waiters(waiting, error);
 }
 
-static void send(struct request *rq);
+static void send_writeback(struct request *rq);
 
-/* Apply needs the groups of a new file's creator. Returns whether they are known now, and were not
- * before. The creator may have ended, and the caller be another process of the same user. */
+/* Reads the groups of a new file's creator, which apply has asked for. Returns whether they have
+ * just become known. If the creator has exited, the caller may be another process of the same
+ * user. */
 static bool learn_groups(const struct request *rq, struct inode *n)
 {
 	if (!n->creator || n->creator->complete)
@@ -341,24 +355,25 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 	return n->creator->complete;
 }
 
-/* Should the same changes be sent again at once, in another form? */
+/* Returns whether the rejected changes should be sent again at once, in another form. */
 static bool is_retried(struct request *rq, int error, bool held)
 {
 	struct inode *n = rq->inode;
 
-	/* The cluster has no room for holds. */
+	/* The cluster cannot hold more saves, so the retry commits the changes directly. */
 	if (held && error == -EBUSY)
 		rq->holds = false;
 	if (error == -ERANGE || (held && error == -EBUSY))
 		return true;
-	/* The directory was renamed here, or another machine has removed it. */
+	/* A new file is retried if this mount renamed its directory, but not if another machine
+	 * removed it. */
 	if (error == -ESTALE)
 		return !n->file.version && has_directory(rq->fs, n);
 	return error == -EAGAIN && learn_groups(rq, n);
 }
 
-/* The cluster has stored a hold. Returns whether the file is to be published now: its close has
- * timed out, and RELEASE has come since. */
+/* Handles a hold that the cluster has stored. Returns whether to start a writeback now, because the
+ * close timed out and RELEASE has arrived since. */
 static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
@@ -366,13 +381,16 @@ static bool settle_held(struct fs *fs, struct inode *n)
 	n->put_off = n->put_off || holder_is_current(n);
 	if (!released || !n->abandoned)
 		return released;
-	/* Sending it again could overwrite a later save. */
+	/* The cluster commits its held copy, because sending the changes again could overwrite a
+	 * later save. */
 	holder_end(fs, n, true);
 	publish_give_up(fs, n, NULL);
 	return false;
 }
 
-static void settle(struct request *rq, int error)
+/* Handles the outcome of a writeback or hold: retries it, or updates the inode and resumes the
+ * waiting requests. */
+static void settle_writeback(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -386,8 +404,8 @@ static void settle(struct request *rq, int error)
 	struct request *next = n->held.next;
 	holder_settle(fs, n, error);
 	if (is_retried(rq, error, held)) {
-		take_back(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
-		send(rq);
+		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
+		send_writeback(rq);
 		if (spare)
 			request_end(spare);
 		return;
@@ -397,18 +415,19 @@ static void settle(struct request *rq, int error)
 	if (held && error)
 		n->generation++;
 	else if (held)
-		take_back(n, file_thaw_held);
+		restore_pending(n, file_thaw_held);
 	else if (!error)
-		error = settle_published(fs, n, &rq->op.result);
+		error = settle_committed(fs, n, &rq->op.result);
 	if (error)
 		settle_failed(fs, n, error, rq->op.decided);
 	struct request *waiting = n->waiting;
 	n->waiting = NULL;
-	/* Its writers were told before, and may have gone. */
+	/* `left` is true if the writers have already got a timeout, and may have closed the
+	 * file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
 	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
 		publish_give_up(fs, n, NULL);
-	unmark(fs, n);
+	mark_clean(fs, n);
 	if (next && !error && !n->apart && file_pending(&n->file))
 		holder_adopt_next(fs, n, next);
 	bool released = held && !error && settle_held(fs, n);
@@ -419,24 +438,25 @@ static void settle(struct request *rq, int error)
 		rq->queued = waiting;
 		waiting = rq;
 	} else {
-		/* The reply may end the inode; those who wait hold it, so there are none then. */
-		report(rq, error == -ESTALE ? 0 : error);
+		/* The reply may free the inode. Waiting requests keep it alive, so it is freed only
+		 * if none waits. */
+		complete_waiter(rq, error == -ESTALE ? 0 : error);
 	}
-	resume(waiting, error);
+	resume_waiters(waiting, error);
 	if (spare)
 		request_end(spare);
 }
 
-static void published(struct request *rq, int error)
+static void writeback_command_done(struct request *rq, int error)
 {
 	if (rq->op.inherited)
-		let_go(rq, error);
+		detach_writeback(rq, error);
 	else
-		settle(rq, error);
+		settle_writeback(rq, error);
 }
 
-/* Names the user who created a new file. That user's right to its directory is checked again if
- * another machine has changed the directory since. n->file.lock is held. */
+/* Adds the creator of a new file to the command. Apply checks that user's right to the directory
+ * again if another machine has changed the directory. The caller holds n->file.lock. */
 static void fill_creator(struct request *rq, struct command *c)
 {
 	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
@@ -453,7 +473,8 @@ static void fill_creator(struct request *rq, struct command *c)
 	inode_put(&rq->fs->inodes, dir);
 }
 
-/* Names the user who set attributes. That user's groups counted when the attributes were set. */
+/* Adds the user who set attributes to the command. That user's groups were already checked when the
+ * attributes were set. */
 static void fill_setter(const struct attr_change *a, struct rights *rights)
 {
 	rights->caller.uid = a->setter;
@@ -461,8 +482,9 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
-/* n->file.lock is held. The frozen layer is this request's alone until published() is called. */
-static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
+/* Builds the write command from the frozen changes, which belong to this request until the command
+ * completes. The caller holds n->file.lock. */
+static int fill_write_command(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 {
 	struct inode *n = rq->inode;
 
@@ -488,11 +510,12 @@ static int fill(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 	return 0;
 }
 
-/* n->file.lock is held, and given up. */
-static void send(struct request *rq)
+/* Freezes the pending changes and submits them. The caller holds n->file.lock, and this function
+ * releases it. */
+static void send_writeback(struct request *rq)
 {
 	struct inode *n = rq->inode;
-	struct request *heir = heir_new(rq);
+	struct request *heir = detached_request_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
 	bool holds = rq->holds && holder_is_possible(rq->fs, n, rq->handle);
@@ -508,18 +531,18 @@ static void send(struct request *rq)
 	file_freeze(&n->file);
 	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
-		error = fill(rq, &c, key);
+		error = fill_write_command(rq, &c, key);
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
-		settle(rq, error);
+		settle_writeback(rq, error);
 	else
-		request_submit_kept(rq, heir, &c, published);
+		request_submit_kept(rq, heir, &c, writeback_command_done);
 	free((struct command_range *)c.ranges);
 }
 
-/* n->file.lock is held, and a publication is under way. If its callers have given up, rq waits for
- * the outcome in their place, so that its own wait ends in time. */
-static void wait_behind(struct request *rq, bool only_waits)
+/* Queues `rq` behind the writeback in flight. If that writeback is detached, `rq` joins its
+ * command, so that the timeout of `rq` applies. The caller holds n->file.lock. */
+static void queue_behind_writeback(struct request *rq, bool only_waits)
 {
 	struct inode *n = rq->inode;
 
@@ -527,7 +550,7 @@ static void wait_behind(struct request *rq, bool only_waits)
 	rq->only_waits = only_waits;
 	rq->generation = n->generation;
 	rq->joined = true;
-	if (request_join(rq, n->heir, published))
+	if (request_join(rq, n->heir, writeback_command_done))
 		return;
 	rq->joined = false;
 	rq->queued = n->waiting;
@@ -542,7 +565,7 @@ void publish_await(struct request *rq, request_step *next)
 	pthread_mutex_lock(&n->file.lock);
 	bool waits = n->publishing;
 	if (waits)
-		wait_behind(rq, true);
+		queue_behind_writeback(rq, true);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!waits)
 		next(rq, 0);
@@ -556,8 +579,8 @@ void publish_start(struct request *rq, request_step *after)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->publishing) {
 		if (rq->holds)
-			holder_send_next(rq, published);
-		wait_behind(rq, false);
+			holder_send_next(rq, writeback_command_done);
+		queue_behind_writeback(rq, false);
 		pthread_mutex_unlock(&n->file.lock);
 		return;
 	}
@@ -567,11 +590,11 @@ void publish_start(struct request *rq, request_step *after)
 	if (pending && !fenced &&
 	    !(rq->holds && holder_is_current(n) && n->held.by == rq->handle)) {
 		rq->joined = rq->only_waits = false;
-		send(rq);
+		send_writeback(rq);
 		return;
 	}
 	n->failed = n->failed || fenced;
-	unmark(rq->fs, n);
+	mark_clean(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	after(rq, error);
 }
@@ -587,9 +610,10 @@ void publish_by_handle(struct request *rq, request_step *after)
 		publish_await(rq, after);
 }
 
-/* Nobody was told. While the cluster does not answer it is tried again. Any other error would come
- * again: whoever has the file open hears it at the close. */
-static void failed_behind(struct fs *fs, struct inode *n, int error)
+/* Handles the failure of a background writeback. The timer retries it if the cluster did not
+ * answer. Any other error would recur, so it is left for the close of a remaining writer to
+ * report. */
+static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
 	bool again = is_unanswered(error) && (n->publishing || file_pending(&n->file)),
@@ -604,27 +628,27 @@ static void failed_behind(struct fs *fs, struct inode *n, int error)
 		n->lost = 0;
 	pthread_mutex_unlock(&n->file.lock);
 	if (again)
-		publish_set_timer(fs);
+		arm_idle_timer(fs);
 	if (!again || !known)
 		log_error("what was written to inode %llu could not be published, and nobody waits "
 			  "to hear it: error %d%s",
 			  (unsigned long long)n->ino, -error, again ? "; it is tried again" : "");
 }
 
-static void told_nobody(struct request *rq, int error)
+static void background_writeback_done(struct request *rq, int error)
 {
 	if (error)
-		failed_behind(rq->fs, rq->inode, error);
+		background_writeback_failed(rq->fs, rq->inode, error);
 	rq->then(rq, error);
 }
 
 void publish_quietly(struct request *rq, request_step *then)
 {
 	rq->then = then;
-	publish_start(rq, told_nobody);
+	publish_start(rq, background_writeback_done);
 }
 
-static void publish_in_background(struct fs *fs, struct inode *n, bool deferred)
+static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
 {
 	struct request *rq = request_new(fs, NULL);
 
@@ -636,23 +660,26 @@ static void publish_in_background(struct fs *fs, struct inode *n, bool deferred)
 
 void publish_behind(struct fs *fs, struct inode *n)
 {
-	publish_in_background(fs, n, false);
+	start_in_background(fs, n, false);
 }
 
 void publish_deferred(struct fs *fs, struct inode *n)
 {
-	publish_in_background(fs, n, true);
+	start_in_background(fs, n, true);
 }
 
-/* A name that was reserved with O_EXCL must be taken before the reservation ends. */
+/* Returns whether the idle timer should skip a file that was recently opened with O_TRUNC. The
+ * delay is halved for a name reserved with O_EXCL, so that the file commits before the reservation
+ * expires. */
 static bool is_being_filled(const struct inode *n, int64_t now_ns)
 {
 	return n->emptied_ns && !n->owed &&
 	       now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
 }
 
-/* Returns whether a file may be due later. */
-static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
+/* Starts a writeback of each file that has been idle for idle_ns. Returns whether the timer must
+ * run again. */
+static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 {
 	int64_t set_ns = fs->config.publish_idle_ns;
 	struct inode **changed;
@@ -665,7 +692,8 @@ static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 		bool meant = (set_ns || n->owed) && !n->failed;
 		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns &&
 			   !is_being_filled(n, now_ns);
-		/* What failed and was told of may be written to again, which wakes nobody. */
+		/* The timer keeps running for a failed file too, because a new write to that file
+		 * does not arm the timer. */
 		waits = waits || meant || set_ns;
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)
@@ -678,19 +706,20 @@ static bool publish_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns)
 
 int publish_due(struct fs *fs)
 {
-	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns : AGAIN_NS,
+	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns
+						     : WRITEBACK_RETRY_NS,
 		now_ns = clock_mono_ns();
 
 	if (fs->publish_timer_ns && now_ns >= fs->publish_timer_ns) {
 		fs->publish_timer_ns = 0;
 		fs->publish_timer = false;
-		if (publish_idle_files(fs, idle_ns, now_ns))
+		if (write_back_idle_files(fs, idle_ns, now_ns))
 			fs->publish_timer = true;
 	}
 	if (!fs->publish_timer)
 		return -1;
 	if (!fs->publish_timer_ns)
-		fs->publish_timer_ns = now_ns + idle_ns / LOOKS_PER_IDLE;
+		fs->publish_timer_ns = now_ns + idle_ns / CHECKS_PER_IDLE;
 	return (int)((fs->publish_timer_ns - now_ns) / 1000000) + 1;
 }
 
