@@ -369,12 +369,12 @@ static bool is_at_mountpoint(const struct fs *fs)
 /* Closes the FUSE connection without unmounting, which fails all system calls that wait on it. */
 static void close_fuse_device(struct fs *fs)
 {
-	int nobody = open("/dev/null", O_RDWR | O_CLOEXEC);
+	int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
 
-	if (nobody < 0)
+	if (null_fd < 0)
 		return;
-	dup3(nobody, fuse_session_fd(fs->session), O_CLOEXEC);
-	close(nobody);
+	dup3(null_fd, fuse_session_fd(fs->session), O_CLOEXEC);
+	close(null_fd);
 }
 
 /* Unmounts, and works around two habits of libfuse. libfuse unmounts whatever is at the mount
