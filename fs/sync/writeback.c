@@ -410,6 +410,10 @@ static void settle_writeback(struct request *rq, int error)
 			request_end(spare);
 		return;
 	}
+	if (unplaced)
+		log_warn("a new file of user %u is dropped: another machine has moved or removed "
+			 "its directory; write the file again",
+			 n->file.st.st_uid);
 	if (unplaced || error == -EAGAIN)
 		error = unplaced ? -ENOENT : -EACCES;
 	if (held && error)
@@ -732,6 +736,10 @@ void publish_closed(struct fs *fs)
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
 		bool closed = (n->put_off || n->owed) && !n->failed;
+		if (!closed && !n->file.unlinked && file_pending(&n->file))
+			log_warn("the unpublished changes of inode %llu are dropped: it is still "
+				 "open; stop the programs that write before you stop tallyfs",
+				 (unsigned long long)n->ino);
 		if (!closed && n->reservation)
 			publish_give_back(fs, n->reservation);
 		pthread_mutex_unlock(&n->file.lock);
