@@ -1,7 +1,9 @@
+/* append.c: a follower's handling of appends and heartbeats. */
 #include "raft/core/core.h"
 
-/* The sender leads this term: follow it. False if that makes no sense (two leaders in one term). */
-static bool follow(struct raft *r, uint64_t leader)
+/* Accepts `leader` as the leader of the current term. Returns false if the term has another
+ * leader. */
+static bool follow_leader(struct raft *r, uint64_t leader)
 {
 	if (r->role == RAFT_LEADER || (r->leader != 0 && r->leader != leader))
 		return false;
@@ -13,8 +15,8 @@ static bool follow(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	/* Clients wait for the first campaign, so it uses half the random range. After a split
-	 * vote, the whole range is used. */
+	/* Clients wait for the first election after a leader fails, so its timeout uses half the
+	 * random range. Elections after a split vote use the whole range. */
 	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }
@@ -32,8 +34,9 @@ void core_commit_to(struct raft *r, uint64_t commit)
 	configuration_settle(r);
 }
 
-/* Entries follow each other from log_index on, in terms that never fall nor pass the sender's. */
-static bool entries_sound(const struct raft_message *m)
+/* Checks that an append's entries are consecutive, and that their terms never fall or exceed the
+ * sender's term. */
+static bool entries_valid(const struct raft_message *m)
 {
 	struct raft_members members;
 	uint64_t term = m->log_term;
@@ -54,7 +57,7 @@ static bool entries_sound(const struct raft_message *m)
 	return true;
 }
 
-static void refuse(struct raft *r, const struct raft_message *m)
+static void reject_append(struct raft *r, const struct raft_message *m)
 {
 	uint64_t hint = log_view_at_most(&r->log, m->log_index, m->log_term);
 	core_send(r, (struct raft_message){.type = RAFT_APPEND_REPLY,
@@ -65,8 +68,8 @@ static void refuse(struct raft *r, const struct raft_message *m)
 					   .hint_term = log_view_term(&r->log, hint)});
 }
 
-/* Adds the entries that the log lacks. Only from the first that differs is the tail replaced: a
- * delayed append must not cut off what a later one brought. */
+/* Appends the entries that the log lacks. The log is truncated only at a conflicting entry, so a
+ * delayed append cannot remove newer entries. */
 static void add_entries(struct raft *r, const struct raft_entry *entries, uint32_t count)
 {
 	uint32_t i = 0;
@@ -85,11 +88,11 @@ static void add_entries(struct raft *r, const struct raft_entry *entries, uint32
 	}
 }
 
-/* What is committed here cannot differ from a leader's log, so only what lies behind it is
+/* Committed entries cannot differ from the leader's, so only entries after the commit index are
  * compared. */
 void core_handle_append(struct raft *r, const struct raft_message *m)
 {
-	if (!entries_sound(m) || !follow(r, m->from))
+	if (!entries_valid(m) || !follow_leader(r, m->from))
 		return;
 	uint64_t end = m->log_index + m->entries_count;
 	uint32_t skip = 0;
@@ -103,7 +106,7 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 		skip = (uint32_t)(r->commit - m->log_index);
 	} else if (m->log_index > r->log.last ||
 		   log_view_term(&r->log, m->log_index) != m->log_term) {
-		refuse(r, m);
+		reject_append(r, m);
 		return;
 	}
 	if (m->entries_count > skip)
@@ -115,7 +118,7 @@ void core_handle_append(struct raft *r, const struct raft_message *m)
 
 void core_handle_heartbeat(struct raft *r, const struct raft_message *m)
 {
-	if (!follow(r, m->from))
+	if (!follow_leader(r, m->from))
 		return;
 	core_commit_to(r, m->commit);
 	uint64_t everywhere = m->hint_index < r->commit ? m->hint_index : r->commit;

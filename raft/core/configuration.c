@@ -1,3 +1,5 @@
+/* configuration.c: tracks the configurations in the log, changes them, and computes their
+ * majorities. */
 #include "raft/core/core.h"
 
 #include <errno.h>
@@ -20,7 +22,7 @@ static uint64_t index_now(const struct raft *r)
 	return r->configurations[r->configurations_count - 1].index;
 }
 
-/* --- the progress of each member, derived --- */
+/* --- Deriving each member's progress from the configuration --- */
 
 static struct inflight *new_ring(const struct raft *r)
 {
@@ -30,7 +32,8 @@ static struct inflight *new_ring(const struct raft *r)
 	return ring;
 }
 
-/* What was known of this member is kept; its old place gives up the ring. */
+/* Returns a member's existing progress, or a new one. The result takes over the ring of
+ * in-flight appends. */
 static struct progress take_progress(struct raft *r, uint64_t id)
 {
 	struct progress *old = core_member(r, id);
@@ -45,8 +48,8 @@ static struct progress take_progress(struct raft *r, uint64_t id)
 	return kept;
 }
 
-/* Behind the `count` places of members a leader keeps one for each that is leaving; returns how
- * many there are then. */
+/* On a leader, appends the progress of removed members to `next`. Returns the new number of
+ * slots. */
 static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t count)
 {
 	for (uint32_t i = 0; i < r->members_count && count < PLACES_MAX; i++) {
@@ -62,7 +65,8 @@ static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t c
 	return count;
 }
 
-/* One progress for each member, and one for this member though it may be none. */
+/* Rebuilds the progress array: one slot per member, and one for this node even if it is no
+ * member. */
 static void derive_progress(struct raft *r)
 {
 	const struct raft_members *m = raft_members_now(r);
@@ -108,11 +112,12 @@ void configuration_dismiss(struct raft *r)
 	r->members_count = kept;
 }
 
-/* --- the stack --- */
+/* --- The stack of configurations --- */
 
-static void push(struct raft *r, uint64_t index, const struct raft_members *members)
+static void push_configuration(struct raft *r, uint64_t index, const struct raft_members *members)
 {
-	const struct raft_members m = *members; /* it may be one of those that move */
+	/* Copy first, because `members` may point into the array that realloc moves. */
+	const struct raft_members m = *members;
 	if (r->configurations_count == r->configurations_capacity) {
 		r->configurations_capacity =
 			r->configurations_capacity ? 2 * r->configurations_capacity : 4;
@@ -127,7 +132,7 @@ static void push(struct raft *r, uint64_t index, const struct raft_members *memb
 	c->members.context = c->context.data;
 }
 
-static void drop_oldest(struct raft *r)
+static void drop_oldest_configuration(struct raft *r)
 {
 	writer_free(&r->configurations[0].context);
 	r->configurations_count--;
@@ -137,15 +142,15 @@ static void drop_oldest(struct raft *r)
 
 void configuration_begin(struct raft *r, uint64_t index, const struct raft_members *m)
 {
-	push(r, index, m);
+	push_configuration(r, index, m);
 	while (r->configurations_count > 1)
-		drop_oldest(r);
+		drop_oldest_configuration(r);
 	derive_progress(r);
 }
 
 void configuration_push(struct raft *r, uint64_t index, const struct raft_members *m)
 {
-	push(r, index, m);
+	push_configuration(r, index, m);
 	derive_progress(r);
 }
 
@@ -161,7 +166,7 @@ void configuration_truncate(struct raft *r, uint64_t from)
 void configuration_settle(struct raft *r)
 {
 	while (r->configurations_count > 1 && r->configurations[1].index <= r->commit)
-		drop_oldest(r);
+		drop_oldest_configuration(r);
 }
 
 void configuration_free(struct raft *r)
@@ -260,7 +265,7 @@ static bool caught_up(const struct raft *r, const struct progress *p)
 	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
 }
 
-/* Learners that become voters. */
+/* Returns true if `next` promotes a learner that has not caught up with the log. */
 static bool promotes_a_laggard(struct raft *r, const struct raft_members *next)
 {
 	const struct raft_members *now = raft_members_now(r);

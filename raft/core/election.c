@@ -1,8 +1,9 @@
+/* election.c: roles, pre-votes, votes, election timers and leadership transfer. */
 #include "raft/core/core.h"
 
 #include <errno.h>
 
-/* splitmix64 (Steele, Lea, Flood 2014). */
+/* Returns the next number of the splitmix64 generator (Steele, Lea, Flood 2014). */
 static uint64_t next_random(struct raft *r)
 {
 	uint64_t z = r->random += 0x9e3779b97f4a7c15u;
@@ -54,14 +55,14 @@ static bool own_vote_stored(const struct raft *r)
 	return r->durable_term == r->term && r->durable_vote == r->id;
 }
 
-/* A voter drops the request while a promise binds it, so the pause adds to each hand-over under
- * leases. */
+/* Returns the interval for repeating vote requests. It is short because voters drop requests
+ * during a read lease, which delays leadership transfers. */
 static uint32_t resend_ms(const struct raft *r)
 {
 	return r->heartbeat_ms < RAFT_PROMISE_MS / 5 ? r->heartbeat_ms : RAFT_PROMISE_MS / 5;
 }
 
-/* Asks everybody who has not answered. */
+/* Sends a vote or pre-vote request to each voter that has not answered yet. */
 static void ask_votes(struct raft *r)
 {
 	bool pre = r->role == RAFT_PRECANDIDATE;
@@ -86,7 +87,8 @@ static void become_candidate(struct raft *r, bool transfer)
 {
 	enter_role(r, RAFT_CANDIDATE, 0);
 	r->transfer_campaign = transfer;
-	/* The voters may be bound by promises for longer than an election lasts. */
+	/* Voters may have promised not to vote for longer than an election timeout, so wait
+	 * longer. */
 	if (transfer)
 		r->election_due_ms += RAFT_PROMISE_MS;
 	r->counters.elections++;
@@ -143,14 +145,14 @@ void core_election_tick(struct raft *r)
 {
 	bool at_once = core_only_voter(r) && r->role == RAFT_FOLLOWER;
 	if (!configuration_eligible(r)) {
-		/* It waits for a leader, and no longer believes in the last one. */
+		/* A member that may not campaign only forgets its leader when the election timer
+		 * expires. */
 		if (r->now_ms >= r->election_due_ms)
 			core_become_follower(r, r->term, 0);
 		return;
 	}
 	if (r->now_ms >= r->election_due_ms || at_once) {
-		/* A candidate whose disk has not yet taken its last vote has no use for another
-		 * term. */
+		/* A candidate does not start another term while its own vote is not yet durable. */
 		if (r->role == RAFT_CANDIDATE && !own_vote_stored(r))
 			core_reset_election(r);
 		else
@@ -177,17 +179,18 @@ static bool up_to_date(const struct raft *r, const struct raft_message *m)
 	return m->log_term > last_term || (m->log_term == last_term && m->log_index >= r->log.last);
 }
 
-/* Whoever asks may be a stranger, and this member a learner or none: either may be behind on the
- * configuration, and the candidate counts only those of its own (4.1; etcd-io/raft has learners
- * vote for the same reason). */
+/* Answers even if the candidate is unknown or this member is no voter, because either
+ * configuration may be out of date. The candidate counts only its own voters (4.1), as in
+ * etcd-io/raft. */
 void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
-	/* The candidate asks again. By now this member is in its term, so the old leader gets no
-	 * new promise. */
+	/* Drop the request while a no-vote promise lasts; the candidate repeats it. This member
+	 * has the new term now, so the old leader gets no further promise. */
 	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
-		/* A campaign of this member would spoil the hand-over. */
+		/* Postpone this member's own election, which would disrupt the leadership
+		 * transfer. */
 		if (m->transfer)
 			r->election_due_ms = r->now_ms + r->timeout_ms;
 		return;
@@ -211,8 +214,8 @@ void core_handle_vote_reply(struct raft *r, struct progress *p, const struct raf
 	bool pre = m->type == RAFT_PREVOTE_REPLY;
 	if (r->role != (pre ? RAFT_PRECANDIDATE : RAFT_CANDIDATE))
 		return;
-	/* A granted pre-vote is for the term that was asked about; everything else speaks of the
-	 * present one. */
+	/* A granted pre-vote carries the next term. All other vote replies must carry the
+	 * current term. */
 	if (m->term != (pre && !m->reject ? r->term + 1 : r->term) || p->vote != VOTE_NONE)
 		return;
 	p->vote = m->reject ? VOTE_REJECTED : VOTE_GRANTED;
@@ -231,8 +234,8 @@ void core_transfer_go(struct raft *r, const struct progress *p)
 		core_send(r, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .to = p->id});
 }
 
-/* The voter that is the least behind, of those heard from within the last election timeout. */
-static struct progress *heir(struct raft *r)
+/* Returns the live voter with the longest matching log, or NULL if no other voter is live. */
+static struct progress *best_transferee(struct raft *r)
 {
 	struct progress *best = NULL;
 	for (uint32_t i = 0; i < r->members_count; i++) {
@@ -249,20 +252,21 @@ int raft_transfer(struct raft *r, uint64_t to)
 {
 	if (r->role != RAFT_LEADER)
 		return -EAGAIN;
-	struct progress *p = to ? core_member(r, to) : heir(r);
+	struct progress *p = to ? core_member(r, to) : best_transferee(r);
 	if (!p || !p->voter || p->id == r->id)
 		return -ENOENT;
 	r->transfer_to = p->id;
 	r->transfer_due_ms = r->now_ms + r->election_ms;
-	r->heartbeat_wanted = r->flush = true; /* its answer shows what it lacks */
+	/* Send a heartbeat now, because the target's reply shows which entries it lacks. */
+	r->heartbeat_wanted = r->flush = true;
 	core_transfer_go(r, p);
 	return 0;
 }
 
-/* Nobody waits for an election timeout, because the heir campaigns at once (4.2.2). */
+/* The successor campaigns at once, so the cluster does not wait for an election timeout (4.2.2). */
 void core_retire(struct raft *r)
 {
-	const struct progress *p = heir(r);
+	const struct progress *p = best_transferee(r);
 	if (p)
 		core_send(r, (struct raft_message){.type = RAFT_TIMEOUT_NOW, .to = p->id});
 	core_become_follower(r, r->term, 0);

@@ -1,10 +1,11 @@
+/* log_view.c: the terms of all log entries, and the cache of the newest entries. */
 #include "raft/core/log_view.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* What an entry costs besides its data: its slot and the allocator's share. */
+/* The memory that a cached entry needs besides its data: its slot and the malloc overhead. */
 #define ENTRY_OVERHEAD_BYTES (sizeof(struct raft_entry) + 16)
 
 void log_view_init(struct log_view *l, uint64_t first, uint64_t base_term)
@@ -21,7 +22,8 @@ void log_view_free(struct log_view *l)
 	*l = (struct log_view){0};
 }
 
-/* The run that holds `index`; index is within the log. Most questions are about its end. */
+/* Returns the term run that contains `index`, which must be in the log. The last run is tried
+ * first. */
 static size_t run_of(const struct log_view *l, uint64_t index)
 {
 	size_t lo = 0, hi = l->runs_count;
@@ -76,8 +78,8 @@ static void add_run(struct log_view *l, uint64_t first, uint64_t term)
 	l->runs[l->runs_count++] = (struct term_run){.first = first, .term = term};
 }
 
-/* Room for one more entry at the end: by moving the window to the front when at least half is free,
- * so each move is paid for by as many evictions. */
+/* Makes space for one more cached entry. If over half of the array is free, the entries move to
+ * its front, which takes amortized constant time. */
 static void make_room(struct log_view *l)
 {
 	if (l->head + l->count < l->capacity)

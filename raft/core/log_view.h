@@ -1,10 +1,9 @@
-/* log_view.h: the log as the core sees it: the terms of all entries, and the newest entries
- * themselves.
+/* log_view.h: the in-memory part of the Raft log: the terms of all entries, and a cache of the
+ * newest entries.
  *
- * Terms are kept as runs (a term and the first index of it), so the term of any entry of the
- * durable log is known at the cost of one record per election. Entries are kept in a window that
- * ends at the last one; older entries leave it when it grows too large, and can then only be had
- * from the durable log. */
+ * Terms are stored as runs, each a term and its first index, so they cost one record per
+ * election. The cache, called the window, always ends at the last entry. Evicted entries must be
+ * read from the durable log. */
 #ifndef TALLY_RAFT_CORE_LOG_VIEW_H
 #define TALLY_RAFT_CORE_LOG_VIEW_H
 
@@ -18,42 +17,43 @@ struct term_run {
 };
 
 struct log_view {
-	uint64_t first;     /* the first entry of the durable log */
-	uint64_t base_term; /* the term of entry first - 1 */
-	uint64_t last;      /* first - 1 when the log is empty */
+	uint64_t first;     /* The index of the first entry in the durable log. */
+	uint64_t base_term; /* The term of the entry at index first - 1. */
+	uint64_t last;      /* The index of the last entry, or first - 1 if the log is empty. */
 	struct term_run *runs;
 	size_t runs_count;
 	size_t runs_capacity;
-	/* the window is slots[head .. head + count); it owns the data of its entries */
+	/* The cached entries are slots[head .. head + count). The cache owns their data. */
 	struct raft_entry *slots;
 	size_t head;
 	size_t count;
 	size_t capacity;
-	size_t bytes; /* what the window's entries cost in memory */
+	size_t bytes; /* The memory that the cached entries use. */
 };
 
 void log_view_init(struct log_view *l, uint64_t first, uint64_t base_term);
 void log_view_free(struct log_view *l);
 
-/* The term of an entry, or of the one before the first; 0 if the log does not reach there. */
+/* Returns the term of the entry at `index`, which may be first - 1. Returns 0 outside the log. */
 uint64_t log_view_term(const struct log_view *l, uint64_t index);
 uint64_t log_view_last_term(const struct log_view *l);
-/* The largest index up to `index` whose term is not above `term`: two logs cannot agree beyond
- * it. */
+/* Returns the largest index up to `index` whose term is at most `term`. This bounds where two
+ * logs can match. */
 uint64_t log_view_at_most(const struct log_view *l, uint64_t index, uint64_t term);
-/* Adds a copy of the entry after the last. */
+/* Appends a copy of an entry to the log. */
 void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void *data,
 		     uint32_t size);
-/* Drops the entries from `from` on. They must be in the window. */
+/* Removes the entries from index `from` on, which must all be cached. */
 void log_view_truncate(struct log_view *l, uint64_t from);
-/* Entries below `first` have left the durable log. */
+/* Forgets the entries below `first`, after they were trimmed from the durable log. */
 void log_view_trim(struct log_view *l, uint64_t first);
-/* Shrinks the window to bytes_max, oldest first, but keeps every entry above `keep`. */
+/* Evicts the oldest cached entries until the cache fits bytes_max. Entries above index `keep`
+ * stay. */
 void log_view_evict(struct log_view *l, uint64_t keep, size_t bytes_max);
 
-/* The first index in the window (last + 1 when it is empty). */
+/* Returns the index of the first cached entry, or last + 1 if the cache is empty. */
 uint64_t log_view_window_first(const struct log_view *l);
-/* The entries of the window from `index` on; valid until the log changes. */
+/* Returns the array of cached entries from `index` on. It is valid until the log changes. */
 const struct raft_entry *log_view_at(const struct log_view *l, uint64_t index);
 
 #endif

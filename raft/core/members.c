@@ -7,7 +7,7 @@
  *   u64   each voter, then each outgoing one, then each learner
  *   bytes context         u32 length (at most RAFT_CONTEXT_BYTES_MAX), then the bytes
  *
- * Valid is what fits this, keeps the rules of struct raft_members, and has not a byte more. */
+ * A valid encoding follows the rules of struct raft_members, and has no trailing bytes. */
 #include "raft/core/members.h"
 
 #include <errno.h>

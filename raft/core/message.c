@@ -17,8 +17,8 @@
  *     u8    type      0, 1 or 2 (enum raft_entry_type)
  *     bytes data      u32 length (at most RAFT_ENTRY_BYTES_MAX; 0 for a no-op), then the bytes
  *
- * Entries are numbered log_index + 1, + 2 and so on; the last must still be a number. Valid is what
- * fits this and has not a byte more. */
+ * The entries have the indexes log_index + 1, log_index + 2 and so on, which must not overflow.
+ * Trailing bytes are invalid. */
 #include "raft/raft.h"
 
 #include <errno.h>

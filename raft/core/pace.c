@@ -1,13 +1,14 @@
-/* pace.c: under load, a leader sends at once only what somebody waits for. The rest follows every
- * pace_ms, in one message a member.
+/* pace.c: under load, the leader sends only urgent messages at once. It batches the rest every
+ * pace_ms, in one message per member.
  *
- * A message costs more than all else in a small write or read. A commit or a round needs the
- * members that completed the last one (the "thrifty" mode of EPaxos, SOSP 2013). If one of them
- * fails, the others take over after pace_ms. To Raft this is a network that delays messages, so no
- * rule of safety depends on it. */
+ * Messages are the main cost of small writes and reads. So entries and heartbeats go first to
+ * the members that formed the last majority (the "thrifty" mode of EPaxos, SOSP 2013). If one of
+ * them fails, the others take over after pace_ms. Raft tolerates delayed messages, so safety is
+ * not affected. */
 #include "raft/core/core.h"
 
-/* Load is a commit or round for each pace_ms, on average over so many. */
+/* The leader is under load if it completes this many commits or read rounds within as many
+ * pace_ms intervals. */
 #define LOAD_QUORUMS 16
 
 static uint64_t pace_window_ms(const struct raft *r)

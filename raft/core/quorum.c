@@ -1,3 +1,4 @@
+/* quorum.c: computes majorities of indexes and votes. */
 #include "raft/core/quorum.h"
 
 #include "raft/raft.h"

@@ -7,13 +7,13 @@
 enum quorum_vote { VOTE_NONE = 0, VOTE_GRANTED, VOTE_REJECTED };
 enum quorum_outcome { QUORUM_PENDING = 0, QUORUM_WON, QUORUM_LOST };
 
-/* How many of `count` members are a majority. */
+/* Returns the size of a majority of `count` members. */
 uint32_t quorum_size(uint32_t count);
-/* The largest v such that a majority of the values is at least v. 1 <= count <=
+/* Returns the largest value that a majority of `values` has reached. `count` is 1 to
  * RAFT_MEMBERS_MAX. */
 uint64_t quorum_reached(const uint64_t *values, uint32_t count);
-/* An election is won by a majority of grants, and lost once so many refuse that there can be
- * none. */
+/* Counts votes. A majority of grants wins the election. It is lost once a majority has become
+ * impossible. */
 enum quorum_outcome quorum_count_votes(const enum quorum_vote *votes, uint32_t count);
 
 #endif

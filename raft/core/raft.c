@@ -1,10 +1,12 @@
+/* raft.c: creates a member, dispatches its messages, and reports its status. */
 #include "raft/core/core.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
-#define TERM_DOUBLINGS_MAX 28u /* so one message raises the term by 2^60 at most */
+/* This caps the growth of the term limit, so one message raises the term by at most 2^60. */
+#define TERM_DOUBLINGS_MAX 28u
 
 static bool config_valid(const struct raft_config *c)
 {
@@ -41,7 +43,8 @@ int raft_new(const struct raft_config *config, struct raft **out)
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->ticket_base = config->ticket_base;
-	core_promise(r); /* it has forgotten what it promised before the restart */
+	/* Assume that this member promised not to vote just before it restarted. */
+	core_promise(r);
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last;
 	configuration_begin(r, config->applied, config->members);
@@ -82,8 +85,9 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 	return 0;
 }
 
-/* A lease or a promise has ended, which may have held back a commit or this member's own vote. */
-static void count_again(struct raft *r)
+/* Retries the commit, or the candidate's own vote, that an expired read lease or promise was
+ * blocking. */
+static void retry_after_lease(struct raft *r)
 {
 	core_vote_stored(r);
 	if (r->role == RAFT_LEADER && core_advance_commit(r))
@@ -96,7 +100,7 @@ void raft_tick(struct raft *r, uint64_t now_ms)
 	bool lease_ends = now_ms >= core_lease_deadline_ms(r);
 	r->now_ms += slept_ms;
 	if (lease_ends)
-		count_again(r);
+		retry_after_lease(r);
 	if (r->role == RAFT_LEADER)
 		core_leader_tick(r, slept_ms);
 	else
@@ -164,8 +168,8 @@ bool core_recent(const struct raft *r, const struct progress *p)
 	return r->now_ms - p->heard_ms < r->election_ms;
 }
 
-/* An old term's question is answered with the new term, so that whoever asked catches up and a
- * deposed leader steps down; an old term's answer means nothing. */
+/* Answers a request from an old term with the current term, so that a deposed leader steps down.
+ * Replies from old terms are ignored. */
 static void answer_stale(struct raft *r, const struct raft_message *m)
 {
 	if (m->type == RAFT_PREVOTE)
@@ -180,7 +184,8 @@ static void answer_stale(struct raft *r, const struct raft_message *m)
 						   .log_index = r->log.last});
 }
 
-/* Brings this member to the message's term; false if the message ends here. */
+/* Moves this member to the message's term if that is newer. Returns false if the message must be
+ * dropped. */
 static bool meet_term(struct raft *r, const struct raft_message *m)
 {
 	if (m->term < r->term) {
@@ -192,7 +197,8 @@ static bool meet_term(struct raft *r, const struct raft_message *m)
 	bool asks_vote = m->type == RAFT_PREVOTE || m->type == RAFT_VOTE;
 	if (asks_vote && !m->transfer && core_hears_leader(r))
 		return false;
-	/* A pre-vote asks about a term that nobody is in yet. */
+	/* A pre-vote carries a term that has not started yet, so it does not change this
+	 * member's term. */
 	if (m->type == RAFT_PREVOTE || (m->type == RAFT_PREVOTE_REPLY && !m->reject))
 		return true;
 	core_become_follower(r, m->term, 0);
@@ -213,9 +219,9 @@ static void step_leader(struct raft *r, struct progress *p, const struct raft_me
 	core_lease_grant(r);
 }
 
-/* A member may be behind on the configuration, so these are heard whoever sends them: they prove
- * themselves by their term and log (4.1). */
-static bool heard_from_strangers(const struct raft *r, const struct raft_message *m)
+/* Returns true if the message is accepted from a sender outside the configuration, which may be
+ * out of date on this member (4.1). */
+static bool accepted_from_nonmembers(const struct raft *r, const struct raft_message *m)
 {
 	switch (m->type) {
 	case RAFT_PREVOTE:
@@ -231,18 +237,17 @@ static bool heard_from_strangers(const struct raft *r, const struct raft_message
 	}
 }
 
-/* A member that leaves is one only to the leader that sees it off, and cannot make that step
- * down. */
+/* Returns the sender's progress, or NULL. Only a leader recognizes a removed member, and a
+ * higher term from that member cannot depose it. */
 static struct progress *sender(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = core_member(r, m->from);
 	return p && p->departing && (r->role != RAFT_LEADER || m->term > r->term) ? NULL : p;
 }
 
-/* Terms only rise, so a single wrong value, if it were believed, would stay for ever, and the
- * highest possible one would end all elections. Honest terms rise by one an election. But a member
- * that was away must follow whatever the others have come to: while it hears no leader, it believes
- * twice as much with each election timeout. */
+/* Returns false for an implausibly high term. Terms never fall, so one corrupt value near the
+ * maximum would end all elections. The limit doubles with each election timeout without a
+ * leader, so a returning member can catch up. */
 static bool term_sound(const struct raft *r, uint64_t term)
 {
 	uint64_t silent = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
@@ -268,7 +273,7 @@ void raft_step(struct raft *r, const struct raft_message *m)
 	if (!message_sound(r, m))
 		return;
 	if (m->from == 0 || m->from == r->id || m->to != r->id || m->term == 0 ||
-	    (!p && !heard_from_strangers(r, m)) || !meet_term(r, m))
+	    (!p && !accepted_from_nonmembers(r, m)) || !meet_term(r, m))
 		return;
 	switch ((enum raft_message_type)m->type) {
 	case RAFT_PREVOTE:
@@ -308,7 +313,8 @@ bool core_log_full(const struct raft *r, uint32_t size)
 {
 	if (r->uncommitted_bytes > 0 && r->uncommitted_bytes + size > r->uncommitted_bytes_max)
 		return true;
-	/* committed by the others, but not stored here */
+	/* Also limit the entries that the followers have committed but the leader's disk has not
+	 * stored. */
 	return r->log.bytes > r->cache_bytes_max + r->uncommitted_bytes_max;
 }
 

@@ -1,8 +1,10 @@
+/* read_index.c: confirms linearizable reads with the ReadIndex protocol (6.4). */
 #include "raft/core/core.h"
 
 #include <string.h>
 
-/* The leader's own reads that no round serves yet. */
+/* Returns true if this member has reads that have no heartbeat round or request to the leader
+ * yet. */
 static bool own_waiting(const struct raft *r)
 {
 	return r->read_last > r->read_asked && r->read_last > r->read_done;
@@ -40,9 +42,9 @@ void raft_read_forget(struct raft *r, uint64_t ticket)
 		r->asks_count = 0;
 }
 
-/* Answers all of this member's reads up to `ticket`. The index is that of the newest round, which
- * is right for older reads too. */
-static void answer(struct raft *r, uint64_t ticket, uint64_t index)
+/* Confirms this member's reads up to the read id `ticket`. The newest read index is also valid
+ * for older reads. */
+static void confirm_own_reads(struct raft *r, uint64_t ticket, uint64_t index)
 {
 	if (ticket <= r->read_done || ticket > r->read_last)
 		return;
@@ -55,8 +57,8 @@ static void answer(struct raft *r, uint64_t ticket, uint64_t index)
 
 /* --- the leader --- */
 
-/* The question shows that its sender was still in this term after its reads began, as a reply to a
- * heartbeat would. */
+/* Returns true if the leader and the requesting follower form a majority. The request then
+ * confirms leadership just as a heartbeat reply would. */
 static bool majority_with(const struct raft *r, const struct progress *asker)
 {
 	uint64_t agrees[PLACES_MAX];
@@ -94,8 +96,8 @@ static void add_asker(struct read_round *round, uint64_t id, uint64_t ticket)
 
 bool core_read_begin_round(struct raft *r)
 {
-	/* Before it has committed in its own term a leader's commit index may be behind what was
-	 * committed (6.4, step 1). */
+	/* A leader's commit index may be out of date until it has committed in its own term
+	 * (6.4, step 1). */
 	bool committed = log_view_term(&r->log, r->commit) == r->term;
 	if (!committed || r->rounds_count == READ_ROUNDS_MAX || !anyone_waiting(r))
 		return false;
@@ -122,7 +124,7 @@ static void end_round(struct raft *r, const struct read_round *round)
 	for (uint32_t i = 0; i < round->askers_count; i++) {
 		uint64_t id = round->askers[i].id, ticket = round->askers[i].ticket;
 		if (id == r->id)
-			answer(r, ticket, round->index);
+			confirm_own_reads(r, ticket, round->index);
 		else
 			core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 							   .to = id,
@@ -169,7 +171,8 @@ void core_read_tick(struct raft *r)
 {
 	if (r->asks_count == 0 || r->now_ms < r->ask_due_ms)
 		return;
-	/* The question or its answer is lost: one new question for all that wait. */
+	/* The read index request or its reply was lost. Send one new request for all waiting
+	 * reads. */
 	r->asks_count = 0;
 	r->read_asked = r->read_done;
 	r->flush = true;
@@ -179,7 +182,7 @@ void core_handle_read_index_reply(struct raft *r, const struct raft_message *m)
 {
 	if (r->role != RAFT_FOLLOWER || m->round > r->read_last)
 		return;
-	answer(r, m->round, m->log_index);
+	confirm_own_reads(r, m->round, m->log_index);
 	uint32_t answered = 0;
 	while (answered < r->asks_count && r->asks[answered] <= m->round)
 		answered++;

@@ -1,14 +1,15 @@
-/* read_lease.c: leases under which a member reads without asking anybody. docs/internals/raft.md
- * has the argument.
+/* read_lease.c: read leases, which let a member serve linearizable reads locally. README.md
+ * explains why they are safe.
  *
- *	member  --RAFT_LEASE-->  leader  --heartbeat-->  voters, which promise not to vote for RAFT_PROMISE_MS
- *	member  <--RAFT_LEASE_REPLY--  leader, once a majority has promised
+ * 1. The member sends RAFT_LEASE to the leader.
+ * 2. The leader's heartbeats ask the voters to promise not to vote for RAFT_PROMISE_MS.
+ * 3. When a majority has promised, the leader sends RAFT_LEASE_REPLY.
  *
- * The member counts RAFT_LEASE_MS from before it asked. All others count the longer RAFT_PROMISE_MS
- * from a later moment. */
+ * The member counts RAFT_LEASE_MS from before its request. All others count the longer
+ * RAFT_PROMISE_MS from a later moment. */
 #include "raft/core/core.h"
 
-/* Requests that arrive within this time share a round of heartbeats. */
+/* Read lease requests that arrive within this time share a round of heartbeats. */
 #define GATHER_MS 10
 
 static uint64_t lease_max(uint64_t a, uint64_t b)
@@ -20,7 +21,8 @@ static uint64_t lease_max(uint64_t a, uint64_t b)
 
 bool core_promise(struct raft *r)
 {
-	/* After a restart, only a term on the disk tells that there may be a promise to keep. */
+	/* A member without a durable term cannot promise, because after a restart it would look
+	 * new and vote at once. */
 	if (r->durable_term == 0)
 		return false;
 	r->promised_ms = r->now_ms + RAFT_PROMISE_MS;
@@ -33,7 +35,7 @@ bool core_promised(const struct raft *r)
 	return !alone && r->now_ms < r->promised_ms;
 }
 
-/* --- a holder --- */
+/* --- The holder of a read lease --- */
 
 void raft_lease_ask(struct raft *r, uint64_t stamp)
 {
@@ -48,7 +50,7 @@ void raft_lease_ask(struct raft *r, uint64_t stamp)
 
 void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
 {
-	/* A stamp of an earlier run may be from another clock. */
+	/* Ignore a grant for an earlier boot, whose timestamp may come from another clock. */
 	if (m->round != r->ticket_base)
 		return;
 	r->lease.stamp = lease_max(r->lease.stamp, m->hint_index);
@@ -73,7 +75,8 @@ static bool lease_waits(const struct raft *r, const struct progress *p)
 
 void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m)
 {
-	/* If each request replaced the one before, none would be granted on a slow network. */
+	/* Keep the pending request. If each new request replaced it, a slow network would
+	 * prevent any grant. */
 	if (p->departing || lease_waits(r, p))
 		return;
 	p->lease_request = (struct lease_request){.boot = m->round,
@@ -124,8 +127,8 @@ void core_lease_grant(struct raft *r)
 	uint64_t promised = configuration_reached(r, rounds);
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
-		/* A holder whose disk hangs would hold up all writes for as long as it got new
-		 * leases. */
+		/* Only a member that keeps up with the log gets a lease. A holder with a hung
+		 * disk would block all writes. */
 		bool keeps_up = i == r->self || p->match >= p->lease_request.last;
 		if (lease_waits(r, p) && !p->departing && keeps_up &&
 		    promised > p->lease_request.round)
@@ -137,7 +140,8 @@ uint64_t core_lease_limit(const struct raft *r)
 {
 	uint64_t limit = UINT64_MAX;
 
-	/* The majorities of later configurations need not contain a voter that has promised. */
+	/* A configuration change commits only after all leases end, because a new majority may
+	 * contain no voter that promised. */
 	if (!configuration_committed(r) && r->now_ms < r->promised_ms)
 		return r->commit;
 	for (uint32_t i = 0; i < r->members_count; i++) {

@@ -1,3 +1,4 @@
+/* ready.c: collects the effects for raft_ready, and tracks which log writes are durable. */
 #include "raft/core/core.h"
 
 #include <assert.h>
@@ -14,9 +15,9 @@ static void queue_push(struct message_queue *q, const struct raft_message *m)
 	q->items[q->count++] = *m;
 }
 
-/* What must not be said before it is durable. A request for votes is among it: it says that this
- * member is in a new term, voted for itself, and has the log that it names; if a crash took any of
- * that back, a late answer could still elect it. */
+/* Returns true if the message may be sent only after pending log writes are durable. This
+ * includes vote requests: if a crash undid the candidate's term or log, a late vote could still
+ * elect it. */
 static bool is_promise(const struct raft_message *m)
 {
 	switch (m->type) {
@@ -31,7 +32,8 @@ static bool is_promise(const struct raft_message *m)
 	}
 }
 
-/* Acknowledgements of one drain are one: the highest says all. */
+/* Merges an append acknowledgement into the previous queued one, because the higher index
+ * implies the lower. */
 static bool merge_reply(struct message_queue *q, const struct raft_message *m)
 {
 	struct raft_message *last = q->count > 0 ? &q->items[q->count - 1] : NULL;
@@ -176,8 +178,8 @@ static void queue_list(struct message_queue *q, struct message_queue *listed)
 	*q = spent;
 }
 
-/* The messages and fetches gathered so far change places with those that the last call returned,
- * which are spent now. */
+/* Moves the queued messages and fetch requests into `out`, and recycles the buffers of the
+ * previous raft_ready. */
 static void list_messages(struct raft *r, struct raft_ready *out)
 {
 	free_fetched(r->listed_fetched, r->listed_fetched_count);
@@ -211,8 +213,8 @@ static void list_members(struct raft *r, struct raft_ready *out)
 
 const struct raft_ready *raft_ready(struct raft *r)
 {
-	/* Entries listed by the last call are no longer looked at, so now they may leave the
-	 * window. */
+	/* The driver no longer uses the entries from the previous call, so they may be evicted
+	 * now. */
 	log_view_evict(&r->log, r->applied < r->stored ? r->applied : r->stored,
 		       r->cache_bytes_max);
 	if (r->flush) {

@@ -1,11 +1,13 @@
+/* replicate.c: the leader's appends, heartbeats and commit index. */
 #include "raft/core/core.h"
 
-#define DISK_ELECTIONS_MAX 4 /* a save may take this many election timeouts */
+/* The leader's disk counts as hung if a log write takes more than this many election timeouts. */
+#define DISK_ELECTIONS_MAX 4
 
 #include <stdlib.h>
 #include <string.h>
 
-/* What an entry adds to an append besides its data (message.c). */
+/* The size of an entry's header in an append message (see message.c). */
 #define ENTRY_HEADER_BYTES 13
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -24,9 +26,9 @@ void core_probe(struct progress *p, uint64_t next)
 	p->sample_round = 0;
 }
 
-/* The callers of these commands have timed out long ago. If this member made the last entry of its
- * log and has won an election, no leader in between has committed anything (leader completeness).
- * So nobody has applied an entry of that term above this member's commit index. */
+/* Drops the uncommitted commands of this leader's earlier term, whose callers timed out long
+ * ago. Its log still ends in that term, so by leader completeness no other leader has committed
+ * anything since. No member can have applied these commands. */
 static void drop_abandoned(struct raft *r)
 {
 	uint64_t keep = r->log.last;
@@ -58,8 +60,8 @@ void core_lead(struct raft *r)
 	r->uncommitted_bytes = 0;
 	for (uint64_t i = r->commit + 1; i <= r->log.last; i++)
 		r->uncommitted_bytes += log_view_at(&r->log, i)->size;
-	/* Entries of earlier terms are committed through one of this term (3.6.2), and reads wait
-	 * for it (6.4). */
+	/* A new leader appends an entry of its own term. Earlier entries commit only through it
+	 * (3.6.2), and reads wait for it (6.4). */
 	if (r->log.last == 0)
 		configuration_append(r, raft_members_now(r));
 	else
@@ -76,8 +78,8 @@ uint64_t core_everywhere(const struct raft *r)
 	return index > r->everywhere ? index : r->everywhere;
 }
 
-/* Whether a majority was last in touch, this member included if it votes, so long ago that it may
- * have elected another (check-quorum, 6.2). */
+/* Returns true if the leader has had no contact with a majority for an election timeout
+ * (check-quorum, 6.2). */
 static bool quorum_silent(const struct raft *r)
 {
 	uint64_t heard[PLACES_MAX];
@@ -86,7 +88,7 @@ static bool quorum_silent(const struct raft *r)
 	return r->now_ms - configuration_reached(r, heard) >= r->election_ms;
 }
 
-/* Have the others made durable what this member sent them an election timeout ago? */
+/* Returns false if entries that the leader issued an election timeout ago are still uncommitted. */
 static bool others_commit(const struct raft *r)
 {
 	for (size_t i = 0; i < r->saves_count; i++)
@@ -95,9 +97,9 @@ static bool others_commit(const struct raft *r)
 	return true;
 }
 
-/* The others may be a majority without this member, and go on committing while its disk hangs: but
- * then it applies nothing, answers nobody, and its log grows in memory. If they can't commit
- * either, no other member could be elected. Reads go on as long as this one leads. */
+/* Returns true if the leader's disk hangs while the followers keep committing. The leader must
+ * then step down, because it cannot apply entries. If the followers cannot commit either, it
+ * stays and serves reads, because no election could succeed. */
 static bool disk_hangs(const struct raft *r)
 {
 	return !core_only_voter(r) && r->saves_count > 0 &&
@@ -107,8 +109,8 @@ static bool disk_hangs(const struct raft *r)
 
 void core_leader_tick(struct raft *r, uint64_t slept_ms)
 {
-	/* After a sleep replies may wait unread: they are given a heartbeat's time before silence
-	 * is concluded. */
+	/* After the process was paused, replies may still be unread. Wait one heartbeat interval
+	 * before check-quorum. */
 	if (slept_ms > r->election_ms / 2)
 		r->grace_ms = r->now_ms + r->heartbeat_ms;
 	if ((quorum_silent(r) || disk_hangs(r)) && r->now_ms >= r->grace_ms) {
@@ -157,7 +159,7 @@ static void send_append(struct raft *r, struct progress *p, const struct raft_en
 		p->commit_sent = least(r->commit, end);
 }
 
-/* Sends and goes on without waiting for the answer. */
+/* Sends an append and records it as in flight, without waiting for the reply. */
 static void send_ahead(struct raft *r, struct progress *p, const struct raft_entry *entries,
 		       uint32_t count)
 {
@@ -171,7 +173,7 @@ static void send_ahead(struct raft *r, struct progress *p, const struct raft_ent
 	p->inflight_bytes += bytes;
 }
 
-/* How many entries from `next` on fit one append; all are in the window. */
+/* Returns how many entries from index `next` on fit into one append. The entries must be cached. */
 static uint32_t batch_count(const struct raft *r, uint64_t next)
 {
 	uint64_t left = r->log.last + 1 - next;
@@ -187,8 +189,8 @@ static uint32_t batch_count(const struct raft *r, uint64_t next)
 
 static void send_probe(struct raft *r, struct progress *p)
 {
-	/* Entries that would have to be fetched first wait until it is known that they are
-	 * wanted. */
+	/* A probe carries only cached entries. Reading from disk waits until the follower's
+	 * match index is known. */
 	bool at_hand = p->next <= r->log.last && p->next >= log_view_window_first(&r->log);
 	uint32_t count = at_hand ? batch_count(r, p->next) : 0;
 	send_append(r, p, count > 0 ? log_view_at(&r->log, p->next) : NULL, count);
@@ -222,7 +224,7 @@ static void replicate_to(struct raft *r, struct progress *p)
 {
 	if (p->state == PROGRESS_SNAPSHOT ||
 	    (p->departing && p->next < log_view_window_first(&r->log)))
-		return; /* nobody goes to the disk for one that leaves */
+		return; /* The leader reads no entries from disk for a removed member. */
 	if (p->next < r->log.first) {
 		core_need_snapshot(r, p);
 		return;
@@ -290,14 +292,14 @@ void core_leader_flush(struct raft *r)
 		core_retire(r);
 }
 
-/* The follower refused an append: back off by whole terms to where the logs may agree. */
+/* Handles a rejected append: moves back by whole terms to an index where the logs may match. */
 static void back_off(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	if (p->state == PROGRESS_REPLICATE ? m->log_index <= p->match : m->log_index != p->next - 1)
-		return; /* the answer to something older */
+		return; /* The rejection refers to an older append. */
 	if (m->hint_index < p->match)
-		/* it has forgotten what it stored: asking at once again would only be refused at
-		 * once */
+		/* The follower has lost entries that it acknowledged. An immediate retry would
+		 * only be rejected again. */
 		return;
 	uint64_t next =
 		least(m->log_index, log_view_at_most(&r->log, m->hint_index, m->hint_term) + 1);
@@ -332,9 +334,9 @@ void core_handle_append_reply(struct raft *r, struct progress *p, const struct r
 	r->flush = true;
 }
 
-/* Frames may be lost without notice. This reply left behind all appends that were sent before the
- * sampled heartbeat, so if the follower's log does not reach that far they are gone; if it does but
- * no acknowledgement has come for long, that may be gone (or wait for a disk). */
+/* Detects lost appends from the reply to a heartbeat that was sent after them. If the follower's
+ * log is too short, the leader resends them. If only the acknowledgement is overdue, the leader
+ * asks for it again. */
 static void find_losses(struct raft *r, struct progress *p, uint64_t follower_last)
 {
 	bool outstanding = p->match < p->sample_sent || (p->state == PROGRESS_PROBE && p->paused);
@@ -373,7 +375,7 @@ static bool still_fits(const struct raft *r, const struct progress *p,
 	return true;
 }
 
-/* One block: the entries, then their data. */
+/* Copies entries into a single allocation, which holds the array and then the data. */
 static struct raft_entry *copy_entries(const struct raft_entry *entries, uint32_t count)
 {
 	size_t bytes = count * sizeof(*entries);
@@ -410,7 +412,8 @@ void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries,
 		core_keep_fetched(r, copy);
 		send_ahead(r, p, copy, fit);
 	}
-	/* Asked again at once if the answer did not fit, after a pause if nothing could be read. */
+	/* Repeat the fetch at once if its result was outdated, or after a heartbeat interval if
+	 * the read failed. */
 	p->fetching = p->fetching && count == 0;
 	p->fetch_due_ms = r->now_ms + r->heartbeat_ms;
 	r->flush = true;

@@ -1,12 +1,12 @@
+/* snapshot.c: requests snapshots for lagging followers, and installs received ones. */
 #include "raft/core/core.h"
 
 #include <errno.h>
 
-/* A transfer that the driver has under way is not asked for a second time, even if the need for it
- * ended and came back. */
+/* While a snapshot transfer to the member is running, no second one is requested. */
 void core_need_snapshot(struct raft *r, struct progress *p)
 {
-	/* A member that does not answer would not take it either. */
+	/* Do not send a snapshot to a member that is not responding. */
 	if (!core_recent(r, p))
 		return;
 	core_probe(p, r->log.last + 1);
@@ -35,8 +35,7 @@ static bool needs_install(const struct raft *r, uint64_t index, uint64_t term)
 	       (index > r->log.last || log_view_term(&r->log, index) != term);
 }
 
-/* The log is that of the snapshot now: what was listed, or is being stored, of the old one says
- * nothing about it. */
+/* Restarts the log after a snapshot's index. Pending writes of the old log no longer count. */
 static void begin_log(struct raft *r, uint64_t index, uint64_t term)
 {
 	log_view_free(&r->log);

@@ -1,3 +1,4 @@
+/* address.c: parses and resolves HOST:PORT addresses. */
 #include "raft/transport/address.h"
 
 #include <arpa/inet.h>
@@ -13,7 +14,7 @@
 
 #define HOST_BYTES 256
 
-static bool split(const char *address, char host[HOST_BYTES], uint16_t *port)
+static bool split_host_port(const char *address, char host[HOST_BYTES], uint16_t *port)
 {
 	const char *colon = strrchr(address, ':');
 	if (!colon || colon == address || (size_t)(colon - address) >= HOST_BYTES)
@@ -38,7 +39,7 @@ bool peer_address_valid(const char *address)
 	char host[HOST_BYTES];
 	uint16_t port;
 
-	return split(address, host, &port);
+	return split_host_port(address, host, &port);
 }
 
 bool peer_address_is_numeric(const char *address)
@@ -47,7 +48,7 @@ bool peer_address_is_numeric(const char *address)
 	uint16_t port;
 	struct in_addr in;
 
-	return split(address, host, &port) && inet_pton(AF_INET, host, &in) == 1;
+	return split_host_port(address, host, &port) && inet_pton(AF_INET, host, &in) == 1;
 }
 
 int peer_address_url(const char *address, char url[PEER_URL_BYTES])
@@ -59,7 +60,7 @@ int peer_address_url(const char *address, char url[PEER_URL_BYTES])
 		.ai_family = AF_INET, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
 	struct addrinfo *found = NULL;
 
-	if (!split(address, host, &port))
+	if (!split_host_port(address, host, &port))
 		return -EINVAL;
 	if (strcmp(host, "*") == 0) {
 		snprintf(url, PEER_URL_BYTES, "tcp://*:%u", port);
@@ -82,13 +83,14 @@ void peer_address_toward(const char *listen, const char *url, char *out, size_t 
 	socklen_t in_size = sizeof(in);
 
 	snprintf(out, size, "%s", listen);
-	if (!split(listen, host, &port) || (strcmp(host, "*") != 0 && strcmp(host, "0.0.0.0") != 0))
+	if (!split_host_port(listen, host, &port) ||
+	    (strcmp(host, "*") != 0 && strcmp(host, "0.0.0.0") != 0))
 		return;
-	if (!split(url + strlen("tcp://"), host, &other_port) ||
+	if (!split_host_port(url + strlen("tcp://"), host, &other_port) ||
 	    inet_pton(AF_INET, host, &in.sin_addr) != 1)
 		return;
 	in.sin_port = htons(other_port);
-	/* Connecting a datagram socket only makes the kernel choose a source address. */
+	/* Connecting a UDP socket sends nothing, but makes the kernel choose a source address. */
 	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	if (fd < 0)
 		return;

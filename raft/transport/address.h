@@ -1,4 +1,4 @@
-/* address.h: HOST:PORT, as members are addressed. Private to raft/peer*.c. */
+/* address.h: parses and resolves the HOST:PORT addresses of members. Private to raft/transport. */
 #ifndef TALLY_RAFT_TRANSPORT_ADDRESS_H
 #define TALLY_RAFT_TRANSPORT_ADDRESS_H
 
@@ -7,16 +7,16 @@
 
 #define PEER_URL_BYTES 300
 
-/* Is it HOST:PORT? */
+/* Returns true if the address has the form HOST:PORT. */
 bool peer_address_valid(const char *address);
-/* Is its host A.B.C.D? Then peer_address_url waits for nobody. */
+/* Returns true if the host is a numeric IPv4 address, for which peer_address_url never blocks. */
 bool peer_address_is_numeric(const char *address);
-/* tcp://A.B.C.D:PORT for nanomsg, which binds no names, and does not connect to all. 0, -EINVAL for
- * what is not HOST:PORT, -ENOENT for a name without an IPv4 address. May wait for a resolver. */
+/* Resolves an address to tcp://A.B.C.D:PORT, because nanomsg handles host names poorly. May
+ * block on DNS. Returns 0, -EINVAL for a malformed address, or -ENOENT if the host has no IPv4
+ * address. */
 int peer_address_url(const char *address, char url[PEER_URL_BYTES]);
-/* Writes the address at which the node at `url` reaches one that listens at `listen`. The two
- * differ only if `listen` names all addresses of this machine. It sends nothing, and never
- * waits. */
+/* Writes the address at which the peer at `url` can reach this node. That is `listen`, with a
+ * wildcard host replaced by the local source address. Sends nothing, and never blocks. */
 void peer_address_toward(const char *listen, const char *url, char *out, size_t size);
 
 #endif

@@ -1,3 +1,4 @@
+/* frame.c: encodes, encrypts and verifies frames. */
 #include "raft/transport/frame.h"
 
 #include "base/crc32c.h"
@@ -5,7 +6,8 @@
 
 #include <string.h>
 
-#define MAGIC 0x50796c74u /* "tlyP" */
+/* The bytes "tlyP" in little-endian order. */
+#define MAGIC 0x50796c74u
 
 struct image {
 	uint32_t magic;
@@ -80,9 +82,10 @@ static bool is_regular(const struct image *i)
 	       i->reserved1 == 0 && i->reserved2 == 0;
 }
 
-/* Nothing in the header is believed before its seal was opened, or its CRC compared. */
-static enum peer_frame_verdict verify(const struct image *i, uint8_t *frame,
-				      const struct secret *secret)
+/* Checks a frame's authentication tag, or its CRC if there is no secret. The header is untrusted
+ * until then. */
+static enum peer_frame_verdict verify_frame(const struct image *i, uint8_t *frame,
+					    const struct secret *secret)
 {
 	const uint8_t *nonce = frame + sizeof(*i);
 	uint8_t *payload = frame + peer_frame_payload(secret);
@@ -109,7 +112,7 @@ enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const str
 		return PEER_FRAME_UNSEALED;
 	if (i.size > PEER_PAYLOAD_MAX || size != peer_frame_bytes(secret, i.size))
 		return PEER_FRAME_MALFORMED;
-	enum peer_frame_verdict verdict = verify(&i, frame, secret);
+	enum peer_frame_verdict verdict = verify_frame(&i, frame, secret);
 	if (verdict != PEER_FRAME_GOOD)
 		return verdict;
 	if (!is_regular(&i))

@@ -1,5 +1,5 @@
-/* frame.h: one frame between members, sealed or not. Private to raft/peer*.c; the table stands in
- * peer.c. */
+/* frame.h: encodes and decodes a frame between members. A sealed frame is encrypted and
+ * authenticated. peer.c describes the format. Private to raft/transport. */
 #ifndef TALLY_RAFT_TRANSPORT_FRAME_H
 #define TALLY_RAFT_TRANSPORT_FRAME_H
 
@@ -17,7 +17,7 @@
 struct peer_frame_head {
 	uint8_t kind;
 	uint8_t upgrades;
-	uint32_t size; /* payload bytes */
+	uint32_t size; /* The size of the payload in bytes. */
 	uint64_t cluster_id;
 	uint64_t from;
 	uint64_t to;
@@ -25,23 +25,25 @@ struct peer_frame_head {
 	uint64_t seq;
 };
 
-/* `secret` NULL: not sealed. */
+/* Returns the size of a whole frame. `secret` is NULL for an unencrypted frame. */
 size_t peer_frame_bytes(const struct secret *secret, size_t payload_bytes);
-/* Where the payload lies in a frame. */
+/* Returns the offset of the payload in a frame. */
 size_t peer_frame_payload(const struct secret *secret);
-/* Makes the frame of h->size bytes of payload that lie at their place already. */
+/* Writes the header, and encrypts or checksums the frame. The caller has already copied the
+ * payload into `frame`. */
 void peer_frame_encode(const struct peer_frame_head *h, const struct secret *secret,
 		       uint8_t *frame);
 
 enum peer_frame_verdict {
 	PEER_FRAME_GOOD,
-	PEER_FRAME_MALFORMED, /* not a whole frame of this format, or its CRC is wrong */
-	/* not sealed though this node has a secret, or sealed though it has none */
+	PEER_FRAME_MALFORMED, /* The frame is truncated, has an unknown format, or fails its CRC. */
+	/* The frame is unencrypted although this node has a secret, or the reverse. */
 	PEER_FRAME_UNSEALED,
-	PEER_FRAME_FORGED /* the seal does not open: another secret, or altered */
+	/* Authentication failed: the sender has another secret, or the frame was altered. */
+	PEER_FRAME_FORGED
 };
 
-/* Opens a sealed frame where it lies. *out is filled only for a good one. */
+/* Verifies a frame and decrypts it in place. Fills *out only if the frame is good. */
 enum peer_frame_verdict peer_frame_decode(uint8_t *frame, size_t size, const struct secret *secret,
 					  struct peer_frame_head *out);
 

@@ -1,28 +1,31 @@
-/* The frame. One nanomsg message is one frame; integers are little-endian.
+/* peer.c: the connections between members. Each nanomsg message is one frame, in little-endian:
  *
- *    0 u32 magic "tlyP"      4 u8 format (1)    5 u8 seal      6 u8 kind    7 u8 upgrades (0 to 2)
- *    8 u32 payload bytes    12 u32 zero
- *   16 u64 cluster id       24 u64 sender      32 u64 receiver
- *   40 u64 the sender's boot epoch             48 u64 seq: rises with every frame of this sender in that epoch
- *   56 u32 zero             60 u32 CRC32C of bytes 0..59 and of the payload; 0 with seal 1
- *   64 payload
+ *  0  u32  magic "tlyP"
+ *  4  u8   format (1)
+ *  5  u8   seal: 0 for none, 1 for XChaCha20-Poly1305 (base/secret.h)
+ *  6  u8   kind
+ *  7  u8   upgrades (0 to 2)
+ *  8  u32  payload size
+ * 12  u32  zero
+ * 16  u64  cluster id
+ * 24  u64  sender
+ * 32  u64  receiver
+ * 40  u64  the sender's boot epoch
+ * 48  u64  seq, which rises with each frame of the sender in that epoch
+ * 56  u32  zero
+ * 60  u32  CRC32C of bytes 0..59 and the payload; 0 with seal 1
+ * 64       payload
  *
- * Seal 0 is none. Seal 1 is XChaCha20-Poly1305 (base/secret.h): a random nonce of 24 bytes behind
- * the header, then the payload encrypted, then a tag of 16 bytes that also covers the whole header.
- * A frame with a seal, a kind or a format that this program does not know is malformed to it.
+ * With seal 1, a random nonce of 24 bytes precedes the encrypted payload. A tag of 16 bytes follows
+ * it, and also covers the header. A frame with an unknown seal, kind or format is malformed.
  *
- * A sealed frame is taken once (replay_window.h), but for those that introduce a node that has no
- * link yet (PEER_JOIN, and PEER_MEMBERS of a leader that is not known): these carry what makes a
- * repetition harmless in their payloads (store/cluster/bootstrap.c, store/cluster/membership.c).
- * What a node has seen it forgets when it restarts, so frames of its peers' current boots could
- * then be played to it again: to raft that is a network that is late and repeats itself, which it
- * stands; proposals are applied once whatever comes twice; requests for a change of members carry a
- * challenge.
+ * A sealed frame is accepted only once (replay_window.h). The exceptions are PEER_JOIN, and
+ * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/cluster).
+ * A restart clears the replay window. That is safe: Raft tolerates repeated messages, proposals are
+ * deduplicated, and membership requests carry a challenge.
  *
- * What nanomsg cannot take at once because the connection is busy waits in a short queue for each
- * member, in order, and is sent as soon as the connection takes more; what does not fit there, or
- * has no connection to go to, is dropped. A link that is sent to for 2 s with nothing coming from
- * that member is connected anew. */
+ * Frames for a busy connection wait in a short queue per member. They are dropped if the queue is
+ * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
 #include "raft/transport/peer.h"
 
 #include "base/clock.h"
@@ -47,11 +50,10 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#define GUESTS_MAX 4
-#define LINKS_MAX (PEER_MEMBERS_MAX + GUESTS_MAX)
-/* Connections to this node: each member has one or two, and some more while connections are made
- * anew. */
-#define VISITORS_MAX (4u * PEER_MEMBERS_MAX)
+#define NONMEMBERS_MAX 4
+#define LINKS_MAX (PEER_MEMBERS_MAX + NONMEMBERS_MAX)
+/* The limit on inbound connections. Each member needs one or two, and more while it reconnects. */
+#define INBOUND_MAX (4u * PEER_MEMBERS_MAX)
 #define BACKLOG_FRAMES_MAX 512u
 #define BACKLOG_BYTES_MAX (4u << 20)
 #define BUFFER_BYTES (4 << 20)
@@ -59,8 +61,8 @@
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
-/* A large frame gets the time that it takes at 256 kbit/s, and all such frames BUSY_NS_MAX
- * together. */
+/* A frame of this size or more delays reconnecting by its transfer time at 256 kbit/s, up to
+ * BUSY_NS_MAX in total. */
 #define LARGE_FRAME_BYTES (16u << 10)
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)
@@ -72,23 +74,27 @@ struct queued {
 };
 
 struct link {
-	uint64_t id;   /* 0: a guest, who is no member and is known by its address alone */
-	uint64_t used; /* a guest: when it was last sent to, on the clock of guests_clock */
+	/* The peer's member id, or 0 for a non-member that is known only by its address. */
+	uint64_t id;
+	/* For a non-member, the value of nonmember_clock at the last send. The least recently
+	 * used link is evicted. */
+	uint64_t used;
 	char address[PEER_ADDRESS_BYTES];
-	int socket;  /* PUSH */
-	int send_fd; /* readable when the socket takes a frame */
-	/* what was taken from this member; without a secret only its epoch is kept */
+	int socket;  /* The nanomsg PUSH socket to the peer. */
+	int send_fd; /* This descriptor is readable when the socket can accept a frame. */
+	/* The replay window for frames from this peer. Without a secret, only its epoch is used. */
 	struct peer_window window;
-	int connection; /* nanomsg's number of it; -1: there was none yet */
-	/* of its address, for the next connection; NULL: none is under way */
+	/* The nanomsg endpoint id of the connection, or -1 before the first connect. */
+	int connection;
+	/* The running DNS lookup for the next connection, or NULL. */
 	struct peer_lookup *lookup;
-	bool unresolved; /* the last one failed */
-	int64_t sent_ns; /* the last time that something was sent */
-	/* since when things were sent, without a pause, and nothing came from there; 0: something
-	 * came */
+	bool unresolved; /* True if the last DNS lookup failed. */
+	int64_t sent_ns; /* The time of the last send on this link. */
+	/* The time since which this node has been sending without any reply, or 0 after a reply. */
 	int64_t unanswered_ns;
-	int64_t connected_ns; /* when the connection was begun */
-	int64_t busy_ns;      /* Large frames may be on a slow line until this time. */
+	int64_t connected_ns; /* The time of the last connection attempt. */
+	/* Until this time, large frames may still be in transit, so the link does not reconnect. */
+	int64_t busy_ns;
 	struct queued backlog[BACKLOG_FRAMES_MAX];
 	uint32_t backlog_first;
 	uint32_t backlog_count;
@@ -99,20 +105,23 @@ struct peer_net {
 	uint64_t cluster_id;
 	uint64_t self;
 	uint64_t epoch;
-	uint64_t seq; /* of the last frame sent */
+	uint64_t seq; /* The sequence number of the last frame sent. */
 	uint8_t upgrades;
 	const struct secret *secret;
 	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 	void *ctx;
 	char listen[PEER_ADDRESS_BYTES];
-	char address[PEER_ADDRESS_BYTES]; /* peer_net_address */
-	int socket;                       /* PULL */
-	int epoll_fd; /* the PULL's receive fd, and the send fd of each link that has a backlog */
-	struct conn_limit visitors;
+	/* The address at which peers can reach this node (see peer_net_address). */
+	char address[PEER_ADDRESS_BYTES];
+	int socket; /* The nanomsg PULL socket that receives all frames. */
+	/* Polls the receiving socket, and the sending socket of each link that has queued
+	 * frames. */
+	int epoll_fd;
+	struct conn_limit inbound;
 	struct link *links;
 	uint32_t links_count;
-	uint32_t backlogs; /* links that have one */
-	uint64_t guests_clock;
+	uint32_t backlogs; /* The number of links that have queued frames. */
+	uint64_t nonmember_clock;
 	_Atomic uint64_t sent;
 	_Atomic uint64_t received;
 	_Atomic uint64_t dropped;
@@ -146,24 +155,25 @@ static int get_fd(int socket, int option)
 	return fd;
 }
 
-static int refuse(char *why, size_t why_size, int error, const char *option, const char *address,
-		  const char *what)
+static int address_error(char *why, size_t why_size, int error, const char *option,
+			 const char *address, const char *what)
 {
 	snprintf(why, why_size, "%s%s: %s", option, address, what);
 	return error;
 }
 
-/* What is not sealed stays on this machine. */
+/* Refuses any address but loopback if there is no secret, so unencrypted frames never leave the
+ * machine. */
 static int check_open(const struct peer_net *n, const char *option, const char *address, char *why,
 		      size_t why_size)
 {
 	if (n->secret || is_loopback(address))
 		return 0;
-	return refuse(why, why_size, -EACCES, option, address,
-		      "not a loopback address, so it needs secret=");
+	return address_error(why, why_size, -EACCES, option, address,
+			     "not a loopback address, so it needs secret=");
 }
 
-static int watch(struct peer_net *n, int operation, int fd)
+static int epoll_update(struct peer_net *n, int operation, int fd)
 {
 	struct epoll_event event = {.events = EPOLLIN};
 	return epoll_ctl(n->epoll_fd, operation, fd, &event) != 0 ? -errno : 0;
@@ -178,7 +188,7 @@ static int refuse_bind(const char *listen, int error, char *why, size_t why_size
 		what = "this machine does not have that address";
 	else if (error == EACCES)
 		what = "binding this port is not permitted; choose one above 1023";
-	return refuse(why, why_size, -error, "listen=", listen, what);
+	return address_error(why, why_size, -error, "listen=", listen, what);
 }
 
 static int open_listener(struct peer_net *n, const char *listen, char *why, size_t why_size)
@@ -187,29 +197,32 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 
 	int rc = peer_address_url(listen, url);
 	if (rc == -EINVAL)
-		return refuse(why, why_size, rc, "listen=", listen,
-			      "not an address of the form HOST:PORT (a name or an IPv4 address)");
+		return address_error(
+			why, why_size, rc, "listen=", listen,
+			"not an address of the form HOST:PORT (a name or an IPv4 address)");
 	if (rc != 0)
-		return refuse(why, why_size, rc, "listen=", listen, "the name has no IPv4 address");
+		return address_error(why, why_size, rc, "listen=", listen,
+				     "the name has no IPv4 address");
 	rc = check_open(n, "listen=", listen, why, why_size);
 	if (rc != 0)
 		return rc;
 	n->socket = nn_socket(AF_SP, NN_PULL);
 	if (n->socket < 0)
-		return refuse(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
+		return address_error(why, why_size, -errno, "listen=", listen, nn_strerror(errno));
 	set_option(n->socket, NN_SOL_SOCKET, NN_RCVBUF, BUFFER_BYTES);
-	/* nanomsg keeps a message of this size for each connection, whoever made it. */
+	/* nanomsg buffers a message of up to this size for each connection, even an
+	 * unauthenticated one. */
 	set_option(n->socket, NN_SOL_SOCKET, NN_RCVMAXSIZE,
 		   (int)peer_frame_bytes(n->secret, PEER_PAYLOAD_MAX));
 	set_option(n->socket, NN_TCP, NN_TCP_NODELAY, 1);
 	if (nn_bind(n->socket, url) < 0)
 		return refuse_bind(listen, errno, why, why_size);
-	conn_limit_open(&n->visitors, listen, VISITORS_MAX);
-	rc = watch(n, EPOLL_CTL_ADD, get_fd(n->socket, NN_RCVFD));
-	return rc == 0 ? 0 : refuse(why, why_size, rc, "listen=", listen, strerror(-rc));
+	conn_limit_open(&n->inbound, listen, INBOUND_MAX);
+	rc = epoll_update(n, EPOLL_CTL_ADD, get_fd(n->socket, NN_RCVFD));
+	return rc == 0 ? 0 : address_error(why, why_size, rc, "listen=", listen, strerror(-rc));
 }
 
-/* Takes the first frame off the queue. */
+/* Removes and returns the oldest frame in a link's send queue. */
 static struct queued backlog_shift(struct peer_net *n, struct link *l)
 {
 	struct queued q = l->backlog[l->backlog_first];
@@ -219,7 +232,7 @@ static struct queued backlog_shift(struct peer_net *n, struct link *l)
 	l->backlog_bytes -= q.size;
 	if (l->backlog_count == 0) {
 		n->backlogs--;
-		watch(n, EPOLL_CTL_DEL, l->send_fd);
+		epoll_update(n, EPOLL_CTL_DEL, l->send_fd);
 	}
 	return q;
 }
@@ -232,7 +245,7 @@ static void backlog_drop(struct peer_net *n, struct link *l)
 	}
 }
 
-/* Connects as soon as the address is known. */
+/* Connects the link if its DNS lookup has finished. */
 static void finish_lookup(struct peer_net *n, struct link *l)
 {
 	char url[PEER_URL_BYTES];
@@ -252,11 +265,10 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
-/* TCP doubles its patience each time, so after a long silence of the network it may try again only
- * a minute after all is well: a link that is sent to and brings no answer is connected anew.
- * Members that live answer what they are sent within a heartbeat; to those who do not, it does no
- * harm. The name is looked up again, since its address may be another by now. */
-static void connect_anew(struct peer_net *n, struct link *l, int64_t now)
+/* Resolves the peer's name again, and reconnects. After a network outage, TCP's exponential
+ * backoff could delay recovery by a minute. Live members reply within a heartbeat, so a silent
+ * link is safe to replace. */
+static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
 	if (!l->lookup)
@@ -268,30 +280,32 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
 
-	/* Answers wait behind large frames, and a new connection would lose these frames. */
+	/* Replies can be delayed by large frames, and reconnecting would lose those frames. */
 	if (bytes >= LARGE_FRAME_BYTES &&
 	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
 		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
 				 now + BUSY_NS_MAX);
-	/* What is rarely said need not be answered. */
+	/* Restart the silence timer after a pause in sending, because occasional frames need no
+	 * reply. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
-	/* New nodes answer under ids that no link has, so their links seem silent. */
+	/* Joining nodes reply under ids that match no link, so their links seem silent and get a
+	 * longer timeout. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
 	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
 	    now >= l->busy_ns)
-		connect_anew(n, l, now);
+		reconnect_link(n, l, now);
 }
 
-/* Makes it the last of the links. */
+/* Opens a link to `m`, and appends it to n->links. */
 static int open_link(struct peer_net *n, const struct peer_member *m, char *why, size_t why_size)
 {
 	struct link *l = &n->links[n->links_count];
 
 	if (!peer_address_valid(m->address) || strlen(m->address) >= sizeof(l->address))
-		return refuse(why, why_size, -EINVAL, "member address ", m->address,
-			      "not of the form HOST:PORT (a name or an IPv4 address)");
+		return address_error(why, why_size, -EINVAL, "member address ", m->address,
+				     "not of the form HOST:PORT (a name or an IPv4 address)");
 	int rc = check_open(n, "member address ", m->address, why, why_size);
 	if (rc != 0)
 		return rc;
@@ -299,14 +313,14 @@ static int open_link(struct peer_net *n, const struct peer_member *m, char *why,
 	memcpy(l->address, m->address, strlen(m->address) + 1);
 	l->socket = nn_socket(AF_SP, NN_PUSH);
 	if (l->socket < 0)
-		return refuse(why, why_size, -errno, "member address ", m->address,
-			      nn_strerror(errno));
+		return address_error(why, why_size, -errno, "member address ", m->address,
+				     nn_strerror(errno));
 	set_option(l->socket, NN_SOL_SOCKET, NN_SNDBUF, BUFFER_BYTES);
 	set_option(l->socket, NN_SOL_SOCKET, NN_RECONNECT_IVL, RECONNECT_MS);
 	set_option(l->socket, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, RECONNECT_MAX_MS);
 	set_option(l->socket, NN_TCP, NN_TCP_NODELAY, 1);
 	l->send_fd = get_fd(l->socket, NN_SNDFD);
-	connect_anew(n, l, clock_mono_ns());
+	reconnect_link(n, l, clock_mono_ns());
 	n->links_count++;
 	return 0;
 }
@@ -316,7 +330,8 @@ static int open_all(struct peer_net *n, const struct peer_config *config, char *
 {
 	n->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	if (n->epoll_fd < 0)
-		return refuse(why, why_size, -errno, "listen=", config->listen, strerror(errno));
+		return address_error(why, why_size, -errno, "listen=", config->listen,
+				     strerror(errno));
 	int rc = open_listener(n, config->listen, why, why_size);
 	for (uint32_t i = 0; rc == 0 && i < config->members_count; i++)
 		if (config->members[i].id != config->self)
@@ -356,7 +371,7 @@ static bool backlog_push(struct peer_net *n, struct link *l, struct queued q)
 	if (l->backlog_count == BACKLOG_FRAMES_MAX || l->backlog_bytes + q.size > BACKLOG_BYTES_MAX)
 		return false;
 	if (l->backlog_count == 0) {
-		if (watch(n, EPOLL_CTL_ADD, l->send_fd) != 0)
+		if (epoll_update(n, EPOLL_CTL_ADD, l->send_fd) != 0)
 			return false;
 		n->backlogs++;
 	}
@@ -365,7 +380,7 @@ static bool backlog_push(struct peer_net *n, struct link *l, struct queued q)
 	return true;
 }
 
-/* On failure the message is still ours. */
+/* Sends a message without blocking. If that fails, the caller still owns the message. */
 static bool try_send(struct peer_net *n, struct link *l, void *message)
 {
 	if (nn_send(l->socket, &message, NN_MSG, NN_DONTWAIT) < 0)
@@ -383,7 +398,8 @@ static void flush_backlog(struct peer_net *n, struct link *l)
 {
 	while (l->backlog_count > 0 && try_send(n, l, l->backlog[l->backlog_first].message))
 		backlog_shift(n, l);
-	/* A member that went away gets nothing stale when it comes back. */
+	/* Drop the queue of a disconnected peer, so that it gets no stale frames when it
+	 * returns. */
 	if (l->backlog_count > 0 && !is_connected(l))
 		backlog_drop(n, l);
 }
@@ -395,7 +411,7 @@ static void flush_backlogs(struct peer_net *n)
 			flush_backlog(n, &n->links[i]);
 }
 
-/* The last one takes its place. */
+/* Closes a link, and moves the last link into its slot. */
 static void close_link(struct peer_net *n, uint32_t place)
 {
 	struct link *l = &n->links[place];
@@ -416,7 +432,7 @@ void peer_net_close(struct peer_net *n)
 		nn_close(n->socket);
 	if (n->epoll_fd >= 0)
 		close(n->epoll_fd);
-	conn_limit_close(&n->visitors);
+	conn_limit_close(&n->inbound);
 	free(n->links);
 	free(n);
 }
@@ -476,12 +492,12 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
 		n->links[i].unanswered_ns = 0;
 }
 
-/* A link that leads to this address: a member's, or a guest's, made at the cost of the guest who
- * was not talked to for the longest. */
+/* Returns the link to an address, and opens one if needed. That may evict the least recently
+ * used link to a non-member. */
 static struct link *link_to(struct peer_net *n, const char *address)
 {
 	char why[PEER_URL_BYTES + 200];
-	uint32_t guests = 0, oldest = 0;
+	uint32_t nonmembers = 0, oldest = 0;
 
 	for (uint32_t i = 0; i < n->links_count; i++) {
 		struct link *l = &n->links[i];
@@ -489,13 +505,14 @@ static struct link *link_to(struct peer_net *n, const char *address)
 			return l;
 		if (l->id != 0)
 			continue;
-		if (guests++ == 0 || l->used < n->links[oldest].used)
+		if (nonmembers++ == 0 || l->used < n->links[oldest].used)
 			oldest = i;
 	}
-	if (guests == GUESTS_MAX)
+	if (nonmembers == NONMEMBERS_MAX)
 		close_link(n, oldest);
-	struct peer_member guest = {.id = 0, .address = address};
-	return open_link(n, &guest, why, sizeof(why)) == 0 ? &n->links[n->links_count - 1] : NULL;
+	struct peer_member nonmember = {.id = 0, .address = address};
+	return open_link(n, &nonmember, why, sizeof(why)) == 0 ? &n->links[n->links_count - 1]
+							       : NULL;
 }
 
 static struct queued build_frame(struct peer_net *n, uint64_t to, enum peer_kind kind,
@@ -535,18 +552,18 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 	if (l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	bool connected = is_connected(l);
-	/* The connection may have come up since the first try. A queued frame would wait for the
-	 * next call. */
+	/* Retry, because the connection may have come up since the first attempt. A queued frame
+	 * would wait for the next call. */
 	if (connected && l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	if (connected && backlog_push(n, l, q))
 		return 0;
 	nn_freemsg(q.message);
 	count(&n->dropped);
-	/* The member may well be heard, over its own connection, and have another address by
-	 * now. */
+	/* The peer's address may have changed, even if its frames still arrive over its own
+	 * connection. */
 	if (!connected && l->sent_ns - l->connected_ns > SILENCE_NS)
-		connect_anew(n, l, l->sent_ns);
+		reconnect_link(n, l, l->sent_ns);
 	return -EAGAIN;
 }
 
@@ -562,7 +579,7 @@ int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum 
 	struct link *l = link_to(n, address);
 	if (!l)
 		return -EINVAL;
-	l->used = ++n->guests_clock;
+	l->used = ++n->nonmember_clock;
 	return send_over(n, l, to, kind, payload);
 }
 
@@ -571,8 +588,8 @@ void peer_net_count_foreign(struct peer_net *n)
 	count(&n->foreign);
 }
 
-/* True for a frame that was not seen before; otherwise it has been counted. Without a secret
- * repetitions do no harm, and anybody could shift the window. */
+/* Returns true if the frame is neither stale nor replayed; otherwise counts it. Without a secret
+ * only the epoch is checked, because any sender could forge sequence numbers. */
 static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_head *head)
 {
 	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
@@ -590,7 +607,8 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 	return verdict == PEER_WINDOW_NEW;
 }
 
-/* True when the frame is for us; otherwise it has been counted. */
+/* Returns true if the frame is valid and meant for this node. Otherwise counts it in the
+ * statistics. */
 static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 		      struct peer_frame_head *head)
 {
@@ -605,8 +623,8 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 	}
 	struct link *l = find_link(n, head->from);
 	bool ours = head->cluster_id == n->cluster_id && head->to == n->self;
-	/* Whoever joins is known to nobody yet; a leader may be new to a member that was away while
-	 * it was added. */
+	/* Two senders need no link: a joining node, and a leader that was added while this
+	 * member was down. */
 	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
 	if (!introduces && (!ours || !l)) {
 		if (n->cluster_id != 0)
@@ -625,10 +643,10 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 {
 	struct peer_frame_head head;
 
-	conn_limit_enforce(&n->visitors, clock_mono_ns());
+	conn_limit_enforce(&n->inbound, clock_mono_ns());
 	flush_backlogs(n);
-	/* Whoever floods us with rubbish does not keep the caller: the descriptor stays
-	 * readable. */
+	/* Bound the loop, so that a flood of invalid frames cannot block the caller. The
+	 * descriptor stays readable. */
 	for (int i = 0; i < BAD_FRAMES_A_CALL; i++) {
 		void *message = NULL;
 		int size = nn_recv(n->socket, &message, NN_MSG, NN_DONTWAIT);

@@ -1,3 +1,4 @@
+/* replay_window.c: a sliding bitmap of the sequence numbers that were received. */
 #include "raft/transport/replay_window.h"
 
 #include <string.h>
@@ -7,7 +8,8 @@ static uint64_t *word_of(struct peer_window *w, uint64_t seq)
 	return &w->seen[seq / 64 % PEER_WINDOW_WORDS];
 }
 
-/* Forgets what leaves the window: the words between the old top's and the new one's. */
+/* Advances the replay window to the sequence number `top`, and clears the bitmap words that it
+ * reuses. */
 static void slide(struct peer_window *w, uint64_t top)
 {
 	uint64_t words = top / 64 - w->top / 64;

@@ -1,9 +1,9 @@
-/* replay_window.h: which frames of one sender were taken already: a boot epoch, and a window of
- * sequence numbers that slides (RFC 6479). Private to raft/peer*.c.
+/* replay_window.h: detects replayed frames of one sender, with a boot epoch and a sliding window
+ * of sequence numbers (RFC 6479). Private to raft/transport.
  *
- * Sequence numbers rise, with gaps where a sender speaks to several; connections that end and begin
- * again may change their order a little, so what is new and at most PEER_WINDOW_FRAMES behind the
- * highest is taken. */
+ * Sequence numbers have gaps, because a sender uses one counter for all peers. Reconnecting can
+ * reorder frames. So an unseen number is accepted if it is less than PEER_WINDOW_FRAMES below
+ * the highest. */
 #ifndef TALLY_RAFT_TRANSPORT_REPLAY_WINDOW_H
 #define TALLY_RAFT_TRANSPORT_REPLAY_WINDOW_H
 
@@ -14,18 +14,19 @@
 
 struct peer_window {
 	uint64_t epoch;
-	uint64_t top; /* highest seq taken in this epoch */
+	uint64_t top; /* The highest sequence number accepted in this boot epoch. */
 	uint64_t seen[PEER_WINDOW_WORDS];
 };
 
 enum peer_window_verdict {
-	PEER_WINDOW_NEW,       /* take it; it counts as seen from now on */
-	PEER_WINDOW_OLD_EPOCH, /* of an older boot */
-	PEER_WINDOW_SEEN       /* taken before, or too old to tell */
+	PEER_WINDOW_NEW,       /* The frame is new, and is now marked as seen. */
+	PEER_WINDOW_OLD_EPOCH, /* The frame comes from an earlier boot of the sender. */
+	/* The frame was received before, or is too old for the window. */
+	PEER_WINDOW_SEEN
 };
 
-/* Only for frames whose seal was opened: others would move the window. A zeroed window has seen
- * nothing. */
+/* Checks a frame's sequence number, and marks it as seen. Pass only authenticated frames,
+ * because forged ones could move the window. A zeroed window is empty. */
 enum peer_window_verdict peer_window_take(struct peer_window *w, uint64_t epoch, uint64_t seq);
 
 #endif

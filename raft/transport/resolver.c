@@ -1,3 +1,4 @@
+/* resolver.c: runs DNS lookups in background threads. */
 #include "raft/transport/resolver.h"
 
 #include "base/thread.h"
@@ -12,22 +13,24 @@
 struct peer_lookup {
 	char address[PEER_URL_BYTES];
 	char url[PEER_URL_BYTES];
-	atomic_int result; /* -EAGAIN until `url` is written */
-	atomic_uint users; /* whoever asked, and the thread */
+	/* The result of the lookup, which is -EAGAIN until the lookup has finished. */
+	atomic_int result;
+	/* The reference count. The caller and the lookup thread each hold one reference. */
+	atomic_uint users;
 };
 
-static void release(struct peer_lookup *l)
+static void lookup_unref(struct peer_lookup *l)
 {
 	if (atomic_fetch_sub(&l->users, 1) == 1)
 		free(l);
 }
 
-static void *look_up(void *arg)
+static void *lookup_thread(void *arg)
 {
 	struct peer_lookup *l = arg;
 
 	atomic_store(&l->result, peer_address_url(l->address, l->url));
-	release(l);
+	lookup_unref(l);
 	return NULL;
 }
 
@@ -43,12 +46,12 @@ struct peer_lookup *peer_lookup_begin(const char *address)
 	atomic_init(&l->users, 2);
 	atomic_init(&l->result, -EAGAIN);
 	if (peer_address_is_numeric(address)) {
-		look_up(l);
-	} else if (thread_start(&thread, "lookup", look_up, l) == 0) {
+		lookup_thread(l);
+	} else if (thread_start(&thread, "lookup", lookup_thread, l) == 0) {
 		pthread_detach(thread);
 	} else {
 		atomic_store(&l->result, -ENOENT);
-		release(l);
+		lookup_unref(l);
 	}
 	return l;
 }
@@ -65,5 +68,5 @@ int peer_lookup_url(struct peer_lookup *l, char url[PEER_URL_BYTES])
 void peer_lookup_end(struct peer_lookup *l)
 {
 	if (l)
-		release(l);
+		lookup_unref(l);
 }

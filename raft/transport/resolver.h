@@ -1,8 +1,7 @@
-/* resolver.h: the IPv4 address of a HOST:PORT, looked up without waiting. Private to raft/peer*.c.
+/* resolver.h: resolves HOST:PORT to an IPv4 address without blocking. Private to raft/transport.
  *
- * nanomsg looks names up too, but refuses those with an underscore, and says nothing about those
- * that don't exist. A resolver can take half a minute, so each look-up has a thread of its own,
- * which ends by itself when nobody wants the answer any more. */
+ * nanomsg's own resolver rejects names with underscores, and does not report unknown names. DNS
+ * can take half a minute, so each lookup runs in its own detached thread. */
 #ifndef TALLY_RAFT_TRANSPORT_RESOLVER_H
 #define TALLY_RAFT_TRANSPORT_RESOLVER_H
 
@@ -10,13 +9,12 @@
 
 struct peer_lookup;
 
-/* Begins. `address` is valid (peer_address_valid). For a numeric one the answer is there at
- * once. */
+/* Starts a lookup of a valid HOST:PORT. A numeric address is resolved at once. */
 struct peer_lookup *peer_lookup_begin(const char *address);
-/* 0: the tcp://A.B.C.D:PORT to connect to; -EAGAIN: not known yet; -ENOENT: the name has no IPv4
- * address. */
+/* Polls a lookup. Returns 0 and writes tcp://A.B.C.D:PORT, -EAGAIN while it runs, or -ENOENT if
+ * the host has no IPv4 address. */
 int peer_lookup_url(struct peer_lookup *l, char url[PEER_URL_BYTES]);
-/* NULL is fine. */
+/* Releases a lookup, even if it is still running. Accepts NULL. */
 void peer_lookup_end(struct peer_lookup *l);
 
 #endif

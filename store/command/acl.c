@@ -1,3 +1,4 @@
+/* acl.c: validates, evaluates and inherits POSIX ACLs. */
 #include "store/command/acl.h"
 
 #include "store/command/command.h"
@@ -32,8 +33,8 @@ bool acl_is_name(struct span name)
 	return acl_name_is(name, ACL_ACCESS) || acl_name_is(name, ACL_DEFAULT);
 }
 
-/* The tags are single bits, in the order that the entries must have. Returns those seen; 0 if the
- * entry may not follow them. */
+/* Validates the next ACL entry. Tags are single bits that must ascend. Returns `seen` plus the
+ * entry's tag, or 0 if the entry is invalid. */
 static unsigned acl_check_entry(struct reader *r, unsigned seen)
 {
 	unsigned tag = reader_u16(r);
@@ -65,7 +66,8 @@ static int acl_check(struct span acl)
 		       : -EINVAL;
 }
 
-/* The permission bits that agree with a valid ACL. *extended: it says more than they do. */
+/* Returns the mode bits that match a valid ACL. Sets *extended if mode bits alone cannot express
+ * the ACL. */
 static uint32_t acl_mode(struct span acl, bool *extended)
 {
 	struct reader r = reader_over(acl.data, acl.size);
@@ -79,7 +81,8 @@ static uint32_t acl_mode(struct span acl, bool *extended)
 		*extended |= !(tag & TAGS_NEEDED);
 		if (tag == ACL_USER_OBJ)
 			owner = permissions;
-		else if (tag == ACL_GROUP_OBJ || tag == ACL_MASK) /* the mask comes later */
+		/* The mask entry follows the group entry, and overrides it. */
+		else if (tag == ACL_GROUP_OBJ || tag == ACL_MASK)
 			group = permissions;
 		else if (tag == ACL_OTHER)
 			other = permissions;
@@ -123,7 +126,7 @@ void acl_fit(uint8_t *acl, size_t size, uint32_t mode)
 		*group = mode >> 3 & 7;
 }
 
-/* The access ACL among the xattrs in `w`, which is there, is made to agree with a mode. */
+/* Updates the access ACL among the xattrs in `w` to match `mode`. The ACL must exist. */
 static void acl_fit_access(struct writer *w, uint32_t mode)
 {
 	struct span acl;
@@ -200,8 +203,8 @@ bool acl_in_group(const struct acl_user *u, uint32_t gid)
 	return false;
 }
 
-/* The entries of a user come first, then those of groups: one of these has to grant all that is
- * wanted. */
+/* Evaluates an ACL for a user other than the owner. A named user entry takes precedence.
+ * Otherwise a single matching group entry must grant all of `want`. */
 static bool acl_grants(const struct acl_user *u, const struct acl_guard *g, unsigned want)
 {
 	struct reader r = reader_over(g->acl.data, g->acl.size);
@@ -228,7 +231,7 @@ bool acl_permits(const struct acl_user *u, const struct acl_guard *g, unsigned w
 {
 	if (u->uid == g->uid)
 		return (want & ~(g->mode >> 6)) == 0;
-	/* Without permissions for the group class the kernel does not look at the ACL. */
+	/* Like the kernel, ignore the ACL if the mode has no group permission bits. */
 	if (g->acl.size > 0 && g->mode & 070)
 		return acl_grants(u, g, want);
 	if (acl_in_group(u, g->gid))

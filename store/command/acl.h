@@ -1,16 +1,13 @@
-/* acl.h: POSIX access control lists, by the rules of acl(5) and of ext4. Pure.
+/* acl.h: pure functions for POSIX access control lists, which follow acl(5) and ext4.
  *
- * The kernel passes an ACL as the value of an xattr, and a record keeps it as such. The access ACL
- * and the mode always agree: the mode's group bits are the permissions of the ACL's mask. An access
- * ACL that says no more than a mode can is not kept.
+ * An ACL is stored as an xattr value, in the kernel's format. The mode's group bits always equal
+ * the mask of the access ACL. An access ACL is not stored if the mode alone can express it.
  *
- *   offset  size  field
- *        0     4  version, 2
- *        4     .  entries: u16 tag, u16 permissions (0 to 7), u32 user or group (ACL_UNDEFINED_ID unless the entry names one)
+ * u32  version, 2
+ *      then entries: u16 tag, u16 permissions (0 to 7), u32 uid, gid or ACL_UNDEFINED_ID
  *
- * Valid is an ACL with its entries in this order: one for the owner, any number for named users,
- * one for the owning group, any number for named groups, a mask (only needed if there are named
- * ones), one for all others. */
+ * The entries must have this order: owner, named users, owning group, named groups, mask, others.
+ * The mask is required only if there are named entries. */
 #ifndef TALLY_STORE_COMMAND_ACL_H
 #define TALLY_STORE_COMMAND_ACL_H
 
@@ -19,18 +16,20 @@
 #define ACL_ACCESS "system.posix_acl_access"
 #define ACL_DEFAULT "system.posix_acl_default"
 
-/* The kernel reads no longer ones where its pages have 4 KiB. */
+/* The maximum size of an ACL. A kernel with 4 KiB pages cannot read a larger one. */
 #define ACL_BYTES_MAX 4096u
 
-/* On whose behalf something is asked. */
+/* The user whose access is being checked. */
 struct acl_user {
 	uint32_t uid;
 	uint32_t *groups;
 	size_t groups_count;
-	bool more_groups; /* the user may be in any further group, which can take rights away */
+	/* True if `groups` may be incomplete. The check then assumes the least favourable
+	 * membership. */
+	bool more_groups;
 };
 
-/* What belongs to a user and a group, with its mode, and its access ACL (empty: none). */
+/* The owner, group, mode and access ACL of a file. `acl` is empty if the file has none. */
 struct acl_guard {
 	uint32_t uid;
 	uint32_t gid;
@@ -38,18 +37,18 @@ struct acl_guard {
 	struct span acl;
 };
 
-/* The access ACL among a record's xattrs; empty if there is none. */
+/* Returns the access ACL among a record's xattrs, or an empty span. */
 struct span acl_access(struct span xattrs);
 bool acl_in_group(const struct acl_user *u, uint32_t gid);
-/* May the user do all of `want` (bits as of access(2))? Decides as the kernel does for somebody
- * without capabilities. The ACL is valid. */
+/* Returns true if the user has all permissions in `want` (R_OK, W_OK, X_OK). It decides as the
+ * kernel does for a process without capabilities. The ACL must be valid. */
 bool acl_permits(const struct acl_user *u, const struct acl_guard *g, unsigned want);
 
-/* Is this the name of one of the two xattrs above? */
+/* Returns true if `name` is the xattr name of the access ACL or of the default ACL. */
 bool acl_is_name(struct span name);
-/* Sets one of the two: writes to `out` (empty before) what `xattrs` becomes. An access ACL also
- * changes *mode (with S_IFMT). -EINVAL: not valid; -ENOSPC: too long; -EACCES: a default ACL is for
- * directories alone; -EOPNOTSUPP: a symbolic link has none. */
+/* Sets the access or default ACL, and writes the resulting xattrs to the empty `out`. An access
+ * ACL also updates *mode, which includes S_IFMT. Returns -EINVAL for an invalid ACL, -ENOSPC for
+ * an oversized one, -EACCES for a default ACL on a non-directory, and -EOPNOTSUPP for a symlink. */
 int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode,
 	    struct writer *out);
 /* The widest mode that, without the access ACL `acl`, gives no user more than `mode` does with it.
@@ -58,12 +57,12 @@ uint32_t acl_narrow(struct span acl, uint32_t mode);
 /* Gives the owner, the mask (without one, the owning group) and all others the permissions of
  * `mode`. `acl` is valid. */
 void acl_fit(uint8_t *acl, size_t size, uint32_t mode);
-/* Writes to `out` (empty before) what `xattrs` becomes when the mode is set. False, and nothing
- * written, if there is no access ACL. */
+/* Writes the xattrs that result from a chmod to the empty `out`. Returns false and writes
+ * nothing if there is no access ACL. */
 bool acl_chmod(struct span xattrs, uint32_t mode, struct writer *out);
-/* Something is made with *mode (with S_IFMT) in a directory with the xattrs `dir`. If that has a
- * default ACL, writes the new one's xattrs to `out` (empty before) and takes from *mode what the
- * ACL does not allow; else takes away `umask`. A symbolic link stays as it is. */
+/* Computes the mode and ACLs of a new file in a directory whose xattrs are `dir`. With a default
+ * ACL, it restricts *mode by that ACL and writes the inherited xattrs to the empty `out`.
+ * Otherwise it applies `umask`. *mode includes S_IFMT, and symlinks are left unchanged. */
 void acl_inherit(struct span dir, uint32_t umask, uint32_t *mode, struct writer *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* author.c: encodes and decodes the author of a revision. */
 #include "store/command/author.h"
 
 #include "store/mvcc/mvcc.h"

@@ -1,9 +1,9 @@
-/* author.h: the node and the user that made a revision. Both are kept by name, so they outlive the
- * member and the account.
+/* author.h: the node and the user that made a revision. Both are stored by name, so they outlive
+ * the member and the account.
  *
- *	u32 uid, bytes user, bytes node
+ * u32 uid, bytes user, bytes node
  *
- * Valid are names without a NUL that fit their fields. */
+ * The names must fit their fields, and must not contain a NUL. */
 #ifndef TALLY_STORE_COMMAND_AUTHOR_H
 #define TALLY_STORE_COMMAND_AUTHOR_H
 
@@ -11,18 +11,19 @@
 #include "store/command/users.h"
 
 #define AUTHOR_NODE_BYTES 64
-/* As uid: the cluster made the change itself, or the client did not name its user. */
+/* The author's uid if the cluster itself made the change, or if the client named no user. */
 #define AUTHOR_NOBODY UINT32_MAX
 
 struct author {
-	bool known; /* false: the rest means nothing */
+	bool known; /* False if no author was recorded. The other fields are then meaningless. */
 	uint32_t uid;
-	char user[USERS_NAME_BYTES]; /* empty: only the number is known */
+	/* The user's name, or an empty string if only the uid is known. */
+	char user[USERS_NAME_BYTES];
 	char node[AUTHOR_NODE_BYTES];
 };
 
 void author_encode(struct writer *w, const struct author *a);
-/* If the reader fails, *out is AUTHOR_NOBODY without names. */
+/* Decodes an author. On malformed input, *out is AUTHOR_NOBODY without names. */
 void author_decode(struct reader *r, struct author *out);
 
 #endif

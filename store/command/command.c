@@ -11,7 +11,9 @@
  *       36     8  time_ns, 0 to TIME_MAX
  *       44     4  uid
  *       48     4  gid
- *       52     .  the fields of the type (table below), in the order of enum field; then the optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base, changed_ns, umask,
+ *       52     .  the fields of the type (table below), in the order of enum field; then the
+ *                 optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base,
+ *                 changed_ns, umask,
  *                   base_size, clock_ns; then, by the next bit, the author (author.h); then, by the
  *                   next bit, the checks. Bit 15 is `settled`
  *
@@ -20,15 +22,18 @@
  *   key2    bytes
  *   mode    u32
  *   rdev    u64
- *   set     u32 set_mask; if it is not 0: u32 set_uid, u32 set_gid, u64 size, i64 atime_ns, i64 mtime_ns
+ *   set     u32 set_mask; if it is not 0: u32 set_uid, u32 set_gid, u64 size, i64 atime_ns, i64
+ *           mtime_ns
  *   rename  u32 rename_flags
  *   xattr   u32 xattr_flags
  *   prefix  u8: 1 prefix, 2 recursive, else 0
- *   write   u32 write_flags, u64 truncate_to, u64 extend_to; staged: u64 stage, u32 stage_chunk; else ranges; fenced: u64 lease, not 0
+ *   write   u32 write_flags, u64 truncate_to, u64 extend_to; staged: u64 stage, u32 stage_chunk;
+ *           else ranges; fenced: u64 lease, not 0
  *           with WRITE_NAMES_HOLD: u64 hold.number, not 0, u32 hold_parts
  *   hold    u64 origin, u64 epoch, u64 number, not 0, u64 hold_index, u8 hold_publishes
  *   stage   u64 stage, u32 stage_chunk
- *   staged  u32 write_flags (of WRITE_STAGED and WRITE_LEASED); staged: u64 stage, u32 stage_chunk; leased: u64 lease
+ *   staged  u32 write_flags (of WRITE_STAGED and WRITE_LEASED); staged: u64 stage, u32
+ *           stage_chunk; leased: u64 lease
  *   value   bytes
  *   reserve u64 reservation
  *   rev     u64 revision, not 0
@@ -38,7 +43,8 @@
  *   renew   u64 renewals
  *   numbers u32 numbers, COMMAND_NUMBERS_COUNT
  *   room    u64 quota, u64 room
- *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u8 lock_flags, u64 lock_request
+ *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
+ *           u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;
  *           rights (rights.h), u8 (1 outsider, 2 shared, 128 fenced); if fenced: u64 fence, not 0;
@@ -46,10 +52,11 @@
  *           in a WRITE that sets mode, owner or group: the permissions `before`
  *
  *   ranges  u32 count, then count times: u64 offset, bytes
- *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to its end
+ *   bytes   u32 length, then that many; the value of a LOAD is bytes key, bytes value, ... to
+ *           its end
  *
- * Valid is what has a known type, fields within their limits, keys as command_key_valid has it, and
- * no byte too few or too many. */
+ * A valid command has a known type, fields within their limits, keys that pass
+ * command_key_valid, and no missing or trailing bytes. */
 #include "store/command/command.h"
 
 #include "store/command/acl.h"
@@ -63,7 +70,9 @@
 #define HEADER_BYTES 52u
 #define ID_OFFSET 4u
 #define TIME_OFFSET 36u
-#define TIME_MAX (INT64_MAX / 2) /* the year 2116: a wild clock must not use up all later times */
+/* The latest valid time, in the year 2116. The limit keeps a faulty clock from exhausting the
+ * timestamps. */
+#define TIME_MAX (INT64_MAX / 2)
 #define SEGMENT_MAX 255u
 #define NAME_FIELD_MAX 65536u
 #define RANGE_BYTES_MIN 12u
@@ -98,14 +107,14 @@ enum field {
 	FIELD_ROOM = 1048576
 };
 
-/* Of any command. Log entries from before there were any have none. */
+/* The number of optional fields that any command can carry. Older log entries carry none. */
 #define OPTIONAL_FIELDS 7u
 #define HAS_AUTHOR (1u << OPTIONAL_FIELDS)
 #define HAS_CHECKS (HAS_AUTHOR << 1)
 #define HAS_SETTLED 0x8000u
 #define HOLD_FLAGS (WRITE_NAMES_HOLD | WRITE_HOLD | WRITE_MARK | WRITE_AS_HELD)
 
-/* 0: no command has that number yet. */
+/* The fields that each command type encodes. 0 marks an unused type number. */
 static const uint32_t fields_of[] = {
 	[COMMAND_WRITE] =
 		FIELD_INO | FIELD_KEY | FIELD_MODE | FIELD_SET | FIELD_WRITE | FIELD_RESERVE,
@@ -316,8 +325,8 @@ static void encode_checks(struct writer *w, const struct command *c)
 		permissions_encode(w, &c->before);
 }
 
-/* The end of a lease may undo a publish, which needs room. Versions that know no authors do not
- * know that field either. */
+/* Returns the fields that a command encodes. A LEASE_REVOKE with an author also carries the free
+ * space, because it may undo a `tallyctl publish`. */
 static unsigned command_fields(uint8_t type, unsigned present)
 {
 	return fields_of[type] |
@@ -647,12 +656,14 @@ static bool names_valid(const struct command *c)
 	case COMMAND_LOCK_CANCEL:
 	case COMMAND_DRAFT:
 	case COMMAND_HOLD_END:
-	case COMMAND_TXN: /* apply looks into it, and says what is wrong */
+	/* These commands have no key. Apply validates their payloads. */
+	case COMMAND_TXN:
 		return true;
 	case COMMAND_PUT:
 		return command_key_valid(c->key) &&
 		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
-	case COMMAND_DELETE: /* a prefix need not be a whole path */
+	/* A prefix need not be a valid path. */
+	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_LOAD:
 		return load_valid(c->value);
@@ -665,14 +676,14 @@ static bool names_valid(const struct command *c)
 	}
 }
 
-/* Only what is a path has a parent. */
+/* A command may name a key's parent directory only if the key is a valid path. */
 static bool dirs_valid(const struct command *c)
 {
 	return (c->dir_ino == 0 || c->key.size == 0 || command_key_valid(c->key)) &&
 	       (c->dir2_ino == 0 || c->key2.size == 0 || command_key_valid(c->key2));
 }
 
-/* Returns which optional fields there are. */
+/* Decodes the fixed header, and returns the bit mask of the optional fields that are present. */
 static unsigned decode_header(struct reader *r, struct command *c)
 {
 	if (reader_u8(r) != COMMAND_FORMAT)

@@ -1,8 +1,9 @@
-/* command.h: what the cluster agrees on. A command is one atomic change of the store: one log
- * entry, at most one revision.
+/* command.h: the commands that Raft replicates. A command is one atomic change of the store. It
+ * takes one log entry, and makes at most one revision.
  *
- * Everything that could differ between nodes is stamped into the command before it is proposed: who
- * asks, the time, the identity. The wire format stands as a table in command.c. */
+ * The issuer is the node that submits the command. All inputs that could differ between nodes
+ * (user, time, id) are written into the command before it is proposed. command.c describes the
+ * wire format. */
 #ifndef TALLY_STORE_COMMAND_COMMAND_H
 #define TALLY_STORE_COMMAND_COMMAND_H
 
@@ -12,53 +13,72 @@
 #include "store/mvcc/mvcc.h"
 
 enum command_type {
-	/* a handle's changes to a file, which it may create: see the fields below */
+	/* Writes an open file's changes, and may create the file. See write_flags in struct
+	 * command. */
 	COMMAND_WRITE = 1,
-	COMMAND_MKDIR = 2,   /* key, mode */
-	COMMAND_RMDIR = 3,   /* key */
-	COMMAND_UNLINK = 4,  /* key */
-	COMMAND_RENAME = 5,  /* key -> key2, rename_flags */
-	COMMAND_SYMLINK = 6, /* key, target in key2 */
-	/* key, mode (fifo, socket, device, empty regular file), rdev; exclusive */
+	COMMAND_MKDIR = 2,   /* Creates the directory `key` with `mode`. */
+	COMMAND_RMDIR = 3,   /* Removes the empty directory `key`. */
+	COMMAND_UNLINK = 4,  /* Removes the file name `key`. */
+	COMMAND_RENAME = 5,  /* Renames `key` to `key2`, according to rename_flags. */
+	COMMAND_SYMLINK = 6, /* Creates the symlink `key`, whose target is `key2`. */
+	/* Creates a FIFO, socket, device or empty file at `key`, from `mode` and `rdev`. The key
+	 * must not exist. */
 	COMMAND_MKNOD = 7,
-	COMMAND_SETATTR = 8, /* set_mask and its fields; size too. An empty mask is chown(-1, -1) */
-	COMMAND_SETXATTR = 9,     /* key2: name; value; xattr_flags */
-	COMMAND_REMOVEXATTR = 10, /* key2: name */
-	/* value: the next chunk of a write too large for one entry; stage, stage_chunk */
+	/* Sets the attributes in set_mask, including the size. An empty mask acts like chown(-1,
+	 * -1). */
+	COMMAND_SETATTR = 8,
+	/* Sets the xattr named `key2` to `value`, according to xattr_flags. */
+	COMMAND_SETXATTR = 9,
+	COMMAND_REMOVEXATTR = 10, /* Removes the xattr named `key2`. */
+	/* Stores `value` as chunk stage_chunk of a write that is too large for one log entry. */
 	COMMAND_STAGE = 11,
-	COMMAND_PUT = 12, /* key, value: the whole file; makes missing parents */
-	/* key: a file, link or empty directory; with recursive, a directory and all below it,
-	 * too */
+	/* Replaces the content of the file `key` by `value`, and creates missing parent
+	 * directories. */
+	COMMAND_PUT = 12,
+	/* Deletes the file, symlink or empty directory `key`. With `recursive`, it deletes a
+	 * whole tree. */
 	COMMAND_DELETE = 13,
-	/* value: pairs of (key, value), each a length-prefixed string: many puts in one revision */
+	/* Puts many files in one revision. `value` holds pairs of length-prefixed keys and
+	 * values. */
 	COMMAND_LOAD = 14,
 	COMMAND_RESERVE =
-		/* key: it is absent, and the issuer alone may make it exclusively; or, with
-		 * reservation, gives that one back */
+		/* Reserves the absent `key` for the issuer's O_EXCL create. If `reservation` is
+		 * set, it releases that reservation instead. */
 	15,
 	COMMAND_COMPACT =
-		/* revision: history below it goes; -ENODATA if that is so already, -ENOENT if it is
-		 * still to come, -EALREADY if a draft needs it */
+		/* Discards the history below `revision`. Fails with -ENODATA if it is already
+		 * compacted, -ENOENT for a future revision, and -EALREADY if a draft needs it. */
 	16,
-	COMMAND_TXN = 17,         /* value: a transaction, txn.h */
-	COMMAND_LEASE_GRANT = 18, /* lease, ttl_s; -EEXIST, -ENOSPC: there are LEASES_MAX */
+	COMMAND_TXN = 17, /* Runs the transaction that is encoded in `value` (txn.h). */
+	/* Creates the lease `lease` with a TTL of ttl_s. Fails with -EEXIST, or with -ENOSPC at
+	 * LEASES_MAX leases. */
+	COMMAND_LEASE_GRANT = 18,
 	COMMAND_LEASE_REVOKE =
-		/* lease: it ends, and all keys attached to it are deleted. renewals: -ESTALE if it
-		 * has another number; 0: whatever */
+		/* Ends `lease`, and deletes its keys. Fails with -ESTALE if `renewals` is
+		 * nonzero and differs from the lease's renewal count. */
 	19,
-	COMMAND_LEASE_KEEPALIVE = 20, /* lease: its time begins anew */
-	/* Of locks (lock.h): lock, lock_flags, lock_request; -EIO if there is no such session. */
-	/* count: 1 if it is granted, 0 if it waits as lock_request; -EAGAIN without LOCK_WAITS;
-	 * -EDEADLK, -ENOLCK */
+	COMMAND_LEASE_KEEPALIVE = 20, /* Restarts the TTL of `lease`. */
+	/* The three file lock commands (lock.h) use `lock`, lock_flags and lock_request. They
+	 * fail with -EIO if the lock's lease has ended. */
+	/* Acquires a file lock. The result's count is 1 if it is granted, and 0 if it waits.
+	 * Fails with -EDEADLK, -ENOLCK, or -EAGAIN without LOCK_WAITS. */
 	COMMAND_LOCK = 21,
-	COMMAND_UNLOCK = 22, /* count: how many locks of that handle are left; -ENOLCK */
-	/* what waits as lock_request does so no longer; count: 1 if the lock is held, 0 if not */
+	/* Releases a file lock. The result's count is the number of locks left on the handle.
+	 * Can fail with -ENOLCK. */
+	COMMAND_UNLOCK = 22,
+	/* Cancels the waiting lock request lock_request. The result's count is 1 if the lock is
+	 * already held. */
 	COMMAND_LOCK_CANCEL = 23,
-	COMMAND_LINK = 24, /* key: a new name of the file `ino`; -ESTALE, -EPERM, -EMLINK */
-	/* numbers: so many inode numbers for the issuer to use; count tells the first */
+	/* Creates `key` as a hard link to the file `ino`. Can fail with -ESTALE, -EPERM or
+	 * -EMLINK. */
+	COMMAND_LINK = 24,
+	/* Allocates `numbers` inode numbers to the issuer. The result's count is the first of
+	 * them. */
 	COMMAND_NUMBERS = 30,
-	COMMAND_DRAFT = 31, /* lease: the draft; value: a step, draft.h; quota, room */
-	/* hold, hold_index, hold_publishes: the held save ends, if it is still there */
+	/* Runs the step in `value` on the draft (draft.h) whose id is `lease`, within `quota`
+	 * and `room`. */
+	COMMAND_DRAFT = 31,
+	/* Publishes or drops the held save `hold` (hold.h), if it still exists. */
 	COMMAND_HOLD_END = 40,
 };
 
@@ -69,46 +89,53 @@ enum command_set {
 	SET_SIZE = 8,
 	SET_ATIME = 16,
 	SET_MTIME = 32,
-	SET_ATIME_NOW = 64, /* clock_ns */
+	SET_ATIME_NOW = 64, /* This flag and the next set the time to the command's clock_ns. */
 	SET_MTIME_NOW = 128
 };
 
 #define SET_PERMISSIONS (SET_MODE | SET_UID | SET_GID)
 
 enum command_write_flag {
-	WRITE_CREATE = 1, /* make the file if it is not there */
-	WRITE_EXCL = 2,   /* ... and fail with -EEXIST if it is */
-	/* the last range lands at the end as it is at commit, after all else; its offset is
-	 * ignored */
+	WRITE_CREATE = 1, /* Creates the file if it does not exist. */
+	WRITE_EXCL = 2,   /* With WRITE_CREATE, fails with -EEXIST if the file exists. */
+	/* Appends the last range to the file after all other changes, and ignores that range's
+	 * offset. */
 	WRITE_APPEND = 4,
-	/* PUT: the key is attached to the lease; without it, it is detached from the one it has */
+	/* A PUT attaches the key to `lease`. A PUT without this flag detaches the key from its
+	 * lease. */
 	WRITE_LEASED = 16,
 	WRITE_NUMBERED =
-		32, /* with WRITE_CREATE: the target is found by key; if it is made, it gets the number `ino`, if the issuer was given it (NUMBERS) in
-				the same boot and has not used it yet, else a fresh one. Its group is `gid`, as the issuer made it earlier: the
-				directory may have got the set-group-ID bit since. If another file has the key, the two
-				merge or the result is -EEXIST (merge.c) */
-	/* WRITE: -EIO if there is no such lease: what it held locked may be another's by now */
+		/* With WRITE_CREATE, looks the file up by key, and creates it with the inode
+		 * number `ino`. A fresh number is used instead unless COMMAND_NUMBERS gave `ino`
+		 * to this boot of the issuer and it is unused. The group is `gid`, even if the
+		 * directory has become set-group-ID since. If another file has the key, the two
+		 * merge or the result is -EEXIST (merge.c). */
+	32,
+	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
+	 * then lost. */
 	WRITE_FENCED = 64,
-	/* the ranges are in the stage, encoded as below, cut into chunks; of a PUT: the value is */
+	/* The ranges of a WRITE, or the value of a PUT, were sent earlier in COMMAND_STAGE
+	 * chunks. */
 	WRITE_STAGED = 8
 };
 
 /* These write_flags of a WRITE concern held saves (hold.h). Each needs WRITE_NAMES_HOLD. */
 enum command_hold_flag {
-	/* The command has hold.number and hold_parts. If it is applied, it ends that hold. */
+	/* The command carries hold.number and hold_parts. Applying it ends that held save. */
 	WRITE_NAMES_HOLD = 1 << 12,
-	/* The command is checked and stored as that hold, and not applied. -EBUSY: holds have no
-	 * room. */
+	/* The command is checked and stored as a held save, and is not applied yet. Fails with
+	 * -EBUSY if the table of held saves is full. */
 	WRITE_HOLD = 1 << 13,
-	/* With WRITE_HOLD: nothing was written yet. Only the holder can publish such a hold. */
+	/* With WRITE_HOLD, marks a held save that has no data yet. Only its own node can publish
+	 * it. */
 	WRITE_MARK = 1 << 14,
-	/* The command publishes exactly what is held. If another node has published that already,
-	 * the result is the file as it is now, and `merged`. */
+	/* The command publishes the held save unchanged. If another node has already published
+	 * it, the result is the current file with `merged` set. */
 	WRITE_AS_HELD = 1 << 15
 };
 
-/* The holder chooses the number, which is not 0 and unique in its boot. */
+/* Identifies a held save. The node that holds it chooses `number`, which is nonzero and unique
+ * within its boot. */
 struct hold_id {
 	uint64_t origin;
 	uint64_t epoch;
@@ -116,27 +143,30 @@ struct hold_id {
 };
 
 enum command_lock_flag {
-	LOCK_WAITS = 1, /* LOCK: until it is granted */
-	/* UNLOCK: whatever was set on the file through the handle, by any owner, of either kind */
+	LOCK_WAITS = 1, /* A COMMAND_LOCK waits until the lock is granted. */
+	/* A COMMAND_UNLOCK releases all locks that were set through the file handle, of any
+	 * owner and kind. */
 	LOCK_BY_HANDLE = 2
 };
 
-/* Identifies an operation for exactly-once application (dissertation, 6.3): applied the first time
- * it is met, skipped after that. */
+/* Identifies an operation, so that it is applied exactly once even if it is in the log twice
+ * (Raft dissertation, 6.3). */
 struct command_id {
-	uint64_t origin;   /* the node that took the operation from a client */
-	uint64_t epoch;    /* that node's boot */
-	uint64_t sequence; /* counts its operations from 1 */
-	uint64_t floor;    /* the origin waits for no operation below this one any more */
+	uint64_t origin;   /* The id of the node that issued the command. */
+	uint64_t epoch;    /* The boot epoch of the issuing node. */
+	uint64_t sequence; /* The operation's number within that boot, starting at 1. */
+	/* The low-water mark: the issuing node no longer waits for operations with a lower
+	 * sequence. */
+	uint64_t floor;
 };
-/* sequence - floor stays below this (the origin holds back), so a session's memory is bounded. */
+/* A node keeps sequence - floor below this limit, which bounds the size of its dedup window. */
 #define COMMAND_WINDOW 4096u
 
-/* Names that a file can have. Each change of the file puts a record under every one of them. A LOAD
- * or TXN that puts a file by two of them is -EINVAL. */
+/* The maximum number of hard links to a file. Each change writes a record under every name. A
+ * LOAD or TXN that puts one file under two of its names fails with -EINVAL. */
 #define COMMAND_LINKS_MAX 1000u
 
-/* Inode numbers that are given out at a time. */
+/* The number of inode numbers that one COMMAND_NUMBERS allocates. */
 #define COMMAND_NUMBERS_COUNT 256u
 
 struct command_range {
@@ -144,155 +174,171 @@ struct command_range {
 	struct span data;
 };
 
-/* SETXATTR of an access ACL: who asks is not in the file's group, so set-group-ID goes, as with
- * chmod(2). */
+/* An xattr flag for setting an access ACL. The caller is not in the file's group, so
+ * set-group-ID is cleared as in chmod(2). */
 #define COMMAND_XATTR_OUTSIDER (1u << 16)
 
 #define COMMAND_RANGES_MAX 65536u
 #define COMMAND_NO_TRUNCATE UINT64_MAX
 
-/* Limits in bytes, by which apply refuses a command with -ENOSPC (docs/internals/room.md).
- * A limit of 0 allows any amount. */
+/* Limits in bytes, beyond which apply refuses a command with -ENOSPC. A limit of 0 allows any
+ * amount. */
 struct command_budget {
-	uint64_t live_max; /* the live data may grow up to this */
-	/* the live data that the user shares with the others, as in store/state/user_share.h */
+	uint64_t live_max; /* The limit on the store's total live data. */
+	/* The amount of live data that all users share by the rule in store/state/user_share.h. */
 	uint64_t shared;
-	uint64_t revision_max; /* the records of the command's revision */
-	/* the sum that all commands have stored (ledger.h) may rise to this */
+	/* The limit on the size of the records in this command's revision. */
+	uint64_t revision_max;
+	/* The limit on the total bytes that all commands have ever stored (ledger.h). */
 	uint64_t written_max;
-	/* Live data and history take this much before history goes. 0: the user has no account. */
+	/* The space for live data and history before compaction starts. With 0, the user's
+	 * history is not accounted. */
 	uint64_t capacity;
-	uint64_t written_free; /* until the sum reaches this, the user's account is not looked at */
+	/* The user's history account is checked only after the total bytes stored reach this
+	 * value. */
+	uint64_t written_free;
 };
 
 struct command {
 	uint8_t type; /* enum command_type */
 	struct command_id id;
-	/* when the leader proposed it, by the clocks of a majority: dates the revision */
+	/* The cluster time at which the leader proposed the command. It becomes the revision's
+	 * time. */
 	int64_t time_ns;
-	/* the issuer's clock: dates the files. 0, in log entries of older versions: the revision's
-	 * time does */
+	/* The issuing node's clock, which sets file timestamps. Old log entries have 0, and use
+	 * the revision's time. */
 	int64_t clock_ns;
-	uint32_t uid; /* who asks: the owner of what it makes */
+	uint32_t uid; /* The calling user, who owns any file that the command creates. */
 	uint32_t gid;
 	struct span key;
 	struct span key2;
 	struct span value;
-	/* The inode numbers of the directories that must be the parents of `key` and `key2` when
-	 * the command is applied. 0: not checked. -ESTALE if another directory, a file or nothing
-	 * is there by then, whatever else would be wrong. A WRITE that finds its file by `ino`
-	 * ignores them. */
+	/* The expected inode numbers of the parent directories of `key` and `key2`, or 0 for no
+	 * check. A mismatch fails with -ESTALE, before any other error. A WRITE that finds its
+	 * file by `ino` ignores them. */
 	uint64_t dir_ino;
 	uint64_t dir2_ino;
-	/* If not 0, the target is the file with this number wherever it is now (it may have been
-	 * renamed since); -ESTALE if it is gone. If 0, the target is found by key. */
+	/* The inode number of the target file, which finds it even after a rename. The command
+	 * fails with -ESTALE if the file is gone. With 0, the target is found by key. */
 	uint64_t ino;
 	uint32_t mode;
-	/* MKDIR, MKNOD and a WRITE that makes its file: taken away from `mode`, unless the
-	 * directory has a default ACL (acl.h). */
+	/* The bits to clear from `mode` when a file or directory is created. A default ACL on
+	 * the parent overrides the umask (acl.h). */
 	uint64_t umask;
 	uint64_t rdev;
 	uint32_t
-		/* enum command_set; WRITE applies it too, except SET_SIZE, after the content
-		 * (attributes set on a file not yet published) */
+		/* The attributes to set (enum command_set). A WRITE sets them after the content,
+		 * and ignores SET_SIZE. */
 		set_mask;
 	uint32_t set_uid;
 	uint32_t set_gid;
 	uint64_t size;
 	int64_t atime_ns;
 	int64_t mtime_ns;
-	uint32_t rename_flags; /* RENAME_NOREPLACE, RENAME_EXCHANGE of renameat2(2) */
-	/* XATTR_CREATE, XATTR_REPLACE of setxattr(2); COMMAND_XATTR_OUTSIDER */
+	uint32_t rename_flags; /* RENAME_NOREPLACE or RENAME_EXCHANGE, as in renameat2(2). */
+	/* XATTR_CREATE or XATTR_REPLACE as in setxattr(2), and COMMAND_XATTR_OUTSIDER. */
 	uint32_t xattr_flags;
 	bool recursive;
-	/* of a DELETE in logs of older versions: every key that begins with `key` goes */
+	/* Makes a DELETE remove every key that begins with `key`. Only logs of older versions
+	 * use this. */
 	bool prefix;
-	/* WRITE: the file is first cut to truncate_to (unless COMMAND_NO_TRUNCATE, or it is shorter
-	 * already), then the ranges are laid over it in order, then it grows with zeros to
-	 * extend_to if it is shorter. With WRITE_APPEND the last range comes after all that, at the
-	 * end. */
+	/* The flags of a WRITE. A WRITE first shrinks the file to truncate_to, unless that is
+	 * COMMAND_NO_TRUNCATE. It then writes the ranges in order, and pads the file with zeros
+	 * to extend_to. With WRITE_APPEND, the last range is appended after all of that. */
 	uint32_t write_flags;
 	uint64_t truncate_to;
 	uint64_t extend_to;
 	const struct command_range *ranges;
 	uint32_t ranges_count;
-	/* WRITE: the revision (modified.main) of the version of the file that the writers started
-	 * from; 0: not known. If since then others did nothing to its content but append
-	 * (WRITE_APPEND), truncate_to does not remove what they appended. Those bytes follow the
-	 * other ranges and the zeros, and the last range of a WRITE_APPEND follows them. If the
-	 * content was changed in another way, truncate_to removes everything behind it, as with 0.
-	 * -EFBIG if more than 64 MiB were appended. */
+	/* The revision (modified.main) of the file on which a WRITE is based, or 0 if unknown.
+	 * If others have only appended since then, truncate_to preserves their bytes. These
+	 * bytes follow the ranges and the padding, and precede a WRITE_APPEND range. After any
+	 * other change, truncate_to cuts as usual. The WRITE fails with -EFBIG if more than 64
+	 * MiB were appended. */
 	uint64_t base;
-	/* WRITE: when the writers made their last change. That becomes the file's ctime, and if the
-	 * file is made, its directory's times, so that they don't move when the change is
-	 * committed. Times that are there and are not earlier make way for clock_ns, as with 0. */
+	/* The time of the last write(2) in a WRITE. It becomes the file's ctime, and the
+	 * directory's times if the file is new. So these times do not jump at commit. clock_ns
+	 * is used instead if this is 0 or not later than the stored times. */
 	int64_t changed_ns;
-	/* The stage's number, which is the sequence of the operation that it belongs to; origin and
-	 * epoch as in id. A stage is dropped once its origin's floor has passed that number, or a
-	 * newer epoch has come. */
+	/* The id of a staged (chunked) write, which is the sequence number of its operation. The
+	 * chunks are dropped when the issuer's low-water mark passes this number, or the issuer
+	 * restarts. */
 	uint64_t stage;
-	/* STAGE: which chunk this is, from 0. With WRITE_STAGED: how many chunks there must be
-	 * (-EIO if there are not); 0: not checked. */
+	/* In a STAGE, the chunk's index from 0. With WRITE_STAGED, the expected number of
+	 * chunks, or 0 for no check. A mismatch fails with -EIO. */
 	uint32_t stage_chunk;
-	/* The sequence of a RESERVE of the same origin and epoch. WRITE: makes the key that was
-	 * reserved, which ends the reservation; if it is gone, or the key has been made by somebody
-	 * else meanwhile, this is a WRITE like any other. RESERVE: that reservation ends; key is
-	 * empty; -ENOENT if there is none. 0: none. While a reservation lasts (60 s, and no longer
-	 * than its origin's boot), another RESERVE, a WRITE with WRITE_EXCL, MKDIR, SYMLINK, MKNOD
-	 * and RENAME with RENAME_NOREPLACE fail on its key with -EEXIST, and a directory cannot
-	 * come there (-ENOTDIR); whatever else makes the key succeeds, and ends it. A RESERVE fails
-	 * with -EBUSY when the user has its share of 4096. */
+	/* The sequence number of an earlier RESERVE from the same boot of the issuer, or 0. A
+	 * WRITE creates the reserved key and ends the reservation. If the reservation is gone or
+	 * the key exists, it is an ordinary WRITE. A RESERVE with an empty key releases the
+	 * reservation, or fails with -ENOENT.
+	 *
+	 * A reservation lasts 60 s, or until its node restarts. Meanwhile RESERVE, WRITE_EXCL,
+	 * MKDIR, SYMLINK, MKNOD and RENAME_NOREPLACE fail on its key with -EEXIST. Putting a
+	 * directory there fails with -ENOTDIR. Any other command that creates the key ends the
+	 * reservation. RESERVE fails with -EBUSY when the user has used up their share of the
+	 * 4096 slots. */
 	uint64_t reservation;
-	uint64_t revision; /* COMPACT: not 0 */
-	/* LEASE_*; PUT with WRITE_LEASED: -ENOENT if there is none; WRITE with WRITE_FENCED */
+	uint64_t revision; /* The nonzero revision up to which a COMPACT discards history. */
+	/* The lease id for the LEASE commands, WRITE_FENCED and WRITE_LEASED. A PUT fails with
+	 * -ENOENT if the lease does not exist. */
 	uint64_t lease;
 	uint32_t ttl_s;
 	uint64_t renewals;
-	uint32_t numbers; /* NUMBERS: COMMAND_NUMBERS_COUNT */
+	/* How many inode numbers to allocate, which must be COMMAND_NUMBERS_COUNT. */
+	uint32_t numbers;
 	struct lock lock;
 	uint8_t lock_flags; /* enum command_lock_flag */
 	uint64_t lock_request;
-	/* WRITE: the size of the file as of `base`: what lies behind that was appended since */
+	/* The file's size at revision `base`. A WRITE treats bytes after this offset as appended
+	 * by others. */
 	uint64_t base_size;
-	/* DRAFT: the most live data that it may lead to; 0: any. The store stamps it, like the
-	 * next */
+	/* The limit on live data for a DRAFT command, or 0 for no limit. The store fills in this
+	 * field and the next. */
 	uint64_t quota;
-	/* DRAFT, and LEASE_REVOKE with an author: the bytes that the disks still take */
-	uint64_t room;
-	/* The store stamps the node, and unless it is `known`, the user by `uid`. Format 2 has no
+	/* The free disk space in bytes. DRAFT carries it, and so does a LEASE_REVOKE that has an
 	 * author. */
+	uint64_t room;
+	/* The author of the change. The store fills in the node, and derives the user from `uid`
+	 * unless `known` is set. Format 2 has no author. */
 	struct author author;
-	/* The store stamps this from format 4 on. Apply then checks rights and room by the fields
-	 * below. Without it the fields are not encoded, and apply does exactly what version 0.2.0
-	 * does. */
+	/* True if apply checks permissions and free space by the fields below. The store sets
+	 * this from format 4 on. Otherwise those fields are not encoded, and apply behaves
+	 * exactly like version 0.2.0. */
 	bool checked;
-	struct command_budget budget; /* the store stamps it */
-	/* In a WRITE, the caller is the user who created the file or set its attributes. */
+	/* The space limits for this command, which the store fills in. */
+	struct command_budget budget;
+	/* The caller's credentials. In a WRITE, the caller is the user who created the file or
+	 * set its attributes. */
 	struct rights rights;
-	/* The caller is not in the file's group, so a write or a chown takes set-group-ID away. */
+	/* True if the caller is not in the file's group, so a write or a chown clears
+	 * set-group-ID. */
 	bool outsider;
-	/* With WRITE_NUMBERED: other users than its creator have used the new file. */
+	/* With WRITE_NUMBERED, true if users other than the creator have used the new file. */
 	bool shared;
-	/* With WRITE_NUMBERED: the access ACL that the file inherited when it was created, or
-	 * nothing. */
+	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
 	struct span acl;
-	/* WRITE: the file's permissions when its writer set the mode. If mode or ACL differ by now,
-	 * another caller has set them later, and they stay. Zeroed: the command's mode counts. */
+	/* The file's permissions at the time when the writer changed the mode. If the mode or
+	 * ACL differs at apply, another caller changed it later, and that change wins. If
+	 * zeroed, the command's mode always applies. */
 	struct permissions before;
-	/* The command fails with -EIO if this session of locks has ended. 0: it depends on none.
-	 * A WRITE uses WRITE_FENCED instead, which older formats have too. */
+	/* A lock lease that must still exist, or 0. The command fails with -EIO if that lease
+	 * has ended. A WRITE uses WRITE_FENCED instead, which older formats have too. */
 	uint64_t fence;
-	/* An origin of 0 stands for the issuer and its boot. A WRITE has only the number. */
+	/* The held save that the command refers to. Origin 0 means the issuer's current boot. A
+	 * WRITE encodes only the number. */
 	struct hold_id hold;
-	/* WRITE: if this is not 0, the ranges of the hold come before the command's own. -ERANGE:
-	 * the hold does not have so many parts, or takes no more. The issuer must then send all
-	 * ranges. */
+	/* If nonzero, the held save has this many parts, whose ranges precede the WRITE's own.
+	 * The WRITE fails with -ERANGE if the count differs or the held save is full. The issuer
+	 * must then resend all ranges. */
 	uint32_t hold_parts;
-	/* HOLD_END: the hold stays unless this log entry stored its last part; 0: any */
+	/* If nonzero, HOLD_END takes effect only if the held save's last part came from this log
+	 * index. */
 	uint64_t hold_index;
-	bool hold_publishes; /* HOLD_END: what is held is published, and not dropped */
-	/* Apply skips a command that conflicts with a hold. Its issuer then settles the holds
-	 * (hold_sync.h), and sends it again with this stamp. */
+	/* True if HOLD_END publishes the held save, and false if it drops the save. */
+	bool hold_publishes;
+	/* True if the issuer has already resolved the held saves that conflict with this command
+	 * (hold_sync.h). Without this flag, apply skips a conflicting command, and the issuer
+	 * resends it. */
 	bool settled;
 };
 
@@ -301,75 +347,80 @@ static inline bool command_holds(const struct command *c)
 	return c->type == COMMAND_WRITE && c->write_flags & WRITE_HOLD;
 }
 
-/* The user whom the command is charged to. The daemon publishes as root what a user has only set
- * attributes of. */
+/* Returns the user whose quota the command is charged to. That is the caller if the daemon
+ * writes as root on a user's behalf. */
 static inline uint32_t command_payer(const struct command *c)
 {
 	return c->uid != 0 ? c->uid : c->rights.caller.uid;
 }
 
 struct command_result {
-	int error;    /* 0 or a negative errno */
-	bool changed; /* it made `revision` */
-	bool merged; /* WRITE with `base`: the file was at another version (modified.main) when this was applied, so the writers may not know what it has become.
-		      * False if this made the file */
-	uint64_t revision; /* the store's revision after the command */
+	int error;    /* 0 on success, or a negative errno. */
+	bool changed; /* True if the command created a new revision. */
+	/* True if a WRITE found a version of the file other than `base`, so the writer's cached
+	 * content may be stale. It is false if the WRITE created the file. */
+	bool merged;
+	uint64_t revision; /* The store's revision after the command. */
 	uint64_t
-		/* DELETE: keys deleted; LOAD: keys put; TXN: 1 if all comparisons held;
-		 * LEASE_REVOKE: keys deleted; NUMBERS: the first; else of a lease: its time, in
-		 * seconds; of locks, as said there */
+		/* The number of keys that DELETE or LEASE_REVOKE deleted, or that LOAD put. For
+		 * TXN it is 1 if all comparisons held. For other lease commands it is the TTL in
+		 * seconds. enum command_type describes the remaining cases. */
 		count;
-	/* the target as the command left it; spans empty, memory NULL, ino 0 when there is none */
+	/* The target's attributes after the command, without key or content. `ino` is 0 if there
+	 * is no target. */
 	struct record attr;
-	uint64_t lease;      /* LEASE_*: its id */
-	uint64_t undone;     /* LEASE_REVOKE: the unconfirmed revision that it took back; or 0 */
-	uint64_t abandoned;  /* LEASE_REVOKE: the one that it can never take back; or 0 */
-	struct writer reply; /* TXN: its results, txn.h. Owned: whoever ends the result frees it */
+	uint64_t lease;  /* The id of the lease that a LEASE command acted on. */
+	uint64_t undone; /* The unconfirmed revision that a LEASE_REVOKE rolled back, or 0. */
+	/* The unconfirmed revision that a LEASE_REVOKE was permanently unable to roll back, or
+	 * 0. */
+	uint64_t abandoned;
+	/* The encoded results of a TXN (txn.h). The owner of this struct frees the buffer. */
+	struct writer reply;
 };
 
 void command_encode(struct writer *w, const struct command *c);
-/* Allocates out->ranges, which command_done frees; everything else is borrowed from `bytes`.
- * -EBADMSG if malformed. */
+/* Decodes a command, which borrows from `bytes`. Call command_done to free out->ranges. Returns
+ * -EBADMSG if the input is malformed. */
 int command_decode(struct span bytes, struct command *out);
 void command_done(struct command *c);
-/* Only the identity, for those who route commands without reading them. */
+/* Decodes only the id of an encoded command. Returns -EBADMSG if the header is malformed. */
 int command_peek_id(struct span bytes, struct command_id *out);
-/* The type; 0 if malformed. */
+/* Returns the type of an encoded command, or 0 if the header is malformed. */
 uint8_t command_peek_type(struct span bytes);
-/* Stamps an encoded command's identity in place. */
+/* Overwrites the id of an encoded command in place. */
 void command_stamp_id(void *bytes, const struct command_id *id);
 /* Sets `settled` of an encoded command in place. */
 void command_stamp_settled(void *bytes);
-/* Stamps an encoded command's time in place. */
+/* Overwrites time_ns of an encoded command in place. */
 void command_stamp_time(void *bytes, int64_t time_ns);
 
-/* Is this the key of something below the root? A relative path with no empty, "." or ".." segment
- * and no NUL, segments of at most 255 bytes, 1 to MVCC_KEY_MAX bytes in all. */
+/* Returns true if `key` is a relative path of 1 to MVCC_KEY_MAX bytes without a NUL. Its
+ * components have 1 to 255 bytes, and are not "." or "..". */
 bool command_key_valid(struct span key);
 
-/* The ranges of a WRITE as they are staged: the encoding is the one that command_encode uses for
- * them. */
+/* Encodes the ranges of a WRITE for staging, in the same format as command_encode. */
 void command_ranges_encode(struct writer *w, const struct command_range *ranges, uint32_t count);
-/* Its reverse: ranges malloc'ed into *out, their data borrowed from the reader's bytes. -EBADMSG if
- * malformed. */
+/* Decodes ranges into a malloc'ed array in *out. Their data points into the reader's buffer.
+ * Returns -EBADMSG if the input is malformed. */
 int command_ranges_decode(struct reader *r, struct command_range **out, uint32_t *count);
 
-/* Extended attributes of a record, user attributes and ACLs (acl.h): pairs (name, value) in order
- * of name, each a length-prefixed string. */
-/* -ENODATA if there is no such name. The value is borrowed from `xattrs`. */
+/* A record's extended attributes, including ACLs, are (name, value) pairs of length-prefixed
+ * strings, sorted by name. */
+/* Finds an xattr, whose value points into `xattrs`. Returns -ENODATA if the name does not exist. */
 int xattrs_find(struct span xattrs, struct span name, struct span *value);
-/* Calls fn for each, until it returns nonzero, which is returned then. -EBADMSG if malformed. */
+/* Calls fn for each xattr. Stops at the first nonzero result, and returns it. Returns -EBADMSG
+ * if `xattrs` is malformed. */
 int xattrs_each(struct span xattrs, int (*fn)(void *ctx, struct span name, struct span value),
 		void *ctx);
-/* Writes to `out` (empty before) what `xattrs` becomes when `name` is set. flags: XATTR_CREATE
- * (-EEXIST if it is there), XATTR_REPLACE (-ENODATA if it is not). -ENOSPC over MVCC_XATTRS_MAX,
- * -EBADMSG if malformed. */
+/* Copies `xattrs` to the empty `out`, with `name` set to `value`. `flags` can cause -EEXIST or
+ * -ENODATA, as in setxattr(2). Returns -ENOSPC above MVCC_XATTRS_MAX, and -EBADMSG for malformed
+ * input. */
 int xattrs_set(struct span xattrs, struct span name, struct span value, uint32_t flags,
 	       struct writer *out);
-/* Writes to `out` (empty before) what `xattrs` becomes without `name`; -ENODATA if it is not
- * there. */
+/* Copies `xattrs` to the empty `out`, without `name`. Returns -ENODATA if the name does not
+ * exist. */
 int xattrs_remove(struct span xattrs, struct span name, struct writer *out);
-/* Adds a pair behind those in `out`, whose names all come before `name`. */
+/* Appends an xattr to `out`. `name` must sort after all names that are already there. */
 void xattrs_add(struct writer *out, struct span name, struct span value);
 
 #endif

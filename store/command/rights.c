@@ -1,3 +1,4 @@
+/* rights.c: encodes a caller's credentials, and checks them against records. */
 #include "store/command/rights.h"
 
 #include "base/crc32c.h"

@@ -1,8 +1,10 @@
-/* An entry: bytes key, u32 mode, u32 uid, u32 gid, u8 source, u64 file, u64 rdev, u64 size, i64
- * mtime_ns, bytes data.
+/* tree.c: encodes and walks directory trees. An entry has this format:
  *
- * Valid is a key of command_key_valid, or the empty one for a directory; a known type; and size and
- * data that fit type and source. */
+ * bytes key, u32 mode, u32 uid, u32 gid, u8 source, u64 file, u64 rdev, u64 size, i64 mtime_ns,
+ * bytes data
+ *
+ * The key must pass command_key_valid, or be empty for a directory. The file type must be known.
+ * Size and data must be consistent with the type and the source. */
 #include "store/command/tree.h"
 
 #include "store/command/command.h"

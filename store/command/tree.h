@@ -1,7 +1,5 @@
-/* tree.h: a key and all that is below it, as a list of entries in the byte order of their keys.
- *
- * A draft holds such a list (draft.h), and an endpoint lists a tree in this form. The format stands
- * in tree.c. */
+/* tree.h: a directory tree as a list of entries, sorted bytewise by key. Drafts (draft.h) and
+ * tree listings for clients use this form. tree.c describes the encoding. */
 #ifndef TALLY_STORE_COMMAND_TREE_H
 #define TALLY_STORE_COMMAND_TREE_H
 
@@ -10,44 +8,44 @@
 #define TREE_DIGEST_BYTES 32u
 #define TREE_ENTRY_BYTES_MIN 53u
 
-/* Where the content of a file, or the target of a link, is. */
+/* Says where a file's content or a symlink's target is stored. */
 enum tree_source {
-	TREE_INLINE, /* in `data`; also of what has no content */
-	TREE_BLOCKS, /* in the blocks of the draft */
-	TREE_PAST,   /* under the same key at the revision of the draft */
-	/* in listings: `data` is the BLAKE2b of the content, and then that of the extended
-	 * attributes */
+	TREE_INLINE, /* The content is in `data`. Entries without content use this value too. */
+	TREE_BLOCKS, /* The content is in blocks that were uploaded to the draft. */
+	TREE_PAST,   /* The content is that of the same key at the draft's base revision. */
+	/* Used in listings: `data` holds the BLAKE2b digests of the content and of the xattrs. */
 	TREE_DIGESTS
 };
 
 struct tree_entry {
 	struct span key;
-	uint32_t mode; /* with S_IFMT */
+	uint32_t mode; /* The file type and the permission bits. */
 	uint32_t uid;
 	uint32_t gid;
 	uint8_t source; /* enum tree_source */
-	/* entries with the same number, unless 0, are names of one file: the first of them
-	 * describes it */
+	/* Entries with the same nonzero number are hard links to one file. The first of them
+	 * describes the file. */
 	uint64_t file;
 	uint64_t rdev;
-	uint64_t size; /* of a regular file, or of a link's target; else 0 */
+	/* The size of a regular file or of a symlink's target. It is 0 for other types. */
+	uint64_t size;
 	int64_t mtime_ns;
 	struct span data;
 };
 
 void tree_entry_encode(struct writer *w, const struct tree_entry *e);
-/* Borrows from the reader's bytes. An entry that is not valid fails the reader. */
+/* Decodes a tree entry, which borrows from the reader's buffer. Invalid input marks the reader
+ * as failed. */
 void tree_entry_decode(struct reader *r, struct tree_entry *out);
-/* A TREE_PAST entry that borrows the record's key. */
+/* Returns a TREE_PAST entry that describes a record, and borrows the record's key. */
 struct tree_entry tree_entry_of(const struct record *r);
 
 /* Compares keys as memcmp(3) does. */
 int tree_order(struct span a, struct span b);
-/* Is `key` the same as `path`, or below it? The empty path is the root. */
+/* Returns true if `key` equals `path` or lies below it. The empty path is the root. */
 bool tree_has(struct span path, struct span key);
-/* Calls fn for the records of the tree at a revision (0: the present), as mvcc_range does. A tree
- * that is not there has none. `from`, unless empty, is where to go on: the key of the last record
- * and a NUL. */
+/* Calls fn for each record in the tree `path` at a revision (0 for the current one), like
+ * mvcc_range. A missing tree has no records. To resume, pass the last key plus a NUL as `from`. */
 int tree_each(struct mvcc *m, struct span path, struct span from, uint64_t revision,
 	      int (*fn)(void *ctx, const struct record *r), void *ctx);
 

@@ -12,14 +12,16 @@
  *     bytes  key
  *     PUT: u64 lease, bytes value
  *
- * Valid: known numbers, at most TXN_OPS_MAX of each, keys as command_key_valid has them (a prefix:
+ * Rules: known enum values, at most TXN_OPS_MAX of each, keys as command_key_valid has them (a
+ * prefix:
  * not empty, no NUL), no key written twice in one branch, and no byte left over.
  *
  * Results, one for each operation of the branch that was taken:
  *
  *   u8  type
  *   DELETE: u64 deleted
- *   GET:    u8 found; if it is 1: u64 create_revision, u64 mod_revision, u32 version, u32 mode, u64 mtime_ns, bytes value */
+ *   GET:    u8 found; if it is 1: u64 create_revision, u64 mod_revision, u32 version, u32 mode,
+ *           u64 mtime_ns, bytes value */
 #include "store/command/txn.h"
 
 #include "store/command/command.h"
@@ -65,7 +67,8 @@ void txn_encode(struct writer *w, const struct txn *t)
 	}
 }
 
-/* How many follow, each of at least `bytes_min`; their array, zeroed, NULL if there is none. */
+/* Reads an item count, and allocates a zeroed array for the items, or NULL for none. Each
+ * encoded item takes at least bytes_min. */
 static int count_decode(struct reader *in, size_t bytes_min, size_t item_bytes, void **items,
 			uint32_t *count)
 {
@@ -115,7 +118,8 @@ static int op_decode(struct reader *in, struct txn_op *op)
 	return command_key_valid(op->key) ? 0 : -EINVAL;
 }
 
-/* A slash comes before all other characters, so what is below a key comes right after it. */
+/* Orders operations by key. A slash sorts first, so a directory's descendants directly follow
+ * it. */
 static int by_key(const void *a, const void *b)
 {
 	const struct span x = (*(const struct txn_op *const *)a)->key;
@@ -129,7 +133,8 @@ static int by_key(const void *a, const void *b)
 	return (p[i] == '/' ? 0 : p[i]) - (q[i] == '/' ? 0 : q[i]);
 }
 
-/* Sorted, `a` comes right before what it deletes. */
+/* Returns true if two operations write the same key. `a` must directly precede `b` in by_key
+ * order. */
 static bool overlap(const struct txn_op *a, const struct txn_op *b)
 {
 	bool begins =

@@ -1,6 +1,7 @@
-/* xattrs.c: the user attributes of a record.
+/* xattrs.c: reads and edits the extended attributes of a record.
  *
- *   (bytes name, bytes value) ... to the end, in byte order of the names, each name once; bytes is a u32 length, then that many. */
+ * They are a sequence of (name, value) pairs, sorted bytewise by their unique names. Each string
+ * has a u32 length prefix. */
 #include "store/command/command.h"
 
 #include <assert.h>
@@ -8,7 +9,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-static int compare(struct span a, struct span b)
+static int xattr_name_order(struct span a, struct span b)
 {
 	size_t size = a.size < b.size ? a.size : b.size;
 	int order = size ? memcmp(a.data, b.data, size) : 0;
@@ -39,7 +40,7 @@ struct wanted {
 static int match(void *ctx, struct span name, struct span value)
 {
 	struct wanted *w = ctx;
-	if (compare(name, w->name) != 0)
+	if (xattr_name_order(name, w->name) != 0)
 		return 0;
 	*w->value = value;
 	return 1;
@@ -54,7 +55,7 @@ int xattrs_find(struct span xattrs, struct span name, struct span *value)
 	return found ? 0 : -ENODATA;
 }
 
-/* Copies all pairs but `name`, and puts `value` (unless NULL) where `name` belongs. */
+/* The state for copying xattrs while replacing the one called `name`. A NULL `value` removes it. */
 struct rewrite {
 	struct writer *out;
 	struct span name;
@@ -68,7 +69,7 @@ void xattrs_add(struct writer *out, struct span name, struct span value)
 	writer_bytes(out, value.data, value.size);
 }
 
-static void place(struct rewrite *w)
+static void xattr_insert_pending(struct rewrite *w)
 {
 	if (!w->placed && w->value)
 		xattrs_add(w->out, w->name, *w->value);
@@ -78,9 +79,9 @@ static void place(struct rewrite *w)
 static int copy(void *ctx, struct span name, struct span value)
 {
 	struct rewrite *w = ctx;
-	int order = compare(name, w->name);
+	int order = xattr_name_order(name, w->name);
 	if (order >= 0)
-		place(w);
+		xattr_insert_pending(w);
 	if (order != 0)
 		xattrs_add(w->out, name, value);
 	return 0;
@@ -93,7 +94,7 @@ static int rewrite(struct span xattrs, struct span name, const struct span *valu
 	int err = xattrs_each(xattrs, copy, &w);
 	if (err < 0)
 		return err;
-	place(&w);
+	xattr_insert_pending(&w);
 	return out->size > MVCC_XATTRS_MAX ? -ENOSPC : 0;
 }
 

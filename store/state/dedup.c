@@ -1,9 +1,15 @@
-/* dedup.c: exactly-once bookkeeping.
+/* dedup.c: the dedup windows. Each is stored as the metadata value "session/ORIGIN", with the
+ * node id in decimal:
  *
- *   name   session/ORIGIN in decimal
- *   value  u64 epoch, u64 floor, then a u64 for each 64 sequences from floor / 64 on, up to the last one applied: bit s % 64 is set
- *          if sequence s was applied; then, if it was given inode numbers, for each of SESSION_RANGES: u64 first, a bit for each that is used; and
- *          a byte 1, by which the length tells. Valid: at most SESSION_WORDS words, the last not 0, no bit below the floor. */
+ * u64  epoch
+ * u64  floor (the low-water mark)
+ * u64  one word per 64 sequences, from floor / 64 to the last applied one;
+ *      bit s % 64 is set if sequence s was applied
+ * If the node has been allocated inode numbers, SESSION_RANGES ranges follow:
+ * u64  the first number of the range, then one bit per number, set if it is used
+ * u8   1, once after all ranges; the odd length shows that ranges are present
+ *
+ * There are at most SESSION_WORDS words. The last is not 0, and no bit below the floor is set. */
 #include "store/state/dedup.h"
 
 #include "raft/raft.h"
@@ -80,7 +86,7 @@ void session_give(struct session *s, uint64_t first)
 	s->numbers[0] = (struct session_numbers){.first = first};
 }
 
-/* The range that has it; NULL: none. */
+/* Returns the allocated range that contains the inode number `ino`, or NULL. */
 static const struct session_numbers *range_of(const struct session *s, uint64_t ino)
 {
 	for (size_t i = 0; i < SESSION_RANGES; i++) {
@@ -190,8 +196,8 @@ struct session *sessions_of(struct sessions *s, uint64_t origin)
 	made->origin = origin;
 	snprintf(made->name, sizeof(made->name), PREFIX "%llu", (unsigned long long)origin);
 	s->items = items;
-	/* By rising origin: what is done for each of them is done in the same order on all
-	 * nodes. */
+	/* Keep the windows sorted by node id, so that all nodes iterate over them in the same
+	 * order. */
 	size_t at = s->count++;
 	for (; at > 0 && s->items[at - 1]->origin > origin; at--)
 		s->items[at] = s->items[at - 1];
@@ -217,7 +223,9 @@ static int load_one(void *ctx, struct span name, struct span value)
 		return -EBADMSG;
 	struct session *one = sessions_of(s, origin);
 	int err = session_decode(value, one);
-	one->stages = true; /* nothing says that there is none */
+	/* The stored value does not say whether the node has staged writes, so assume that it
+	 * does. */
+	one->stages = true;
 	one->stages_end = one->floor + COMMAND_WINDOW;
 	return err;
 }

@@ -1,10 +1,13 @@
-/* step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
+/* draft.c: encodes and stores drafts. The formats are:
+ *
+ * step     u8 verb, u32 count, u32 confirm_s, u64 revision, u64 growth, bytes path, bytes data
  * block    u32 entry, u32 number, bytes data
  * outcome  u64 left_bytes, added, changed, deleted
- * drafts   the meta "drafts": for each, the fields of struct draft in their order; `restores` is a u8
+ * drafts   the metadata value "drafts": the fields of each struct draft in order; `restores` is
+ *          a u8
  *
- * Valid is a known verb, a path that is a key or empty, sizes within their limits, and no byte left
- * over. */
+ * The verb must be known, and the path a valid key or empty. Oversized fields and trailing bytes
+ * are invalid. */
 #include "store/state/draft.h"
 
 #include "store/command/command.h"

@@ -1,9 +1,8 @@
-/* draft.h: a tree that is prepared in many commands, and then takes the place of a path in one
- * revision.
+/* draft.h: a draft is a directory tree that is uploaded in many commands, and then replaces a
+ * path in one revision.
  *
- * A draft is replicated state. It has a lease, whose id is its name, and each step renews this
- * lease. When the lease ends, the draft goes with all that it holds. docs/internals/trees.md tells
- * the rest. The formats stand in draft.c. */
+ * Drafts are replicated state. A draft is identified by its lease, which each step renews. The
+ * draft and its data are deleted when the lease ends. draft.c describes the formats. */
 #ifndef TALLY_STORE_STATE_DRAFT_H
 #define TALLY_STORE_STATE_DRAFT_H
 
@@ -13,53 +12,60 @@
 
 #define DRAFTS_MAX 64u
 #define DRAFT_TTL_S 30u
-/* The data of one step, which must fit into a log entry. */
+/* The maximum data size of one draft step, which must fit into a log entry. */
 #define DRAFT_DATA_MAX (384u << 10)
-/* One revision has all its records in memory. They may take this much, each counted as
- * DRAFT_KEY_COST, its key and its inline content. */
+/* The memory limit for the records of a draft's revision. Each record counts as DRAFT_KEY_COST
+ * plus its key and inline content. */
 #define DRAFT_RECORDS_BYTES_MAX (1u << 30)
 #define DRAFT_KEY_COST 512u
 
-/* All but the first two fail with -ESRCH if there is no such draft, and with -EINVAL if the step
- * does not fit the draft. */
+/* The steps of a draft. All but the first two fail with -ESRCH if the draft does not exist, and
+ * with -EINVAL if the step does not match it. */
 enum draft_verb {
-	/* Begins a draft of `count` entries for `path`. Its TREE_PAST entries refer to `revision`.
-	 * -ENODATA, -ERANGE: the revision is compacted, or still to come. -EMFILE: there are
-	 * DRAFTS_MAX. -ENOSPC: `growth` does not fit the quota. -EALREADY: an overlapping tree
-	 * awaits its confirmation. */
+	/* Starts a draft of `count` entries for `path`. Its TREE_PAST entries refer to
+	 * `revision`. Errors:
+	 *
+	 * -ENODATA   The revision is compacted.
+	 * -ERANGE    The revision is in the future.
+	 * -EMFILE    There are DRAFTS_MAX drafts already.
+	 * -ENOSPC    `growth` exceeds the quota.
+	 * -EALREADY  An overlapping tree awaits its confirmation. */
 	DRAFT_PUBLISH = 1,
-	/* Begins a draft that holds `path` as it was at `revision`.
-	 * -ENOENT: it was not there then, is not there now, and the rollback cancels no undo. */
+	/* Starts a draft that restores `path` as of `revision`. Fails with -ENOENT if the path
+	 * exists neither then nor now, and no pending undo is cancelled. */
 	DRAFT_ROLLBACK,
-	/* `data`: the next entries. -E2BIG. */
+	/* Adds the tree entries in `data` to the draft. Can fail with -E2BIG. */
 	DRAFT_ENTRIES,
-	/* `data`: the next blocks, in the order of entries and numbers, without gaps in a file.
-	 * -ENOSPC. */
+	/* Adds the file blocks in `data`, ordered by entry and block number, without gaps in a
+	 * file. Can fail with -ENOSPC. */
 	DRAFT_BLOCKS,
-	/* The draft becomes the tree, which is undone after `confirm_s` unless that is 0. The reply
-	 * is a draft_outcome. -ENOSPC, -E2BIG, -EALREADY; -ENOTDIR: a file is in the way above the
-	 * path. -EDQUOT: the undo would not fit the disks, or one revision. */
+	/* Replaces the path by the draft, and replies with a draft_outcome. A nonzero confirm_s
+	 * undoes the change after that time unless it is confirmed. Fails with -ENOSPC, -E2BIG,
+	 * -EALREADY, or -ENOTDIR if a parent is a file. -EDQUOT means that the undo would not
+	 * fit the disks or one revision. */
 	DRAFT_COMMIT,
-	/* The tree that was published as `revision` stays. The lease of the command is ignored. */
+	/* Confirms the tree that was published as `revision`, which cancels its undo. The
+	 * command's lease is ignored. */
 	DRAFT_CONFIRM
 };
 
-/* The value of a COMMAND_DRAFT. */
+/* One step of a draft, which is encoded as the value of a COMMAND_DRAFT. */
 struct draft_step {
 	uint8_t verb; /* enum draft_verb */
 	uint32_t count;
 	uint32_t confirm_s;
 	uint64_t revision;
-	uint64_t growth; /* of the live data, as the client expects it */
+	uint64_t growth; /* The client's estimate of how many bytes of live data the draft adds. */
 	struct span path;
 	struct span data;
 };
 void draft_step_encode(struct writer *w, const struct draft_step *s);
-/* Borrows from `bytes`. -EBADMSG if malformed. */
+/* Decodes a draft step, which borrows from `bytes`. Returns -EBADMSG if the input is malformed. */
 int draft_step_decode(struct span bytes, struct draft_step *out);
 
 struct draft_block {
-	uint32_t entry; /* the first name of its file, counted from 0 */
+	/* The index, from 0, of the first tree entry that names this block's file. */
+	uint32_t entry;
 	uint32_t number;
 	struct span data;
 };
@@ -68,31 +74,34 @@ void draft_block_encode(struct writer *w, const struct draft_block *b);
 void draft_block_decode(struct reader *r, struct draft_block *out);
 
 struct draft_outcome {
-	/* not 0: old content is being copied, nothing has changed yet, and the step has to be
-	 * repeated */
+	/* The bytes of old content that remain to be copied. If nonzero, the tree is unchanged,
+	 * and the client must repeat the commit step. */
 	uint64_t left_bytes;
-	uint64_t added; /* keys */
+	uint64_t added; /* The number of keys added. The next two fields count keys too. */
 	uint64_t changed;
 	uint64_t deleted;
 };
 void draft_outcome_encode(struct writer *w, const struct draft_outcome *o);
 void draft_outcome_decode(struct reader *r, struct draft_outcome *out);
 
-/* --- what the store keeps --- */
+/* --- The stored state of drafts --- */
 
 struct draft {
 	uint64_t lease;
-	uint64_t cluster_id; /* in which it began */
-	bool restores;       /* it holds the tree of `revision`, and no entries of its own */
-	uint64_t revision;   /* compaction stops here */
-	/* not 0: it undoes revision + 1 at this time of the cluster, or when its lease ends */
+	uint64_t cluster_id; /* The id of the cluster in which the draft was started. */
+	/* True if the draft restores the tree of `revision`, and has no uploaded entries. */
+	bool restores;
+	uint64_t revision; /* The draft's base revision, which compaction must preserve. */
+	/* If nonzero, the draft undoes revision + 1 at this cluster time, or when its lease
+	 * ends. */
 	int64_t undo_ns;
-	uint64_t first_ino; /* entry i has the inode number first_ino + i, if it needs a new one */
+	uint64_t first_ino; /* Entry i gets the inode number first_ino + i if it needs a new one. */
 	uint32_t count;
-	uint32_t chunks; /* of entries */
+	uint32_t chunks; /* The number of stored chunks of tree entries. */
 	uint64_t entries_bytes;
 	uint64_t blocks_bytes;
-	uint32_t block_entry; /* where uploaded blocks go on */
+	/* The entry and block number at which the upload of blocks continues. */
+	uint32_t block_entry;
 	uint32_t block_number;
 	struct span path;
 };
@@ -100,16 +109,16 @@ struct draft {
 struct drafts {
 	struct draft all[DRAFTS_MAX];
 	uint32_t count;
-	void *memory; /* of the paths */
+	void *memory; /* The buffer that the drafts' paths point into. */
 };
-/* Any thread. -EBADMSG, or an error of store/mvcc/mvcc.h; there are none then. End them with
- * drafts_done in any case. An undo from a restored backup comes as a plain draft that needs no
- * revision. The end of its lease only frees what it holds. */
+/* Loads all drafts, on any thread. Returns 0, or -EBADMSG or an mvcc.h error with no drafts.
+ * Always call drafts_done afterwards. A pending undo from a restored backup is disarmed: the end
+ * of its lease only frees its data. */
 int drafts_load(struct mvcc *m, struct drafts *out);
 void drafts_done(struct drafts *d);
-/* Between mvcc_begin and mvcc_end. Drafts whose lease is 0 are left out. */
+/* Stores all drafts whose lease is not 0. Call it between mvcc_begin and mvcc_end. */
 void drafts_save(struct mvcc *m, const struct drafts *d);
-/* The undo of a tree that overlaps `path`; NULL if there is none. */
+/* Returns the pending undo of an unconfirmed tree that overlaps `path`, or NULL. */
 const struct draft *drafts_unconfirmed(const struct drafts *d, struct span path);
 
 /* A copy of the drafts without their paths, for threads that must not wait for the disk. Apply
@@ -118,11 +127,11 @@ struct draft_cache {
 	pthread_mutex_t mutex;
 	struct drafts drafts;
 };
-/* Drafts whose lease is 0 are left out. */
+/* Replaces the cached drafts by those in `d` whose lease is not 0. */
 void draft_cache_set(struct draft_cache *c, const struct drafts *d);
-/* `out` needs no drafts_done. */
+/* Copies the cached drafts to `out`, which needs no drafts_done. */
 void draft_cache_get(struct draft_cache *c, struct drafts *out);
-/* The oldest revision that a draft needs; UINT64_MAX if there is none. */
+/* Returns the oldest revision that any draft needs, or UINT64_MAX if there is no draft. */
 uint64_t draft_cache_oldest(struct draft_cache *c);
 
 #endif

@@ -15,7 +15,8 @@
 
 #define PREFIX "hold/"
 #define NAME_BYTES 24
-/* A chunk takes as many pages as a block, so LMDB can use them again. */
+/* With this size, a chunk takes as many LMDB pages as a file block, so freed pages can be
+ * reused. */
 #define CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 
 static struct hold_entry *hold_new(uint32_t slot)
@@ -145,7 +146,8 @@ bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span ke
 static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const struct command *c)
 {
 	switch (c->type) {
-	/* These can read or change any key. The end of a lease also passes locks on. */
+	/* These commands can read or change any key. Revoking a lease also passes its file locks
+	 * to waiters. */
 	case COMMAND_TXN:
 	case COMMAND_LOAD:
 	case COMMAND_DRAFT:
@@ -154,7 +156,8 @@ static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const str
 		return true;
 	case COMMAND_LOCK:
 		return h->command.ino == c->lock.ino;
-	/* The next owner of a lock must find what was saved under it, even on a serial mount. */
+	/* The next owner of a lock must see the saves made under that lock, even on a mount with
+	 * serial reads. */
 	case COMMAND_UNLOCK:
 		return h->id.origin == c->id.origin;
 	case COMMAND_RENAME:
@@ -168,7 +171,8 @@ static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const str
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c)
 {
 	const struct hold_id own = {c->id.origin, c->id.epoch, c->hold.number};
-	/* What was held has its place in the order of changes already. */
+	/* Publishing a held save unchanged never conflicts, because its order among the changes
+	 * is already fixed. */
 	if (c->type == COMMAND_WRITE && c->write_flags & WRITE_AS_HELD)
 		return false;
 	for (uint32_t i = 0; !c->settled && i < t->count; i++) {
@@ -241,7 +245,8 @@ static uint32_t hold_free_slot(const struct hold_table *t)
 	return slot;
 }
 
-/* Puts `h` in the place of `old`. Either may be NULL. */
+/* Replaces the table entry `old` by `h`, and frees `old`. A NULL `old` inserts, and a NULL `h`
+ * removes. */
 static void hold_exchange(struct hold_table *t, struct hold_entry *old, struct hold_entry *h)
 {
 	uint32_t at = 0;
@@ -275,7 +280,8 @@ void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *pa
 	}
 	if (!(c.write_flags & WRITE_MARK))
 		hold_add_ranges(h, m, part);
-	/* The command was sent right behind the publication that has made the present version. */
+	/* A WRITE without a base revision directly followed the writeback that made the current
+	 * version. Use that version as its base. */
 	if (c.base == 0 && !(c.write_flags & WRITE_NUMBERED) &&
 	    mvcc_locate_inode(m, c.ino, &stored) == 0) {
 		c.base = stored.main;

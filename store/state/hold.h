@@ -1,11 +1,11 @@
-/* hold.h: held saves: WRITE commands that all nodes store and do not apply yet.
+/* hold.h: a held save (or hold) is a WRITE command that all nodes store, but do not apply yet.
  *
- * A mount holds a save if a close(2) may not be the last one of its open file. The save is durable
- * then, and no reader sees it. The mount publishes it after the last close. "Held saves" in
- * docs/internals/store.md has the protocol.
+ * A mount holds a save if a close(2) may not be the last one of its open file. The save is then
+ * durable but invisible. The mount publishes it after the last close. README.md describes the
+ * protocol.
  *
- * The table is replicated state, so only commands change it. Private to store/. The apply thread
- * changes it under the mutex, and reads it without. Other threads take the mutex. */
+ * The table is replicated state, so only commands change it. The apply thread changes it under
+ * the mutex, and reads it without. Other threads take the mutex. Private to store/. */
 #ifndef TALLY_STORE_STATE_HOLD_H
 #define TALLY_STORE_STATE_HOLD_H
 
@@ -15,74 +15,88 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* Users share the slots and the bytes, as in store/state/user_share.h. */
+/* The total size limit for held saves. Users share it, and the table slots, by the rule in
+ * user_share.h. */
 #define HOLD_BYTES_MAX (UINT64_C(256) << 20)
 
 struct hold_entry {
 	struct hold_id id;
 	uint32_t slot;
-	uint64_t index;  /* the log entry that stored its last part */
-	uint64_t stage;  /* the number of the stage that has its ranges */
-	uint32_t chunks; /* how many chunks that stage has */
-	uint32_t parts;  /* how many commands have added ranges; 0 for a WRITE_MARK */
-	uint32_t ranges; /* how many ranges all parts have */
-	uint64_t bytes;  /* the size of all parts */
-	uint64_t growth; /* the bytes by which its publication makes the live data grow */
+	uint64_t index;  /* The log index of the command that last added to this held save. */
+	uint64_t stage;  /* The id of the staged write that stores the held byte ranges. */
+	uint32_t chunks; /* The number of chunks in that staged write. */
+	/* The number of commands that have added byte ranges. It is 0 for a WRITE_MARK. */
+	uint32_t parts;
+	uint32_t ranges; /* The total number of held byte ranges. */
+	uint64_t bytes;  /* The total encoded size of the held byte ranges. */
+	/* The number of bytes by which publishing this save will grow the live data. */
+	uint64_t growth;
 
-	struct writer encoded;  /* its last command, without ranges */
-	struct command command; /* the same, decoded */
+	/* The last WRITE command of this held save, encoded without its ranges. */
+	struct writer encoded;
+	struct command command; /* The decoded form of `encoded`. */
 
-	/* The rest is not replicated. hold_sync.c owns it, under the mutex. */
-	uint64_t wanted; /* an operation waits for the answer to the question with this ticket */
-	/* the answer to the question with this ticket said that the file is open */
+	/* The fields below are not replicated. hold_sync.c uses them under the table's mutex. */
+	/* The id of the newest query, "is the file still open?", whose answer an operation waits
+	 * for. */
+	uint64_t wanted;
+	/* The id of the newest query to which the holding node answered that the file is open. */
 	uint64_t answered;
-	uint32_t waited; /* the ticks for which `wanted` has been above `answered` */
-	uint32_t age;    /* the ticks since its last part */
-	bool urgent;     /* a caller waits, and not only the leader's periodic check */
+	uint32_t waited; /* The number of timer ticks for which a query has been unanswered. */
+	/* The number of timer ticks since a command last added to this held save. */
+	uint32_t age;
+	/* True if a caller waits for the query, and not just the leader's periodic check. */
+	bool urgent;
 };
 
 struct hold_table {
 	pthread_mutex_t mutex;
-	_Atomic uint32_t count; /* Any thread may read this without the mutex. */
-	/* The first `count` are in use, in no order. */
+	/* The number of held saves. Any thread may read it without the mutex. */
+	_Atomic uint32_t count;
+	/* The held saves, in no particular order. The first `count` slots are in use. */
 	struct hold_entry *entries[STORE_HOLDS_MAX];
 };
 
-/* Replaces the entries by what the store has. Returns -EBADMSG, or an error of
- * store/mvcc/mvcc.h. */
+/* Reloads the table of held saves from the store. Returns 0, -EBADMSG, or an error of mvcc.h. */
 int hold_table_load(struct hold_table *t, struct mvcc *m);
 void hold_table_clear(struct hold_table *t);
-/* Returns NULL if there is no such hold. */
+/* Returns the held save with this id, or NULL. */
 struct hold_entry *hold_find(const struct hold_table *t, const struct hold_id *id);
 
-/* Is the hold for a file that is not in the store yet? */
+/* Returns true if the held save creates a new file. */
 static inline bool hold_creates(const struct hold_entry *h)
 {
 	return h->command.write_flags & WRITE_NUMBERED;
 }
-/* Writes the present key of such a file to `key` (MVCC_KEY_MAX bytes), and returns its size. The
- * file follows its directory. Returns a negative errno if it has no place any more. */
+/* Writes the key of the file that a held save creates to `key` (MVCC_KEY_MAX bytes), following
+ * renames of its directory. Returns the key's size, or a negative errno if the directory is gone
+ * or the key is too long. */
 int hold_key(const struct hold_entry *h, struct mvcc *m, char *key);
-/* Does the publication of the hold change the file `ino`, or add a name to the directory `ino`? */
+/* Returns true if publishing the held save changes the file `ino`, or adds a name to the
+ * directory `ino`. */
 bool hold_affects_ino(const struct hold_entry *h, uint64_t ino);
-/* The same for what has this key, or is going to have it. */
+/* Returns true if publishing the held save changes or creates the file or directory at `key`. */
 bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span key);
-/* Must the command wait until the holders of some files have been asked? */
+/* Returns true if the command conflicts with a held save. Its issuer must then ask the holding
+ * node whether the file is closed. */
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c);
-/* Appends the parts of the hold to `out`. Each is encoded as by command_ranges_encode. */
+/* Appends the byte ranges of a held save to `out`, with each part encoded as by
+ * command_ranges_encode. */
 int hold_read(const struct hold_entry *h, struct mvcc *m, struct writer *out);
 
-/* These two are called between mvcc_begin and mvcc_end. */
+/* The data that one command adds to a held save. Call the two functions below between mvcc_begin
+ * and mvcc_end. */
 struct hold_part {
-	const struct command *command; /* a WRITE with WRITE_HOLD */
+	const struct command *command; /* The WRITE command, which has WRITE_HOLD set. */
 	const struct command_range *ranges;
 	uint32_t ranges_count;
 	uint64_t growth;
 	uint64_t index;
 };
-/* Begins, replaces or continues the command's hold. The table must have room. */
+/* Creates, replaces or extends the held save that the command names. A new one needs a free
+ * table slot. */
 void hold_store(struct hold_table *t, struct mvcc *m, const struct hold_part *part);
-/* Frees `h`. */
+/* Removes a held save from the table and the store, and frees `h`. */
 void hold_drop(struct hold_table *t, struct mvcc *m, struct hold_entry *h);
 
 #endif

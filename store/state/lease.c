@@ -1,10 +1,10 @@
-/* lease.c: the table of leases, and how it is kept.
+/* lease.c: the table of leases. It is stored in these metadata values:
  *
- *   name   lease/ID in 16 hex digits          value  u32 ttl_s, u64 renewals
- *   name   lease/ID/SLOT, in decimal          value  a key that is attached to it
+ * lease/ID       u32 ttl_s, u64 renewals       ID has 16 hex digits, and is not 0
+ * lease/ID/SLOT  a key attached to the lease   SLOT is decimal
  *
- * Valid: ID not 0, 1 <= ttl_s <= LEASE_TTL_S_MAX, renewals > 0, keys as command_key_valid has them,
- * each once, and a lease for each key. A new key takes the lowest slot that is free. */
+ * ttl_s is 1 to LEASE_TTL_S_MAX, and renewals is not 0. Each key passes command_key_valid, occurs
+ * once, and belongs to an existing lease. A new key takes the lowest free slot. */
 #include "store/state/lease.h"
 
 #include "base/crc32c.h"
@@ -22,9 +22,9 @@
 #define ID_DIGITS 16u
 #define NAME_BYTES 40
 
-/* A key that is attached. */
+/* A key that is attached to a lease. */
 struct attached {
-	struct attached *next; /* in its bucket */
+	struct attached *next; /* The next key in the same hash bucket. */
 	struct lease *lease;
 	uint32_t slot;
 	uint32_t hash;
@@ -37,27 +37,29 @@ struct lease {
 	uint32_t ttl_s;
 	uint64_t renewals;
 	struct attached **slots;
-	uint32_t slots_count; /* the last one is taken */
+	uint32_t slots_count; /* One past the highest slot in use. */
 	uint32_t slots_capacity;
-	uint32_t free_from; /* no slot below it is free */
-	/* this node's */
-	uint64_t noted; /* the renewal that the time is counted from */
+	uint32_t free_from; /* All slots below this index are in use. */
+	/* The fields below are local to this node, and are not replicated. */
+	/* The value of `renewals` when this node last restarted the lease's timer. */
+	uint64_t noted;
 	int64_t until_ns;
 	int64_t asked_ns;
 };
 
-/* What the store says. */
+/* The replicated leases and their attached keys. */
 struct table {
-	struct lease **items; /* by rising id */
+	struct lease **items; /* The leases, sorted by id. */
 	uint32_t count;
 	uint32_t capacity;
 	struct attached **buckets;
-	uint32_t buckets_count; /* a power of two */
+	uint32_t buckets_count; /* The number of hash buckets, which is a power of two. */
 	uint32_t attached_count;
 };
 
 struct leases {
-	pthread_mutex_t lock; /* taken by apply to change anything, by others to look */
+	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
+	pthread_mutex_t lock;
 	struct table has;
 	uint64_t term;
 };
@@ -80,7 +82,7 @@ static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
 	return items;
 }
 
-static uint32_t place_of(const struct leases *l, uint64_t id)
+static uint32_t lease_position(const struct leases *l, uint64_t id)
 {
 	uint32_t low = 0;
 	uint32_t high = l->has.count;
@@ -94,15 +96,15 @@ static uint32_t place_of(const struct leases *l, uint64_t id)
 	return low;
 }
 
-static struct lease *find(const struct leases *l, uint64_t id)
+static struct lease *find_lease(const struct leases *l, uint64_t id)
 {
-	uint32_t at = place_of(l, id);
+	uint32_t at = lease_position(l, id);
 	return at < l->has.count && l->has.items[at]->id == id ? l->has.items[at] : NULL;
 }
 
-static struct lease *add(struct leases *l, uint64_t id)
+static struct lease *add_lease(struct leases *l, uint64_t id)
 {
-	uint32_t at = place_of(l, id);
+	uint32_t at = lease_position(l, id);
 	if (l->has.count == l->has.capacity)
 		l->has.items = grown(l->has.items, &l->has.capacity, sizeof(struct lease *));
 	memmove(&l->has.items[at + 1], &l->has.items[at],
@@ -192,9 +194,9 @@ static void drop_key(struct leases *l, struct attached *a)
 	free(a);
 }
 
-static void drop(struct leases *l, struct lease *one)
+static void drop_lease(struct leases *l, struct lease *one)
 {
-	uint32_t at = place_of(l, one->id);
+	uint32_t at = lease_position(l, one->id);
 	while (one->slots_count > 0)
 		drop_key(l, one->slots[one->slots_count - 1]);
 	memmove(&l->has.items[at], &l->has.items[at + 1],
@@ -204,24 +206,24 @@ static void drop(struct leases *l, struct lease *one)
 	free(one);
 }
 
-static void clear(struct leases *l)
+static void clear_leases(struct leases *l)
 {
 	while (l->has.count > 0)
-		drop(l, l->has.items[l->has.count - 1]);
+		drop_lease(l, l->has.items[l->has.count - 1]);
 }
 
 void leases_free(struct leases *l)
 {
 	if (!l)
 		return;
-	clear(l);
+	clear_leases(l);
 	free(l->has.items);
 	free(l->has.buckets);
 	pthread_mutex_destroy(&l->lock);
 	free(l);
 }
 
-/* "lease/ID" or "lease/ID/SLOT"; of the first, *slot is -1. */
+/* Parses "lease/ID" or "lease/ID/SLOT". Sets *slot to -1 for the first form. */
 static bool name_parse(struct span name, uint64_t *id, int64_t *slot)
 {
 	char text[NAME_BYTES];
@@ -252,8 +254,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 		return 0;
 	if (!name_parse(name, &id, &slot))
 		return -EBADMSG;
-	struct lease *one = find(l, id);
-	one = one ? one : add(l, id);
+	struct lease *one = find_lease(l, id);
+	one = one ? one : add_lease(l, id);
 	if (slot >= 0) {
 		if (!command_key_valid(value) || find_key(l, value) ||
 		    (slot < one->slots_count && one->slots[slot]))
@@ -269,7 +271,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	return valid ? 0 : -EBADMSG;
 }
 
-/* The store's lock comes before this one, so what the store says is read on the side. */
+/* The mvcc lock must be taken before the lease mutex. So load into a temporary table, and then
+ * swap. */
 int leases_load(struct leases *l, struct mvcc *m)
 {
 	struct leases *loaded = leases_new();
@@ -289,7 +292,7 @@ int leases_load(struct leases *l, struct mvcc *m)
 
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s)
 {
-	const struct lease *one = find(l, id);
+	const struct lease *one = find_lease(l, id);
 	*ttl_s = one ? one->ttl_s : 0;
 	return one ? one->renewals : 0;
 }
@@ -306,7 +309,7 @@ bool leases_has_key(struct leases *l, struct span key)
 
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key), void *ctx)
 {
-	const struct lease *one = find(l, id);
+	const struct lease *one = find_lease(l, id);
 	int rc = 0;
 	for (uint32_t i = 0; one && i < one->slots_count && rc == 0; i++)
 		if (one->slots[i])
@@ -314,7 +317,7 @@ int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct s
 	return rc;
 }
 
-static void keep(struct mvcc *m, const struct lease *one, bool gone)
+static void persist_lease(struct mvcc *m, const struct lease *one, bool gone)
 {
 	char name[NAME_BYTES];
 	struct writer w = {0};
@@ -327,7 +330,8 @@ static void keep(struct mvcc *m, const struct lease *one, bool gone)
 	writer_free(&w);
 }
 
-static void keep_key(struct mvcc *m, const struct lease *one, uint32_t slot, struct span key)
+static void persist_lease_key(struct mvcc *m, const struct lease *one, uint32_t slot,
+			      struct span key)
 {
 	char name[NAME_BYTES];
 	snprintf(name, sizeof(name), PREFIX "%016llx/%u", (unsigned long long)one->id, slot);
@@ -336,33 +340,33 @@ static void keep_key(struct mvcc *m, const struct lease *one, uint32_t slot, str
 
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s)
 {
-	assert(!find(l, id));
+	assert(!find_lease(l, id));
 	pthread_mutex_lock(&l->lock);
-	struct lease *one = add(l, id);
+	struct lease *one = add_lease(l, id);
 	one->ttl_s = ttl_s;
 	one->renewals = 1;
 	pthread_mutex_unlock(&l->lock);
-	keep(m, one, false);
+	persist_lease(m, one, false);
 }
 
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id)
 {
-	struct lease *one = find(l, id);
+	struct lease *one = find_lease(l, id);
 	pthread_mutex_lock(&l->lock);
 	one->renewals++;
 	pthread_mutex_unlock(&l->lock);
-	keep(m, one, false);
+	persist_lease(m, one, false);
 }
 
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id)
 {
-	struct lease *one = find(l, id);
+	struct lease *one = find_lease(l, id);
 	for (uint32_t i = 0; i < one->slots_count; i++)
 		if (one->slots[i])
-			keep_key(m, one, i, (struct span){NULL, 0});
-	keep(m, one, true);
+			persist_lease_key(m, one, i, (struct span){NULL, 0});
+	persist_lease(m, one, true);
 	pthread_mutex_lock(&l->lock);
-	drop(l, one);
+	drop_lease(l, one);
 	pthread_mutex_unlock(&l->lock);
 }
 
@@ -371,7 +375,7 @@ void leases_detach(struct leases *l, struct mvcc *m, struct span key)
 	struct attached *a = find_key(l, key);
 	if (!a)
 		return;
-	keep_key(m, a->lease, a->slot, (struct span){NULL, 0});
+	persist_lease_key(m, a->lease, a->slot, (struct span){NULL, 0});
 	pthread_mutex_lock(&l->lock);
 	drop_key(l, a);
 	pthread_mutex_unlock(&l->lock);
@@ -379,7 +383,7 @@ void leases_detach(struct leases *l, struct mvcc *m, struct span key)
 
 void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span key)
 {
-	struct lease *one = find(l, id);
+	struct lease *one = find_lease(l, id);
 	const struct attached *a = find_key(l, key);
 	if (a && a->lease == one)
 		return;
@@ -391,10 +395,10 @@ void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span ke
 	put_key(l, one, slot, key);
 	one->free_from = slot + 1;
 	pthread_mutex_unlock(&l->lock);
-	keep_key(m, one, slot, key);
+	persist_lease_key(m, one, slot, key);
 }
 
-static void begin_anew(struct lease *one, int64_t now_ns)
+static void restart_ttl(struct lease *one, int64_t now_ns)
 {
 	one->noted = one->renewals;
 	one->until_ns = now_ns + (int64_t)one->ttl_s * 1000000000;
@@ -409,7 +413,7 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 	for (uint32_t i = 0; i < l->has.count; i++) {
 		struct lease *one = l->has.items[i];
 		if (one->noted != one->renewals || term != l->term)
-			begin_anew(one, now_ns);
+			restart_ttl(one, now_ns);
 		if (!leads || count == max || now_ns < one->until_ns ||
 		    now_ns - one->asked_ns < LEASE_AGAIN_NS)
 			continue;
@@ -425,7 +429,7 @@ int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
 		int64_t *remaining_ns, struct writer *keys)
 {
 	pthread_mutex_lock(&l->lock);
-	const struct lease *one = find(l, id);
+	const struct lease *one = find_lease(l, id);
 	if (one) {
 		bool noted = one->noted == one->renewals;
 		*ttl_s = one->ttl_s;

@@ -1,15 +1,13 @@
-/* lease.h: keys that live as long as somebody says so.
+/* lease.h: leases as in etcd. A lease has a TTL, and a put can attach a key to it. When the
+ * lease is revoked or expires, its keys are deleted in one revision.
  *
- * A lease has a time to live. Keys are attached to it by the put that names it, and are deleted
- * together, in one revision, when it is revoked or runs out. Which leases there are, how often each
- * was renewed, and what is attached is replicated state: commands alone change it. Time is not:
- * every node counts from when it saw a lease granted or renewed, and only the leader acts on it. A
- * new leader gives every lease its whole time again, so none ends early; it proposes the end
- * together with the number of renewals that it knows of, and apply lets it pass if there was
- * another one meanwhile.
+ * Leases, renewal counts and attached keys are replicated state. Time is not: each node counts
+ * from when it saw the last renewal, and only the leader expires leases. A new leader restarts
+ * all TTLs, so no lease ends early. A proposed expiry carries the renewal count, and apply
+ * ignores it after a later renewal.
  *
- * No clock is read here: time is a value. Apply changes the table, between mvcc_begin and mvcc_end;
- * everybody may look at it. */
+ * Callers pass in the time. Only apply changes the table, between mvcc_begin and mvcc_end. Any
+ * thread may read it. */
 #ifndef TALLY_STORE_STATE_LEASE_H
 #define TALLY_STORE_STATE_LEASE_H
 
@@ -17,57 +15,58 @@
 
 #define LEASES_MAX 65536u
 #define LEASE_TTL_S_MAX (365u * 86400u)
-/* How long the leader waits for the end of a lease that it has proposed, before it does so
- * again. */
+/* The leader proposes a lease's expiry again if it has not been applied within this time. */
 #define LEASE_AGAIN_NS INT64_C(2000000000)
 
 struct leases;
 
 struct leases *leases_new(void);
 void leases_free(struct leases *l);
-/* Forgets what it holds and reads what the store keeps. -EBADMSG malformed, or an error of
- * store/mvcc/mvcc.h. */
+/* Reloads the lease table from the store. Returns 0, -EBADMSG, or an error of mvcc.h. */
 int leases_load(struct leases *l, struct mvcc *m);
 
-/* --- the thread of apply --- */
+/* --- For the apply thread only --- */
 
-/* The lease's renewals, its granting being the first; 0: there is none. */
+/* Returns a lease's renewal count, in which the grant counts as 1. Returns 0 if the lease does
+ * not exist. */
 uint64_t leases_renewals(struct leases *l, uint64_t id, uint32_t *ttl_s);
 bool leases_full(struct leases *l);
 bool leases_has_key(struct leases *l, struct span key);
-/* Calls fn for each key of a lease. The keys live until it is revoked or they are detached. */
+/* Calls fn for each key of a lease. A key's memory is valid until the key is detached or the
+ * lease is revoked. */
 int leases_each_key(struct leases *l, uint64_t id, int (*fn)(void *ctx, struct span key),
 		    void *ctx);
 
-/* Changes, kept in the store as well. The lease must be there, or of leases_grant must not. */
+/* These functions change the table and the store. leases_grant needs an unused id, and the
+ * others need an existing lease. */
 void leases_grant(struct leases *l, struct mvcc *m, uint64_t id, uint32_t ttl_s);
 void leases_renew(struct leases *l, struct mvcc *m, uint64_t id);
 void leases_revoke(struct leases *l, struct mvcc *m, uint64_t id);
-/* A key is attached to one lease at most. */
+/* Attaches a key to a lease, and detaches it from any other lease. */
 void leases_attach(struct leases *l, struct mvcc *m, uint64_t id, struct span key);
 void leases_detach(struct leases *l, struct mvcc *m, struct span key);
 
-/* --- time --- */
+/* --- Expiry --- */
 
 struct lease_due {
 	uint64_t id;
 	uint64_t renewals;
 };
-/* To be called often, on every node: notes what was granted or renewed since the last time. `term`:
- * the current one; with another one, each lease begins its time anew. Of a leader, gives up to
- * `max` leases that have run out; returns how many. */
+/* Restarts the timers of renewed leases, or of all leases if the Raft term has changed. Every
+ * node must call this often. On the leader, it writes up to `max` expired leases to `due`, and
+ * returns their number. */
 uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads,
 		     struct lease_due *due, uint32_t max);
 
-/* --- anybody --- */
+/* --- For any thread --- */
 
 bool leases_any(struct leases *l);
 
-/* -ENOENT. What remains is as this node sees it, 0 if the lease is about to end. Its keys go to
- * `keys`, each as bytes, if that is not NULL. */
+/* Gets a lease's TTL and its remaining time on this node's clock, or returns -ENOENT. Appends
+ * the attached keys to `keys` as length-prefixed strings, unless `keys` is NULL. */
 int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
 		int64_t *remaining_ns, struct writer *keys);
-/* The id of each, as a u64. */
+/* Appends the id of each lease to `ids`, as a u64. */
 void leases_list(struct leases *l, struct writer *ids);
 
 #endif

@@ -1,4 +1,5 @@
-/* The meta "ledger": u64 written, i64 forgiven_ns, u64 replaced_revision, u32 replaced_uid,
+/* ledger.c: stores the metadata value "ledger":
+ * u64 written, i64 forgiven_ns, u64 replaced_revision, u32 replaced_uid,
  * u64 other_revision, u32 count; then count times: u32 uid, u64 bytes, u64 revision.
  *
  * It is valid if the count is at most LEDGER_ACCOUNTS_MAX, and no byte is missing or left over. */
@@ -79,7 +80,7 @@ void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t fl
 	l->count = kept;
 }
 
-/* The place of the user's account, or `count` if the user has none yet. */
+/* Returns the index of the user's account, or l->count if the user has none yet. */
 static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
 {
 	uint32_t i = 0;
@@ -88,8 +89,8 @@ static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
 	return i;
 }
 
-/* An account counts against the others only up to its share of what is left. Otherwise one user
- * who has deleted much would stop all the others. */
+/* Each other account counts for at most half of the remaining space. Otherwise one user who has
+ * deleted much data would block all others. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room)
 {
 	uint32_t place = ledger_place(l, uid);

@@ -1,53 +1,57 @@
-/* ledger.h: how much all commands have stored, and how much history each user has made lately.
+/* ledger.h: accounts for the bytes that all commands have stored, and for the history that each
+ * user has recently created.
  *
- * The ledger is replicated state. Only commands that are `checked` change it, so it is the same on
- * all nodes. Apply owns it. docs/internals/room.md tells what it is for. Private to store/. */
+ * The ledger is replicated state, which the apply thread owns. Only commands with `checked` set
+ * change it. Private to store/. */
 #ifndef TALLY_STORE_STATE_LEDGER_H
 #define TALLY_STORE_STATE_LEDGER_H
 
 #include "store/mvcc/mvcc.h"
 
-/* If more users than this make history at a time, the further ones share the last account. */
+/* The maximum number of per-user history accounts. Further users share the last account. */
 #define LEDGER_ACCOUNTS_MAX 64u
-/* An account falls by half of the room for history in this time. */
+/* In this period, each user's history account decays by half of the space available for history. */
 #define LEDGER_PERIOD_S 3600
 
 struct ledger_account {
 	uint32_t uid;
-	uint64_t bytes;    /* of history, less what has been forgiven */
-	uint64_t revision; /* the last one that was charged */
+	/* The bytes of history that the user has created, less the decay over time. */
+	uint64_t bytes;
+	uint64_t revision; /* The last revision that was charged to this account. */
 };
 
-/* A zeroed ledger is that of a new store. */
+/* The history accounts of all users. A new store has a zeroed ledger. */
 struct ledger {
-	uint64_t written;    /* bytes that commands have stored; it only grows */
-	int64_t forgiven_ns; /* the accounts are up to date as of this time of the cluster */
+	uint64_t written;    /* The total bytes that commands have ever stored. */
+	int64_t forgiven_ns; /* The cluster time up to which the accounts have been decayed. */
 	/* The last revision that replaced or deleted a file, and its user. */
 	uint64_t replaced_revision;
 	uint32_t replaced_uid;
-	uint64_t other_revision; /* the last such revision of any other user */
+	/* The last revision in which a user other than replaced_uid replaced or deleted a file. */
+	uint64_t other_revision;
 	uint32_t count;
 	struct ledger_account accounts[LEDGER_ACCOUNTS_MAX];
 };
 
-/* -EBADMSG, or an error of store/mvcc/mvcc.h. */
+/* Loads the ledger from the store. Returns 0, -EBADMSG, or an error of mvcc.h. */
 int ledger_load(struct mvcc *m, struct ledger *out);
-/* Between mvcc_begin and mvcc_end. */
+/* Stores the ledger. Call it between mvcc_begin and mvcc_end. */
 void ledger_save(struct mvcc *m, const struct ledger *l);
 
-/* Lowers the accounts for the time that has passed, where history has `room` bytes. An account
- * ends when compaction to `floor` has taken all its history. */
+/* Decays the accounts for the elapsed time. `room` is the space for history in bytes. An account
+ * is removed once the compact revision `floor` reaches its last revision. */
 void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
-/* May the user make so much more history? The accounts share `room` as store/state/user_share.h
- * says. */
+/* Returns true if the user may create `bytes` more history. Users share `room` bytes by the rule
+ * in user_share.h. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room);
-/* The user's account rises by `bytes`, to `most` at most. */
+/* Adds `bytes` to the user's history account, which is capped at `most`. */
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most,
 		   uint64_t revision);
 
-/* The user has replaced or deleted a file in this revision. */
+/* Records that the user replaced or deleted a file in this revision. */
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);
-/* Has any other user done so after `floor`? */
+/* Returns true if another user has replaced or deleted a file after the compact revision
+ * `floor`. */
 bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t floor);
 
 #endif

@@ -1,3 +1,4 @@
+/* lock.c: acquires, queues and releases file locks. */
 #include "store/state/lock_internal.h"
 
 #include "store/state/user_share.h"
@@ -27,7 +28,8 @@ void locks_free(struct locks *l)
 	free(l);
 }
 
-/* Is there room for two more, in all and in the session? */
+/* Returns true if the user may add two more lock entries, both in the whole table and under this
+ * lock lease. */
 static bool has_room(const struct table *t, const struct lock *want)
 {
 	uint32_t own = 0, own_here = 0;
@@ -41,7 +43,7 @@ static bool has_room(const struct table *t, const struct lock *want)
 				 LOCKS_PER_SESSION_MAX, 2);
 }
 
-/* A lock that is taken may leave two pieces of what it is laid over. */
+/* The check needs two free entries, because a new lock can split an existing lock of its owner. */
 int locks_check(struct locks *l, const struct lock *want, bool waits)
 {
 	const struct table *t = &l->has;
@@ -69,8 +71,8 @@ int locks_check_release(struct locks *l, const struct lock *what)
 	return 0;
 }
 
-/* What the owner holds in the range is cut out of it: what is left on both sides stays. */
-static void cut(struct locks *l, const struct lock *range)
+/* Removes a byte range from its owner's locks. The parts before and after the range stay locked. */
+static void unlock_range(struct locks *l, const struct lock *range)
 {
 	struct locked_file *f = table_file(&l->has, range->ino);
 	struct lock *left = NULL;
@@ -100,7 +102,7 @@ static void cut(struct locks *l, const struct lock *range)
 	free(left);
 }
 
-static bool joins(const struct lock *a, const struct lock *b)
+static bool locks_mergeable(const struct lock *a, const struct lock *b)
 {
 	bool touch = lock_overlaps(a, b) || (a->end != UINT64_MAX && a->end + 1 == b->start) ||
 		     (b->end != UINT64_MAX && b->end + 1 == a->start);
@@ -108,18 +110,18 @@ static bool joins(const struct lock *a, const struct lock *b)
 	       touch;
 }
 
-/* Laid over what the owner holds, and joined with what it touches and is like. A file goes with its
- * last entry, so it is looked up after each that goes. */
-static void lay(struct locks *l, struct lock lock)
+/* Adds a lock, which replaces its owner's locks in that range and merges with similar adjacent
+ * ones. Dropping an entry can free the file's struct, so the loop looks it up again. */
+static void insert_and_merge(struct locks *l, struct lock lock)
 {
 	struct locked_file *f;
 	bool joined = true;
-	cut(l, &lock);
+	unlock_range(l, &lock);
 	while (joined && (f = table_file(&l->has, lock.ino))) {
 		joined = false;
 		for (uint32_t i = 0; !joined && i < f->held.count; i++) {
 			struct entry *e = f->held.items[i];
-			if (!joins(&e->lock, &lock))
+			if (!locks_mergeable(&e->lock, &lock))
 				continue;
 			lock.start = e->lock.start < lock.start ? e->lock.start : lock.start;
 			lock.end = e->lock.end > lock.end ? e->lock.end : lock.end;
@@ -130,9 +132,9 @@ static void lay(struct locks *l, struct lock lock)
 	table_add(l, &lock, 0, 0);
 }
 
-/* Grants whom nothing stands in the way of any more, in order; what one is granted may make room
- * for an earlier one, if it was exclusive before. */
-static void turn(struct locks *l, uint64_t ino)
+/* Grants a file's unblocked waiters in order. The scan restarts after each grant, because a
+ * downgrade to shared can unblock an earlier waiter. */
+static void grant_waiters(struct locks *l, uint64_t ino)
 {
 	bool granted = true;
 	while (granted) {
@@ -145,25 +147,25 @@ static void turn(struct locks *l, uint64_t ino)
 				continue;
 			struct lock lock = e->lock;
 			table_drop(l, e);
-			lay(l, lock);
+			insert_and_merge(l, lock);
 			granted = l->turned = true;
 		}
 	}
 }
 
-static void over(struct locks *l, struct mvcc *m)
+static void unlock_and_persist(struct locks *l, struct mvcc *m)
 {
 	pthread_mutex_unlock(&l->lock);
 	table_keep(l, m);
 }
 
-/* It may be less than what its owner held: then others get their turn. */
+/* The new lock may downgrade an exclusive lock of its owner, so waiters are checked afterwards. */
 void locks_take(struct locks *l, struct mvcc *m, const struct lock *want)
 {
 	pthread_mutex_lock(&l->lock);
-	lay(l, *want);
-	turn(l, want->ino);
-	over(l, m);
+	insert_and_merge(l, *want);
+	grant_waiters(l, want->ino);
+	unlock_and_persist(l, m);
 }
 
 void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
@@ -171,12 +173,12 @@ void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64
 	assert(request != 0);
 	pthread_mutex_lock(&l->lock);
 	if (want->kind == LOCK_KIND_FLOCK)
-		cut(l, want);
+		unlock_range(l, want);
 	const struct locked_file *f = table_file(&l->has, want->ino);
 	uint32_t waiting = f ? f->waiting.count : 0;
 	table_add(l, want, request, waiting ? f->waiting.items[waiting - 1]->order + 1 : 1);
-	turn(l, want->ino);
-	over(l, m);
+	grant_waiters(l, want->ino);
+	unlock_and_persist(l, m);
 }
 
 static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
@@ -200,10 +202,10 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
 {
 	pthread_mutex_lock(&l->lock);
 	if (!by_handle)
-		cut(l, what);
+		unlock_range(l, what);
 	uint64_t left = drop_handle(l, what, by_handle);
-	turn(l, what->ino);
-	over(l, m);
+	grant_waiters(l, what->ino);
+	unlock_and_persist(l, m);
 	return left;
 }
 
@@ -223,15 +225,15 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 	struct entry *e = waiter(l, want->ino, want->session, request);
 	if (e) {
 		table_drop(l, e);
-		turn(l, want->ino);
+		grant_waiters(l, want->ino);
 	}
 	bool holds = !e && rules_covered(table_file(&l->has, want->ino), want);
-	over(l, m);
+	unlock_and_persist(l, m);
 	return holds;
 }
 
-/* From the highest slot down, so that what is granted meanwhile needs no second look: it takes
- * lower ones, and is nobody's who is gone. */
+/* Removes all locks and waiters of the lease first, and only then grants other waiters. So no
+ * lock is granted to the ended lease. */
 void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session)
 {
 	pthread_mutex_lock(&l->lock);
@@ -249,10 +251,10 @@ void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session)
 		table_drop(l, l->has.slots[slot]);
 	}
 	for (uint32_t i = 0; i < count; i++)
-		turn(l, touched[i]);
+		grant_waiters(l, touched[i]);
 	l->turned |= count > 0;
 	free(touched);
-	over(l, m);
+	unlock_and_persist(l, m);
 }
 
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)

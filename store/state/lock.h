@@ -1,80 +1,81 @@
-/* lock.h: who holds which file, or a part of one, in the whole cluster: what flock(2) and fcntl(2)
- * ask for.
+/* lock.h: the cluster-wide table of flock(2) and fcntl(2) locks.
  *
- * A lock belongs to an owner of a session. A session is a lease (lease.h) of a mount: when it ends,
- * by whatever command, so do its locks and its waiters, and those behind them get their turn, in
- * that same command. Which locks there are, and who waits for them, is replicated state: commands
- * alone change it, and what a command makes of it depends on it alone.
+ * Each lock belongs to a mount's lock lease (lease.h). The command that ends the lease also
+ * removes its locks and waiters, and grants the next waiters. Locks and waiters are replicated
+ * state, so only commands change them.
  *
- * Waiters of a file stand in the order in which they came. None is granted while an earlier one
- * waits for something that conflicts with it, unless its owner holds a lock there already: the
- * earlier one may be waiting for exactly that. Locks of flock(2) and of fcntl(2) do not see each
- * other.
+ * Waiters are granted in order of arrival. A request waits behind earlier conflicting waiters,
+ * unless its owner already holds an overlapping lock, for which they may be waiting. flock(2)
+ * and fcntl(2) locks never conflict with each other.
  *
- * Apply checks, then changes the table, between mvcc_begin and mvcc_end. Everybody may look at
- * it. */
+ * Apply checks a request and then changes the table, between mvcc_begin and mvcc_end. Any thread
+ * may read the table. */
 #ifndef TALLY_STORE_STATE_LOCK_H
 #define TALLY_STORE_STATE_LOCK_H
 
 #include "store/command/file_lock.h"
 #include "store/mvcc/mvcc.h"
 
-/* Locks and waiters together: in all, and of one session. Each user has a share of both
- * (store/state/user_share.h). */
+/* The limits on locks plus waiters, in total and per lock lease. Each user gets a share of both
+ * (user_share.h). */
 #define LOCKS_MAX 65536u
 #define LOCKS_PER_SESSION_MAX 8192u
-/* How many owners are followed in search of a deadlock; one that is larger is not found. */
+/* Deadlock detection visits at most this many lock owners, so it misses larger cycles. */
 #define LOCKS_DEADLOCK_OWNERS_MAX 256u
 
 struct locks;
 
 struct locks *locks_new(void);
 void locks_free(struct locks *l);
-/* Forgets what it holds and reads what the store keeps. -EBADMSG malformed, or an error of
- * store/mvcc/mvcc.h. */
+/* Reloads the lock table from the store. Returns 0, -EBADMSG, or an error of mvcc.h. */
 int locks_load(struct locks *l, struct mvcc *m);
 
-/* --- the thread of apply: looking --- */
+/* --- Checks, for the apply thread only --- */
 
-/* 0: it can be had at once; 1: it has to wait; -EAGAIN: it would have to, and does not want to;
- * -ENOLCK: there are too many; -EDEADLK: of fcntl, and it would wait for its own owner, who is a
- * process. */
+/* Returns 0 if the lock can be granted now, and 1 if it must wait. Returns -EAGAIN instead of 1
+ * if `waits` is false. Returns -ENOLCK if the table is full, and -EDEADLK if an fcntl(2) lock
+ * would deadlock. */
 int locks_check(struct locks *l, const struct lock *want, bool waits);
-/* -ENOLCK: a lock would be split in two, and there are too many. */
+/* Returns -ENOLCK if the unlock would split a lock in two while the lease is at its limit.
+ * Otherwise returns 0. */
 int locks_check_release(struct locks *l, const struct lock *what);
 
-/* --- the thread of apply: changing, after the check --- */
+/* --- Changes, which the apply thread makes after a successful check --- */
 
 void locks_take(struct locks *l, struct mvcc *m, const struct lock *want);
-/* `request` (not 0) names the waiter within its session. An flock that waits gives up what its
- * owner held, as flock(2) does. */
+/* Queues a waiter, which the nonzero `request` identifies within its lock lease. As in flock(2),
+ * a waiting flock first releases its owner's lock. */
 void locks_wait(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
-/* What the owner holds in the range goes; with `by_handle` all that was set through the handle, of
- * both kinds. Returns how many are left of that handle. */
+/* Releases the owner's locks in a range, or with `by_handle` all locks set through the file
+ * handle. Returns the number of locks left on that handle. */
 uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what, bool by_handle);
-/* The waiter goes, if it still waits. Does the owner hold what it asked for? */
+/* Removes a waiter if it is still queued. Returns true if its owner already holds the requested
+ * lock. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
 void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session);
 
-/* --- anybody --- */
+/* --- For any thread --- */
 
-/* The lock with the lowest start of those that stand in the way; false: none. */
+/* Finds the conflicting lock with the lowest start offset, as for F_GETLK. Returns false if
+ * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
 bool locks_waits(struct locks *l, uint64_t ino, uint64_t session, uint64_t request);
-/* Does its owner hold all of the range, as exclusive as that? */
+/* Returns true if the owner of `want` holds its whole range in the same mode (shared or
+ * exclusive). */
 bool locks_holds(struct locks *l, const struct lock *want);
-/* Does the owner hold anything on the file? */
+/* Returns true if the owner of `of` holds any lock on the file. */
 bool locks_owner_has(struct locks *l, const struct lock *of);
-/* How many locks there are of a session's handle on the file. */
+/* Returns the number of locks on the file that were set through the handle in `of`. */
 uint64_t locks_of_handle(struct locks *l, const struct lock *of);
-/* How many locks and waiters there are. */
+/* Gets the total numbers of held locks and of waiters. */
 void locks_counts(struct locks *l, uint32_t *held, uint32_t *waiting);
 
-/* `wake` is called on the thread of apply when waiters may have been granted or dropped; it must
- * not wait for anything. NULL: no more, and it is not under way any more once this returns. One at
- * a time. */
+/* Sets the single callback that the apply thread calls when waiters may have been granted or
+ * dropped. `wake` must not block. Passing NULL removes the callback, and waits for a running
+ * call. */
 void locks_listen(struct locks *l, void (*wake)(void *ctx), void *ctx);
-/* The thread of apply: after a batch. */
+/* Calls the listener if waiters were granted or dropped. The apply thread calls this after each
+ * batch. */
 void locks_applied(struct locks *l);
 
 #endif

@@ -1,9 +1,9 @@
-/* lock_internal.h: the table of locks, as lock.c, lock_rules.c and lock_persist.c share it. Private
- * to them.
+/* lock_internal.h: the lock table's structures, private to lock.c, lock_rules.c and
+ * lock_persist.c.
  *
- * All orders in it follow from what is kept: files by number, locks of a file by slot, waiters by
- * order, and a new entry takes the lowest free slot. So a table that was loaded goes on exactly
- * like one that was not. */
+ * Every ordering derives from stored values: files by inode number, locks by slot, and waiters
+ * by `order`. A new entry takes the lowest free slot. So a reloaded table behaves exactly like
+ * the original. */
 #ifndef TALLY_STORE_STATE_LOCK_INTERNAL_H
 #define TALLY_STORE_STATE_LOCK_INTERNAL_H
 
@@ -11,11 +11,11 @@
 
 #include <pthread.h>
 
-/* A lock that is held, or a waiter. */
+/* An entry of the lock table: either a held lock or a waiting request. */
 struct entry {
 	struct lock lock;
-	uint64_t request; /* 0: held */
-	uint64_t order;   /* of a waiter: in its file, from 1 */
+	uint64_t request; /* The id of the waiting request, or 0 for a held lock. */
+	uint64_t order;   /* A waiter's position in its file's queue, starting at 1. */
 	uint32_t slot;
 };
 
@@ -27,11 +27,11 @@ struct list {
 
 struct locked_file {
 	uint64_t ino;
-	struct list held;    /* by slot */
-	struct list waiting; /* by order */
+	struct list held;    /* The held locks, sorted by slot. */
+	struct list waiting; /* The waiters, in order of arrival. */
 };
 
-/* How many entries a user has in a session; not 0. */
+/* The nonzero number of locks and waiters that one user has under one lock lease. */
 struct lock_count {
 	uint64_t session;
 	uint32_t uid;
@@ -39,13 +39,14 @@ struct lock_count {
 };
 
 struct table {
-	struct locked_file **files; /* by number; each has entries */
+	/* The files that have locks or waiters, sorted by inode number. */
+	struct locked_file **files;
 	uint32_t files_count;
 	uint32_t files_capacity;
 	struct entry **slots;
-	uint32_t slots_count; /* the last one is taken */
+	uint32_t slots_count; /* One past the highest slot in use. */
 	uint32_t slots_capacity;
-	uint32_t free_from; /* no slot below it is free */
+	uint32_t free_from; /* All slots below this index are in use. */
 	uint32_t held_count;
 	uint32_t waiting_count;
 	struct lock_count *counts;
@@ -54,36 +55,37 @@ struct table {
 };
 
 struct locks {
-	pthread_mutex_t lock; /* taken by apply to change anything, by others to look */
+	/* The apply thread takes this mutex to change the table. Other threads take it to read. */
+	pthread_mutex_t lock;
 	struct table has;
-	uint32_t *changed; /* slots that the store does not know yet */
+	uint32_t *changed; /* The slots whose changes have not been written to the store yet. */
 	uint32_t changed_count;
 	uint32_t changed_capacity;
-	bool turned; /* waiters were granted or dropped since locks_applied */
+	bool turned; /* True if waiters were granted or dropped since the last locks_applied. */
 	pthread_mutex_t listener_lock;
 	void (*wake)(void *ctx);
 	void *wake_ctx;
 };
 
-/* --- lock_persist.c: the table itself, and what the store keeps of it --- */
+/* --- lock_persist.c: the lock table and its stored form --- */
 
 struct locked_file *table_file(const struct table *t, uint64_t ino);
 uint32_t table_count_of(const struct table *t, uint64_t session);
-/* l->lock is held for these, which note what has changed. */
+/* These functions add or drop an entry, and mark its slot as changed. The caller holds l->lock. */
 struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t request, uint64_t order);
 void table_drop(struct locks *l, struct entry *e);
 void table_clear(struct table *t);
-/* Without l->lock: tells the store. */
+/* Writes the changed slots to the store. The caller must not hold l->lock. */
 void table_keep(struct locks *l, struct mvcc *m);
 
 /* --- lock_rules.c: pure --- */
 
 bool lock_same_owner(const struct lock *a, const struct lock *b);
 bool lock_overlaps(const struct lock *a, const struct lock *b);
-/* Both cannot be had at the same time. */
+/* Returns true if the two locks cannot be held at the same time. */
 bool lock_conflicts(const struct lock *a, const struct lock *b);
-/* What stands in the way of `want`, the waiters before `upto` included; NULL: nothing. From `*at`
- * on, which is then behind it; start with 0. */
+/* Returns the next held lock, or waiter among the first `upto`, that blocks `want`. Returns NULL
+ * if none is left. *at is the iteration cursor, which starts at 0. */
 const struct entry *rules_blocker(const struct locked_file *f, const struct lock *want,
 				  uint32_t upto, uint32_t *at);
 bool rules_deadlock(const struct table *t, const struct lock *want);

@@ -1,11 +1,12 @@
-/* lock_persist.c: the table of locks, and how it is kept.
+/* lock_persist.c: maintains the lock table, and stores each entry as the metadata value
+ * "lock/SLOT", with SLOT in decimal:
  *
- *   name   lock/SLOT in decimal
- *   value  u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive, u64 request, u64 order, u32 uid (older
- *          ones end before it: 0)
+ * u64 lease, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind, u8 exclusive,
+ * u64 request, u64 order, u32 uid (missing in older values, which means 0)
  *
- * Valid: as struct lock has it; request and order both 0 (held) or neither (a waiter); no order
- * twice in a file. */
+ * The rules of struct lock apply. `request` and `order` are both 0 for a held lock, and both
+ * nonzero
+ * for a waiter. No two waiters of a file have the same order. */
 #include "store/state/lock_internal.h"
 
 #include <assert.h>
@@ -26,7 +27,7 @@ static void *grown(void *items, uint32_t *capacity, size_t item_bytes)
 	return items;
 }
 
-static uint32_t place_of(const struct table *t, uint64_t ino)
+static uint32_t file_position(const struct table *t, uint64_t ino)
 {
 	uint32_t low = 0;
 	uint32_t high = t->files_count;
@@ -42,13 +43,13 @@ static uint32_t place_of(const struct table *t, uint64_t ino)
 
 struct locked_file *table_file(const struct table *t, uint64_t ino)
 {
-	uint32_t at = place_of(t, ino);
+	uint32_t at = file_position(t, ino);
 	return at < t->files_count && t->files[at]->ino == ino ? t->files[at] : NULL;
 }
 
 static struct locked_file *file_of(struct table *t, uint64_t ino)
 {
-	uint32_t at = place_of(t, ino);
+	uint32_t at = file_position(t, ino);
 	if (at < t->files_count && t->files[at]->ino == ino)
 		return t->files[at];
 	if (t->files_count == t->files_capacity)
@@ -66,7 +67,7 @@ static struct locked_file *file_of(struct table *t, uint64_t ino)
 
 static void drop_file(struct table *t, struct locked_file *f)
 {
-	uint32_t at = place_of(t, f->ino);
+	uint32_t at = file_position(t, f->ino);
 	if (f->held.count + f->waiting.count > 0)
 		return;
 	memmove(&t->files[at], &t->files[at + 1],
@@ -124,7 +125,7 @@ uint32_t table_count_of(const struct table *t, uint64_t session)
 	return count;
 }
 
-static void put(struct table *t, struct entry *e)
+static void insert_lock_entry(struct table *t, struct entry *e)
 {
 	struct locked_file *f = file_of(t, e->lock.ino);
 	while (e->slot >= t->slots_capacity)
@@ -141,7 +142,7 @@ static void put(struct table *t, struct entry *e)
 		t->held_count++;
 }
 
-static void take_out(struct table *t, struct entry *e)
+static void remove_lock_entry(struct table *t, struct entry *e)
 {
 	struct locked_file *f = table_file(t, e->lock.ino);
 	struct lock_count *c = count_of(t, &e->lock);
@@ -164,7 +165,7 @@ static void take_out(struct table *t, struct entry *e)
 void table_clear(struct table *t)
 {
 	while (t->slots_count > 0)
-		take_out(t, t->slots[t->slots_count - 1]);
+		remove_lock_entry(t, t->slots[t->slots_count - 1]);
 	free(t->files);
 	free(t->slots);
 	free(t->counts);
@@ -178,7 +179,8 @@ static void note_changed(struct locks *l, uint32_t slot)
 	l->changed[l->changed_count++] = slot;
 }
 
-static struct entry *make(const struct lock *lock, uint64_t request, uint64_t order, uint32_t slot)
+static struct entry *new_lock_entry(const struct lock *lock, uint64_t request, uint64_t order,
+				    uint32_t slot)
 {
 	struct entry *e = malloc(sizeof(*e));
 	if (!e)
@@ -194,8 +196,8 @@ struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t reque
 	while (slot < t->slots_count && t->slots[slot])
 		slot++;
 	t->free_from = slot + 1;
-	struct entry *e = make(lock, request, order, slot);
-	put(t, e);
+	struct entry *e = new_lock_entry(lock, request, order, slot);
+	insert_lock_entry(t, e);
 	note_changed(l, slot);
 	return e;
 }
@@ -203,10 +205,10 @@ struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t reque
 void table_drop(struct locks *l, struct entry *e)
 {
 	note_changed(l, e->slot);
-	take_out(&l->has, e);
+	remove_lock_entry(&l->has, e);
 }
 
-static void encode(struct writer *w, const struct entry *e)
+static void encode_lock_entry(struct writer *w, const struct entry *e)
 {
 	writer_u64(w, e->lock.session);
 	writer_u64(w, e->lock.ino);
@@ -229,8 +231,8 @@ static int by_number(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Each slot once, as it stands at the end. Nobody but apply changes the table, and this is
- * apply. */
+/* Writes each changed slot once. Reading needs no mutex here, because only this thread changes
+ * the table. */
 void table_keep(struct locks *l, struct mvcc *m)
 {
 	char name[NAME_BYTES];
@@ -243,7 +245,7 @@ void table_keep(struct locks *l, struct mvcc *m)
 			continue;
 		writer_clear(&w);
 		if (slot < l->has.slots_count && l->has.slots[slot])
-			encode(&w, l->has.slots[slot]);
+			encode_lock_entry(&w, l->has.slots[slot]);
 		snprintf(name, sizeof(name), PREFIX "%u", slot);
 		mvcc_put_meta(m, (struct span){name, strlen(name)}, (struct span){w.data, w.size});
 	}
@@ -266,7 +268,7 @@ static bool slot_of(struct span name, uint32_t *slot)
 	       number < UINT32_MAX / 2;
 }
 
-static bool decode(struct span value, struct entry *e)
+static bool decode_lock_entry(struct span value, struct entry *e)
 {
 	struct reader in = reader_over(value.data, value.size);
 	e->lock.session = reader_u64(&in);
@@ -294,18 +296,19 @@ static int load_one(void *ctx, struct span name, struct span value)
 	struct entry e = {0};
 	if (name.size < strlen(PREFIX) || memcmp(name.data, PREFIX, strlen(PREFIX)) != 0)
 		return 0;
-	if (!slot_of(name, &e.slot) || !decode(value, &e) ||
+	if (!slot_of(name, &e.slot) || !decode_lock_entry(value, &e) ||
 	    (e.slot < t->slots_count && t->slots[e.slot]))
 		return -EBADMSG;
 	const struct locked_file *f = table_file(t, e.lock.ino);
 	for (uint32_t i = 0; f && e.request && i < f->waiting.count; i++)
 		if (f->waiting.items[i]->order == e.order)
 			return -EBADMSG;
-	put(t, make(&e.lock, e.request, e.order, e.slot));
+	insert_lock_entry(t, new_lock_entry(&e.lock, e.request, e.order, e.slot));
 	return 0;
 }
 
-/* The store's lock comes before this one, so what the store says is read on the side. */
+/* The mvcc lock must be taken before the table's mutex. So load into a temporary table, and then
+ * swap. */
 int locks_load(struct locks *l, struct mvcc *m)
 {
 	struct table loaded = {0};

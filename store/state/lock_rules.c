@@ -1,5 +1,4 @@
-/* lock_rules.c: which locks exclude each other, who waits for whom. Nothing here changes
- * anything. */
+/* lock_rules.c: pure functions that find lock conflicts and deadlocks. */
 #include "store/state/lock_internal.h"
 
 bool lock_same_owner(const struct lock *a, const struct lock *b)
@@ -18,9 +17,10 @@ bool lock_conflicts(const struct lock *a, const struct lock *b)
 	       !lock_same_owner(a, b);
 }
 
-/* Who holds a part of it need not stand behind those who may be waiting for that very part; but an
- * flock that is to become exclusive is given up first. */
-static bool stands_in_line(const struct locked_file *f, const struct lock *want)
+/* Returns true if the request must queue behind earlier waiters. An owner that holds an
+ * overlapping lock skips the queue, because the waiters may be waiting for it. An upgrade of a
+ * shared flock does queue. */
+static bool must_queue(const struct locked_file *f, const struct lock *want)
 {
 	for (uint32_t i = 0; i < f->held.count; i++)
 		if (lock_same_owner(&f->held.items[i]->lock, want) &&
@@ -35,7 +35,7 @@ const struct entry *rules_blocker(const struct locked_file *f, const struct lock
 	for (; *at < f->held.count; ++*at)
 		if (lock_conflicts(&f->held.items[*at]->lock, want))
 			return f->held.items[(*at)++];
-	if (!stands_in_line(f, want))
+	if (!must_queue(f, want))
 		return NULL;
 	for (uint32_t i; (i = *at - f->held.count) < upto; ++*at)
 		if (lock_conflicts(&f->waiting.items[i]->lock, want)) {
@@ -56,9 +56,9 @@ static bool list_has_other_owner(const struct list *l, const struct lock *of)
 	return false;
 }
 
-/* A process is one owner, and each open file description that it locks by F_OFD_SETLKW is another;
- * the kernel does not tell which is which. What a description holds any thread may give back, so to
- * wait for it is no deadlock. */
+/* Returns true if the owner may be an open file description (F_OFD_SETLKW), because its pid has
+ * several owners. FUSE does not say which kind an owner is. Any thread can release such a lock,
+ * so waiting for it is no deadlock. */
 static bool may_be_description(const struct table *t, const struct lock *of)
 {
 	for (uint32_t i = 0; i < t->files_count; i++)
@@ -71,13 +71,15 @@ static bool may_be_description(const struct table *t, const struct lock *of)
 struct search {
 	const struct table *t;
 	const struct lock *want;
-	const struct lock *owners[LOCKS_DEADLOCK_OWNERS_MAX]; /* met so far */
+	/* The lock owners that the deadlock search has reached so far. */
+	const struct lock *owners[LOCKS_DEADLOCK_OWNERS_MAX];
 	uint32_t count;
 };
 
-/* Adds the owners that `want` waits for. Is one of them who asks? */
-static bool follow(struct search *s, const struct locked_file *f, const struct lock *want,
-		   uint32_t upto)
+/* Adds the owners that block `want` to the search. Returns true if one of them is the original
+ * requester, which is a deadlock. */
+static bool visit_blockers(struct search *s, const struct locked_file *f, const struct lock *want,
+			   uint32_t upto)
 {
 	const struct entry *e;
 	uint32_t at = 0;
@@ -99,7 +101,7 @@ static bool follow_waiters_of(struct search *s, const struct lock *owner)
 		const struct locked_file *f = s->t->files[i];
 		for (uint32_t k = 0; k < f->waiting.count; k++)
 			if (lock_same_owner(&f->waiting.items[k]->lock, owner) &&
-			    follow(s, f, &f->waiting.items[k]->lock, k))
+			    visit_blockers(s, f, &f->waiting.items[k]->lock, k))
 				return true;
 	}
 	return false;
@@ -111,14 +113,14 @@ bool rules_deadlock(const struct table *t, const struct lock *want)
 	const struct locked_file *f = table_file(t, want->ino);
 	if (!f || t->waiting_count == 0 || may_be_description(t, want))
 		return false;
-	bool found = follow(&s, f, want, f->waiting.count);
+	bool found = visit_blockers(&s, f, want, f->waiting.count);
 	for (uint32_t i = 0; i < s.count && !found; i++)
 		found = !may_be_description(t, s.owners[i]) && follow_waiters_of(&s, s.owners[i]);
 	return found;
 }
 
-/* Pieces of an owner do not overlap, so bytes can be counted; all 2^64 of them are one too many for
- * that. */
+/* An owner's locks never overlap, so adding up their lengths shows whether they cover the range.
+ * The count is kept one lower, because 2^64 bytes would overflow. */
 bool rules_covered(const struct locked_file *f, const struct lock *want)
 {
 	uint64_t missing = want->end - want->start;

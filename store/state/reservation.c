@@ -1,8 +1,10 @@
-/* reservation.c: the table of reservations, and how it is kept.
+/* reservation.c: the table of reservations. Each is stored as the metadata value "reserve/SLOT",
+ * with SLOT in decimal. A new one takes the lowest free slot, so that names are reused.
  *
- *   name   reserve/SLOT in decimal; a new one takes the lowest that is free, so that few names serve many reservations
- *   value  u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key, u32 uid (older ones end before it: 0). Valid: the key as command_key_valid
- *          has it. */
+ * u64 origin, u64 epoch, u64 sequence, i64 time_ns, bytes key,
+ * u32 uid (missing in older values, which means 0)
+ *
+ * The key must pass command_key_valid. */
 #include "store/state/reservation.h"
 
 #include "base/crc32c.h"
@@ -30,7 +32,8 @@ static uint32_t hash_of(struct span key)
 	return crc32c(0, key.data, key.size);
 }
 
-static void set(struct reservations *r, uint32_t slot, const struct reservation *one)
+static void fill_reservation_slot(struct reservations *r, uint32_t slot,
+				  const struct reservation *one)
 {
 	r->slots[slot] = *one;
 	r->slots[slot].key = copy_key(one->key);
@@ -63,7 +66,7 @@ static int load_one(void *ctx, struct span name, struct span value)
 	if (*end || one.time_ns < 0 || slot >= RESERVATIONS_MAX || all->slots[slot].key.data ||
 	    !reader_done(&r) || !command_key_valid(one.key))
 		return -EBADMSG;
-	set(all, (uint32_t)slot, &one);
+	fill_reservation_slot(all, (uint32_t)slot, &one);
 	return 0;
 }
 
@@ -108,7 +111,7 @@ bool reservation_is_live(const struct reservation *r, const struct sessions *ses
 	return now_ns - r->time_ns < RESERVATION_NS && origin && origin->epoch == r->epoch;
 }
 
-static void keep(struct mvcc *m, uint32_t slot, const struct reservation *one)
+static void persist_reservation(struct mvcc *m, uint32_t slot, const struct reservation *one)
 {
 	char name[NAME_BYTES];
 	struct writer w = {0};
@@ -138,8 +141,8 @@ void reservations_add(struct reservations *r, struct mvcc *m, const struct comma
 	while (slot < r->end && r->slots[slot].key.data)
 		slot++;
 	assert(slot < RESERVATIONS_MAX);
-	set(r, slot, &one);
-	keep(m, slot, &one);
+	fill_reservation_slot(r, slot, &one);
+	persist_reservation(m, slot, &one);
 }
 
 void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, struct span key)
@@ -150,7 +153,7 @@ void reservations_move(struct reservations *r, struct mvcc *m, uint32_t slot, st
 	free((void *)one->key.data);
 	one->key = copy_key(key);
 	one->hash = hash_of(key);
-	keep(m, slot, one);
+	persist_reservation(m, slot, one);
 }
 
 void reservations_drop(struct reservations *r, struct mvcc *m, uint32_t slot)
@@ -163,5 +166,5 @@ void reservations_drop(struct reservations *r, struct mvcc *m, uint32_t slot)
 	r->count--;
 	while (r->end > 0 && !r->slots[r->end - 1].key.data)
 		r->end--;
-	keep(m, slot, NULL);
+	persist_reservation(m, slot, NULL);
 }

@@ -1,4 +1,4 @@
-/* format.c: events as lines of text. */
+/* format.c: formats watch events as lines of text. */
 #include "base/escape.h"
 #include "store/watch/watch.h"
 

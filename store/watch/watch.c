@@ -1,3 +1,4 @@
+/* watch.c: the shared ring of recent events, and the watchers that read it. */
 #include "store/watch/watch.h"
 
 #include <errno.h>
@@ -7,26 +8,26 @@
 #include <string.h>
 
 #define BATCH_RECORDS 1024u
-/* The ring follows the store when somebody reads. If nobody did for longer than this, it starts
- * anew. */
+/* The event ring is updated only when a watcher reads. If it lags by more revisions than this,
+ * it restarts at the current revision. */
 #define FOLLOW_REVISIONS_MAX 65536u
 
 struct kept {
-	struct mvcc_event event; /* its spans in `bytes` */
+	struct mvcc_event event; /* The event, whose keys point into `bytes`. */
 	char *bytes;
 };
 
 struct watch_hub {
 	struct mvcc *m;
-	_Atomic uint64_t told; /* the revision that listeners know of */
+	_Atomic uint64_t notified; /* The last revision of which the listeners were notified. */
 	_Atomic uint64_t watches;
 	pthread_mutex_t listeners_lock;
 	struct watch_listener *listeners;
-	pthread_rwlock_t lock; /* guards the ring */
-	struct rev first;      /* the ring has all events from here... */
-	struct rev next;       /* ... up to here */
+	pthread_rwlock_t lock; /* This lock guards the event ring. */
+	struct rev first;      /* The ring holds all events from this revision up to `next`. */
+	struct rev next;       /* The position of the first event that is not yet in the ring. */
 	struct kept ring[WATCH_RING_EVENTS];
-	size_t head; /* of the oldest */
+	size_t head; /* The index of the oldest event in the ring. */
 	size_t count;
 	size_t bytes;
 };
@@ -36,7 +37,7 @@ static bool rev_less(struct rev a, struct rev b)
 	return a.main < b.main || (a.main == b.main && a.sub < b.sub);
 }
 
-/* A rename takes two records. */
+/* Returns the position after an event. A rename takes two sub-revisions. */
 static struct rev after(struct rev rev, uint8_t type)
 {
 	return (struct rev){rev.main, rev.sub + (type == MVCC_EVENT_RENAME ? 2u : 1u)};
@@ -48,7 +49,7 @@ struct watch_hub *watch_hub_new(struct mvcc *m)
 	if (!h)
 		abort();
 	h->m = m;
-	h->told = mvcc_revision(m);
+	h->notified = mvcc_revision(m);
 	h->first = h->next = (struct rev){mvcc_revision(m) + 1, 0};
 	pthread_mutex_init(&h->listeners_lock, NULL);
 	pthread_rwlock_init(&h->lock, NULL);
@@ -108,7 +109,7 @@ void watch_hub_free(struct watch_hub *h)
 void watch_hub_applied(struct watch_hub *h)
 {
 	uint64_t revision = mvcc_revision(h->m);
-	if (atomic_exchange(&h->told, revision) != revision)
+	if (atomic_exchange(&h->notified, revision) != revision)
 		watch_hub_stir(h);
 }
 
@@ -142,8 +143,8 @@ void watch_unlisten(struct watch_hub *h, struct watch_listener *l)
 
 void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool prefix, uint64_t rev)
 {
-	/* Revision 1 is the empty store: no change was made by it, so none of it was ever
-	 * compacted. */
+	/* Revision 1 is the empty store, and has no events. Start at 2, so that the watch does
+	 * not appear to be compacted. */
 	uint64_t from = rev == 0 ? mvcc_revision(h->m) + 1 : rev == 1 ? 2 : rev;
 	*w = (struct watch){.next = {from, 0}, .prefix = prefix, .key_size = key.size, .hub = h};
 	atomic_fetch_add(&h->watches, 1);
@@ -175,7 +176,7 @@ bool watch_ready(const struct watch_hub *h, const struct watch *w)
 
 uint64_t watch_told(const struct watch_hub *h)
 {
-	return atomic_load(&h->told);
+	return atomic_load(&h->notified);
 }
 
 uint64_t watch_oldest(const struct watch_hub *h)
@@ -195,18 +196,19 @@ static bool event_matches(const struct watch *w, const struct mvcc_event *e)
 	return key_matches(w, e->key) || (e->type == MVCC_EVENT_RENAME && key_matches(w, e->to));
 }
 
-/* One watch_read on its way. */
+/* The state of one watch_read call. */
 struct reading {
 	const struct watch *w;
 	struct watch_batch *b;
-	uint64_t main; /* the revision that is being added... */
-	size_t bytes;  /* ... and what stood before it */
+	uint64_t main; /* The revision whose events are being added to the batch. */
+	/* The batch's size before that revision. `events` is its event count at that point. */
+	size_t bytes;
 	uint32_t events;
 	bool full;
-	struct rev resume; /* once it is full */
+	struct rev resume; /* The position at which the next read continues if the batch is full. */
 };
 
-static void take(void *ctx, const struct mvcc_event *e)
+static void batch_add_event(void *ctx, const struct mvcc_event *e)
 {
 	struct reading *r = ctx;
 	struct watch_batch *b = r->b;
@@ -235,8 +237,9 @@ static void take(void *ctx, const struct mvcc_event *e)
 	}
 }
 
-/* Brings the ring up to date, by a bounded step. With the lock held exclusively. */
-static void follow(struct watch_hub *h)
+/* Copies a bounded number of new events from the store into the ring. The caller holds the write
+ * lock. */
+static void ring_catch_up(struct watch_hub *h)
 {
 	uint64_t revision = mvcc_revision(h->m);
 	if (h->next.main > revision)
@@ -260,11 +263,12 @@ static size_t ring_find(struct watch_hub *h, struct rev from)
 	return low;
 }
 
-/* With the lock held shared; the watcher's position is in the ring. */
+/* Reads a watcher's events from the ring, which must contain its position. The caller holds the
+ * read lock. */
 static void read_ring(struct watch_hub *h, struct watch *w, struct reading *r)
 {
 	for (size_t i = ring_find(h, w->next); i < h->count && !r->full; i++)
-		take(r, &ring_at(h, i)->event);
+		batch_add_event(r, &ring_at(h, i)->event);
 	w->next = r->full ? r->resume : h->next;
 }
 
@@ -281,20 +285,21 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 	pthread_rwlock_rdlock(&h->lock);
 	bool here = ring_has(h, w->next);
 	bool behind = h->next.main <= mvcc_revision(h->m);
-	/* First what the ring has, for bringing it up to date can drop that. */
+	/* Read from the ring before updating it, because the update can evict the events that
+	 * this watcher needs. */
 	bool begun = here && behind;
 	if (begun)
 		read_ring(h, w, &r);
 	if (behind) {
 		pthread_rwlock_unlock(&h->lock);
 		pthread_rwlock_wrlock(&h->lock);
-		follow(h);
+		ring_catch_up(h);
 		pthread_rwlock_unlock(&h->lock);
 		pthread_rwlock_rdlock(&h->lock);
 		here = ring_has(h, w->next);
 	}
-	/* In the ring even if compaction has removed it from the store: who sees it sees it
-	 * whole. */
+	/* The ring serves events even after compaction has removed them from the store, so the
+	 * watcher gets whole revisions. */
 	if (here)
 		read_ring(h, w, &r);
 	bool to_come = !here && !rev_less(w->next, h->next);
@@ -302,7 +307,7 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 	if (begun || here || to_come)
 		return 0;
 	struct rev next = w->next;
-	int err = mvcc_events(h->m, &next, BATCH_RECORDS, take, &r);
+	int err = mvcc_events(h->m, &next, BATCH_RECORDS, batch_add_event, &r);
 	if (err == 0)
 		w->next = r.full ? r.resume : next;
 	return err;

@@ -1,13 +1,12 @@
-/* watch.h: what changes in the store, as it happens, for any number of watchers.
+/* watch.h: streams the store's changes to any number of watchers.
  *
- * A watcher is a position (the next revision that it wants) and a filter. It pulls: nothing is
- * queued for it, so a slow one costs nothing and delays nobody. Whoever waits is told by a listener
- * that the store has moved, once for each batch that apply took. Recent events are kept in one ring
- * in memory that all watchers share; older ones come from the store itself, down to what compaction
- * has removed: then a watcher is told that it fell behind.
+ * A watcher is a position (its next revision) and a key filter. Watchers pull events and have no
+ * queues, so a slow watcher delays no other. Listeners are woken once per applied batch. Recent
+ * events come from a shared ring in memory, and older ones from the store. A watcher whose
+ * position was compacted gets an error.
  *
- * A watcher sees the events of its filter in the order of revisions, each once, and can go on from
- * its position at any time and on any node. */
+ * A watcher sees each matching event once, in revision order. It can resume from its position on
+ * any node. */
 #ifndef TALLY_STORE_WATCH_WATCH_H
 #define TALLY_STORE_WATCH_WATCH_H
 
@@ -18,73 +17,79 @@
 
 struct watch_hub;
 
-/* Nothing may listen any more when it is freed. NULL is fine. */
+/* Creates the hub that all watchers of a store share. Remove all listeners before
+ * watch_hub_free, which accepts NULL. */
 struct watch_hub *watch_hub_new(struct mvcc *m);
 void watch_hub_free(struct watch_hub *h);
-/* Something was applied. One thread, that of apply: calls the listeners if the revision moved. */
+/* Wakes the listeners if the store's revision has advanced. Only the apply thread calls this. */
 void watch_hub_applied(struct watch_hub *h);
 
-/* Calls the listeners though the revision did not move: whether the store can be read has changed.
- * Any thread. */
+/* Wakes the listeners without a new revision, for example when the store becomes unreadable. Any
+ * thread may call this. */
 void watch_hub_stir(struct watch_hub *h);
 
-/* Memory of the caller's. `wake` is called from the thread of apply, or that of watch_hub_stir: it
- * must not wait, nor call anything here. */
+/* A callback for new events, in memory that the caller owns. `wake` runs on the apply thread, or
+ * in watch_hub_stir. It must not block or call any watch function. */
 struct watch_listener {
 	void (*wake)(struct watch_listener *l);
 	struct watch_listener *next;
 };
 void watch_listen(struct watch_hub *h, struct watch_listener *l);
-/* `wake` is not called any more once this returns. */
+/* Removes a listener. Its callback is not called after this function returns. */
 void watch_unlisten(struct watch_hub *h, struct watch_listener *l);
 
 struct watch {
-	struct rev next; /* sub is not 0 within a revision that was too large for one batch */
-	/* keys that begin with `key`; else that key alone. Of a rename, the old or the new key */
+	/* The position of the next event. `sub` is nonzero if a large revision was split across
+	 * batches. */
+	struct rev next;
+	/* True to match all keys that begin with `key`, and false to match only `key`. A rename
+	 * matches by its old or new key. */
 	bool prefix;
-	char *key; /* owned */
+	char *key; /* An owned copy of the watched key or prefix. */
 	size_t key_size;
-	struct watch_hub *hub; /* which counts it */
+	struct watch_hub *hub; /* The hub that counts this watcher. */
 };
 
-/* From revision `rev` on; 0: what comes after now. The key is copied. */
+/* Starts a watcher at revision `rev`, or with 0 after the current revision. The key is copied. */
 void watch_begin(struct watch_hub *h, struct watch *w, struct span key, bool prefix, uint64_t rev);
-/* A zeroed one is fine. */
+/* Ends a watcher, and frees its key. Accepts a zeroed struct. */
 void watch_end(struct watch *w);
-/* How many there are. Any thread. */
+/* Returns the number of active watchers. Any thread may call this. */
 uint64_t watch_count(const struct watch_hub *h);
-/* May watch_read find something? */
+/* Returns true if the store has revisions that the watcher has not read yet. */
 bool watch_ready(const struct watch_hub *h, const struct watch *w);
 
-/* The revision that listeners were told of last: those who submitted the commands up to it have
- * their answers. */
+/* Returns the last revision of which listeners were notified. All commands up to it have been
+ * answered. */
 uint64_t watch_told(const struct watch_hub *h);
 
-/* The oldest revision whose changes are still to be had. */
+/* Returns the oldest revision whose events have not been compacted. */
 uint64_t watch_oldest(const struct watch_hub *h);
 
-/* Where events go. */
+/* The output buffer and the limits for watch_read. */
 struct watch_batch {
 	void (*format)(struct writer *out, const struct mvcc_event *e);
-	/* NULL, or whether the reader may know of the event. It may turn a rename into a deletion
-	 * or a creation. Reads the store, and waits for nothing. */
+	/* An optional callback that returns true if the reader may see the event. It may turn a
+	 * rename into a delete or a put. It may read the store, but must not block. */
 	bool (*admit)(void *ctx, struct mvcc_event *e);
-	void *ctx;         /* for `admit` */
-	struct writer out; /* the caller's to clear and free */
-	uint32_t events;   /* in `out` */
-	/* Whole revisions are added as long as `out` stays within bytes_soft; one that is larger
-	 * comes alone. Only one that passes bytes_hard is cut. */
+	void *ctx;         /* The first argument of the `admit` callback. */
+	struct writer out; /* The formatted events. The caller clears and frees this buffer. */
+	uint32_t events;   /* The number of events in `out`. */
+	/* The batch takes whole revisions while `out` stays within bytes_soft. A larger revision
+	 * gets a batch of its own, and is split only at bytes_hard. */
 	size_t bytes_soft;
 	size_t bytes_hard;
-	bool paused; /* `admit` may set it to end the batch after its event; the caller clears it */
+	/* The `admit` callback may set this to end the batch after the current event. The caller
+	 * clears it. */
+	bool paused;
 };
-/* The watcher's next events. Bounded work: none may have been found and the watcher be ready still.
- * -ENODATA: it fell behind, compaction has removed what it wants next (and the ring has it no
- * more). Any thread, but one at a time for a watcher. */
+/* Adds the watcher's next events to the batch. The work is bounded, so it may add none although
+ * the watcher is still ready. Returns -ENODATA if the next events were compacted. Any thread may
+ * call this, but only one at a time per watcher. */
 int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b);
 
-/* A line: REV put KEY, REV delete KEY, REV rename OLD NEW, with tabs between and names escaped as
- * in ls -b. */
+/* Formats an event as a tab-separated line: "REV put KEY", "REV delete KEY" or "REV rename OLD
+ * NEW". Names are escaped as by ls -b. */
 void watch_format_line(struct writer *out, const struct mvcc_event *e);
 
 #endif
