@@ -43,8 +43,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->ticket_base = config->ticket_base;
-	/* Assume that this member promised not to vote just before it restarted. */
-	core_promise(r);
+	core_promise(r); /* This member may have promised not to vote just before it restarted. */
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last;
 	configuration_begin(r, config->applied, config->members);

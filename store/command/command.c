@@ -3,7 +3,7 @@
  *   offset  size  field
  *        0     1  format, COMMAND_FORMAT
  *        1     1  type
- *        2     2  which of the optional fields there are: a bit each, the first the lowest
+ *        2     2  a bit mask of the optional fields that are present, from bit 0 up
  *        4     8  id.origin
  *       12     8  id.epoch
  *       20     8  id.sequence
@@ -12,10 +12,9 @@
  *       44     4  uid
  *       48     4  gid
  *       52     .  the fields of the type (table below), in the order of enum field; then the
- *                 optional fields, each a u64 that is not 0: dir_ino, dir2_ino, base,
- *                 changed_ns, umask,
- *                   base_size, clock_ns; then, by the next bit, the author (author.h); then, by the
- *                   next bit, the checks. Bit 15 is `settled`
+ *                 optional fields, each a nonzero u64: dir_ino, dir2_ino, base, changed_ns,
+ *                 umask, base_size, clock_ns. The next two bits of the mask announce the
+ *                 author (author.h) and the checks. Bit 15 is `settled`.
  *
  *   ino     u64
  *   key     bytes
@@ -43,7 +42,7 @@
  *   renew   u64 renewals
  *   numbers u32 numbers, COMMAND_NUMBERS_COUNT
  *   room    u64 quota, u64 room
- *   lock    u64 session, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
+ *   lock    u64 lease, u64 ino, u64 owner, u64 handle, u64 start, u64 end, u32 pid, u8 kind,
  *           u8 exclusive, u8 lock_flags, u64 lock_request
  *
  *   checks  u64 live_max, shared, revision_max, written_max, capacity, written_free;

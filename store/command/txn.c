@@ -1,20 +1,20 @@
-/* Transaction (little-endian; bytes: a u32 length, then so many bytes)
+/* txn.c: the format of a transaction. It is little-endian, and "bytes" has a u32 length prefix.
  *
  *   u32  comparisons, each:
  *     u8     target    enum txn_target
  *     u8     relation  enum txn_relation
  *     bytes  key
  *     u64    number, or of TXN_VALUE: bytes value
- *   twice, what is done if all hold, and else:
+ *   two branches, first for success and then for failure of the comparisons:
  *   u32  operations, each:
  *     u8     type      enum txn_op_type
  *     u8     prefix    of a DELETE: 1 prefix, 2 recursive; else 0
  *     bytes  key
  *     PUT: u64 lease, bytes value
  *
- * Rules: known enum values, at most TXN_OPS_MAX of each, keys as command_key_valid has them (a
- * prefix:
- * not empty, no NUL), no key written twice in one branch, and no byte left over.
+ * Enum values must be known, and each list has at most TXN_OPS_MAX items. Keys must pass
+ * command_key_valid, but a prefix only has to be non-empty and free of NULs. A branch must not
+ * write a key twice. Trailing bytes are invalid.
  *
  * Results, one for each operation of the branch that was taken:
  *
