@@ -28,7 +28,9 @@ struct store_op {
 	int64_t resend_ns;
 	int64_t expires_ns; /* An heir's command is not sent from this time on; 0 means no limit. */
 	bool withdrawn;     /* The command has expired, and `bytes` holds its withdrawal. */
-	uint64_t ticket;
+	uint64_t ticket; /* The id of the read index request, or of the membership request. */
+	uint64_t read_index; /* A confirmed read completes once this log index is applied. */
+	int refusal; /* The negative errno of a command that was refused before it was proposed. */
 	uint32_t reserve; /* sequences for its parts */
 	void *staging;
 	uint8_t kind;

@@ -2,7 +2,13 @@
  * Valid if no byte is left over. */
 #include "store/monitor/clock_skew.h"
 
+#include "base/clock.h"
+#include "base/log.h"
+#include "store/command/command.h"
+#include "store/config.h"
+
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #define ROUND_TRIP_MAX_NS INT64_C(1000000000)
@@ -90,4 +96,123 @@ bool clocks_agree(const struct clocks *c, const struct raft_members *members, ui
 int64_t clocks_date(int64_t agreed_ns, int64_t own_ns)
 {
 	return llabs(own_ns - agreed_ns) <= ROUND_TRIP_MAX_NS / 2 ? own_ns : agreed_ns;
+}
+
+/* --- the monitor --- */
+
+#define LOOK_NS INT64_C(1000000000)
+
+struct clocks_now timekeeping_now(void)
+{
+	return (struct clocks_now){clock_mono_ns(), clock_wall_ns()};
+}
+
+bool timekeeping_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns)
+{
+	return clocks_agree(&m->clocks, peers_members(m->peers), m->peers->self, timekeeping_now(),
+			    least_ns, most_ns);
+}
+
+bool timekeeping_date(struct clock_monitor *m, struct span command)
+{
+	struct command_id id;
+	int64_t least_ns, most_ns;
+	if (command_peek_id(command, &id) < 0)
+		return false;
+	if (!timekeeping_agree(m, &least_ns, &most_ns)) {
+		m->due_ns = 0; /* a new voter, say: it is asked at once */
+		return false;
+	}
+	/* Of two clocks that could be heard, one is far behind: time does not go back. */
+	bool behind = least_ns < mvcc_last_time(m->mvcc) - CLOCKS_APART_NS;
+	int64_t agreed_ns = behind ? most_ns : least_ns;
+	command_stamp_time((void *)command.data, clocks_date(agreed_ns, clock_wall_ns()));
+	return true;
+}
+
+/* --- the others --- */
+
+static void timekeeping_ask(struct clock_monitor *m)
+{
+	struct writer w = {0};
+	clocks_encode(&w, &(struct clocks_note){.asked_ns = clock_mono_ns()});
+	peers_broadcast(m->peers, PEER_CLOCK, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+static void timekeeping_show(struct clock_monitor *m)
+{
+	pthread_mutex_lock(m->status_mutex);
+	m->published = m->clocks;
+	pthread_mutex_unlock(m->status_mutex);
+}
+
+void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span payload)
+{
+	struct clocks_note note;
+	struct writer w = {0};
+	if (clocks_decode(payload, &note) < 0)
+		return;
+	if (note.wall_ns > 0) {
+		clocks_hear(&m->clocks, from, &note, clock_mono_ns());
+		timekeeping_show(m);
+		return;
+	}
+	note.wall_ns = clock_wall_ns();
+	clocks_encode(&w, &note);
+	peers_send(m->peers, from, PEER_CLOCK, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+/* --- this node's own clock --- */
+
+static int64_t timekeeping_own_error(int64_t least_ns, int64_t most_ns)
+{
+	int64_t wall_ns = clock_wall_ns();
+	if (wall_ns > most_ns + CLOCKS_APART_NS)
+		return wall_ns - most_ns;
+	return wall_ns < least_ns - CLOCKS_APART_NS ? wall_ns - least_ns : 0;
+}
+
+static void timekeeping_settle(struct clock_monitor *m, int64_t error_ns)
+{
+	char text[STORE_HEALTH_BYTES];
+	int64_t before_ns = atomic_exchange(&m->error_ns, error_ns);
+	if (error_ns != 0 && before_ns == 0 && timekeeping_health(m, text, sizeof(text)))
+		log_error("%s", text);
+	if (error_ns == 0 && before_ns != 0)
+		log_info("this node's clock agrees with a majority of the members again; it takes "
+			 "writes");
+}
+
+/* When a machine has slept, its clock seems to be wrong until the others have answered: so two
+ * looks have to agree. */
+void timekeeping_run(struct clock_monitor *m, int64_t now_ns)
+{
+	int64_t least_ns, most_ns;
+	if (now_ns < m->due_ns)
+		return;
+	const struct raft_members *members = peers_members(m->peers);
+	clocks_keep(&m->clocks, members);
+	bool known = timekeeping_agree(m, &least_ns, &most_ns);
+	int64_t error_ns = known ? timekeeping_own_error(least_ns, most_ns) : 0;
+	bool sure = known && (error_ns != 0) == m->doubted;
+	m->doubted = error_ns != 0;
+	if (sure)
+		timekeeping_settle(m, error_ns);
+	m->due_ns = now_ns + (sure ? LOOK_NS : m->heartbeat_ms * INT64_C(1000000));
+	timekeeping_show(m);
+	timekeeping_ask(m);
+}
+
+bool timekeeping_health(struct clock_monitor *m, char *out, size_t size)
+{
+	int64_t error_ns = atomic_load(&m->error_ns);
+	if (error_ns == 0)
+		return false;
+	snprintf(out, size,
+		 "this node's clock is %lld s %s a majority of the members, so it refuses writes: "
+		 "set the clock, and see that NTP runs",
+		 (llabs(error_ns) + 500000000) / 1000000000, error_ns > 0 ? "ahead of" : "behind");
+	return true;
 }

@@ -10,6 +10,11 @@
 
 #include "base/codec.h"
 #include "raft/raft.h"
+#include "store/monitor/peers.h"
+#include "store/mvcc/mvcc.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
 
 /* A clock that is further off than this is wrong. Clocks that NTP keeps differ by milliseconds, and
  * those that nobody sets by some seconds a day. */
@@ -58,5 +63,35 @@ bool clocks_agree(const struct clocks *c, const struct raft_members *members, ui
 /* The time for what happens now: this node's own clock if it agrees with the others, whose time is
  * known only to half a round trip. Else `agreed_ns`. */
 int64_t clocks_date(int64_t agreed_ns, int64_t own_ns);
+
+/* The monitor measures the other members' clocks, and checks this node's clock against them. Its
+ * functions run on the loop thread, unless their comment names another thread. */
+struct clock_monitor {
+	const struct peers *peers;
+	struct mvcc *mvcc;
+	uint32_t
+		heartbeat_ms; /* While a result is uncertain, the check repeats at this interval. */
+	struct clocks clocks;
+	int64_t due_ns; /* The monotonic time of the next check. */
+	bool doubted;   /* The last check found this node's clock wrong. */
+	_Atomic int64_t
+		error_ns; /* How far ahead this node's clock is, or 0 if it counts as right. */
+	pthread_mutex_t *status_mutex; /* The node's status mutex, which protects `published`. */
+	struct clocks published;       /* A copy of `clocks` for other threads. */
+};
+
+/* Reads this node's monotonic clock and wall clock. Any thread may call it. */
+struct clocks_now timekeeping_now(void);
+/* Checks this node's clock and asks the other members for their time, if a check is due. */
+void timekeeping_run(struct clock_monitor *m, int64_t now_ns);
+/* Handles a PEER_CLOCK frame: answers a request, or records an answer. */
+void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span payload);
+/* Calls clocks_agree with the current members and the current time. */
+bool timekeeping_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns);
+/* Writes the cluster's time into an encoded command. Returns false if the command is malformed, or
+ * if no majority has reported its time yet. */
+bool timekeeping_date(struct clock_monitor *m, struct span command);
+/* Writes a health message and returns true if this node's clock is wrong. Any thread may call it. */
+bool timekeeping_health(struct clock_monitor *m, char *out, size_t size);
 
 #endif

@@ -93,3 +93,17 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
 	return best->id;
 }
+
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns)
+{
+	struct writer note = {0};
+	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
+		if (to->id == 0)
+			continue;
+		writer_clear(&note);
+		contacts_encode_note(c, to, fit, now_ns, &note);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
+	}
+	writer_free(&note);
+}

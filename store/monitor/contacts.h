@@ -10,6 +10,7 @@
 #define TALLY_STORE_MONITOR_CONTACTS_H
 
 #include "raft/raft.h"
+#include "store/monitor/peers.h"
 
 #define CONTACTS_NOTE_NS INT64_C(500000000)
 /* A member counts as not heard after this time without a frame. */
@@ -33,6 +34,7 @@ struct contact {
 struct contacts {
 	struct contact of[RAFT_MEMBERS_MAX];
 	int64_t attempt_ns; /* This node attempts no hand-over before this time. */
+	int64_t due_ns;     /* The monotonic time at which this node sends its next notes. */
 };
 
 /* Makes the table list the other members of `status`. */
@@ -47,5 +49,9 @@ void contacts_encode_note(const struct contacts *c, const struct contact *to, bo
 /* Returns the voter to which this node should hand leadership now, or 0. Call it with each note. */
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
 				int64_t now_ns);
+
+/* Sends each other member its note. `fit` says whether this node is able to lead. */
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns);
 
 #endif

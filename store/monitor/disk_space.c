@@ -1,8 +1,12 @@
 #include "store/monitor/disk_space.h"
 
 #include "raft/wal/wal.h"
+#include "store/datadir.h"
 
 #include <errno.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #define MIB (UINT64_C(1) << 20)
 #define SEGMENTS_SHARE 32u /* a segment takes this part of a small disk */
@@ -141,4 +145,118 @@ int room_decode(struct span payload, struct room_bytes *out)
 		return -EBADMSG;
 	*out = bytes;
 	return 0;
+}
+
+/* --- the monitor --- */
+
+#define TELL_NS INT64_C(1000000000)
+#define PLENTY (UINT64_C(1) << 30) /* above this, the others need not be told of each change */
+
+/* What LMDB's file takes on the disk. During a commit it has grown, and LMDB does not say so
+ * yet. */
+static uint64_t store_bytes(const struct disk_monitor *m)
+{
+	char path[FOLDER_PATH_BYTES];
+	struct stat st;
+	folder_path(m->config->data, FOLDER_STORE "/data.mdb", path);
+	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
+}
+
+static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
+			 const struct mvcc_stats *stats, struct room_disk *out)
+{
+	struct wal_writer_stats log;
+	struct statvfs st;
+	uint64_t bytes = store_bytes(m);
+	if (statvfs(m->config->data, &st) != 0)
+		return false;
+	wal_writer_stats(writer, &log);
+	*out = (struct room_disk){.size = st.f_blocks * st.f_frsize,
+				  .free = st.f_bavail * st.f_frsize,
+				  .reusable =
+					  bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
+				  .buffered = stats->buffered_bytes,
+				  .deleting = stats->delete_bytes,
+				  .log = log.bytes,
+				  .full = stats->full,
+				  .log_full = log.full,
+				  .compacted = stats->compacted};
+	return true;
+}
+
+static bool is_news(const struct room_bytes *told, const struct room_bytes *now)
+{
+	return now->left <= PLENTY &&
+	       (now->spare != told->spare || now->compacted != told->compacted);
+}
+
+static void tell(struct disk_monitor *m, struct room_bytes bytes, int64_t now_ns)
+{
+	struct writer w = {0};
+	if (!m->peers->net || (now_ns - m->sent_ns < TELL_NS && !is_news(&m->sent, &bytes)))
+		return;
+	m->sent = bytes;
+	m->sent_ns = now_ns;
+	room_encode(&w, bytes);
+	peers_broadcast(m->peers, PEER_ROOM, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+uint64_t room_used(const struct mvcc_stats *stats)
+{
+	return stats->used_bytes - MIN(stats->staged_bytes, stats->used_bytes);
+}
+
+/* quota=, or less if a disk takes less. Disks count once their history is deleted up to `floor`. */
+static uint64_t room_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
+			      uint64_t floor, int64_t now_ns)
+{
+	uint64_t quota = m->config->quota;
+	uint64_t most = room_for_history(&m->room, stats->used_bytes + stats->buffered_bytes, floor,
+					 now_ns);
+	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
+}
+
+bool room_watch(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
+		int64_t now_ns)
+{
+	struct room_disk disk;
+	uint64_t written = apply_written(m->apply);
+	mvcc_stats(m->mvcc, stats);
+	if (!disk_measure(m, writer, stats, &disk))
+		return false;
+	atomic_store(&m->own_free, disk.free);
+	atomic_store(&m->own_size, disk.size);
+	atomic_store(&m->log_taken, 0);
+	atomic_store(&m->log_is_long, room_log_is_long(&disk));
+	struct room_bytes bytes = room_of(&disk);
+	room_keep(&m->room, peers_members(m->peers), m->peers->self);
+	room_hear(&m->room, m->peers->self, bytes, now_ns);
+	tell(m, bytes, now_ns);
+	const struct room_member *least = room_least(&m->room, now_ns);
+	atomic_store(&m->fullest_member, least->id);
+	atomic_store(&m->fullest_size, least->bytes.size);
+	atomic_store(&m->left, least->bytes.left);
+	atomic_store(&m->spare, least->bytes.spare);
+	atomic_store(&m->live, stats->live_bytes);
+	atomic_store(&m->admitted_before, atomic_exchange(&m->admitted, 0));
+	uint64_t capacity = room_capacity(m, stats, 0, now_ns);
+	atomic_store(&m->capacity, capacity);
+	m->capacities[m->measurements++ % ROOM_LOOKS] = capacity == m->config->quota ? 0 : capacity;
+	/* The other members have looked at their disks up to one period earlier. */
+	bool late = least->id != m->peers->self && atomic_load(&m->known);
+	uint64_t seen = late ? m->written_last : written;
+	atomic_store(&m->written_max, seen + least->bytes.spare);
+	m->written_last = written;
+	atomic_store(&m->known, true);
+	return true;
+}
+
+uint64_t room_history(const struct disk_monitor *m, const struct mvcc_stats *stats, int64_t now_ns)
+{
+	uint64_t capacity = room_capacity(m, stats, mvcc_compact_revision(m->mvcc), now_ns);
+	/* A burst of writes makes the log long for a moment, which must not cost history. */
+	for (uint32_t i = 0; capacity > 0 && i < ROOM_LOOKS; i++)
+		capacity = MAX(capacity, m->capacities[i]);
+	return capacity;
 }

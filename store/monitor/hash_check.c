@@ -119,3 +119,74 @@ uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uin
 	}
 	return 0;
 }
+
+/* --- the monitor --- */
+
+#define POINTS_OF_A_KIND 4u
+
+static int own_hash(void *ctx, uint64_t index, uint64_t *hash)
+{
+	struct hash_monitor *m = ctx;
+	return mvcc_hash_at(m->mvcc, index, hash);
+}
+
+/* The last few multiples of `step` that are known. */
+static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t step,
+			   struct divergence_point *points, uint32_t count)
+{
+	uint64_t index = applied - applied % step;
+	for (uint32_t i = 0; i < POINTS_OF_A_KIND && index > 0; i++, index -= step) {
+		points[count].index = index;
+		if (mvcc_hash_at(m->mvcc, index, &points[count].hash) == 0)
+			count++;
+	}
+	return count;
+}
+
+/* Where it stands now, which others share while nothing is written, and places that others pass
+ * too, whatever the pace. */
+static uint32_t own_points(struct hash_monitor *m,
+			   struct divergence_point points[DIVERGENCE_POINTS_MAX])
+{
+	struct mvcc_hash now;
+	uint32_t count = 0;
+	mvcc_hash_now(m->mvcc, &now);
+	if (now.index > 0)
+		points[count++] = (struct divergence_point){now.index, now.hash};
+	count = add_points(m, now.index, MVCC_HASH_STEP, points, count);
+	return add_points(m, now.index, MVCC_HASH_STRIDE, points, count);
+}
+
+static void tell_hashes(struct hash_monitor *m)
+{
+	struct divergence_point points[DIVERGENCE_POINTS_MAX];
+	struct writer w = {0};
+	uint32_t count = own_points(m, points);
+	/* Without any it still tells that this node lives (liveness.h). */
+	divergence_encode(&w, points, count);
+	peers_broadcast(m->peers, PEER_HASH, (struct span){w.data, w.size});
+	writer_free(&w);
+}
+
+void housekeeping_heard(struct hash_monitor *m, uint64_t from, struct span payload)
+{
+	struct divergence_point points[DIVERGENCE_POINTS_MAX];
+	uint32_t count;
+	if (divergence_decode(payload, points, &count) < 0)
+		return;
+	for (uint32_t i = 0; i < count; i++)
+		divergence_hear(&m->divergence, from, &points[i]);
+}
+
+uint64_t housekeeping_hashes(struct hash_monitor *m)
+{
+	const struct raft_members *members = peers_members(m->peers);
+	if (!m->peers->net || atomic_load(&m->diverged) != 0)
+		return 0;
+	divergence_keep(&m->divergence, members->voters, members->voters_count);
+	tell_hashes(m);
+	uint64_t index = divergence_find(&m->divergence, members->voters, members->voters_count,
+					 own_hash, m);
+	atomic_store(&m->diverged, index);
+	return index;
+}

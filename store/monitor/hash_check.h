@@ -9,6 +9,10 @@
 
 #include "base/codec.h"
 #include "raft/raft.h"
+#include "store/monitor/peers.h"
+#include "store/mvcc/mvcc.h"
+
+#include <stdatomic.h>
 
 /* Of a frame; and what is remembered of each member. */
 #define DIVERGENCE_POINTS_MAX 16u
@@ -43,5 +47,20 @@ void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count);
  * it knows); 0: there is none. */
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
 			 int (*own)(void *ctx, uint64_t index, uint64_t *hash), void *ctx);
+
+/* The monitor exchanges hashes with the other members. The loop thread calls its functions. */
+struct hash_monitor {
+	const struct peers *peers;
+	struct mvcc *mvcc;
+	struct divergence divergence;
+	/* The log index at which this node was found to differ, or 0. Any thread may read it. */
+	atomic_uint_fast64_t diverged;
+};
+
+/* Sends this node's hashes, and compares those received. Call it once a second. The call that
+ * detects a divergence returns the log index; all other calls return 0. */
+uint64_t housekeeping_hashes(struct hash_monitor *m);
+/* Records the hashes in a PEER_HASH frame. */
+void housekeeping_heard(struct hash_monitor *m, uint64_t from, struct span payload);
 
 #endif

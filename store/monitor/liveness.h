@@ -7,6 +7,9 @@
 #define TALLY_STORE_MONITOR_LIVENESS_H
 
 #include "store/cluster/members.h"
+#include "store/monitor/quorum_check.h"
+
+#include <stdatomic.h>
 
 /* So long without a word, a member counts as silent. */
 #define HEARING_SILENT_NS INT64_C(5000000000)
@@ -36,5 +39,13 @@ void hearing_silent(const struct hearing *h, const struct members *m, int64_t no
  * address, role, the seconds since the last frame, and on the leader the match index. */
 void hearing_members_text(const struct members *m, const struct raft_status *status,
 			  const struct hearing *heard, int64_t now_ns, struct writer *out);
+
+/* What this node knows about which members are reachable. Only the loop thread changes it. */
+struct liveness {
+	struct hearing heard;
+	struct reach reach;
+	bool timed_out;      /* No majority has been heard from for the duration of timeout=. */
+	atomic_bool cut_off; /* This node has no leader and no quorum. Any thread may read it. */
+};
 
 #endif

@@ -191,3 +191,70 @@ int64_t survey_catch_up_percent(const struct survey *v, const struct survey_memb
 		return survey_percent(r->applied_index, survey_front(v)->commit_index);
 	return SURVEY_UNKNOWN;
 }
+
+/* --- the monitor --- */
+
+#define REPORT_NS INT64_C(500000000)
+
+struct reporter *reporting_find(struct report_monitor *monitor, uint64_t id)
+{
+	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
+	     r++)
+		if (r->id == id)
+			return r;
+	return NULL;
+}
+
+/* A free place, or that of the oldest report. */
+static struct reporter *reporting_oldest(struct report_monitor *monitor)
+{
+	struct reporter *oldest = monitor->reporters;
+	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
+	     r++)
+		if (r->at_ns < oldest->at_ns)
+			oldest = r;
+	return oldest;
+}
+
+void reporting_heard(struct report_monitor *monitor, uint64_t from, struct span payload,
+		     int64_t now_ns)
+{
+	struct reporter heard = {.id = from, .at_ns = now_ns};
+	if (survey_report_decode(payload, &heard.report) < 0)
+		return;
+	struct reporter *place = reporting_find(monitor, from);
+	if (!place)
+		place = reporting_oldest(monitor);
+	/* A member that has just started should not have to wait for this node's report. */
+	if (now_ns - place->at_ns > 2 * REPORT_NS)
+		monitor->due_ns = 0;
+	pthread_mutex_lock(monitor->status_mutex);
+	*place = heard;
+	pthread_mutex_unlock(monitor->status_mutex);
+}
+
+bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
+			  uint64_t leader, int64_t now_ns)
+{
+	if (!monitor->peers->net ||
+	    (now_ns < monitor->due_ns && leader == monitor->reported_leader))
+		return false;
+	monitor->due_ns = now_ns + REPORT_NS;
+	monitor->reported_leader = leader;
+	pthread_mutex_lock(monitor->status_mutex);
+	monitor->reported_to = *members;
+	pthread_mutex_unlock(monitor->status_mutex);
+	return true;
+}
+
+void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own)
+{
+	const struct members *members = &monitor->reported_to;
+	struct writer w = {0};
+	survey_report_encode(&w, own);
+	for (const struct member *m = members->table; m < members->table + members->count; m++)
+		if (m->id != monitor->peers->self && members_find(members, m->id))
+			peers_send(monitor->peers, m->id, PEER_REPORT,
+				   (struct span){w.data, w.size});
+	writer_free(&w);
+}

@@ -6,8 +6,12 @@
 #ifndef TALLY_STORE_MONITOR_REPORT_H
 #define TALLY_STORE_MONITOR_REPORT_H
 
+#include "store/cluster/members.h"
 #include "store/command/op.h"
 #include "store/config.h"
+#include "store/monitor/peers.h"
+
+#include <pthread.h>
 
 /* A member that has sent nothing for so long is down. */
 #define SURVEY_DOWN_NS INT64_C(3000000000)
@@ -72,5 +76,38 @@ void survey_report_encode(struct writer *w, const struct survey_report *r);
 int survey_report_decode(struct span bytes, struct survey_report *out);
 void survey_encode(struct writer *w, const struct survey *v);
 int survey_decode(struct span bytes, struct survey *out);
+
+/* A status report shares its frame kind with the message about free space, and is always longer.
+ * Older versions ignore such a frame, whereas they would count a new kind as malformed. */
+#define PEER_REPORT PEER_ROOM
+
+/* The last status report of another member. */
+struct reporter {
+	uint64_t id;   /* The id of the member, or 0 if the slot is free. */
+	int64_t at_ns; /* The monotonic time at which the report arrived. */
+	struct survey_report report;
+};
+
+/* The monitor sends this node's status reports, and stores those of the other members. Only the
+ * loop thread changes it. */
+struct report_monitor {
+	const struct peers *peers;
+	pthread_mutex_t *status_mutex; /* This mutex protects `reporters` and `reported_to`. */
+	struct reporter reporters[STORE_MEMBERS_MAX];
+	struct members reported_to; /* The members that were sent the last report. */
+	int64_t due_ns;             /* The monotonic time of the next report. */
+	uint64_t reported_leader;   /* The leader at the time of the last report, or 0. */
+};
+
+/* Returns true if a report is due, which it is at once when `leader` changes. The caller then calls
+ * report_monitor_send. `members` is the newest known list, which may be ahead of Raft's. */
+bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
+			  uint64_t leader, int64_t now_ns);
+void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own);
+/* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */
+void reporting_heard(struct report_monitor *monitor, uint64_t from, struct span payload,
+		     int64_t now_ns);
+/* Returns a member's last report, or NULL. Threads other than the loop must hold the status mutex. */
+struct reporter *reporting_find(struct report_monitor *monitor, uint64_t id);
 
 #endif

@@ -3,11 +3,15 @@
  * Apply compares the limits with what the command really costs (store/apply/budget.c). The checks
  * here only tell a caller early, and stand in for apply until all members know format 4.
  * docs/internals/room.md has the rules and their reasons. Any thread, unless it says otherwise. */
+#include "store/server/admission.h"
+
 #include "base/log.h"
+#include "store/command/txn.h"
 #include "store/mvcc/cost.h"
-#include "store/server/internal.h"
+#include "store/server/retention.h"
 #include "store/state/draft.h"
 #include "store/state/user_share.h"
+#include "store/store.h"
 
 #include <errno.h>
 #include <sys/param.h>
@@ -26,6 +30,9 @@
 #define WAIT_PART 16u
 /* Users keep old versions open up to this part of the capacity, however full the store is. */
 #define HELD_PART 8u
+#define MEMBERS 3u                 /* that write at the same time, mostly */
+#define ROOT_SHARE 32u             /* of what is spare, this part of a disk is for root */
+#define ENTRY_OVERHEAD (64u << 10) /* room for keys, names and the fixed fields of a command */
 
 static uint64_t beyond(uint64_t value, uint64_t taken)
 {
@@ -33,90 +40,158 @@ static uint64_t beyond(uint64_t value, uint64_t taken)
 }
 
 /* The user who runs the node has no share to keep to, and may do what root does to history. */
-static bool quota_trusts(const struct store *s, uint32_t uid)
+static bool quota_trusts(const struct admission *a, uint32_t uid)
 {
-	return uid == 0 || uid == s->own_uid;
+	return uid == 0 || uid == a->own_uid;
+}
+
+/* --- disk space --- */
+
+/* Returns the value of apply_written at which a disk is full for this user. */
+static uint64_t room_written_max(const struct admission *a, uint32_t uid)
+{
+	if (!atomic_load(&a->disks->known))
+		return UINT64_MAX;
+	uint64_t most = atomic_load(&a->disks->written_max);
+	return uid == 0 ? most
+			: most - MIN(most, atomic_load(&a->disks->fullest_size) / ROOT_SHARE);
+}
+
+uint64_t admission_quota(const struct admission *a, uint32_t uid)
+{
+	uint64_t quota = a->config->quota;
+	uint64_t most = atomic_load(&a->disks->live) +
+			atomic_load(uid == 0 ? &a->disks->spare : &a->disks->left) + 1;
+	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
+}
+
+/* `staged`: what other writes in pieces still take. */
+static bool has_room(const struct admission *a, uint64_t bytes, uint64_t staged, uint32_t uid)
+{
+	/* What was admitted lately shows on no disk yet, and the other members may have admitted as
+	 * much. */
+	uint64_t under_way =
+		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
+	uint64_t held =
+		uid == 0 ? 0
+			 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE + MEMBERS * under_way;
+	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
+}
+
+/* Counts `bytes` of new content, or returns -ENOSPC if a disk has no space for it. */
+static int room_admit(struct admission *a, uint64_t bytes, uint32_t uid)
+{
+	if (bytes == 0)
+		return 0;
+	if (!has_room(a, bytes, atomic_load(&a->disks->staged), uid))
+		return -ENOSPC;
+	atomic_fetch_add(&a->disks->admitted, bytes);
+	return 0;
+}
+
+int room_admit_rest(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
+{
+	uint64_t others = atomic_fetch_add(&a->disks->staged, bytes - *counted) - *counted;
+	if (!has_room(a, bytes, others, uid)) {
+		atomic_fetch_sub(&a->disks->staged, bytes - *counted);
+		return -ENOSPC;
+	}
+	*counted = bytes;
+	return 0;
+}
+
+void room_count_off(struct admission *a, uint64_t counted)
+{
+	atomic_fetch_add(&a->disks->admitted, counted);
+	atomic_fetch_sub(&a->disks->staged, counted);
+}
+
+bool room_is_short(const struct admission *a)
+{
+	uint64_t left = atomic_load(&a->disks->left);
+	return atomic_load(&a->disks->known) &&
+	       (left == 0 || left < atomic_load(&a->refused_bytes));
 }
 
 /* --- live data --- */
 
 /* What a write of this user must leave free. */
-static uint64_t quota_reserve(const struct store *s, uint32_t uid)
+static uint64_t quota_reserve(const struct admission *a, uint32_t uid)
 {
-	return uid == 0 ? 0 : store_quota(s, uid) / STORE_RESERVE;
+	return uid == 0 ? 0 : admission_quota(a, uid) / STORE_RESERVE;
 }
 
 /* Old versions that are open count as live data, but those of users never stop root. */
-static uint64_t quota_held(struct store *s, const struct mvcc_stats *stats, uint32_t uid)
+static uint64_t quota_held(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
-	return uid == 0 && stats->pinned_bytes > 0 ? mvcc_pinned_bytes(s->mvcc, 0)
+	return uid == 0 && stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, 0)
 						   : stats->pinned_bytes;
 }
 
 /* 0 means any amount, so the least limit is 1. */
-static uint64_t quota_live_max(struct store *s, const struct mvcc_stats *stats, uint32_t uid)
+static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
-	uint64_t taken = quota_reserve(s, uid) + quota_held(s, stats, uid);
-	return s->config.quota == 0 ? 0 : MAX(beyond(s->config.quota, taken), 1);
+	uint64_t taken = quota_reserve(a, uid) + quota_held(a, stats, uid);
+	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
 }
 
 /* History yields to live data, so it counts as free here. The user's own held bytes are taken off
  * twice: user_share_allows counts what a user has both as its own and as used. */
-static uint64_t quota_shared(struct store *s, const struct mvcc_stats *stats, uint32_t uid)
+static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
-	uint64_t total = store_quota(s, uid);
-	if (total == 0 || quota_trusts(s, uid))
+	uint64_t total = admission_quota(a, uid);
+	if (total == 0 || quota_trusts(a, uid))
 		return 0;
 	total += beyond(stats->used_bytes, stats->live_bytes);
-	if (s->config.quota > 0)
-		total = MIN(total, s->config.quota);
-	uint64_t own = stats->pinned_bytes > 0 ? mvcc_pinned_bytes(s->mvcc, uid) : 0;
-	return MAX(beyond(total, quota_reserve(s, uid) + stats->pinned_bytes + own), 1);
+	if (a->config->quota > 0)
+		total = MIN(total, a->config->quota);
+	uint64_t own = stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, uid) : 0;
+	return MAX(beyond(total, quota_reserve(a, uid) + stats->pinned_bytes + own), 1);
 }
 
-static bool quota_fits(struct store *s, const struct mvcc_stats *stats, uint64_t bytes,
+static bool quota_fits(struct admission *a, const struct mvcc_stats *stats, uint64_t bytes,
 		       uint32_t uid)
 {
-	uint64_t quota = store_quota(s, uid), live = stats->live_bytes;
-	if (quota > 0 && (live > quota || bytes + quota_reserve(s, uid) > quota - live))
+	uint64_t quota = admission_quota(a, uid), live = stats->live_bytes;
+	if (quota > 0 && (live > quota || bytes + quota_reserve(a, uid) > quota - live))
 		return false;
-	return s->config.quota == 0 || live + bytes <= quota_live_max(s, stats, uid);
+	return a->config->quota == 0 || live + bytes <= quota_live_max(a, stats, uid);
 }
 
-int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
+int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
-	mvcc_stats(s->mvcc, &stats);
-	if (!quota_fits(s, &stats, bytes, uid)) {
+	mvcc_stats(a->mvcc, &stats);
+	if (!quota_fits(a, &stats, bytes, uid)) {
 		/* One file that is far too large says little about the others. */
-		uint64_t most = store_quota(s, uid) / 8;
-		atomic_store(&s->refused_bytes, MIN(bytes, most) + quota_reserve(s, uid));
+		uint64_t most = admission_quota(a, uid) / 8;
+		atomic_store(&a->refused_bytes, MIN(bytes, most) + quota_reserve(a, uid));
 		return -ENOSPC;
 	}
-	uint64_t shared = quota_shared(s, &stats, uid);
+	uint64_t shared = quota_shared(a, &stats, uid);
 	if (shared == 0)
 		return 0;
-	uint64_t own = mvcc_owned_bytes(s->mvcc, uid);
+	uint64_t own = mvcc_owned_bytes(a->mvcc, uid);
 	return user_share_allows(uid, own, stats.live_bytes, shared, bytes) ? 0 : -ENOSPC;
 }
 
-int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
+int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid)
 {
 	struct record r = {0};
 	struct mvcc_stats stats;
-	mvcc_stats(s->mvcc, &stats);
-	if (quota_trusts(s, uid) && quota_fits(s, &stats, size, uid))
+	mvcc_stats(a->mvcc, &stats);
+	if (quota_trusts(a, uid) && quota_fits(a, &stats, size, uid))
 		return 0;
-	int error = mvcc_get(s->mvcc, key, 0, &r);
+	int error = mvcc_get(a->mvcc, key, 0, &r);
 	uint64_t was = error ? 0 : r.size;
 	record_done(&r);
-	return !error && size <= was ? 0 : store_admit(s, size - was, uid);
+	return !error && size <= was ? 0 : admission_check_bytes(a, size - was, uid);
 }
 
-bool quota_is_reached(struct store *s, const struct mvcc_stats *stats)
+bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats)
 {
-	uint64_t wanted = stats->live_bytes + stats->pinned_bytes + atomic_load(&s->refused_bytes);
-	return s->config.quota > 0 && wanted > s->config.quota;
+	uint64_t wanted = stats->live_bytes + stats->pinned_bytes + atomic_load(&a->refused_bytes);
+	return a->config->quota > 0 && wanted > a->config->quota;
 }
 
 /* --- live data and history --- */
@@ -129,10 +204,10 @@ static uint64_t quota_kept(const struct mvcc_stats *stats)
 }
 
 /* The most that a command of this user may leave in the store. */
-static uint64_t quota_store_max(const struct store *s, uint32_t uid)
+static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 {
-	uint64_t quota = s->config.quota;
-	uint64_t excess = quota / (quota_trusts(s, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
+	uint64_t quota = a->config->quota;
+	uint64_t excess = quota / (quota_trusts(a, uid) ? EXCESS_PART_ROOT : EXCESS_PART_USER);
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
@@ -142,99 +217,100 @@ static bool quota_swaps_trees(const struct command *c)
 	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
 }
 
-static uint64_t quota_written_max(struct store *s, const struct command *c, uint64_t written,
+static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
 				  uint64_t kept)
 {
-	uint64_t disks = room_written_max(s, command_payer(c));
+	uint64_t disks = room_written_max(a, command_payer(c));
 	if (quota_swaps_trees(c))
 		return disks;
 	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
 	/* History makes room for root, unless a draft keeps it. */
-	if (quota_trusts(s, command_payer(c)) &&
-	    draft_cache_oldest(apply_drafts(s->apply)) == UINT64_MAX)
+	if (quota_trusts(a, command_payer(c)) &&
+	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
-	return MIN(disks, written + beyond(quota_store_max(s, command_payer(c)), kept));
+	return MIN(disks, written + beyond(quota_store_max(a, command_payer(c)), kept));
 }
 
-static uint64_t quota_revision_max(struct store *s, const struct command *c, uint64_t live)
+static uint64_t quota_revision_max(struct admission *a, const struct command *c, uint64_t live)
 {
 	uint64_t memory =
-		quota_trusts(s, command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
-	uint64_t room = MAX(beyond(quota_store_max(s, command_payer(c)), live), ROOT_BYTES_MIN);
+		quota_trusts(a, command_payer(c)) ? REVISION_BYTES_ROOT : REVISION_BYTES_USER;
+	uint64_t room = MAX(beyond(quota_store_max(a, command_payer(c)), live), ROOT_BYTES_MIN);
 	return quota_swaps_trees(c) ? 0 : MIN(memory, room);
 }
 
-void quota_stamp_budget(struct store *s, struct command *c)
+void quota_stamp_budget(struct admission *a, struct command *c)
 {
 	struct mvcc_stats stats;
 	/* In this order, a command that is applied in between counts twice rather than never. */
-	uint64_t written = apply_written(s->apply);
-	mvcc_stats(s->mvcc, &stats);
-	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&s->room_capacity);
-	c->quota = store_quota(s, 0);
-	c->room = atomic_load(&s->room_known) ? atomic_load(&s->room_spare) : UINT64_MAX;
+	uint64_t written = apply_written(a->apply);
+	mvcc_stats(a->mvcc, &stats);
+	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
+	c->quota = admission_quota(a, 0);
+	c->room = atomic_load(&a->disks->known) ? atomic_load(&a->disks->spare) : UINT64_MAX;
 	c->budget = (struct command_budget){
 		.live_max = c->type == COMMAND_LEASE_REVOKE
 				    ? 0
-				    : quota_live_max(s, &stats, command_payer(c)),
-		.shared = quota_shared(s, &stats, command_payer(c)),
-		.revision_max = quota_revision_max(s, c, stats.live_bytes),
-		.written_max = MAX(quota_written_max(s, c, written, kept), 1),
+				    : quota_live_max(a, &stats, command_payer(c)),
+		.shared = quota_shared(a, &stats, command_payer(c)),
+		.revision_max = quota_revision_max(a, c, stats.live_bytes),
+		.written_max = MAX(quota_written_max(a, c, written, kept), 1),
 	};
-	if (quota_trusts(s, command_payer(c)))
+	if (quota_trusts(a, command_payer(c)))
 		return;
 	c->budget.capacity = retention_tight_bytes(capacity);
 	c->budget.written_free = written + beyond(capacity / 4 * 3, kept + 2 * stats.delete_bytes);
 }
 
-bool quota_allows_stage(struct store *s, uint64_t bytes, uint32_t uid)
+bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
-	uint64_t others = atomic_load(&s->room_staged);
-	if (quota_trusts(s, uid))
+	uint64_t others = atomic_load(&a->disks->staged);
+	if (quota_trusts(a, uid))
 		return true;
-	mvcc_stats(s->mvcc, &stats);
-	return quota_kept(&stats) + others + 2 * bytes <= quota_store_max(s, uid);
+	mvcc_stats(a->mvcc, &stats);
+	return quota_kept(&stats) + others + 2 * bytes <= quota_store_max(a, uid);
 }
 
-bool quota_needs_compaction(struct store *s, const struct mvcc_stats *stats)
+bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 {
-	uint64_t capacity = atomic_load(&s->room_capacity), kept = quota_kept(stats);
+	uint64_t capacity = atomic_load(&a->disks->capacity), kept = quota_kept(stats);
 	uint64_t history = beyond(kept, stats->live_bytes + stats->pinned_bytes);
 	if (capacity == 0 || history <= capacity / WAIT_PART)
 		return false;
-	uint64_t floor = mvcc_compact_revision(s->mvcc);
-	uint64_t upto = MIN(mvcc_revision(s->mvcc), draft_cache_oldest(apply_drafts(s->apply)));
+	uint64_t floor = mvcc_compact_revision(a->mvcc);
+	uint64_t upto = MIN(mvcc_revision(a->mvcc), draft_cache_oldest(apply_drafts(a->apply)));
 	bool tight = kept > retention_tight_bytes(capacity);
 	return tight && (stats->compacted < floor || upto > floor);
 }
 
-bool quota_awaits_compaction(struct store *s, uint64_t bytes, uint32_t uid)
+bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	struct mvcc_stats stats;
-	uint64_t capacity = atomic_load(&s->room_capacity);
-	uint64_t written = apply_written(s->apply),
-		 on_disks = beyond(room_written_max(s, uid), written);
-	mvcc_stats(s->mvcc, &stats);
+	uint64_t capacity = atomic_load(&a->disks->capacity);
+	uint64_t written = apply_written(a->apply),
+		 on_disks = beyond(room_written_max(a, uid), written);
+	mvcc_stats(a->mvcc, &stats);
 	/* A large write is in the store twice for a moment. */
-	bytes = 2 * bytes + atomic_load(&s->room_staged);
+	bytes = 2 * bytes + atomic_load(&a->disks->staged);
 	/* After a burst, only the next look at the disks tells whether history can make room. */
-	if (bytes > on_disks && written != atomic_load(&s->room_written_last))
+	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
 		return true;
 	bool fits =
 		quota_kept(&stats) + bytes <= capacity && bytes + capacity / WAIT_PART <= on_disks;
-	return !fits && quota_needs_compaction(s, &stats);
+	return !fits && quota_needs_compaction(a, &stats);
 }
 
-void quota_limit_holds(struct store *s, const struct mvcc_stats *stats)
+void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats)
 {
-	uint64_t capacity = atomic_load(&s->room_capacity), tight = retention_tight_bytes(capacity);
-	uint64_t of_users = beyond(stats->pinned_bytes, mvcc_pinned_bytes(s->mvcc, 0));
+	uint64_t capacity = atomic_load(&a->disks->capacity),
+		 tight = retention_tight_bytes(capacity);
+	uint64_t of_users = beyond(stats->pinned_bytes, mvcc_pinned_bytes(a->mvcc, 0));
 	uint64_t needed = MIN(stats->live_bytes + stats->pinned_bytes, stats->used_bytes);
 	if (capacity == 0 || of_users <= capacity / HELD_PART || needed <= tight)
 		return;
-	uint32_t uid = mvcc_revoke_pins(s->mvcc);
+	uint32_t uid = mvcc_revoke_pins(a->mvcc);
 	if (uid != 0)
 		log_warn("the store is full: user %u loses its open files that were deleted or "
 			 "replaced",
@@ -243,30 +319,122 @@ void quota_limit_holds(struct store *s, const struct mvcc_stats *stats)
 
 /* --- estimates --- */
 
-uint64_t quota_estimate(struct store *s, const struct command *c)
+uint64_t quota_estimate(struct admission *a, const struct command *c)
 {
 	uint64_t most = c->budget.revision_max;
 	struct cost_live file =
-		c->ino ? cost_at_inode(s->mvcc, c->ino) : cost_at_key(s->mvcc, c->key);
+		c->ino ? cost_at_inode(a->mvcc, c->ino) : cost_at_key(a->mvcc, c->key);
 	if (c->type == COMMAND_RENAME && (file.directory || c->rename_flags != 0))
-		return 2 * (cost_below(s->mvcc, c->key, most) + cost_below(s->mvcc, c->key2, most));
+		return 2 * (cost_below(a->mvcc, c->key, most) + cost_below(a->mvcc, c->key2, most));
 	/* Before format 4, each name has all extended attributes in its record. */
 	bool copies = c->type == COMMAND_SETXATTR && !c->checked;
 	return file.names * (file.name + (copies ? c->value.size : 0));
 }
 
-int quota_admit_unchecked(struct store *s, const struct command *c)
+/* Returns -ENOSPC if a command whose budget apply will not check seems to exceed that budget. */
+static int quota_admit_unchecked(struct admission *a, const struct command *c)
 {
 	const struct command_budget *b = &c->budget;
 	bool deletes =
 		c->type == COMMAND_UNLINK || c->type == COMMAND_RMDIR || c->type == COMMAND_DELETE;
 	if (deletes || (c->ino == 0 && c->key.size == 0))
 		return 0;
-	uint64_t most = MIN(b->revision_max, beyond(b->written_max, apply_written(s->apply)));
-	uint64_t bytes = quota_estimate(s, c);
+	uint64_t most = MIN(b->revision_max, beyond(b->written_max, apply_written(a->apply)));
+	uint64_t bytes = quota_estimate(a, c);
 	if (bytes > most || (most == 0 && command_payer(c) != 0))
 		return -ENOSPC;
 	return c->type == COMMAND_SETXATTR && command_payer(c) != 0
-		       ? store_admit(s, bytes, command_payer(c))
+		       ? admission_check_bytes(a, bytes, command_payer(c))
 		       : 0;
+}
+
+/* --- whole commands --- */
+
+size_t stage_content_bytes(const struct command *c)
+{
+	size_t bytes = c->value.size;
+	for (uint32_t i = 0; i < c->ranges_count; i++)
+		bytes += c->ranges[i].data.size + 16;
+	return bytes;
+}
+
+bool stage_takes(const struct command *c)
+{
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) &&
+	       stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+}
+
+int admission_check_clock(const struct admission *a)
+{
+	return atomic_load(&a->clocks->error_ns) != 0 ? -EIO : 0;
+}
+
+/* Its issuer's clock dates what it changes. */
+bool dates_files(const struct command *c)
+{
+	switch (c->type) {
+	case COMMAND_STAGE:
+	case COMMAND_RESERVE:
+	case COMMAND_COMPACT:
+	case COMMAND_NUMBERS:
+	case COMMAND_HOLD_END:
+	case COMMAND_LEASE_GRANT:
+	case COMMAND_LEASE_REVOKE:
+	case COMMAND_LEASE_KEEPALIVE:
+	case COMMAND_LOCK:
+	case COMMAND_UNLOCK:
+	case COMMAND_LOCK_CANCEL:
+		return false;
+	default:
+		return true;
+	}
+}
+
+/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here.
+ * Root can set ACLs on a full disk. */
+static size_t content_in_one_entry(const struct command *c)
+{
+	struct draft_step step;
+	if (c->type == COMMAND_DRAFT)
+		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
+	if (c->type == COMMAND_SETXATTR && c->uid != 0)
+		return c->key2.size + c->value.size;
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c)
+		       ? stage_content_bytes(c)
+		       : 0;
+}
+
+/* What makes the store larger is refused at the quota; what was written to a handle has been
+ * admitted at its write(2), unless a disk is full by now. */
+int admission_check(struct admission *a, const struct command *c)
+{
+	int error = dates_files(c) ? admission_check_clock(a) : 0;
+	if (!error)
+		error = room_admit(a, content_in_one_entry(c), c->uid);
+	if (!error && !c->checked && dates_files(c))
+		error = quota_admit_unchecked(a, c);
+	if (error)
+		return error;
+	switch (c->type) {
+	case COMMAND_PUT:
+		return c->value.size > a->config->max_file
+			       ? -EFBIG
+			       : admission_check_value(a, c->key, c->value.size, c->uid);
+	case COMMAND_DRAFT:
+		return c->author.known ? 0 : -EPROTONOSUPPORT;
+	case COMMAND_TXN:
+		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
+	case COMMAND_LOAD:
+		return c->value.size > RAFT_ENTRY_BYTES_MAX - 4096
+			       ? -EMSGSIZE
+			       : admission_check_bytes(a, c->value.size, c->uid);
+	case COMMAND_MKDIR:
+	case COMMAND_SYMLINK:
+	case COMMAND_MKNOD:
+	case COMMAND_LINK:
+	case COMMAND_RESERVE:
+		return c->reservation ? 0 : admission_check_bytes(a, MVCC_KEY_COST, c->uid);
+	default:
+		return 0;
+	}
 }

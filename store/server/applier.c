@@ -1,7 +1,10 @@
+#include "store/server/applier.h"
+
 #include "base/clock.h"
-#include "store/server/internal.h"
+#include "raft/wal/wal.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 

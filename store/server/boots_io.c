@@ -47,7 +47,7 @@ void loop_boots_open(struct store *s)
 	if (!s->net)
 		return;
 	s->boots = boots_new(&config, clock_mono_ns());
-	atomic_store(&s->boot_unchecked, true);
+	atomic_store(&s->health.boot_unchecked, true);
 }
 
 /* Version 0.2.0 knows no handshake. It can't be a member any more once this node is upgraded. */
@@ -59,7 +59,7 @@ static bool demands_handshake(struct store *s)
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades)
 {
 	struct store *s = ctx;
-	if (atomic_load(&s->boot_verdict) != BOOTS_OK)
+	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return false;
 	if (!s->boots || (!demands_handshake(s) && MVCC_FORMAT + upgrades < MVCC_FORMAT_CHECKS))
 		return true;
@@ -90,7 +90,7 @@ static const char *evidence(enum boots_verdict verdict)
 
 bool loop_boots_health(struct store *s, char *out, size_t size)
 {
-	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
 	if (verdict == BOOTS_CLONE)
 		snprintf(out, size,
 			 "refused: this node is a clone of %s, which runs elsewhere; it takes no "
@@ -108,16 +108,16 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 {
 	char health[STORE_HEALTH_BYTES];
 	int ok = BOOTS_OK, none = 0;
-	if (!atomic_compare_exchange_strong(&s->boot_verdict, &ok, verdict))
+	if (!atomic_compare_exchange_strong(&s->health.boot_verdict, &ok, verdict))
 		return;
-	atomic_compare_exchange_strong(&s->disk_error, &none, -EIO);
+	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
 	loop_boots_health(s, health, sizeof(health));
 	if (verdict == BOOTS_CLONE)
 		log_error("%s (%s hears both)", health, witness);
 	else
 		log_error("%s (%s %s)", health, witness, evidence(verdict));
 	watch_hub_stir(s->watch);
-	loop_wake(s);
+	waker_wake(&s->waker);
 	if (verdict != BOOTS_CLONE && s->config.went_back)
 		s->config.went_back(s->config.went_back_ctx);
 }
@@ -125,7 +125,7 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 void loop_boots_run(struct store *s, int64_t now_ns)
 {
 	uint64_t id;
-	if (!s->boots || atomic_load(&s->boot_verdict) != BOOTS_OK)
+	if (!s->boots || atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return;
 	boots_tick(s->boots, raft_members_now(s->raft), now_ns);
 	enum boots_verdict verdict = boots_verdict(s->boots, &id);
@@ -135,7 +135,7 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 	} else if (membership_is_replaced(s->membership)) {
 		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
 	} else if (!demands_handshake(s) || boots_is_checked(s->boots)) {
-		atomic_store(&s->boot_unchecked, false);
+		atomic_store(&s->health.boot_unchecked, false);
 	}
 }
 
@@ -143,7 +143,7 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 static void remember_members(struct store *s)
 {
 	struct identity *me = &s->identity;
-	const struct members *t = &s->shown.members;
+	const struct members *t = &s->status.cluster.members;
 	if (t->count < 2)
 		return;
 	me->peers_count = 0;
@@ -158,7 +158,7 @@ static void remember_members(struct store *s)
 
 void loop_boots_close(struct store *s)
 {
-	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
 	boots_free(s->boots);
 	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
 		return;

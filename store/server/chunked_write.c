@@ -5,10 +5,12 @@
  * the size of a file.
  *
  * A write that waits for compaction (throttle.c) is held in the same way, even without chunks. */
+#include "store/server/chunked_write.h"
+
 #include "base/clock.h"
-#include "store/server/internal.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -22,7 +24,6 @@
 #define SMALL_CONTENT_BYTES (16u << 20) /* more would take too many places in the window */
 /* 512 MiB: they and the last command need places in the window at the same time */
 #define CHUNKS_MAX (COMMAND_WINDOW / 2)
-#define ENTRY_OVERHEAD (64u << 10) /* room for keys, names and the fixed fields of a command */
 
 struct chunk {
 	struct store_op op; /* first: done() casts back */
@@ -30,7 +31,7 @@ struct chunk {
 };
 
 struct staging {
-	struct store *store;
+	struct chunked_writes *owner;
 	pthread_mutex_t mutex;
 	uint64_t sequence;   /* of the last command */
 	struct command last; /* decoded from `last_bytes` */
@@ -50,7 +51,7 @@ static void chunk_done(struct store_op *op);
 
 static void staging_free(struct staging *g)
 {
-	room_count_off(g->store, g->counted);
+	room_count_off(g->owner->admission, g->counted);
 	command_done(&g->last);
 	writer_free(&g->last_bytes);
 	writer_free(&g->content);
@@ -74,18 +75,18 @@ static void send_chunk(struct staging *g)
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
 	g->in_flight++;
-	pending_add_part(g->store->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
+	pending_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
 }
 
 /* Sends what may be sent now. True when all is over: everything is staged, or it failed and nothing
  * is in flight. Until the last command drops the stage, the content is on the disks twice. */
 static bool advance(struct staging *g)
 {
-	if (g->error == 0 && !pending_extend(g->store->pending, g->sequence, clock_mono_ns()))
+	if (g->error == 0 && !pending_extend(g->owner->pending, g->sequence, clock_mono_ns()))
 		g->error = -ECANCELED;
 	if (g->error == 0 && g->sent < g->content.size)
-		g->error = room_admit_rest(g->store, 2 * g->content.size - g->sent, &g->counted,
-					   g->last.uid);
+		g->error = room_admit_rest(g->owner->admission, 2 * g->content.size - g->sent,
+					   &g->counted, g->last.uid);
 	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes &&
 	       g->sent < g->content.size)
 		send_chunk(g);
@@ -97,14 +98,14 @@ static void finish(struct staging *g)
 	if (g->error == 0) {
 		struct writer bytes = {0};
 		command_encode(&bytes, &g->last);
-		pending_release(g->store->pending, g->sequence, &bytes, clock_mono_ns());
+		pending_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
 	} else {
-		struct store_op *op = pending_take_write(g->store->pending, g->sequence);
+		struct store_op *op = pending_take_write(g->owner->pending, g->sequence);
 		if (op)
 			op->result.error = g->error;
 		pending_finish(op);
 	}
-	loop_wake(g->store);
+	waker_wake(g->owner->waker);
 	staging_free(g);
 }
 
@@ -118,26 +119,18 @@ static void chunk_done(struct store_op *op)
 	if (op->result.error < 0 && g->error == 0)
 		g->error = op->result.error;
 	bool over = advance(g);
-	struct store *s = g->store; /* once unlocked, another chunk's end may free g */
+	struct chunked_writes *owner = g->owner; /* once unlocked, another chunk's end may free g */
 	pthread_mutex_unlock(&g->mutex);
 	free(k);
 	if (over)
 		finish(g);
 	else
-		loop_wake(s);
+		waker_wake(owner->waker);
 }
 
-size_t stage_content_bytes(const struct command *c)
+static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_bytes)
 {
-	size_t bytes = c->value.size;
-	for (uint32_t i = 0; i < c->ranges_count; i++)
-		bytes += c->ranges[i].data.size + 16;
-	return bytes;
-}
-
-static size_t stage_chunk_bytes(struct store *s, size_t content_bytes)
-{
-	uint64_t capacity = atomic_load(&s->room_capacity);
+	uint64_t capacity = atomic_load(&owner->admission->disks->capacity);
 	bool small = capacity > 0 && capacity <= SMALL_STORE_BYTES;
 	return small && content_bytes <= SMALL_CONTENT_BYTES ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
 }
@@ -146,18 +139,19 @@ static void stage_begin(struct staging *g)
 {
 	pthread_mutex_lock(&g->mutex);
 	bool over = advance(g);
-	struct store *s = g->store;
+	struct chunked_writes *owner = g->owner;
 	pthread_mutex_unlock(&g->mutex);
 	if (over)
 		finish(g);
 	else
-		loop_wake(s);
+		waker_wake(owner->waker);
 }
 
 void stage_resume(struct staging *g)
 {
-	quota_stamp_budget(g->store, &g->last);
-	if (g->content.size > 0 && !quota_allows_stage(g->store, g->content.size, g->last.uid))
+	quota_stamp_budget(g->owner->admission, &g->last);
+	if (g->content.size > 0 &&
+	    !quota_allows_stage(g->owner->admission, g->content.size, g->last.uid))
 		g->error = -ENOSPC;
 	stage_begin(g);
 }
@@ -171,7 +165,7 @@ void stage_admitted(void *staging, uint64_t sequence)
 	}
 	g->sequence = g->last.stage = sequence;
 	if (g->waits)
-		throttle_add(g->store, g, &g->need);
+		throttle_add(g->owner->throttle, g, &g->need);
 	else
 		stage_resume(g);
 }
@@ -184,7 +178,7 @@ static void stage_take_content(struct staging *g, struct command *last)
 	else
 		writer_raw(&g->content, last->value.data, last->value.size);
 	last->write_flags |= WRITE_STAGED;
-	g->chunk_bytes = stage_chunk_bytes(g->store, g->content.size);
+	g->chunk_bytes = stage_chunk_bytes(g->owner, g->content.size);
 	last->stage_chunk = (uint32_t)howmany(g->content.size, g->chunk_bytes);
 	last->ranges = NULL;
 	last->ranges_count = 0;
@@ -201,26 +195,20 @@ static int fill(struct staging *g, const struct command *c)
 	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
 }
 
-bool stage_takes(const struct command *c)
-{
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) &&
-	       stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
-}
-
-bool stage_submit(struct store *s, const struct command *c, const struct throttle_need *waits,
-		  struct store_op *op)
+bool stage_submit(struct chunked_writes *owner, const struct command *c,
+		  const struct throttle_need *waits, struct store_op *op)
 {
 	if (!stage_takes(c) && !waits)
 		return false;
 	if (howmany(stage_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
-		pending_add_failed(s->pending, op, -EFBIG);
+		pending_add_failed(owner->pending, op, -EFBIG);
 		return true;
 	}
 	struct staging *g = calloc(1, sizeof(*g));
 	if (!g)
 		abort();
 	pthread_mutex_init(&g->mutex, NULL);
-	g->store = s;
+	g->owner = owner;
 	g->chunk_bytes = CHUNK_BYTES;
 	g->waits = waits != NULL;
 	if (waits)
@@ -228,9 +216,9 @@ bool stage_submit(struct store *s, const struct command *c, const struct throttl
 	int error = fill(g, c);
 	if (error < 0) {
 		staging_free(g);
-		pending_add_failed(s->pending, op, error);
+		pending_add_failed(owner->pending, op, error);
 	} else {
-		pending_add_held(s->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+		pending_add_held(owner->pending, op, g->last.stage_chunk, g, clock_mono_ns());
 	}
 	return true;
 }

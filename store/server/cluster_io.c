@@ -58,10 +58,10 @@ void standing_open(struct store *s)
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &ports);
-	s->shown =
+	s->status.cluster =
 		(struct standing){.id = s->identity.id ? s->identity.id : s->identity.incarnation,
 				  .cluster_id = s->identity.cluster_id};
-	memcpy(s->shown.name, s->identity.name, sizeof(s->shown.name));
+	memcpy(s->status.cluster.name, s->identity.name, sizeof(s->status.cluster.name));
 }
 
 /* --- taking part --- */
@@ -86,6 +86,30 @@ int standing_members(struct store *s, struct writer *bytes, struct raft_members 
 	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
 }
 
+/* A node that was stopped while it joined holds the beginning of the history only. A node that was
+ * removed since has a later configuration. */
+static bool catch_up_was_cut_short(struct store *s)
+{
+	struct writer bytes = {0};
+	struct raft_members raft;
+	struct members applied;
+	bool early = s->identity.admitted && standing_members(s, &bytes, &raft) == 0 &&
+		     members_decode(&raft, &applied) == 0 &&
+		     applied.version < s->identity.admitted &&
+		     !members_find(&applied, s->identity.id);
+	writer_free(&bytes);
+	return early;
+}
+
+void loop_begin_catch_up(struct store *s)
+{
+	const struct identity *me = &s->identity;
+	s->catch_up.joins = me->lost || (me->id != 0 && !s->alone && !identity_is_first(me) &&
+					 wal_last(s->wal) == 0);
+	atomic_store(&s->catch_up.complete,
+		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
+}
+
 /* Its identity has been found while it ran. */
 static void begin(struct store *s, int64_t now_ns)
 {
@@ -94,7 +118,7 @@ static void begin(struct store *s, int64_t now_ns)
 	int rc = store_take_part(s, why, sizeof(why));
 	if (rc == -ENOSPC && !s->wal) {
 		log_warn("%s; this node tries again", why);
-		s->begin_again_ns = now_ns + BEGIN_AGAIN_NS;
+		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
 		return;
 	}
 	if (rc == 0) {
@@ -104,7 +128,7 @@ static void begin(struct store *s, int64_t now_ns)
 		return;
 	}
 	log_error("%s; this node takes no part", why);
-	atomic_store(&s->disk_error, rc);
+	atomic_store(&s->health.disk_error, rc);
 }
 
 /* What passes within a second is no news: at every start there is no leader at first. */
@@ -112,14 +136,14 @@ static void begin(struct store *s, int64_t now_ns)
 
 static void tell_health(struct store *s, const char *health, int64_t now_ns)
 {
-	if (strcmp(health, s->shown.health) != 0) {
-		s->health_ns = now_ns;
-		s->health_told = false;
+	if (strcmp(health, s->status.cluster.health) != 0) {
+		s->status.health_ns = now_ns;
+		s->status.health_logged = false;
 	}
-	if (s->health_told || !health[0] || now_ns - s->health_ns < NEWS_NS)
+	if (s->status.health_logged || !health[0] || now_ns - s->status.health_ns < NEWS_NS)
 		return;
 	log_info("%s", health);
-	s->health_told = true;
+	s->status.health_logged = true;
 }
 
 /* What the network tells about the others. */
@@ -129,10 +153,12 @@ static void look_at_peers(struct store *s, struct standing *now)
 	const char *unresolved = peer_net_unresolved(s->net);
 
 	peer_net_stats(s->net, &net);
-	now->forged_ns = net.forged > s->frames_forged ? now->at_ns : s->shown.forged_ns;
-	now->unsealed_ns = net.unsealed > s->frames_unsealed ? now->at_ns : s->shown.unsealed_ns;
-	s->frames_forged = net.forged;
-	s->frames_unsealed = net.unsealed;
+	now->forged_ns =
+		net.forged > s->status.frames_forged ? now->at_ns : s->status.cluster.forged_ns;
+	now->unsealed_ns = net.unsealed > s->status.frames_unsealed ? now->at_ns
+								    : s->status.cluster.unsealed_ns;
+	s->status.frames_forged = net.forged;
+	s->status.frames_unsealed = net.unsealed;
 	snprintf(now->unresolved, sizeof(now->unresolved), "%s", unresolved ? unresolved : "");
 }
 
@@ -147,40 +173,41 @@ static void tell_news(const struct standing *was, const struct standing *now)
 
 static void publish(struct store *s, int64_t now_ns)
 {
-	struct standing was = s->shown;
+	struct standing was = s->status.cluster;
 	struct standing now = {.id = s->identity.id ? s->identity.id : s->identity.incarnation,
 			       .cluster_id = s->identity.cluster_id,
 			       .members = *membership_now(s->membership),
 			       .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
-	hearing_keep(&s->heard, &now.members, s->identity.id, now_ns);
-	hearing_silent(&s->heard, &now.members, now_ns, now.silent, sizeof(now.silent));
-	now.heard = s->heard;
+	hearing_keep(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
+	hearing_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
+		       sizeof(now.silent));
+	now.heard = s->monitors.liveness.heard;
 	if (s->net)
 		look_at_peers(s, &now);
 	now.begins = membership_begins(s->membership);
 	tell_health(s, now.health, now_ns);
-	pthread_mutex_lock(&s->status_mutex);
-	s->shown = now;
-	pthread_mutex_unlock(&s->status_mutex);
+	pthread_mutex_lock(&s->status.mutex);
+	s->status.cluster = now;
+	pthread_mutex_unlock(&s->status.mutex);
 	tell_news(&was, &now);
 }
 
 static void take_requests(struct store *s)
 {
-	pthread_mutex_lock(&s->requests_mutex);
-	struct store_op *list = s->requests;
-	s->requests = NULL;
-	pthread_mutex_unlock(&s->requests_mutex);
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	struct store_op *list = s->loop.requests;
+	s->loop.requests = NULL;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
 	while (list) {
 		struct store_op *op = list;
 		list = op->next;
-		if (s->timed_out)
-			op->deadline_ns = s->reach.now_ns;
+		if (s->monitors.liveness.timed_out)
+			op->deadline_ns = s->monitors.liveness.reach.now_ns;
 		membership_submit(s->membership, op);
 	}
-	if (atomic_exchange(&s->requests_dropped, false))
+	if (atomic_exchange(&s->loop.requests_dropped, false))
 		membership_drop(s->membership);
 }
 
@@ -188,16 +215,16 @@ void standing_tick(struct store *s, int64_t now_ns)
 {
 	take_requests(s);
 	membership_tick(s->membership, now_ns);
-	if (s->identity.id != 0 && !s->replica && atomic_load(&s->disk_error) == 0 &&
-	    now_ns >= s->begin_again_ns)
+	if (s->identity.id != 0 && !s->replica && atomic_load(&s->health.disk_error) == 0 &&
+	    now_ns >= s->loop.begin_again_ns)
 		begin(s, now_ns);
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
-	bool quiet = s->status.leader != 0 && !membership_is_removed(s->membership) &&
-		     !s->shown.health[0] && !membership_is_torn(s->membership);
-	if (!quiet || now_ns - s->shown.at_ns >= PUBLISH_NS ||
-	    membership_now(s->membership)->version != s->shown.members.version ||
-	    membership_now(s->membership)->count != s->shown.members.count)
+	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
+		     !s->status.cluster.health[0] && !membership_is_torn(s->membership);
+	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||
+	    membership_now(s->membership)->version != s->status.cluster.members.version ||
+	    membership_now(s->membership)->count != s->status.cluster.members.count)
 		publish(s, now_ns);
 }
 
@@ -217,11 +244,11 @@ void store_member_request(struct store *s, const struct member_request *q, struc
 	op->kind = OP_MEMBERS;
 	op->sequence = 0;
 	op->deadline_ns = clock_mono_ns() + s->config.timeout_ns;
-	pthread_mutex_lock(&s->requests_mutex);
-	op->next = s->requests;
-	s->requests = op;
-	pthread_mutex_unlock(&s->requests_mutex);
-	loop_wake(s);
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	op->next = s->loop.requests;
+	s->loop.requests = op;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
+	waker_wake(&s->waker);
 }
 
 void store_members_text(struct store *s, struct writer *out)
@@ -229,10 +256,10 @@ void store_members_text(struct store *s, struct writer *out)
 	struct raft_status status;
 	struct members members;
 	struct hearing heard;
-	pthread_mutex_lock(&s->status_mutex);
-	status = s->status;
-	members = s->shown.members;
-	heard = s->shown.heard;
-	pthread_mutex_unlock(&s->status_mutex);
+	pthread_mutex_lock(&s->status.mutex);
+	status = s->status.raft;
+	members = s->status.cluster.members;
+	heard = s->status.cluster.heard;
+	pthread_mutex_unlock(&s->status.mutex);
 	hearing_members_text(&members, &status, &heard, clock_mono_ns(), out);
 }

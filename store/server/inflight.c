@@ -99,7 +99,8 @@ static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t 
 {
 	op->kind = kind;
 	op->state = STATE_NEW;
-	op->ticket = op->sequence = 0;
+	op->ticket = op->sequence = op->read_index = 0;
+	op->refusal = 0;
 	op->deadline_ns = now_ns + p->timeout_ns;
 	op->resend_ns = 0;
 	op->reserve = 0;
@@ -121,7 +122,7 @@ void pending_add_read(struct pending *p, struct store_op *op, int64_t now_ns)
 static void fail(struct pending *p, struct store_op *op, int error)
 {
 	op->deadline_ns = 0;
-	op->ticket = (uint64_t)-error;
+	op->refusal = error;
 	queue_push(&p->failed, op);
 	p->cancelled++;
 }
@@ -485,7 +486,7 @@ bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index)
 		if (op->state == STATE_CONFIRMED)
 			continue;
 		op->state = STATE_CONFIRMED;
-		op->sequence = index;
+		op->read_index = index;
 		any = true;
 	}
 	pthread_mutex_unlock(&p->mutex);
@@ -497,7 +498,7 @@ struct store_op *pending_take_reads(struct pending *p, uint64_t applied)
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
 	while (p->reads.head && p->reads.head->state == STATE_CONFIRMED &&
-	       p->reads.head->sequence <= applied) {
+	       p->reads.head->read_index <= applied) {
 		struct store_op *op = p->reads.head;
 		queue_remove(&p->reads, op);
 		queue_push(&taken, op);
@@ -678,7 +679,7 @@ static void take_from(struct pending *p, struct queue *from, int64_t now_ns, str
 		else
 			queue_remove(from, op);
 		op->result.error = op->deadline_ns > 0 && !op->interrupted ? -ETIMEDOUT
-				   : from == &p->failed                    ? -(int)op->ticket
+				   : from == &p->failed                    ? op->refusal
 									   : -EINTR;
 		queue_push(taken, op);
 	}

@@ -17,39 +17,31 @@
 #define SLEEP_MS_MAX 1000
 #define FAIL_WRITES_NS 20000000
 
-void loop_wake(struct store *s)
-{
-	uint64_t one = 1;
-	if (!atomic_exchange(&s->woken, true) && write(s->wake_fd, &one, sizeof(one)) < 0 &&
-	    errno != EAGAIN)
-		abort();
-}
-
 /* --- the log writer's thread calls these --- */
 
 static void on_stored(void *ctx, uint64_t ticket)
 {
 	struct store *s = ctx;
-	atomic_store(&s->stored, ticket);
-	loop_wake(s);
+	atomic_store(&s->loop.stored, ticket);
+	waker_wake(&s->waker);
 }
 
 static void on_failed(void *ctx, int error)
 {
 	struct store *s = ctx;
-	atomic_store(&s->disk_error, error);
+	atomic_store(&s->health.disk_error, error);
 	log_error("the log cannot be written: %s; this node takes no more part", strerror(-error));
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 static void on_apply_stopped(void *ctx, int error)
 {
 	struct store *s = ctx;
 	int none = 0;
-	if (atomic_compare_exchange_strong(&s->disk_error, &none, error))
+	if (atomic_compare_exchange_strong(&s->health.disk_error, &none, error))
 		log_error("the store cannot be read: %s; this node takes no more part",
 			  strerror(-error));
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 static void on_went_back(void *ctx, enum boots_verdict verdict)
@@ -66,12 +58,14 @@ static void on_applied(void *ctx)
 
 static void on_reads(void *ctx, struct store_op *reads)
 {
-	settle_reads(ctx, reads);
+	struct store *s = ctx;
+	settle_reads(s->settle, reads);
 }
 
 static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 {
-	settle_write(ctx, sequence, own_hold);
+	struct store *s = ctx;
+	settle_write(s->settle, sequence, own_hold);
 }
 
 static void on_replaced(void *ctx)
@@ -80,7 +74,7 @@ static void on_replaced(void *ctx)
 	log_info("a snapshot is in place: revision %llu, entry %llu",
 		 (unsigned long long)mvcc_revision(s->mvcc),
 		 (unsigned long long)mvcc_applied(s->mvcc));
-	atomic_store(&s->damaged, false);
+	atomic_store(&s->health.damaged, false);
 	snapshots_settled(s->snapshots, NULL);
 }
 
@@ -113,11 +107,11 @@ static void on_fetched(void *ctx, uint64_t to, const struct raft_entry *entries,
 			memcpy(data, entries[i].data ? entries[i].data : "", entries[i].size);
 		data += entries[i].size;
 	}
-	pthread_mutex_lock(&s->fetched_mutex);
-	f->next = s->fetched;
-	s->fetched = f;
-	pthread_mutex_unlock(&s->fetched_mutex);
-	loop_wake(s);
+	pthread_mutex_lock(&s->loop.fetched_mutex);
+	f->next = s->loop.fetched;
+	s->loop.fetched = f;
+	pthread_mutex_unlock(&s->loop.fetched_mutex);
+	waker_wake(&s->waker);
 }
 
 struct wal_writer_events loop_wal_events(struct store *s)
@@ -184,6 +178,12 @@ static bool port_apply_is_full(void *ctx)
 	return applier_is_full(s->applier);
 }
 
+static bool port_date(void *ctx, struct span command)
+{
+	struct store *s = ctx;
+	return timekeeping_date(&s->monitors.clocks, command);
+}
+
 static void port_members(void *ctx, const struct raft_members *in_force)
 {
 	struct store *s = ctx;
@@ -226,28 +226,21 @@ static void take_frames(struct store *s)
 			continue;
 		}
 		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
-			upgrade_frame(s, &frame, clock_mono_ns());
+			upgrade_frame(&s->monitors.version, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
-			reach_hear(&s->reach, frame.from);
+			reach_hear(&s->monitors.liveness.reach, frame.from);
 		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
 			membership_frame(s->membership, &frame);
 		else if (frame.kind == PEER_SNAPSHOT && s->snapshots)
 			snapshots_frame(s->snapshots, frame.from, frame.payload);
-		else if (frame.kind == PEER_HASH)
-			housekeeping_heard(s, frame.from, frame.payload);
-		else if (frame.kind == PEER_CLOCK)
-			timekeeping_heard(s, frame.from, frame.payload);
 		else if (frame.kind == PEER_HOLD)
-			settle_frame(s, frame.from, frame.payload);
-		else if (frame.kind == PEER_ROOM)
-			room_frame(s, frame.from, frame.payload, clock_mono_ns());
-		else if (frame.kind == PEER_CONTACTS)
-			contacts_take_note(&s->contacts, frame.from, frame.payload);
-		else if (s->replica)
+			settle_frame(s->settle, frame.from, frame.payload);
+		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
 		if (frame.known) {
-			hearing_note(&s->heard, frame.from, clock_mono_ns());
-			contacts_hear(&s->contacts, frame.from, s->reach.now_ns);
+			hearing_note(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
+			contacts_hear(&s->monitors.contacts, frame.from,
+				      s->monitors.liveness.reach.now_ns);
 		}
 		peer_frame_done(&frame);
 	}
@@ -255,10 +248,10 @@ static void take_frames(struct store *s)
 
 static void take_fetched(struct store *s)
 {
-	pthread_mutex_lock(&s->fetched_mutex);
-	struct fetched *list = s->fetched;
-	s->fetched = NULL;
-	pthread_mutex_unlock(&s->fetched_mutex);
+	pthread_mutex_lock(&s->loop.fetched_mutex);
+	struct fetched *list = s->loop.fetched;
+	s->loop.fetched = NULL;
+	pthread_mutex_unlock(&s->loop.fetched_mutex);
 	while (list) {
 		struct fetched *f = list;
 		list = f->next;
@@ -269,13 +262,13 @@ static void take_fetched(struct store *s)
 
 static void publish_status(struct store *s, const struct raft_status *now)
 {
-	pthread_mutex_lock(&s->status_mutex);
-	bool changed = now->role != s->status.role || now->leader != s->status.leader ||
-		       now->term != s->status.term;
-	s->status = *now;
+	pthread_mutex_lock(&s->status.mutex);
+	bool changed = now->role != s->status.raft.role || now->leader != s->status.raft.leader ||
+		       now->term != s->status.raft.term;
+	s->status.raft = *now;
 	if (changed)
-		pthread_cond_broadcast(&s->status_changed);
-	pthread_mutex_unlock(&s->status_mutex);
+		pthread_cond_broadcast(&s->status.changed);
+	pthread_mutex_unlock(&s->status.mutex);
 	if (changed) {
 		const struct member *leader =
 			members_find(membership_now(s->membership), now->leader);
@@ -285,25 +278,40 @@ static void publish_status(struct store *s, const struct raft_status *now)
 	}
 }
 
+static void check_hashes(struct store *s)
+{
+	uint64_t index = housekeeping_hashes(&s->monitors.hashes);
+	if (index == 0)
+		return;
+	int none = 0;
+	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
+	watch_hub_stir(s->watch);
+	log_error("diverged at index %llu: a majority of the members agrees on what was applied up "
+		  "to there, and this node holds something "
+		  "else; it "
+		  "takes no more part",
+		  (unsigned long long)index);
+}
+
 static void keep_house(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
 	struct mvcc_stats stats;
 	mvcc_stats(s->mvcc, &stats);
-	if (stats.error < 0 && atomic_exchange(&s->disk_error, stats.error) == 0)
+	if (stats.error < 0 && atomic_exchange(&s->health.disk_error, stats.error) == 0)
 		log_error("the store cannot be written: %s; this node takes no more part",
 			  strerror(-stats.error));
 	loop_trim_log(s, status, trimmed);
 	dumps_expire(s->dumps, clock_mono_ns());
-	if (atomic_load(&s->disk_error) != 0)
+	if (atomic_load(&s->health.disk_error) != 0)
 		return;
-	housekeeping_hashes(s);
+	check_hashes(s);
 }
 
 /* Fast writers fill a small disk with the log between two rounds of keep_house. The log can be
  * trimmed only as far as the store is durable. */
 static void shorten_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
-	if (!atomic_load(&s->log_is_long))
+	if (!atomic_load(&s->monitors.disks.log_is_long))
 		return;
 	loop_trim_log(s, status, trimmed);
 	if (mvcc_durable(s->mvcc) < mvcc_applied(s->mvcc))
@@ -312,43 +320,39 @@ static void shorten_log(struct store *s, const struct raft_status *status, uint6
 
 static bool wants_lease(struct store *s)
 {
-	return s->config.leased && s->replica && atomic_load(&s->disk_error) == 0 &&
-	       !atomic_load(&s->closing);
+	return s->config.leased && s->replica && atomic_load(&s->health.disk_error) == 0 &&
+	       !atomic_load(&s->loop.closing);
 }
 
 static void wait_for_work(struct store *s)
 {
-	struct pollfd fds[2] = {{.fd = s->wake_fd, .events = POLLIN},
+	struct pollfd fds[2] = {{.fd = s->waker.fd, .events = POLLIN},
 				{.fd = s->net ? peer_net_fd(s->net) : -1, .events = POLLIN}};
 	int64_t due_ns = membership_deadline_ns(s->membership);
 	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
 		due_ns = replica_deadline_ns(s->replica);
-	if (s->replica && expiry_deadline_ns(s) < due_ns)
-		due_ns = expiry_deadline_ns(s);
-	if (s->replica && s->net && s->contacts_due_ns < due_ns)
-		due_ns = s->contacts_due_ns;
-	if (s->boots && atomic_load(&s->boot_verdict) == BOOTS_OK &&
+	if (s->replica && expiry_deadline_ns(&s->expiry) < due_ns)
+		due_ns = expiry_deadline_ns(&s->expiry);
+	if (s->replica && s->net && s->monitors.contacts.due_ns < due_ns)
+		due_ns = s->monitors.contacts.due_ns;
+	if (s->boots && atomic_load(&s->health.boot_verdict) == BOOTS_OK &&
 	    boots_deadline_ns(s->boots) < due_ns)
 		due_ns = boots_deadline_ns(s->boots);
-	if (s->replica && settle_deadline_ns(s) < due_ns)
-		due_ns = settle_deadline_ns(s);
+	if (s->replica && settle_deadline_ns(s->settle) < due_ns)
+		due_ns = settle_deadline_ns(s->settle);
 	int64_t deferred_ns = pending_deferred_ns(s->pending);
 	if (deferred_ns != 0 && deferred_ns < due_ns)
 		due_ns = deferred_ns;
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
 		due_ns = s->read_lease.due_ns;
-	if (s->gather.due_ns != 0 && s->gather.due_ns < due_ns)
-		due_ns = s->gather.due_ns;
+	if (s->loop.gather.due_ns != 0 && s->loop.gather.due_ns < due_ns)
+		due_ns = s->loop.gather.due_ns;
 	int64_t left_ns = due_ns - clock_mono_ns();
 	int64_t left_ms = left_ns <= 0 ? 0 : left_ns / 1000000 + 1;
 
 	poll(fds, 2, left_ms > SLEEP_MS_MAX ? SLEEP_MS_MAX : (int)left_ms);
-	if (fds[0].revents & POLLIN) {
-		uint64_t count;
-		if (read(s->wake_fd, &count, sizeof(count)) < 0 && errno != EAGAIN)
-			abort();
-		atomic_store(&s->woken, false);
-	}
+	if (fds[0].revents & POLLIN)
+		waker_reset(&s->waker);
 }
 
 /* What a turn of the loop has to remember. */
@@ -366,15 +370,15 @@ struct turns {
 
 static void take_events(struct store *s, struct turns *t)
 {
-	uint64_t now_stored = atomic_load(&s->stored);
+	uint64_t now_stored = atomic_load(&s->loop.stored);
 	take_fetched(s);
 	if (now_stored > t->stored)
 		replica_stored(s->replica, t->stored = now_stored);
-	if (!t->failed && atomic_load(&s->disk_error) != 0) {
+	if (!t->failed && atomic_load(&s->health.disk_error) != 0) {
 		replica_fail(s->replica);
 		t->failed = true;
 	}
-	if (!t->handed_over && atomic_load(&s->closing)) {
+	if (!t->handed_over && atomic_load(&s->loop.closing)) {
 		raft_transfer(s->raft, 0);
 		t->handed_over = true;
 	}
@@ -385,45 +389,46 @@ static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;
 	if (!s->replica)
-		return reach_timed_out(&s->reach, &unknown, 0, s->identity.first_count / 2,
-				       s->config.timeout_ns);
-	return reach_timed_out(&s->reach, raft_members_now(s->raft), s->identity.id, 1,
-			       s->config.timeout_ns);
+		return reach_timed_out(&s->monitors.liveness.reach, &unknown, 0,
+				       s->identity.first_count / 2, s->config.timeout_ns);
+	return reach_timed_out(&s->monitors.liveness.reach, raft_members_now(s->raft),
+			       s->identity.id, 1, s->config.timeout_ns);
 }
 
 /* The next turn ends the operations. Writes fail in batches, because unlocks are repeated as soon
  * as they fail, and would keep the loop busy. */
 static void fail_at_once(struct store *s, struct turns *t)
 {
-	bool writes = s->reach.now_ns >= t->fail_writes_ns;
+	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
 	if (!pending_time_out(s->pending, writes))
 		return;
 	if (writes)
-		t->fail_writes_ns = s->reach.now_ns + FAIL_WRITES_NS;
-	loop_wake(s);
+		t->fail_writes_ns = s->monitors.liveness.reach.now_ns + FAIL_WRITES_NS;
+	waker_wake(&s->waker);
 }
 
 /* While others are heard there may be a leader soon, and it may know more than this node. */
 static void go_on_without_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
-	s->timed_out = leaderless && majority_timed_out(s);
+	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
 	bool lost =
-		s->timed_out || (leaderless && reach_lost(&s->reach, raft_members_now(s->raft),
-							  s->identity.id, s->config.election_ms));
+		s->monitors.liveness.timed_out ||
+		(leaderless && reach_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
+					  s->identity.id, s->config.election_ms));
 
-	atomic_store(&s->cut_off, lost);
+	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
 		pending_finish(pending_take_lenient(s->pending));
-	if (s->timed_out)
+	if (s->monitors.liveness.timed_out)
 		fail_at_once(s, t);
 }
 
 static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 {
 	pending_finish(pending_take_overdue(s->pending, now_ns));
-	s->timed_out = majority_timed_out(s);
-	if (s->timed_out)
+	s->monitors.liveness.timed_out = majority_timed_out(s);
+	if (s->monitors.liveness.timed_out)
 		fail_at_once(s, t);
 }
 
@@ -431,15 +436,15 @@ static void gather_operations(struct store *s, int64_t now_ns)
 {
 	size_t reads, writes;
 	pending_counts(s->pending, &reads, &writes);
-	replica_defer(s->replica, gather_waits(&s->gather, reads + writes, now_ns));
+	replica_defer(s->replica, gather_waits(&s->loop.gather, reads + writes, now_ns));
 }
 
 static void watch_disk(struct store *s)
 {
 	bool stalls = replica_disk_wait_ns(s->replica) >= STORE_STALL_S * INT64_C(1000000000);
-	if (stalls == atomic_load(&s->disk_stalls))
+	if (stalls == atomic_load(&s->health.disk_stalls))
 		return;
-	atomic_store(&s->disk_stalls, stalls);
+	atomic_store(&s->health.disk_stalls, stalls);
 	if (stalls)
 		log_warn("the disk of %s has taken no write for %d s; check the device and its "
 			 "free space",
@@ -448,13 +453,45 @@ static void watch_disk(struct store *s)
 		log_info("the disk of %s takes writes again", s->config.data);
 }
 
+static void check_disk_space(struct store *s, int64_t now_ns)
+{
+	struct mvcc_stats stats;
+	if (!room_watch(&s->monitors.disks, s->writer, &stats, now_ns))
+		return;
+	quota_limit_holds(&s->admission, &stats);
+	if (quota_needs_compaction(&s->admission, &stats))
+		mvcc_compact_soon(s->mvcc);
+}
+
+static void loop_watch_contacts(struct store *s, const struct raft_status *status, int64_t now_ns)
+{
+	if (now_ns < s->monitors.contacts.due_ns)
+		return;
+	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
+	if (!s->net || store_format(s) < MVCC_FORMAT_CHECKS)
+		return;
+	contacts_keep(&s->monitors.contacts, status);
+	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&
+		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
+	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
+	const struct member *better =
+		members_find(membership_now(s->membership),
+			     contacts_better_leader(&s->monitors.contacts, status, now_ns));
+	if (!better || raft_transfer(s->raft, better->id) < 0)
+		return;
+	log_warn("%s reaches members that this node does not, so it is asked to lead; check the "
+		 "network of this node",
+		 better->who.name);
+	waker_wake(&s->waker);
+}
+
 static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 {
 	loop_boots_run(s, now_ns);
 	take_events(s, t);
 	loop_take_snapshots(s);
-	timekeeping_run(s, now_ns);
-	catch_up_run(s, &t->status, now_ns);
+	timekeeping_run(&s->monitors.clocks, now_ns);
+	catch_up_run(&s->catch_up, &t->status, now_ns);
 	if (wants_lease(s))
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
 	gather_operations(s, now_ns);
@@ -462,28 +499,28 @@ static void take_part(struct store *s, struct turns *t, int64_t now_ns)
 		pending_hurry(s->pending);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
-	upgrade_run(s, &t->status, now_ns);
+	upgrade_run(&s->monitors.version, &t->status, store_complete(s), now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);
 	go_on_without_quorum(s, t);
-	expiry_run(s, &t->status, now_ns);
-	settle_run(s, &t->status, now_ns);
+	expiry_run(&s->expiry, &t->status, now_ns);
+	settle_run(s->settle, &t->status, now_ns);
 	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
 		keep_house(s, &t->status, &t->trimmed);
 		t->house_ns = now_ns;
 	}
 	if (now_ns - t->room_ns >= ROOM_NS && !t->failed) {
-		room_watch(s, now_ns);
+		check_disk_space(s, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
-			housekeeping_history(s);
+			housekeeping_history(&s->compactor);
 		t->room_ns = now_ns;
 	}
-	throttle_run(s, now_ns);
+	throttle_run(&s->throttle, now_ns);
 	watch_disk(s);
 	loop_watch_contacts(s, &t->status, now_ns);
-	reporting_run(s, now_ns);
+	loop_send_report(s, now_ns);
 }
 
 static void *loop_run(void *arg)
@@ -491,12 +528,12 @@ static void *loop_run(void *arg)
 	struct store *s = arg;
 	struct turns t = {0};
 
-	while (!atomic_load(&s->stopping)) {
+	while (!atomic_load(&s->loop.stopping)) {
 		t.began_boot_ns = clock_boot_ns();
 		int64_t now_ns = clock_mono_ns();
 		if (s->replica)
 			replica_tick(s->replica, now_ns);
-		reach_tick(&s->reach, now_ns);
+		reach_tick(&s->monitors.liveness.reach, now_ns);
 		take_frames(s);
 		standing_tick(s, now_ns);
 		if (s->replica)
@@ -524,29 +561,29 @@ void loop_make_replica(struct store *s)
 		.members = port_members,
 		.members_committed = port_members_committed,
 		.apply_is_full = port_apply_is_full,
-		.date = timekeeping_date,
+		.date = port_date,
 		.passes = loop_boots_passes,
 	};
 	s->replica = replica_new(s->raft, s->pending, &ports);
-	reach_restart(&s->reach);
+	reach_restart(&s->monitors.liveness.reach);
 }
 
 int loop_start(struct store *s)
 {
-	if (pthread_create(&s->loop, NULL, loop_run, s) != 0)
+	if (pthread_create(&s->loop.thread, NULL, loop_run, s) != 0)
 		return -EAGAIN;
-	pthread_setname_np(s->loop, "replica");
-	s->loop_runs = true;
+	pthread_setname_np(s->loop.thread, "replica");
+	s->loop.runs = true;
 	return 0;
 }
 
 void loop_stop(struct store *s)
 {
-	if (s->loop_runs) {
-		atomic_store(&s->stopping, true);
-		loop_wake(s);
-		pthread_join(s->loop, NULL);
-		s->loop_runs = false;
+	if (s->loop.runs) {
+		atomic_store(&s->loop.stopping, true);
+		waker_wake(&s->waker);
+		pthread_join(s->loop.thread, NULL);
+		s->loop.runs = false;
 	}
 	replica_free(s->replica);
 	s->replica = NULL;
@@ -554,9 +591,9 @@ void loop_stop(struct store *s)
 
 void loop_drop_fetched(struct store *s)
 {
-	while (s->fetched) {
-		struct fetched *f = s->fetched;
-		s->fetched = f->next;
+	while (s->loop.fetched) {
+		struct fetched *f = s->loop.fetched;
+		s->loop.fetched = f->next;
 		free(f);
 	}
 }

@@ -128,9 +128,9 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 			 strerror(-rc));
 		return rc;
 	}
-	pthread_mutex_lock(&s->status_mutex);
-	raft_status(s->raft, &s->status);
-	pthread_mutex_unlock(&s->status_mutex);
+	pthread_mutex_lock(&s->status.mutex);
+	raft_status(s->raft, &s->status.raft);
+	pthread_mutex_unlock(&s->status.mutex);
 	return 0;
 }
 
@@ -192,7 +192,60 @@ static int open_part(struct store *s, char *why, size_t why_size)
 
 static void wake(void *ctx)
 {
-	loop_wake(ctx);
+	struct store *s = ctx;
+	waker_wake(&s->waker);
+}
+
+static void submit_own_command(void *ctx, const struct command *c, struct store_op *op)
+{
+	store_submit(ctx, c, op);
+}
+
+/* Gives each part of the node its dependencies. The store and the network are open by now. */
+static void connect_parts(struct store *s)
+{
+	const struct submitter submitter = {s, submit_own_command};
+	struct monitors *m = &s->monitors;
+
+	monitors_init(m, &s->config, s->mvcc, s->apply, &s->status.mutex);
+	m->peers.net = s->net;
+	s->admission = (struct admission){.config = &s->config,
+					  .mvcc = s->mvcc,
+					  .apply = s->apply,
+					  .disks = &m->disks,
+					  .clocks = &m->clocks,
+					  .own_uid = geteuid()};
+	s->throttle = (struct throttle){.admission = &s->admission, .resume = stage_resume};
+	s->chunked = (struct chunked_writes){s->pending, &s->admission, &s->throttle, &s->waker};
+	s->compactor = (struct compactor){.config = &s->config,
+					  .mvcc = s->mvcc,
+					  .apply = s->apply,
+					  .clocks = &m->clocks,
+					  .disks = &m->disks,
+					  .submitter = submitter};
+	s->expiry = (struct lease_expiry){.leases = s->leases,
+					  .apply = s->apply,
+					  .clocks = &m->clocks,
+					  .submitter = submitter};
+	s->catch_up.pending = s->pending;
+}
+
+/* Connects the parts that need the node's id, Raft or the applier. */
+static void connect_replica_parts(struct store *s)
+{
+	const struct settle_config holds = {.self = s->identity.id,
+					    .epoch = s->epoch,
+					    .timeout_ns = s->config.timeout_ns,
+					    .mvcc = s->mvcc,
+					    .apply = s->apply,
+					    .pending = s->pending,
+					    .applier = s->applier,
+					    .peers = &s->monitors.peers,
+					    .waker = &s->waker,
+					    .submitter = {s, submit_own_command}};
+	s->monitors.peers.self = s->identity.id;
+	s->monitors.peers.raft = s->raft;
+	settle_start(s->settle, &holds);
 }
 
 int store_take_part(struct store *s, char *why, size_t why_size)
@@ -216,6 +269,7 @@ int store_take_part(struct store *s, char *why, size_t why_size)
 							   .wake = wake});
 	s->applier = applier_start(s->mvcc, s->apply, s->pending, s->identity.id, s->epoch,
 				   &applier_events);
+	connect_replica_parts(s);
 	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->takes_part, true);
@@ -238,7 +292,7 @@ static void end_threads(struct store *s)
 	applier_stop(s->applier);
 	if (s->pending)
 		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
-	throttle_run(s, INT64_MAX);
+	throttle_run(&s->throttle, INT64_MAX);
 	if (s->membership)
 		standing_close(s);
 	s->ended = true;
@@ -249,8 +303,8 @@ static void teardown(struct store *s)
 	if (!s->ended)
 		end_threads(s);
 	snapshots_free(s->snapshots);
-	if (s->incoming)
-		mvcc_close(s->incoming);
+	if (s->loop.incoming)
+		mvcc_close(s->loop.incoming);
 	if (s->net)
 		peer_net_close(s->net);
 	if (s->raft)
@@ -268,12 +322,12 @@ static void teardown(struct store *s)
 	loop_boots_close(s);
 	settle_free(s->settle);
 	identity_close(&s->identity);
-	if (s->wake_fd >= 0)
-		close(s->wake_fd);
-	pthread_mutex_destroy(&s->fetched_mutex);
-	pthread_mutex_destroy(&s->status_mutex);
-	pthread_mutex_destroy(&s->requests_mutex);
-	pthread_cond_destroy(&s->status_changed);
+	if (s->waker.fd >= 0)
+		close(s->waker.fd);
+	pthread_mutex_destroy(&s->loop.fetched_mutex);
+	pthread_mutex_destroy(&s->status.mutex);
+	pthread_mutex_destroy(&s->loop.requests_mutex);
+	pthread_cond_destroy(&s->status.changed);
 	for (size_t i = 0; i < sizeof(s->strings) / sizeof(s->strings[0]); i++)
 		free(s->strings[i]);
 	free(s);
@@ -286,19 +340,17 @@ static struct store *store_new(const struct store_config *config)
 	if (!s)
 		abort();
 	keep_config(s, config);
-	s->room_capacity = config->quota;
-	s->own_uid = geteuid();
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();
 	s->locks = locks_new();
 	s->settle = settle_new();
-	s->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-	pthread_mutex_init(&s->fetched_mutex, NULL);
-	pthread_mutex_init(&s->status_mutex, NULL);
-	pthread_mutex_init(&s->requests_mutex, NULL);
+	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
+	pthread_mutex_init(&s->status.mutex, NULL);
+	pthread_mutex_init(&s->loop.requests_mutex, NULL);
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-	pthread_cond_init(&s->status_changed, &attr);
+	pthread_cond_init(&s->status.changed, &attr);
 	pthread_condattr_destroy(&attr);
 	return s;
 }
@@ -346,13 +398,14 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	if (rc == 0) {
 		s->pending = pending_new(0, 0, config->timeout_ns, stage_admitted);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
-		upgrade_begin(s);
+		connect_parts(s);
+		upgrade_begin(&s->monitors.version, mvcc_format(s->mvcc));
 		standing_open(s);
 		if (s->identity.id != 0)
 			rc = store_take_part(s, why, why_size);
 	}
 	if (rc == 0)
-		catch_up_begin(s);
+		loop_begin_catch_up(s);
 	if (rc == 0 && (rc = loop_start(s)) < 0)
 		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0) {
@@ -415,13 +468,14 @@ static void hand_over(struct store *s)
 	int64_t until_ns = clock_mono_ns() + HAND_OVER_NS;
 	until.tv_sec = until_ns / 1000000000;
 	until.tv_nsec = until_ns % 1000000000;
-	atomic_store(&s->closing, true);
-	loop_wake(s);
-	pthread_mutex_lock(&s->status_mutex);
-	while (s->shown.members.raft.voters_count > 1 && s->status.role == RAFT_LEADER)
-		if (pthread_cond_timedwait(&s->status_changed, &s->status_mutex, &until) != 0)
+	atomic_store(&s->loop.closing, true);
+	waker_wake(&s->waker);
+	pthread_mutex_lock(&s->status.mutex);
+	while (s->status.cluster.members.raft.voters_count > 1 &&
+	       s->status.raft.role == RAFT_LEADER)
+		if (pthread_cond_timedwait(&s->status.changed, &s->status.mutex, &until) != 0)
 			break;
-	pthread_mutex_unlock(&s->status_mutex);
+	pthread_mutex_unlock(&s->status.mutex);
 }
 
 void store_stop(struct store *s)
@@ -444,8 +498,8 @@ static void begin_read(struct store *s, struct store_op *op, bool lenient)
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
 	op->lenient = lenient;
 	pending_add_read(s->pending, op, clock_mono_ns());
-	if (gather_add(&s->gather))
-		loop_wake(s);
+	if (gather_add(&s->loop.gather))
+		waker_wake(&s->waker);
 }
 
 void store_barrier(struct store *s, struct store_op *op)
@@ -459,10 +513,10 @@ static bool read_under_lease(struct store *s, struct store_op *op)
 {
 	uint64_t index;
 
-	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->disk_error) != 0 ||
+	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->health.disk_error) != 0 ||
 	    !applier_hold(s->applier, index))
 		return false;
-	if (settle_needed(s, op)) {
+	if (settle_needed(s->settle, op)) {
 		applier_release(s->applier);
 		return false;
 	}
@@ -482,77 +536,7 @@ void store_read(struct store *s, struct store_op *op)
 
 bool store_cut_off(struct store *s)
 {
-	return atomic_load(&s->cut_off);
-}
-
-/* Its issuer's clock dates what it changes. */
-static bool dates_files(const struct command *c)
-{
-	switch (c->type) {
-	case COMMAND_STAGE:
-	case COMMAND_RESERVE:
-	case COMMAND_COMPACT:
-	case COMMAND_NUMBERS:
-	case COMMAND_HOLD_END:
-	case COMMAND_LEASE_GRANT:
-	case COMMAND_LEASE_REVOKE:
-	case COMMAND_LEASE_KEEPALIVE:
-	case COMMAND_LOCK:
-	case COMMAND_UNLOCK:
-	case COMMAND_LOCK_CANCEL:
-		return false;
-	default:
-		return true;
-	}
-}
-
-/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here.
- * Root can set ACLs on a full disk. */
-static size_t content_in_one_entry(const struct command *c)
-{
-	struct draft_step step;
-	if (c->type == COMMAND_DRAFT)
-		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
-	if (c->type == COMMAND_SETXATTR && c->uid != 0)
-		return c->key2.size + c->value.size;
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c)
-		       ? stage_content_bytes(c)
-		       : 0;
-}
-
-/* What makes the store larger is refused at the quota; what was written to a handle has been
- * admitted at its write(2), unless a disk is full by now. */
-static int admit(struct store *s, const struct command *c)
-{
-	int error = dates_files(c) ? store_writable(s) : 0;
-	if (!error)
-		error = room_admit(s, content_in_one_entry(c), c->uid);
-	if (!error && !c->checked && dates_files(c))
-		error = quota_admit_unchecked(s, c);
-	if (error)
-		return error;
-	switch (c->type) {
-	case COMMAND_PUT:
-		return c->value.size > s->config.max_file
-			       ? -EFBIG
-			       : store_admit_value(s, c->key, c->value.size, c->uid);
-	case COMMAND_DRAFT:
-		return c->author.known ? 0 : -EPROTONOSUPPORT;
-	case COMMAND_TXN:
-		return c->value.size > TXN_BYTES_MAX ? -EMSGSIZE : 0;
-	case COMMAND_LOAD:
-		return c->value.size > RAFT_ENTRY_BYTES_MAX - 4096
-			       ? -EMSGSIZE
-			       : store_admit(s, c->value.size, c->uid);
-	case COMMAND_MKDIR:
-	case COMMAND_SYMLINK:
-	case COMMAND_MKNOD:
-	case COMMAND_LINK:
-	case COMMAND_RESERVE:
-		return c->reservation ? 0 : store_admit(s, MVCC_KEY_COST, c->uid);
-	default:
-		return 0;
-	}
+	return atomic_load(&s->monitors.liveness.cut_off);
 }
 
 static void store_stamp(struct store *s, struct command *c)
@@ -563,7 +547,7 @@ static void store_stamp(struct store *s, struct command *c)
 	c->clock_ns = clock_wall_ns();
 	c->checked = format >= MVCC_FORMAT_CHECKS;
 	if (dates_files(c) || c->type == COMMAND_LEASE_REVOKE)
-		quota_stamp_budget(s, c);
+		quota_stamp_budget(&s->admission, c);
 	a->known = format >= MVCC_FORMAT_AUTHORS &&
 		   (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
 	if (!a->known)
@@ -577,9 +561,9 @@ static bool store_must_wait(struct store *s, const struct command *c, struct thr
 {
 	if (!dates_files(c))
 		return false;
-	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(s, c),
+	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(&s->admission, c),
 				       command_payer(c), c->type == COMMAND_DRAFT};
-	return !throttle_passes(s, need);
+	return !throttle_passes(&s->throttle, need);
 }
 
 void store_submit(struct store *s, const struct command *c, struct store_op *op)
@@ -587,25 +571,25 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	struct command stamped = *c;
 	struct throttle_need need;
 	store_stamp(s, &stamped);
-	int error = admit(s, &stamped);
+	int error = admission_check(&s->admission, &stamped);
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
 		pending_add_failed(s->pending, op, error);
-	} else if (!stage_submit(s, &stamped, store_must_wait(s, &stamped, &need) ? &need : NULL,
-				 op)) {
+	} else if (!stage_submit(&s->chunked, &stamped,
+				 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
-		if (!gather_add(&s->gather))
+		if (!gather_add(&s->loop.gather))
 			return;
 	}
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 void store_hurry(struct store *s)
 {
 	if (pending_hurry(s->pending))
-		loop_wake(s);
+		waker_wake(&s->waker);
 }
 
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op)
@@ -623,16 +607,16 @@ void store_cancel(struct store *s, struct store_op *op)
 	/* Those of members are cancelled by the end of the endpoint alone, which wants all of them
 	 * gone. */
 	if (op->kind == OP_MEMBERS)
-		atomic_store(&s->requests_dropped, true);
+		atomic_store(&s->loop.requests_dropped, true);
 	else
 		pending_cancel(s->pending, op);
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
 {
 	pending_interrupt(s->pending, op, at_ns);
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 struct mvcc *store_mvcc(struct store *s)
@@ -663,4 +647,47 @@ struct watch_hub *store_watch(struct store *s)
 const struct store_config *store_settings(const struct store *s)
 {
 	return &s->config;
+}
+
+int store_readable(struct store *s)
+{
+	return atomic_load(&s->monitors.hashes.diverged) != 0 ||
+			       atomic_load(&s->health.boot_verdict) != BOOTS_OK
+		       ? -EIO
+		       : 0;
+}
+
+int store_writable(struct store *s)
+{
+	return admission_check_clock(&s->admission);
+}
+
+uint32_t store_format(struct store *s)
+{
+	return cluster_version_format(&s->monitors.version);
+}
+
+uint64_t store_quota(const struct store *s, uint32_t uid)
+{
+	return admission_quota(&s->admission, uid);
+}
+
+int store_admit(struct store *s, uint64_t bytes, uint32_t uid)
+{
+	return admission_check_bytes(&s->admission, bytes, uid);
+}
+
+int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid)
+{
+	return admission_check_value(&s->admission, key, size, uid);
+}
+
+void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)
+{
+	settle_on_question(s->settle, ask, ctx);
+}
+
+void store_answer_holds(struct store *s, const uint64_t *open, size_t count)
+{
+	settle_set_answer(s->settle, open, count);
 }

@@ -33,10 +33,10 @@ static void is_damaged(void *ctx)
 	struct store *s = ctx;
 	store_note_damage(s);
 	int64_t now_ns = clock_mono_ns();
-	if (s->gave_way_ns && now_ns - s->gave_way_ns < GIVE_WAY_AGAIN_NS)
+	if (s->loop.gave_way_ns && now_ns - s->loop.gave_way_ns < GIVE_WAY_AGAIN_NS)
 		return;
 	if (raft_transfer(s->raft, 0) == 0)
-		s->gave_way_ns = now_ns;
+		s->loop.gave_way_ns = now_ns;
 }
 
 /* The configuration as of the snapshot; one from before it was kept in the store has that of
@@ -63,7 +63,7 @@ static void is_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t ter
 		rc = replica_install(s->replica, index, term, &members);
 	free(bytes);
 	if (rc == 0) {
-		s->incoming = store;
+		s->loop.incoming = store;
 		return;
 	}
 	log_info("a snapshot as of entry %llu is not used: %s", (unsigned long long)index,
@@ -88,8 +88,8 @@ void loop_reset_log(void *ctx, uint64_t index, uint64_t term)
 void loop_installed(void *ctx)
 {
 	struct store *s = ctx;
-	struct mvcc *store = s->incoming;
-	s->incoming = NULL;
+	struct mvcc *store = s->loop.incoming;
+	s->loop.incoming = NULL;
 	applier_replace(s->applier, store);
 }
 

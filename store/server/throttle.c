@@ -3,8 +3,9 @@
  *
  * Writers are faster than compaction. Without the wait they would overrun the quota, or be refused
  * for room that is free a moment later. A write gets its budget when the wait is over. */
+#include "store/server/throttle.h"
+
 #include "base/clock.h"
-#include "store/server/internal.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -22,49 +23,52 @@ struct throttled {
 	int64_t until_ns;
 };
 
-static bool throttle_awaits_log(struct store *s, const struct throttle_need *need)
+static bool throttle_awaits_log(struct throttle *throttle, const struct throttle_need *need)
 {
-	uint64_t taken = atomic_load(&s->log_taken), bytes = need->content;
-	if (!atomic_load(&s->room_known) ||
-	    (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
+	const struct disk_monitor *disks = throttle->admission->disks;
+	uint64_t taken = atomic_load(&disks->log_taken), bytes = need->content;
+	if (!atomic_load(&disks->known) || (need->uid == 0 && bytes <= SMALL_BYTES && !need->draft))
 		return false;
-	bool too_much = taken + bytes > atomic_load(&s->own_disk_free_bytes) / LOG_PART;
-	return atomic_load(&s->log_is_long) || (taken > SMALL_BYTES && too_much);
+	bool too_much = taken + bytes > atomic_load(&disks->own_free) / LOG_PART;
+	return atomic_load(&disks->log_is_long) || (taken > SMALL_BYTES && too_much);
 }
 
-bool throttle_passes(struct store *s, const struct throttle_need *need)
+bool throttle_passes(struct throttle *throttle, const struct throttle_need *need)
 {
-	if (throttle_awaits_log(s, need))
+	if (throttle_awaits_log(throttle, need))
 		return false;
 	/* A draft may keep the history that compaction would have to delete. */
-	if (!need->draft && quota_awaits_compaction(s, need->content + need->records, need->uid))
+	if (!need->draft &&
+	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid))
 		return false;
-	atomic_fetch_add(&s->log_taken, need->content);
+	atomic_fetch_add(&throttle->admission->disks->log_taken, need->content);
 	return true;
 }
 
-static void throttle_push(struct store *s, struct throttled *t)
+static void throttle_push(struct throttle *throttle, struct throttled *t)
 {
-	t->next = atomic_load(&s->throttled);
-	while (!atomic_compare_exchange_weak(&s->throttled, &t->next, t))
+	t->next = atomic_load(&throttle->waiting);
+	while (!atomic_compare_exchange_weak(&throttle->waiting, &t->next, t))
 		continue;
 }
 
-void throttle_add(struct store *s, struct staging *staging, const struct throttle_need *need)
+void throttle_add(struct throttle *throttle, struct staging *staging,
+		  const struct throttle_need *need)
 {
 	struct throttled *t = malloc(sizeof(*t));
 	if (!t)
 		abort();
-	int64_t until_ns = clock_mono_ns() + MIN(WAIT_NS_MAX, s->config.timeout_ns / 2);
+	int64_t until_ns =
+		clock_mono_ns() + MIN(WAIT_NS_MAX, throttle->admission->config->timeout_ns / 2);
 	*t = (struct throttled){.staging = staging, .need = *need, .until_ns = until_ns};
-	throttle_push(s, t);
+	throttle_push(throttle, t);
 }
 
 /* Takes all that wait, the oldest first. */
-static struct throttled *throttle_take(struct store *s)
+static struct throttled *throttle_take(struct throttle *throttle)
 {
 	struct throttled *oldest = NULL;
-	for (struct throttled *t = atomic_exchange(&s->throttled, NULL), *next; t; t = next) {
+	for (struct throttled *t = atomic_exchange(&throttle->waiting, NULL), *next; t; t = next) {
 		next = t->next;
 		t->next = oldest;
 		oldest = t;
@@ -72,15 +76,15 @@ static struct throttled *throttle_take(struct store *s)
 	return oldest;
 }
 
-void throttle_run(struct store *s, int64_t now_ns)
+void throttle_run(struct throttle *throttle, int64_t now_ns)
 {
-	for (struct throttled *t = throttle_take(s), *next; t; t = next) {
+	for (struct throttled *t = throttle_take(throttle), *next; t; t = next) {
 		next = t->next;
-		if (now_ns < t->until_ns && !throttle_passes(s, &t->need)) {
-			throttle_push(s, t);
+		if (now_ns < t->until_ns && !throttle_passes(throttle, &t->need)) {
+			throttle_push(throttle, t);
 			continue;
 		}
-		stage_resume(t->staging);
+		throttle->resume(t->staging);
 		free(t);
 	}
 }

@@ -107,6 +107,18 @@ awk '
 /[ \t]+$/ && FILENAME !~ /\.md$/ { printf "%s:%d: blanks at the end of the line\n", FILENAME, FNR; found = 1 }
 END { exit found }' $texts || bad=1
 
+# Only the files that wire the server together see struct store, and the struct stays small.
+for file in $(grep -rl '#include "store/server/internal.h"' base raft store fs cmd); do
+	case $file in
+	store/server/server.c | store/server/loop.c | store/server/*_io.c) ;;
+	*) echo "$file: only server.c, loop.c and the _io files include server/internal.h"; bad=1 ;;
+	esac
+done
+fields=$(sed -n '/^struct store {/,/^};/p' store/server/internal.h | sed 's,/\*.*,,' |
+	grep -v '^[[:space:]]*\*' | grep -v '^};' | tr -cd ';,' | wc -c)
+[ "$fields" -ge 1 ] && [ "$fields" -le 40 ] ||
+	{ echo "store/server/internal.h: struct store has $fields fields; at most 40"; bad=1; }
+
 for folder in $order; do
 	count=$(find "$folder" -maxdepth 1 -name '*.c' | wc -l)
 	[ "$count" -le 40 ] || { echo "$folder: $count .c files; at most 40"; bad=1; }

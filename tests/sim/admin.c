@@ -31,10 +31,10 @@ static const struct store *leader(void)
 	uint64_t term = 0;
 	for (uint32_t i = 0; i < machines_count; i++) {
 		struct store *s = machines[i].store;
-		if (!s || !s->raft || !checks_leads(&machines[i]) || s->status.term < term)
+		if (!s || !s->raft || !checks_leads(&machines[i]) || s->status.raft.term < term)
 			continue;
 		found = s;
-		term = s->status.term;
+		term = s->status.raft.term;
 	}
 	return found;
 }
@@ -42,7 +42,7 @@ static const struct store *leader(void)
 static const struct members *leaders_table(void)
 {
 	const struct store *s = leader();
-	return s ? &s->shown.members : NULL;
+	return s ? &s->status.cluster.members : NULL;
 }
 
 static const struct member *member_of(const struct members *t, const struct machine *m)
@@ -62,7 +62,7 @@ bool admin_is_member(const struct machine *m)
 void admin_look(void)
 {
 	const struct store *s = leader();
-	const struct members *t = s ? &s->shown.members : NULL;
+	const struct members *t = s ? &s->status.cluster.members : NULL;
 	if (!s || !membership_is_committed(s->membership) ||
 	    membership_now(s->membership)->version != t->version)
 		return;
@@ -216,7 +216,7 @@ static void change_two(struct machine *m)
 	int error = raft_change(s->raft, &raft);
 	writer_free(&context);
 	happened(HAPPENED_member_change, m->number, 99, (uint64_t)(int64_t)error);
-	loop_wake(s);
+	waker_wake(&s->waker);
 }
 
 static void *act(void *arg)

@@ -50,7 +50,7 @@ static void copy_disk(struct machine *to, const struct machine *from)
 static bool takes_part(const struct machine *m)
 {
 	return m->store && !m->stopping && atomic_load(&m->store->takes_part) &&
-	       atomic_load(&m->store->disk_error) == 0;
+	       atomic_load(&m->store->health.disk_error) == 0;
 }
 
 /* Disarms the faults that wait for their moment. Returns true if no fault is in effect. */
@@ -136,7 +136,7 @@ static void end_clone(void *arg, uint64_t tag)
 	const struct machine *source = copies.source;
 	const struct store *clone = CLONE->store;
 	(void)arg, (void)tag;
-	bool refused = clone && atomic_load(&clone->boot_verdict) == BOOTS_CLONE;
+	bool refused = clone && atomic_load(&clone->health.boot_verdict) == BOOTS_CLONE;
 	bool both_ran = clone && takes_part(source) && source->boots == copies.source_boots &&
 			source->store->identity.id == clone->identity.id;
 	if (refused)

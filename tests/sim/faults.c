@@ -92,10 +92,10 @@ static void look_after(void *arg, uint64_t tag)
 			admin_replace(m);
 			machine_start_later(m);
 		}
-		if (!m->running || !m->store || atomic_load(&m->store->disk_error) == 0 ||
+		if (!m->running || !m->store || atomic_load(&m->store->health.disk_error) == 0 ||
 		    m->stopping)
 			continue;
-		int error = atomic_load(&m->store->disk_error);
+		int error = atomic_load(&m->store->health.disk_error);
 		happened(HAPPENED_disk_failed, m->number, (uint64_t)(int64_t)error, 0);
 		m->lost |= m->damaged;
 		if (!m->disk_failed && !m->damaged)

@@ -562,7 +562,7 @@ static void a_node_that_diverged_shows_nothing_of_its_store(void **state)
 	struct client_call call;
 
 	put("k", "v");
-	atomic_store(&store->diverged, 7);
+	atomic_store(&store->monitors.hashes.diverged, 7);
 	for (unsigned i = 0; i < sizeof(shows); i++)
 		assert_int_equal(error_of(&(struct rpc_request){.type = shows[i],
 								.flags = REQUEST_SERIAL,

@@ -243,7 +243,7 @@ static void who_waits_when_the_node_is_found_to_have_diverged_is_told(void **sta
 	struct client_call call;
 	ask(&call, "k", 0, 0, 60000);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
-	atomic_store(&store->diverged, 7);
+	atomic_store(&store->monitors.hashes.diverged, 7);
 	/* There is no other endpoint to ask, so this is its answer. */
 	wait_for(&call);
 	assert_int_equal(call.response.error, -EIO);

@@ -1,0 +1,43 @@
+/* monitors.c: connects the monitors, and passes each of them its frames. */
+#include "store/monitor/monitors.h"
+
+#include "base/clock.h"
+
+void monitors_init(struct monitors *m, const struct store_config *config, struct mvcc *mvcc,
+		   struct apply *apply, pthread_mutex_t *status_mutex)
+{
+	m->clocks.peers = m->disks.peers = m->hashes.peers = &m->peers;
+	m->reports.peers = m->version.peers = &m->peers;
+	m->clocks.mvcc = m->disks.mvcc = m->hashes.mvcc = mvcc;
+	m->clocks.status_mutex = m->reports.status_mutex = status_mutex;
+	m->clocks.heartbeat_ms = config->heartbeat_ms;
+	m->disks.config = config;
+	m->disks.apply = apply;
+	m->disks.capacity = config->quota;
+}
+
+/* PEER_ROOM and PEER_REPORT are the same frame kind. The length of the payload tells them apart. */
+static void receive_space_or_report(struct monitors *m, const struct peer_frame *frame)
+{
+	struct room_bytes bytes;
+	int64_t now_ns = clock_mono_ns();
+	if (room_decode(frame->payload, &bytes) == 0)
+		room_hear(&m->disks.room, frame->from, bytes, now_ns);
+	else
+		reporting_heard(&m->reports, frame->from, frame->payload, now_ns);
+}
+
+bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
+{
+	if (frame->kind == PEER_HASH)
+		housekeeping_heard(&m->hashes, frame->from, frame->payload);
+	else if (frame->kind == PEER_CLOCK)
+		timekeeping_heard(&m->clocks, frame->from, frame->payload);
+	else if (frame->kind == PEER_ROOM)
+		receive_space_or_report(m, frame);
+	else if (frame->kind == PEER_CONTACTS)
+		contacts_take_note(&m->contacts, frame->from, frame->payload);
+	else
+		return false;
+	return true;
+}

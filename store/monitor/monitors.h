@@ -1,0 +1,31 @@
+/* monitors.h: all monitors of a node, and the dispatch of their frames. */
+#ifndef TALLY_STORE_MONITOR_MONITORS_H
+#define TALLY_STORE_MONITOR_MONITORS_H
+
+#include "store/monitor/clock_skew.h"
+#include "store/monitor/cluster_version.h"
+#include "store/monitor/contacts.h"
+#include "store/monitor/disk_space.h"
+#include "store/monitor/hash_check.h"
+#include "store/monitor/liveness.h"
+#include "store/monitor/report.h"
+
+struct monitors {
+	struct peers peers;
+	struct liveness liveness;
+	struct contacts contacts;
+	struct clock_monitor clocks;
+	struct disk_monitor disks;
+	struct hash_monitor hashes;
+	struct report_monitor reports;
+	struct cluster_version version;
+};
+
+/* Prepares a zeroed struct. All arguments are borrowed for the monitors' lifetime. The caller fills
+ * in `peers` as the network and Raft start. */
+void monitors_init(struct monitors *m, const struct store_config *config, struct mvcc *mvcc,
+		   struct apply *apply, pthread_mutex_t *status_mutex);
+/* Passes a frame to its monitor, on the loop thread. Returns false if no monitor takes this kind. */
+bool monitors_receive(struct monitors *m, const struct peer_frame *frame);
+
+#endif

@@ -1,0 +1,58 @@
+/* admission.h: decides whether a command may be proposed, and how much it may store.
+ *
+ * Sizes are in bytes. Any thread may call these functions, unless a comment names a thread. */
+#ifndef TALLY_STORE_SERVER_ADMISSION_H
+#define TALLY_STORE_SERVER_ADMISSION_H
+
+#include "store/monitor/clock_skew.h"
+#include "store/monitor/disk_space.h"
+
+struct admission {
+	const struct store_config *config;
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct disk_monitor *disks;
+	const struct clock_monitor *clocks;
+	uint32_t own_uid;                   /* The user who runs this node. */
+	atomic_uint_fast64_t refused_bytes; /* The space that the last refused write needed. */
+};
+
+/* Returns 0 if a stamped command may be proposed, or the negative errno for its caller. */
+int admission_check(struct admission *a, const struct command *c);
+/* These four implement store_writable, store_quota, store_admit and store_admit_value. */
+int admission_check_clock(const struct admission *a);
+uint64_t admission_quota(const struct admission *a, uint32_t uid);
+int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid);
+int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid);
+
+/* Returns whether the command sets file timestamps from the clock of the node that issues it. */
+bool dates_files(const struct command *c);
+/* Returns the encoded size of the command's ranges and value. */
+size_t stage_content_bytes(const struct command *c);
+/* Returns whether the command is a write that is too large for one log entry. */
+bool stage_takes(const struct command *c);
+
+/* Sets c->budget, c->quota and c->room, which are the limits that apply enforces. */
+void quota_stamp_budget(struct admission *a, struct command *c);
+/* Returns whether the user may start a chunked write of this size, besides those in flight. */
+bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid);
+/* Returns whether a write of this size should wait until compaction has freed space. */
+bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid);
+/* Returns whether the store is short of space that compaction can free. */
+bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats);
+/* Estimates the size of the records that a stamped command rewrites, from this node's index. */
+uint64_t quota_estimate(struct admission *a, const struct command *c);
+/* Returns whether quota= would refuse the last refused write again. */
+bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);
+/* If old versions that users keep open fill the store, revokes one user's pins. The loop calls it. */
+void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats);
+
+/* Reserves `bytes` of disk space for a chunked write, or returns -ENOSPC. *counted holds the
+ * write's current reservation, and starts at 0. */
+int room_admit_rest(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid);
+/* Releases the reservation of a chunked write that has ended. */
+void room_count_off(struct admission *a, uint64_t counted);
+/* Returns whether a member's disk is full, or has no space for the last refused write. */
+bool room_is_short(const struct admission *a);
+
+#endif

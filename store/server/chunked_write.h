@@ -1,0 +1,26 @@
+/* chunked_write.h: sends writes that are too large for one log entry, or that are throttled. */
+#ifndef TALLY_STORE_SERVER_CHUNKED_WRITE_H
+#define TALLY_STORE_SERVER_CHUNKED_WRITE_H
+
+#include "store/server/inflight.h"
+#include "store/server/throttle.h"
+#include "store/server/waker.h"
+
+/* What all chunked writes of a node share. */
+struct chunked_writes {
+	struct pending *pending;
+	struct admission *admission;
+	struct throttle *throttle;
+	struct waker *waker;
+};
+
+/* Takes over a write that needs chunks or has to wait, and returns true. Otherwise the caller sends
+ * the command as one entry. `waits` is NULL if the write has passed the throttle. */
+bool stage_submit(struct chunked_writes *owner, const struct command *c,
+		  const struct throttle_need *waits, struct store_op *op);
+/* Starts to send a write. The throttle calls it when the write's wait is over. */
+void stage_resume(struct staging *g);
+/* Receives a write's sequence number. Pass this callback to pending_new. */
+void stage_admitted(void *staging, uint64_t sequence);
+
+#endif

@@ -1,0 +1,26 @@
+/* compactor.h: proposes compactions when history is too old or too large. */
+#ifndef TALLY_STORE_SERVER_COMPACTOR_H
+#define TALLY_STORE_SERVER_COMPACTOR_H
+
+#include "store/monitor/clock_skew.h"
+#include "store/monitor/disk_space.h"
+#include "store/server/retention.h"
+#include "store/server/submitter.h"
+
+struct compactor {
+	struct store_op
+		op; /* This field comes first, because its callback casts it to the compactor. */
+	atomic_bool compacting; /* A compaction command is in flight. */
+	struct retention retention;
+	const struct store_config *config;
+	struct mvcc *mvcc;
+	struct apply *apply;
+	struct clock_monitor *clocks;
+	const struct disk_monitor *disks;
+	struct submitter submitter;
+};
+
+/* Proposes a compaction if one is due. The leader's loop calls it ten times a second. */
+void housekeeping_history(struct compactor *compactor);
+
+#endif
