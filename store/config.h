@@ -8,40 +8,43 @@
 #include <stdint.h>
 
 #define STORE_MEMBERS_MAX 16
-#define STORE_HOLDS_MAX 1024u /* held saves in the cluster */
+#define STORE_HOLDS_MAX 1024u /* The cluster has at most this many held saves at a time. */
 #define STORE_DEFER_NS INT64_C(10000000)
 #define STORE_NAME_MAX 64
 #define STORE_HEALTH_BYTES 320
 
 struct store_member {
 	char name[STORE_NAME_MAX];
-	char address[128]; /* HOST:PORT; empty in a cluster of one without a network */
+	/* The address as HOST:PORT. It is empty on a single node without a network. */
+	char address[128];
 };
 
 struct store_config {
-	const char *data; /* DATA; strings are borrowed for the call */
-	const char *name; /* this node */
-	/* From cluster=; count 0: this node alone. Used when DATA is new, else what DATA says
-	 * holds. */
+	const char *data; /* The path of the data directory. store_open copies all strings. */
+	const char *name; /* The name of this node. */
+	/* The members from cluster=, or none for a single node. Only a new data directory uses this
+	 * list. */
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
-	const char *listen; /* NULL: this node's address among the members */
-	int64_t timeout_ns; /* of every operation */
+	const char *listen; /* The address to listen on, or NULL for this node's member address. */
+	int64_t timeout_ns; /* Each operation times out after this duration. */
 	uint32_t heartbeat_ms;
 	uint32_t election_ms;
 	uint64_t max_file;
 	uint64_t quota;
-	int64_t retain_ns; /* history is kept for so long; 0: as retain_revisions says */
-	/* so many revisions are kept; 0: as retain_ns says, or for ever */
+	int64_t retain_ns; /* History is retained for this duration. With 0, age sets no limit. */
+	/* This many revisions are retained. With 0, their number sets no limit. */
 	uint64_t retain_revisions;
-	/* NULL: nothing is sealed, and only loopback is used. Borrowed until store_close */
+	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
+	 * allowed. */
 	const struct secret *secret;
-	bool serial; /* for the status only: the mount reads without store_read */
-	bool leased; /* this node holds a lease, under which store_read needs no other node */
-	bool degraded_serial; /* store_read goes on without a quorum */
-	/* The node has found that its data is older than it was, and takes no more part. The caller
-	 * closes the store, which sets the data aside, and opens it again. Called once, on a
-	 * thread of the store; it must not wait. NULL is fine. */
+	/* The mount reads without a barrier. The store only shows this in its status. */
+	bool serial;
+	bool leased; /* The node holds a read lease, under which store_read needs no other node. */
+	bool degraded_serial; /* store_read succeeds even without a quorum. */
+	/* The store calls this once if its data was rolled back, and then stops replicating. The
+	 * owner closes the store, which moves the data aside, and opens it again. The callback runs
+	 * on a thread of the store and must not block. It may be NULL. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
 };

@@ -1,13 +1,13 @@
-/* store.h: the replicated store, as the file system and the client endpoint use it.
+/* store.h: the replicated store, as the file system and the client API use it.
  *
- * Two rules make both kinds of reading out of one: reads (store_get and its kin) are answered at
- * once from this node's applied state; a linearizable reader first passes a store_barrier, after
- * which they include every write that had completed anywhere before it began. A write is a command
- * that is proposed (store_submit) and done once this node has applied it, so it includes one's own.
+ * Reads (store/mvcc/mvcc.h) are answered at once from this node's applied state. A linearizable
+ * reader first passes a store_barrier. Its reads then include every write that had completed on any
+ * node before the barrier began. A write is a command, which store_submit proposes. The write is
+ * complete once this node has applied it.
  *
- * Operations are asynchronous: nothing here waits for the cluster. Threads of the store call
- * op->done exactly once; it must not wait for anything, but may read. Errors are negative
- * errnos. */
+ * Operations are asynchronous. A thread of the store calls op->done exactly once. That callback may
+ * read, but must not block. Errors are negative errnos. Any thread may call these functions, unless
+ * a comment says otherwise. */
 #ifndef TALLY_STORE_STORE_H
 #define TALLY_STORE_STORE_H
 
@@ -20,146 +20,147 @@ struct store;
 struct leases;
 struct watch_hub;
 
-/* Locks DATA, opens the log and the store, recovers, starts the threads. Does not wait for a
- * leader. On failure a negative errno and one line in `why`: what is wrong, where, what to do. Call
- * after the process's last fork. */
+/* Locks the data directory, opens and recovers the log and the store, and starts the threads. Does
+ * not wait for a leader. On failure, `why` holds one line that says what is wrong and what to do.
+ * Call it after the process's last fork. */
 int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size);
-/* A cluster of one: waits, at most timeout=, until it has applied all of its log, so that after a
- * crash the first read, a serial one too, finds what was there before. With others it returns at
- * once: what they have done meanwhile nobody can wait for. Not on a thread of the store. */
+/* On a single-node cluster, waits up to timeout= until the whole log is applied. After a crash,
+ * even a serial read then finds the earlier data. With other members it returns at once. A thread
+ * of the store must not call it. */
 void store_settle(struct store *s);
-/* Hands leadership over, fails what is pending with -ESHUTDOWN, ends the threads: done is called
- * for nothing any more. What was read and not ended yet (record_done) may still be. No op may be
- * submitted any more. */
+/* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and ends the threads.
+ * Records that were read earlier stay valid until record_done. No operation may be submitted
+ * afterwards. */
 void store_stop(struct store *s);
-/* store_stop, if it was not called; then syncs and closes. Nothing that was read may be left. */
+/* Stops the store if necessary, then syncs and closes it. All records must have been released. */
 void store_close(struct store *s);
 
-/* done(op) once reads here include all that had completed in the cluster when this was called.
- * -ETIMEDOUT without a quorum. Any thread. */
+/* Calls op->done once this node has applied every write that had completed in the cluster before
+ * this call. Without a quorum, the operation fails with -ETIMEDOUT. */
 void store_barrier(struct store *s, struct store_op *op);
-/* The same for a mount's reads. With degraded_serial it is done without a quorum, too, while this
- * node hears none: at once, or as soon as that is known. Reads are then of this node's own state,
- * which never goes back. With `leased`, the caller's thread may call done before this returns. */
+/* Works like store_barrier, for the reads of a mount. With degraded_serial, the barrier also
+ * succeeds while this node has no quorum. Reads then see this node's own state, which never goes
+ * back. With `leased`, op->done may run on the caller's thread before this function returns. */
 void store_read(struct store *s, struct store_op *op);
-/* Does this node hear no quorum? Then whatever needs one waits, and may do so in vain. A recent
- * picture. Any thread. */
+/* Returns whether this node has recently been without a quorum. Operations may then time out. */
 bool store_cut_off(struct store *s);
-/* Proposes a command; done(op) once it is applied here. Everything is copied. The store stamps id,
- * time_ns and clock_ns. A WRITE or PUT whose content is too large for one entry is staged by the
- * store itself. It is applied at most once, however often leaders change. -ETIMEDOUT: it may still
- * take effect, but enters no log later than half a timeout after that. Any thread. */
+/* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets
+ * id, time_ns and clock_ns, and splits a large WRITE or PUT into chunks. A command is applied at
+ * most once, however often the leader changes. After -ETIMEDOUT the command may still take effect,
+ * but it enters no log more than half a timeout later. */
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
-/* A command that is `deferred` waits no longer. Any thread. */
+/* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);
-/* `op` waits for the command of an heir, with a timeout of its own, and leaves it to the heir again
- * if that passes. False, and nothing happens, if the heir does not wait: somebody else does, or the
- * outcome is on its way. `heir` must not be ended yet. Any thread. */
+/* Makes `op` wait for the command that the detached operation `heir` tracks (op.h). If `op` times
+ * out, `heir` takes the command back. Returns false if another operation already waits for the
+ * command, or if its result is being delivered. `heir` must still be allocated. */
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
-/* A call that began at `began_ns` was told that the command of `heir` timed out. The command then
- * enters a log within one and a half timeouts from `began_ns`, or it ends with -ECANCELED and has
- * no effect. Without this call it is sent until it is decided. Only the first call counts. `heir`
- * must have been zeroed before store_submit, and must not be ended yet. Any thread. */
+/* Bounds the life of the command of `heir`, after a call that began at `began_ns` has timed out.
+ * The command enters a log within 1.5 timeouts from `began_ns`, or ends with -ECANCELED and no
+ * effect. Without this call, the command is resent until it is decided. Only the first call counts.
+ * `heir` must have been zeroed before store_submit, and must still be allocated. */
 void store_expire(struct store *s, struct store_op *heir, int64_t began_ns);
-/* The caller was interrupted: done(op) comes soon, with -EINTR unless it was too late. `op` must
- * not be done yet: the caller's lock sees to that. Any thread. */
+/* Cancels an operation. op->done runs soon, with -EINTR unless the result came first. The caller's
+ * own lock must ensure that `op` is not done yet. */
 void store_cancel(struct store *s, struct store_op *op);
-/* The same as soon as it is at_ns (clock_mono_ns), if the operation is not done by then. It may be
- * done already, if its memory is still there. */
+/* Cancels an operation at the monotonic time `at_ns`, unless it is done by then. The operation may
+ * be done already, provided that its memory is still valid. */
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
-/* Another operation needs to know which of this node's held saves are of files that are still open.
- * The store calls `ask`, which must not wait. Then it expects one call of store_answer_holds, from
- * any thread. A file counts as open only if no last close(2) of it had returned when `ask` was
- * called. The cluster publishes the other holds after a second. NULL ends the calls. */
+/* Registers the callback through which the store asks which of this node's held saves belong to
+ * files that are still open. `ask` must not block, and NULL removes it. Each call expects one call
+ * of store_answer_holds, from any thread. A file counts as open only if its last close(2) had not
+ * returned when `ask` was called. The cluster publishes the other held saves after a second. */
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
-/* The reads of store/mvcc/mvcc.h on this node's store: mvcc_get(store_mvcc(s), ...). */
+/* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
-/* Pictures of it for clients. */
+/* Returns the table of snapshots that clients are downloading. */
 struct dumps *store_dumps(struct store *s);
-/* The leases as this node has applied them (lease.h): to look at. */
+/* Returns the leases that this node has applied, for reading only. */
 struct leases *store_leases(struct store *s);
-/* The locks as this node has applied them (lock.h): to look at. */
+/* Returns the locks that this node has applied, for reading only. */
 struct locks *store_locks(struct store *s);
-/* What changes on this node's store, as it is applied (watch.h). */
+/* Returns the hub that delivers each change to watchers as this node applies it. */
 struct watch_hub *store_watch(struct store *s);
-/* as in force; strings owned by the store */
+/* Returns the settings in effect. The store owns their strings. */
 const struct store_config *store_settings(const struct store *s);
-/* quota=, or less if the disk of a member has no room for that much; 0: none. Root may use a part
- * of what is held back on the disks. Any thread. */
+/* Returns the limit for live data in bytes, or 0 for none. The limit is quota=, or less if a
+ * member's disk is short of space. Root may use a part of the disks' reserve. */
 uint64_t store_quota(const struct store *s, uint32_t uid);
-/* -ENOSPC if this node's live data would pass store_quota with `bytes` more; or with a value of
- * this size under the key, in place of what is there. Users other than root must leave the reserve,
- * and keep to their share (store/state/user_share.h). */
+/* Both return -ENOSPC if a write would take the live data beyond store_quota. The first checks
+ * `bytes` more, and the second a new value for `key`. Users other than root must also leave the
+ * reserve, and keep to their share (store/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
-#define STORE_RESERVE 20u /* the twentieth part of store_quota is for root alone, as on ext4 */
-/* May a read be answered from this node's state without asking the others? -EIO once it is known to
- * have diverged from theirs. */
+#define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */
+/* Returns 0 if this node's state may be read, or -EIO if the node has diverged, was rolled back, or
+ * is a clone. */
 int store_readable(struct store *s);
 
-/* The newest format whose commands all members can apply. It never falls. Any thread.
- * Below MVCC_FORMAT_AUTHORS, commands have no author, and a COMMAND_DRAFT is -EPROTONOSUPPORT.
- * Below MVCC_FORMAT_CHECKS, commands are not `checked`. */
+/* Returns the newest format whose commands all members can apply. The result never decreases. Below
+ * MVCC_FORMAT_AUTHORS, commands have no author, and COMMAND_DRAFT fails with -EPROTONOSUPPORT.
+ * Below MVCC_FORMAT_CHECKS, apply does not check permissions or space. */
 uint32_t store_format(struct store *s);
 
-/* -EIO while this node's clock is wrong: nothing that it would date is written then. Any thread. */
+/* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused. */
 int store_writable(struct store *s);
 
-/* A client's request over TCP was refused for its seal, or dropped because it was seen before:
- * @status tells how many. Any thread. */
+/* Counts, for @status, a TCP request that failed authentication or was a replay. */
 void store_count_refused(struct store *s, bool replayed);
 
-/* Something in the store fails its checks, and nobody knows which file it belongs to: health says
- * so from now on, and the log once. Any thread. */
+/* Records that some data in the store has failed its checksum, in an unknown file. The health text
+ * reports the damage from now on, and the log reports it once. */
 void store_note_damage(struct store *s);
 
-/* Has this node had, at any time, all that was committed until then? Before that its own state
- * shows nothing, or a part: whoever reads passes a store_barrier first, whatever the consistency.
- * Any thread. */
+/* Returns whether this node has ever caught up with the cluster. Until then its state is partial,
+ * so even serial readers must pass a store_barrier first. */
 bool store_complete(struct store *s);
 
 struct store_progress {
-	bool complete;  /* store_complete */
-	bool begins;    /* it is new, and has heard of no cluster that runs */
-	bool unchecked; /* The other members have not yet confirmed that its data is its latest. */
-	bool joins;     /* it is a member of one, and had nothing of it when it was opened */
-	bool heard;     /* another node has answered */
-	bool elects;    /* it takes part and knows no leader; never with `joins` */
-	uint64_t moved; /* another number whenever it has come further */
+	bool complete; /* The node has caught up with the cluster (store_complete). */
+	bool begins;   /* The node is new, and has not found a running cluster. */
+	/* The other members have not yet confirmed that this node's data is current. */
+	bool unchecked;
+	bool joins; /* The node started without data, as a member of an existing cluster. */
+	bool heard; /* A frame from another node has arrived. */
+	/* The replica runs and knows no leader. This is never set together with `joins`. */
+	bool elects;
+	uint64_t moved; /* This number changes whenever the node makes progress. */
 	char health[STORE_HEALTH_BYTES];
 };
-/* How far this node is from that. Any thread. */
+/* Reports how far this node's startup has come. */
 void store_progress(struct store *s, struct store_progress *out);
 
-/* What users ask about members (member_request.h). done(op) once it is carried out, or refused:
- * result.reply is one line then. The encoded request is the store's. Any thread. */
+/* store_member_request runs a user's request to change the membership (member_request.h). It calls
+ * op->done when the request has succeeded or was refused. result.reply then holds one line of
+ * text. */
 struct member_request;
 void store_member_request(struct store *s, const struct member_request *q, struct store_op *op);
-/* The text of @members: a line a member. Any thread. */
+/* Writes the text of @members, with one line for each member. */
 void store_members_text(struct store *s, struct writer *out);
 
 struct store_status {
 	char name[STORE_NAME_MAX];
 	uint64_t id;
 	char role[16];
-	char leader[STORE_NAME_MAX]; /* "none" when unknown */
+	char leader[STORE_NAME_MAX]; /* The name of the leader, or "none". */
 	uint64_t term;
 	uint64_t revision;
 	uint64_t compact_revision;
-	uint64_t raft_index; /* last entry of the log */
+	uint64_t raft_index; /* The index of the last entry in the log. */
 	uint64_t commit_index;
 	uint64_t applied_index;
 	uint64_t keys;
 	uint64_t db_bytes;
-	uint64_t used_bytes; /* of it: the rest is free pages, which will be used again */
-	/* what was below this one has been deleted: compact_revision, or on its way there */
+	uint64_t used_bytes; /* The part of db_bytes that is in use. The rest is free pages. */
+	/* History below this revision has been deleted. The value follows compact_revision with a
+	 * delay. */
 	uint64_t deleted_revision;
 	uint64_t wal_bytes;
 	uint64_t cluster_id;
-	char health[STORE_HEALTH_BYTES]; /* "ok", or why not */
+	char health[STORE_HEALTH_BYTES]; /* The text "ok", or a description of the problem. */
 	uint64_t frames_foreign;
 	uint64_t frames_malformed;
 	uint64_t frames_unsealed;
@@ -167,14 +168,14 @@ struct store_status {
 	uint64_t frames_replayed;
 	uint64_t requests_refused;
 	uint64_t requests_replayed;
-	/* the names of members that this node does not hear; "none" */
+	/* The names of the members that have gone silent, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 };
-/* A recent picture, got without waiting for the cluster or the disk. Any thread. */
+/* Returns a recent status, without waiting for the cluster or the disk. */
 void store_status(struct store *s, struct store_status *out);
-/* The text of @status: lines "key: value", in the order of the interface. */
+/* Writes the text of @status, as lines of the form "key: value" in their documented order. */
 void store_status_text(struct store *s, struct writer *out);
-/* The value of consistency=, as a static string. */
+/* Returns the value of the option consistency=, as a static string. */
 const char *store_consistency(const struct store_config *config);
 
 #define TALLYFS_VERSION "0.3.0"

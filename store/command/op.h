@@ -4,34 +4,36 @@
 
 #include "store/command/command.h"
 
-/* What a mount reads after a barrier: the file `ino`, or if that is 0, the key and the names in
- * it. */
+/* The data that a mount reads after a barrier. It is the file `ino`, or if `ino` is 0, the key and
+ * its directory entries. */
 struct store_scope {
 	uint64_t ino;
 	size_t key_size;
 	char key[MVCC_KEY_MAX + 1];
 };
 
-/* An operation on its way: memory of the caller's, kept until done is called. */
+/* An operation in flight. The caller owns the memory, and keeps it valid until `done` is called. */
 struct store_op {
-	void (*done)(struct store_op *op); /* set by the caller */
-	struct command_result
-		/* its reply is done's to free. result.error: 0, -ETIMEDOUT, -EINTR, -EIO,
-		 * -ESHUTDOWN, or what apply said */
-		result;
-	/* of a command that is done: its id.sequence; 0 if it was never proposed */
+	void (*done)(struct store_op *op); /* The caller sets this completion callback. */
+	/* The callback `done` must free result.reply. result.error is 0, -ETIMEDOUT,
+	 * -EINTR, -EIO, -ESHUTDOWN, or the error from apply. */
+	struct command_result result;
+	/* The sequence number of a completed command, or 0 if it was never proposed. */
 	uint64_t sequence;
-	/* private to the store */
+	/* The fields from here to settle_ticket are private to the store. */
 	struct store_op *next;
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
-	int64_t expires_ns; /* An heir's command is not sent from this time on; 0 means no limit. */
-	bool withdrawn;     /* The command has expired, and `bytes` holds its withdrawal. */
-	uint64_t ticket; /* The id of the read index request, or of the membership request. */
+	/* A detached command is not sent from this time on; 0 means no limit. */
+	int64_t expires_ns;
+	/* The command has expired, and `bytes` holds the no-op that replaces it. */
+	bool withdrawn;
+	uint64_t ticket;     /* The id of the read index request, or of the membership request. */
 	uint64_t read_index; /* A confirmed read completes once this log index is applied. */
 	int refusal; /* The negative errno of a command that was refused before it was proposed. */
-	uint32_t reserve; /* sequences for its parts */
+	/* The count of sequence numbers that are reserved for this write's chunks. */
+	uint32_t reserve;
 	void *staging;
 	uint8_t kind;
 	uint8_t state;
@@ -45,19 +47,19 @@ struct store_op {
 	 * in the scope, and not for those that the mount shows itself. It returns false for all
 	 * saves. A thread of the store may call it several times, and only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
-	/* set by the store */
-	bool unconfirmed; /* of a store_read that went on without a quorum: others may know more */
-	/* Set by the caller of store_submit, or NULL: waits on for a command whose caller is let go
-	 * with -ETIMEDOUT or -EINTR though it may still take effect. The command keeps its id, and
-	 * heir->done is called once its outcome is known, or with -ESHUTDOWN. It may be called
-	 * before `done` of the caller's. */
+	/* The store sets this if a store_read succeeded without a quorum, so the data may be
+	 * stale. */
+	bool unconfirmed;
+	/* An optional second operation that takes over the command if this one ends with -ETIMEDOUT
+	 * or -EINTR. Such a detached command keeps its id. heir->done is called once the outcome is
+	 * known, or with -ESHUTDOWN. It may run before this operation's `done`. */
 	struct store_op *heir;
 	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it
 	 * shares a round and a sync with the next one. */
 	bool deferred;
-	bool inherited; /* told to done: the heir waits on */
-	/* told to done with -ETIMEDOUT: the command was applied or refused, and this node cannot
-	 * know which */
+	bool inherited; /* The store sets this if `heir` has taken over the command. */
+	/* The store sets this with -ETIMEDOUT if the command was applied, but this node cannot know
+	 * its result. */
 	bool decided;
 };
 

@@ -1,5 +1,7 @@
-/* The payload of a PEER_CLOCK frame (little-endian): i64 asked_ns, i64 wall_ns, neither below 0.
- * Valid if no byte is left over. */
+/* clock_skew.c: exchanges the time with the other members, and checks this node's clock.
+ *
+ * The payload of a PEER_CLOCK frame is i64 asked_ns and i64 wall_ns, little-endian. Neither is
+ * negative, and no bytes follow. */
 #include "store/monitor/clock_skew.h"
 
 #include "base/clock.h"
@@ -30,7 +32,7 @@ int clocks_decode(struct span frame, struct clocks_note *out)
 	return 0;
 }
 
-/* With id 0: a free place. */
+/* Returns the slot of a member, or NULL. Id 0 finds a free slot. */
 static const struct clocks_member *clocks_find(const struct clocks *c, uint64_t id)
 {
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
@@ -102,37 +104,40 @@ int64_t clocks_date(int64_t agreed_ns, int64_t own_ns)
 
 #define LOOK_NS INT64_C(1000000000)
 
-struct clocks_now timekeeping_now(void)
+struct clocks_now clocks_read(void)
 {
 	return (struct clocks_now){clock_mono_ns(), clock_wall_ns()};
 }
 
-bool timekeeping_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns)
+bool clock_monitor_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns)
 {
-	return clocks_agree(&m->clocks, peers_members(m->peers), m->peers->self, timekeeping_now(),
+	return clocks_agree(&m->clocks, peers_members(m->peers), m->peers->self, clocks_read(),
 			    least_ns, most_ns);
 }
 
-bool timekeeping_date(struct clock_monitor *m, struct span command)
+bool clock_monitor_stamp(struct clock_monitor *m, struct span command)
 {
 	struct command_id id;
 	int64_t least_ns, most_ns;
 	if (command_peek_id(command, &id) < 0)
 		return false;
-	if (!timekeeping_agree(m, &least_ns, &most_ns)) {
-		m->due_ns = 0; /* a new voter, say: it is asked at once */
+	if (!clock_monitor_agree(m, &least_ns, &most_ns)) {
+		/* A new voter may not have been asked for its time yet, so the next turn asks at
+		 * once. */
+		m->due_ns = 0;
 		return false;
 	}
-	/* Of two clocks that could be heard, one is far behind: time does not go back. */
+	/* If the earlier time is far behind the last command, a slow clock caused it. The later
+	 * time is used instead. */
 	bool behind = least_ns < mvcc_last_time(m->mvcc) - CLOCKS_APART_NS;
 	int64_t agreed_ns = behind ? most_ns : least_ns;
 	command_stamp_time((void *)command.data, clocks_date(agreed_ns, clock_wall_ns()));
 	return true;
 }
 
-/* --- the others --- */
+/* --- the other members' clocks --- */
 
-static void timekeeping_ask(struct clock_monitor *m)
+static void request_times(struct clock_monitor *m)
 {
 	struct writer w = {0};
 	clocks_encode(&w, &(struct clocks_note){.asked_ns = clock_mono_ns()});
@@ -140,14 +145,14 @@ static void timekeeping_ask(struct clock_monitor *m)
 	writer_free(&w);
 }
 
-static void timekeeping_show(struct clock_monitor *m)
+static void publish_clocks(struct clock_monitor *m)
 {
 	pthread_mutex_lock(m->status_mutex);
 	m->published = m->clocks;
 	pthread_mutex_unlock(m->status_mutex);
 }
 
-void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span payload)
+void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload)
 {
 	struct clocks_note note;
 	struct writer w = {0};
@@ -155,7 +160,7 @@ void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span paylo
 		return;
 	if (note.wall_ns > 0) {
 		clocks_hear(&m->clocks, from, &note, clock_mono_ns());
-		timekeeping_show(m);
+		publish_clocks(m);
 		return;
 	}
 	note.wall_ns = clock_wall_ns();
@@ -166,7 +171,7 @@ void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span paylo
 
 /* --- this node's own clock --- */
 
-static int64_t timekeeping_own_error(int64_t least_ns, int64_t most_ns)
+static int64_t own_clock_error(int64_t least_ns, int64_t most_ns)
 {
 	int64_t wall_ns = clock_wall_ns();
 	if (wall_ns > most_ns + CLOCKS_APART_NS)
@@ -174,38 +179,38 @@ static int64_t timekeeping_own_error(int64_t least_ns, int64_t most_ns)
 	return wall_ns < least_ns - CLOCKS_APART_NS ? wall_ns - least_ns : 0;
 }
 
-static void timekeeping_settle(struct clock_monitor *m, int64_t error_ns)
+static void set_clock_error(struct clock_monitor *m, int64_t error_ns)
 {
 	char text[STORE_HEALTH_BYTES];
 	int64_t before_ns = atomic_exchange(&m->error_ns, error_ns);
-	if (error_ns != 0 && before_ns == 0 && timekeeping_health(m, text, sizeof(text)))
+	if (error_ns != 0 && before_ns == 0 && clock_monitor_health(m, text, sizeof(text)))
 		log_error("%s", text);
 	if (error_ns == 0 && before_ns != 0)
 		log_info("this node's clock agrees with a majority of the members again; it takes "
 			 "writes");
 }
 
-/* When a machine has slept, its clock seems to be wrong until the others have answered: so two
- * looks have to agree. */
-void timekeeping_run(struct clock_monitor *m, int64_t now_ns)
+/* After a suspend, this node's clock seems wrong until the others have answered again. So two
+ * checks in a row must agree. */
+void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns)
 {
 	int64_t least_ns, most_ns;
 	if (now_ns < m->due_ns)
 		return;
 	const struct raft_members *members = peers_members(m->peers);
 	clocks_keep(&m->clocks, members);
-	bool known = timekeeping_agree(m, &least_ns, &most_ns);
-	int64_t error_ns = known ? timekeeping_own_error(least_ns, most_ns) : 0;
+	bool known = clock_monitor_agree(m, &least_ns, &most_ns);
+	int64_t error_ns = known ? own_clock_error(least_ns, most_ns) : 0;
 	bool sure = known && (error_ns != 0) == m->doubted;
 	m->doubted = error_ns != 0;
 	if (sure)
-		timekeeping_settle(m, error_ns);
+		set_clock_error(m, error_ns);
 	m->due_ns = now_ns + (sure ? LOOK_NS : m->heartbeat_ms * INT64_C(1000000));
-	timekeeping_show(m);
-	timekeeping_ask(m);
+	publish_clocks(m);
+	request_times(m);
 }
 
-bool timekeeping_health(struct clock_monitor *m, char *out, size_t size)
+bool clock_monitor_health(struct clock_monitor *m, char *out, size_t size)
 {
 	int64_t error_ns = atomic_load(&m->error_ns);
 	if (error_ns == 0)

@@ -1,10 +1,8 @@
-/* clock_skew.h: what time the members say it is, so that one wrong clock decides nothing.
+/* clock_skew.h: finds the time that a majority agrees on, so that one wrong clock has no effect.
  *
- * Each node asks every other member for its time once a second, and takes half of the round trip
- * off. It keeps the answers as distances from its own monotonic clock: a jump of its own wall clock
- * then shows at once, and the clock of a member that went away still counts.
- *
- * Pure logic; the format of a PEER_CLOCK frame stands in clock_skew.c. Private to store/. */
+ * Once a second, each node asks every other member for its time, and corrects for half of the round
+ * trip. It stores the answers as offsets from its own monotonic clock. A jump of its own wall clock
+ * then shows at once, and the clock of an absent member still counts. */
 #ifndef TALLY_STORE_MONITOR_CLOCK_SKEW_H
 #define TALLY_STORE_MONITOR_CLOCK_SKEW_H
 
@@ -16,52 +14,52 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* A clock that is further off than this is wrong. Clocks that NTP keeps differ by milliseconds, and
- * those that nobody sets by some seconds a day. */
+/* A clock that is off by more than five minutes counts as wrong. Even a clock without NTP drifts
+ * only seconds a day. */
 #define CLOCKS_APART_NS INT64_C(300000000000)
 
-/* A question, or the answer to one. */
+/* A request for a member's time, or the answer to that request. */
 struct clocks_note {
-	int64_t asked_ns; /* the asker's monotonic clock when it asked */
-	int64_t wall_ns;  /* the clock of the member that answers; 0: this is the question */
+	int64_t asked_ns; /* The requester's monotonic clock when it sent the request. */
+	int64_t wall_ns;  /* The wall clock of the member that answers, or 0 in a request. */
 };
 
 struct clocks_member {
-	uint64_t id;      /* 0: the place is free */
-	int64_t ahead_ns; /* its wall clock less this node's monotonic one */
+	uint64_t id;      /* The id of the member, or 0 if the slot is free. */
+	int64_t ahead_ns; /* The member's wall clock minus this node's monotonic clock. */
 };
 
-/* The clocks of the others. A zeroed one is empty and ready. */
+/* The clock offsets of the other members. A zeroed struct is an empty table. */
 struct clocks {
 	struct clocks_member members[RAFT_MEMBERS_MAX];
 };
 
-/* This node's clocks. */
+/* One reading of this node's monotonic clock and wall clock. */
 struct clocks_now {
 	int64_t mono_ns;
 	int64_t wall_ns;
 };
 
 void clocks_encode(struct writer *w, const struct clocks_note *note);
-/* -EBADMSG if malformed. */
+/* Decodes a PEER_CLOCK payload. Returns -EBADMSG if it is malformed. */
 int clocks_decode(struct span frame, struct clocks_note *out);
 
-/* A member has answered. An answer that took longer than a second tells too little, and is
+/* Records a member's time. An answer that took more than a second is too imprecise, and is
  * ignored. */
 void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answer,
 		 int64_t mono_ns);
-/* The others are forgotten. */
+/* Forgets the clocks of nodes that are not in `members`. */
 void clocks_keep(struct clocks *c, const struct raft_members *members);
-/* The clock of a member that has answered; false: none has. */
+/* Estimates a member's wall clock at `mono_ns`. Returns false if the member has never answered. */
 bool clocks_of(const struct clocks *c, uint64_t id, int64_t mono_ns, int64_t *wall_ns);
 
-/* Of the clocks of the voters and this node, a majority says that it is *least_ns or later, and a
- * majority that it is *most_ns or earlier. One wrong clock of three moves neither by more than the
- * others differ. False: less than a majority has been heard. */
+/* Computes bounds for the time from the clocks of the voters and this node. A majority says that it
+ * is *least_ns or later, and a majority that it is *most_ns or earlier. Returns false if fewer than
+ * a majority have answered. */
 bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self,
 		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns);
-/* The time for what happens now: this node's own clock if it agrees with the others, whose time is
- * known only to half a round trip. Else `agreed_ns`. */
+/* Returns the timestamp for a new command. This node's clock is more precise, so it is used if it
+ * is within half a second of `agreed_ns`. */
 int64_t clocks_date(int64_t agreed_ns, int64_t own_ns);
 
 /* The monitor measures the other members' clocks, and checks this node's clock against them. Its
@@ -81,17 +79,18 @@ struct clock_monitor {
 };
 
 /* Reads this node's monotonic clock and wall clock. Any thread may call it. */
-struct clocks_now timekeeping_now(void);
+struct clocks_now clocks_read(void);
 /* Checks this node's clock and asks the other members for their time, if a check is due. */
-void timekeeping_run(struct clock_monitor *m, int64_t now_ns);
+void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns);
 /* Handles a PEER_CLOCK frame: answers a request, or records an answer. */
-void timekeeping_heard(struct clock_monitor *m, uint64_t from, struct span payload);
+void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload);
 /* Calls clocks_agree with the current members and the current time. */
-bool timekeeping_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns);
+bool clock_monitor_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns);
 /* Writes the cluster's time into an encoded command. Returns false if the command is malformed, or
  * if no majority has reported its time yet. */
-bool timekeeping_date(struct clock_monitor *m, struct span command);
-/* Writes a health message and returns true if this node's clock is wrong. Any thread may call it. */
-bool timekeeping_health(struct clock_monitor *m, char *out, size_t size);
+bool clock_monitor_stamp(struct clock_monitor *m, struct span command);
+/* Writes a health message and returns true if this node's clock is wrong. Any thread may call
+ * it. */
+bool clock_monitor_health(struct clock_monitor *m, char *out, size_t size);
 
 #endif

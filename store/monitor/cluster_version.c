@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #define OFFER_EVERY_NS INT64_C(200000000)
-/* After this time the sender may run an older version again. */
+/* An offer expires after this time, because its sender may have been downgraded. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
 
 _Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_CHECKS,
@@ -38,7 +38,8 @@ static void upgrade_note_offer(struct cluster_version *v, const struct upgrade_o
 	*place = *offer;
 }
 
-void upgrade_frame(struct cluster_version *v, const struct peer_frame *frame, int64_t now_ns)
+void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
+			     int64_t now_ns)
 {
 	struct reader r = reader_over(frame->payload.data, frame->payload.size);
 	upgrade_to(v, MVCC_FORMAT + frame->upgrades);
@@ -48,7 +49,7 @@ void upgrade_frame(struct cluster_version *v, const struct peer_frame *frame, in
 	upgrade_note_offer(v, &offer);
 }
 
-/* The format that a member has just offered, or 0. */
+/* Returns the format that a member has recently offered, or 0. */
 static uint32_t upgrade_offered(const struct cluster_version *v, uint64_t by, int64_t now_ns)
 {
 	for (const struct upgrade_offer *o = v->offers; o < v->offers + STORE_MEMBERS_MAX; o++)
@@ -57,8 +58,8 @@ static uint32_t upgrade_offered(const struct cluster_version *v, uint64_t by, in
 	return 0;
 }
 
-/* Sends an offer to the other members. Returns the newest format that all of them have offered, or
- * 0. A node that lacks data may not know all members. */
+/* Sends an offer to the other members, and returns the newest format that all have offered, or 0.
+ * Offers count only if this node has caught up, because otherwise it may not know all members. */
 static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64_t now_ns)
 {
 	static const uint8_t offer[8] = {[4] = MVCC_FORMAT_CHECKS};
@@ -76,13 +77,13 @@ static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64
 	return common;
 }
 
-void upgrade_begin(struct cluster_version *v, uint32_t stored_format)
+void cluster_version_start(struct cluster_version *v, uint32_t stored_format)
 {
 	upgrade_to(v, stored_format);
 }
 
-void upgrade_run(struct cluster_version *v, const struct raft_status *status, bool complete,
-		 int64_t now_ns)
+void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
+			  bool complete, int64_t now_ns)
 {
 	if (cluster_version_format(v) == MVCC_FORMAT_CHECKS)
 		return;

@@ -24,13 +24,14 @@ struct cluster_version {
 };
 
 /* Starts with the format of the local store. Call it once the network is open. */
-void upgrade_begin(struct cluster_version *v, uint32_t stored_format);
+void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
 /* Learns a member's format from any of its frames. */
-void upgrade_frame(struct cluster_version *v, const struct peer_frame *frame, int64_t now_ns);
+void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
+			     int64_t now_ns);
 /* Sends an offer if one is due, and upgrades if all members agree. Offers count only once this node
  * has caught up, which `complete` says. */
-void upgrade_run(struct cluster_version *v, const struct raft_status *status, bool complete,
-		 int64_t now_ns);
+void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
+			  bool complete, int64_t now_ns);
 /* Returns the newest format that all members can apply. The result never decreases. */
 uint32_t cluster_version_format(struct cluster_version *v);
 

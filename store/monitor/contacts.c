@@ -1,5 +1,7 @@
-/* contacts.c: the payload of a PEER_CONTACTS frame is u8 1 if the sender hears the receiver, else
- * 0; then u8 the number of the sender's contacts. */
+/* contacts.c: counts each member's working links, and picks a better leader.
+ *
+ * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
+ * addressee's frames, else 0. The second is the number of the sender's contacts. */
 #include "store/monitor/contacts.h"
 
 #include <string.h>

@@ -1,3 +1,4 @@
+/* disk_space.c: measures this node's disk, and derives limits from all members' disks. */
 #include "store/monitor/disk_space.h"
 
 #include "raft/wal/wal.h"
@@ -9,17 +10,19 @@
 #include <sys/statvfs.h>
 
 #define MIB (UINT64_C(1) << 20)
-#define SEGMENTS_SHARE 32u /* a segment takes this part of a small disk */
-/* the log has more than WAL_KEEP_SEGMENTS: one that is being prepared, and one that LMDB still
- * needs */
+#define SEGMENTS_SHARE 32u /* A log segment takes 1/32 of a small disk. */
+/* Beyond WAL_KEEP_SEGMENTS, the log has one segment in preparation, and one that LMDB still
+ * needs. */
 #define SEGMENTS_MORE 2u
-#define LOG_FREE_TIMES 8u /* a long log does no harm while so many times its room is free */
-#define HELD_SHARE 16u    /* held back: this part of the disk, within bounds */
+/* A long log is harmless while the free space is 8 times the log's allowance. */
+#define LOG_FREE_TIMES 8u
+#define HELD_SHARE 16u /* The reserve is 1/16 of the disk, between HELD_MIN and HELD_MAX. */
 #define HELD_MIN (2 * MIB)
 #define HELD_MAX (256 * MIB)
-/* history leaves an eighth of the disk to new writes, and no more than this */
+/* History leaves an eighth of the disk free for new writes, but at most this much. */
 #define WRITES_MAX (64 * MIB)
-#define HISTORY_SHARE 8u /* history matters to a disk of which the store takes this part */
+/* A disk limits history only if the store takes at least 1/8 of that disk. */
+#define HISTORY_SHARE 8u
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 {
@@ -36,7 +39,7 @@ static uint64_t beyond(uint64_t value, uint64_t held)
 	return value > held ? value - held : 0;
 }
 
-static uint64_t room_for_log(const struct room_disk *d)
+static uint64_t log_allowance(const struct room_disk *d)
 {
 	return (WAL_KEEP_SEGMENTS + SEGMENTS_MORE) * (uint64_t)room_segment_bytes(d->size);
 }
@@ -46,15 +49,17 @@ bool room_log_is_long(const struct room_disk *d)
 	/* The log cannot use free pages in LMDB's file. */
 	uint64_t segment = room_segment_bytes(d->size);
 	bool cramped = d->free < SEGMENTS_MORE * segment && d->log > (SEGMENTS_MORE + 1) * segment;
-	return cramped || (d->log > room_for_log(d) && d->free < LOG_FREE_TIMES * room_for_log(d));
+	return cramped ||
+	       (d->log > log_allowance(d) && d->free < LOG_FREE_TIMES * log_allowance(d));
 }
 
 struct room_bytes room_of(const struct room_disk *d)
 {
-	uint64_t log_most = room_for_log(d);
+	uint64_t log_most = log_allowance(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
 	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
-	/* A log beyond its share is about to be trimmed, and then has room again. */
+	/* A log beyond its allowance is about to be trimmed, so it does not make the disk count as
+	 * full. */
 	bool full = d->full || (d->log_full && d->log <= log_most);
 	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
 	return (struct room_bytes){.left = beyond(free, held),
@@ -63,16 +68,16 @@ struct room_bytes room_of(const struct room_disk *d)
 				   .compacted = d->compacted};
 }
 
-static bool is_known(const struct room_member *m, int64_t now_ns)
+static bool is_known(const struct disk_table_entry *m, int64_t now_ns)
 {
 	return m->id != 0 && now_ns - m->heard_ns < ROOM_FORGET_NS;
 }
 
-void room_hear(struct room *r, uint64_t id, struct room_bytes bytes, int64_t now_ns)
+void room_hear(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns)
 {
-	struct room_member *place = &r->members[0];
+	struct disk_table_entry *place = &r->members[0];
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		struct room_member *m = &r->members[i];
+		struct disk_table_entry *m = &r->members[i];
 		if (m->id == id) {
 			place = m;
 			break;
@@ -80,45 +85,47 @@ void room_hear(struct room *r, uint64_t id, struct room_bytes bytes, int64_t now
 		if (m->heard_ns < place->heard_ns)
 			place = m;
 	}
-	*place = (struct room_member){id, bytes, now_ns};
+	*place = (struct disk_table_entry){id, bytes, now_ns};
 }
 
-void room_keep(struct room *r, const struct raft_members *members, uint64_t own)
+void room_keep(struct disk_table *r, const struct raft_members *members, uint64_t own)
 {
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++)
 		if (r->members[i].id != own && !raft_members_has(members, r->members[i].id))
-			r->members[i] = (struct room_member){0};
+			r->members[i] = (struct disk_table_entry){0};
 }
 
-/* A disk that the log waits for has nothing to spare, either. */
-static bool has_less(const struct room_member *m, const struct room_member *than)
+/* Compares two disks by free space. Among full disks, the one with the least reserve counts as
+ * fuller. */
+static bool has_less(const struct disk_table_entry *m, const struct disk_table_entry *than)
 {
 	return m->bytes.left < than->bytes.left ||
 	       (m->bytes.left == than->bytes.left && m->bytes.spare < than->bytes.spare);
 }
 
-const struct room_member *room_least(const struct room *r, int64_t now_ns)
+const struct disk_table_entry *room_least(const struct disk_table *r, int64_t now_ns)
 {
-	const struct room_member *least = NULL;
+	const struct disk_table_entry *least = NULL;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct room_member *m = &r->members[i];
+		const struct disk_table_entry *m = &r->members[i];
 		if (is_known(m, now_ns) && (!least || has_less(m, least)))
 			least = m;
 	}
 	return least;
 }
 
-/* Writes go on while history is being deleted. */
+/* Returns the free space that history may use. The rest is for writes that arrive during
+ * compaction. */
 static uint64_t left_for_history(const struct room_bytes *b)
 {
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
-uint64_t room_for_history(const struct room *r, uint64_t used, uint64_t floor, int64_t now_ns)
+uint64_t room_for_history(const struct disk_table *r, uint64_t used, uint64_t floor, int64_t now_ns)
 {
 	uint64_t left = UINT64_MAX - used;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
-		const struct room_member *m = &r->members[i];
+		const struct disk_table_entry *m = &r->members[i];
 		bool matters = used >= m->bytes.size / HISTORY_SHARE && m->bytes.compacted >= floor;
 		if (is_known(m, now_ns) && matters && left_for_history(&m->bytes) < left)
 			left = left_for_history(&m->bytes);
@@ -150,10 +157,10 @@ int room_decode(struct span payload, struct room_bytes *out)
 /* --- the monitor --- */
 
 #define TELL_NS INT64_C(1000000000)
-#define PLENTY (UINT64_C(1) << 30) /* above this, the others need not be told of each change */
+/* With more free space than this, changes are sent only once a second. */
+#define PLENTY (UINT64_C(1) << 30)
 
-/* What LMDB's file takes on the disk. During a commit it has grown, and LMDB does not say so
- * yet. */
+/* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
 static uint64_t store_bytes(const struct disk_monitor *m)
 {
 	char path[FOLDER_PATH_BYTES];
@@ -184,16 +191,16 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 	return true;
 }
 
-static bool is_news(const struct room_bytes *told, const struct room_bytes *now)
+static bool has_changed(const struct room_bytes *told, const struct room_bytes *now)
 {
 	return now->left <= PLENTY &&
 	       (now->spare != told->spare || now->compacted != told->compacted);
 }
 
-static void tell(struct disk_monitor *m, struct room_bytes bytes, int64_t now_ns)
+static void broadcast_free_space(struct disk_monitor *m, struct room_bytes bytes, int64_t now_ns)
 {
 	struct writer w = {0};
-	if (!m->peers->net || (now_ns - m->sent_ns < TELL_NS && !is_news(&m->sent, &bytes)))
+	if (!m->peers->net || (now_ns - m->sent_ns < TELL_NS && !has_changed(&m->sent, &bytes)))
 		return;
 	m->sent = bytes;
 	m->sent_ns = now_ns;
@@ -202,13 +209,14 @@ static void tell(struct disk_monitor *m, struct room_bytes bytes, int64_t now_ns
 	writer_free(&w);
 }
 
-uint64_t room_used(const struct mvcc_stats *stats)
+uint64_t disk_used_by_store(const struct mvcc_stats *stats)
 {
 	return stats->used_bytes - MIN(stats->staged_bytes, stats->used_bytes);
 }
 
-/* quota=, or less if a disk takes less. Disks count once their history is deleted up to `floor`. */
-static uint64_t room_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
+/* Returns quota=, or less if a disk is too small. A disk counts only once its member has deleted
+ * history up to `floor`. */
+static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
 			      uint64_t floor, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
@@ -217,8 +225,8 @@ static uint64_t room_capacity(const struct disk_monitor *m, const struct mvcc_st
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
-bool room_watch(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
-		int64_t now_ns)
+bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
+		       int64_t now_ns)
 {
 	struct room_disk disk;
 	uint64_t written = apply_written(m->apply);
@@ -232,18 +240,20 @@ bool room_watch(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_s
 	struct room_bytes bytes = room_of(&disk);
 	room_keep(&m->room, peers_members(m->peers), m->peers->self);
 	room_hear(&m->room, m->peers->self, bytes, now_ns);
-	tell(m, bytes, now_ns);
-	const struct room_member *least = room_least(&m->room, now_ns);
+	broadcast_free_space(m, bytes, now_ns);
+	const struct disk_table_entry *least = room_least(&m->room, now_ns);
 	atomic_store(&m->fullest_member, least->id);
 	atomic_store(&m->fullest_size, least->bytes.size);
 	atomic_store(&m->left, least->bytes.left);
 	atomic_store(&m->spare, least->bytes.spare);
 	atomic_store(&m->live, stats->live_bytes);
 	atomic_store(&m->admitted_before, atomic_exchange(&m->admitted, 0));
-	uint64_t capacity = room_capacity(m, stats, 0, now_ns);
+	uint64_t capacity = disk_capacity(m, stats, 0, now_ns);
 	atomic_store(&m->capacity, capacity);
-	m->capacities[m->measurements++ % ROOM_LOOKS] = capacity == m->config->quota ? 0 : capacity;
-	/* The other members have looked at their disks up to one period earlier. */
+	m->capacities[m->measurements++ % DISK_MEASUREMENTS] =
+		capacity == m->config->quota ? 0 : capacity;
+	/* Another member's measurement may be one period old, so the writes since then count
+	 * against it. */
 	bool late = least->id != m->peers->self && atomic_load(&m->known);
 	uint64_t seen = late ? m->written_last : written;
 	atomic_store(&m->written_max, seen + least->bytes.spare);
@@ -252,11 +262,13 @@ bool room_watch(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_s
 	return true;
 }
 
-uint64_t room_history(const struct disk_monitor *m, const struct mvcc_stats *stats, int64_t now_ns)
+uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct mvcc_stats *stats,
+				    int64_t now_ns)
 {
-	uint64_t capacity = room_capacity(m, stats, mvcc_compact_revision(m->mvcc), now_ns);
-	/* A burst of writes makes the log long for a moment, which must not cost history. */
-	for (uint32_t i = 0; capacity > 0 && i < ROOM_LOOKS; i++)
+	uint64_t capacity = disk_capacity(m, stats, mvcc_compact_revision(m->mvcc), now_ns);
+	/* The last second's highest capacity counts, so that a brief burst in the log does not
+	 * delete history. */
+	for (uint32_t i = 0; capacity > 0 && i < DISK_MEASUREMENTS; i++)
 		capacity = MAX(capacity, m->capacities[i]);
 	return capacity;
 }

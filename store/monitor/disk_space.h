@@ -1,11 +1,9 @@
-/* disk_space.h: how much more data the disks of the members take.
+/* disk_space.h: tracks how much more data the members' disks can take.
  *
- * Each node looks at its own disk ten times a second, and tells the others. The smallest answer
- * caps quota=, so that writes are refused before a disk is full. What is held back keeps the node
- * at work: deleting, too, takes entries in the log and copies of LMDB's pages. Files that are
- * written anew may use a part of it, until their history has made room.
- *
- * Pure logic; the loop's side is in room_watch.c. Private to store/. */
+ * Each node measures its own disk ten times a second, and informs the others. The smallest result
+ * caps quota=, so writes are refused before a disk is full. Each disk keeps a reserve, because even
+ * deleting needs log entries and copies of LMDB's pages. Overwrites may use a part of the reserve
+ * until compaction has freed their old versions. */
 #ifndef TALLY_STORE_MONITOR_DISK_SPACE_H
 #define TALLY_STORE_MONITOR_DISK_SPACE_H
 
@@ -20,65 +18,68 @@
 
 #include <stdatomic.h>
 
-/* A disk as its node sees it. Bytes. */
+/* One measurement of this node's disk. Sizes are in bytes. */
 struct room_disk {
 	uint64_t size;
 	uint64_t free;
-	uint64_t reusable;  /* free pages in LMDB's file */
-	uint64_t buffered;  /* applied, and not in LMDB yet */
-	uint64_t deleting;  /* the tombstones of all live keys would take this */
-	uint64_t log;       /* taken by the log */
-	bool full;          /* the store waits for room */
-	bool log_full;      /* the log waits for room */
-	uint64_t compacted; /* the revision up to which history is deleted */
+	uint64_t reusable;  /* The size of the free pages in LMDB's file. */
+	uint64_t buffered;  /* The size of the data that is applied, but not yet in LMDB. */
+	uint64_t deleting;  /* The space that tombstones for all live keys would take. */
+	uint64_t log;       /* The size of the Raft log. */
+	bool full;          /* The store is waiting for disk space. */
+	bool log_full;      /* The log is waiting for disk space. */
+	uint64_t compacted; /* History below this revision has been deleted. */
 };
 
 struct room_bytes {
-	uint64_t left;  /* how much more data the disk takes */
-	uint64_t spare; /* ... and with what may be used of the part that is held back */
-	uint64_t size;  /* of the disk */
-	/* The revision up to which the member has deleted history. What it gives up beyond that
-	 * makes room later. */
+	uint64_t left; /* How many more bytes of data the disk can take. */
+	/* How many bytes the disk can take if the usable part of its reserve counts too. */
+	uint64_t spare;
+	uint64_t size; /* The size of the disk in bytes. */
+	/* The member has deleted history below this revision. A later compaction has not freed its
+	 * space yet. */
 	uint64_t compacted;
 };
 struct room_bytes room_of(const struct room_disk *d);
-/* Does the log take room that the disk is about to need? */
+/* Returns whether the Raft log takes space that the disk will need soon. */
 bool room_log_is_long(const struct room_disk *d);
-/* The size of the log's segments, so that the whole log takes a fifth of a small disk at most. */
+/* Returns the segment size with which the whole log takes at most a fifth of a small disk. */
 uint32_t room_segment_bytes(uint64_t disk_size);
 
-/* What a member has told. */
-struct room_member {
-	uint64_t id; /* 0: nobody */
+/* The free space that a member has last reported. */
+struct disk_table_entry {
+	uint64_t id; /* The id of the member, or 0 if the slot is free. */
 	struct room_bytes bytes;
 	int64_t heard_ns;
 };
 
-struct room {
-	struct room_member members[STORE_MEMBERS_MAX];
+struct disk_table {
+	struct disk_table_entry members[STORE_MEMBERS_MAX];
 };
 
-/* A member that has told nothing for so long does not count any more. */
+/* A member's disk no longer counts after this time without a message. */
 #define ROOM_FORGET_NS INT64_C(10000000000)
 
-void room_hear(struct room *r, uint64_t id, struct room_bytes bytes, int64_t now_ns);
-/* Forgets all but this node and the members. */
-void room_keep(struct room *r, const struct raft_members *members, uint64_t own);
-/* The member with the least room; NULL if none is known. */
-const struct room_member *room_least(const struct room *r, int64_t now_ns);
+void room_hear(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns);
+/* Forgets the disks of all nodes except this node and `members`. */
+void room_keep(struct disk_table *r, const struct raft_members *members, uint64_t own);
+/* Returns the member with the least free space, or NULL if none is known. */
+const struct disk_table_entry *room_least(const struct disk_table *r, int64_t now_ns);
 
-/* What live data and history may take together, now that they take `used` and history is given up
- * to revision `floor`. UINT64_MAX: any size. The disk with the least room decides, of those on
- * which the store takes an eighth or more: on others, history makes no room. */
-uint64_t room_for_history(const struct room *r, uint64_t used, uint64_t floor, int64_t now_ns);
+/* Returns the limit for live data plus history, or UINT64_MAX for none. They now take `used` bytes,
+ * and the compact revision is `floor`. A disk of which the store takes less than an eighth is
+ * ignored, because compaction would hardly help it. */
+uint64_t room_for_history(const struct disk_table *r, uint64_t used, uint64_t floor,
+			  int64_t now_ns);
 
-/* The payload of a PEER_ROOM frame: u64 left, spare, size, compacted. A longer payload is a report
- * (reporting.c). */
+/* The payload of a PEER_ROOM frame is u64 left, spare, size and compacted. A longer payload is a
+ * status report (PEER_REPORT in report.h). */
 void room_encode(struct writer *w, struct room_bytes bytes);
-int room_decode(struct span payload, struct room_bytes *out); /* -EBADMSG */
+/* Returns -EBADMSG if the payload is malformed. */
+int room_decode(struct span payload, struct room_bytes *out);
 
 /* The number of disk measurements in one second. */
-#define ROOM_LOOKS 10u
+#define DISK_MEASUREMENTS 10u
 
 /* The monitor measures this node's disk, and combines the result with those of the other members.
  * The loop thread calls its functions. Any thread may use the atomic fields. Sizes are in bytes. */
@@ -87,11 +88,11 @@ struct disk_monitor {
 	const struct store_config *config;
 	struct mvcc *mvcc;
 	struct apply *apply;
-	struct room room;
+	struct disk_table room;
 	struct room_bytes sent; /* The free space that this node last sent to the other members. */
 	int64_t sent_ns;
 	/* The capacities from the last second's measurements; 0 where only quota= was the limit. */
-	uint64_t capacities[ROOM_LOOKS];
+	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
 
 	atomic_bool known;             /* The disk has been measured at least once. */
@@ -121,13 +122,14 @@ struct disk_monitor {
 
 /* Measures the disk, informs the other members, and updates the limits. Call it ten times a second.
  * Fills `stats` with the store's statistics. Returns false if the disk cannot be measured. */
-bool room_watch(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
-		int64_t now_ns);
+bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
+		       int64_t now_ns);
 /* Returns the limit for live data plus history, or 0 for none. The members' disks can lower it
  * below quota=. */
-uint64_t room_history(const struct disk_monitor *m, const struct mvcc_stats *stats, int64_t now_ns);
+uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct mvcc_stats *stats,
+				    int64_t now_ns);
 /* Returns the size of live data plus history. Chunks of large writes do not count, because they are
  * deleted soon. */
-uint64_t room_used(const struct mvcc_stats *stats);
+uint64_t disk_used_by_store(const struct mvcc_stats *stats);
 
 #endif

@@ -1,4 +1,6 @@
-/* The payload of a PEER_HASH frame (little-endian):
+/* hash_check.c: exchanges hashes with the other members, and compares them.
+ *
+ * The payload of a PEER_HASH frame (little-endian):
  *
  *	u32  points, 1 to DIVERGENCE_POINTS_MAX, then for each:
  *	  u64  index of a log entry, not 0
@@ -84,7 +86,7 @@ void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count)
 			d->members[i].id = 0;
 }
 
-static bool says(const struct divergence_member *m, const struct divergence_point *point)
+static bool has_reported(const struct divergence_member *m, const struct divergence_point *point)
 {
 	for (uint32_t i = 0; i < DIVERGENCE_REMEMBERED; i++)
 		if (m->points[i].index == point->index)
@@ -98,7 +100,7 @@ static bool majority_says(const struct divergence *d, const uint64_t *voters, ui
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
 		if (d->members[i].id != 0 && is_among(d->members[i].id, voters, voters_count) &&
-		    says(&d->members[i], point))
+		    has_reported(&d->members[i], point))
 			count++;
 	return count > voters_count / 2;
 }
@@ -130,7 +132,7 @@ static int own_hash(void *ctx, uint64_t index, uint64_t *hash)
 	return mvcc_hash_at(m->mvcc, index, hash);
 }
 
-/* The last few multiples of `step` that are known. */
+/* Adds this node's hashes at the last few log indexes that are multiples of `step`. */
 static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t step,
 			   struct divergence_point *points, uint32_t count)
 {
@@ -143,8 +145,8 @@ static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t st
 	return count;
 }
 
-/* Where it stands now, which others share while nothing is written, and places that others pass
- * too, whatever the pace. */
+/* Chooses the hashes to send. Idle members share the latest index, and busy members all pass the
+ * same round indexes. */
 static uint32_t own_points(struct hash_monitor *m,
 			   struct divergence_point points[DIVERGENCE_POINTS_MAX])
 {
@@ -157,18 +159,18 @@ static uint32_t own_points(struct hash_monitor *m,
 	return add_points(m, now.index, MVCC_HASH_STRIDE, points, count);
 }
 
-static void tell_hashes(struct hash_monitor *m)
+static void broadcast_hashes(struct hash_monitor *m)
 {
 	struct divergence_point points[DIVERGENCE_POINTS_MAX];
 	struct writer w = {0};
 	uint32_t count = own_points(m, points);
-	/* Without any it still tells that this node lives (liveness.h). */
+	/* Even a frame without hashes is sent, because it shows that this node is alive. */
 	divergence_encode(&w, points, count);
 	peers_broadcast(m->peers, PEER_HASH, (struct span){w.data, w.size});
 	writer_free(&w);
 }
 
-void housekeeping_heard(struct hash_monitor *m, uint64_t from, struct span payload)
+void hash_monitor_receive(struct hash_monitor *m, uint64_t from, struct span payload)
 {
 	struct divergence_point points[DIVERGENCE_POINTS_MAX];
 	uint32_t count;
@@ -178,13 +180,13 @@ void housekeeping_heard(struct hash_monitor *m, uint64_t from, struct span paylo
 		divergence_hear(&m->divergence, from, &points[i]);
 }
 
-uint64_t housekeeping_hashes(struct hash_monitor *m)
+uint64_t hash_monitor_tick(struct hash_monitor *m)
 {
 	const struct raft_members *members = peers_members(m->peers);
 	if (!m->peers->net || atomic_load(&m->diverged) != 0)
 		return 0;
 	divergence_keep(&m->divergence, members->voters, members->voters_count);
-	tell_hashes(m);
+	broadcast_hashes(m);
 	uint64_t index = divergence_find(&m->divergence, members->voters, members->voters_count,
 					 own_hash, m);
 	atomic_store(&m->diverged, index);

@@ -1,9 +1,8 @@
-/* hash_check.h: does this node hold what the others hold? Members tell each other the hash of all
- * that they have put as of some log entries (mvcc_hash_at). Whoever finds that a majority of the
- * voters agrees on another one than its own for the same entry has diverged: a bug, or memory or a
- * disk that changed what it held. It must not serve any more.
+/* hash_check.h: detects that this node's data differs from that of the other members.
  *
- * Pure logic; the format of a PEER_HASH frame stands in hash_check.c. Private to store/. */
+ * Members exchange a hash of all their writes up to certain log indexes (mvcc_hash_at). A node has
+ * diverged if a majority of the voters agrees on a different hash for the same index. The cause is
+ * a bug or faulty hardware, and the node must stop serving. */
 #ifndef TALLY_STORE_MONITOR_HASH_CHECK_H
 #define TALLY_STORE_MONITOR_HASH_CHECK_H
 
@@ -14,37 +13,37 @@
 
 #include <stdatomic.h>
 
-/* Of a frame; and what is remembered of each member. */
+/* These limit the hashes in one frame, and the hashes that are remembered for each member. */
 #define DIVERGENCE_POINTS_MAX 16u
 #define DIVERGENCE_REMEMBERED 64u
 
 struct divergence_point {
-	uint64_t index; /* of the log entry; not 0 */
+	uint64_t index; /* The log index to which the hash belongs. It is never 0. */
 	uint64_t hash;
 };
 
 struct divergence_member {
-	uint64_t id; /* 0: the place is free */
+	uint64_t id; /* The id of the member, or 0 if the slot is free. */
 	uint32_t next;
 	struct divergence_point points[DIVERGENCE_REMEMBERED];
 };
 
-/* What the others said. A zeroed one is empty and ready. */
+/* The hashes that the other members have sent. A zeroed struct is an empty table. */
 struct divergence {
 	struct divergence_member members[RAFT_MEMBERS_MAX];
 };
 
 void divergence_encode(struct writer *w, const struct divergence_point *points, uint32_t count);
-/* -EBADMSG if malformed. */
+/* Decodes a PEER_HASH payload. Returns -EBADMSG if it is malformed. */
 int divergence_decode(struct span frame, struct divergence_point points[DIVERGENCE_POINTS_MAX],
 		      uint32_t *count);
 
-/* A member said this. */
+/* Records a hash that a member has sent. */
 void divergence_hear(struct divergence *d, uint64_t from, const struct divergence_point *point);
-/* What is heard of others than these is forgotten. */
+/* Forgets the hashes of nodes that are not in `ids`. */
 void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count);
-/* An entry about which a majority of the voters agrees on another hash than `own` gives (0 for what
- * it knows); 0: there is none. */
+/* Returns a log index at which a majority of the voters disagrees with this node, or 0. The
+ * callback `own` looks up this node's hash, and returns 0 if it has one. */
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
 			 int (*own)(void *ctx, uint64_t index, uint64_t *hash), void *ctx);
 
@@ -59,8 +58,8 @@ struct hash_monitor {
 
 /* Sends this node's hashes, and compares those received. Call it once a second. The call that
  * detects a divergence returns the log index; all other calls return 0. */
-uint64_t housekeeping_hashes(struct hash_monitor *m);
+uint64_t hash_monitor_tick(struct hash_monitor *m);
 /* Records the hashes in a PEER_HASH frame. */
-void housekeeping_heard(struct hash_monitor *m, uint64_t from, struct span payload);
+void hash_monitor_receive(struct hash_monitor *m, uint64_t from, struct span payload);
 
 #endif

@@ -1,9 +1,10 @@
+/* liveness.c: the table of each member's last frame, and the text of @members. */
 #include "store/monitor/liveness.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-static int64_t last_ns(const struct hearing *h, uint64_t id, int64_t otherwise_ns)
+static int64_t last_ns(const struct liveness_table *h, uint64_t id, int64_t otherwise_ns)
 {
 	for (uint32_t i = 0; i < h->count; i++)
 		if (h->of[i].id == id)
@@ -11,22 +12,22 @@ static int64_t last_ns(const struct hearing *h, uint64_t id, int64_t otherwise_n
 	return otherwise_ns;
 }
 
-void hearing_keep(struct hearing *h, const struct members *m, uint64_t self, int64_t now_ns)
+void hearing_keep(struct liveness_table *h, const struct members *m, uint64_t self, int64_t now_ns)
 {
-	struct hearing next = {.count = 0};
+	struct liveness_table next = {.count = 0};
 
 	for (uint32_t i = 0; i < m->count; i++) {
 		uint64_t id = m->table[i].id;
 		if (id == self || !members_find(m, id))
 			continue;
 		next.of[next.count].id = id;
-		next.of[next.count].ever = hearing_ever(h, id);
+		next.of[next.count].ever = liveness_ever(h, id);
 		next.of[next.count++].at_ns = last_ns(h, id, now_ns);
 	}
 	*h = next;
 }
 
-void hearing_note(struct hearing *h, uint64_t id, int64_t now_ns)
+void hearing_note(struct liveness_table *h, uint64_t id, int64_t now_ns)
 {
 	for (uint32_t i = 0; i < h->count; i++) {
 		if (h->of[i].id != id)
@@ -36,7 +37,7 @@ void hearing_note(struct hearing *h, uint64_t id, int64_t now_ns)
 	}
 }
 
-bool hearing_ever(const struct hearing *h, uint64_t id)
+bool liveness_ever(const struct liveness_table *h, uint64_t id)
 {
 	for (uint32_t i = 0; i < h->count; i++)
 		if (h->of[i].id == id)
@@ -44,26 +45,26 @@ bool hearing_ever(const struct hearing *h, uint64_t id)
 	return false;
 }
 
-int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns)
+int64_t liveness_ago_ns(const struct liveness_table *h, uint64_t id, int64_t now_ns)
 {
 	int64_t ago_ns = now_ns - last_ns(h, id, now_ns);
 	return ago_ns > 0 ? ago_ns : 0;
 }
 
-void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out,
-		    size_t size)
+void hearing_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
+		    char *out, size_t size)
 {
 	size_t at = 0;
 
 	snprintf(out, size, "none");
 	for (uint32_t i = 0; i < m->count && at < size; i++)
-		if (hearing_ago_ns(h, m->table[i].id, now_ns) >= HEARING_SILENT_NS)
+		if (liveness_ago_ns(h, m->table[i].id, now_ns) >= HEARING_SILENT_NS)
 			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? " " : "",
 					       m->table[i].who.name);
 }
 
 void hearing_members_text(const struct members *m, const struct raft_status *status,
-			  const struct hearing *heard, int64_t now_ns, struct writer *out)
+			  const struct liveness_table *heard, int64_t now_ns, struct writer *out)
 {
 	struct members sorted = *m;
 	char text[300];
@@ -77,7 +78,7 @@ void hearing_members_text(const struct members *m, const struct raft_status *sta
 		int size = snprintf(text, sizeof(text), "%016" PRIx64 " %s %s %s %" PRId64, one->id,
 				    one->who.name, one->who.address[0] ? one->who.address : "-",
 				    members_is_voter(m, one->id) ? "voter" : "learner",
-				    hearing_ago_ns(heard, one->id, now_ns) / 1000000000);
+				    liveness_ago_ns(heard, one->id, now_ns) / 1000000000);
 		writer_raw(out, text, (size_t)size);
 		if (p && status->role == RAFT_LEADER) {
 			size = snprintf(text, sizeof(text), " %" PRIu64, p->match);

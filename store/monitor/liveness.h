@@ -1,8 +1,7 @@
-/* liveness.h: when this node last heard from each of the other members. All members send each other
- * something once a second (housekeeping_hashes), so a dead one, or a broken network, shows on every
- * node. Private to store/.
+/* liveness.h: records when the last frame of each other member arrived.
  *
- * A value: the loop owns one, and other threads get copies. Times are clock_mono_ns. */
+ * All members send each other hashes once a second. So a dead member or a broken network shows on
+ * every node. The loop thread owns the table, and other threads get copies. Times are monotonic. */
 #ifndef TALLY_STORE_MONITOR_LIVENESS_H
 #define TALLY_STORE_MONITOR_LIVENESS_H
 
@@ -11,10 +10,10 @@
 
 #include <stdatomic.h>
 
-/* So long without a word, a member counts as silent. */
+/* A member counts as silent after this time without a frame. */
 #define HEARING_SILENT_NS INT64_C(5000000000)
 
-struct hearing {
+struct liveness_table {
 	struct {
 		uint64_t id;
 		int64_t at_ns;
@@ -23,27 +22,27 @@ struct hearing {
 	uint32_t count;
 };
 
-/* Those of the configuration but `self` are waited for: new ones as if they had just been heard. */
-void hearing_keep(struct hearing *h, const struct members *m, uint64_t self, int64_t now_ns);
-/* A frame of this member came. Strangers are ignored. */
-void hearing_note(struct hearing *h, uint64_t id, int64_t now_ns);
-/* Has one come at all? */
-bool hearing_ever(const struct hearing *h, uint64_t id);
-/* How long ago that was; 0 for this node itself. */
-int64_t hearing_ago_ns(const struct hearing *h, uint64_t id, int64_t now_ns);
-/* The names of those that are silent, with a blank between them; "none" if all speak. */
-void hearing_silent(const struct hearing *h, const struct members *m, int64_t now_ns, char *out,
-		    size_t size);
+/* Makes the table list all members except `self`. A new member counts as just heard from. */
+void hearing_keep(struct liveness_table *h, const struct members *m, uint64_t self, int64_t now_ns);
+/* Records that a frame from a member has arrived. Unknown senders are ignored. */
+void hearing_note(struct liveness_table *h, uint64_t id, int64_t now_ns);
+/* Returns whether any frame from the member has arrived since this node started. */
+bool liveness_ever(const struct liveness_table *h, uint64_t id);
+/* Returns the time since the member's last frame, or 0 for this node itself. */
+int64_t liveness_ago_ns(const struct liveness_table *h, uint64_t id, int64_t now_ns);
+/* Writes the names of the silent members, separated by spaces, or "none". */
+void hearing_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
+		    char *out, size_t size);
 
 /* Writes the text of @members, a line for each member in the order of names. A line has id, name,
  * address, role, the seconds since the last frame, and on the leader the match index. */
 void hearing_members_text(const struct members *m, const struct raft_status *status,
-			  const struct hearing *heard, int64_t now_ns, struct writer *out);
+			  const struct liveness_table *heard, int64_t now_ns, struct writer *out);
 
 /* What this node knows about which members are reachable. Only the loop thread changes it. */
 struct liveness {
-	struct hearing heard;
-	struct reach reach;
+	struct liveness_table heard;
+	struct quorum_check reach;
 	bool timed_out;      /* No majority has been heard from for the duration of timeout=. */
 	atomic_bool cut_off; /* This node has no leader and no quorum. Any thread may read it. */
 };

@@ -24,15 +24,15 @@ static void receive_space_or_report(struct monitors *m, const struct peer_frame 
 	if (room_decode(frame->payload, &bytes) == 0)
 		room_hear(&m->disks.room, frame->from, bytes, now_ns);
 	else
-		reporting_heard(&m->reports, frame->from, frame->payload, now_ns);
+		report_monitor_receive(&m->reports, frame->from, frame->payload, now_ns);
 }
 
 bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
 {
 	if (frame->kind == PEER_HASH)
-		housekeeping_heard(&m->hashes, frame->from, frame->payload);
+		hash_monitor_receive(&m->hashes, frame->from, frame->payload);
 	else if (frame->kind == PEER_CLOCK)
-		timekeeping_heard(&m->clocks, frame->from, frame->payload);
+		clock_monitor_receive(&m->clocks, frame->from, frame->payload);
 	else if (frame->kind == PEER_ROOM)
 		receive_space_or_report(m, frame);
 	else if (frame->kind == PEER_CONTACTS)

@@ -25,7 +25,8 @@ struct monitors {
  * in `peers` as the network and Raft start. */
 void monitors_init(struct monitors *m, const struct store_config *config, struct mvcc *mvcc,
 		   struct apply *apply, pthread_mutex_t *status_mutex);
-/* Passes a frame to its monitor, on the loop thread. Returns false if no monitor takes this kind. */
+/* Passes a frame to its monitor, on the loop thread. Returns false if no monitor takes this
+ * kind. */
 bool monitors_receive(struct monitors *m, const struct peer_frame *frame);
 
 #endif

@@ -1,45 +1,48 @@
-/* quorum_check.h: does this node still hear a majority of the voters? Pure: the loop owns it and
- * tells it the time.
+/* quorum_check.h: decides whether this node can still reach a majority of the voters.
  *
- * Members without a leader ask each other for votes all the time, and each tells the others a hash
- * once a second. So a voter that is silent for REACH_SILENCE_NS and an election timeout is out of
- * reach, or does not run. Only time counts in which this node listened: after a pause of its own
- * process, what the others sent meanwhile is still unread. */
+ * Members without a leader keep requesting votes, and all send hashes once a second. So a voter is
+ * unreachable if it is silent for QUORUM_CHECK_SILENCE_NS plus an election timeout. Only listening
+ * time counts: while this process is paused, frames arrive but are not read. Only the loop thread
+ * uses this module. */
 #ifndef TALLY_STORE_MONITOR_QUORUM_CHECK_H
 #define TALLY_STORE_MONITOR_QUORUM_CHECK_H
 
 #include "raft/raft.h"
 
-#define REACH_SILENCE_NS INT64_C(1000000000)
-#define REACH_VOTERS_MAX (2 * RAFT_MEMBERS_MAX) /* of a joint configuration */
+#define QUORUM_CHECK_SILENCE_NS INT64_C(1000000000)
+/* A joint configuration has up to this many voters. */
+#define QUORUM_CHECK_VOTERS_MAX (2 * RAFT_MEMBERS_MAX)
 
-struct reach {
-	int64_t now_ns;      /* when reach_tick was last called */
-	int64_t listened_ns; /* for so long this node has listened; what follows are such times */
-	int64_t paused_ns;   /* when its process last went on after a pause */
+struct quorum_check {
+	int64_t now_ns; /* The monotonic time of the last reach_tick. */
+	/* The total time that this node has listened. paused_ns and heard_ns use this clock. */
+	int64_t listened_ns;
+	/* The listening time at which the process last resumed after a pause. */
+	int64_t paused_ns;
 	/* The node started, or went on after a pause, at this monotonic time. */
 	int64_t resumed_ns;
 	struct {
 		uint64_t id;
 		int64_t heard_ns;
 		int64_t at_ns; /* The member was last heard at this monotonic time. */
-	} of[REACH_VOTERS_MAX];
+	} of[QUORUM_CHECK_VOTERS_MAX];
 };
 
-/* At each turn of the loop, before it takes what has arrived. */
-void reach_tick(struct reach *r, int64_t now_ns);
-/* Something came from this member, which proves that it takes part. */
-void reach_hear(struct reach *r, uint64_t id);
-/* Is no majority in reach of `self`, counting it? False without voters: this node knows of no
- * cluster. */
-bool reach_lost(const struct reach *r, const struct raft_members *m, uint64_t self,
+/* Advances the time. The loop calls it in each turn, before it reads frames. */
+void reach_tick(struct quorum_check *r, int64_t now_ns);
+/* Records a frame that proves that a member is running. */
+void reach_hear(struct quorum_check *r, uint64_t id);
+/* Returns whether this node, counting itself, reaches no majority. Returns false if `m` has no
+ * voters. */
+bool reach_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
 		uint32_t election_ms);
-/* Returns whether no majority was heard for `timeout_ns`, and for REACH_SILENCE_NS at least. The
- * time counts from the node's start or last pause at the earliest. If `m` has no voters, any
+/* Returns whether no majority was heard for `timeout_ns`, and for QUORUM_CHECK_SILENCE_NS at least.
+ * The time counts from the node's start or last pause at the earliest. If `m` has no voters, any
  * `strangers` other nodes count as a majority. */
-bool reach_timed_out(const struct reach *r, const struct raft_members *m, uint64_t self,
+bool reach_timed_out(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
 		     uint32_t strangers, int64_t timeout_ns);
-/* Counts the time of reach_timed_out anew, because the members have other ids from now on. */
-void reach_restart(struct reach *r);
+/* Restarts the timer of reach_timed_out. A node calls it when the members have received
+ * their ids. */
+void reach_restart(struct quorum_check *r);
 
 #endif

@@ -1,4 +1,6 @@
-/* A report (little-endian; text and bytes: a u32 length, then so many bytes):
+/* report.c: encodes, exchanges and interprets status reports.
+ *
+ * A report (little-endian; text and bytes: a u32 length, then so many bytes):
  *
  *	text   version, role, health
  *	u8     complete
@@ -24,8 +26,8 @@
 #include <errno.h>
 #include <string.h>
 
-/* A member of a busy cluster is always some entries behind. With more than these it is catching
- * up. */
+/* A member counts as catching up if it lags by more entries than this. A small lag is normal under
+ * load. */
 #define LAG_USUAL_MAX 1000
 
 void survey_report_encode(struct writer *w, const struct survey_report *r)
@@ -130,7 +132,8 @@ bool survey_is_up(const struct survey_member *m)
 	return m->heard_ns != SURVEY_UNKNOWN && m->heard_ns < SURVEY_DOWN_NS;
 }
 
-/* This node's own view comes first: the last report of a former leader still says "leader". */
+/* This node's own view of the leader wins, because a former leader's last report still says
+ * "leader". */
 const char *survey_role(const struct survey *v, const struct survey_member *m)
 {
 	if (!m->voter)
@@ -142,7 +145,8 @@ const char *survey_role(const struct survey *v, const struct survey_member *m)
 	return strcmp(m->report.role, "candidate") == 0 ? "candidate" : "follower";
 }
 
-/* What lag is measured against: the leader's report, or else the one that has come furthest. */
+/* Returns the report against which lag is measured: the leader's, or else the one with the highest
+ * commit index. */
 static const struct survey_report *survey_front(const struct survey *v)
 {
 	const struct survey_report *front = &v->members[0].report;
@@ -160,8 +164,8 @@ static uint64_t survey_excess(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* Reports differ in age. So the leader's report tells what a member lacks, and the member's own
- * what it has not applied yet. */
+/* Reports differ in age. So the missing entries come from the leader's report, and the unapplied
+ * entries from the member's own. */
 int64_t survey_lag(const struct survey *v, const struct survey_member *m)
 {
 	const struct survey_report *front = survey_front(v);
@@ -196,7 +200,7 @@ int64_t survey_catch_up_percent(const struct survey *v, const struct survey_memb
 
 #define REPORT_NS INT64_C(500000000)
 
-struct reporter *reporting_find(struct report_monitor *monitor, uint64_t id)
+struct reporter *report_monitor_find(struct report_monitor *monitor, uint64_t id)
 {
 	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
 	     r++)
@@ -205,8 +209,8 @@ struct reporter *reporting_find(struct report_monitor *monitor, uint64_t id)
 	return NULL;
 }
 
-/* A free place, or that of the oldest report. */
-static struct reporter *reporting_oldest(struct report_monitor *monitor)
+/* Returns a free slot, or else the slot of the oldest report. */
+static struct reporter *oldest_report_slot(struct report_monitor *monitor)
 {
 	struct reporter *oldest = monitor->reporters;
 	for (struct reporter *r = monitor->reporters; r < monitor->reporters + STORE_MEMBERS_MAX;
@@ -216,15 +220,15 @@ static struct reporter *reporting_oldest(struct report_monitor *monitor)
 	return oldest;
 }
 
-void reporting_heard(struct report_monitor *monitor, uint64_t from, struct span payload,
-		     int64_t now_ns)
+void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,
+			    int64_t now_ns)
 {
 	struct reporter heard = {.id = from, .at_ns = now_ns};
 	if (survey_report_decode(payload, &heard.report) < 0)
 		return;
-	struct reporter *place = reporting_find(monitor, from);
+	struct reporter *place = report_monitor_find(monitor, from);
 	if (!place)
-		place = reporting_oldest(monitor);
+		place = oldest_report_slot(monitor);
 	/* A member that has just started should not have to wait for this node's report. */
 	if (now_ns - place->at_ns > 2 * REPORT_NS)
 		monitor->due_ns = 0;

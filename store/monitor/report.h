@@ -1,8 +1,8 @@
-/* report.h: the state of all members as one node knows it, for `tallyctl status`.
+/* report.h: the members' status reports, which `tallyctl status` shows.
  *
- * Each member sends a report about itself to all others twice a second. So every node can answer at
- * once, with or without a leader. Nothing in the cluster acts on a report. The formats stand in
- * report.c. */
+ * Each member sends a report about itself to all others twice a second. A survey is the set of
+ * reports that one node has. So every node can answer at once, with or without a leader. Reports
+ * are only displayed, and affect no decision. report.c describes the formats. */
 #ifndef TALLY_STORE_MONITOR_REPORT_H
 #define TALLY_STORE_MONITOR_REPORT_H
 
@@ -13,25 +13,26 @@
 
 #include <pthread.h>
 
-/* A member that has sent nothing for so long is down. */
+/* A member counts as down after this time without a frame. */
 #define SURVEY_DOWN_NS INT64_C(3000000000)
 #define SURVEY_UNKNOWN INT64_MIN
 
-/* What a member says about itself. */
+/* The status report that a member sends about itself. */
 struct survey_report {
-	char version[32]; /* empty: there is no report */
+	/* The member's software version. An empty string means that there is no report. */
+	char version[32];
 	char role[16];
 	char health[STORE_HEALTH_BYTES];
-	bool complete; /* store_complete */
+	bool complete; /* The member has caught up with the cluster. */
 	uint64_t revision;
 	uint64_t commit_index;
 	uint64_t applied_index;
 	uint64_t snapshot_taken_bytes;
-	uint64_t snapshot_bytes; /* 0: it takes no snapshot */
-	uint64_t data_bytes;     /* store and log */
+	uint64_t snapshot_bytes; /* The size of the snapshot that the member is receiving, or 0. */
+	uint64_t data_bytes;     /* The size of the member's store plus its log. */
 	uint64_t disk_free_bytes;
-	uint64_t disk_bytes; /* 0: unknown */
-	/* From a leader: the last entry that each member has stored. */
+	uint64_t disk_bytes; /* The size of the member's disk, or 0 if it is unknown. */
+	/* Only a leader fills `matches`, with the last log index that each member has stored. */
 	uint8_t matches_count;
 	struct {
 		uint64_t id;
@@ -43,35 +44,37 @@ struct survey_member {
 	uint64_t id;
 	struct store_member who;
 	bool voter;
-	int64_t heard_ns; /* how long ago, or SURVEY_UNKNOWN: not since this node started */
-	/* of the time of a majority, or of this node if it knows none; or SURVEY_UNKNOWN */
+	/* The time since the member's last frame, or SURVEY_UNKNOWN if none has arrived. */
+	int64_t heard_ns;
+	/* How far the member's clock is ahead of the majority's time, or SURVEY_UNKNOWN. Without a
+	 * majority, this node's clock is the reference. */
 	int64_t clock_ahead_ns;
-	struct survey_report report; /* the last one */
+	struct survey_report report; /* The member's latest report. */
 };
 
 struct survey {
-	char node[STORE_NAME_MAX]; /* which made the survey */
+	char node[STORE_NAME_MAX]; /* The name of the node that made the survey. */
 	uint64_t cluster_id;
-	uint64_t leader; /* 0: none */
+	uint64_t leader; /* The id of the leader, or 0 for none. */
 	uint8_t count;
-	/* by name; with this node, even if it is no member */
+	/* The members, sorted by name. The list includes this node, even if it is not a member. */
 	struct survey_member members[STORE_MEMBERS_MAX + 1];
 };
 
 struct store;
 
-/* Waits for nothing. Any thread. */
+/* Collects the latest reports of all members, without waiting. Any thread may call it. */
 void store_survey(struct store *s, struct survey *out);
 
 bool survey_is_up(const struct survey_member *m);
-/* leader, follower, candidate or learner. A member that is down is a voter or a learner. */
+/* Returns "leader", "follower", "candidate" or "learner". A voter that is down gives "voter". */
 const char *survey_role(const struct survey *v, const struct survey_member *m);
-/* The committed log entries that the member has not applied, or SURVEY_UNKNOWN. */
+/* Returns how many committed entries the member has not applied, or SURVEY_UNKNOWN. */
 int64_t survey_lag(const struct survey *v, const struct survey_member *m);
-/* From 0 to 99 while the member catches up; else SURVEY_UNKNOWN. */
+/* Returns the progress from 0 to 99 while the member catches up, and otherwise SURVEY_UNKNOWN. */
 int64_t survey_catch_up_percent(const struct survey *v, const struct survey_member *m);
 
-/* Decoding gives -EBADMSG for what is malformed. */
+/* The decode functions return -EBADMSG for malformed input. */
 void survey_report_encode(struct writer *w, const struct survey_report *r);
 int survey_report_decode(struct span bytes, struct survey_report *out);
 void survey_encode(struct writer *w, const struct survey *v);
@@ -105,9 +108,10 @@ bool report_monitor_begin(struct report_monitor *monitor, const struct members *
 			  uint64_t leader, int64_t now_ns);
 void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own);
 /* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */
-void reporting_heard(struct report_monitor *monitor, uint64_t from, struct span payload,
-		     int64_t now_ns);
-/* Returns a member's last report, or NULL. Threads other than the loop must hold the status mutex. */
-struct reporter *reporting_find(struct report_monitor *monitor, uint64_t id);
+void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,
+			    int64_t now_ns);
+/* Returns a member's last report, or NULL. Threads other than the loop must hold the status
+ * mutex. */
+struct reporter *report_monitor_find(struct report_monitor *monitor, uint64_t id);
 
 #endif

@@ -1,8 +1,8 @@
-/* admission.c: turns quota= and the state of the disks into limits for one command.
+/* admission.c: turns quota= and the members' free disk space into limits for one command.
  *
  * Apply compares the limits with what the command really costs (store/apply/budget.c). The checks
- * here only tell a caller early, and stand in for apply until all members know format 4.
- * docs/internals/room.md has the rules and their reasons. Any thread, unless it says otherwise. */
+ * here only give a caller an early error. They also replace the checks in apply until all members
+ * know format 4. */
 #include "store/server/admission.h"
 
 #include "base/log.h"
@@ -16,30 +16,36 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* The records of one revision are in memory several times over. */
+/* These limits bound the records of one revision, because apply holds several copies of them in
+ * memory. */
 #define REVISION_BYTES_USER (UINT64_C(32) << 20)
 #define REVISION_BYTES_ROOT (UINT64_C(256) << 20)
-/* Until history has made room, the store may exceed quota= by these parts of it. */
+/* Until compaction has freed space, the store may exceed quota= by 1/8 for users and 1/6 for
+ * root. */
 #define EXCESS_PART_USER 8u
 #define EXCESS_PART_ROOT 6u
-/* LMDB's own pages must not use up a tiny quota. */
+/* This allowance keeps LMDB's own pages from using up a tiny quota. */
 #define OVERHEAD_BYTES (256u << 10)
-/* Root can change attributes and names on a full disk, one file at a time. */
+/* Root may always write this much, so it can rename files and change attributes on a full disk. */
 #define ROOT_BYTES_MIN (128u << 10)
-/* It is not worth waiting for less history than this part of the capacity. */
+/* A write waits for compaction only if history takes more than 1/16 of the capacity. */
 #define WAIT_PART 16u
-/* Users keep old versions open up to this part of the capacity, however full the store is. */
+/* Old versions that users keep open may always take 1/8 of the capacity, even in a full store. */
 #define HELD_PART 8u
-#define MEMBERS 3u                 /* that write at the same time, mostly */
-#define ROOT_SHARE 32u             /* of what is spare, this part of a disk is for root */
-#define ENTRY_OVERHEAD (64u << 10) /* room for keys, names and the fixed fields of a command */
+/* Admission assumes that this many members write at the same time. */
+#define MEMBERS 3u
+/* The last 1/32 of a disk's usable space is reserved for root. */
+#define ROOT_SHARE 32u
+/* A log entry leaves this much space for the keys, names and fixed fields of a command. */
+#define ENTRY_OVERHEAD (64u << 10)
 
 static uint64_t beyond(uint64_t value, uint64_t taken)
 {
 	return value > taken ? value - taken : 0;
 }
 
-/* The user who runs the node has no share to keep to, and may do what root does to history. */
+/* Root and the user who runs the node have no per-user share, and their writes may displace
+ * history. */
 static bool quota_trusts(const struct admission *a, uint32_t uid)
 {
 	return uid == 0 || uid == a->own_uid;
@@ -48,7 +54,7 @@ static bool quota_trusts(const struct admission *a, uint32_t uid)
 /* --- disk space --- */
 
 /* Returns the value of apply_written at which a disk is full for this user. */
-static uint64_t room_written_max(const struct admission *a, uint32_t uid)
+static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
 		return UINT64_MAX;
@@ -65,34 +71,35 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 	return atomic_load(&a->disks->known) && (quota == 0 || most < quota) ? most : quota;
 }
 
-/* `staged`: what other writes in pieces still take. */
-static bool has_room(const struct admission *a, uint64_t bytes, uint64_t staged, uint32_t uid)
+/* Returns whether all disks can take `bytes`. `staged` is what other chunked writes still need. */
+static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
+			     uint32_t uid)
 {
-	/* What was admitted lately shows on no disk yet, and the other members may have admitted as
+	/* Recently admitted writes show on no disk yet, and the other members may have admitted as
 	 * much. */
-	uint64_t under_way =
+	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held =
 		uid == 0 ? 0
-			 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE + MEMBERS * under_way;
+			 : atomic_load(&a->disks->fullest_size) / ROOT_SHARE + MEMBERS * in_flight;
 	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
 }
 
 /* Counts `bytes` of new content, or returns -ENOSPC if a disk has no space for it. */
-static int room_admit(struct admission *a, uint64_t bytes, uint32_t uid)
+static int admit_disk_space(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	if (bytes == 0)
 		return 0;
-	if (!has_room(a, bytes, atomic_load(&a->disks->staged), uid))
+	if (!disks_have_space(a, bytes, atomic_load(&a->disks->staged), uid))
 		return -ENOSPC;
 	atomic_fetch_add(&a->disks->admitted, bytes);
 	return 0;
 }
 
-int room_admit_rest(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
+int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid)
 {
 	uint64_t others = atomic_fetch_add(&a->disks->staged, bytes - *counted) - *counted;
-	if (!has_room(a, bytes, others, uid)) {
+	if (!disks_have_space(a, bytes, others, uid)) {
 		atomic_fetch_sub(&a->disks->staged, bytes - *counted);
 		return -ENOSPC;
 	}
@@ -100,13 +107,13 @@ int room_admit_rest(struct admission *a, uint64_t bytes, uint64_t *counted, uint
 	return 0;
 }
 
-void room_count_off(struct admission *a, uint64_t counted)
+void admission_release_disk(struct admission *a, uint64_t counted)
 {
 	atomic_fetch_add(&a->disks->admitted, counted);
 	atomic_fetch_sub(&a->disks->staged, counted);
 }
 
-bool room_is_short(const struct admission *a)
+bool admission_disk_is_full(const struct admission *a)
 {
 	uint64_t left = atomic_load(&a->disks->left);
 	return atomic_load(&a->disks->known) &&
@@ -115,28 +122,29 @@ bool room_is_short(const struct admission *a)
 
 /* --- live data --- */
 
-/* What a write of this user must leave free. */
+/* Returns how many bytes of the quota a write of this user must leave free. */
 static uint64_t quota_reserve(const struct admission *a, uint32_t uid)
 {
 	return uid == 0 ? 0 : admission_quota(a, uid) / STORE_RESERVE;
 }
 
-/* Old versions that are open count as live data, but those of users never stop root. */
+/* Old versions of open files count as live data. For root, only root's own open files count. */
 static uint64_t quota_held(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	return uid == 0 && stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, 0)
 						   : stats->pinned_bytes;
 }
 
-/* 0 means any amount, so the least limit is 1. */
+/* Returns the user's limit for live data. The smallest limit is 1, because 0 means no limit. */
 static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t taken = quota_reserve(a, uid) + quota_held(a, stats, uid);
 	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
 }
 
-/* History yields to live data, so it counts as free here. The user's own held bytes are taken off
- * twice: user_share_allows counts what a user has both as its own and as used. */
+/* Returns the space that users share, or 0 for no limit. History counts as free, because compaction
+ * can delete it. The user's pinned bytes are subtracted twice, as user_share_allows counts a user's
+ * data both as owned and as used. */
 static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t total = admission_quota(a, uid);
@@ -163,7 +171,8 @@ int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid)
 	struct mvcc_stats stats;
 	mvcc_stats(a->mvcc, &stats);
 	if (!quota_fits(a, &stats, bytes, uid)) {
-		/* One file that is far too large says little about the others. */
+		/* The recorded size is capped, so that one huge refused file does not make the
+		 * store look full. */
 		uint64_t most = admission_quota(a, uid) / 8;
 		atomic_store(&a->refused_bytes, MIN(bytes, most) + quota_reserve(a, uid));
 		return -ENOSPC;
@@ -196,14 +205,15 @@ bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats)
 
 /* --- live data and history --- */
 
-/* Chunks of large writes go with the next command, so they do not count here. */
+/* Returns the size of live data plus history. Chunks of large writes are temporary, and do not
+ * count. */
 static uint64_t quota_kept(const struct mvcc_stats *stats)
 {
 	return beyond(stats->used_bytes, stats->staged_bytes + OVERHEAD_BYTES) +
 	       stats->buffered_bytes;
 }
 
-/* The most that a command of this user may leave in the store. */
+/* Returns the largest size that the store may have after a command of this user. */
 static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 {
 	uint64_t quota = a->config->quota;
@@ -211,7 +221,8 @@ static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
-/* A draft is checked against quota= by its live data alone, because it holds the old tree too. */
+/* Returns whether the command may swap a directory tree. Only its live data counts against quota=,
+ * because a draft retains the old tree too. */
 static bool quota_swaps_trees(const struct command *c)
 {
 	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
@@ -220,12 +231,12 @@ static bool quota_swaps_trees(const struct command *c)
 static uint64_t quota_written_max(struct admission *a, const struct command *c, uint64_t written,
 				  uint64_t kept)
 {
-	uint64_t disks = room_written_max(a, command_payer(c));
+	uint64_t disks = disk_written_max(a, command_payer(c));
 	if (quota_swaps_trees(c))
 		return disks;
 	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
-	/* History makes room for root, unless a draft keeps it. */
+	/* Compaction frees space for root, unless a draft still needs the history. */
 	if (quota_trusts(a, command_payer(c)) &&
 	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
@@ -243,7 +254,8 @@ static uint64_t quota_revision_max(struct admission *a, const struct command *c,
 void quota_stamp_budget(struct admission *a, struct command *c)
 {
 	struct mvcc_stats stats;
-	/* In this order, a command that is applied in between counts twice rather than never. */
+	/* Reading the counter before the statistics counts a concurrent command twice rather than
+	 * never. */
 	uint64_t written = apply_written(a->apply);
 	mvcc_stats(a->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
@@ -290,11 +302,12 @@ bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)
 	struct mvcc_stats stats;
 	uint64_t capacity = atomic_load(&a->disks->capacity);
 	uint64_t written = apply_written(a->apply),
-		 on_disks = beyond(room_written_max(a, uid), written);
+		 on_disks = beyond(disk_written_max(a, uid), written);
 	mvcc_stats(a->mvcc, &stats);
-	/* A large write is in the store twice for a moment. */
+	/* A large write is briefly stored twice: as chunks, and as the file. */
 	bytes = 2 * bytes + atomic_load(&a->disks->staged);
-	/* After a burst, only the next look at the disks tells whether history can make room. */
+	/* After a burst of writes, only the next disk measurement shows whether compaction can
+	 * help. */
 	if (bytes > on_disks && written != atomic_load(&a->disks->written_last))
 		return true;
 	bool fits =
@@ -350,7 +363,7 @@ static int quota_admit_unchecked(struct admission *a, const struct command *c)
 
 /* --- whole commands --- */
 
-size_t stage_content_bytes(const struct command *c)
+size_t admission_content_bytes(const struct command *c)
 {
 	size_t bytes = c->value.size;
 	for (uint32_t i = 0; i < c->ranges_count; i++)
@@ -358,10 +371,10 @@ size_t stage_content_bytes(const struct command *c)
 	return bytes;
 }
 
-bool stage_takes(const struct command *c)
+bool admission_needs_chunks(const struct command *c)
 {
 	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) &&
-	       stage_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
+	       admission_content_bytes(c) > RAFT_ENTRY_BYTES_MAX - ENTRY_OVERHEAD;
 }
 
 int admission_check_clock(const struct admission *a)
@@ -369,8 +382,7 @@ int admission_check_clock(const struct admission *a)
 	return atomic_load(&a->clocks->error_ns) != 0 ? -EIO : 0;
 }
 
-/* Its issuer's clock dates what it changes. */
-bool dates_files(const struct command *c)
+bool admission_sets_times(const struct command *c)
 {
 	switch (c->type) {
 	case COMMAND_STAGE:
@@ -390,8 +402,9 @@ bool dates_files(const struct command *c)
 	}
 }
 
-/* What goes in pieces is admitted piece by piece (room_admit_rest), and would count twice here.
- * Root can set ACLs on a full disk. */
+/* Returns the size of the content to admit now. Chunked writes return 0, because
+ * admission_reserve_disk admits them. Root's extended attributes are free, so root can set ACLs on
+ * a full disk. */
 static size_t content_in_one_entry(const struct command *c)
 {
 	struct draft_step step;
@@ -399,19 +412,19 @@ static size_t content_in_one_entry(const struct command *c)
 		return draft_step_decode(c->value, &step) == 0 ? step.data.size : 0;
 	if (c->type == COMMAND_SETXATTR && c->uid != 0)
 		return c->key2.size + c->value.size;
-	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !stage_takes(c)
-		       ? stage_content_bytes(c)
+	return (c->type == COMMAND_WRITE || c->type == COMMAND_PUT) && !admission_needs_chunks(c)
+		       ? admission_content_bytes(c)
 		       : 0;
 }
 
-/* What makes the store larger is refused at the quota; what was written to a handle has been
- * admitted at its write(2), unless a disk is full by now. */
+/* Data written to an open file was checked against the quota at write(2). Here, only a full disk
+ * refuses it. */
 int admission_check(struct admission *a, const struct command *c)
 {
-	int error = dates_files(c) ? admission_check_clock(a) : 0;
+	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;
 	if (!error)
-		error = room_admit(a, content_in_one_entry(c), c->uid);
-	if (!error && !c->checked && dates_files(c))
+		error = admit_disk_space(a, content_in_one_entry(c), c->uid);
+	if (!error && !c->checked && admission_sets_times(c))
 		error = quota_admit_unchecked(a, c);
 	if (error)
 		return error;

@@ -26,11 +26,11 @@ int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid);
 int admission_check_value(struct admission *a, struct span key, uint64_t size, uint32_t uid);
 
 /* Returns whether the command sets file timestamps from the clock of the node that issues it. */
-bool dates_files(const struct command *c);
+bool admission_sets_times(const struct command *c);
 /* Returns the encoded size of the command's ranges and value. */
-size_t stage_content_bytes(const struct command *c);
+size_t admission_content_bytes(const struct command *c);
 /* Returns whether the command is a write that is too large for one log entry. */
-bool stage_takes(const struct command *c);
+bool admission_needs_chunks(const struct command *c);
 
 /* Sets c->budget, c->quota and c->room, which are the limits that apply enforces. */
 void quota_stamp_budget(struct admission *a, struct command *c);
@@ -44,15 +44,16 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 uint64_t quota_estimate(struct admission *a, const struct command *c);
 /* Returns whether quota= would refuse the last refused write again. */
 bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);
-/* If old versions that users keep open fill the store, revokes one user's pins. The loop calls it. */
+/* If old versions that users keep open fill the store, revokes one user's pins. The loop calls
+ * it. */
 void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats);
 
 /* Reserves `bytes` of disk space for a chunked write, or returns -ENOSPC. *counted holds the
  * write's current reservation, and starts at 0. */
-int room_admit_rest(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid);
+int admission_reserve_disk(struct admission *a, uint64_t bytes, uint64_t *counted, uint32_t uid);
 /* Releases the reservation of a chunked write that has ended. */
-void room_count_off(struct admission *a, uint64_t counted);
+void admission_release_disk(struct admission *a, uint64_t counted);
 /* Returns whether a member's disk is full, or has no space for the last refused write. */
-bool room_is_short(const struct admission *a);
+bool admission_disk_is_full(const struct admission *a);
 
 #endif

@@ -1,3 +1,4 @@
+/* applier.c: queues committed entries, and applies them on a thread of its own. */
 #include "store/server/applier.h"
 
 #include "base/clock.h"
@@ -8,32 +9,32 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An item of the queue that is no entry: a pointer to the store that takes the place of the present
+/* This entry type marks a queue item that holds a pointer to a store that replaces the current
  * one. */
 #define REPLACE 0xff
 
-/* Entries wait encoded in one buffer: struct raft_entry, then its data, padded to 8. The thread
- * swaps the buffer out and works on it without the mutex. */
+/* Queued entries lie in one buffer, each as a struct raft_entry and its data, padded to 8 bytes.
+ * The apply thread swaps the buffer out, and processes it without the mutex. */
 struct applier {
 	pthread_t thread;
 	pthread_mutex_t mutex;
 	pthread_cond_t work;
 	struct writer queue;
-	size_t in_work; /* bytes swapped out and not applied yet */
+	size_t in_work; /* The size of the batch that is being applied, in bytes. */
 	uint32_t holds;
 	bool reads;
 	bool stop;
 	struct mvcc *mvcc;
 	struct apply *apply;
-	struct pending *pending;
+	struct inflight *pending;
 	uint64_t self;
 	uint64_t epoch;
 	struct applier_events events;
-	bool stopped; /* the disk failed */
+	bool stopped; /* The disk has failed, so nothing more is applied. */
 };
 
-/* A process that goes on from a snapshot of its memory gives out sequences a second time. The time
- * on its clock tells the two commands apart. */
+/* A process that is restored from a memory snapshot reuses sequence numbers. The timestamp tells
+ * two commands with the same number apart. */
 static bool is_other_command(const struct store_op *op, const struct apply_outcome *outcome)
 {
 	struct command c;
@@ -44,8 +45,8 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 	return c.clock_ns != outcome->clock_ns;
 }
 
-/* Reports a command of this node that no earlier boot and no caller can have issued. `op` waits for
- * the command's sequence, or is NULL. */
+/* Reports a rollback if the log holds a command in this node's name that the node does not know.
+ * `op` is the operation with the command's sequence number, or NULL. */
 static void check_own_command(struct applier *a, const struct store_op *op,
 			      struct apply_outcome *outcome)
 {
@@ -53,7 +54,7 @@ static void check_own_command(struct applier *a, const struct store_op *op,
 	if (wal_epoch_conflicts(a->epoch, id->epoch)) {
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
 	} else if (op ? is_other_command(op, outcome)
-		      : id->epoch == a->epoch && !pending_has_issued(a->pending, id->sequence)) {
+		      : id->epoch == a->epoch && !inflight_has_issued(a->pending, id->sequence)) {
 		writer_free(&outcome->result.reply);
 		outcome->result = (struct command_result){.error = -EIO};
 		a->events.went_back(a->events.ctx, BOOTS_REWOUND);
@@ -97,9 +98,8 @@ static bool was_applied(void *ctx, uint64_t sequence)
 	return apply_has_seen(a->apply, a->self, a->epoch, sequence);
 }
 
-/* What is pending here may have been applied in the entries that were skipped; the rest is sent
- * again, as ever. */
-static void replace(struct applier *a, struct mvcc *with)
+/* Installs a snapshot. Commands in flight that the snapshot already contains are completed here. */
+static void install_snapshot(struct applier *a, struct mvcc *with)
 {
 	mvcc_replace(a->mvcc, with);
 	int error = apply_reload(a->apply);
@@ -107,7 +107,8 @@ static void replace(struct applier *a, struct mvcc *with)
 		a->stopped = true;
 		a->events.stopped(a->events.ctx, error);
 	}
-	/* Only a later epoch has seen this sequence. Its session would ignore all own commands. */
+	/* Sequence UINT64_MAX counts as applied only if the cluster knows a later boot of this
+	 * node. Deduplication would then drop all commands of this boot. */
 	if (!a->stopped && was_applied(a, UINT64_MAX))
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
 	else if (!a->stopped)
@@ -115,7 +116,7 @@ static void replace(struct applier *a, struct mvcc *with)
 	a->events.replaced(a->events.ctx);
 }
 
-static void take_one(struct applier *a, const struct raft_entry *e)
+static void process_item(struct applier *a, const struct raft_entry *e)
 {
 	struct mvcc *with;
 	if (e->type != REPLACE) {
@@ -123,7 +124,7 @@ static void take_one(struct applier *a, const struct raft_entry *e)
 		return;
 	}
 	memcpy(&with, e->data, sizeof(with));
-	replace(a, with);
+	install_snapshot(a, with);
 }
 
 static void apply_all(struct applier *a, const struct writer *batch)
@@ -131,7 +132,7 @@ static void apply_all(struct applier *a, const struct writer *batch)
 	for (size_t at = 0; at < batch->size;) {
 		struct raft_entry *e = (struct raft_entry *)(batch->data + at);
 		e->data = batch->data + at + sizeof(*e);
-		take_one(a, e);
+		process_item(a, e);
 		at += sizeof(*e) + (e->size + 7u) / 8 * 8;
 	}
 }
@@ -168,8 +169,8 @@ static void *applier_run(void *arg)
 	return NULL;
 }
 
-struct applier *applier_start(struct mvcc *m, struct apply *apply, struct pending *p, uint64_t self,
-			      uint64_t epoch, const struct applier_events *events)
+struct applier *applier_start(struct mvcc *m, struct apply *apply, struct inflight *p,
+			      uint64_t self, uint64_t epoch, const struct applier_events *events)
 {
 	struct applier *a = calloc(1, sizeof(*a));
 	if (!a)

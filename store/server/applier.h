@@ -11,38 +11,40 @@ struct applier;
 
 struct applier_events {
 	void *ctx;
-	/* On the apply thread: another store is in place (applier_replace). */
+	/* A snapshot has replaced the store. All these callbacks run on the apply thread. */
 	void (*replaced)(void *ctx);
-	/* On the apply thread, once: this node's disk failed, nothing is applied any more. */
+	/* This node's disk has failed, and nothing more is applied. The applier calls this once. */
 	void (*stopped)(void *ctx, int error);
-	/* On the apply thread: this boot can't explain a command of this node in the log. */
+	/* The log holds a command in this node's name that shows that the node was rolled back. */
 	void (*went_back)(void *ctx, enum boots_verdict verdict);
-	/* On the apply thread, after a batch. */
+	/* A batch of entries has been applied. */
 	void (*applied)(void *ctx);
-	/* On the apply thread, after `applied`: the callee finishes this list of reads. */
+	/* These reads have passed their barrier, and the callback must complete them. It runs after
+	 * `applied`. */
 	void (*reads)(void *ctx, struct store_op *reads);
-	/* On the apply thread: a command of this node was skipped (apply_outcome.blocked). */
+	/* Apply has skipped a command of this node because of a held save. */
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
-	struct histogram *durations; /* of each entry, but for what those who waited for it do */
+	/* The applier records here how long each entry takes, without its callbacks. */
+	struct histogram *durations;
 };
 
-/* `self` and `epoch` tell which commands are this node's own. Nothing here owns what it is
- * given. */
-struct applier *applier_start(struct mvcc *m, struct apply *a, struct pending *p, uint64_t self,
+/* Starts the apply thread. `self` and `epoch` identify this node's own commands. All pointers are
+ * borrowed. */
+struct applier *applier_start(struct mvcc *m, struct apply *a, struct inflight *p, uint64_t self,
 			      uint64_t epoch, const struct applier_events *events);
-/* Queues committed entries; copies them. One thread. */
+/* Queues copies of committed entries. Only one thread may call it. */
 void applier_add(struct applier *a, const struct raft_entry *entries, uint32_t count);
-/* After what is queued, `with` becomes the store (mvcc_replace). */
+/* Replaces the store by the snapshot `with`, after the entries that are already queued. */
 void applier_replace(struct applier *a, struct mvcc *with);
-/* Some reads were confirmed. */
+/* Wakes the apply thread, so that it completes the reads that were confirmed. */
 void applier_wake(struct applier *a);
-/* If `index` is applied and no entry waits, nothing is applied until applier_release. Else false.
- * Never waits; any thread, many at a time. */
+/* Pauses the applier until applier_release, if it is idle and has applied `index`. Otherwise
+ * returns false. Several threads may pause it at once, and the call never waits. */
 bool applier_hold(struct applier *a, uint64_t index);
 void applier_release(struct applier *a);
-/* More than APPLIER_BYTES_MAX wait. Any thread. */
+/* Returns whether more than APPLIER_BYTES_MAX bytes are queued. Any thread may call it. */
 bool applier_is_full(struct applier *a);
-/* Applies what is queued, ends the thread. */
+/* Applies the queued entries, ends the thread, and frees the applier. */
 void applier_stop(struct applier *a);
 
 #define APPLIER_BYTES_MAX (64u << 20)

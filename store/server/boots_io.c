@@ -1,4 +1,5 @@
-/* boots_io.c: connects boots.h to the network and to raft, and acts on its verdict. */
+/* boots_io.c: connects the check for rollbacks and clones (boots.h) to the network and Raft, and
+ * acts on its verdict. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -8,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void port_send(void *ctx, uint64_t to, const char *address, struct span payload)
+static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	struct store *s = ctx;
 	if (address)
@@ -17,7 +18,7 @@ static void port_send(void *ctx, uint64_t to, const char *address, struct span p
 		peer_net_send(s->net, to, PEER_JOIN, payload);
 }
 
-static void port_state(void *ctx, struct boots_state *out)
+static void boots_cb_state(void *ctx, struct boots_state *out)
 {
 	struct store *s = ctx;
 	struct raft_status raft;
@@ -28,7 +29,7 @@ static void port_state(void *ctx, struct boots_state *out)
 				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
 }
 
-static const char *port_address(void *ctx)
+static const char *boots_cb_address(void *ctx)
 {
 	const struct store *s = ctx;
 	return peer_net_address(s->net);
@@ -41,16 +42,16 @@ void loop_boots_open(struct store *s)
 					    .epoch = s->epoch,
 					    .election_ms = s->config.election_ms,
 					    .ctx = s,
-					    .send = port_send,
-					    .state = port_state,
-					    .address = port_address};
+					    .send = boots_cb_send,
+					    .state = boots_cb_state,
+					    .address = boots_cb_address};
 	if (!s->net)
 		return;
 	s->boots = boots_new(&config, clock_mono_ns());
 	atomic_store(&s->health.boot_unchecked, true);
 }
 
-/* Version 0.2.0 knows no handshake. It can't be a member any more once this node is upgraded. */
+/* The boot handshake is required once the cluster is upgraded, because version 0.2.0 lacks it. */
 static bool demands_handshake(struct store *s)
 {
 	return s->boots && store_format(s) >= MVCC_FORMAT_CHECKS;
@@ -139,7 +140,8 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 	}
 }
 
-/* DATA/node may name only members of the first day, and the store that knows the others goes. */
+/* Saves the current members in DATA/node before the store is moved aside. That file may list only
+ * the initial members. */
 static void remember_members(struct store *s)
 {
 	struct identity *me = &s->identity;

@@ -1,5 +1,4 @@
-/* A node that joins, or has lost its data, has nothing to show yet: whether that is over, and how
- * far it is. */
+/* catch_up.c: runs the read barrier that shows that a node has caught up. */
 #include "store/server/catch_up.h"
 
 static void caught_up(struct store_op *op)

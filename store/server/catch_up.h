@@ -12,7 +12,7 @@
 struct catch_up {
 	struct store_op
 		op; /* The read barrier. It comes first, because its callback casts it back. */
-	struct pending *pending;
+	struct inflight *pending;
 	atomic_bool complete;   /* The node has caught up. Any thread may read this flag. */
 	atomic_bool completing; /* The read barrier is in flight. */
 	bool joins; /* The node started without data, as a member of an existing cluster. */

@@ -1,10 +1,11 @@
-/* A write too large for one log entry travels as chunks (COMMAND_STAGE), a few at a time so that
- * heartbeats and small writes pass between them, and then one command that uses them. That last one
- * takes its sequence first: it names the stage, and keeps the state machine from dropping the
- * chunks. The chunks' progress prolongs its deadline: timeout= bounds the wait for the cluster, not
- * the size of a file.
+/* chunked_write.c: sends a large write as chunks (COMMAND_STAGE), and then one final command.
  *
- * A write that waits for compaction (throttle.c) is held in the same way, even without chunks. */
+ * Only a few chunks are in flight at a time, so heartbeats and small writes pass between them. The
+ * final command gets its sequence number first. That number identifies the chunks, and keeps the
+ * state machine from dropping them. Each applied chunk extends the deadline, so timeout= does not
+ * limit the size of a file.
+ *
+ * A throttled write (throttle.c) waits in the same way, even if it has no chunks. */
 #include "store/server/chunked_write.h"
 
 #include "base/clock.h"
@@ -17,33 +18,36 @@
 
 #define CHUNK_BYTES (256u << 10)
 #define BYTES_AT_ONCE (1u << 20)
-/* LMDB needs adjacent free pages for a chunk, and finds few long runs once they are scattered. Its
- * file then grows far beyond a small quota. A small chunk takes as many pages as a block. */
+/* Small stores use chunks of the size of a block. LMDB needs adjacent free pages for a larger
+ * chunk, and would grow its file far beyond a small quota. */
 #define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 #define SMALL_STORE_BYTES (UINT64_C(1) << 30)
-#define SMALL_CONTENT_BYTES (16u << 20) /* more would take too many places in the window */
-/* 512 MiB: they and the last command need places in the window at the same time */
+/* Larger writes use large chunks, since small ones would take too many sequence numbers. */
+#define SMALL_CONTENT_BYTES (16u << 20)
+/* All chunks and the final command must fit in the dedup window, which limits a write to 512
+ * MiB. */
 #define CHUNKS_MAX (COMMAND_WINDOW / 2)
 
 struct chunk {
-	struct store_op op; /* first: done() casts back */
+	/* This field comes first, because its callback casts it to the enclosing struct. */
+	struct store_op op;
 	struct staging *staging;
 };
 
 struct staging {
 	struct chunked_writes *owner;
 	pthread_mutex_t mutex;
-	uint64_t sequence;   /* of the last command */
-	struct command last; /* decoded from `last_bytes` */
+	uint64_t sequence;   /* The sequence number of the final command. */
+	struct command last; /* The final command, which points into `last_bytes`. */
 	struct writer last_bytes;
 	bool waits;
-	struct throttle_need need; /* if it waits */
-	struct writer content;     /* what is staged */
+	struct throttle_need need; /* The space that the write waits for, if `waits` is set. */
+	struct writer content;     /* The data that is sent in chunks. */
 	size_t chunk_bytes;
 	size_t sent;
 	uint32_t next_chunk;
 	uint32_t in_flight;
-	uint64_t counted; /* room_admit_rest */
+	uint64_t counted; /* The disk space that is reserved for this write, in bytes. */
 	int error;
 };
 
@@ -51,7 +55,7 @@ static void chunk_done(struct store_op *op);
 
 static void staging_free(struct staging *g)
 {
-	room_count_off(g->owner->admission, g->counted);
+	admission_release_disk(g->owner->admission, g->counted);
 	command_done(&g->last);
 	writer_free(&g->last_bytes);
 	writer_free(&g->content);
@@ -78,22 +82,23 @@ static void send_chunk(struct staging *g)
 	pending_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
 }
 
-/* Sends what may be sent now. True when all is over: everything is staged, or it failed and nothing
- * is in flight. Until the last command drops the stage, the content is on the disks twice. */
-static bool advance(struct staging *g)
+/* Sends as many chunks as are allowed now. Returns true when no chunk is in flight, because all are
+ * stored or one has failed. The content needs twice its size on disk until the final command. */
+static bool send_more_chunks(struct staging *g)
 {
 	if (g->error == 0 && !pending_extend(g->owner->pending, g->sequence, clock_mono_ns()))
 		g->error = -ECANCELED;
 	if (g->error == 0 && g->sent < g->content.size)
-		g->error = room_admit_rest(g->owner->admission, 2 * g->content.size - g->sent,
-					   &g->counted, g->last.uid);
+		g->error =
+			admission_reserve_disk(g->owner->admission, 2 * g->content.size - g->sent,
+					       &g->counted, g->last.uid);
 	while (g->error == 0 && g->in_flight < BYTES_AT_ONCE / g->chunk_bytes &&
 	       g->sent < g->content.size)
 		send_chunk(g);
 	return g->in_flight == 0;
 }
 
-static void finish(struct staging *g)
+static void send_final_command(struct staging *g)
 {
 	if (g->error == 0) {
 		struct writer bytes = {0};
@@ -118,12 +123,13 @@ static void chunk_done(struct store_op *op)
 	g->in_flight--;
 	if (op->result.error < 0 && g->error == 0)
 		g->error = op->result.error;
-	bool over = advance(g);
-	struct chunked_writes *owner = g->owner; /* once unlocked, another chunk's end may free g */
+	bool over = send_more_chunks(g);
+	/* After the unlock, the callback of another chunk may free `g`. */
+	struct chunked_writes *owner = g->owner;
 	pthread_mutex_unlock(&g->mutex);
 	free(k);
 	if (over)
-		finish(g);
+		send_final_command(g);
 	else
 		waker_wake(owner->waker);
 }
@@ -138,16 +144,16 @@ static size_t stage_chunk_bytes(struct chunked_writes *owner, size_t content_byt
 static void stage_begin(struct staging *g)
 {
 	pthread_mutex_lock(&g->mutex);
-	bool over = advance(g);
+	bool over = send_more_chunks(g);
 	struct chunked_writes *owner = g->owner;
 	pthread_mutex_unlock(&g->mutex);
 	if (over)
-		finish(g);
+		send_final_command(g);
 	else
 		waker_wake(owner->waker);
 }
 
-void stage_resume(struct staging *g)
+void chunked_write_resume(struct staging *g)
 {
 	quota_stamp_budget(g->owner->admission, &g->last);
 	if (g->content.size > 0 &&
@@ -156,21 +162,21 @@ void stage_resume(struct staging *g)
 	stage_begin(g);
 }
 
-void stage_admitted(void *staging, uint64_t sequence)
+void chunked_write_admitted(void *staging, uint64_t sequence)
 {
 	struct staging *g = staging;
 	if (sequence == 0) {
-		staging_free(g); /* overdue before it had a place */
+		staging_free(g); /* The write ended before it got a sequence number. */
 		return;
 	}
 	g->sequence = g->last.stage = sequence;
 	if (g->waits)
 		throttle_add(g->owner->throttle, g, &g->need);
 	else
-		stage_resume(g);
+		chunked_write_resume(g);
 }
 
-/* The content goes into the stage, and `last` refers to it. */
+/* Moves the command's content into g->content, and makes `last` refer to the chunks. */
 static void stage_take_content(struct staging *g, struct command *last)
 {
 	if (last->type == COMMAND_WRITE)
@@ -185,22 +191,22 @@ static void stage_take_content(struct staging *g, struct command *last)
 	last->value = (struct span){NULL, 0};
 }
 
-/* Copies the command. -EBADMSG is what apply would say of it. */
-static int fill(struct staging *g, const struct command *c)
+/* Copies the command into `g`. A malformed command gives -EBADMSG, as it would in apply. */
+static int copy_final_command(struct staging *g, const struct command *c)
 {
 	struct command last = *c;
-	if (stage_takes(c))
+	if (admission_needs_chunks(c))
 		stage_take_content(g, &last);
 	command_encode(&g->last_bytes, &last);
 	return command_decode((struct span){g->last_bytes.data, g->last_bytes.size}, &g->last);
 }
 
-bool stage_submit(struct chunked_writes *owner, const struct command *c,
-		  const struct throttle_need *waits, struct store_op *op)
+bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct throttle_need *waits, struct store_op *op)
 {
-	if (!stage_takes(c) && !waits)
+	if (!admission_needs_chunks(c) && !waits)
 		return false;
-	if (howmany(stage_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
+	if (howmany(admission_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
 		pending_add_failed(owner->pending, op, -EFBIG);
 		return true;
 	}
@@ -213,7 +219,7 @@ bool stage_submit(struct chunked_writes *owner, const struct command *c,
 	g->waits = waits != NULL;
 	if (waits)
 		g->need = *waits;
-	int error = fill(g, c);
+	int error = copy_final_command(g, c);
 	if (error < 0) {
 		staging_free(g);
 		pending_add_failed(owner->pending, op, error);

@@ -8,7 +8,7 @@
 
 /* What all chunked writes of a node share. */
 struct chunked_writes {
-	struct pending *pending;
+	struct inflight *pending;
 	struct admission *admission;
 	struct throttle *throttle;
 	struct waker *waker;
@@ -16,11 +16,11 @@ struct chunked_writes {
 
 /* Takes over a write that needs chunks or has to wait, and returns true. Otherwise the caller sends
  * the command as one entry. `waits` is NULL if the write has passed the throttle. */
-bool stage_submit(struct chunked_writes *owner, const struct command *c,
-		  const struct throttle_need *waits, struct store_op *op);
+bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
+			  const struct throttle_need *waits, struct store_op *op);
 /* Starts to send a write. The throttle calls it when the write's wait is over. */
-void stage_resume(struct staging *g);
+void chunked_write_resume(struct staging *g);
 /* Receives a write's sequence number. Pass this callback to pending_new. */
-void stage_admitted(void *staging, uint64_t sequence);
+void chunked_write_admitted(void *staging, uint64_t sequence);
 
 #endif

@@ -1,4 +1,5 @@
-/* cluster_io.c: the loop's hands for membership.c, and how a node comes to take part. */
+/* cluster_io.c: connects membership.c to the loop, starts the replica, and publishes the cluster's
+ * status. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/server/internal.h"
@@ -9,33 +10,34 @@
 #include <string.h>
 
 #define PUBLISH_NS INT64_C(200000000)
-#define BEGIN_AGAIN_NS INT64_C(1000000000) /* on a disk that has no room for the log */
+/* A replica that found no disk space for its log retries after this time. */
+#define BEGIN_AGAIN_NS INT64_C(1000000000)
 
-/* --- the membership's ports --- */
+/* --- the membership's callbacks --- */
 
-static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
+static void membership_cb_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
 {
 	struct store *s = ctx;
 	if (s->net)
 		peer_net_send(s->net, to, kind, payload);
 }
 
-static int port_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
+static int membership_cb_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
 {
 	struct store *s = ctx;
 	return s->net ? peer_net_send_to(s->net, address, to, PEER_JOIN, payload) : -ENOTCONN;
 }
 
-static void port_links(void *ctx, const struct peer_member *members, uint32_t count)
+static void membership_cb_links(void *ctx, const struct peer_member *members, uint32_t count)
 {
 	struct store *s = ctx;
 	if (s->net && peer_net_set_members(s->net, members, count) < 0)
 		log_warn("an address of a member cannot be used");
 }
 
-/* The one thing that the loop writes: when an identity is found, and once for each other first
- * member. */
-static int port_keep(void *ctx, const struct identity *identity)
+/* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
+ * its id, and once for each other initial member. */
+static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
 	int rc = identity_keep(identity, s->config.data);
@@ -44,29 +46,33 @@ static int port_keep(void *ctx, const struct identity *identity)
 	return rc;
 }
 
-static void port_foreign(void *ctx)
+static void membership_cb_foreign(void *ctx)
 {
 	struct store *s = ctx;
 	if (s->net)
 		peer_net_count_foreign(s->net);
 }
 
-void standing_open(struct store *s)
+void loop_cluster_open(struct store *s)
 {
-	const struct membership_ports ports = {s,          port_send, port_send_to,
-					       port_links, port_keep, port_foreign};
+	const struct membership_ports callbacks = {s,
+						   membership_cb_send,
+						   membership_cb_send_to,
+						   membership_cb_links,
+						   persist_identity,
+						   membership_cb_foreign};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
-	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &ports);
-	s->status.cluster =
-		(struct standing){.id = s->identity.id ? s->identity.id : s->identity.incarnation,
-				  .cluster_id = s->identity.cluster_id};
+	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
+	s->status.cluster = (struct cluster_status){.id = s->identity.id ? s->identity.id
+									 : s->identity.incarnation,
+						    .cluster_id = s->identity.cluster_id};
 	memcpy(s->status.cluster.name, s->identity.name, sizeof(s->status.cluster.name));
 }
 
-/* --- taking part --- */
+/* --- starting the replica --- */
 
-int standing_members(struct store *s, struct writer *bytes, struct raft_members *out)
+int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out)
 {
 	void *value = NULL;
 	size_t size = 0;
@@ -86,14 +92,14 @@ int standing_members(struct store *s, struct writer *bytes, struct raft_members 
 	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
 }
 
-/* A node that was stopped while it joined holds the beginning of the history only. A node that was
- * removed since has a later configuration. */
+/* Returns whether the node was stopped while it joined, and so holds only the start of the history.
+ * A node that was removed has a later configuration instead. */
 static bool catch_up_was_cut_short(struct store *s)
 {
 	struct writer bytes = {0};
 	struct raft_members raft;
 	struct members applied;
-	bool early = s->identity.admitted && standing_members(s, &bytes, &raft) == 0 &&
+	bool early = s->identity.admitted && loop_cluster_members(s, &bytes, &raft) == 0 &&
 		     members_decode(&raft, &applied) == 0 &&
 		     applied.version < s->identity.admitted &&
 		     !members_find(&applied, s->identity.id);
@@ -110,12 +116,12 @@ void loop_begin_catch_up(struct store *s)
 		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
 }
 
-/* Its identity has been found while it ran. */
-static void begin(struct store *s, int64_t now_ns)
+/* Starts the replica of a node that has received its id while it was running. */
+static void start_replica_late(struct store *s, int64_t now_ns)
 {
 	char why[1024] = "";
 	mvcc_adopt(s->mvcc, s->identity.cluster_id);
-	int rc = store_take_part(s, why, sizeof(why));
+	int rc = store_start_replica(s, why, sizeof(why));
 	if (rc == -ENOSPC && !s->wal) {
 		log_warn("%s; this node tries again", why);
 		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
@@ -131,10 +137,11 @@ static void begin(struct store *s, int64_t now_ns)
 	atomic_store(&s->health.disk_error, rc);
 }
 
-/* What passes within a second is no news: at every start there is no leader at first. */
+/* A health message is logged only if it lasts this long, because every start is briefly
+ * leaderless. */
 #define NEWS_NS INT64_C(1000000000)
 
-static void tell_health(struct store *s, const char *health, int64_t now_ns)
+static void log_health(struct store *s, const char *health, int64_t now_ns)
 {
 	if (strcmp(health, s->status.cluster.health) != 0) {
 		s->status.health_ns = now_ns;
@@ -146,8 +153,8 @@ static void tell_health(struct store *s, const char *health, int64_t now_ns)
 	s->status.health_logged = true;
 }
 
-/* What the network tells about the others. */
-static void look_at_peers(struct store *s, struct standing *now)
+/* Copies the transport's authentication failures and unresolved addresses into the status. */
+static void read_transport_status(struct store *s, struct cluster_status *now)
 {
 	struct peer_stats net;
 	const char *unresolved = peer_net_unresolved(s->net);
@@ -162,7 +169,7 @@ static void look_at_peers(struct store *s, struct standing *now)
 	snprintf(now->unresolved, sizeof(now->unresolved), "%s", unresolved ? unresolved : "");
 }
 
-static void tell_news(const struct standing *was, const struct standing *now)
+static void log_status_changes(const struct cluster_status *was, const struct cluster_status *now)
 {
 	if (strcmp(now->silent, was->silent) != 0 && was->silent[0])
 		log_info("members that are not heard: %s", now->silent);
@@ -171,13 +178,14 @@ static void tell_news(const struct standing *was, const struct standing *now)
 			 now->unresolved);
 }
 
-static void publish(struct store *s, int64_t now_ns)
+static void publish_cluster_status(struct store *s, int64_t now_ns)
 {
-	struct standing was = s->status.cluster;
-	struct standing now = {.id = s->identity.id ? s->identity.id : s->identity.incarnation,
-			       .cluster_id = s->identity.cluster_id,
-			       .members = *membership_now(s->membership),
-			       .at_ns = now_ns};
+	struct cluster_status was = s->status.cluster;
+	struct cluster_status now = {.id = s->identity.id ? s->identity.id
+							  : s->identity.incarnation,
+				     .cluster_id = s->identity.cluster_id,
+				     .members = *membership_now(s->membership),
+				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
 	hearing_keep(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
@@ -185,13 +193,13 @@ static void publish(struct store *s, int64_t now_ns)
 		       sizeof(now.silent));
 	now.heard = s->monitors.liveness.heard;
 	if (s->net)
-		look_at_peers(s, &now);
+		read_transport_status(s, &now);
 	now.begins = membership_begins(s->membership);
-	tell_health(s, now.health, now_ns);
+	log_health(s, now.health, now_ns);
 	pthread_mutex_lock(&s->status.mutex);
 	s->status.cluster = now;
 	pthread_mutex_unlock(&s->status.mutex);
-	tell_news(&was, &now);
+	log_status_changes(&was, &now);
 }
 
 static void take_requests(struct store *s)
@@ -211,13 +219,13 @@ static void take_requests(struct store *s)
 		membership_drop(s->membership);
 }
 
-void standing_tick(struct store *s, int64_t now_ns)
+void loop_cluster_tick(struct store *s, int64_t now_ns)
 {
 	take_requests(s);
 	membership_tick(s->membership, now_ns);
 	if (s->identity.id != 0 && !s->replica && atomic_load(&s->health.disk_error) == 0 &&
 	    now_ns >= s->loop.begin_again_ns)
-		begin(s, now_ns);
+		start_replica_late(s, now_ns);
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
 	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
@@ -225,10 +233,10 @@ void standing_tick(struct store *s, int64_t now_ns)
 	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||
 	    membership_now(s->membership)->version != s->status.cluster.members.version ||
 	    membership_now(s->membership)->count != s->status.cluster.members.count)
-		publish(s, now_ns);
+		publish_cluster_status(s, now_ns);
 }
 
-void standing_close(struct store *s)
+void loop_cluster_close(struct store *s)
 {
 	take_requests(s);
 	membership_free(s->membership);
@@ -255,7 +263,7 @@ void store_members_text(struct store *s, struct writer *out)
 {
 	struct raft_status status;
 	struct members members;
-	struct hearing heard;
+	struct liveness_table heard;
 	pthread_mutex_lock(&s->status.mutex);
 	status = s->status.raft;
 	members = s->status.cluster.members;

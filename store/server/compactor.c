@@ -1,5 +1,4 @@
-/* What the loop looks after now and then besides raft: how much history there is, and whether this
- * node still holds what the others do. */
+/* compactor.c: asks retention.c how much history to delete, and proposes the compaction. */
 #include "store/server/compactor.h"
 
 #include "base/clock.h"
@@ -9,11 +8,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static void compacted(struct store_op *op)
+static void on_compaction_done(struct store_op *op)
 {
 	struct compactor *compactor = (struct compactor *)op;
 	int error = op->result.error;
-	/* Somebody else was quicker, or leads now: the next look tells. */
+	/* These errors are expected when another node compacts first or takes over. The next check
+	 * retries. */
 	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
 	    error != -ESHUTDOWN && error != -EIO)
 		log_warn("compaction by itself was refused: %d", error);
@@ -21,16 +21,16 @@ static void compacted(struct store_op *op)
 	atomic_store(&compactor->compacting, false);
 }
 
-static void propose(struct compactor *compactor, uint64_t revision)
+static void propose_compaction(struct compactor *compactor, uint64_t revision)
 {
 	struct command c = {
 		.type = COMMAND_COMPACT, .truncate_to = COMMAND_NO_TRUNCATE, .revision = revision};
 	atomic_store(&compactor->compacting, true);
-	compactor->op = (struct store_op){.done = compacted};
+	compactor->op = (struct store_op){.done = on_compaction_done};
 	compactor->submitter.submit(compactor->submitter.ctx, &c, &compactor->op);
 }
 
-void housekeeping_history(struct compactor *compactor)
+void compactor_tick(struct compactor *compactor)
 {
 	struct mvcc_stats stats;
 	int64_t least_ns, most_ns;
@@ -38,23 +38,24 @@ void housekeeping_history(struct compactor *compactor)
 		return;
 	mvcc_stats(compactor->mvcc, &stats);
 	const struct store_config *config = compactor->config;
-	bool ages =
-		config->retain_ns > 0 && timekeeping_agree(compactor->clocks, &least_ns, &most_ns);
+	bool ages = config->retain_ns > 0 &&
+		    clock_monitor_agree(compactor->clocks, &least_ns, &most_ns);
 	int64_t now_ns = clock_mono_ns();
-	const struct retention_rules rules = {config->retain_ns, config->retain_revisions,
-					      room_history(compactor->disks, &stats, now_ns)};
+	const struct retention_rules rules = {
+		config->retain_ns, config->retain_revisions,
+		disk_monitor_history_limit(compactor->disks, &stats, now_ns)};
 	const struct retention_view view = {
 		.now_ns = now_ns,
 		.revision = mvcc_revision(compactor->mvcc),
 		.floor = mvcc_compact_revision(compactor->mvcc),
 		.compacted = stats.compacted,
 		.by_age = ages ? mvcc_revision_by(compactor->mvcc, least_ns - rules.retain_ns) : 0,
-		.used_bytes = room_used(&stats),
+		.used_bytes = disk_used_by_store(&stats),
 	};
 	uint64_t upto = retention_due(&compactor->retention, &rules, &view);
 	uint64_t needed = draft_cache_oldest(apply_drafts(compactor->apply));
 	if (needed < upto)
 		upto = needed;
 	if (upto > view.floor)
-		propose(compactor, upto);
+		propose_compaction(compactor, upto);
 }

@@ -21,6 +21,6 @@ struct compactor {
 };
 
 /* Proposes a compaction if one is due. The leader's loop calls it ten times a second. */
-void housekeeping_history(struct compactor *compactor);
+void compactor_tick(struct compactor *compactor);
 
 #endif

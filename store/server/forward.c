@@ -8,7 +8,7 @@
  * an append, and `log_term` of a heartbeat. */
 #include "store/server/forward.h"
 
-/* No clock has run for 73 years, and sums of smaller values can't overflow. */
+/* This limit of 73 years exceeds any real monotonic clock, and keeps sums from overflowing. */
 #define CLOCK_NS_MAX (INT64_MAX / 4)
 
 void forward_clock_stamp(struct raft_message *m, int64_t now_ns)

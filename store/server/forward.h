@@ -1,18 +1,17 @@
 /* forward.h: the payload of a PEER_PROPOSE frame, in which a follower forwards commands to the
  * leader.
  *
- * A frame can lie in the network for minutes. So each command names the time at which it expires,
- * by the leader's monotonic clock. The leader writes this clock into its appends and heartbeats. A
- * follower's estimate of it is never ahead, however late these messages are. The date plays no
- * part.
+ * The network can delay a frame for minutes. So each command carries an expiry time on the leader's
+ * monotonic clock. The leader writes that clock into its appends and heartbeats. A follower's
+ * estimate of the clock is never ahead, however late those messages arrive.
  *
- * Private to store/. Pure logic; the format stands in forward.c. */
+ * This module does no I/O. forward.c describes the format. */
 #ifndef TALLY_STORE_SERVER_FORWARD_H
 #define TALLY_STORE_SERVER_FORWARD_H
 
 #include "raft/raft.h"
 
-/* What a follower knows of the leader's clock. A zeroed one knows nothing. */
+/* A follower's estimate of the leader's monotonic clock. A zeroed struct holds no estimate. */
 struct forward_clock {
 	uint64_t term;    /* The clock belongs to the leader of this term. */
 	int64_t ahead_ns; /* The leader's clock is at least so far ahead of this node's. */

@@ -1,10 +1,9 @@
-/* group_commit.h: group commit. While many callers are at work, their operations wait a moment, and
- * then share messages and a sync. Private to store/.
+/* group_commit.h: delays operations briefly under load, so that they share messages and a sync.
  *
- * It follows PostgreSQL's commit_delay and commit_siblings, but finds the size of a group by
- * itself: half of the operations that are under way. So one half of the callers prepares while the
- * cluster serves the other. With fewer than 8 under way, nothing waits. A zeroed struct is ready.
- * The loop owns it, except for gather_add. */
+ * The idea is that of PostgreSQL's commit_delay, but the group size adapts to half of the
+ * operations in flight. Half of the callers then prepare while the cluster serves the others. With
+ * fewer than 8 operations in flight, nothing waits. A zeroed struct is ready for use. Only
+ * gather_add may be called outside the loop thread. */
 #ifndef TALLY_STORE_SERVER_GROUP_COMMIT_H
 #define TALLY_STORE_SERVER_GROUP_COMMIT_H
 
@@ -13,21 +12,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A group waits GATHER_EACH_NS for each operation that it wants, within these limits. */
-#define GATHER_EACH_NS INT64_C(250000)
-#define GATHER_MIN_NS INT64_C(2000000)
+/* A group waits GROUP_COMMIT_EACH_NS for each operation that it wants, within these limits. */
+#define GROUP_COMMIT_EACH_NS INT64_C(250000)
+#define GROUP_COMMIT_MIN_NS INT64_C(2000000)
 #define GATHER_MAX_NS INT64_C(8000000)
 
-struct gather {
-	atomic_size_t count; /* of operations in the present group */
+struct group_commit {
+	atomic_size_t count; /* The number of operations in the current group. */
 	atomic_size_t wanted;
-	int64_t due_ns; /* when the group goes at the latest; 0: none waits */
+	/* The time at which the group is sent at the latest, or 0 if no group waits. */
+	int64_t due_ns;
 };
 
-/* A caller has added an operation. Returns whether the loop has to be woken. Any thread. */
-bool gather_add(struct gather *g);
-/* True while new operations are to wait. On false, the loop takes all of them. `under_way` includes
- * them. */
-bool gather_waits(struct gather *g, size_t under_way, int64_t now_ns);
+/* Counts a new operation, and returns whether the caller must wake the loop. */
+bool gather_add(struct group_commit *g);
+/* Returns true while new operations should wait for their group to fill. The count of operations in
+ * flight includes the new ones. */
+bool gather_waits(struct group_commit *g, size_t in_flight, int64_t now_ns);
 
 #endif

@@ -1,10 +1,11 @@
-/* hold_sync.c: the questions to holders, and the operations that wait for the answers.
+/* hold_sync.c: asks the nodes that have held saves whether their files are still open.
  *
  *   question  u8 1, u64 epoch of the asker, u64 ticket
- *   answer    u8 2, u64 epoch of the asker, u64 ticket, u64 epoch of the holder, then a u64 for
- *             each hold whose file was open after the question had arrived
+ *   answer    u8 2, u64 epoch of the asker, u64 ticket, u64 epoch of the holder, then a u64
+ *             for each held save whose file was open after the question had arrived
  *
- * A node has one open question for each holder, and repeats it in each tick. */
+ * A ticket numbers a question. A node has one open question for each holder, and repeats it in each
+ * tick. */
 #include "store/server/hold_sync.h"
 
 #include "base/clock.h"
@@ -19,9 +20,11 @@
 
 /* Waits are counted in ticks, so a pause of this process does not count against a holder. */
 #define TICK_NS INT64_C(100000000)
-/* A hold is published if its holder has not answered for so many ticks, while a caller waits. */
+/* While a caller waits, a held save is published after its node has been silent for this many
+ * ticks. */
 #define URGENT_TICKS 10u
-/* The leader asks about each hold once in PROBE_TICKS, and waits for PATIENT_TICKS. */
+/* The leader asks about each held save every PROBE_TICKS, and waits PATIENT_TICKS for the
+ * answer. */
 #define PROBE_TICKS 5u
 #define PATIENT_TICKS 20u
 #define ENDINGS_MAX 64u
@@ -31,39 +34,41 @@ enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2 };
 
 /* The last question between this node and another one. */
 struct question {
-	uint64_t peer; /* 0: the slot is free */
+	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
 	uint64_t epoch;
 	uint64_t ticket;
-	uint64_t round; /* for a received question: the first round whose result answers it */
+	/* For a received question, the first call of `ask` whose result can answer it. */
+	uint64_t round;
 	bool open;
 	int64_t used_ns;
 };
 
-struct settle {
-	struct settle_config node;
-	_Atomic uint64_t ticket; /* the last one that was given out */
-	atomic_bool asks;        /* an operation wants a new question */
-	atomic_uint endings;     /* the COMMAND_HOLD_END in flight */
+struct hold_sync {
+	struct hold_sync_config node;
+	_Atomic uint64_t ticket; /* The number of the last question that this node has asked. */
+	atomic_bool asks;        /* A waiting operation needs a new question to be sent. */
+	atomic_uint endings;     /* The number of COMMAND_HOLD_END commands in flight. */
 
-	/* The loop owns these. */
+	/* Only the loop thread uses this group of fields. */
 	struct question sent[PEERS_MAX];
 	struct question received[PEERS_MAX];
 	int64_t tick_ns;
-	uint64_t round; /* counts the calls of `ask` */
+	/* The number of rounds in which the mount was asked about its open files. */
+	uint64_t round;
 	bool in_round;
 
-	pthread_mutex_t ask_mutex; /* held while `ask` runs */
+	pthread_mutex_t ask_mutex; /* This mutex is held while `ask` runs. */
 	void (*ask)(void *ctx);
 	void *ask_ctx;
 
-	pthread_mutex_t mutex; /* over the result of the round */
+	pthread_mutex_t mutex; /* This mutex protects the mount's answer, `result`. */
 	atomic_bool has_result;
 	struct writer result;
 };
 
-struct settle *settle_new(void)
+struct hold_sync *hold_sync_new(void)
 {
-	struct settle *t = calloc(1, sizeof(*t));
+	struct hold_sync *t = calloc(1, sizeof(*t));
 	if (!t)
 		abort();
 	pthread_mutex_init(&t->ask_mutex, NULL);
@@ -71,12 +76,12 @@ struct settle *settle_new(void)
 	return t;
 }
 
-void settle_start(struct settle *t, const struct settle_config *config)
+void hold_sync_start(struct hold_sync *t, const struct hold_sync_config *config)
 {
 	t->node = *config;
 }
 
-void settle_free(struct settle *t)
+void hold_sync_free(struct hold_sync *t)
 {
 	pthread_mutex_destroy(&t->ask_mutex);
 	pthread_mutex_destroy(&t->mutex);
@@ -86,29 +91,31 @@ void settle_free(struct settle *t)
 
 /* --- operations that wait --- */
 
-/* An operation that stands in for a command which apply has skipped. */
+/* An operation that waits for held saves on behalf of a command that apply has skipped. */
 struct retry {
-	struct store_op op; /* first: done() casts back */
-	struct settle *owner;
+	/* This field comes first, because its callback casts it to the enclosing struct. */
+	struct store_op op;
+	struct hold_sync *owner;
 	uint64_t sequence;
 	uint64_t own;
 };
 
-static void settle_retry_done(struct store_op *op)
+static void hold_sync_retry_done(struct store_op *op)
 {
 	struct retry *r = (struct retry *)op;
-	pending_unblock(r->owner->node.pending, r->sequence, op->result.error == 0);
+	inflight_unblock(r->owner->node.pending, r->sequence, op->result.error == 0);
 	waker_wake(r->owner->node.waker);
 	free(r);
 }
 
-static bool settle_is_own(const struct settle *s, const struct hold_entry *h)
+static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry *h)
 {
 	return h->id.origin == s->node.self && h->id.epoch == s->node.epoch;
 }
 
-/* A mount shows what it holds, unless the store has another version than the writer began with. */
-static bool settle_mount_shows(struct settle *s, const struct hold_entry *h, struct span key)
+/* Returns whether this node's mount already shows its own held save. It does not if the file has
+ * changed in the store since the writer began. */
+static bool hold_sync_mount_shows(struct hold_sync *s, const struct hold_entry *h, struct span key)
 {
 	struct rev stored;
 	uint64_t ino;
@@ -117,31 +124,32 @@ static bool settle_mount_shows(struct settle *s, const struct hold_entry *h, str
 	return ino == h->command.ino && stored.main == h->command.base;
 }
 
-static bool settle_concerns(struct settle *s, const struct hold_entry *h,
-			    const struct store_scope *scope)
+static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
+			       const struct store_scope *scope)
 {
 	const struct span key = {scope->key, scope->key_size};
 	if (scope->ino != 0)
-		return hold_affects_ino(h, scope->ino) && !settle_is_own(s, h);
+		return hold_affects_ino(h, scope->ino) && !hold_sync_is_own(s, h);
 	return hold_affects_key(h, s->node.mvcc, key) &&
-	       !(settle_is_own(s, h) && settle_mount_shows(s, h, key));
+	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(s, h, key));
 }
 
-/* Returns whether a hold is not settled for the operation. With `asks`, its holder is asked. */
-static bool settle_waits(struct settle *s, struct store_op *op, bool asks)
+/* Returns whether the operation must wait for a held save. With `asks`, the save's node is
+ * asked. */
+static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct store_scope scope;
 	bool scoped = op->scope && op->scope(op, &scope), waits = false;
-	uint64_t own = op->done == settle_retry_done ? ((struct retry *)op)->own : 0;
+	uint64_t own = op->done == hold_sync_retry_done ? ((struct retry *)op)->own : 0;
 
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
 		if (h->index > op->settle_index || h->answered >= op->settle_ticket)
 			continue;
-		if ((h->id.number == own && settle_is_own(s, h)) ||
-		    (scoped && !settle_concerns(s, h, &scope)))
+		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
+		    (scoped && !hold_sync_concerns(s, h, &scope)))
 			continue;
 		waits = true;
 		if (asks && h->wanted < op->settle_ticket) {
@@ -154,59 +162,59 @@ static bool settle_waits(struct settle *s, struct store_op *op, bool asks)
 	return waits;
 }
 
-static void settle_begin(struct settle *s, struct store_op *op)
+static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
 {
 	op->settle_index = mvcc_applied(s->node.mvcc);
 	op->settle_ticket = s->ticket + 1;
 }
 
-bool settle_needed(struct settle *s, struct store_op *op)
+bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 {
 	if (apply_holds(s->node.apply)->count == 0)
 		return false;
-	settle_begin(s, op);
-	return settle_waits(s, op, false);
+	hold_sync_begin(s, op);
+	return hold_sync_waits(s, op, false);
 }
 
-static void settle_each(struct settle *s, struct store_op *list, bool begins)
+static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begins)
 {
 	for (struct store_op *op = list, *next; op; op = next) {
 		next = op->next;
 		op->next = NULL;
 		bool any = apply_holds(s->node.apply)->count > 0;
 		if (any && begins)
-			settle_begin(s, op);
-		if (!any || !settle_waits(s, op, true))
+			hold_sync_begin(s, op);
+		if (!any || !hold_sync_waits(s, op, true))
 			pending_finish(op);
-		else if (pending_park(s->node.pending, op) || s->asks)
+		else if (inflight_park(s->node.pending, op) || s->asks)
 			waker_wake(s->node.waker);
 	}
 }
 
-void settle_reads(struct settle *s, struct store_op *reads)
+void hold_sync_reads(struct hold_sync *s, struct store_op *reads)
 {
-	settle_each(s, pending_take_parked(s->node.pending), false);
-	settle_each(s, reads, true);
+	hold_sync_each(s, inflight_take_parked(s->node.pending), false);
+	hold_sync_each(s, reads, true);
 }
 
-void settle_write(struct settle *s, uint64_t sequence, uint64_t own)
+void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own)
 {
-	if (!pending_block(s->node.pending, sequence))
+	if (!inflight_block(s->node.pending, sequence))
 		return;
 	struct retry *r = malloc(sizeof(*r));
 	if (!r)
 		abort();
 	*r = (struct retry){
-		.op.done = settle_retry_done, .owner = s, .sequence = sequence, .own = own};
+		.op.done = hold_sync_retry_done, .owner = s, .sequence = sequence, .own = own};
 	r->op.deadline_ns = clock_mono_ns() + s->node.timeout_ns;
-	settle_begin(s, &r->op);
-	pending_park(s->node.pending, &r->op);
+	hold_sync_begin(s, &r->op);
+	inflight_park(s->node.pending, &r->op);
 }
 
 /* --- frames --- */
 
 /* Returns the slot of a peer. A new peer takes the slot that was unused for the longest time. */
-static struct question *settle_slot(struct question *all, uint64_t peer)
+static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 {
 	struct question *q = all;
 	for (uint32_t i = 0; i < PEERS_MAX && q->peer != peer; i++)
@@ -218,18 +226,20 @@ static struct question *settle_slot(struct question *all, uint64_t peer)
 	return q;
 }
 
-static void settle_take_question(struct settle *t, uint64_t from, uint64_t epoch, uint64_t ticket)
+static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
+				    uint64_t ticket)
 {
-	struct question *q = settle_slot(t->received, from);
+	struct question *q = hold_sync_slot(t->received, from);
 	if (q->open && q->epoch == epoch && q->ticket >= ticket)
 		return;
 	*q = (struct question){from, epoch, ticket, t->round + 1, true, q->used_ns};
 }
 
-static void settle_take_answer(struct settle *s, uint64_t from, uint64_t ticket, struct reader *r)
+static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t ticket,
+				  struct reader *r)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
-	struct question *q = settle_slot(s->sent, from);
+	struct question *q = hold_sync_slot(s->sent, from);
 	struct hold_id id = {.origin = from, .epoch = reader_u64(r)};
 
 	q->open = q->open && q->ticket != ticket;
@@ -248,7 +258,7 @@ static void settle_take_answer(struct settle *s, uint64_t from, uint64_t ticket,
 	applier_wake(s->node.applier);
 }
 
-void settle_frame(struct settle *s, uint64_t from, struct span payload)
+void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	uint8_t type = reader_u8(&r);
@@ -257,15 +267,15 @@ void settle_frame(struct settle *s, uint64_t from, struct span payload)
 	if (r.failed || !s->node.applier)
 		return;
 	if (type == FRAME_QUESTION) {
-		if (pending_hurry(s->node.pending))
+		if (inflight_hurry(s->node.pending))
 			waker_wake(s->node.waker);
-		settle_take_question(s, from, epoch, ticket);
+		hold_sync_take_question(s, from, epoch, ticket);
 	} else if (type == FRAME_ANSWER && epoch == s->node.epoch && ticket <= s->ticket) {
-		settle_take_answer(s, from, ticket, &r);
+		hold_sync_take_answer(s, from, ticket, &r);
 	}
 }
 
-static void settle_send(struct settle *s, const struct question *q, uint8_t type)
+static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_t type)
 {
 	struct writer w = {0};
 	writer_u8(&w, type);
@@ -276,7 +286,7 @@ static void settle_send(struct settle *s, const struct question *q, uint8_t type
 		writer_raw(&w, s->result.data, s->result.size);
 	}
 	if (q->peer == s->node.self)
-		settle_frame(s, q->peer, (struct span){w.data, w.size});
+		hold_sync_frame(s, q->peer, (struct span){w.data, w.size});
 	else
 		peers_send(s->node.peers, q->peer, PEER_HOLD, (struct span){w.data, w.size});
 	writer_free(&w);
@@ -284,7 +294,7 @@ static void settle_send(struct settle *s, const struct question *q, uint8_t type
 
 /* --- the holder --- */
 
-void settle_on_question(struct settle *s, void (*ask)(void *ctx), void *ctx)
+void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx)
 {
 	pthread_mutex_lock(&s->ask_mutex);
 	s->ask = ask;
@@ -292,7 +302,7 @@ void settle_on_question(struct settle *s, void (*ask)(void *ctx), void *ctx)
 	pthread_mutex_unlock(&s->ask_mutex);
 }
 
-void settle_set_answer(struct settle *s, const uint64_t *open, size_t count)
+void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count)
 {
 	pthread_mutex_lock(&s->mutex);
 	writer_clear(&s->result);
@@ -300,11 +310,11 @@ void settle_set_answer(struct settle *s, const uint64_t *open, size_t count)
 		writer_u64(&s->result, open[i]);
 	s->has_result = true;
 	pthread_mutex_unlock(&s->mutex);
-	pending_hurry(s->node.pending);
+	inflight_hurry(s->node.pending);
 	waker_wake(s->node.waker);
 }
 
-static void settle_answer(struct settle *s)
+static void hold_sync_answer(struct hold_sync *s)
 {
 	bool asked = false;
 
@@ -314,7 +324,7 @@ static void settle_answer(struct settle *s)
 			if (!q->open || q->round > s->round)
 				continue;
 			q->open = false;
-			settle_send(s, q, FRAME_ANSWER);
+			hold_sync_send(s, q, FRAME_ANSWER);
 		}
 		s->has_result = s->in_round = false;
 		pthread_mutex_unlock(&s->mutex);
@@ -334,13 +344,14 @@ static void settle_answer(struct settle *s)
 /* --- the asker --- */
 
 struct hold_ending {
-	struct store_op op; /* first: done() casts back */
-	struct settle *owner;
+	/* This field comes first, because its callback casts it to the enclosing struct. */
+	struct store_op op;
+	struct hold_sync *owner;
 	struct command command;
 	uint64_t ino;
 };
 
-static void settle_ended(struct store_op *op)
+static void hold_sync_ended(struct store_op *op)
 {
 	struct hold_ending *e = (struct hold_ending *)op;
 	int error = op->result.error;
@@ -358,12 +369,12 @@ static void settle_ended(struct store_op *op)
 	free(e);
 }
 
-static struct hold_ending *settle_ending_new(struct settle *s, const struct hold_entry *h)
+static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struct hold_entry *h)
 {
 	struct hold_ending *e = malloc(sizeof(*e));
 	if (!e)
 		abort();
-	*e = (struct hold_ending){.op.done = settle_ended, .owner = s, .ino = h->command.ino};
+	*e = (struct hold_ending){.op.done = hold_sync_ended, .owner = s, .ino = h->command.ino};
 	e->command = (struct command){.type = COMMAND_HOLD_END,
 				      .hold = h->id,
 				      .hold_index = h->index,
@@ -372,8 +383,9 @@ static struct hold_ending *settle_ending_new(struct settle *s, const struct hold
 	return e;
 }
 
-/* Returns whether the holder has had its time. A node knows at once that its last boot is over. */
-static bool settle_tick(struct settle *s, struct hold_entry *h, bool leads)
+/* Returns whether a held save must be published because its node has not answered in time. Saves
+ * from an earlier boot of this node are published at once. */
+static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads)
 {
 	bool orphan = h->id.origin == s->node.self && h->id.epoch != s->node.epoch;
 	if (++h->age % PROBE_TICKS == 0 && leads && h->wanted <= h->answered)
@@ -384,7 +396,7 @@ static bool settle_tick(struct settle *s, struct hold_entry *h, bool leads)
 	return h->waited > (h->urgent ? URGENT_TICKS : PATIENT_TICKS);
 }
 
-static void settle_ask(struct settle *s, const struct raft_status *status, bool ticks)
+static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status, bool ticks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct hold_ending *endings[ENDINGS_MAX];
@@ -394,17 +406,18 @@ static void settle_ask(struct settle *s, const struct raft_status *status, bool 
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
-		/* A node without a leader may be the one that is cut off. */
+		/* Silence does not count without a leader, because this node may be the one that is
+		 * cut off. */
 		if (status->leader == 0)
 			h->waited = 0;
-		else if (ticks && settle_tick(s, h, status->role == RAFT_LEADER) &&
+		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&
 			 s->endings < ENDINGS_MAX && count < ENDINGS_MAX) {
-			endings[count++] = settle_ending_new(s, h);
+			endings[count++] = hold_sync_ending_new(s, h);
 			h->waited = 0;
 		}
 		if (h->wanted <= h->answered)
 			continue;
-		struct question *q = settle_slot(s->sent, h->id.origin);
+		struct question *q = hold_sync_slot(s->sent, h->id.origin);
 		bool fresh = !q->open && (ticks || h->wanted > q->ticket);
 		if (fresh)
 			*q = (struct question){q->peer, s->node.epoch, ++s->ticket,
@@ -414,26 +427,26 @@ static void settle_ask(struct settle *s, const struct raft_status *status, bool 
 	pthread_mutex_unlock(&t->mutex);
 	for (uint32_t i = 0; i < PEERS_MAX; i++)
 		if (sends[i])
-			settle_send(s, &s->sent[i], FRAME_QUESTION);
+			hold_sync_send(s, &s->sent[i], FRAME_QUESTION);
 	for (uint32_t i = 0; i < count; i++)
 		s->node.submitter.submit(s->node.submitter.ctx, &endings[i]->command,
 					 &endings[i]->op);
 }
 
-void settle_run(struct settle *s, const struct raft_status *status, int64_t now_ns)
+void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_t now_ns)
 {
-	bool ticks = now_ns >= settle_deadline_ns(s);
+	bool ticks = now_ns >= hold_sync_deadline_ns(s);
 
 	if (ticks)
 		s->tick_ns = now_ns + TICK_NS;
-	settle_answer(s);
+	hold_sync_answer(s);
 	if (!ticks && !(s->asks && atomic_exchange(&s->asks, false)))
 		return;
-	settle_ask(s, status, ticks);
-	settle_answer(s);
+	hold_sync_ask(s, status, ticks);
+	hold_sync_answer(s);
 }
 
-int64_t settle_deadline_ns(struct settle *s)
+int64_t hold_sync_deadline_ns(struct hold_sync *s)
 {
 	return apply_holds(s->node.apply)->count > 0 ? s->tick_ns : INT64_MAX;
 }

@@ -1,8 +1,8 @@
-/* hold_sync.h: finds out whether held saves (hold.h) were closed, before an operation goes on.
+/* hold_sync.h: makes an operation wait until it knows whether held saves (hold.h) were closed.
  *
- * A hold is settled for an operation once it has ended or got another part, or once its holder has
- * said that the file is still open. The question must have been sent after the operation met the
- * hold. If the holder does not answer, this node publishes the hold. Private to store/. */
+ * An operation stops waiting for a held save when the save ends or gets another part. It also stops
+ * when the save's node answers that the file is still open. The question must have been sent after
+ * the operation met the save. If no answer comes, this node publishes the save. */
 #ifndef TALLY_STORE_SERVER_HOLD_SYNC_H
 #define TALLY_STORE_SERVER_HOLD_SYNC_H
 
@@ -13,42 +13,42 @@
 #include "store/server/waker.h"
 #include "store/store.h"
 
-struct settle;
+struct hold_sync;
 
 /* The parts of the node that this module uses. All pointers are borrowed. */
-struct settle_config {
+struct hold_sync_config {
 	uint64_t self;  /* The id of this node. */
 	uint64_t epoch; /* The number that identifies this boot of the node. */
 	int64_t timeout_ns;
 	struct mvcc *mvcc;
 	struct apply *apply;
-	struct pending *pending;
+	struct inflight *pending;
 	struct applier *applier;
 	const struct peers *peers;
 	struct waker *waker;
 	struct submitter submitter;
 };
 
-struct settle *settle_new(void);
+struct hold_sync *hold_sync_new(void);
 /* Call this once, before the first entry is applied. Until then, frames are ignored. */
-void settle_start(struct settle *t, const struct settle_config *config);
+void hold_sync_start(struct hold_sync *t, const struct hold_sync_config *config);
 /* These two implement store_on_hold_question and store_answer_holds. */
-void settle_on_question(struct settle *s, void (*ask)(void *ctx), void *ctx);
-void settle_set_answer(struct settle *s, const uint64_t *open, size_t count);
-void settle_free(struct settle *s);
+void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx);
+void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count);
+void hold_sync_free(struct hold_sync *s);
 
-/* Does a read have to wait for a hold? Nothing is applied during the call. */
-bool settle_needed(struct settle *s, struct store_op *op);
-/* Takes a list of reads that have passed their barrier. Finishes them, and those that have waited,
- * unless they have to wait for holds. On the apply thread. */
-void settle_reads(struct settle *s, struct store_op *reads);
-/* Apply has skipped a command of this node because of holds. The command is sent again when they
- * are settled. `own` is the number of the command's own hold, or 0. On the apply thread. */
-void settle_write(struct settle *s, uint64_t sequence, uint64_t own);
+/* Returns whether a read has to wait for a held save. The caller must have paused the applier. */
+bool hold_sync_needed(struct hold_sync *s, struct store_op *op);
+/* Completes the reads that have passed their barrier, and those parked earlier, unless they must
+ * wait for held saves. The apply thread calls it. */
+void hold_sync_reads(struct hold_sync *s, struct store_op *reads);
+/* Resends a command that apply has skipped, once the held saves in its way are resolved. `own` is
+ * the number of the command's own held save, or 0. The apply thread calls it. */
+void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own);
 
-/* These three are for the loop. The first takes a PEER_HOLD frame. */
-void settle_frame(struct settle *s, uint64_t from, struct span payload);
-void settle_run(struct settle *s, const struct raft_status *status, int64_t now_ns);
-int64_t settle_deadline_ns(struct settle *s);
+/* Only the loop thread calls these three functions. The first handles a PEER_HOLD frame. */
+void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload);
+void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_t now_ns);
+int64_t hold_sync_deadline_ns(struct hold_sync *s);
 
 #endif

@@ -1,3 +1,4 @@
+/* inflight.c: the queues of reads and writes in flight, with their deadlines. */
 #include "store/server/inflight.h"
 
 #include <assert.h>
@@ -17,26 +18,30 @@ struct queue {
 	size_t count;
 };
 
-struct pending {
+struct inflight {
 	pthread_mutex_t mutex;
 	uint64_t origin;
 	uint64_t epoch;
 	int64_t timeout_ns;
-	struct queue reads;   /* in order of their tickets; those without one last */
-	struct queue writes;  /* in order of their sequences */
-	struct queue waiting; /* writes without a sequence: the window is full */
-	struct queue parked;  /* operations that wait for held saves */
-	struct queue failed;  /* writes refused at once; ticket: the error */
-	struct store_op *window[COMMAND_WINDOW]; /* by sequence modulo COMMAND_WINDOW */
+	struct queue reads;  /* The reads, ordered by read id. Reads without an id come last. */
+	struct queue writes; /* The writes, ordered by sequence number. */
+	/* The writes that have no sequence number yet, because the window is full. */
+	struct queue waiting;
+	struct queue parked; /* The operations that wait for held saves. */
+	/* The writes that were refused at once, each with its error in op->refusal. */
+	struct queue failed;
+	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
+	struct store_op *window[COMMAND_WINDOW];
 	uint64_t next_sequence;
-	uint64_t unsent_from; /* every write below is sent or held */
+	uint64_t unsent_from; /* Every write with a lower sequence number is sent or held back. */
 	_Atomic int64_t deferred_ns;
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
 };
 
-/* Held writes whose fate was decided under the mutex, to be told after it. */
+/* The chunked writes that got a sequence number under the mutex. Their callback runs after the
+ * unlock. */
 struct news {
 	struct {
 		void *staging;
@@ -71,10 +76,10 @@ static void queue_remove(struct queue *q, struct store_op *op)
 	q->count--;
 }
 
-struct pending *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			    void (*admitted)(void *staging, uint64_t sequence))
+struct inflight *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			     void (*admitted)(void *staging, uint64_t sequence))
 {
-	struct pending *p = calloc(1, sizeof(*p));
+	struct inflight *p = calloc(1, sizeof(*p));
 	if (!p)
 		abort();
 	pthread_mutex_init(&p->mutex, NULL);
@@ -86,7 +91,7 @@ struct pending *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
 	return p;
 }
 
-void pending_free(struct pending *p)
+void pending_free(struct inflight *p)
 {
 	if (!p)
 		return;
@@ -95,7 +100,7 @@ void pending_free(struct pending *p)
 	free(p);
 }
 
-static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t now_ns)
+static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind, int64_t now_ns)
 {
 	op->kind = kind;
 	op->state = STATE_NEW;
@@ -110,16 +115,16 @@ static void begin(struct pending *p, struct store_op *op, uint8_t kind, int64_t 
 	op->result = (struct command_result){0};
 }
 
-void pending_add_read(struct pending *p, struct store_op *op, int64_t now_ns)
+void pending_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	begin(p, op, KIND_READ, now_ns);
+	init_operation(p, op, KIND_READ, now_ns);
 	pthread_mutex_lock(&p->mutex);
 	queue_push(&p->reads, op);
 	p->new_reads++;
 	pthread_mutex_unlock(&p->mutex);
 }
 
-static void fail(struct pending *p, struct store_op *op, int error)
+static void queue_refused(struct inflight *p, struct store_op *op, int error)
 {
 	op->deadline_ns = 0;
 	op->refusal = error;
@@ -127,33 +132,34 @@ static void fail(struct pending *p, struct store_op *op, int error)
 	p->cancelled++;
 }
 
-static uint64_t floor_of(const struct pending *p)
+static uint64_t lowest_open_sequence(const struct inflight *p)
 {
 	return p->writes.head ? p->writes.head->sequence : p->next_sequence;
 }
 
-static bool window_has_room(const struct pending *p, uint32_t reserve)
+static bool window_has_room(const struct inflight *p, uint32_t reserve)
 {
-	return p->origin != 0 && p->next_sequence + reserve - floor_of(p) < COMMAND_WINDOW;
+	return p->origin != 0 &&
+	       p->next_sequence + reserve - lowest_open_sequence(p) < COMMAND_WINDOW;
 }
 
-static void stamp(struct pending *p, const struct store_op *op)
+static void stamp_command_id(struct inflight *p, const struct store_op *op)
 {
-	struct command_id id = {p->origin, p->epoch, op->sequence, floor_of(p)};
+	struct command_id id = {p->origin, p->epoch, op->sequence, lowest_open_sequence(p)};
 	command_stamp_id(op->bytes.data, &id);
 }
 
-static void enter_window(struct pending *p, struct store_op *op)
+static void enter_window(struct inflight *p, struct store_op *op)
 {
 	op->sequence = p->next_sequence;
 	p->next_sequence += 1 + op->reserve;
 	p->window[op->sequence % COMMAND_WINDOW] = op;
 	queue_push(&p->writes, op);
 	if (op->bytes.size > 0)
-		stamp(p, op);
+		stamp_command_id(p, op);
 }
 
-static void fill_window(struct pending *p, struct news *news)
+static void fill_window(struct inflight *p, struct news *news)
 {
 	while (p->waiting.head && window_has_room(p, p->waiting.head->reserve) &&
 	       news->count < NEWS_MAX) {
@@ -167,13 +173,13 @@ static void fill_window(struct pending *p, struct news *news)
 	}
 }
 
-static void tell(struct pending *p, const struct news *news)
+static void notify_admitted(struct inflight *p, const struct news *news)
 {
 	for (uint32_t i = 0; i < news->count; i++)
 		p->admitted(news->of[i].staging, news->of[i].sequence);
 }
 
-void pending_adopt(struct pending *p, uint64_t origin, uint64_t epoch)
+void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch)
 {
 	struct news news;
 	pthread_mutex_lock(&p->mutex);
@@ -185,39 +191,39 @@ void pending_adopt(struct pending *p, uint64_t origin, uint64_t epoch)
 		pthread_mutex_lock(&p->mutex);
 		fill_window(p, &news);
 		pthread_mutex_unlock(&p->mutex);
-		tell(p, &news);
+		notify_admitted(p, &news);
 	} while (news.count == NEWS_MAX);
 }
 
-static void wait_for_place(struct pending *p, struct store_op *op)
+static void queue_write(struct inflight *p, struct store_op *op)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
 	queue_push(&p->waiting, op);
 	fill_window(p, &news);
 	pthread_mutex_unlock(&p->mutex);
-	tell(p, &news);
+	notify_admitted(p, &news);
 }
 
-void pending_add_write(struct pending *p, struct store_op *op, int64_t now_ns)
+void pending_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	begin(p, op, KIND_WRITE, now_ns);
+	init_operation(p, op, KIND_WRITE, now_ns);
 	if (op->deferred)
 		p->deferred_ns = now_ns + STORE_DEFER_NS;
-	wait_for_place(p, op);
+	queue_write(p, op);
 }
 
-int64_t pending_deferred_ns(struct pending *p)
+int64_t inflight_deferred_ns(struct inflight *p)
 {
 	return p->deferred_ns;
 }
 
-bool pending_hurry(struct pending *p)
+bool inflight_hurry(struct inflight *p)
 {
 	return atomic_exchange(&p->deferred_ns, 0) != 0;
 }
 
-static bool is_deferred(struct pending *p, const struct store_op *op, int64_t now_ns)
+static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t now_ns)
 {
 	if (op->deferred && op->sequence + 1 == p->next_sequence && now_ns < p->deferred_ns)
 		return true;
@@ -226,23 +232,23 @@ static bool is_deferred(struct pending *p, const struct store_op *op, int64_t no
 	return false;
 }
 
-void pending_add_held(struct pending *p, struct store_op *op, uint32_t parts, void *staging,
+void pending_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
 		      int64_t now_ns)
 {
-	begin(p, op, KIND_WRITE, now_ns);
+	init_operation(p, op, KIND_WRITE, now_ns);
 	op->state = STATE_HELD;
 	op->reserve = parts;
 	op->staging = staging;
-	wait_for_place(p, op);
+	queue_write(p, op);
 }
 
-static struct store_op *find_write(const struct pending *p, uint64_t sequence)
+static struct store_op *find_write(const struct inflight *p, uint64_t sequence)
 {
 	struct store_op *op = p->window[sequence % COMMAND_WINDOW];
 	return op && op->sequence == sequence ? op : NULL;
 }
 
-/* Behind the last one with a lower sequence. */
+/* Inserts a write so that the queue stays ordered by sequence number. */
 static void queue_insert(struct queue *q, struct store_op *op)
 {
 	struct store_op *before = q->tail;
@@ -261,41 +267,41 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	q->count++;
 }
 
-void pending_add_part(struct pending *p, struct store_op *op, uint64_t sequence, uint32_t part,
+void pending_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
 		      int64_t now_ns)
 {
-	begin(p, op, KIND_WRITE, now_ns);
+	init_operation(p, op, KIND_WRITE, now_ns);
 	pthread_mutex_lock(&p->mutex);
 	if (find_write(p, sequence)) {
 		op->sequence = sequence + 1 + part;
 		p->window[op->sequence % COMMAND_WINDOW] = op;
 		queue_insert(&p->writes, op);
-		stamp(p, op);
+		stamp_command_id(p, op);
 		if (p->unsent_from > op->sequence)
 			p->unsent_from = op->sequence;
 	} else {
-		fail(p, op, -ECANCELED);
+		queue_refused(p, op, -ECANCELED);
 	}
 	pthread_mutex_unlock(&p->mutex);
 }
 
-/* More time for an operation, but not for a caller who is to be let go. */
-static void extend(const struct pending *p, struct store_op *op, int64_t now_ns)
+/* Restarts an operation's timeout, unless its caller was interrupted. */
+static void restart_timeout(const struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	if (!op->interrupted)
 		op->deadline_ns = now_ns + p->timeout_ns;
 }
 
-void pending_release(struct pending *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
+void pending_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
 	if (op && op->state == STATE_HELD && op->deadline_ns > 0) {
 		op->bytes = *bytes;
 		*bytes = (struct writer){0};
-		stamp(p, op);
+		stamp_command_id(p, op);
 		op->state = STATE_NEW;
-		extend(p, op, now_ns);
+		restart_timeout(p, op, now_ns);
 		if (p->unsent_from > sequence)
 			p->unsent_from = sequence;
 	}
@@ -303,26 +309,26 @@ void pending_release(struct pending *p, uint64_t sequence, struct writer *bytes,
 	writer_free(bytes);
 }
 
-bool pending_extend(struct pending *p, uint64_t sequence, int64_t now_ns)
+bool pending_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
 	bool alive = op && op->deadline_ns > 0;
 	if (alive)
-		extend(p, op, now_ns);
+		restart_timeout(p, op, now_ns);
 	pthread_mutex_unlock(&p->mutex);
 	return alive;
 }
 
-void pending_add_failed(struct pending *p, struct store_op *op, int error)
+void pending_add_failed(struct inflight *p, struct store_op *op, int error)
 {
-	begin(p, op, KIND_WRITE, 0);
+	init_operation(p, op, KIND_WRITE, 0);
 	pthread_mutex_lock(&p->mutex);
-	fail(p, op, error);
+	queue_refused(p, op, error);
 	pthread_mutex_unlock(&p->mutex);
 }
 
-void pending_cancel(struct pending *p, struct store_op *op)
+void pending_cancel(struct inflight *p, struct store_op *op)
 {
 	pthread_mutex_lock(&p->mutex);
 	op->deadline_ns = 0;
@@ -330,7 +336,7 @@ void pending_cancel(struct pending *p, struct store_op *op)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns)
+void pending_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	if (op->deadline_ns > at_ns) {
@@ -341,7 +347,7 @@ void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-static void time_out(struct pending *p, const struct queue *q)
+static void time_out(struct inflight *p, const struct queue *q)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
 		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
@@ -353,7 +359,7 @@ static void time_out(struct pending *p, const struct queue *q)
 	}
 }
 
-bool pending_time_out(struct pending *p, bool writes)
+bool inflight_time_out(struct inflight *p, bool writes)
 {
 	pthread_mutex_lock(&p->mutex);
 	time_out(p, &p->reads);
@@ -368,12 +374,12 @@ bool pending_time_out(struct pending *p, bool writes)
 }
 
 /* A command expires half a timeout after its deadline. The other half is left for the commit. */
-static int64_t grace_ns(const struct pending *p)
+static int64_t grace_ns(const struct inflight *p)
 {
 	return p->timeout_ns / 2;
 }
 
-void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns)
+void pending_expire(struct inflight *p, struct store_op *heir, int64_t began_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	if (heir->expires_ns == 0)
@@ -381,22 +387,22 @@ void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-/* Replaces the command by one with the same id that changes nothing. Only the first of the two to
- * reach the log is applied, so the heir learns the outcome. */
-static void withdraw(struct pending *p, struct store_op *op)
+/* Replaces the command by a no-op with the same id. Only the first of the two to reach the log is
+ * applied, so the detached operation learns the outcome. */
+static void replace_by_noop(struct inflight *p, struct store_op *op)
 {
 	const struct command nothing = {.type = PENDING_WITHDRAWAL,
 					.truncate_to = COMMAND_NO_TRUNCATE,
 					.reservation = UINT64_MAX};
 	writer_free(&op->bytes);
 	command_encode(&op->bytes, &nothing);
-	stamp(p, op);
+	stamp_command_id(p, op);
 	op->withdrawn = true;
 }
 
-/* Returns when a copy of the command expires that is sent now. Withdraws an heir's command that has
- * expired. */
-static int64_t prepare_copy(struct pending *p, struct store_op *op, int64_t now_ns)
+/* Returns the expiry time for a copy of the command that is sent now. A detached command that has
+ * already expired is replaced by a no-op. */
+static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	int64_t last_ns = op->heir                       ? op->heir->expires_ns
 			  : op->deadline_ns == INT64_MAX ? op->expires_ns
@@ -404,23 +410,24 @@ static int64_t prepare_copy(struct pending *p, struct store_op *op, int64_t now_
 	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns
 						       : op->deadline_ns + grace_ns(p);
 	if (last_ns != 0 && now_ns >= last_ns && !op->withdrawn)
-		withdraw(p, op);
+		replace_by_noop(p, op);
 	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
 }
 
-void pending_send(struct pending *p, int64_t now_ns,
+void pending_send(struct inflight *p, int64_t now_ns,
 		  bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
 	fill_window(p, &news);
-	if (p->unsent_from < floor_of(p))
-		p->unsent_from = floor_of(p);
+	if (p->unsent_from < lowest_open_sequence(p))
+		p->unsent_from = lowest_open_sequence(p);
 	for (; p->unsent_from < p->next_sequence; p->unsent_from++) {
 		struct store_op *op = find_write(p, p->unsent_from);
 		if (!op || op->state != STATE_NEW)
 			continue;
-		/* The process may have been paused since this write began. */
+		/* An overdue write is not sent. The process may have been paused since the write
+		 * began. */
 		if (op->deadline_ns <= now_ns)
 			continue;
 		if (is_deferred(p, op, now_ns))
@@ -432,10 +439,10 @@ void pending_send(struct pending *p, int64_t now_ns,
 		op->resend_ns = now_ns;
 	}
 	pthread_mutex_unlock(&p->mutex);
-	tell(p, &news);
+	notify_admitted(p, &news);
 }
 
-void pending_resend(struct pending *p, int64_t before_ns)
+void pending_resend(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->writes.head; op; op = op->next) {
@@ -448,7 +455,7 @@ void pending_resend(struct pending *p, int64_t before_ns)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool pending_has_sent(struct pending *p, int64_t before_ns)
+bool inflight_has_sent(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	const struct store_op *op = p->writes.head;
@@ -458,7 +465,7 @@ bool pending_has_sent(struct pending *p, int64_t before_ns)
 	return op != NULL;
 }
 
-bool pending_has_new_reads(struct pending *p)
+bool pending_has_new_reads(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool any = p->new_reads > 0;
@@ -466,7 +473,7 @@ bool pending_has_new_reads(struct pending *p)
 	return any;
 }
 
-void pending_ticket_reads(struct pending *p, uint64_t ticket)
+void pending_ticket_reads(struct inflight *p, uint64_t ticket)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->reads.tail; op && op->state == STATE_NEW; op = op->prev) {
@@ -477,7 +484,7 @@ void pending_ticket_reads(struct pending *p, uint64_t ticket)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index)
+bool pending_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
 {
 	bool any = false;
 	pthread_mutex_lock(&p->mutex);
@@ -493,7 +500,7 @@ bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index)
 	return any;
 }
 
-struct store_op *pending_take_reads(struct pending *p, uint64_t applied)
+struct store_op *pending_take_reads(struct inflight *p, uint64_t applied)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -507,7 +514,7 @@ struct store_op *pending_take_reads(struct pending *p, uint64_t applied)
 	return taken.head;
 }
 
-bool pending_park(struct pending *p, struct store_op *op)
+bool inflight_park(struct inflight *p, struct store_op *op)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool cancelled = op->deadline_ns == 0;
@@ -517,7 +524,7 @@ bool pending_park(struct pending *p, struct store_op *op)
 	return cancelled;
 }
 
-struct store_op *pending_take_parked(struct pending *p)
+struct store_op *inflight_take_parked(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *list = p->parked.head;
@@ -526,7 +533,7 @@ struct store_op *pending_take_parked(struct pending *p)
 	return list;
 }
 
-bool pending_block(struct pending *p, uint64_t sequence)
+bool inflight_block(struct inflight *p, uint64_t sequence)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -537,7 +544,7 @@ bool pending_block(struct pending *p, uint64_t sequence)
 	return first;
 }
 
-void pending_unblock(struct pending *p, uint64_t sequence, bool settled)
+void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -552,7 +559,7 @@ void pending_unblock(struct pending *p, uint64_t sequence, bool settled)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-static void take_lenient_from(struct pending *p, struct queue *from, struct queue *taken)
+static void take_lenient_from(struct inflight *p, struct queue *from, struct queue *taken)
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
@@ -566,7 +573,7 @@ static void take_lenient_from(struct pending *p, struct queue *from, struct queu
 	}
 }
 
-struct store_op *pending_take_lenient(struct pending *p)
+struct store_op *pending_take_lenient(struct inflight *p)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -576,13 +583,13 @@ struct store_op *pending_take_lenient(struct pending *p)
 	return taken.head;
 }
 
-static void leave_window(struct pending *p, struct store_op *op)
+static void leave_window(struct inflight *p, struct store_op *op)
 {
 	p->window[op->sequence % COMMAND_WINDOW] = NULL;
 	queue_remove(&p->writes, op);
 }
 
-struct store_op *pending_take_write(struct pending *p, uint64_t sequence)
+struct store_op *pending_take_write(struct inflight *p, uint64_t sequence)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -592,7 +599,7 @@ struct store_op *pending_take_write(struct pending *p, uint64_t sequence)
 	return op;
 }
 
-bool pending_has_issued(struct pending *p, uint64_t sequence)
+bool inflight_has_issued(struct inflight *p, uint64_t sequence)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool issued = sequence < p->next_sequence;
@@ -605,7 +612,7 @@ static bool is_part(const struct store_op *op)
 	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
 }
 
-struct store_op *pending_take_passed(struct pending *p,
+struct store_op *pending_take_passed(struct inflight *p,
 				     bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
 {
 	struct queue taken = {0};
@@ -623,8 +630,8 @@ struct store_op *pending_take_passed(struct pending *p,
 	return taken.head;
 }
 
-/* `op` waits for the command of `from` from now on. */
-static void take_place(struct pending *p, struct store_op *from, struct store_op *op)
+/* Moves the command of `from` to `op`, which then receives its result. */
+static void transfer_command(struct inflight *p, struct store_op *from, struct store_op *op)
 {
 	op->state = from->state;
 	op->sequence = from->sequence;
@@ -638,35 +645,36 @@ static void take_place(struct pending *p, struct store_op *from, struct store_op
 	queue_insert(&p->writes, op);
 }
 
-bool pending_join(struct pending *p, struct store_op *heir, struct store_op *op, int64_t now_ns)
+bool pending_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool waits = heir->sequence && find_write(p, heir->sequence) == heir;
 	if (waits) {
-		begin(p, op, KIND_WRITE, now_ns);
-		take_place(p, heir, op);
+		init_operation(p, op, KIND_WRITE, now_ns);
+		transfer_command(p, heir, op);
 		op->heir = heir;
 	}
 	pthread_mutex_unlock(&p->mutex);
 	return waits;
 }
 
-/* A command that was never sent has no effect: then there is nothing to wait for. */
-static void end_write(struct pending *p, struct store_op *op, int64_t now_ns)
+/* Ends an overdue write. If the command may have been sent, op->heir takes it over. */
+static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	op->inherited = op->heir && op->state != STATE_HELD && now_ns != INT64_MAX;
 	if (!op->inherited) {
 		leave_window(p, op);
 		return;
 	}
-	begin(p, op->heir, KIND_WRITE, now_ns);
+	init_operation(p, op->heir, KIND_WRITE, now_ns);
 	op->heir->deadline_ns = INT64_MAX;
-	take_place(p, op, op->heir);
+	transfer_command(p, op, op->heir);
 	if (p->unsent_from > op->sequence)
 		p->unsent_from = op->sequence;
 }
 
-static void take_from(struct pending *p, struct queue *from, int64_t now_ns, struct queue *taken)
+static void take_overdue_from(struct inflight *p, struct queue *from, int64_t now_ns,
+			      struct queue *taken)
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
@@ -685,15 +693,15 @@ static void take_from(struct pending *p, struct queue *from, int64_t now_ns, str
 	}
 }
 
-struct store_op *pending_take_overdue(struct pending *p, int64_t now_ns)
+struct store_op *pending_take_overdue(struct inflight *p, int64_t now_ns)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
-	take_from(p, &p->reads, now_ns, &taken);
-	take_from(p, &p->parked, now_ns, &taken);
-	take_from(p, &p->writes, now_ns, &taken);
-	take_from(p, &p->waiting, now_ns, &taken);
-	take_from(p, &p->failed, now_ns, &taken);
+	take_overdue_from(p, &p->reads, now_ns, &taken);
+	take_overdue_from(p, &p->parked, now_ns, &taken);
+	take_overdue_from(p, &p->writes, now_ns, &taken);
+	take_overdue_from(p, &p->waiting, now_ns, &taken);
+	take_overdue_from(p, &p->failed, now_ns, &taken);
 	p->cancelled = 0;
 	pthread_mutex_unlock(&p->mutex);
 	for (struct store_op *op = taken.head; op; op = op->next)
@@ -702,7 +710,7 @@ struct store_op *pending_take_overdue(struct pending *p, int64_t now_ns)
 	return taken.head;
 }
 
-struct store_op *pending_take_all(struct pending *p, int error)
+struct store_op *pending_take_all(struct inflight *p, int error)
 {
 	struct store_op *list = pending_take_overdue(p, INT64_MAX);
 	for (struct store_op *op = list; op; op = op->next)
@@ -710,7 +718,7 @@ struct store_op *pending_take_all(struct pending *p, int error)
 	return list;
 }
 
-bool pending_overdue(struct pending *p)
+bool pending_overdue(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool any = p->cancelled > 0;
@@ -718,7 +726,7 @@ bool pending_overdue(struct pending *p)
 	return any;
 }
 
-void pending_counts(struct pending *p, size_t *reads, size_t *writes)
+void pending_counts(struct inflight *p, size_t *reads, size_t *writes)
 {
 	pthread_mutex_lock(&p->mutex);
 	*reads = p->reads.count;
@@ -726,7 +734,7 @@ void pending_counts(struct pending *p, size_t *reads, size_t *writes)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool pending_empty(struct pending *p)
+bool pending_empty(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
@@ -735,7 +743,7 @@ bool pending_empty(struct pending *p)
 	return empty;
 }
 
-uint64_t pending_oldest_ticket(struct pending *p)
+uint64_t inflight_oldest_ticket(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	uint64_t ticket =

@@ -1,120 +1,121 @@
-/* inflight.h: the operations that callers of this node wait for. Private to store/.
+/* inflight.h: the table of operations that this node's callers wait for. README.md draws their
+ * states.
  *
- * One table under one mutex, shared by three kinds of thread: callers add and cancel, the replica
- * loop sends, confirms and expires, apply completes. Whoever takes an operation out of the table
- * owns it and calls op->done, outside the mutex.
+ * One mutex protects the table. Callers add and cancel operations, the loop sends and expires them,
+ * and the applier completes them. The thread that removes an operation owns it, and calls op->done
+ * outside the mutex.
  *
- * Writes get their sequence here. At most COMMAND_WINDOW sequences are open at a time (the sessions
- * of the state machine remember that many); more writes wait in order. Reads are a queue: tickets,
- * read indices and deadlines all rise along it. */
+ * Writes get their sequence number here. At most COMMAND_WINDOW numbers are open at a time, because
+ * the dedup table remembers that many. Further writes wait in order. Reads form a queue along which
+ * read ids (tickets), read indexes and deadlines all increase. */
 #ifndef TALLY_STORE_SERVER_INFLIGHT_H
 #define TALLY_STORE_SERVER_INFLIGHT_H
 
 #include "store/store.h"
 
-/* A withdrawn command is replaced by one of this type, which gives back a reservation that nobody
- * has. All versions refuse it with -ENOENT. No command with an heir has this type. */
+/* An expired command is replaced by a no-op of this type, which releases a reservation that does
+ * not exist. All versions refuse the no-op with -ENOENT. No detached command has this type. */
 #define PENDING_WITHDRAWAL COMMAND_RESERVE
 
-struct pending;
+struct inflight;
 
-/* Sequences of (origin, epoch) start from 1. `admitted`: see pending_add_held; called without the
- * mutex. */
-struct pending *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			    void (*admitted)(void *staging, uint64_t sequence));
-/* Made with origin 0, before the node had its identity: until now writes have waited without
- * one. */
-void pending_adopt(struct pending *p, uint64_t origin, uint64_t epoch);
-void pending_free(struct pending *p); /* must be empty */
+/* Creates the table. Sequence numbers start at 1 for each node and boot. `admitted` is called
+ * without the mutex, as pending_add_held describes. */
+struct inflight *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			     void (*admitted)(void *staging, uint64_t sequence));
+/* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
+void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch);
+void pending_free(struct inflight *p); /* Frees the table, which must be empty. */
 
-/* A read barrier, not yet asked for. */
-void pending_add_read(struct pending *p, struct store_op *op, int64_t now_ns);
-/* A write; op->bytes holds the encoded command, which gets its identity once the window has room
- * for it. */
-void pending_add_write(struct pending *p, struct store_op *op, int64_t now_ns);
-/* A write that comes in parts. It takes a sequence s as soon as the window has room for it and
- * `parts` more, which its parts then have to themselves: were they to wait for room like others,
- * they could wait for the very write that waits for them. It has no bytes yet, and is not sent
- * before pending_release. When it has its place, or is overdue before that, p's `admitted` is
- * called with `staging` and s, or 0. */
-void pending_add_held(struct pending *p, struct store_op *op, uint32_t parts, void *staging,
+/* Adds a read barrier. The loop requests its read index later. */
+void pending_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds a write whose encoded command is in op->bytes. The command gets its id once the window has a
+ * free sequence number. */
+void pending_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds the final command of a chunked write, which is not sent before pending_release. The write
+ * reserves `parts` more sequence numbers, so its chunks never wait for the window. The `admitted`
+ * callback gets `staging` and the sequence number, or 0 if the write ends before it has a
+ * number. */
+void pending_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
 		      int64_t now_ns);
-/* Part number `part` (from 0) of held write `sequence`, with its bytes. Its deadline is its own. */
-void pending_add_part(struct pending *p, struct store_op *op, uint64_t sequence, uint32_t part,
+/* Adds chunk number `part`, counted from 0, of the write `sequence`. The chunk has its own
+ * deadline. */
+void pending_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
 		      int64_t now_ns);
-/* Gives it its bytes, which become the table's, and a fresh deadline, and lets it be sent. If it is
- * gone by now the bytes are freed. */
-void pending_release(struct pending *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
-/* Its deadline is counted afresh from now; false if it is gone. */
-bool pending_extend(struct pending *p, uint64_t sequence, int64_t now_ns);
-/* See store_join. */
-bool pending_join(struct pending *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
-/* See store_expire. */
-void pending_expire(struct pending *p, struct store_op *heir, int64_t began_ns);
-/* Refused before it could begin: returned by pending_take_overdue with this error. */
-void pending_add_failed(struct pending *p, struct store_op *op, int error);
+/* Gives a held-back write its encoded command and a new deadline, and lets it be sent. The function
+ * takes ownership of `bytes`, even if the write has ended. */
+void pending_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
+/* Restarts the timeout of a write. Returns false if the write has ended. */
+bool pending_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
+/* Implements store_join. */
+bool pending_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
+/* Implements store_expire. */
+void pending_expire(struct inflight *p, struct store_op *heir, int64_t began_ns);
+/* Adds a write that was refused at once. pending_take_overdue returns it with `error`. */
+void pending_add_failed(struct inflight *p, struct store_op *op, int error);
 /* Marks the operation to be returned by pending_take_overdue with -EINTR. */
-void pending_cancel(struct pending *p, struct store_op *op);
-/* The same from at_ns on, unless its own deadline comes first. */
-void pending_interrupt(struct pending *p, struct store_op *op, int64_t at_ns);
-/* Makes all reads overdue that need a quorum, and with `writes` all writes that have a deadline.
- * Returns whether an operation is overdue now. */
-bool pending_time_out(struct pending *p, bool writes);
+void pending_cancel(struct inflight *p, struct store_op *op);
+/* Cancels the operation at the time `at_ns`, unless its own deadline comes first. */
+void pending_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
+/* Expires all reads that need a quorum, and with `writes` also all writes that have a deadline.
+ * Returns whether any operation is overdue now. */
+bool inflight_time_out(struct inflight *p, bool writes);
 
-/* Offers the writes not yet sent, in order, until `send` returns false. What it took counts as
- * sent. The command must not enter a log from `expires_ns` on. */
-void pending_send(struct pending *p, int64_t now_ns,
+/* Passes the unsent writes to `send` in order, until `send` returns false. A command must not enter
+ * a log from its `expires_ns` on. */
+void pending_send(struct inflight *p, int64_t now_ns,
 		  bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
-/* A deferred write is not offered before this time, unless another one waits too. 0: there is
- * none. */
-int64_t pending_deferred_ns(struct pending *p);
-/* Ends that wait. Returns false if there was none. */
-bool pending_hurry(struct pending *p);
-/* What was sent may be lost: all of it (another leader), or what was sent before `before_ns`. */
-void pending_resend(struct pending *p, int64_t before_ns);
+/* Returns the time until which a deferred write waits for a second write, or 0 if none waits. */
+int64_t inflight_deferred_ns(struct inflight *p);
+/* Ends the delay of a deferred write. Returns false if no write was deferred. */
+bool inflight_hurry(struct inflight *p);
+/* Marks the writes that were sent before `before_ns` as unsent, because they may have been lost. */
+void pending_resend(struct inflight *p, int64_t before_ns);
 /* Returns whether a write still waits that was last sent before `before_ns`. */
-bool pending_has_sent(struct pending *p, int64_t before_ns);
+bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
-bool pending_has_new_reads(struct pending *p);
-void pending_ticket_reads(struct pending *p, uint64_t ticket);
-/* Reads up to `ticket` may be served at `index`. True if there was one. */
-bool pending_confirm_reads(struct pending *p, uint64_t ticket, uint64_t index);
+bool pending_has_new_reads(struct inflight *p);
+void pending_ticket_reads(struct inflight *p, uint64_t ticket);
+/* Gives the read index to all reads with an id up to `ticket`. Returns whether there were any. */
+bool pending_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index);
 
-/* Keeps an operation that waits for held saves (hold_sync.h), until its deadline or until
- * pending_take_parked. Returns true if it was cancelled meanwhile. */
-bool pending_park(struct pending *p, struct store_op *op);
-/* Apply has skipped this write. Returns false if it is gone, or known to be blocked already. */
-bool pending_block(struct pending *p, uint64_t sequence);
-/* If the holds are `settled`, the write is stamped so, and sent again. */
-void pending_unblock(struct pending *p, uint64_t sequence, bool settled);
+/* Parks an operation that waits for held saves, until its deadline or inflight_take_parked. Returns
+ * true if the operation has been cancelled meanwhile. */
+bool inflight_park(struct inflight *p, struct store_op *op);
+/* Marks a write that apply has skipped. Returns false if the write has ended or is already
+ * marked. */
+bool inflight_block(struct inflight *p, uint64_t sequence);
+/* Resends a skipped write with a flag that its held saves are resolved. Without `settled`, only
+ * clears the mark. */
+void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
 
-/* Each returns a list linked by op->next, with result.error set; NULL when there is none. */
-struct store_op *pending_take_reads(struct pending *p, uint64_t applied);
-struct store_op *pending_take_parked(struct pending *p);
-/* Reads that may go on without a quorum, now that there is none: unconfirmed. */
-struct store_op *pending_take_lenient(struct pending *p);
-struct store_op *pending_take_write(struct pending *p, uint64_t sequence);
-/* Has this boot given out the sequence? */
-bool pending_has_issued(struct pending *p, uint64_t sequence);
-/* Writes that a snapshot says were applied, if applied(ctx, sequence): what came of them is not
- * known, so they end with -ETIMEDOUT; but parts of a write in stages, which can only have been
- * stored, with 0. */
-struct store_op *pending_take_passed(struct pending *p,
+/* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
+ * operation has its result.error set. */
+struct store_op *pending_take_reads(struct inflight *p, uint64_t applied);
+struct store_op *inflight_take_parked(struct inflight *p);
+/* Takes the reads that may proceed without a quorum, and marks them as unconfirmed. */
+struct store_op *pending_take_lenient(struct inflight *p);
+struct store_op *pending_take_write(struct inflight *p, uint64_t sequence);
+/* Returns whether this boot of the node has assigned the sequence number. */
+bool inflight_has_issued(struct inflight *p, uint64_t sequence);
+/* Takes the writes that an installed snapshot already contains, according to `applied`. Their
+ * results are unknown, so they end with -ETIMEDOUT. Chunks cannot fail, so they end with 0. */
+struct store_op *pending_take_passed(struct inflight *p,
 				     bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
-/* Past their deadline (-ETIMEDOUT) or cancelled (-EINTR). The heir of a write that may have been
- * sent takes its place. */
-struct store_op *pending_take_overdue(struct pending *p, int64_t now_ns);
-struct store_op *pending_take_all(struct pending *p, int error);
-/* Was one cancelled that pending_take_overdue has not returned yet? */
-bool pending_overdue(struct pending *p);
-bool pending_empty(struct pending *p);
-/* How many wait now. Any thread. */
-void pending_counts(struct pending *p, size_t *reads, size_t *writes);
-/* Every read still waiting has a ticket above this one (raft need not retry for others); 0 when
- * that is not known. */
-uint64_t pending_oldest_ticket(struct pending *p);
+/* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
+ * been sent, its op->heir stays in the table in its place. */
+struct store_op *pending_take_overdue(struct inflight *p, int64_t now_ns);
+struct store_op *pending_take_all(struct inflight *p, int error);
+/* Returns whether a cancelled operation still waits for pending_take_overdue. */
+bool pending_overdue(struct inflight *p);
+bool pending_empty(struct inflight *p);
+/* Counts the reads and writes in flight. Any thread may call it. */
+void pending_counts(struct inflight *p, size_t *reads, size_t *writes);
+/* Returns the read id of the oldest waiting read, or 0 if that read has none. Raft need not retry
+ * older requests. */
+uint64_t inflight_oldest_ticket(struct inflight *p);
 
-/* Calls done for each of a taken list. */
+/* Calls op->done for each operation in a list that a take function returned. */
 void pending_finish(struct store_op *list);
 
 #endif

@@ -1,7 +1,7 @@
 /* internal.h: the parts of a running node. Only server.c, loop.c and the _io files include it.
  *
  *	callers --in flight--> loop (replica, raft, peers) --saves--> log writer --stored--> loop
- *	                       loop --committed entries--> applier (apply, mvcc) --done--> callers */
+ *	                       loop --committed entries--> applier --done--> callers */
 #ifndef TALLY_STORE_SERVER_INTERNAL_H
 #define TALLY_STORE_SERVER_INTERNAL_H
 
@@ -27,10 +27,11 @@
 /* A disk counts as stalled after so many seconds without finishing a save. */
 #define STORE_STALL_S 3
 
-/* store_op.kind besides those of inflight.c */
+/* The store_op.kind of a membership request. inflight.c defines the other kinds. */
 #define OP_MEMBERS 3
 
-/* As long as nobody else leads it may be the only whole copy. */
+/* The advice keeps the damaged data at first, because it may be the only full copy until another
+ * member leads. */
 #define STORE_DAMAGED_ADVICE                                                                       \
 	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
 	"with cluster="
@@ -40,7 +41,8 @@ struct fetched {
 	struct fetched *next;
 	uint64_t to;
 	uint32_t count;
-	struct raft_entry *entries; /* data in the same allocation */
+	/* The entries and their data share the allocation of this struct. */
+	struct raft_entry *entries;
 };
 
 /* The loop thread, and the queues through which other threads pass it work. */
@@ -56,10 +58,12 @@ struct loop {
 	pthread_mutex_t requests_mutex;
 	struct store_op *requests;    /* The membership requests that the loop has not taken yet. */
 	atomic_bool requests_dropped; /* All membership requests must be cancelled. */
-	struct gather gather;
+	struct group_commit gather;
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
-	int64_t gave_way_ns; /* When this node last gave up leadership because its store is damaged. */
-	int64_t begin_again_ns; /* After a full disk, the replica is not started before this time. */
+	/* When this node last gave up leadership because its store is damaged. */
+	int64_t gave_way_ns;
+	/* After a full disk, the replica is not started before this time. */
+	int64_t begin_again_ns;
 };
 
 struct store {
@@ -100,8 +104,8 @@ struct store {
 	struct admission admission;
 	struct throttle throttle;
 	struct chunked_writes chunked;
-	struct pending *pending;
-	struct settle *settle;
+	struct inflight *pending;
+	struct hold_sync *hold_sync;
 	struct read_lease read_lease;
 
 	/* The loop thread and its periodic jobs. */
@@ -116,28 +120,30 @@ struct store {
 	struct node_counters counts;
 };
 
-/* Opens the log, raft and the threads that need an identity; on the loop, or before it runs. */
-int store_take_part(struct store *s, char *why, size_t why_size);
+/* Opens the log, and starts Raft and the threads that need the node's id. Call it on the loop
+ * thread, or before that thread runs. */
+int store_start_replica(struct store *s, char *why, size_t why_size);
 
 int loop_start(struct store *s);
 void loop_stop(struct store *s);
-/* What the log writer answered after that. Once the writer has stopped. */
+/* Frees the fetched entries that the loop has not taken. The log writer must have stopped. */
 void loop_drop_fetched(struct store *s);
 /* The callbacks for the log writer and the applier. */
 struct wal_writer_events loop_wal_events(struct store *s);
 struct applier_events loop_applier_events(struct store *s);
 
-/* The replica and its ports. */
+/* Creates the replica, and connects its callbacks. */
 void loop_make_replica(struct store *s);
 
-/* --- cluster_io.c: the loop's side of membership.c --- */
+/* --- cluster_io.c: membership, and the start of the replica --- */
 
-void standing_open(struct store *s);
-/* The configuration to open raft with; `bytes` is what it borrows from. */
-int standing_members(struct store *s, struct writer *bytes, struct raft_members *out);
-/* On the loop, after the inputs of the turn: whatever is due. */
-void standing_tick(struct store *s, int64_t now_ns);
-void standing_close(struct store *s);
+void loop_cluster_open(struct store *s);
+/* Reads the configuration with which Raft starts. The result points into `bytes`. */
+int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out);
+/* Runs the membership protocol, starts the replica when possible, and publishes the status. The
+ * loop calls it in each turn. */
+void loop_cluster_tick(struct store *s, int64_t now_ns);
+void loop_cluster_close(struct store *s);
 
 /* Decides at startup whether this node has to catch up with the cluster. */
 void loop_begin_catch_up(struct store *s);
@@ -147,31 +153,35 @@ void loop_begin_catch_up(struct store *s);
 /* Sends this node's status report to the other members, if one is due. */
 void loop_send_report(struct store *s, int64_t now_ns);
 
-/* --- boots_io.c: nodes that went back to a snapshot, and clones --- */
+/* --- boots_io.c: nodes that were rolled back or cloned --- */
 
-/* Called once raft is open. */
+/* Starts the check for rollbacks and clones. Raft must be open. */
 void loop_boots_open(struct store *s);
-/* Called in each turn of the loop, after the frames. */
+/* Runs the boot handshake and acts on its verdict. The loop calls it after it has read its
+ * frames. */
 void loop_boots_run(struct store *s, int64_t now_ns);
-/* The callback `accepts` of the network, and the port `passes` of the replica. */
+/* These callbacks filter the transport's frames and Raft's messages by the sender's boot. */
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 bool loop_boots_passes(void *ctx, const struct raft_message *m);
-/* This node takes no more part. `witness` names the source of the verdict. Any thread. */
+/* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
+ * Any thread may call it. */
 void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *witness);
-/* Writes one line and returns true if this node was refused. Any thread. */
+/* Writes a health message and returns true if this node was rolled back or cloned. Any thread may
+ * call it. */
 bool loop_boots_health(struct store *s, char *out, size_t size);
-/* Sets the data aside if the node went back. Log and store are closed, and DATA is still locked. */
+/* Moves the data aside if the node was rolled back. The log and the store must be closed, and the
+ * data directory still locked. */
 void loop_boots_close(struct store *s);
 
 /* --- snapshot_io.c --- */
 
 void loop_take_snapshots(struct store *s);
 void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *trimmed);
-/* Ports of the replica. */
+/* These three functions are the replica's callbacks for snapshots. */
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term);
 void loop_installed(void *ctx);
 void loop_want_snapshot(void *ctx, uint64_t to);
-/* The log writer's thread calls it. */
+/* Makes a received snapshot the store on disk. The log writer's thread calls it. */
 int loop_switch_stores(void *ctx, uint64_t index, uint64_t term);
 
 #endif

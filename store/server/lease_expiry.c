@@ -1,5 +1,5 @@
-/* lease_expiry.c: the leader ends the leases that have run out (lease.h). A write like any other,
- * but that nobody waits for. */
+/* lease_expiry.c: proposes a revoke command for each expired lease. No caller waits for these
+ * commands. */
 #include "store/server/lease_expiry.h"
 
 #include "base/log.h"
@@ -9,15 +9,16 @@
 #include <stdlib.h>
 
 #define TICK_NS INT64_C(100000000)
-/* In a tick, and on their way: a thousand leases that end at once hold nothing else up. */
+/* These limits on revokes per tick and in flight keep a mass expiry from delaying other writes. */
 #define AT_ONCE 64u
-#define ON_THEIR_WAY_MAX 256u
+#define REVOKES_IN_FLIGHT_MAX 256u
 
 struct ending {
-	struct store_op op; /* first: done() casts back */
+	/* This field comes first, because its callback casts it to the enclosing struct. */
+	struct store_op op;
 	struct lease_expiry *expiry;
 	uint64_t id;
-	bool undoes; /* it comes from expiry_undo */
+	bool undoes; /* The command undoes a publish that was not confirmed. */
 };
 
 static void on_ended(struct store_op *op)
@@ -43,7 +44,7 @@ static void on_ended(struct store_op *op)
 	free(e);
 }
 
-static void end(struct lease_expiry *expiry, const struct lease_due *due)
+static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *due)
 {
 	struct command c = {.type = COMMAND_LEASE_REVOKE,
 			    .truncate_to = COMMAND_NO_TRUNCATE,
@@ -61,14 +62,15 @@ static void end(struct lease_expiry *expiry, const struct lease_due *due)
 	expiry->submitter.submit(expiry->submitter.ctx, &c, &e->op);
 }
 
-/* A new leader gives each lease its whole time again, which must not put an undo off. An undo that
- * takes several commands goes on here, too. */
+/* Undoes the unconfirmed publishes whose deadline has passed. Their leases are not enough, because
+ * a new leader restarts all lease timers. An undo that needs several commands also continues
+ * here. */
 static void expiry_undo(struct lease_expiry *expiry, int64_t now_ns)
 {
 	struct drafts drafts;
 	int64_t least_ns, most_ns;
 	if ((atomic_load(&expiry->undo_waits) && now_ns < expiry->undo_again_ns) ||
-	    !timekeeping_agree(expiry->clocks, &least_ns, &most_ns))
+	    !clock_monitor_agree(expiry->clocks, &least_ns, &most_ns))
 		return;
 	expiry->undo_again_ns = now_ns + LEASE_AGAIN_NS;
 	draft_cache_get(apply_drafts(expiry->apply), &drafts);
@@ -76,27 +78,31 @@ static void expiry_undo(struct lease_expiry *expiry, int64_t now_ns)
 		atomic_store(&expiry->undo_waits, false);
 	for (uint32_t i = 0; i < drafts.count; i++)
 		if (drafts.all[i].undo_ns != 0 && drafts.all[i].undo_ns <= least_ns)
-			end(expiry, &(struct lease_due){.id = drafts.all[i].lease});
+			revoke_lease(expiry, &(struct lease_due){.id = drafts.all[i].lease});
 }
 
-void expiry_run(struct lease_expiry *expiry, const struct raft_status *status, int64_t now_ns)
+void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *status,
+		       int64_t now_ns)
 {
 	struct lease_due due[AT_ONCE];
 	if (now_ns < expiry->due_ns)
 		return;
 	expiry->due_ns = now_ns + TICK_NS;
-	uint32_t on_their_way = atomic_load(&expiry->endings);
-	uint32_t room = on_their_way < ON_THEIR_WAY_MAX ? ON_THEIR_WAY_MAX - on_their_way : 0;
+	uint32_t revokes_in_flight = atomic_load(&expiry->endings);
+	uint32_t room = revokes_in_flight < REVOKES_IN_FLIGHT_MAX
+				? REVOKES_IN_FLIGHT_MAX - revokes_in_flight
+				: 0;
 	uint32_t count =
 		leases_tick(expiry->leases, now_ns, status->term, status->role == RAFT_LEADER, due,
 			    room < AT_ONCE ? room : AT_ONCE);
 	for (uint32_t i = 0; i < count; i++)
-		end(expiry, &due[i]);
-	if (status->role == RAFT_LEADER && on_their_way + count == 0 && leases_any(expiry->leases))
+		revoke_lease(expiry, &due[i]);
+	if (status->role == RAFT_LEADER && revokes_in_flight + count == 0 &&
+	    leases_any(expiry->leases))
 		expiry_undo(expiry, now_ns);
 }
 
-int64_t expiry_deadline_ns(struct lease_expiry *expiry)
+int64_t lease_expiry_deadline_ns(struct lease_expiry *expiry)
 {
 	return leases_any(expiry->leases) ? expiry->due_ns : INT64_MAX;
 }

@@ -21,8 +21,9 @@ struct lease_expiry {
 };
 
 /* Revokes the leases that have expired, if a check is due. */
-void expiry_run(struct lease_expiry *expiry, const struct raft_status *status, int64_t now_ns);
-/* Returns when expiry_run must be called next, or INT64_MAX if there are no leases. */
-int64_t expiry_deadline_ns(struct lease_expiry *expiry);
+void lease_expiry_tick(struct lease_expiry *expiry, const struct raft_status *status,
+		       int64_t now_ns);
+/* Returns when lease_expiry_tick must be called next, or INT64_MAX if there are no leases. */
+int64_t lease_expiry_deadline_ns(struct lease_expiry *expiry);
 
 #endif

@@ -1,3 +1,4 @@
+/* log_trim.c: computes the index up to which the log is trimmed. */
 #include "store/server/log_trim.h"
 
 static uint64_t least(uint64_t a, uint64_t b)

@@ -1,26 +1,27 @@
-/* log_trim.h: how far the log may be trimmed. Private to store/. */
+/* log_trim.h: decides how much of the Raft log may be deleted. */
 #ifndef TALLY_STORE_SERVER_LOG_TRIM_H
 #define TALLY_STORE_SERVER_LOG_TRIM_H
 
 #include <stdint.h>
 
-/* Kept for members that are away: so many entries, if they lie in the newest WAL_KEEP_SEGMENTS. Who
- * lacks more is given a snapshot. */
+/* The log retains this many entries for absent members, within its newest WAL_KEEP_SEGMENTS
+ * segments. A member that lacks more gets a snapshot. */
 #define TRIM_KEEP_ENTRIES 10000u
-/* A snapshot on its way holds the log back behind it, but no further than this: a member so slow
- * needs another one. */
+/* A snapshot transfer keeps later entries in the log, up to this log size. A slower member needs a
+ * second snapshot. */
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
 
 struct trim_facts {
-	uint64_t last;       /* of the log */
-	uint64_t durable;    /* what the store would still have after a power cut */
-	uint64_t everywhere; /* what every member has stored */
-	uint64_t recent;     /* first entry of the newest WAL_KEEP_SEGMENTS */
-	uint64_t held;       /* a snapshot as of this entry is on its way; UINT64_MAX: none */
-	uint64_t bytes;      /* of the log */
+	uint64_t last;       /* The index of the last entry in the log. */
+	uint64_t durable;    /* The last index that the store would still have after a power cut. */
+	uint64_t everywhere; /* The last index that every member has stored. */
+	uint64_t recent;     /* The first index in the newest WAL_KEEP_SEGMENTS segments. */
+	/* The index of a snapshot that is being sent, or UINT64_MAX for none. */
+	uint64_t held;
+	uint64_t bytes; /* The size of the log. */
 };
 
-/* Entries below this one may go. */
+/* Returns the index below which log entries may be deleted. */
 uint64_t trim_point(const struct trim_facts *f);
 
 #endif

@@ -1,3 +1,4 @@
+/* loop.c: the thread that owns Raft and the network, and runs all periodic jobs. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/server/internal.h"
@@ -12,7 +13,8 @@
 
 #define FRAMES_AT_ONCE 256
 #define HOUSEKEEPING_NS 1000000000
-#define ROOM_NS 100000000 /* near the quota, or with a full disk, it counts how soon that is seen */
+/* The disks are measured this often, because a nearly full store must be noticed quickly. */
+#define DISK_CHECK_NS 100000000
 #define FETCH_BYTES_MAX (440u << 10)
 #define SLEEP_MS_MAX 1000
 #define FAIL_WRITES_NS 20000000
@@ -59,13 +61,13 @@ static void on_applied(void *ctx)
 static void on_reads(void *ctx, struct store_op *reads)
 {
 	struct store *s = ctx;
-	settle_reads(s->settle, reads);
+	hold_sync_reads(s->hold_sync, reads);
 }
 
 static void on_blocked(void *ctx, uint64_t sequence, uint64_t own_hold)
 {
 	struct store *s = ctx;
-	settle_write(s->settle, sequence, own_hold);
+	hold_sync_write(s->hold_sync, sequence, own_hold);
 }
 
 static void on_replaced(void *ctx)
@@ -123,29 +125,29 @@ struct wal_writer_events loop_wal_events(struct store *s)
 					  .resetting = loop_switch_stores};
 }
 
-/* --- the replica's ports --- */
+/* --- the replica's callbacks --- */
 
-static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
+static void replica_cb_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
 {
 	struct store *s = ctx;
 	if (s->net)
 		peer_net_send(s->net, to, kind, payload);
 }
 
-static void port_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
-		      const struct raft_entry *entries, uint32_t count)
+static void replica_cb_save(void *ctx, uint64_t save, const struct raft_hard_state *hard,
+			    const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
 	wal_writer_save(s->writer, save, hard, entries, count);
 }
 
-static void port_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
+static void replica_cb_fetch(void *ctx, uint64_t to, uint64_t lo, uint64_t hi)
 {
 	struct store *s = ctx;
 	wal_writer_fetch(s->writer, to, lo, hi, FETCH_BYTES_MAX);
 }
 
-static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
+static void replica_cb_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct store *s = ctx;
 	applier_add(s->applier, entries, count);
@@ -158,39 +160,40 @@ static void publish_counts(struct store *s)
 	atomic_store_explicit(&s->counts.read_questions, now.read_questions, memory_order_relaxed);
 }
 
-static void port_reads_confirmed(void *ctx)
+static void replica_cb_reads_confirmed(void *ctx)
 {
 	struct store *s = ctx;
-	/* Before a reader goes on: whoever has read finds the round counted. */
+	/* The counters are published first, so a reader that has finished finds its round in the
+	 * metrics. */
 	publish_counts(s);
 	applier_wake(s->applier);
 }
 
-static void port_lease(void *ctx, struct raft_lease lease)
+static void replica_cb_lease(void *ctx, struct raft_lease lease)
 {
 	struct store *s = ctx;
 	read_lease_publish(&s->read_lease, lease);
 }
 
-static bool port_apply_is_full(void *ctx)
+static bool replica_cb_apply_is_full(void *ctx)
 {
 	struct store *s = ctx;
 	return applier_is_full(s->applier);
 }
 
-static bool port_date(void *ctx, struct span command)
+static bool replica_cb_date(void *ctx, struct span command)
 {
 	struct store *s = ctx;
-	return timekeeping_date(&s->monitors.clocks, command);
+	return clock_monitor_stamp(&s->monitors.clocks, command);
 }
 
-static void port_members(void *ctx, const struct raft_members *in_force)
+static void replica_cb_members(void *ctx, const struct raft_members *in_force)
 {
 	struct store *s = ctx;
 	membership_changed(s->membership, in_force);
 }
 
-static void port_members_committed(void *ctx, const struct raft_members *committed)
+static void replica_cb_members_committed(void *ctx, const struct raft_members *committed)
 {
 	struct store *s = ctx;
 	membership_committed(s->membership, committed);
@@ -198,15 +201,16 @@ static void port_members_committed(void *ctx, const struct raft_members *committ
 
 /* --- the loop --- */
 
-/* The process may have stood still since the turn began, and a promise must not count from before
- * its request. */
+/* Raft gets the current time before each frame, because the process may have been paused. Otherwise
+ * a lease promise could count from before its request. */
 static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
 	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
 }
 
-/* The handshake may end with this hello, and the next frame must count then. */
+/* Handles a frame of the boot handshake. The verdict is updated at once, because it decides whether
+ * the next frame is accepted. */
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
 	if (frame->kind != PEER_JOIN || !s->boots ||
@@ -226,7 +230,7 @@ static void take_frames(struct store *s)
 			continue;
 		}
 		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
-			upgrade_frame(&s->monitors.version, &frame, clock_mono_ns());
+			cluster_version_receive(&s->monitors.version, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
 			reach_hear(&s->monitors.liveness.reach, frame.from);
 		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
@@ -234,7 +238,7 @@ static void take_frames(struct store *s)
 		else if (frame.kind == PEER_SNAPSHOT && s->snapshots)
 			snapshots_frame(s->snapshots, frame.from, frame.payload);
 		else if (frame.kind == PEER_HOLD)
-			settle_frame(s->settle, frame.from, frame.payload);
+			hold_sync_frame(s->hold_sync, frame.from, frame.payload);
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
 		if (frame.known) {
@@ -280,7 +284,7 @@ static void publish_status(struct store *s, const struct raft_status *now)
 
 static void check_hashes(struct store *s)
 {
-	uint64_t index = housekeeping_hashes(&s->monitors.hashes);
+	uint64_t index = hash_monitor_tick(&s->monitors.hashes);
 	if (index == 0)
 		return;
 	int none = 0;
@@ -293,7 +297,7 @@ static void check_hashes(struct store *s)
 		  (unsigned long long)index);
 }
 
-static void keep_house(struct store *s, const struct raft_status *status, uint64_t *trimmed)
+static void run_each_second(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
 	struct mvcc_stats stats;
 	mvcc_stats(s->mvcc, &stats);
@@ -307,8 +311,8 @@ static void keep_house(struct store *s, const struct raft_status *status, uint64
 	check_hashes(s);
 }
 
-/* Fast writers fill a small disk with the log between two rounds of keep_house. The log can be
- * trimmed only as far as the store is durable. */
+/* Trims a long log early, because fast writers can fill a small disk within a second. Only entries
+ * that are durable in the store can be trimmed, so this also requests a flush. */
 static void shorten_log(struct store *s, const struct raft_status *status, uint64_t *trimmed)
 {
 	if (!atomic_load(&s->monitors.disks.log_is_long))
@@ -331,16 +335,16 @@ static void wait_for_work(struct store *s)
 	int64_t due_ns = membership_deadline_ns(s->membership);
 	if (s->replica && replica_deadline_ns(s->replica) < due_ns)
 		due_ns = replica_deadline_ns(s->replica);
-	if (s->replica && expiry_deadline_ns(&s->expiry) < due_ns)
-		due_ns = expiry_deadline_ns(&s->expiry);
+	if (s->replica && lease_expiry_deadline_ns(&s->expiry) < due_ns)
+		due_ns = lease_expiry_deadline_ns(&s->expiry);
 	if (s->replica && s->net && s->monitors.contacts.due_ns < due_ns)
 		due_ns = s->monitors.contacts.due_ns;
 	if (s->boots && atomic_load(&s->health.boot_verdict) == BOOTS_OK &&
 	    boots_deadline_ns(s->boots) < due_ns)
 		due_ns = boots_deadline_ns(s->boots);
-	if (s->replica && settle_deadline_ns(s->settle) < due_ns)
-		due_ns = settle_deadline_ns(s->settle);
-	int64_t deferred_ns = pending_deferred_ns(s->pending);
+	if (s->replica && hold_sync_deadline_ns(s->hold_sync) < due_ns)
+		due_ns = hold_sync_deadline_ns(s->hold_sync);
+	int64_t deferred_ns = inflight_deferred_ns(s->pending);
 	if (deferred_ns != 0 && deferred_ns < due_ns)
 		due_ns = deferred_ns;
 	if (wants_lease(s) && s->read_lease.due_ns < due_ns)
@@ -355,12 +359,13 @@ static void wait_for_work(struct store *s)
 		waker_reset(&s->waker);
 }
 
-/* What a turn of the loop has to remember. */
+/* The state that the loop carries from one turn to the next. */
 struct turns {
 	struct raft_status status;
 	uint64_t stored;
 	uint64_t trimmed;
-	int64_t began_boot_ns; /* read before the time that raft has */
+	/* The boot clock at the start of the turn, read before Raft is given the time. */
+	int64_t began_boot_ns;
 	int64_t house_ns;
 	int64_t room_ns;
 	int64_t fail_writes_ns; /* Without a majority, writes fail next at this time. */
@@ -384,7 +389,8 @@ static void take_events(struct store *s, struct turns *t)
 	}
 }
 
-/* Returns whether this node has heard no majority for timeout=. A new node knows only cluster=. */
+/* Returns whether no majority has been heard from for timeout=. A new node counts the members in
+ * cluster=. */
 static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;
@@ -395,20 +401,21 @@ static bool majority_timed_out(struct store *s)
 			       s->identity.id, 1, s->config.timeout_ns);
 }
 
-/* The next turn ends the operations. Writes fail in batches, because unlocks are repeated as soon
- * as they fail, and would keep the loop busy. */
+/* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
+ * failed unlocks are retried at once and would keep the loop busy. */
 static void fail_at_once(struct store *s, struct turns *t)
 {
 	bool writes = s->monitors.liveness.reach.now_ns >= t->fail_writes_ns;
-	if (!pending_time_out(s->pending, writes))
+	if (!inflight_time_out(s->pending, writes))
 		return;
 	if (writes)
 		t->fail_writes_ns = s->monitors.liveness.reach.now_ns + FAIL_WRITES_NS;
 	waker_wake(&s->waker);
 }
 
-/* While others are heard there may be a leader soon, and it may know more than this node. */
-static void go_on_without_quorum(struct store *s, struct turns *t)
+/* Serves stale reads or fails operations if the quorum is lost. A missing leader is not enough,
+ * because an election may soon produce one with newer data. */
+static void handle_lost_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
 	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
@@ -432,7 +439,7 @@ static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 		fail_at_once(s, t);
 }
 
-static void gather_operations(struct store *s, int64_t now_ns)
+static void group_commit_operations(struct store *s, int64_t now_ns)
 {
 	size_t reads, writes;
 	pending_counts(s->pending, &reads, &writes);
@@ -456,7 +463,7 @@ static void watch_disk(struct store *s)
 static void check_disk_space(struct store *s, int64_t now_ns)
 {
 	struct mvcc_stats stats;
-	if (!room_watch(&s->monitors.disks, s->writer, &stats, now_ns))
+	if (!disk_monitor_tick(&s->monitors.disks, s->writer, &stats, now_ns))
 		return;
 	quota_limit_holds(&s->admission, &stats);
 	if (quota_needs_compaction(&s->admission, &stats))
@@ -485,36 +492,36 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	waker_wake(&s->waker);
 }
 
-static void take_part(struct store *s, struct turns *t, int64_t now_ns)
+static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 {
 	loop_boots_run(s, now_ns);
 	take_events(s, t);
 	loop_take_snapshots(s);
-	timekeeping_run(&s->monitors.clocks, now_ns);
+	clock_monitor_tick(&s->monitors.clocks, now_ns);
 	catch_up_run(&s->catch_up, &t->status, now_ns);
 	if (wants_lease(s))
 		read_lease_renew(&s->read_lease, s->raft, now_ns, t->began_boot_ns);
-	gather_operations(s, now_ns);
-	if (now_ns >= pending_deferred_ns(s->pending))
-		pending_hurry(s->pending);
+	group_commit_operations(s, now_ns);
+	if (now_ns >= inflight_deferred_ns(s->pending))
+		inflight_hurry(s->pending);
 	replica_run(s->replica);
 	raft_status(s->raft, &t->status);
-	upgrade_run(&s->monitors.version, &t->status, store_complete(s), now_ns);
+	cluster_version_tick(&s->monitors.version, &t->status, store_complete(s), now_ns);
 	snapshots_lead(s->snapshots, t->status.role == RAFT_LEADER);
 	publish_status(s, &t->status);
 	publish_counts(s);
-	go_on_without_quorum(s, t);
-	expiry_run(&s->expiry, &t->status, now_ns);
-	settle_run(s->settle, &t->status, now_ns);
+	handle_lost_quorum(s, t);
+	lease_expiry_tick(&s->expiry, &t->status, now_ns);
+	hold_sync_run(s->hold_sync, &t->status, now_ns);
 	if (now_ns - t->house_ns >= HOUSEKEEPING_NS) {
-		keep_house(s, &t->status, &t->trimmed);
+		run_each_second(s, &t->status, &t->trimmed);
 		t->house_ns = now_ns;
 	}
-	if (now_ns - t->room_ns >= ROOM_NS && !t->failed) {
+	if (now_ns - t->room_ns >= DISK_CHECK_NS && !t->failed) {
 		check_disk_space(s, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
-			housekeeping_history(&s->compactor);
+			compactor_tick(&s->compactor);
 		t->room_ns = now_ns;
 	}
 	throttle_run(&s->throttle, now_ns);
@@ -535,9 +542,9 @@ static void *loop_run(void *arg)
 			replica_tick(s->replica, now_ns);
 		reach_tick(&s->monitors.liveness.reach, now_ns);
 		take_frames(s);
-		standing_tick(s, now_ns);
+		loop_cluster_tick(s, now_ns);
 		if (s->replica)
-			take_part(s, &t, now_ns);
+			run_replica_turn(s, &t, now_ns);
 		else
 			wait_for_identity(s, &t, now_ns);
 		wait_for_work(s);
@@ -547,24 +554,24 @@ static void *loop_run(void *arg)
 
 void loop_make_replica(struct store *s)
 {
-	const struct replica_ports ports = {
+	const struct replica_ports callbacks = {
 		.ctx = s,
-		.send = port_send,
-		.save = port_save,
+		.send = replica_cb_send,
+		.save = replica_cb_save,
 		.reset = loop_reset_log,
 		.installed = loop_installed,
 		.snapshot = loop_want_snapshot,
-		.fetch = port_fetch,
-		.apply = port_apply,
-		.reads_confirmed = port_reads_confirmed,
-		.lease = s->config.leased ? port_lease : NULL,
-		.members = port_members,
-		.members_committed = port_members_committed,
-		.apply_is_full = port_apply_is_full,
-		.date = port_date,
+		.fetch = replica_cb_fetch,
+		.apply = replica_cb_apply,
+		.reads_confirmed = replica_cb_reads_confirmed,
+		.lease = s->config.leased ? replica_cb_lease : NULL,
+		.members = replica_cb_members,
+		.members_committed = replica_cb_members_committed,
+		.apply_is_full = replica_cb_apply_is_full,
+		.date = replica_cb_date,
 		.passes = loop_boots_passes,
 	};
-	s->replica = replica_new(s->raft, s->pending, &ports);
+	s->replica = replica_new(s->raft, s->pending, &callbacks);
 	reach_restart(&s->monitors.liveness.reach);
 }
 

@@ -1,33 +1,38 @@
-/* metrics.h: what a node counts, for @metrics. Read at any time, without waiting for the cluster or
- * the disk. */
+/* metrics.h: the counters of a node, for @metrics. Reading them never waits for the cluster or the
+ * disk. */
 #ifndef TALLY_STORE_SERVER_METRICS_H
 #define TALLY_STORE_SERVER_METRICS_H
 
 #include "base/histogram.h"
 #include "store/store.h"
 
-/* What is known of another member. */
+/* The replication state of one member. */
 struct store_peer {
 	char name[STORE_NAME_MAX];
 	bool voter;
-	bool recent;    /* heard from within the election timeout; the leader alone knows */
-	uint64_t match; /* the last entry that it is known to have stored; likewise */
+	/* The member answered within the election timeout. Only the leader knows this. */
+	bool recent;
+	/* The last log index that the member has stored. Only the leader knows this. */
+	uint64_t match;
 };
 
-/* Names that end in a verb are counted since the start of the daemon. */
+/* The fields whose names end in a verb count events since the daemon started. */
 struct store_figures {
 	struct store_status status;
 	bool leads;
 	bool has_leader;
 	bool voter;
-	uint32_t peers_count; /* this member too, if it is one */
+	/* The number of entries in `peers`, which includes this node if it is a member. */
+	uint32_t peers_count;
 	struct store_peer peers[STORE_MEMBERS_MAX];
 	uint64_t elections_begun;
 	uint64_t leaders_seen;
 	uint64_t read_rounds_begun;
 	uint64_t read_questions_asked;
-	uint64_t leased_reads;   /* reads that this node answered alone, under its lease */
-	uint64_t barriers_asked; /* reads that asked the cluster */
+	/* The number of reads that this node answered alone, under its lease. */
+	uint64_t leased_reads;
+	/* The number of reads that needed a read index from the cluster. */
+	uint64_t barriers_asked;
 	uint64_t commands_submitted;
 	size_t reads_pending;
 	size_t writes_pending;
@@ -40,12 +45,12 @@ struct store_figures {
 	uint64_t live_bytes;
 	uint64_t quota_bytes;
 	uint64_t watchers;
-	struct histogram_snapshot log_writes; /* a batch of saves, written and synced */
-	struct histogram_snapshot applies;    /* an entry */
-	struct histogram_snapshot commits;    /* to LMDB */
+	struct histogram_snapshot log_writes; /* The time to write and sync one batch of the log. */
+	struct histogram_snapshot applies;    /* The time to apply one log entry. */
+	struct histogram_snapshot commits;    /* The time of one commit to LMDB. */
 };
 
-/* Any thread. */
+/* Collects the current metrics. Any thread may call it. */
 void store_figures(struct store *s, struct store_figures *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* replica.c: passes operations and frames to Raft, and performs Raft's output. */
 #include "store/server/replica.h"
 
 #include "store/server/forward.h"
@@ -6,9 +7,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#define PROBE_NS 250000000 /* The search for lost writes waits so long, before and after a probe. */
-#define TICK_NS 50000000 /* deadlines of operations are looked at this often while there are any */
-#define HELD_MAX 4096    /* while a disk hangs, candidates ask for votes again and again */
+/* The search for lost writes waits this long before a probe, and again after it. */
+#define PROBE_NS 250000000
+/* While operations are in flight, their deadlines are checked at this interval. */
+#define TICK_NS 50000000
+/* The queue of unsent replies is bounded, because vote requests keep arriving while a disk
+ * hangs. */
+#define HELD_MAX 4096
 #define FORWARD_BYTES_MAX (448u << 10)
 
 struct held {
@@ -18,67 +23,71 @@ struct held {
 	struct writer bytes;
 };
 
-/* A read index request that follows forwarded writes over the same connection. Its answer shows
- * that they have reached the leader or are lost, however slow the line is. */
+/* A probe is a read index request that follows forwarded writes over the same connection. When it
+ * is answered, those writes have either reached the leader or been lost. */
 struct probe {
 	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
 	uint64_t ticket;
 	uint64_t index; /* The leader answered with this read index. */
-	/* The log ended here then. The writes that arrived lie below one of the two. */
+	/* The last log index when the answer came. A write that reached the leader is at or below
+	 * this index or the read index. */
 	uint64_t last;
 	int64_t sent_ns; /* The probe follows the writes that were sent before this time. */
-	int64_t due_ns;  /* Apply has had time for those entries by then. */
+	/* By this time, the applier should have applied the writes that reached the leader. */
+	int64_t due_ns;
 };
 
 struct replica {
 	struct raft *raft;
-	struct pending *pending;
-	struct replica_ports ports;
-	struct writer message;      /* scratch */
+	struct inflight *pending;
+	struct replica_ports callbacks;
+	struct writer message;      /* A scratch buffer for encoding messages. */
 	struct writer forward;      /* The next frame for the leader is built here (forward.h). */
-	struct raft_entry *entries; /* scratch for decoding */
-	struct held *held; /* messages that promise what is not durable yet, by rising save */
+	struct raft_entry *entries; /* A scratch array for decoding entries. */
+	/* The messages that must wait until a save is durable, ordered by save id. */
+	struct held *held;
 	struct held *held_last;
 	uint32_t held_count;
-	uint64_t saved;  /* the last save asked for */
-	uint64_t stored; /* the last save known to be durable */
-	/* the save that begins with a snapshot; UINT64_MAX: it was not asked for yet; 0: none */
+	uint64_t saved;  /* The id of the last save that was requested. */
+	uint64_t stored; /* The id of the last save that is durable. */
+	/* The id of the save that installs a snapshot. It is UINT64_MAX before that save is
+	 * requested, and 0 without a snapshot. */
 	uint64_t installing;
-	uint64_t ticket; /* the last one given to reads */
-	uint64_t leader; /* Writes were last sent to this leader, of the following term. */
+	uint64_t ticket; /* The id of the last read index request for callers' reads. */
+	uint64_t leader; /* Writes were last sent to this leader, in the term `term`. */
 	uint64_t term;
 	struct probe probe;
 	struct forward_clock leader_clock;
 	/* The disk last finished a save, or got one while it was idle, at this time. */
 	int64_t disk_ns;
-	int64_t overdue_ns; /* when deadlines were last looked at */
+	int64_t overdue_ns; /* The time at which deadlines were last checked. */
 	int64_t now_ns;
 	bool failed;
 	bool quiet;
 	bool defers;
 };
 
-struct replica *replica_new(struct raft *raft, struct pending *pending,
-			    const struct replica_ports *ports)
+struct replica *replica_new(struct raft *raft, struct inflight *pending,
+			    const struct replica_ports *callbacks)
 {
 	struct replica *r = calloc(1, sizeof(*r));
 	if (!r || !(r->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*r->entries))))
 		abort();
 	r->raft = raft;
 	r->pending = pending;
-	r->ports = *ports;
+	r->callbacks = *callbacks;
 	return r;
 }
 
 static bool replica_propose(void *ctx, struct span command)
 {
 	struct replica *r = ctx;
-	return r->ports.date(r->ports.ctx, command) &&
+	return r->callbacks.date(r->callbacks.ctx, command) &&
 	       raft_propose(r->raft, command.data, (uint32_t)command.size) == 0;
 }
 
-/* Commands that another node took from its clients. What raft refuses is dropped: the sender sends
- * it again. */
+/* Proposes the commands that a follower has forwarded. If Raft refuses a command, the follower
+ * resends it later. */
 static void take_forwarded(struct replica *r, struct span payload)
 {
 	struct raft_status status;
@@ -88,7 +97,7 @@ static void take_forwarded(struct replica *r, struct span payload)
 
 static bool passes(const struct replica *r, const struct raft_message *m)
 {
-	return !r->ports.passes || r->ports.passes(r->ports.ctx, m);
+	return !r->callbacks.passes || r->callbacks.passes(r->callbacks.ctx, m);
 }
 
 void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span payload)
@@ -99,7 +108,7 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 		return;
 	if (kind == PEER_PROPOSE) {
 		raft_attend(r->raft, from);
-		if (!r->ports.apply_is_full(r->ports.ctx))
+		if (!r->callbacks.apply_is_full(r->callbacks.ctx))
 			take_forwarded(r, payload);
 		return;
 	}
@@ -108,7 +117,8 @@ void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span p
 		return;
 	if (m.term >= r->term)
 		forward_clock_note(&r->leader_clock, &m, r->now_ns);
-	if (m.type == RAFT_APPEND && m.entries_count > 0 && r->ports.apply_is_full(r->ports.ctx))
+	if (m.type == RAFT_APPEND && m.entries_count > 0 &&
+	    r->callbacks.apply_is_full(r->callbacks.ctx))
 		return;
 	raft_step(r->raft, &m);
 }
@@ -118,8 +128,8 @@ static bool is_unwanted(const struct replica *r, const struct raft_message *m)
 	return (r->quiet && (m->type == RAFT_PREVOTE || m->type == RAFT_VOTE)) || !passes(r, m);
 }
 
-/* A promise of durability waits for the save that it is about; saves become durable in order. What
- * is too many is lost, as in the network. */
+/* Queues messages until the save that they acknowledge is durable. Beyond HELD_MAX, messages are
+ * dropped, which Raft tolerates. */
 static void hold_messages(struct replica *r, uint64_t save, const struct raft_message *messages,
 			  uint32_t count)
 {
@@ -146,8 +156,8 @@ static void send_held(struct replica *r)
 	while (r->held && r->held->save <= r->stored) {
 		struct held *h = r->held;
 		if (!r->failed)
-			r->ports.send(r->ports.ctx, h->to, PEER_RAFT,
-				      (struct span){h->bytes.data, h->bytes.size});
+			r->callbacks.send(r->callbacks.ctx, h->to, PEER_RAFT,
+					  (struct span){h->bytes.data, h->bytes.size});
 		r->held = h->next;
 		if (!r->held)
 			r->held_last = NULL;
@@ -157,21 +167,21 @@ static void send_held(struct replica *r)
 	}
 }
 
-static void tell_lease(struct replica *r)
+static void publish_lease(struct replica *r)
 {
-	if (r->ports.lease)
-		r->ports.lease(r->ports.ctx, raft_lease(r->raft));
+	if (r->callbacks.lease)
+		r->callbacks.lease(r->callbacks.ctx, raft_lease(r->raft));
 }
 
 void replica_stored(struct replica *r, uint64_t save)
 {
 	raft_stored(r->raft, save);
-	tell_lease(r);
+	publish_lease(r);
 	r->stored = save;
 	r->disk_ns = r->now_ns;
 	if (r->installing != 0 && r->installing <= save) {
 		r->installing = 0;
-		r->ports.installed(r->ports.ctx);
+		r->callbacks.installed(r->callbacks.ctx);
 	}
 	send_held(r);
 }
@@ -195,7 +205,7 @@ int replica_install(struct replica *r, uint64_t index, uint64_t term,
 	int rc = raft_install(r->raft, index, term, members);
 	if (rc == 0) {
 		r->installing = UINT64_MAX;
-		r->ports.members_committed(r->ports.ctx, members);
+		r->callbacks.members_committed(r->callbacks.ctx, members);
 	}
 	return rc;
 }
@@ -230,8 +240,8 @@ static bool propose_here(void *ctx, struct span command, int64_t expires_ns)
 static void forward_now(struct replica *r)
 {
 	if (r->forward.size > 0)
-		r->ports.send(r->ports.ctx, r->leader, PEER_PROPOSE,
-			      (struct span){r->forward.data, r->forward.size});
+		r->callbacks.send(r->callbacks.ctx, r->leader, PEER_PROPOSE,
+				  (struct span){r->forward.data, r->forward.size});
 	writer_clear(&r->forward);
 }
 
@@ -244,13 +254,13 @@ static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
-/* Marks the forwarded writes for sending again that a probe has shown to be lost. */
+/* Advances the probe, and then resends the forwarded writes that it has shown to be lost. */
 static void find_lost_writes(struct replica *r, const struct raft_status *status)
 {
 	struct probe *p = &r->probe;
 	/* The log may have been truncated since the answer. */
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
-	if (p->state == PROBE_NONE && pending_has_sent(r->pending, r->now_ns - PROBE_NS)) {
+	if (p->state == PROBE_NONE && inflight_has_sent(r->pending, r->now_ns - PROBE_NS)) {
 		*p = (struct probe){
 			.state = PROBE_ASKED, .ticket = raft_read(r->raft), .sent_ns = r->now_ns};
 	} else if (p->state == PROBE_ANSWERED && status->commit >= needed &&
@@ -263,7 +273,8 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 	}
 }
 
-/* The leader sends the entries that it has made of the writes before it answers the probe. */
+/* Records the answer to a probe. The leader sends the entries for earlier writes before that
+ * answer. */
 static void note_probe_answer(struct replica *r, const struct raft_ready *ready)
 {
 	struct raft_status status;
@@ -275,9 +286,9 @@ static void note_probe_answer(struct replica *r, const struct raft_ready *ready)
 	r->probe.last = status.log_last;
 }
 
-/* Sends what is pending to the leader, here or elsewhere. In a new term everything that is still
- * pending goes again, because it may have been lost with the old leader. A leader that was only
- * silent for a while is no reason: its heartbeats may have waited behind a large entry. */
+/* Proposes the unsent writes, or forwards them to the leader. A new term resends all writes,
+ * because the old leader may have lost them. A leader's brief silence does not, because a large
+ * entry can delay heartbeats. */
 static void send_writes(struct replica *r, const struct raft_status *status)
 {
 	if (status->leader == 0)
@@ -290,7 +301,7 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 	}
 	r->leader = status->leader;
 	r->term = status->term;
-	if (r->ports.apply_is_full(r->ports.ctx))
+	if (r->callbacks.apply_is_full(r->callbacks.ctx))
 		return;
 	if (status->role == RAFT_LEADER) {
 		pending_send(r->pending, r->now_ns, propose_here, r);
@@ -320,8 +331,8 @@ static void send_messages(struct replica *r, const struct raft_message *messages
 		forward_clock_stamp(&m, r->now_ns);
 		writer_clear(&r->message);
 		raft_message_encode(&r->message, &m);
-		r->ports.send(r->ports.ctx, messages[i].to, PEER_RAFT,
-			      (struct span){r->message.data, r->message.size});
+		r->callbacks.send(r->callbacks.ctx, messages[i].to, PEER_RAFT,
+				  (struct span){r->message.data, r->message.size});
 	}
 }
 
@@ -338,20 +349,20 @@ void replica_free(struct replica *r)
 	free(r);
 }
 
-static void tell_members(struct replica *r, const struct raft_ready *ready)
+static void publish_members(struct replica *r, const struct raft_ready *ready)
 {
 	struct raft_members members;
 	if (ready->members)
-		r->ports.members(r->ports.ctx, ready->members);
+		r->callbacks.members(r->callbacks.ctx, ready->members);
 	for (uint32_t i = 0; i < ready->committed_count; i++) {
 		const struct raft_entry *e = &ready->committed[i];
 		if (e->type == RAFT_ENTRY_CONFIG &&
 		    raft_members_decode((struct span){e->data, e->size}, &members) == 0)
-			r->ports.members_committed(r->ports.ctx, &members);
+			r->callbacks.members_committed(r->callbacks.ctx, &members);
 	}
 }
 
-static void carry_out(struct replica *r, const struct raft_ready *ready)
+static void handle_ready(struct replica *r, const struct raft_ready *ready)
 {
 	if (ready->save > 0) {
 		if (r->saved == r->stored)
@@ -359,28 +370,31 @@ static void carry_out(struct replica *r, const struct raft_ready *ready)
 		r->saved = ready->save;
 		if (ready->install) {
 			r->installing = ready->save;
-			r->ports.reset(r->ports.ctx, ready->install_index, ready->install_term);
+			r->callbacks.reset(r->callbacks.ctx, ready->install_index,
+					   ready->install_term);
 		}
-		r->ports.save(r->ports.ctx, ready->save, ready->hard_changed ? &ready->hard : NULL,
-			      ready->entries, ready->entries_count);
+		r->callbacks.save(r->callbacks.ctx, ready->save,
+				  ready->hard_changed ? &ready->hard : NULL, ready->entries,
+				  ready->entries_count);
 	}
-	/* What is committed stays so, whatever is sent: callers wait for it, so it goes first. */
+	/* Committed entries go to the applier before any message is sent, because callers wait for
+	 * them. */
 	if (ready->committed_count > 0)
-		r->ports.apply(r->ports.ctx, ready->committed, ready->committed_count);
+		r->callbacks.apply(r->callbacks.ctx, ready->committed, ready->committed_count);
 	if (ready->read_ready &&
 	    pending_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
-		r->ports.reads_confirmed(r->ports.ctx);
+		r->callbacks.reads_confirmed(r->callbacks.ctx);
 	if (ready->read_ready)
 		note_probe_answer(r, ready);
-	tell_members(r, ready);
+	publish_members(r, ready);
 	send_messages(r, ready->send, ready->send_count);
 	hold_messages(r, r->saved, ready->send_stored, ready->send_stored_count);
 	send_held(r);
 	for (uint32_t i = 0; i < ready->fetch_count; i++)
-		r->ports.fetch(r->ports.ctx, ready->fetch[i].to, ready->fetch[i].lo,
-			       ready->fetch[i].hi);
+		r->callbacks.fetch(r->callbacks.ctx, ready->fetch[i].to, ready->fetch[i].lo,
+				   ready->fetch[i].hi);
 	for (uint32_t i = 0; i < ready->snapshot_count; i++)
-		r->ports.snapshot(r->ports.ctx, ready->snapshot[i]);
+		r->callbacks.snapshot(r->callbacks.ctx, ready->snapshot[i]);
 }
 
 static void end_overdue(struct replica *r)
@@ -389,7 +403,7 @@ static void end_overdue(struct replica *r)
 	r->overdue_ns = r->now_ns;
 	if (!overdue)
 		return;
-	uint64_t oldest = pending_oldest_ticket(r->pending);
+	uint64_t oldest = inflight_oldest_ticket(r->pending);
 	uint64_t forget = oldest ? oldest - 1 : r->ticket;
 	if (r->probe.state == PROBE_ASKED && forget >= r->probe.ticket)
 		forget = r->probe.ticket - 1;
@@ -412,9 +426,9 @@ void replica_run(struct replica *r)
 	}
 	if (!r->defers)
 		take_pending(r);
-	tell_lease(r);
+	publish_lease(r);
 	while (raft_has_ready(r->raft))
-		carry_out(r, raft_ready(r->raft));
+		handle_ready(r, raft_ready(r->raft));
 	if (pending_overdue(r->pending) || r->now_ns - r->overdue_ns >= TICK_NS)
 		end_overdue(r);
 }

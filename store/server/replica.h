@@ -1,13 +1,11 @@
-/* replica.h: this node's part in the cluster, as one state machine: raft, and the way of operations
- * to and from it. Private to store/.
+/* replica.h: drives Raft, and moves operations to and from it.
  *
- * It has no thread, no clock and no disk: inputs are calls with the time as a value, outputs go
- * through struct replica_ports, which has two implementations (the daemon's threads in server.c,
- * and a simulated world). One thread owns it (the replica loop).
+ * The replica has no thread, clock or disk of its own. Inputs are function calls, and outputs are
+ * the callbacks in struct replica_ports. Only the loop thread uses it.
  *
- * The way of a write: pending -> (the leader's raft, or a PEER_PROPOSE frame to the leader) ->
- * committed entries -> ports.apply. Frames get lost and leaders die: what is pending is sent again
- * to whoever leads, under the same identity, and applied once. */
+ * A write goes from the table of operations to the leader's Raft, directly or in a PEER_PROPOSE
+ * frame. It returns as a committed entry. A lost write is resent with the same id, and is applied
+ * once. */
 #ifndef TALLY_STORE_SERVER_REPLICA_H
 #define TALLY_STORE_SERVER_REPLICA_H
 
@@ -19,70 +17,72 @@ struct replica;
 
 struct replica_ports {
 	void *ctx;
-	/* Best effort. */
+	/* Sends a frame, which may be lost. */
 	void (*send)(void *ctx, uint64_t to, enum peer_kind kind, struct span payload);
-	/* Make durable, in order; answered by replica_stored(save). Copies what it needs. */
+	/* Makes a copy of the state and entries durable, in order. The owner then calls
+	 * replica_stored. */
 	void (*save)(void *ctx, uint64_t save, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
-	/* The save that comes next begins with a snapshot, the one that replica_install was given:
-	 * as part of it, that takes the store's place durably, and the log begins anew behind
-	 * (index, term). */
+	/* Announces that the next save installs the snapshot from replica_install. That save
+	 * durably replaces the store, and restarts the log after (index, term). */
 	void (*reset)(void *ctx, uint64_t index, uint64_t term);
-	/* ... and now it has: to be put into use after what was given to apply before, and before
-	 * what comes next. */
+	/* The snapshot is now durable. The applier must switch to it after the entries already
+	 * passed to `apply`. */
 	void (*installed)(void *ctx);
-	/* A member needs a snapshot; answered by replica_snapshot_over. */
+	/* Sends a snapshot to a member. The owner calls replica_snapshot_over when the transfer
+	 * ends. */
 	void (*snapshot)(void *ctx, uint64_t to);
-	/* Read from the log; answered by replica_fetched. */
+	/* Reads entries from the log on disk. The owner then calls replica_fetched. */
 	void (*fetch)(void *ctx, uint64_t to, uint64_t lo, uint64_t hi);
-	/* Apply in order. Copies what it needs. */
+	/* Applies copies of these committed entries, in order. */
 	void (*apply)(void *ctx, const struct raft_entry *entries, uint32_t count);
-	/* Reads were confirmed: apply may complete some. */
+	/* Some reads have received their read index, so the applier may complete them. */
 	void (*reads_confirmed)(void *ctx);
-	/* What raft_lease says, before anything is sent or applied that depends on it. NULL: this
-	 * node asks for no lease. */
+	/* Reports the read lease, before anything that depends on it is sent or applied. It is NULL
+	 * if this node uses no lease. */
 	void (*lease)(void *ctx, struct raft_lease lease);
-	/* The configuration in force is another one: frames go to its members, and come from them.
-	 * It may yet be taken back. */
+	/* Raft uses a new configuration, so the transport must connect to its members. The
+	 * configuration may still be rolled back. */
 	void (*members)(void *ctx, const struct raft_members *in_force);
-	/* This one is committed. */
+	/* This configuration has been committed. */
 	void (*members_committed)(void *ctx, const struct raft_members *committed);
-	/* Apply has as much to do as it may queue: accept no more work now. */
+	/* Returns whether the applier's queue is full. The replica then accepts no new writes. */
 	bool (*apply_is_full)(void *ctx);
-	/* This node proposes the command as the leader: writes the time into it
-	 * (command_stamp_time). False: it is no command, or the time is not known yet. */
+	/* Writes the cluster's time into a command before the leader proposes it. Returns false if
+	 * the command is malformed or the time is unknown. */
 	bool (*date)(void *ctx, struct span command);
-	/* Sees each message that arrives or leaves. False drops the message. NULL: all pass. */
+	/* Filters each Raft message that arrives or leaves; false drops the message. With NULL, all
+	 * messages pass. */
 	bool (*passes)(void *ctx, const struct raft_message *m);
 };
 
-/* `raft` and `pending` become the replica's to use; the caller frees both after the replica. */
-struct replica *replica_new(struct raft *raft, struct pending *pending,
-			    const struct replica_ports *ports);
+/* Creates a replica that borrows `raft` and `pending`. The caller frees both after the replica. */
+struct replica *replica_new(struct raft *raft, struct inflight *pending,
+			    const struct replica_ports *callbacks);
 void replica_free(struct replica *r);
 
-/* The time now; before the inputs that it dates. */
+/* Sets the current time. Call it before the inputs that arrive at that time. */
 void replica_tick(struct replica *r, int64_t now_ns);
-/* Inputs. After any number of them: replica_run. */
+/* The following functions deliver inputs. Call replica_run after any number of them. */
 void replica_frame(struct replica *r, uint64_t from, uint8_t kind, struct span payload);
 void replica_stored(struct replica *r, uint64_t save);
 void replica_fetched(struct replica *r, uint64_t to, const struct raft_entry *entries,
 		     uint32_t count);
 void replica_trimmed(struct replica *r, uint64_t first);
 void replica_snapshot_over(struct replica *r, uint64_t to);
-/* A snapshot is at hand, whole: 0 if it is taken (then ports.reset and ports.installed follow),
- * else as raft_install; -EBUSY: another one is on its way. */
+/* Offers Raft a completely received snapshot. On success, the callbacks `reset` and `installed`
+ * follow. Returns -EBUSY while another snapshot is being installed, or an error of raft_install. */
 int replica_install(struct replica *r, uint64_t index, uint64_t term,
 		    const struct raft_members *members);
-/* This node was removed from its cluster, or is not any more held to be: it asks for no votes
- * meanwhile. */
+/* While `quiet` is set, the replica requests no votes. A node that was removed from its cluster
+ * sets it. */
 void replica_keep_quiet(struct replica *r, bool quiet);
-/* While `defer` is set, replica_run leaves new operations where they are. */
+/* While `defer` is set, replica_run does not send new operations. */
 void replica_defer(struct replica *r, bool defer);
-/* This node's disk failed: it gives up leadership and takes no more part. */
+/* Gives up leadership and stops the replica for good, because this node's disk has failed. */
 void replica_fail(struct replica *r);
 
-/* Takes up what is pending, carries out what raft asks for, ends what is overdue. */
+/* Sends new operations, performs Raft's output, and fails the operations that are overdue. */
 void replica_run(struct replica *r);
 /* Returns for how long saves have waited without the disk finishing one; 0 if none waits. */
 int64_t replica_disk_wait_ns(const struct replica *r);

@@ -1,12 +1,13 @@
+/* retention.c: chooses the revision to compact to. */
 #include "store/server/retention.h"
 
-/* Each compaction is a log entry and a pass over the store: one is made when it has something to
- * do, or now and then. */
+/* Each compaction costs a log entry and a pass over the store. So it waits until it can delete
+ * enough revisions, or until PATIENCE_NS has passed. */
 #define STEP_REVISIONS 1000u
 #define STEP_SHARE 100u
 #define PATIENCE_NS INT64_C(5000000000)
-/* From 7/8 of the quota on, an eighth of the history goes at a time; above the quota, half of
- * it. */
+/* Above 7/8 of the quota, each compaction deletes an eighth of the history. Above the quota, it
+ * deletes half. */
 #define TIGHT_SHARE 8u
 #define OVER_SHARE 2u
 
@@ -29,7 +30,8 @@ bool retention_is_tight(const struct retention_rules *rules, const struct retent
 	return rules->quota > 0 && v->used_bytes > retention_tight_bytes(rules->quota);
 }
 
-/* What was given up before has to be gone first, or it would be counted again. */
+/* Returns the revision to compact to because of the quota, or 0. The last compaction must have
+ * finished, or its space would be counted again. */
 static uint64_t crowded_out(const struct retention_rules *rules, const struct retention_view *v)
 {
 	uint64_t window = v->revision - v->floor;
@@ -53,7 +55,7 @@ uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
 	uint64_t upto = crowded_out(rules, v);
 	uint64_t old = aged(rules, v);
 	bool due = upto > v->floor;
-	/* A new store begins with revision 1: there is nothing before it. */
+	/* A new store begins at revision 1, so compacting to 1 would delete nothing. */
 	if (old > upto && old > 1) {
 		upto = old;
 		due = due || (old > v->floor && worth_it(r, v, old));

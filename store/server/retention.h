@@ -1,8 +1,7 @@
-/* retention.h: how much history the store keeps by itself: what retain= says, and less of it near
- * quota=, the oldest first.
+/* retention.h: decides how much history to retain, from retain= and quota=.
  *
- * Pure logic: the leader's housekeeping asks it ten times a second, and proposes what it says.
- * Private to store/. */
+ * Near the quota, the oldest history is deleted early. This module does no I/O. The leader's
+ * compactor calls it ten times a second. */
 #ifndef TALLY_STORE_SERVER_RETENTION_H
 #define TALLY_STORE_SERVER_RETENTION_H
 
@@ -10,31 +9,34 @@
 #include <stdint.h>
 
 struct retention_rules {
-	int64_t retain_ns;         /* keep what is younger; 0: not by age */
-	uint64_t retain_revisions; /* keep so many; 0: not by number */
-	uint64_t quota;            /* bytes; 0: none */
+	/* History younger than this is retained. With 0, age sets no limit. */
+	int64_t retain_ns;
+	/* This many revisions are retained. With 0, their number sets no limit. */
+	uint64_t retain_revisions;
+	/* The limit for live data plus history in bytes, or 0 for none. */
+	uint64_t quota;
 };
 
-/* Where the store stands. */
+/* The current state of the store, as the input for a retention decision. */
 struct retention_view {
-	int64_t now_ns;      /* monotonic */
-	uint64_t revision;   /* the newest */
-	uint64_t floor;      /* the oldest that can be read */
-	uint64_t compacted;  /* the floor up to which history has been deleted */
-	uint64_t by_age;     /* the newest revision that retain_ns lets go of up to; 0: none */
-	uint64_t used_bytes; /* live data and history, on this node's disk */
+	int64_t now_ns;      /* The current monotonic time. */
+	uint64_t revision;   /* The newest revision. */
+	uint64_t floor;      /* The compact revision, which is the oldest one that can be read. */
+	uint64_t compacted;  /* History below this revision has actually been deleted. */
+	uint64_t by_age;     /* The revision to which retain_ns allows compaction, or 0. */
+	uint64_t used_bytes; /* The size of live data plus history on this node's disk. */
 };
 
 struct retention {
-	int64_t last_ns; /* when it last asked for a compaction; 0: never */
+	int64_t last_ns; /* The time of the last compaction request, or 0 for never. */
 };
 
-/* The revision to compact up to now; 0: let it be. */
+/* Returns the revision to compact to now, or 0 if no compaction is due. */
 uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
 		       const struct retention_view *view);
-/* History yields once the store takes more than this. */
+/* Returns the store size above which history is deleted early. */
 uint64_t retention_tight_bytes(uint64_t quota);
-/* Is history to yield because the store is near its quota? */
+/* Returns whether history must be deleted early because the store is near its quota. */
 bool retention_is_tight(const struct retention_rules *rules, const struct retention_view *view);
 
 #endif

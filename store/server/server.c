@@ -1,3 +1,4 @@
+/* server.c: opens and closes a node, connects its parts, and implements most of store.h. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/command/txn.h"
@@ -19,7 +20,8 @@
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
 #define INFLIGHT_APPENDS_MAX 64
 #define PACE_MS 5
-#define EPOCH_SHIFT 40 /* read tickets: the count of boots above, a count below */
+/* A read id holds the node's boot count above this bit, and a counter below it. */
+#define EPOCH_SHIFT 40
 #define HAND_OVER_NS 1000000000
 
 static const char *keep_string(struct store *s, int slot, const char *text)
@@ -53,8 +55,8 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	return rc;
 }
 
-/* mvcc_open has verified the checksums, so a record that fails here was written that way. The other
- * members probably hold it too, and a copy would not help. So the data is not set aside. */
+/* Opens the state machine. A record that fails here has a valid checksum, so the other members
+ * probably hold the same record. The data is therefore not moved aside for a fresh copy. */
 static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
 {
 	int rc = apply_open(s->mvcc, &s->apply);
@@ -134,7 +136,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 	return 0;
 }
 
-/* The links come with the membership. */
+/* Opens the transport. The membership adds the connections to the other members later. */
 static int open_net(struct store *s, char *why, size_t why_size)
 {
 	const struct identity *me = &s->identity;
@@ -150,7 +152,8 @@ static int open_net(struct store *s, char *why, size_t why_size)
 	return peer_net_open(&config, &s->net, why, why_size);
 }
 
-/* DATA/node may be all that is left, as when the disk below the rest is not mounted. */
+/* Checks that the log and the store still exist. Only DATA/node may be left, for example if their
+ * disk is not mounted. */
 static int check_data(struct store *s, char *why, size_t why_size)
 {
 	if (s->identity.id == 0 || s->identity.unused)
@@ -166,8 +169,9 @@ static int check_data(struct store *s, char *why, size_t why_size)
 	return rc;
 }
 
-/* What it knows of the cluster comes from the store, and from the log behind that. */
-static int open_part(struct store *s, char *why, size_t why_size)
+/* Opens the log and Raft. The membership comes from the store, and from the log entries after
+ * it. */
+static int open_log_and_raft(struct store *s, char *why, size_t why_size)
 {
 	struct writer bytes = {0};
 	struct raft_members members;
@@ -176,7 +180,7 @@ static int open_part(struct store *s, char *why, size_t why_size)
 		rc = recover_log(s->wal, s->mvcc, s->config.data, why, why_size);
 	if (rc == 0 && (rc = identity_use(&s->identity, s->config.data)) < 0)
 		snprintf(why, why_size, "%s/node: %s", s->config.data, strerror(-rc));
-	if (rc == 0 && (rc = standing_members(s, &bytes, &members)) < 0)
+	if (rc == 0 && (rc = loop_cluster_members(s, &bytes, &members)) < 0)
 		snprintf(why, why_size, "%s/store: the members cannot be read: %s", s->config.data,
 			 strerror(-rc));
 	if (rc == 0)
@@ -215,7 +219,7 @@ static void connect_parts(struct store *s)
 					  .disks = &m->disks,
 					  .clocks = &m->clocks,
 					  .own_uid = geteuid()};
-	s->throttle = (struct throttle){.admission = &s->admission, .resume = stage_resume};
+	s->throttle = (struct throttle){.admission = &s->admission, .resume = chunked_write_resume};
 	s->chunked = (struct chunked_writes){s->pending, &s->admission, &s->throttle, &s->waker};
 	s->compactor = (struct compactor){.config = &s->config,
 					  .mvcc = s->mvcc,
@@ -233,33 +237,33 @@ static void connect_parts(struct store *s)
 /* Connects the parts that need the node's id, Raft or the applier. */
 static void connect_replica_parts(struct store *s)
 {
-	const struct settle_config holds = {.self = s->identity.id,
-					    .epoch = s->epoch,
-					    .timeout_ns = s->config.timeout_ns,
-					    .mvcc = s->mvcc,
-					    .apply = s->apply,
-					    .pending = s->pending,
-					    .applier = s->applier,
-					    .peers = &s->monitors.peers,
-					    .waker = &s->waker,
-					    .submitter = {s, submit_own_command}};
+	const struct hold_sync_config holds = {.self = s->identity.id,
+					       .epoch = s->epoch,
+					       .timeout_ns = s->config.timeout_ns,
+					       .mvcc = s->mvcc,
+					       .apply = s->apply,
+					       .pending = s->pending,
+					       .applier = s->applier,
+					       .peers = &s->monitors.peers,
+					       .waker = &s->waker,
+					       .submitter = {s, submit_own_command}};
 	s->monitors.peers.self = s->identity.id;
 	s->monitors.peers.raft = s->raft;
-	settle_start(s->settle, &holds);
+	hold_sync_start(s->hold_sync, &holds);
 }
 
-int store_take_part(struct store *s, char *why, size_t why_size)
+int store_start_replica(struct store *s, char *why, size_t why_size)
 {
 	struct wal_writer_events events = loop_wal_events(s);
 	struct applier_events applier_events = loop_applier_events(s);
-	int rc = open_part(s, why, why_size);
+	int rc = open_log_and_raft(s, why, why_size);
 	if (rc == 0 && s->net)
 		peer_net_become(s->net, s->identity.cluster_id, s->identity.id, s->epoch);
 	if (rc == 0 && (rc = wal_writer_start(s->wal, &events, &s->writer)) < 0)
 		snprintf(why, why_size, "cannot start threads: %s", strerror(-rc));
 	if (rc < 0)
 		return rc;
-	pending_adopt(s->pending, s->identity.id, s->epoch);
+	inflight_adopt(s->pending, s->identity.id, s->epoch);
 	s->snapshots =
 		snapshots_start(&(struct snapshots_config){.mvcc = s->mvcc,
 							   .data = s->config.data,
@@ -273,11 +277,13 @@ int store_take_part(struct store *s, char *why, size_t why_size)
 	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->takes_part, true);
-	folders_drop_aside(s->config.data); /* another member leads, and has all of it */
+	/* Data that was moved aside is not needed now, because another member leads and has it
+	 * all. */
+	folders_drop_aside(s->config.data);
 	return 0;
 }
 
-/* Ends whatever was begun, in the order in which the threads feed each other. */
+/* Stops all threads that were started, with each producer before its consumer. */
 static void end_threads(struct store *s)
 {
 	loop_stop(s);
@@ -294,7 +300,7 @@ static void end_threads(struct store *s)
 		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
 	throttle_run(&s->throttle, INT64_MAX);
 	if (s->membership)
-		standing_close(s);
+		loop_cluster_close(s);
 	s->ended = true;
 }
 
@@ -320,7 +326,7 @@ static void teardown(struct store *s)
 	wal_close(s->wal);
 	pending_free(s->pending);
 	loop_boots_close(s);
-	settle_free(s->settle);
+	hold_sync_free(s->hold_sync);
 	identity_close(&s->identity);
 	if (s->waker.fd >= 0)
 		close(s->waker.fd);
@@ -343,7 +349,7 @@ static struct store *store_new(const struct store_config *config)
 	s->identity.lock_fd = -1;
 	s->leases = leases_new();
 	s->locks = locks_new();
-	s->settle = settle_new();
+	s->hold_sync = hold_sync_new();
 	s->waker.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	pthread_mutex_init(&s->loop.fetched_mutex, NULL);
 	pthread_mutex_init(&s->status.mutex, NULL);
@@ -360,8 +366,8 @@ static bool knows_others(const struct identity *i, const struct store_config *co
 	return config->members_count > 1 || i->first_count > 1 || i->peers_count > 0;
 }
 
-/* With its log and store aside, the node has lost its data: the others give it a new place and a
- * copy. Under its old id it must not go on, for it may have promised what cannot be read. */
+/* Moves a damaged log and store aside, and reopens the node so that it rejoins under a new id. The
+ * old id is unsafe, because the lost data may hold votes or acknowledged entries. */
 static int open_without_damaged(const struct store_config *config, struct store **out, char *why,
 				size_t why_size)
 {
@@ -396,13 +402,13 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	if (rc == 0)
 		rc = open_net(s, why, why_size);
 	if (rc == 0) {
-		s->pending = pending_new(0, 0, config->timeout_ns, stage_admitted);
+		s->pending = pending_new(0, 0, config->timeout_ns, chunked_write_admitted);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
 		connect_parts(s);
-		upgrade_begin(&s->monitors.version, mvcc_format(s->mvcc));
-		standing_open(s);
+		cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
+		loop_cluster_open(s);
 		if (s->identity.id != 0)
-			rc = store_take_part(s, why, why_size);
+			rc = store_start_replica(s, why, why_size);
 	}
 	if (rc == 0)
 		loop_begin_catch_up(s);
@@ -411,7 +417,8 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	if (rc < 0) {
 		struct identity identity = s->identity;
 		char *data = strdup(config->data);
-		s->identity.lock_fd = -1; /* DATA stays locked until it is as it was */
+		/* The data directory stays locked until its earlier state is restored. */
+		s->identity.lock_fd = -1;
 		bool damaged = s->unreadable,
 		     replaceable = damaged && knows_others(&identity, config);
 		teardown(s);
@@ -460,9 +467,9 @@ void store_settle(struct store *s)
 	pthread_mutex_destroy(&w.mutex);
 }
 
-/* A leader that stops hands over first, so that nobody waits for an election; bounded, since the
- * others may be gone. */
-static void hand_over(struct store *s)
+/* A leader that stops transfers its leadership first, to avoid an election. The wait is bounded,
+ * because the other members may be down. */
+static void transfer_leadership(struct store *s)
 {
 	struct timespec until;
 	int64_t until_ns = clock_mono_ns() + HAND_OVER_NS;
@@ -480,7 +487,7 @@ static void hand_over(struct store *s)
 
 void store_stop(struct store *s)
 {
-	hand_over(s);
+	transfer_leadership(s);
 	end_threads(s);
 }
 
@@ -507,8 +514,8 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
-/* As after any barrier, nothing is applied while `done` runs, and all that is applied was told to
- * its callers. */
+/* Completes a read under the lease, or returns false. As after any barrier, nothing is applied
+ * while op->done runs, and all applied writes have been reported to their callers. */
 static bool read_under_lease(struct store *s, struct store_op *op)
 {
 	uint64_t index;
@@ -516,7 +523,7 @@ static bool read_under_lease(struct store *s, struct store_op *op)
 	if (!read_lease_holds(&s->read_lease, &index) || atomic_load(&s->health.disk_error) != 0 ||
 	    !applier_hold(s->applier, index))
 		return false;
-	if (settle_needed(s->settle, op)) {
+	if (hold_sync_needed(s->hold_sync, op)) {
 		applier_release(s->applier);
 		return false;
 	}
@@ -546,10 +553,10 @@ static void store_stamp(struct store *s, struct command *c)
 	uint32_t format = store_format(s);
 	c->clock_ns = clock_wall_ns();
 	c->checked = format >= MVCC_FORMAT_CHECKS;
-	if (dates_files(c) || c->type == COMMAND_LEASE_REVOKE)
+	if (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE)
 		quota_stamp_budget(&s->admission, c);
 	a->known = format >= MVCC_FORMAT_AUTHORS &&
-		   (dates_files(c) || c->type == COMMAND_LEASE_REVOKE);
+		   (admission_sets_times(c) || c->type == COMMAND_LEASE_REVOKE);
 	if (!a->known)
 		return;
 	if (!named)
@@ -559,9 +566,9 @@ static void store_stamp(struct store *s, struct command *c)
 
 static bool store_must_wait(struct store *s, const struct command *c, struct throttle_need *need)
 {
-	if (!dates_files(c))
+	if (!admission_sets_times(c))
 		return false;
-	*need = (struct throttle_need){stage_content_bytes(c), quota_estimate(&s->admission, c),
+	*need = (struct throttle_need){admission_content_bytes(c), quota_estimate(&s->admission, c),
 				       command_payer(c), c->type == COMMAND_DRAFT};
 	return !throttle_passes(&s->throttle, need);
 }
@@ -576,8 +583,8 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
 		pending_add_failed(s->pending, op, error);
-	} else if (!stage_submit(&s->chunked, &stamped,
-				 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
+	} else if (!chunked_write_submit(&s->chunked, &stamped,
+					 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
 		command_encode(&op->bytes, &stamped);
 		pending_add_write(s->pending, op, clock_mono_ns());
 		if (!gather_add(&s->loop.gather))
@@ -588,7 +595,7 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 
 void store_hurry(struct store *s)
 {
-	if (pending_hurry(s->pending))
+	if (inflight_hurry(s->pending))
 		waker_wake(&s->waker);
 }
 
@@ -604,8 +611,8 @@ void store_expire(struct store *s, struct store_op *heir, int64_t began_ns)
 
 void store_cancel(struct store *s, struct store_op *op)
 {
-	/* Those of members are cancelled by the end of the endpoint alone, which wants all of them
-	 * gone. */
+	/* Only the shutdown of the client API cancels membership requests, so all of them are
+	 * dropped. */
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
 	else
@@ -684,10 +691,10 @@ int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t 
 
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx)
 {
-	settle_on_question(s->settle, ask, ctx);
+	hold_sync_on_question(s->hold_sync, ask, ctx);
 }
 
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count)
 {
-	settle_set_answer(s->settle, open, count);
+	hold_sync_set_answer(s->hold_sync, open, count);
 }

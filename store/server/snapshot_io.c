@@ -1,5 +1,4 @@
-/* What the replica loop has to do with snapshots: frames to and from their thread, a new one into
- * raft, and the log trimmed as far as they allow. */
+/* snapshot_io.c: connects the snapshot thread to the network and Raft, and trims the log. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -17,18 +16,18 @@ static void send_frame(void *ctx, uint64_t to, struct span payload)
 		peer_net_send(s->net, to, PEER_SNAPSHOT, payload);
 }
 
-static void is_over(void *ctx, uint64_t to)
+static void on_transfer_over(void *ctx, uint64_t to)
 {
 	struct store *s = ctx;
 	replica_snapshot_over(s->replica, to);
 }
 
-/* Two that are both damaged do not give the lead to each other all the time. */
+/* This pause keeps two damaged members from passing leadership back and forth. */
 #define GIVE_WAY_AGAIN_NS INT64_C(10000000000)
 
-/* It goes on for what can be read. But a member that needs a snapshot needs another leader; until
- * there is one this is tried again. */
-static void is_damaged(void *ctx)
+/* The store is too damaged to send a snapshot. The node keeps serving what it can read, but tries
+ * to transfer leadership to a member that can send one. */
+static void on_store_damaged(void *ctx)
 {
 	struct store *s = ctx;
 	store_note_damage(s);
@@ -39,8 +38,8 @@ static void is_damaged(void *ctx)
 		s->loop.gave_way_ns = now_ns;
 }
 
-/* The configuration as of the snapshot; one from before it was kept in the store has that of
- * now. */
+/* Reads the configuration in a snapshot. If the snapshot holds none, the current configuration is
+ * used. */
 static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft_members *out)
 {
 	size_t size = 0;
@@ -53,7 +52,7 @@ static int members_of(struct store *s, struct mvcc *m, void **bytes, struct raft
 	return rc == -ENOENT ? 0 : rc;
 }
 
-static void is_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
+static void on_snapshot_received(void *ctx, struct mvcc *store, uint64_t index, uint64_t term)
 {
 	struct store *s = ctx;
 	struct raft_members members;
@@ -73,11 +72,12 @@ static void is_ready(void *ctx, struct mvcc *store, uint64_t index, uint64_t ter
 
 void loop_take_snapshots(struct store *s)
 {
-	const struct snapshots_events events = {s, send_frame, is_over, is_damaged, is_ready};
+	const struct snapshots_events events = {s, send_frame, on_transfer_over, on_store_damaged,
+						on_snapshot_received};
 	snapshots_deliver(s->snapshots, &events);
 }
 
-/* --- ports --- */
+/* --- the replica's callbacks --- */
 
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term)
 {
@@ -106,7 +106,7 @@ int loop_switch_stores(void *ctx, uint64_t index, uint64_t term)
 	return folders_switch(s->config.data);
 }
 
-/* Who has what would be kept without them needs nothing held back. */
+/* Stops retaining log entries for members that have caught up after their snapshot. */
 static void note_caught_up(struct store *s, const struct raft_status *status,
 			   struct trim_facts facts)
 {

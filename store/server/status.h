@@ -8,22 +8,23 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-/* This node's standing, as other threads see it. */
-struct standing {
-	uint64_t id; /* its incarnation while it has none */
+/* This node's view of the cluster, as published for other threads. */
+struct cluster_status {
+	uint64_t id; /* The id of this node, or its random incarnation number until it has an id. */
 	uint64_t cluster_id;
 	char name[STORE_NAME_MAX];
 	struct members members;
-	char health[STORE_HEALTH_BYTES]; /* empty: nothing to say */
-	struct hearing heard;
-	char silent[STORE_HEALTH_BYTES]; /* members that are not heard; "none" */
-	/* the address of a member whose host name does not resolve; empty: none */
+	char health[STORE_HEALTH_BYTES]; /* The membership's health message, or an empty string. */
+	struct liveness_table heard;
+	/* The names of the members that have gone silent, or "none". */
+	char silent[STORE_HEALTH_BYTES];
+	/* The address of a member whose host name does not resolve, or an empty string. */
 	char unresolved[128];
-	int64_t forged_ns; /* when a frame came whose seal does not open; 0: never */
-	/* when one came that was sealed, and this node has no secret, or the other way round */
+	int64_t forged_ns; /* The time of the last frame that failed authentication, or 0. */
+	/* The time of the last frame that showed that only one side has a secret, or 0. */
 	int64_t unsealed_ns;
-	int64_t at_ns; /* when all this was so */
-	bool begins;   /* struct store_progress */
+	int64_t at_ns; /* The monotonic time at which this status was published. */
+	bool begins;   /* The node is new, and has not found a running cluster. */
 };
 
 /* The status that the loop thread publishes. Other threads read `raft` and `cluster` under the
@@ -32,7 +33,7 @@ struct status_board {
 	pthread_mutex_t mutex;
 	pthread_cond_t changed; /* The loop signals this when the role, leader or term changes. */
 	struct raft_status raft;
-	struct standing cluster;
+	struct cluster_status cluster;
 	int64_t health_ns;        /* The monotonic time at which cluster.health last changed. */
 	bool health_logged;       /* The current text of cluster.health has been logged. */
 	uint64_t frames_forged;   /* The transport's count of forged frames at the last update. */

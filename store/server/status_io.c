@@ -11,22 +11,22 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Frames that this node refused so lately say why there is no leader. */
+/* A frame that was refused within this time can explain why there is no leader. */
 #define REFUSED_LATELY_NS INT64_C(5000000000)
 
-static bool lately(const struct standing *shown, int64_t at_ns)
+static bool is_recent(const struct cluster_status *shown, int64_t at_ns)
 {
 	return at_ns != 0 && shown->at_ns - at_ns < REFUSED_LATELY_NS;
 }
 
-/* Two nodes with different keys refuse each other's frames. False: they do not. */
-static bool describe_keys(const struct store *s, const struct standing *shown,
+/* Writes a health message and returns true if this node and its peers have different secrets. */
+static bool describe_keys(const struct store *s, const struct cluster_status *shown,
 			  struct store_status *out)
 {
 	const char *why = NULL;
-	if (lately(shown, shown->forged_ns))
+	if (is_recent(shown, shown->forged_ns))
 		why = "their secret= differs from the one of this node";
-	else if (lately(shown, shown->unsealed_ns))
+	else if (is_recent(shown, shown->unsealed_ns))
 		why = s->config.secret ? "this node has a secret=, and they have none"
 				       : "they have a secret=, and this node has none";
 	if (why)
@@ -48,7 +48,8 @@ void store_note_damage(struct store *s)
 			  s->config.data, damage_advice(s));
 }
 
-/* It goes on for what can be read. */
+/* Writes a health message and returns true if the store is damaged. The node still serves intact
+ * data. */
 static bool describe_damage(struct store *s, struct store_status *out)
 {
 	char key[MVCC_DAMAGED_BYTES];
@@ -79,8 +80,8 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 	return total > 0 || !store_complete(s);
 }
 
-static void describe_room(const struct store *s, const struct standing *shown,
-			  struct store_status *out)
+static void describe_full_disk(const struct store *s, const struct cluster_status *shown,
+			       struct store_status *out)
 {
 	uint64_t id = atomic_load(&s->monitors.disks.fullest_member);
 	const struct member *m = members_find(&shown->members, id);
@@ -93,7 +94,7 @@ static void describe_room(const struct store *s, const struct standing *shown,
 }
 
 static void describe_health(struct store *s, const struct raft_status *raft,
-			    const struct standing *shown, const struct mvcc_stats *mvcc,
+			    const struct cluster_status *shown, const struct mvcc_stats *mvcc,
 			    struct store_status *out)
 {
 	int error = atomic_load(&s->health.disk_error);
@@ -111,7 +112,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 	else if (error < 0)
 		snprintf(out->health, sizeof(out->health),
 			 "this node's disk failed: %s; it takes no more part", strerror(-error));
-	else if (atomic_load(&s->health.disk_stalls) && !room_is_short(&s->admission))
+	else if (atomic_load(&s->health.disk_stalls) && !admission_disk_is_full(&s->admission))
 		snprintf(out->health, sizeof(out->health),
 			 "this node's disk has stalled: it has taken no write for over %d s; check "
 			 "the device and its free space",
@@ -130,10 +131,10 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 			 shown->members.raft.voters_count);
 	else if (catch_up_describe(s, raft, out->health, sizeof(out->health)))
 		return;
-	else if (timekeeping_health(&s->monitors.clocks, out->health, sizeof(out->health)))
+	else if (clock_monitor_health(&s->monitors.clocks, out->health, sizeof(out->health)))
 		return;
-	else if (room_is_short(&s->admission))
-		describe_room(s, shown, out);
+	else if (admission_disk_is_full(&s->admission))
+		describe_full_disk(s, shown, out);
 	else if (quota_is_reached(&s->admission, mvcc))
 		snprintf(out->health, sizeof(out->health),
 			 "quota reached: %" PRIu64 " bytes of live data, quota=%" PRIu64
@@ -143,7 +144,7 @@ static void describe_health(struct store *s, const struct raft_status *raft,
 		snprintf(out->health, sizeof(out->health), "ok");
 }
 
-/* Whatever the reason is. */
+/* Appends a warning to any health message while reads may be stale. */
 static void describe_reads(struct store *s, const struct raft_status *raft,
 			   struct store_status *out)
 {
@@ -166,7 +167,7 @@ void store_status(struct store *s, struct store_status *out)
 	struct mvcc_stats mvcc;
 	struct wal_writer_stats wal = {0};
 	struct peer_stats net = {0};
-	struct standing shown;
+	struct cluster_status shown;
 
 	pthread_mutex_lock(&s->status.mutex);
 	raft = s->status.raft;
@@ -213,7 +214,8 @@ void store_count_refused(struct store *s, bool replayed)
 	atomic_fetch_add(replayed ? &s->counts.requests_replayed : &s->counts.requests_refused, 1);
 }
 
-/* The revisions of `publish --confirm` that the cluster is going to undo. */
+/* Lists the revisions of `publish --confirm` that the cluster will undo unless they are
+ * confirmed. */
 static void status_unconfirmed(struct store *s, struct writer *out)
 {
 	struct drafts drafts;
@@ -229,7 +231,7 @@ static void status_unconfirmed(struct store *s, struct writer *out)
 		writer_line(out, "unconfirmed:%s", list);
 }
 
-static void timekeeping_line(struct writer *out, const char *name, int64_t offset_ns)
+static void write_clock_offset(struct writer *out, const char *name, int64_t offset_ns)
 {
 	char text[STORE_NAME_MAX + 32];
 	int size = snprintf(text, sizeof(text), " %s=%+.3f", name, (double)offset_ns / 1e9);
@@ -237,13 +239,13 @@ static void timekeeping_line(struct writer *out, const char *name, int64_t offse
 }
 
 /* Writes the line of @status that shows how far each clock is ahead of the cluster's time. */
-static void timekeeping_text(struct store *s, struct writer *out)
+static void write_clock_offsets(struct store *s, struct writer *out)
 {
-	const struct clocks_now now = timekeeping_now();
+	const struct clocks_now now = clocks_read();
 	int64_t least_ns, most_ns, wall_ns;
 	pthread_mutex_lock(&s->status.mutex);
 	const struct clocks clocks = s->monitors.clocks.published;
-	const struct standing shown = s->status.cluster;
+	const struct cluster_status shown = s->status.cluster;
 	pthread_mutex_unlock(&s->status.mutex);
 	const struct members *m = &shown.members;
 	bool known = clocks_agree(&clocks, &m->raft, shown.id, now, &least_ns, &most_ns);
@@ -252,10 +254,10 @@ static void timekeeping_text(struct store *s, struct writer *out)
 	for (uint32_t i = 0; known && i < m->count; i++) {
 		uint64_t id = m->table[i].id;
 		if (id == shown.id)
-			timekeeping_line(out, m->table[i].who.name, now.wall_ns - least_ns);
+			write_clock_offset(out, m->table[i].who.name, now.wall_ns - least_ns);
 		else if (raft_members_has(&m->raft, id) &&
 			 clocks_of(&clocks, id, now.mono_ns, &wall_ns))
-			timekeeping_line(out, m->table[i].who.name, wall_ns - least_ns);
+			write_clock_offset(out, m->table[i].who.name, wall_ns - least_ns);
 	}
 	writer_u8(out, '\n');
 }
@@ -300,7 +302,7 @@ void store_status_text(struct store *s, struct writer *out)
 		writer_line(out, "read_lease: %s",
 			    read_lease_holds(&s->read_lease, &(uint64_t){0}) ? "held" : "none");
 	status_unconfirmed(s, out);
-	timekeeping_text(s, out);
+	write_clock_offsets(s, out);
 	writer_line(out, "silent: %s", t.silent);
 }
 
@@ -335,7 +337,7 @@ void store_progress(struct store *s, struct store_progress *out)
 
 /* --- status reports --- */
 
-static void reporting_own(struct store *s, struct survey_report *r)
+static void build_own_report(struct store *s, struct survey_report *r)
 {
 	struct store_status status;
 	store_status(s, &status);
@@ -363,14 +365,14 @@ static void reporting_own(struct store *s, struct survey_report *r)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
-static const struct members *reporting_members(const struct store *s)
+static const struct members *survey_member_list(const struct store *s)
 {
 	return members_find(&s->status.cluster.members, s->status.cluster.id)
 		       ? &s->status.cluster.members
 		       : &s->monitors.reports.reported_to;
 }
 
-static int64_t reporting_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
+static int64_t survey_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
 {
 	int64_t agreed_ns = now.wall_ns, most_ns, wall_ns = now.wall_ns;
 	clocks_agree(&s->monitors.clocks.published, &s->status.cluster.members.raft,
@@ -381,25 +383,26 @@ static int64_t reporting_clock_ahead(const struct store *s, uint64_t id, struct 
 		       : SURVEY_UNKNOWN;
 }
 
-static void reporting_describe(struct store *s, const struct member *m, struct clocks_now now,
-			       struct survey_member *out)
+static void survey_describe(struct store *s, const struct member *m, struct clocks_now now,
+			    struct survey_member *out)
 {
-	const struct reporter *r = reporting_find(&s->monitors.reports, m->id);
+	const struct reporter *r = report_monitor_find(&s->monitors.reports, m->id);
 	*out = (struct survey_member){.id = m->id,
 				      .who = m->who,
-				      .voter = members_is_voter(reporting_members(s), m->id),
+				      .voter = members_is_voter(survey_member_list(s), m->id),
 				      .heard_ns = SURVEY_UNKNOWN,
-				      .clock_ahead_ns = reporting_clock_ahead(s, m->id, now)};
-	if (hearing_ever(&s->status.cluster.heard, m->id))
-		out->heard_ns = hearing_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
+				      .clock_ahead_ns = survey_clock_ahead(s, m->id, now)};
+	if (liveness_ever(&s->status.cluster.heard, m->id))
+		out->heard_ns = liveness_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
 	else if (r)
 		out->heard_ns = now.mono_ns - r->at_ns;
-	/* A member that speaks and has stopped reporting runs an older version now. */
+	/* An outdated report is left out. A live member that stops reporting runs an older version
+	 * now. */
 	if (r && now.mono_ns - r->at_ns - out->heard_ns < SURVEY_DOWN_NS)
 		out->report = r->report;
 }
 
-static int reporting_by_name(const void *a, const void *b)
+static int survey_compare_names(const void *a, const void *b)
 {
 	const struct survey_member *x = a, *y = b;
 	return strcmp(x->who.name, y->who.name);
@@ -408,7 +411,7 @@ static int reporting_by_name(const void *a, const void *b)
 void store_survey(struct store *s, struct survey *out)
 {
 	pthread_mutex_lock(&s->status.mutex);
-	const struct members *members = reporting_members(s);
+	const struct members *members = survey_member_list(s);
 	const struct clocks_now now = {clock_mono_ns(), clock_wall_ns()};
 	const struct member *self = members_find(members, s->status.cluster.id);
 	struct member stranger = {.id = s->status.cluster.id};
@@ -417,14 +420,14 @@ void store_survey(struct store *s, struct survey *out)
 			       .count = 1};
 	memcpy(out->node, s->status.cluster.name, sizeof(out->node));
 	memcpy(stranger.who.name, s->status.cluster.name, sizeof(stranger.who.name));
-	reporting_describe(s, self ? self : &stranger, now, &out->members[0]);
+	survey_describe(s, self ? self : &stranger, now, &out->members[0]);
 	for (const struct member *m = members->table; m < members->table + members->count; m++)
 		if (strcmp(m->who.name, out->node) != 0 && members_find(members, m->id))
-			reporting_describe(s, m, now, &out->members[out->count++]);
+			survey_describe(s, m, now, &out->members[out->count++]);
 	pthread_mutex_unlock(&s->status.mutex);
 	out->members[0].heard_ns = 0;
-	reporting_own(s, &out->members[0].report);
-	qsort(out->members, out->count, sizeof(out->members[0]), reporting_by_name);
+	build_own_report(s, &out->members[0].report);
+	qsort(out->members, out->count, sizeof(out->members[0]), survey_compare_names);
 }
 
 void loop_send_report(struct store *s, int64_t now_ns)
@@ -434,7 +437,7 @@ void loop_send_report(struct store *s, int64_t now_ns)
 	struct survey_report own;
 	if (!report_monitor_begin(reports, membership_newest(s->membership), leader, now_ns))
 		return;
-	reporting_own(s, &own);
+	build_own_report(s, &own);
 	report_monitor_send(reports, &own);
 }
 

@@ -1,8 +1,8 @@
-/* throttle.c: a write waits while the store is over its capacity and compaction is making room,
- * or while the log is too long for a small disk.
+/* throttle.c: delays a write while compaction frees space, or while the log is too long for a small
+ * disk.
  *
- * Writers are faster than compaction. Without the wait they would overrun the quota, or be refused
- * for room that is free a moment later. A write gets its budget when the wait is over. */
+ * Writers are faster than compaction. Without the delay they would overrun the quota, or be refused
+ * space that is free a moment later. A write gets its budget when the delay is over. */
 #include "store/server/throttle.h"
 
 #include "base/clock.h"
@@ -11,9 +11,9 @@
 #include <sys/param.h>
 
 #define WAIT_NS_MAX INT64_C(2000000000)
-/* Between two looks at the disk, the writes of one node may take this part of its free space. */
+/* Between two disk measurements, one node's writes may take 1/8 of its free space. */
 #define LOG_PART 8u
-/* A write of root up to this size never waits for the log. */
+/* A write by root of up to this size never waits for log space. */
 #define SMALL_BYTES (128u << 10)
 
 struct throttled {
@@ -37,7 +37,7 @@ bool throttle_passes(struct throttle *throttle, const struct throttle_need *need
 {
 	if (throttle_awaits_log(throttle, need))
 		return false;
-	/* A draft may keep the history that compaction would have to delete. */
+	/* A draft never waits for compaction, because the draft itself may pin the history. */
 	if (!need->draft &&
 	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid))
 		return false;
@@ -64,7 +64,7 @@ void throttle_add(struct throttle *throttle, struct staging *staging,
 	throttle_push(throttle, t);
 }
 
-/* Takes all that wait, the oldest first. */
+/* Removes all waiting writes, and returns them with the oldest first. */
 static struct throttled *throttle_take(struct throttle *throttle)
 {
 	struct throttled *oldest = NULL;

@@ -254,7 +254,7 @@ static void proposals(struct reader in)
 	int64_t now = 1000000;
 
 	FUZZ_CHECK(raft_new(&config, &l.raft) == 0);
-	struct pending *pending = pending_new(1, 1, INT64_C(1000000000), NULL);
+	struct inflight *pending = pending_new(1, 1, INT64_C(1000000000), NULL);
 	l.replica = replica_new(l.raft, pending, &ports);
 	while (reader_left(&in) > 0) {
 		uint64_t from = 1 + reader_u8(&in) % 3;

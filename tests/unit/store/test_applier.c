@@ -39,7 +39,7 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
-	struct pending *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct inflight *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
 	verdict = BOOTS_OK;
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);

@@ -83,7 +83,7 @@ static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 
 static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	(void)state;
 	assert_null(room_least(&r, SECOND));
 	room_hear(&r, 1, (struct room_bytes){.left = 500}, SECOND);
@@ -102,7 +102,7 @@ static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **
 
 static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	(void)state;
 	for (uint64_t id = 1; id <= STORE_MEMBERS_MAX; id++)
 		room_hear(&r, id, (struct room_bytes){.left = 100 + id}, SECOND + (int64_t)id);
@@ -112,7 +112,7 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 
 static void a_former_member_does_not_count(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	const struct raft_members members = {
 		.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
 	(void)state;
@@ -128,7 +128,7 @@ static void a_former_member_does_not_count(void **state)
 
 static void history_yields_to_the_smallest_disk_of_any_member(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	(void)state;
 	assert_true(room_for_history(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
 	room_hear(&r, 1, (struct room_bytes){.left = 70000 * MIB, .size = 76000 * MIB}, SECOND);
@@ -140,7 +140,7 @@ static void history_yields_to_the_smallest_disk_of_any_member(void **state)
 
 static void history_stays_where_it_makes_no_room(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	(void)state;
 	/* Other files fill a large disk. */
 	room_hear(&r, 1, (struct room_bytes){.left = 0, .size = 76000 * MIB}, SECOND);
@@ -153,7 +153,7 @@ static void history_stays_where_it_makes_no_room(void **state)
 
 static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
 {
-	struct room r = {0};
+	struct disk_table r = {0};
 	(void)state;
 	room_hear(&r, 3, (struct room_bytes){.left = 0, .size = 64 * MIB, .compacted = 99}, SECOND);
 	assert_true(room_for_history(&r, 40 * MIB, 100, SECOND) == UINT64_MAX);

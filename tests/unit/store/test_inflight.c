@@ -61,7 +61,7 @@ static bool note_sent(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
-static void end_all(struct pending *p)
+static void end_all(struct inflight *p)
 {
 	for (struct store_op *op = pending_take_all(p, -ESHUTDOWN), *next; op; op = next) {
 		next = op->next;
@@ -85,7 +85,7 @@ static bool is_odd(void *ctx, uint64_t sequence)
 static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **state)
 {
 	(void)state;
-	struct pending *p = pending_new(1, 1, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(1, 1, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
 	struct store_op *ops[4], *part = new_op();
 	struct command chunk = {.type = COMMAND_STAGE,
@@ -122,7 +122,7 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 
 static void a_write_is_stamped_with_origin_epoch_sequence_and_floor(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	(void)state;
 
@@ -139,7 +139,7 @@ static void a_write_is_stamped_with_origin_epoch_sequence_and_floor(void **state
 
 static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	(void)state;
 
@@ -159,7 +159,7 @@ static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 
 static void what_the_sender_refuses_is_offered_again(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 1};
 	(void)state;
 
@@ -176,7 +176,7 @@ static void what_the_sender_refuses_is_offered_again(void **state)
 
 static void at_most_a_window_of_sequences_is_open(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	(void)state;
 
@@ -200,7 +200,7 @@ static void at_most_a_window_of_sequences_is_open(void **state)
 
 static void reads_are_released_in_order_of_ticket_and_index(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *a = new_op(), *b = new_op();
 	(void)state;
 
@@ -223,7 +223,7 @@ static void reads_are_released_in_order_of_ticket_and_index(void **state)
 
 static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *soon = new_op(), *late = new_op();
 	(void)state;
 
@@ -245,7 +245,7 @@ static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_an
 static void
 an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *late = new_op(), *cancelled = new_write();
 	(void)state;
 
@@ -270,7 +270,7 @@ an_operation_past_its_deadline_times_out_and_a_cancelled_one_is_interrupted(void
 
 static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *first = new_write(), *heir = new_op(), *second = new_op();
 	struct sent sent = {.room = 8};
 	(void)state;
@@ -305,7 +305,7 @@ static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void *
 
 static void a_write_that_was_never_sent_has_no_heir(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *held = new_op(), *heir = new_op();
 	(void)state;
 
@@ -321,7 +321,7 @@ static void a_write_that_was_never_sent_has_no_heir(void **state)
 
 static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	struct writer bytes = {0};
 	struct command c = {
@@ -352,7 +352,7 @@ static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 
 static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	(void)state;
 
@@ -369,7 +369,7 @@ static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 
 static void a_held_write_waits_until_there_is_room_for_all_its_parts(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	struct store_op *first, *held = new_op();
 	(void)state;
@@ -388,7 +388,7 @@ static void a_held_write_waits_until_there_is_room_for_all_its_parts(void **stat
 
 static void a_part_whose_whole_is_gone_fails(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *held = new_op(), *part = new_write();
 	(void)state;
 
@@ -405,7 +405,7 @@ static void a_part_whose_whole_is_gone_fails(void **state)
 
 static void a_refused_operation_ends_with_its_own_error(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *op = new_op();
 	(void)state;
 
@@ -419,7 +419,7 @@ static void a_refused_operation_ends_with_its_own_error(void **state)
 
 static void only_lenient_reads_go_on_without_a_quorum(void **state)
 {
-	struct pending *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *strict = new_op(), *lenient = new_op(), *confirmed = new_op();
 	(void)state;
 
@@ -447,7 +447,7 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **state)
 {
 	(void)state;
-	struct pending *p = pending_new(1, 1, 4 * SECOND, note_admitted);
+	struct inflight *p = pending_new(1, 1, 4 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
 	struct store_op *op = new_write(), *heir = new_op();
 	op->heir = heir;

@@ -15,7 +15,7 @@
 static const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
 
 /* Turns of 50 ms, in each of which these members are heard; 0: nobody. */
-static void turns(struct reach *r, int ms, uint64_t one, uint64_t other)
+static void turns(struct quorum_check *r, int ms, uint64_t one, uint64_t other)
 {
 	for (; ms > 0; ms -= 50) {
 		reach_tick(r, r->now_ns + 50 * MS);
@@ -26,14 +26,14 @@ static void turns(struct reach *r, int ms, uint64_t one, uint64_t other)
 	}
 }
 
-static bool lost(const struct reach *r, const struct raft_members *m)
+static bool lost(const struct quorum_check *r, const struct raft_members *m)
 {
 	return reach_lost(r, m, 1, ELECTION_MS);
 }
 
 static void a_majority_is_lost_once_it_was_silent_for_long_enough(void **state)
 {
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	reach_tick(&r, 5000 * MS);
@@ -53,7 +53,7 @@ static void a_majority_is_lost_once_it_was_silent_for_long_enough(void **state)
 
 static void a_pause_of_this_node_is_no_silence_of_the_others(void **state)
 {
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	turns(&r, 5000, 2, 3);
@@ -72,7 +72,7 @@ static void both_majorities_of_a_joint_configuration_count(void **state)
 {
 	const struct raft_members joint = {
 		.voters = {1, 2, 3}, .voters_count = 3, .outgoing = {1, 4, 5}, .outgoing_count = 3};
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	turns(&r, 5000, 2, 4);
@@ -87,7 +87,7 @@ static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
 {
 	const struct raft_members alone = {.voters = {1}, .voters_count = 1},
 				  none = {.voters_count = 0};
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	turns(&r, 5000, 0, 0);
@@ -95,14 +95,14 @@ static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
 	assert_false(lost(&r, &none));
 }
 
-static bool timed_out(const struct reach *r, const struct raft_members *m)
+static bool timed_out(const struct quorum_check *r, const struct raft_members *m)
 {
 	return reach_timed_out(r, m, 1, 2, 5000 * MS);
 }
 
 static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(void **state)
 {
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	reach_tick(&r, 100 * MS);
@@ -127,7 +127,7 @@ static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(vo
 static void a_node_without_members_counts_strangers(void **state)
 {
 	const struct raft_members none = {.voters_count = 0};
-	struct reach r = {0};
+	struct quorum_check r = {0};
 
 	(void)state;
 	turns(&r, 6000, 7, 0);

@@ -50,7 +50,7 @@ struct node {
 	bool up;
 	uint64_t epoch;
 	struct raft *raft;
-	struct pending *pending;
+	struct inflight *pending;
 	struct replica *replica;
 	struct save *saves;          /* asked for, not durable */
 	struct raft_hard_state hard; /* durable from here on */

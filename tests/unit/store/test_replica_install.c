@@ -72,7 +72,7 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 	struct writer bytes = {0}, frame = {0};
 	struct raft *raft;
 	assert_int_equal(raft_new(&config, &raft), 0);
-	struct pending *pending = pending_new(1, 1, 1000000000, NULL);
+	struct inflight *pending = pending_new(1, 1, 1000000000, NULL);
 	struct replica *r = replica_new(raft, pending, &ports);
 
 	raft_members_encode(&bytes, &four);

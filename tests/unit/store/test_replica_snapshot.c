@@ -17,7 +17,7 @@
 
 struct world {
 	struct raft *raft;
-	struct pending *pending;
+	struct inflight *pending;
 	struct replica *replica;
 	char told[512]; /* what the ports were told, in order */
 	uint64_t saves;

@@ -245,7 +245,7 @@ static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **stat
 {
 	(void)state;
 	struct members m = three(), next;
-	struct hearing heard = {.count = 0};
+	struct liveness_table heard = {.count = 0};
 	char silent[100];
 	hearing_keep(&heard, &m, id_of(&m, "a"), SECOND);
 	hearing_silent(&heard, &m, SECOND + HEARING_SILENT_NS - 1, silent, sizeof(silent));
@@ -270,7 +270,7 @@ static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state
 	struct raft_status s = leading(&m, 10);
 	struct writer w = {0};
 	char expected[300];
-	struct hearing heard = {.count = 0};
+	struct liveness_table heard = {.count = 0};
 	hearing_keep(&heard, &m, id_of(&m, "a"), SECOND);
 	hearing_note(&heard, id_of(&m, "c"), 3 * SECOND);
 	hearing_members_text(&m, &s, &heard, 9 * SECOND, &w);
