@@ -39,13 +39,14 @@ struct store_op {
 	uint8_t state;
 	bool interrupted;
 	struct writer bytes;
-	bool lenient;
-	bool blocked;
+	bool allow_stale; /* The read may succeed without a quorum. */
+	bool blocked;     /* Apply has skipped the command because of a held save. */
 	uint64_t settle_index;
 	uint64_t settle_ticket;
-	/* Set by a mount before a barrier, or NULL. The barrier then waits only for the held saves
-	 * in the scope, and not for those that the mount shows itself. It returns false for all
-	 * saves. A thread of the store may call it several times, and only while saves are held. */
+	/* A mount may set this callback to name the data that it reads after a barrier. The
+	 * barrier then waits only for held saves in that scope, except those that the mount shows
+	 * itself. Returning false selects all saves. A thread of the store may call it several
+	 * times, but only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
 	/* The store sets this if a store_read succeeded without a quorum, so the data may be
 	 * stale. */
@@ -54,8 +55,8 @@ struct store_op {
 	 * or -EINTR. Such a detached command keeps its id. heir->done is called once the outcome is
 	 * known, or with -ESHUTDOWN. It may run before this operation's `done`. */
 	struct store_op *heir;
-	/* Set by the caller of store_submit: the command may wait for STORE_DEFER_NS, so that it
-	 * shares a round and a sync with the next one. */
+	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
+	 * The command then shares a Raft round and a sync with the next one. */
 	bool deferred;
 	bool inherited; /* The store sets this if `heir` has taken over the command. */
 	/* The store sets this with -ETIMEDOUT if the command was applied, but this node cannot know

@@ -351,7 +351,7 @@ static void time_out(struct inflight *p, const struct queue *q)
 {
 	for (struct store_op *op = q->head; op; op = op->next) {
 		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
-		    (op->kind == KIND_READ && op->lenient))
+		    (op->kind == KIND_READ && op->allow_stale))
 			continue;
 		/* A deadline of 0 would mean that the operation was cancelled. */
 		op->deadline_ns = 1;
@@ -559,11 +559,11 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-static void take_lenient_from(struct inflight *p, struct queue *from, struct queue *taken)
+static void take_stale_reads_from(struct inflight *p, struct queue *from, struct queue *taken)
 {
 	for (struct store_op *op = from->head, *next; op; op = next) {
 		next = op->next;
-		if (!op->lenient || op->deadline_ns == 0)
+		if (!op->allow_stale || op->deadline_ns == 0)
 			continue;
 		if (op->state == STATE_NEW)
 			p->new_reads--;
@@ -577,8 +577,8 @@ struct store_op *pending_take_lenient(struct inflight *p)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
-	take_lenient_from(p, &p->reads, &taken);
-	take_lenient_from(p, &p->parked, &taken);
+	take_stale_reads_from(p, &p->reads, &taken);
+	take_stale_reads_from(p, &p->parked, &taken);
 	pthread_mutex_unlock(&p->mutex);
 	return taken.head;
 }

@@ -500,10 +500,10 @@ void store_close(struct store *s)
 	teardown(s);
 }
 
-static void begin_read(struct store *s, struct store_op *op, bool lenient)
+static void begin_read(struct store *s, struct store_op *op, bool allow_stale)
 {
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
-	op->lenient = lenient;
+	op->allow_stale = allow_stale;
 	pending_add_read(s->pending, op, clock_mono_ns());
 	if (gather_add(&s->loop.gather))
 		waker_wake(&s->waker);

@@ -20,6 +20,12 @@ static void on_applied(void *ctx)
 	(void)ctx;
 }
 
+static void on_reads(void *ctx, struct store_op *reads)
+{
+	(void)ctx;
+	pending_finish(reads);
+}
+
 static void on_done(struct store_op *op)
 {
 	answer = op->result.error;
@@ -31,8 +37,10 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 				  int64_t clock_ns)
 {
 	static struct histogram durations;
-	const struct applier_events events = {
-		.went_back = on_went_back, .applied = on_applied, .durations = &durations};
+	const struct applier_events events = {.went_back = on_went_back,
+					      .applied = on_applied,
+					      .reads = on_reads,
+					      .durations = &durations};
 	struct command c = {.type = COMMAND_PUT,
 			    .key = text("k"),
 			    .truncate_to = COMMAND_NO_TRUNCATE,

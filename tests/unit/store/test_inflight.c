@@ -420,26 +420,26 @@ static void a_refused_operation_ends_with_its_own_error(void **state)
 static void only_lenient_reads_go_on_without_a_quorum(void **state)
 {
 	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
-	struct store_op *strict = new_op(), *lenient = new_op(), *confirmed = new_op();
+	struct store_op *strict = new_op(), *allow_stale = new_op(), *confirmed = new_op();
 	(void)state;
 
-	lenient->lenient = confirmed->lenient = true;
+	allow_stale->allow_stale = confirmed->allow_stale = true;
 	pending_add_read(p, confirmed, 0);
 	pending_ticket_reads(p, 1);
 	assert_true(pending_confirm_reads(p, 1, 9));
 	pending_add_read(p, strict, 0);
-	pending_add_read(p, lenient, 0);
+	pending_add_read(p, allow_stale, 0);
 	/* What this node has not applied yet may never come. */
 	assert_ptr_equal(pending_take_lenient(p), confirmed);
-	assert_ptr_equal(confirmed->next, lenient);
-	assert_null(lenient->next);
-	assert_true(lenient->unconfirmed);
-	assert_int_equal(lenient->result.error, 0);
+	assert_ptr_equal(confirmed->next, allow_stale);
+	assert_null(allow_stale->next);
+	assert_true(allow_stale->unconfirmed);
+	assert_int_equal(allow_stale->result.error, 0);
 	assert_true(pending_has_new_reads(p));
 	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), strict);
 	assert_false(pending_has_new_reads(p));
 	free(strict);
-	free(lenient);
+	free(allow_stale);
 	free(confirmed);
 	end_all(p);
 }
