@@ -1,5 +1,7 @@
-/* contacts.c: the payload of a PEER_CONTACTS frame is u8 1 if the sender hears the receiver, else
- * 0; then u8 the number of the sender's contacts. */
+/* contacts.c: counts each member's working links, and picks a better leader.
+ *
+ * The payload of a PEER_CONTACTS frame is two bytes. The first is 1 if the sender receives the
+ * addressee's frames, else 0. The second is the number of the sender's contacts. */
 #include "store/monitor/contacts.h"
 
 #include <string.h>
@@ -92,4 +94,18 @@ uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *st
 		return 0;
 	c->attempt_ns = now_ns + CONTACTS_PAUSE_NS;
 	return best->id;
+}
+
+void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
+			 int64_t now_ns)
+{
+	struct writer note = {0};
+	for (const struct contact *to = c->of; to < c->of + RAFT_MEMBERS_MAX; to++) {
+		if (to->id == 0)
+			continue;
+		writer_clear(&note);
+		contacts_encode_note(c, to, fit, now_ns, &note);
+		peers_send(peers, to->id, PEER_CONTACTS, (struct span){note.data, note.size});
+	}
+	writer_free(&note);
 }

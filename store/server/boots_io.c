@@ -1,4 +1,5 @@
-/* boots_io.c: connects boots.h to the network and to raft, and acts on its verdict. */
+/* boots_io.c: connects the check for rollbacks and clones (boots.h) to the network and Raft, and
+ * acts on its verdict. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -8,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void port_send(void *ctx, uint64_t to, const char *address, struct span payload)
+static void boots_cb_send(void *ctx, uint64_t to, const char *address, struct span payload)
 {
 	struct store *s = ctx;
 	if (address)
@@ -17,7 +18,7 @@ static void port_send(void *ctx, uint64_t to, const char *address, struct span p
 		peer_net_send(s->net, to, PEER_JOIN, payload);
 }
 
-static void port_state(void *ctx, struct boots_state *out)
+static void boots_cb_state(void *ctx, struct boots_state *out)
 {
 	struct store *s = ctx;
 	struct raft_status raft;
@@ -28,7 +29,7 @@ static void port_state(void *ctx, struct boots_state *out)
 				    .commit = {raft_term_at(s->raft, raft.commit), raft.commit}};
 }
 
-static const char *port_address(void *ctx)
+static const char *boots_cb_address(void *ctx)
 {
 	const struct store *s = ctx;
 	return peer_net_address(s->net);
@@ -41,16 +42,16 @@ void loop_boots_open(struct store *s)
 					    .epoch = s->epoch,
 					    .election_ms = s->config.election_ms,
 					    .ctx = s,
-					    .send = port_send,
-					    .state = port_state,
-					    .address = port_address};
+					    .send = boots_cb_send,
+					    .state = boots_cb_state,
+					    .address = boots_cb_address};
 	if (!s->net)
 		return;
 	s->boots = boots_new(&config, clock_mono_ns());
-	atomic_store(&s->boot_unchecked, true);
+	atomic_store(&s->health.boot_unchecked, true);
 }
 
-/* Version 0.2.0 knows no handshake. It can't be a member any more once this node is upgraded. */
+/* The boot handshake is required once the cluster is upgraded, because version 0.2.0 lacks it. */
 static bool demands_handshake(struct store *s)
 {
 	return s->boots && store_format(s) >= MVCC_FORMAT_CHECKS;
@@ -59,7 +60,7 @@ static bool demands_handshake(struct store *s)
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades)
 {
 	struct store *s = ctx;
-	if (atomic_load(&s->boot_verdict) != BOOTS_OK)
+	if (atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return false;
 	if (!s->boots || (!demands_handshake(s) && MVCC_FORMAT + upgrades < MVCC_FORMAT_CHECKS))
 		return true;
@@ -90,7 +91,7 @@ static const char *evidence(enum boots_verdict verdict)
 
 bool loop_boots_health(struct store *s, char *out, size_t size)
 {
-	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
 	if (verdict == BOOTS_CLONE)
 		snprintf(out, size,
 			 "refused: this node is a clone of %s, which runs elsewhere; it takes no "
@@ -108,16 +109,16 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 {
 	char health[STORE_HEALTH_BYTES];
 	int ok = BOOTS_OK, none = 0;
-	if (!atomic_compare_exchange_strong(&s->boot_verdict, &ok, verdict))
+	if (!atomic_compare_exchange_strong(&s->health.boot_verdict, &ok, verdict))
 		return;
-	atomic_compare_exchange_strong(&s->disk_error, &none, -EIO);
+	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
 	loop_boots_health(s, health, sizeof(health));
 	if (verdict == BOOTS_CLONE)
 		log_error("%s (%s hears both)", health, witness);
 	else
 		log_error("%s (%s %s)", health, witness, evidence(verdict));
 	watch_hub_stir(s->watch);
-	loop_wake(s);
+	waker_wake(&s->waker);
 	if (verdict != BOOTS_CLONE && s->config.went_back)
 		s->config.went_back(s->config.went_back_ctx);
 }
@@ -125,7 +126,7 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 void loop_boots_run(struct store *s, int64_t now_ns)
 {
 	uint64_t id;
-	if (!s->boots || atomic_load(&s->boot_verdict) != BOOTS_OK)
+	if (!s->boots || atomic_load(&s->health.boot_verdict) != BOOTS_OK)
 		return;
 	boots_tick(s->boots, raft_members_now(s->raft), now_ns);
 	enum boots_verdict verdict = boots_verdict(s->boots, &id);
@@ -135,15 +136,16 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 	} else if (membership_is_replaced(s->membership)) {
 		loop_boots_refuse(s, BOOTS_REPEATED, "the list of members");
 	} else if (!demands_handshake(s) || boots_is_checked(s->boots)) {
-		atomic_store(&s->boot_unchecked, false);
+		atomic_store(&s->health.boot_unchecked, false);
 	}
 }
 
-/* DATA/node may name only members of the first day, and the store that knows the others goes. */
+/* Saves the current members in DATA/node before the store is moved aside. That file may list only
+ * the initial members. */
 static void remember_members(struct store *s)
 {
 	struct identity *me = &s->identity;
-	const struct members *t = &s->shown.members;
+	const struct members *t = &s->status.cluster.members;
 	if (t->count < 2)
 		return;
 	me->peers_count = 0;
@@ -158,7 +160,7 @@ static void remember_members(struct store *s)
 
 void loop_boots_close(struct store *s)
 {
-	enum boots_verdict verdict = atomic_load(&s->boot_verdict);
+	enum boots_verdict verdict = atomic_load(&s->health.boot_verdict);
 	boots_free(s->boots);
 	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
 		return;

@@ -1,4 +1,5 @@
-/* cluster_io.c: the loop's hands for membership.c, and how a node comes to take part. */
+/* cluster_io.c: connects membership.c to the loop, starts the replica, and publishes the cluster's
+ * status. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/server/internal.h"
@@ -9,33 +10,34 @@
 #include <string.h>
 
 #define PUBLISH_NS INT64_C(200000000)
-#define BEGIN_AGAIN_NS INT64_C(1000000000) /* on a disk that has no room for the log */
+/* A replica that found no disk space for its log retries after this time. */
+#define BEGIN_AGAIN_NS INT64_C(1000000000)
 
-/* --- the membership's ports --- */
+/* --- the membership's callbacks --- */
 
-static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
+static void membership_cb_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
 {
 	struct store *s = ctx;
 	if (s->net)
 		peer_net_send(s->net, to, kind, payload);
 }
 
-static int port_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
+static int membership_cb_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
 {
 	struct store *s = ctx;
 	return s->net ? peer_net_send_to(s->net, address, to, PEER_JOIN, payload) : -ENOTCONN;
 }
 
-static void port_links(void *ctx, const struct peer_member *members, uint32_t count)
+static void membership_cb_links(void *ctx, const struct peer_member *members, uint32_t count)
 {
 	struct store *s = ctx;
 	if (s->net && peer_net_set_members(s->net, members, count) < 0)
 		log_warn("an address of a member cannot be used");
 }
 
-/* The one thing that the loop writes: when an identity is found, and once for each other first
- * member. */
-static int port_keep(void *ctx, const struct identity *identity)
+/* Persists the node's identity. This is the loop's only disk write. It happens when the node gets
+ * its id, and once for each other initial member. */
+static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
 	int rc = identity_keep(identity, s->config.data);
@@ -44,29 +46,33 @@ static int port_keep(void *ctx, const struct identity *identity)
 	return rc;
 }
 
-static void port_foreign(void *ctx)
+static void membership_cb_foreign(void *ctx)
 {
 	struct store *s = ctx;
 	if (s->net)
 		peer_net_count_foreign(s->net);
 }
 
-void standing_open(struct store *s)
+void loop_cluster_open(struct store *s)
 {
-	const struct membership_ports ports = {s,          port_send, port_send_to,
-					       port_links, port_keep, port_foreign};
+	const struct membership_ports callbacks = {s,
+						   membership_cb_send,
+						   membership_cb_send_to,
+						   membership_cb_links,
+						   persist_identity,
+						   membership_cb_foreign};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
-	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &ports);
-	s->shown =
-		(struct standing){.id = s->identity.id ? s->identity.id : s->identity.incarnation,
-				  .cluster_id = s->identity.cluster_id};
-	memcpy(s->shown.name, s->identity.name, sizeof(s->shown.name));
+	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
+	s->status.cluster = (struct cluster_status){.id = s->identity.id ? s->identity.id
+									 : s->identity.incarnation,
+						    .cluster_id = s->identity.cluster_id};
+	memcpy(s->status.cluster.name, s->identity.name, sizeof(s->status.cluster.name));
 }
 
-/* --- taking part --- */
+/* --- starting the replica --- */
 
-int standing_members(struct store *s, struct writer *bytes, struct raft_members *out)
+int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_members *out)
 {
 	void *value = NULL;
 	size_t size = 0;
@@ -86,15 +92,39 @@ int standing_members(struct store *s, struct writer *bytes, struct raft_members 
 	return raft_members_decode((struct span){bytes->data, bytes->size}, out);
 }
 
-/* Its identity has been found while it ran. */
-static void begin(struct store *s, int64_t now_ns)
+/* Returns whether the node was stopped while it joined, and so holds only the start of the history.
+ * A node that was removed has a later configuration instead. */
+static bool catch_up_was_cut_short(struct store *s)
+{
+	struct writer bytes = {0};
+	struct raft_members raft;
+	struct members applied;
+	bool early = s->identity.admitted && loop_cluster_members(s, &bytes, &raft) == 0 &&
+		     members_decode(&raft, &applied) == 0 &&
+		     applied.version < s->identity.admitted &&
+		     !members_find(&applied, s->identity.id);
+	writer_free(&bytes);
+	return early;
+}
+
+void loop_begin_catch_up(struct store *s)
+{
+	const struct identity *me = &s->identity;
+	s->catch_up.joins = me->lost || (me->id != 0 && !s->alone && !identity_is_first(me) &&
+					 wal_last(s->wal) == 0);
+	atomic_store(&s->catch_up.complete,
+		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
+}
+
+/* Starts the replica of a node that has received its id while it was running. */
+static void start_replica_late(struct store *s, int64_t now_ns)
 {
 	char why[1024] = "";
 	mvcc_adopt(s->mvcc, s->identity.cluster_id);
-	int rc = store_take_part(s, why, sizeof(why));
+	int rc = store_start_replica(s, why, sizeof(why));
 	if (rc == -ENOSPC && !s->wal) {
 		log_warn("%s; this node tries again", why);
-		s->begin_again_ns = now_ns + BEGIN_AGAIN_NS;
+		s->loop.begin_again_ns = now_ns + BEGIN_AGAIN_NS;
 		return;
 	}
 	if (rc == 0) {
@@ -104,39 +134,42 @@ static void begin(struct store *s, int64_t now_ns)
 		return;
 	}
 	log_error("%s; this node takes no part", why);
-	atomic_store(&s->disk_error, rc);
+	atomic_store(&s->health.disk_error, rc);
 }
 
-/* What passes within a second is no news: at every start there is no leader at first. */
+/* A health message is logged only if it lasts this long, because every start is briefly
+ * leaderless. */
 #define NEWS_NS INT64_C(1000000000)
 
-static void tell_health(struct store *s, const char *health, int64_t now_ns)
+static void log_health(struct store *s, const char *health, int64_t now_ns)
 {
-	if (strcmp(health, s->shown.health) != 0) {
-		s->health_ns = now_ns;
-		s->health_told = false;
+	if (strcmp(health, s->status.cluster.health) != 0) {
+		s->status.health_ns = now_ns;
+		s->status.health_logged = false;
 	}
-	if (s->health_told || !health[0] || now_ns - s->health_ns < NEWS_NS)
+	if (s->status.health_logged || !health[0] || now_ns - s->status.health_ns < NEWS_NS)
 		return;
 	log_info("%s", health);
-	s->health_told = true;
+	s->status.health_logged = true;
 }
 
-/* What the network tells about the others. */
-static void look_at_peers(struct store *s, struct standing *now)
+/* Copies the transport's authentication failures and unresolved addresses into the status. */
+static void read_transport_status(struct store *s, struct cluster_status *now)
 {
 	struct peer_stats net;
 	const char *unresolved = peer_net_unresolved(s->net);
 
 	peer_net_stats(s->net, &net);
-	now->forged_ns = net.forged > s->frames_forged ? now->at_ns : s->shown.forged_ns;
-	now->unsealed_ns = net.unsealed > s->frames_unsealed ? now->at_ns : s->shown.unsealed_ns;
-	s->frames_forged = net.forged;
-	s->frames_unsealed = net.unsealed;
+	now->forged_ns =
+		net.forged > s->status.frames_forged ? now->at_ns : s->status.cluster.forged_ns;
+	now->unsealed_ns = net.unsealed > s->status.frames_unsealed ? now->at_ns
+								    : s->status.cluster.unsealed_ns;
+	s->status.frames_forged = net.forged;
+	s->status.frames_unsealed = net.unsealed;
 	snprintf(now->unresolved, sizeof(now->unresolved), "%s", unresolved ? unresolved : "");
 }
 
-static void tell_news(const struct standing *was, const struct standing *now)
+static void log_status_changes(const struct cluster_status *was, const struct cluster_status *now)
 {
 	if (strcmp(now->silent, was->silent) != 0 && was->silent[0])
 		log_info("members that are not heard: %s", now->silent);
@@ -145,63 +178,65 @@ static void tell_news(const struct standing *was, const struct standing *now)
 			 now->unresolved);
 }
 
-static void publish(struct store *s, int64_t now_ns)
+static void publish_cluster_status(struct store *s, int64_t now_ns)
 {
-	struct standing was = s->shown;
-	struct standing now = {.id = s->identity.id ? s->identity.id : s->identity.incarnation,
-			       .cluster_id = s->identity.cluster_id,
-			       .members = *membership_now(s->membership),
-			       .at_ns = now_ns};
+	struct cluster_status was = s->status.cluster;
+	struct cluster_status now = {.id = s->identity.id ? s->identity.id
+							  : s->identity.incarnation,
+				     .cluster_id = s->identity.cluster_id,
+				     .members = *membership_now(s->membership),
+				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
-	hearing_keep(&s->heard, &now.members, s->identity.id, now_ns);
-	hearing_silent(&s->heard, &now.members, now_ns, now.silent, sizeof(now.silent));
-	now.heard = s->heard;
+	hearing_keep(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
+	hearing_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
+		       sizeof(now.silent));
+	now.heard = s->monitors.liveness.heard;
 	if (s->net)
-		look_at_peers(s, &now);
+		read_transport_status(s, &now);
 	now.begins = membership_begins(s->membership);
-	tell_health(s, now.health, now_ns);
-	pthread_mutex_lock(&s->status_mutex);
-	s->shown = now;
-	pthread_mutex_unlock(&s->status_mutex);
-	tell_news(&was, &now);
+	log_health(s, now.health, now_ns);
+	pthread_mutex_lock(&s->status.mutex);
+	s->status.cluster = now;
+	pthread_mutex_unlock(&s->status.mutex);
+	log_status_changes(&was, &now);
 }
 
 static void take_requests(struct store *s)
 {
-	pthread_mutex_lock(&s->requests_mutex);
-	struct store_op *list = s->requests;
-	s->requests = NULL;
-	pthread_mutex_unlock(&s->requests_mutex);
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	struct store_op *list = s->loop.requests;
+	s->loop.requests = NULL;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
 	while (list) {
 		struct store_op *op = list;
 		list = op->next;
-		if (s->timed_out)
-			op->deadline_ns = s->reach.now_ns;
+		if (s->monitors.liveness.timed_out)
+			op->deadline_ns = s->monitors.liveness.reach.now_ns;
 		membership_submit(s->membership, op);
 	}
-	if (atomic_exchange(&s->requests_dropped, false))
+	if (atomic_exchange(&s->loop.requests_dropped, false))
 		membership_drop(s->membership);
 }
 
-void standing_tick(struct store *s, int64_t now_ns)
+void loop_cluster_tick(struct store *s, int64_t now_ns)
 {
 	take_requests(s);
 	membership_tick(s->membership, now_ns);
-	if (s->identity.id != 0 && !s->replica && atomic_load(&s->disk_error) == 0 &&
-	    now_ns >= s->begin_again_ns)
-		begin(s, now_ns);
+	if (s->identity.id != 0 && !s->replica && atomic_load(&s->health.disk_error) == 0 &&
+	    now_ns >= s->loop.begin_again_ns)
+		start_replica_late(s, now_ns);
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
-	bool quiet = s->status.leader != 0 && !membership_is_removed(s->membership) &&
-		     !s->shown.health[0] && !membership_is_torn(s->membership);
-	if (!quiet || now_ns - s->shown.at_ns >= PUBLISH_NS ||
-	    membership_now(s->membership)->version != s->shown.members.version ||
-	    membership_now(s->membership)->count != s->shown.members.count)
-		publish(s, now_ns);
+	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
+		     !s->status.cluster.health[0] && !membership_is_torn(s->membership);
+	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||
+	    membership_now(s->membership)->version != s->status.cluster.members.version ||
+	    membership_now(s->membership)->count != s->status.cluster.members.count)
+		publish_cluster_status(s, now_ns);
 }
 
-void standing_close(struct store *s)
+void loop_cluster_close(struct store *s)
 {
 	take_requests(s);
 	membership_free(s->membership);
@@ -217,22 +252,22 @@ void store_member_request(struct store *s, const struct member_request *q, struc
 	op->kind = OP_MEMBERS;
 	op->sequence = 0;
 	op->deadline_ns = clock_mono_ns() + s->config.timeout_ns;
-	pthread_mutex_lock(&s->requests_mutex);
-	op->next = s->requests;
-	s->requests = op;
-	pthread_mutex_unlock(&s->requests_mutex);
-	loop_wake(s);
+	pthread_mutex_lock(&s->loop.requests_mutex);
+	op->next = s->loop.requests;
+	s->loop.requests = op;
+	pthread_mutex_unlock(&s->loop.requests_mutex);
+	waker_wake(&s->waker);
 }
 
 void store_members_text(struct store *s, struct writer *out)
 {
 	struct raft_status status;
 	struct members members;
-	struct hearing heard;
-	pthread_mutex_lock(&s->status_mutex);
-	status = s->status;
-	members = s->shown.members;
-	heard = s->shown.heard;
-	pthread_mutex_unlock(&s->status_mutex);
+	struct liveness_table heard;
+	pthread_mutex_lock(&s->status.mutex);
+	status = s->status.raft;
+	members = s->status.cluster.members;
+	heard = s->status.cluster.heard;
+	pthread_mutex_unlock(&s->status.mutex);
 	hearing_members_text(&members, &status, &heard, clock_mono_ns(), out);
 }

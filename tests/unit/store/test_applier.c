@@ -1,5 +1,5 @@
 /* The applier answers a caller only with the result of the caller's own command. */
-#include "store/server/internal.h"
+#include "store/server/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
 #define EPOCH (UINT64_C(5) << 32 | 50)
@@ -54,7 +54,7 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
-	struct pending *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct inflight *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
 	verdict = BOOTS_OK;
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);
