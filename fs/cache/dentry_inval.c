@@ -1,3 +1,4 @@
+/* dentry_inval.c: the queue of stale dentries, and the thread that expires them. */
 #include "fs/cache/dentry_inval.h"
 
 #include "base/thread.h"
@@ -7,19 +8,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* One revision can change a whole tree. A name that finds no room here expires by its time. */
+/* This limits the queue, since one revision can change a whole tree. A dentry that does not fit is
+ * left to time out. */
 #define QUEUE_BYTES_MAX (64u << 20)
 
 struct expiry {
 	struct expiry *next;
-	struct inode *parent; /* held */
+	struct inode *parent; /* The entry holds a reference to this directory. */
 	char name[];
 };
 
 struct names {
 	struct fs *fs;
 	pthread_t thread;
-	pthread_mutex_t lock; /* over what follows */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
 	pthread_cond_t more;
 	struct expiry *first;
 	struct expiry *last;
@@ -28,31 +30,31 @@ struct names {
 	bool ending;
 };
 
-static void expire(struct fs *fs, const struct expiry *x)
+static void dentry_expire(struct fs *fs, const struct expiry *x)
 {
 	uint64_t id = inode_id(&fs->inodes, x->parent);
 	size_t size = strlen(x->name);
 
-	/* Kernels before 6.2 can only forget it. */
+	/* Kernels before 6.2 can't expire a dentry. They can only invalidate it. */
 	if (fuse_lowlevel_notify_expire_entry(fs->session, id, x->name, size,
 					      FUSE_LL_EXPIRE_ONLY) == -ENOSYS)
 		fuse_lowlevel_notify_inval_entry(fs->session, id, x->name, size);
 }
 
-static void drop(struct fs *fs, struct expiry *x)
+static void expiry_free(struct fs *fs, struct expiry *x)
 {
 	inode_put(&fs->inodes, x->parent);
 	free(x);
 }
 
-/* With what malloc(3) adds. */
+/* Estimates the memory of a queue entry, including malloc overhead. */
 static size_t expiry_bytes(const struct expiry *x)
 {
 	return 2 * sizeof(*x) + strlen(x->name);
 }
 
-/* Takes over the reference. */
-static void queue(struct names *q, struct inode *parent, const char *name)
+/* Queues a dentry for expiry. It takes ownership of the reference to `parent`. */
+static void expiry_enqueue(struct names *q, struct inode *parent, const char *name)
 {
 	struct expiry *x = calloc(1, sizeof(*x) + strlen(name) + 1);
 
@@ -71,11 +73,11 @@ static void queue(struct names *q, struct inode *parent, const char *name)
 	pthread_cond_signal(&q->more);
 	pthread_mutex_unlock(&q->lock);
 	if (!room)
-		drop(q->fs, x);
+		expiry_free(q->fs, x);
 }
 
-/* Does the kernel have an inode of the file, and none that is older than this revision? Then the
- * change was made here, and the kernel knows. */
+/* Returns whether the kernel has inodes of the file, and none is older than this revision. In that
+ * case the change was local, and the kernel already knows it. */
 static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found;
@@ -90,8 +92,9 @@ static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 	return current;
 }
 
-/* Linearizable mounts keep names of directories alone. */
-static bool leads_elsewhere(struct fs *fs, struct inode *parent, const char *name,
+/* Returns whether the event makes the dentry stale. Linearizable mounts cache only the dentries of
+ * directories. */
+static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *name,
 			    const struct mvcc_event *e)
 {
 	struct inode *dir = inode_at(&fs->inodes, parent, name);
@@ -118,13 +121,13 @@ void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e)
 	}
 	memcpy(name, (const char *)key.data + from, key.size - from);
 	name[key.size - from] = '\0';
-	if (leads_elsewhere(fs, parent, name, e))
-		queue(fs->names, parent, name);
+	if (dentry_is_stale(fs, parent, name, e))
+		expiry_enqueue(fs->names, parent, name);
 	else
 		inode_put(&fs->inodes, parent);
 }
 
-static bool take_next(struct names *q, struct expiry **x)
+static bool expiry_dequeue(struct names *q, struct expiry **x)
 {
 	pthread_mutex_lock(&q->lock);
 	while (!q->count && !q->ending)
@@ -140,14 +143,14 @@ static bool take_next(struct names *q, struct expiry **x)
 	return there;
 }
 
-static void *run(void *arg)
+static void *dentry_inval_main(void *arg)
 {
 	struct names *q = arg;
 	struct expiry *x;
 
-	while (take_next(q, &x)) {
-		expire(q->fs, x);
-		drop(q->fs, x);
+	while (expiry_dequeue(q, &x)) {
+		dentry_expire(q->fs, x);
+		expiry_free(q->fs, x);
 	}
 	return NULL;
 }
@@ -161,7 +164,7 @@ int names_start(struct fs *fs)
 	q->fs = fs;
 	pthread_mutex_init(&q->lock, NULL);
 	pthread_cond_init(&q->more, NULL);
-	int error = thread_start(&q->thread, "names", run, q);
+	int error = thread_start(&q->thread, "names", dentry_inval_main, q);
 	if (error) {
 		free(q);
 		return error;

@@ -1,20 +1,21 @@
-/* dentry_inval.h: a thread that has the kernel look up again names that lead elsewhere by now.
+/* dentry_inval.h: a thread that expires the kernel's dentries after remote changes.
  *
- * The kernel holds such a notification back until creations and look-ups in the same directory are
- * answered, so nothing waits for this thread. It is told by revalidate.c. If it is far behind, it
- * is not told: the kernel keeps no name for longer than ENTRY_NAME_SECONDS. */
+ * The kernel blocks such a notification until creations and lookups in the same directory are
+ * answered. So no request may wait for this thread. fs/sync/revalidate.c fills its queue. If the
+ * queue is full, names are dropped, and their dentries time out after ENTRY_NAME_SECONDS. */
 #ifndef TALLY_FS_CACHE_DENTRY_INVAL_H
 #define TALLY_FS_CACHE_DENTRY_INVAL_H
 
 #include "fs/fuse/mount.h"
 
-/* A negative errno if there can be no thread. */
+/* Starts the thread. Returns 0 or a negative errno. */
 int names_start(struct fs *fs);
-/* Waits for the thread, which the kernel may hold until the mount is cut off. Without one that is
- * fine. */
+/* Stops and joins the thread, if it was started. The kernel may block the thread until the
+ * connection is closed. */
 void names_end(struct fs *fs);
 
-/* Something happened to the key: it belongs to `e`, or is its `to`. */
+/* Queues the dentry of `key` for expiry, if the event has made it stale. `key` is e->key or
+ * e->to. */
 void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e);
 
 #endif

@@ -1,3 +1,4 @@
+/* entry.c: builds entry replies, and chooses their cache timeouts. */
 #include "fs/cache/entry.h"
 
 #include "base/clock.h"
@@ -44,14 +45,13 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 
 	prune_charge(rq, n);
 	request_answers(rq, 0);
-	/* The kernel gave up on the request, so it won't forget the inode either. */
+	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this
+	 * lookup. */
 	if (fuse_reply_entry(rq->req, &e) == -ENOENT)
 		inode_forget(&rq->fs->inodes, n, 1);
 	request_end(rq);
 }
 
-/* A file that is not in the store yet may lose its name without an event that dentry_inval.c could
- * follow. */
 bool entry_is_kept(const struct inode *n)
 {
 	return n->named_ns &&
@@ -79,7 +79,7 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 	n->mode = r->mode;
 	n->uid = r->uid;
 	n->gid = r->gid;
-	/* What this machine's clock said while it was ahead does not count. */
+	/* A local timestamp in the future is ignored, because the clock has since been set back. */
 	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
@@ -96,13 +96,14 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* On a linearizable mount this is a version that was there when the barrier was passed, and
-	 * what was published here until then is settled. */
+	/* After a confirmed read barrier, the outcome of all earlier local writebacks is known.
+	 * Otherwise the record may be the result of a writeback that still counts as in flight. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
 
-/* A name that is kept below a stale directory would be open to all who hold that directory. */
+/* A dentry below a stale directory is not cached. Any process that holds the stale directory could
+ * use that dentry. */
 static void reply_live(struct request *rq, struct inode *n)
 {
 	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n),

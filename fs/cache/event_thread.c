@@ -1,3 +1,4 @@
+/* event_thread.c: reads events from the watch hub in batches, and runs the callbacks. */
 #include "fs/cache/event_thread.h"
 
 #include "base/clock.h"
@@ -10,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Bytes of events that are copied at a time. */
+/* The thread copies about this many bytes of events in one batch. */
 #define BATCH_BYTES 65536u
 
 struct follow {
@@ -22,7 +23,7 @@ struct follow {
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t moved;
-	bool woken; /* with the lock */
+	bool woken; /* `lock` guards this flag. */
 	atomic_bool stop;
 };
 
@@ -39,9 +40,9 @@ static void on_moved(struct watch_listener *l)
 	wake((struct follow *)((char *)l - offsetof(struct follow, listener)));
 }
 
-/* The hub's events are lent while it is locked: a copy goes into the batch, the struct first and
- * then its keys. */
-static void copy(struct writer *out, const struct mvcc_event *e)
+/* Copies an event into the batch: first the struct, then its keys. The original is valid only while
+ * the hub is locked. */
+static void event_encode(struct writer *out, const struct mvcc_event *e)
 {
 	writer_raw(out, e, sizeof(*e));
 	writer_raw(out, e->key.data, e->key.size);
@@ -49,7 +50,7 @@ static void copy(struct writer *out, const struct mvcc_event *e)
 		writer_raw(out, e->to.data, e->to.size);
 }
 
-static struct mvcc_event take(struct reader *in)
+static struct mvcc_event event_decode(struct reader *in)
 {
 	struct mvcc_event e;
 	struct span bytes = reader_raw(in, sizeof(e));
@@ -61,8 +62,9 @@ static struct mvcc_event take(struct reader *in)
 	return e;
 }
 
-/* Until listeners were told of this revision; false if it is to end. */
-static bool wait_told(struct follow *f, uint64_t revision)
+/* Waits until the hub has announced this revision to its listeners. Returns false if the thread
+ * must stop. */
+static bool wait_announced(struct follow *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
 	while (!f->stop && watch_told(f->hub) < revision) {
@@ -74,20 +76,20 @@ static bool wait_told(struct follow *f, uint64_t revision)
 	return !f->stop;
 }
 
-static void hand_over(struct follow *f)
+static void deliver_batch(struct follow *f)
 {
 	struct reader in = reader_over(f->batch.out.data, f->batch.out.size);
 
 	while (reader_left(&in) > 0) {
-		struct mvcc_event e = take(&in);
-		if (!wait_told(f, e.rev.main))
+		struct mvcc_event e = event_decode(&in);
+		if (!wait_announced(f, e.rev.main))
 			return;
 		f->events.event(f->events.ctx, &e);
 	}
 }
 
-/* Compaction has removed what comes next. */
-static void go_on_from_now(struct follow *f)
+/* Skips to the newest revision, because compaction has removed the next events. */
+static void skip_lost_events(struct follow *f)
 {
 	uint64_t revision = watch_told(f->hub);
 
@@ -95,19 +97,19 @@ static void go_on_from_now(struct follow *f)
 	f->events.lost(f->events.ctx, revision);
 }
 
-static void step(struct follow *f)
+static void process_batch(struct follow *f)
 {
 	writer_clear(&f->batch.out);
 	f->batch.events = 0;
 	int error = watch_read(f->hub, &f->watch, &f->batch);
-	hand_over(f);
+	deliver_batch(f);
 	if (error)
-		go_on_from_now(f);
-	if (f->events.passed && wait_told(f, f->watch.next.main - 1))
+		skip_lost_events(f);
+	if (f->events.passed && wait_announced(f, f->watch.next.main - 1))
 		f->events.passed(f->events.ctx, f->watch.next.main - 1);
 }
 
-/* For up to so many milliseconds; -1: for ever. */
+/* Sleeps until the thread is woken, or for at most `wait_ms`. -1 means no timeout. */
 static void wait_moved(struct follow *f, int wait_ms)
 {
 	int64_t until_ns = clock_mono_ns() + wait_ms * 1000000ll;
@@ -123,7 +125,7 @@ static void wait_moved(struct follow *f, int wait_ms)
 	pthread_mutex_unlock(&f->lock);
 }
 
-static void *run(void *arg)
+static void *event_thread_main(void *arg)
 {
 	struct follow *f = arg;
 
@@ -131,14 +133,14 @@ static void *run(void *arg)
 		f->events.begun(f->events.ctx);
 	while (!f->stop) {
 		while (!f->stop && watch_ready(f->hub, &f->watch))
-			step(f);
+			process_batch(f);
 		int wait_ms = !f->stop && f->events.idle ? f->events.idle(f->events.ctx) : -1;
 		wait_moved(f, wait_ms);
 	}
 	return NULL;
 }
 
-static void dispose(struct follow *f)
+static void event_thread_free(struct follow *f)
 {
 	watch_unlisten(f->hub, &f->listener);
 	watch_end(&f->watch);
@@ -160,7 +162,7 @@ int follow_start(struct watch_hub *hub, const char *name, const struct follow_ev
 	f->events = *events;
 	f->listener.wake = on_moved;
 	f->batch = (struct watch_batch){
-		.format = copy, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
+		.format = event_encode, .bytes_soft = BATCH_BYTES, .bytes_hard = 16 * BATCH_BYTES};
 	pthread_mutex_init(&f->lock, NULL);
 	pthread_condattr_init(&monotonic);
 	pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
@@ -169,10 +171,10 @@ int follow_start(struct watch_hub *hub, const char *name, const struct follow_ev
 	watch_begin(hub, &f->watch, (struct span){"", 0}, true, 0);
 	watch_listen(hub, &f->listener);
 	*out = f;
-	int error = thread_start(&f->thread, name, run, f);
+	int error = thread_start(&f->thread, name, event_thread_main, f);
 	if (error) {
 		*out = NULL;
-		dispose(f);
+		event_thread_free(f);
 	}
 	return error;
 }
@@ -202,5 +204,5 @@ void follow_end(struct follow *f)
 		return;
 	follow_stop(f);
 	pthread_join(f->thread, NULL);
-	dispose(f);
+	event_thread_free(f);
 }

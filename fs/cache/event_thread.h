@@ -1,10 +1,9 @@
-/* event_thread.h: a thread that follows what changes in the store, behind the requests and in
- * nobody's way.
+/* event_thread.h: a background thread that passes the store's change events to callbacks.
  *
- * It is handed each event, in order, once all who asked for the change on this mount have been told
- * by the store that it is made (store_op's done was called). Nothing waits for it: it may wait in
- * the kernel for locks that requests hold. Whoever falls behind compaction is told so and goes on
- * from now. */
+ * Events arrive in order. An event is delivered only after the local request that caused it has
+ * completed (the `done` callback of its store_op). No request waits for this thread, so it may
+ * block on kernel locks. If compaction overtakes the thread, it calls `lost` and resumes at the
+ * newest revision. */
 #ifndef TALLY_FS_CACHE_EVENT_THREAD_H
 #define TALLY_FS_CACHE_EVENT_THREAD_H
 
@@ -14,34 +13,34 @@ struct follow;
 
 struct follow_events {
 	void *ctx;
-	/* NULL; on the thread, before anything else. */
+	/* This optional callback runs on the thread before any other callback. */
 	void (*begun)(void *ctx);
-	/* On the thread, for each change of any key; its spans live for the call. e->rev.main is
-	 * the revision. */
+	/* This callback runs for each change of any key. e->rev.main is the revision. The spans in
+	 * `e` are valid only during the call. */
 	void (*event)(void *ctx, const struct mvcc_event *e);
-	/* Nothing more is there for now: what was put off is to be done. Returns in how many
-	 * milliseconds it wants to be called again, though nothing may happen; -1: not for that.
-	 * NULL is fine. */
+	/* This optional callback runs when no more events are ready, to do deferred work. It
+	 * returns the milliseconds until it wants another call, or -1 for no timer. */
 	int (*idle)(void *ctx);
-	/* All events up to this revision have been handed over. The root has none. NULL is fine. */
+	/* This optional callback reports that all events up to `revision` were delivered. Changes
+	 * of the root directory produce no events. */
 	void (*passed)(void *ctx, uint64_t revision);
-	/* Events were lost: anything may have changed up to this revision. */
+	/* This callback reports lost events. Any key may have changed up to `revision`. */
 	void (*lost)(void *ctx, uint64_t revision);
 };
 
-/* Follows what comes after now; *out is set before the thread begins. Or a negative errno, and *out
- * is NULL. `name` is the thread's, of at most 15 characters. */
+/* Starts a thread that delivers all future events. *out is set before the thread runs. `name` names
+ * the thread, in at most 15 characters. On failure it returns a negative errno, and *out is
+ * NULL. */
 int follow_start(struct watch_hub *hub, const char *name, const struct follow_events *events,
 		 struct follow **out);
-/* Has `idle` called soon, though nothing may have changed. From an event's function, too. NULL is
- * fine. */
+/* Wakes the thread, so that it calls `idle` soon. Callbacks may call this too. `f` may be NULL. */
 void follow_stir(struct follow *f);
-/* Asks it to end: no event is handed over that was not yet. Does not wait. NULL is fine. */
+/* Asks the thread to stop before the next event, without waiting. `f` may be NULL. */
 void follow_stop(struct follow *f);
-/* Waits for its end, and so for the event in hand; frees it. NULL is fine. Before the store is
- * closed. */
+/* Stops the thread, waits for its current callback, and frees it. Call this before the store is
+ * closed. `f` may be NULL. */
 void follow_end(struct follow *f);
-/* Is it to end? For events that take long. */
+/* Returns whether the thread was asked to stop. Slow callbacks should poll this. */
 bool follow_stopping(const struct follow *f);
 
 #endif

@@ -1,3 +1,4 @@
+/* mapping.c: finds the bytes that programs have changed in a mapped page. */
 #include "fs/cache/mapping.h"
 
 #include "fs/fuse/handle.h"
@@ -9,8 +10,8 @@
 /* The kernel's page size is a multiple of this. */
 #define PAGE_BYTES 4096u
 #define COMPARE_BYTES (16 * PAGE_BYTES)
-/* A write buffer with more ranges takes whole pages, which join. One command has room for four
- * times as many. */
+/* Once a write buffer has this many ranges, whole pages are written, so that ranges merge. This is
+ * a quarter of what one command can hold. */
 #define EXACT_RANGES_MAX (COMMAND_RANGES_MAX / 4)
 
 bool mapping_possible(const struct inode *n)
@@ -56,7 +57,8 @@ static void mapping_grow(struct mapping *m, size_t count)
 	m->bases_count = count;
 }
 
-/* A base from an earlier move stays, because the kernel has not read the page since. */
+/* Saves a copy of an old page. An earlier copy is retained, because the kernel has not reread the
+ * page since. */
 static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *page)
 {
 	struct mapping *m = &n->mapping;
@@ -80,7 +82,8 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	int error = 0;
 
 	n->mapping.grown = n->mapping.grown || newer->size > size;
-	/* Pages are written back before the first lock, and no program changes them until then. */
+	/* No copies are needed before the mount's first lock or first page writeback. Dirty pages
+	 * are flushed before a lock is taken. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
 	uint8_t *old = malloc(2 * COMPARE_BYTES);
@@ -143,7 +146,7 @@ static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *da
 	return error;
 }
 
-/* The bytes lie within one page. */
+/* Buffers the changed bytes of a range that lies within one page. */
 static int mapping_write_page(struct fs *fs, struct inode *n, uint64_t offset, const uint8_t *data,
 			      size_t size)
 {

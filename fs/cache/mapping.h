@@ -1,12 +1,12 @@
 /* mapping.h: shared memory mappings of files that other machines change too.
  *
- * The kernel does not report mmap(2). Any handle that is open for reading and writing may have a
- * writable mapping, and the daemon learns of it only when the kernel writes a page back.
+ * The kernel does not report mmap(2). Any read-write handle may have a writable mapping. The daemon
+ * learns of it only when the kernel writes a page back.
  *
- * The kernel writes whole pages, but programs on two machines may lock and change different bytes
- * of one page. So only the bytes that differ from what the kernel had read count as written. When
- * an inode moves on to another machine's version, the kernel has old pages until page_inval has
- * dropped them. For that time the inode keeps a copy of each old page that differs, its base.
+ * The kernel writes whole pages, but two machines may lock and change different bytes of one page.
+ * So only the bytes that differ from what the kernel had read count as written. When an inode
+ * switches to a remote version, the kernel has old pages until page_inval drops them. Meanwhile the
+ * inode retains a copy of each old page that differs. That copy is called the page's base.
  *
  * All functions need n->file.lock. */
 #ifndef TALLY_FS_CACHE_MAPPING_H
@@ -16,16 +16,16 @@
 
 /* Returns whether a handle of `n` allows a writable shared mapping. */
 bool mapping_possible(const struct inode *n);
-/* Call this before `n` comes to stand for `newer`, and call page_inval afterwards. It reads both
- * versions in full if a program may be changing pages now.
+/* Saves the old pages that differ in `newer`. Call it before `n` switches to that version, and call
+ * page_inval afterwards. It reads both versions in full if a program may be changing pages.
  * `locked` says whether this mount holds a lock on the file. */
 void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer, bool locked);
-/* The kernel has dropped all pages that it had read before the inode moved on. */
+/* Frees the saved old pages. Call it once the kernel has dropped all pages of the old version. */
 void mapping_drop_bases(struct inode *n);
-/* The kernel's pages get these bytes, by a read or by write(2). */
+/* Updates the saved old pages with bytes that enter the page cache, by a read or by write(2). */
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size);
-/* Writes the bytes that programs have changed in these pages. Returns an error of file_read_at or
- * file_write_at, or -ENOSPC if there was no memory for a base. */
+/* Buffers the bytes that programs have changed in these mapped pages. Returns an error of
+ * file_read_at or file_write_at, or -ENOSPC if an old page could not be saved. */
 int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size);
 
 #endif

@@ -1,3 +1,4 @@
+/* page_inval.c: the queue of inodes with stale pages, and the thread that invalidates them. */
 #include "fs/cache/page_inval.h"
 
 #include "fs/cache/mapping.h"
@@ -9,9 +10,9 @@
 struct page_inval {
 	struct fs *fs;
 	pthread_t thread;
-	pthread_mutex_t lock; /* over what follows */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
 	pthread_cond_t more;
-	struct inode *first; /* held */
+	struct inode *first; /* The queue holds a reference to each inode in it. */
 	struct inode **last;
 	bool ending;
 };
@@ -25,7 +26,7 @@ void page_inval(struct fs *fs, struct inode *n)
 {
 	struct page_inval *p = fs->page_inval;
 
-	/* Handles that are left are closed after the mount has ended. */
+	/* The thread is gone when leftover handles are closed after the unmount. */
 	if (!p)
 		return;
 	n->dropping = true;
@@ -50,8 +51,8 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 		rq->queued = n->answers;
 		n->answers = rq;
 	} else {
-		/* If the inode moves on from here, the kernel takes no answer to a question from
-		 * before that. */
+		/* If the inode changes after this point, its invalidation makes the kernel discard
+		 * these attributes. */
 		file_stat(&n->file, &rq->attr);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -59,8 +60,8 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 		next(rq, 0);
 }
 
-/* NULL: it is to end. */
-static struct inode *take_next(struct page_inval *p)
+/* Waits for the next queued inode. Returns NULL when the thread must exit. */
+static struct inode *page_inval_dequeue(struct page_inval *p)
 {
 	pthread_mutex_lock(&p->lock);
 	while (!p->first && !p->ending)
@@ -76,17 +77,19 @@ static struct inode *take_next(struct page_inval *p)
 	return n;
 }
 
-/* The kernel ignores the attributes in an answer that it had asked for before it dropped the pages:
- * fstat(2) would say more than can be read or mapped. So it gets the size first, with the last
- * byte. Where programs on this mount write to the file, the size that the kernel has is theirs. */
-static void tell_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last,
+/* Pushes the new file size to the kernel, by storing the last byte in the page cache. The kernel
+ * discards attributes that it requested before the invalidation. Without the push, fstat(2) would
+ * report more bytes than can be read or mapped. Local writers determine the kernel's size
+ * themselves. */
+static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last,
 		      bool grown)
 {
 	struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
-	/* A mapping would get SIGBUS in bytes that another machine added. They are not dirty. */
+	/* A mapped file gets the size even with local writers. Otherwise access to bytes that
+	 * another machine appended would raise SIGBUS. Those bytes are not dirty. */
 	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) &&
 		     file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
@@ -110,10 +113,10 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 		file_read_at(&n->file, p->fs->mvcc, size - 1, &last, 1);
 	pthread_mutex_unlock(&n->file.lock);
 	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
-	tell_size(p, n, size, last, grown);
+	push_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
-	/* execve(2) reads the program first and its set-ID bits later. Its caller can make it wait
-	 * in between. */
+	/* execve(2) reads a program first and its set-ID bits later, and a user can stall it in
+	 * between. So the set-ID bits are hidden, and later lookups get a new inode. */
 	if (n->executors)
 		n->apart = n->file.changed_while_run = true;
 	pthread_mutex_lock(&p->lock);
@@ -136,11 +139,11 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	inode_put(&p->fs->inodes, n);
 }
 
-static void *run(void *arg)
+static void *page_inval_main(void *arg)
 {
 	struct page_inval *p = arg;
 
-	for (struct inode *n = take_next(p); n; n = take_next(p))
+	for (struct inode *n = page_inval_dequeue(p); n; n = page_inval_dequeue(p))
 		drop_pages(p, n);
 	return NULL;
 }
@@ -155,7 +158,7 @@ int page_inval_start(struct fs *fs)
 	p->last = &p->first;
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->more, NULL);
-	int error = thread_start(&p->thread, "page_inval", run, p);
+	int error = thread_start(&p->thread, "page_inval", page_inval_main, p);
 	if (error) {
 		free(p);
 		return error;

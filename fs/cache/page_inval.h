@@ -1,9 +1,8 @@
-/* page_inval.h: a thread that has the kernel drop the pages that it keeps of a file whose inode
- * stands for other bytes by now.
+/* page_inval.h: a thread that invalidates a file's page cache after its content has changed.
  *
- * That waits for reads of those pages that are under way, so no worker and no thread of the store
- * may do it. Until it is done no answer with attributes of the inode leaves: a new size beside an
- * old page would show NULs behind the old end. The queue holds an inode at most once. */
+ * The invalidation waits for reads in flight, so neither a worker nor a store thread may do it.
+ * Until it is done, replies with the inode's attributes are delayed. A new size with an old page
+ * would show zeros after the old end. An inode is queued at most once. */
 #ifndef TALLY_FS_CACHE_PAGE_INVAL_H
 #define TALLY_FS_CACHE_PAGE_INVAL_H
 
@@ -11,18 +10,18 @@
 
 struct page_inval;
 
-/* A negative errno if there can be no thread. */
+/* Starts the thread. Returns 0 or a negative errno. */
 int page_inval_start(struct fs *fs);
-/* Waits for the thread, which the kernel may hold until the mount is cut off. Without one that is
- * fine. */
+/* Stops and joins the thread, if it was started. The kernel may block the thread until the
+ * connection is closed. */
 void page_inval_end(struct fs *fs);
 
-/* The pages of `n` are stale. n->file.lock is held. */
+/* Queues the invalidation of all pages of `n`. The caller holds n->file.lock. */
 void page_inval(struct fs *fs, struct inode *n);
-/* Goes on with `next` once the kernel has no stale pages of `n`, a file, whose attributes as of
- * that moment are then in rq->attr. The request or the kernel holds the inode. */
+/* Calls `next` once the kernel has no stale pages of the file `n`. rq->attr then holds the file's
+ * current attributes. The request or the kernel must hold a reference to `n`. */
 void page_inval_await(struct request *rq, struct inode *n, request_step *next);
-/* The kernel is to ask for the attributes of an inode anew. Waits for nothing. */
+/* Invalidates only the attributes that the kernel has cached for the inode. It never blocks. */
 void page_inval_attr(struct fs *fs, struct inode *n);
 
 #endif

@@ -1,3 +1,4 @@
+/* permission.c: tracks the permissions that the kernel has cached, and rechecks calls. */
 #include "fs/cache/permission.h"
 
 #include "base/clock.h"
@@ -10,14 +11,14 @@
 #include <string.h>
 #include <unistd.h>
 
-/* --- what the kernel has cached --- */
+/* --- The permissions that the kernel has cached --- */
 
 static bool permission_is_recent(int64_t changed_ns, int64_t at_ns)
 {
 	return changed_ns != 0 && at_ns - changed_ns < PERMISSION_SETTLE_NS;
 }
 
-/* Returns whether the inode had other permissions. */
+/* Records the permissions of `r` as the kernel's. Returns whether they have changed. */
 static bool permission_note(struct fs *fs, struct inode *n, const struct record *r)
 {
 	const struct permissions p = permissions_of(r);
@@ -29,7 +30,8 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	struct cached_permissions cached = {p, first ? 0 : clock_mono_ns()};
 	if (n->kind == INODE_DIR && !first)
 		fs->directories_changed_ns = cached.changed_ns;
-	/* The kernel sees the attributes that a user has pending, and apply may refuse them. */
+	/* The kernel sees a user's pending attributes, which the state machine may still refuse. So
+	 * the cached permissions count as unknown. */
 	if (n->kind == INODE_FILE && n->file.attr.setter)
 		cached.permissions = (struct permissions){0};
 	inode_set_permissions(&fs->inodes, n, &cached);
@@ -80,7 +82,7 @@ static bool permission_is_settled(const struct request *rq, struct inode *n)
 	return permission_cached(rq->fs, n, rq->arrived_ns).ino != 0;
 }
 
-/* --- checks --- */
+/* --- Checks of files --- */
 
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want)
@@ -112,8 +114,8 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 	return permission_decide(rq, &caller, r, want);
 }
 
-/* Reads the newest record of a file, unless the kernel's decision stands without it (-ENOENT).
- * It does not stand if the permissions have changed since `since_ns`. */
+/* Reads the newest record of a file, for a second check. Returns -ENOENT if no check is needed. A
+ * check is always needed if the permissions have changed since `since_ns`. */
 static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns,
 			     struct record *r)
 {
@@ -134,14 +136,15 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	int error = file_newest_record(rq->fs->mvcc, n->ino, r);
 	if (error != -ENOENT)
 		return error;
-	/* The file is deleted. The inode has its last permissions only if it has missed no
-	 * version. */
+	/* The file is deleted. The inode knows the file's final permissions only if it has the
+	 * final version. */
 	if (n->superseded)
 		return -ESTALE;
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
 
-/* The kernel may show new permissions with old content, which those of its own time still guard. */
+/* Checks access against the inode's own version. The kernel may pair new permissions with old
+ * content, but the old permissions still protect that content. */
 static int permission_check_version(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
@@ -162,8 +165,8 @@ int permission_check_file(const struct request *rq, struct inode *n, unsigned wa
 		error = permission_check(rq, n, &r, want);
 	if (!error && r.modified.main > n->file.version && !permission_is_settled(rq, n))
 		error = permission_check_version(rq, n, want);
-	/* The kernel would run the program with the set-ID bits and the owner that it has
-	 * cached, and with content that may have been mended since. */
+	/* The kernel would execute the file with its cached set-ID bits and owner. A set-ID program
+	 * must not run if those are stale, or if its content was replaced. */
 	bool old = r.rewritten > n->file.version;
 	if (!error && want & X_OK && (old || !permission_stands(rq, n, &r))) {
 		const struct permissions cached = inode_permissions(&rq->fs->inodes, n).permissions;
@@ -198,7 +201,7 @@ bool permission_is_public(const struct record *r)
 	return (r->mode & (S_ISUID | S_ISGID | 044)) == 044 && acl_access(r->xattrs).size == 0;
 }
 
-/* --- directories --- */
+/* --- Checks of directories --- */
 
 static struct span permission_parent_key(struct span key)
 {
@@ -234,7 +237,8 @@ static int permission_check_at(const struct request *rq, struct inode *n, struct
 	return error;
 }
 
-/* The kernel may have passed the directories above `n` by their old permissions. */
+/* Rechecks search permission on the ancestors of `n`. The kernel may have used stale permissions
+ * for them. */
 static int permission_check_above(const struct request *rq, struct inode *n, struct span key)
 {
 	struct fs *fs = rq->fs;
@@ -277,7 +281,8 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
 
-	/* The 1 keeps a new inode from passing in a store without directories. */
+	/* Adding 1 keeps a new inode, whose `checked` is 0, from matching in a store without
+	 * directories. */
 	if (n->checked == directories + 1)
 		return 0;
 	bool quiet = directories <= followed &&
@@ -292,7 +297,7 @@ static int permission_recheck(const struct request *rq, struct inode *n)
 {
 	int error = n ? permission_check_dir(rq, n, UINT64_MAX, 0) : 0;
 
-	/* Apply refuses the command if the directory has been removed. */
+	/* The state machine refuses the command if the directory has been removed. */
 	return error == -ENOENT || (error == -ESTALE && permission_has_rewalked(rq, n)) ? 0 : error;
 }
 
@@ -346,7 +351,7 @@ void permission_end_walk(const struct request *rq)
 	rewalk_end(&rq->fs->rewalks, rq->pid);
 }
 
-/* --- commands --- */
+/* --- Rights that are attached to commands --- */
 
 static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
 				    struct command *c)
@@ -373,7 +378,8 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
 {
 	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
-	/* The kernel repeats no call through a descriptor, so ESTALE would reach the caller. */
+	/* The groups are read now, because the kernel does not retry a call on a descriptor after
+	 * ESTALE. */
 	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
 		caller_complete(&c->rights.caller, rq->pid);
 }
@@ -387,13 +393,14 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 		return;
 	file_stat(&n->file, &st);
 	bool outsider = st.st_mode & S_ISGID && !caller_in_group(caller, st.st_gid);
-	/* The write lands in the newest version. */
+	/* The write will apply to the file's newest version, so that version's group counts too. */
 	if (n->superseded && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		outsider = outsider || (r.mode & S_ISGID && !caller_in_group(caller, r.gid));
 	record_done(&r);
 	if (outsider)
 		file_drop_setgid(&n->file);
-	/* After a write, the kernel asks again only for size and times. */
+	/* After a write the kernel refreshes only size and times, so a changed mode must be
+	 * invalidated. */
 	if (outsider || st.st_mode != mode_without_privileges(st.st_mode))
 		page_inval_attr(fs, n);
 }

@@ -1,13 +1,14 @@
-/* permission.h: a second check of permissions, for calls that the kernel may have checked by old
- * ones.
+/* permission.h: a second permission check, for calls that the kernel may have checked against stale
+ * permissions.
  *
- * The kernel checks each call by the attributes that it has cached. Each inode remembers these
- * permissions, and when another machine last changed them. The kernel's decision stands if the
- * newest record has the same permissions, and they have not changed for PERMISSION_SETTLE_NS.
- * Otherwise the daemon decides by the newest record and the caller's credentials (caller.h).
+ * The kernel checks each call against its cached attributes. Each inode records those permissions,
+ * and when another machine last changed them. Permissions are "settled" if they have not changed
+ * for PERMISSION_SETTLE_NS. The kernel's decision stands if they are settled and match the newest
+ * record. Otherwise the daemon decides by the newest record and the caller's credentials.
  *
- * Requests that change the store leave this check to apply (permission_attach). Root passes every
- * check. Any thread may call these functions. docs/internals/rights.md gives the reasons. */
+ * For requests that change the store, the state machine does this check (permission_attach). Root
+ * passes every check. Any thread may call these functions. docs/security.md describes the
+ * guarantees. */
 #ifndef TALLY_FS_CACHE_PERMISSION_H
 #define TALLY_FS_CACHE_PERMISSION_H
 
@@ -17,38 +18,39 @@
  * after the kernel was told of new ones. */
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
-/* The kernel does not ask for new attributes before it checks who owns a file. So its decisions of
- * that kind stand only for an inode that no other machine has ever changed. As `since_ns`, this
- * value means the whole life of the inode. */
+/* As `since_ns`, this value means the whole life of the inode. Ownership checks need it, because
+ * the kernel does not refresh attributes before it checks who owns a file. */
 #define PERMISSION_EVER_NS 0
 
-/* The kernel gets the attributes of this record for `n`, by an answer or a notification.
- * For a file, n->file.lock is held. */
+/* Records that a reply or notification gives the kernel the permissions of `r` for `n`. For a file,
+ * the caller holds n->file.lock. */
 void permission_shown(struct fs *fs, struct inode *n, const struct record *r);
-/* The kernel itself has asked for the change that made this record, and takes it with the answer.
- * `r` is a command's result, and need not have its xattrs. */
+/* Records the permissions after a local change, which the kernel learns from the reply. `r` is the
+ * command's result, and may lack its xattrs. */
 void permission_set_here(struct fs *fs, struct inode *n, const struct record *r);
-/* The kernel gets attributes for `n` that no record has. The daemon decides from now on. */
+/* Marks the kernel's cached permissions of `n` as unknown, so that the daemon checks each call
+ * itself. */
 void permission_forget(struct fs *fs, struct inode *n);
-/* `r` is the newest record at the path of the directory `n`. If the kernel has other permissions,
- * it is told to ask again. */
+/* Invalidates the cached attributes of the directory `n` if its permissions differ from those of
+ * `r`. `r` is the newest record at the directory's path. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 
 /* Applies the rules of Linux to the record `r`, for a caller other than root. It reads the caller's
  * groups into `c` once, and only if the answer needs them. It fails as permission_check does. */
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want);
-/* May the caller do `want` (bits as for access(2)) with `n`, whose newest record is `r`?
- * -EACCES, or -ESTALE if that depends on groups that can't be read. */
+/* Checks the access `want` (bits as for access(2)) to `n`, whose newest record is `r`. Returns 0,
+ * -EACCES, or -ESTALE if the answer depends on groups that can't be read. */
 int permission_check(const struct request *rq, struct inode *n, const struct record *r,
 		     unsigned want);
-/* The same by the newest record that this node has of a file.
- * -ESTALE: the file was changed and deleted elsewhere. */
+/* Like permission_check, but it finds the file's newest record itself. It also returns -ESTALE if
+ * another machine has changed and then deleted the file. */
 int permission_check_file(const struct request *rq, struct inode *n, unsigned want);
-/* May the caller set these attributes of a file? -EPERM, or an error as above. */
+/* Checks whether the caller may set these attributes of a file. Returns -EPERM, or an error of
+ * permission_check_file. */
 int permission_check_setattr(const struct request *rq, struct inode *n,
 			     const struct attr_change *a);
-/* Can all users read the file, and has it no set-ID bit? Only such a bit would open it further. */
+/* Returns whether all users can read the file, and it has neither an ACL nor a set-ID bit. */
 bool permission_is_public(const struct record *r);
 
 /* Checks the live directory `n`, after the caller has read from it. `revision` is what
@@ -58,35 +60,38 @@ bool permission_is_public(const struct record *r);
  * Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
 int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
 			 unsigned want);
-/* The same with X_OK, for a LOOKUP that has found a name in `n`. A directory that has passed with
- * settled permissions passes again without a look at the store, until any directory changes. */
+/* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the
+ * permissions are settled, a success is cached until any directory changes. */
 int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
-/* The kernel keeps the names of directories, so a call can reach one without any LOOKUP. This
- * passes a barrier for a call that changes something, also on a serial mount. It checks rq->inode
- * and, unless it is NULL, rq->inode2. Then it calls `next`. Uses rq->after. */
+/* Revalidates the directories rq->inode and rq->inode2 (which may be NULL) before a change, then
+ * calls `next`. The kernel caches dentries of directories, so the call may have sent no LOOKUP.
+ * This passes a read barrier, also on a serial mount. It overwrites rq->after. */
 void permission_revalidate(struct request *rq, request_step *next);
 
-/* For a stale directory: has the kernel just walked the path again for this caller, and found `n`?
- * It does so only once a call, so a second ESTALE would reach the program. */
+/* Returns whether the kernel has just repeated this caller's path walk after ESTALE, and found the
+ * stale directory `n`. The kernel retries only once, so a second ESTALE would reach the program. */
 bool permission_has_rewalked(const struct request *rq, const struct inode *n);
-/* A LOOKUP has found the directory `n`. It may be part of such a second walk. */
+/* Records that a LOOKUP has found the directory `n`, in case the kernel is repeating a path walk
+ * after ESTALE. */
 void permission_note_walk(const struct request *rq, struct inode *n);
-/* May the kernel cache the name of the directory `n`? It may not for a while after a second walk
- * has found it. The caller's next call would otherwise pass for that walk, and use a stale name. */
+/* Returns whether the kernel may cache the dentry of the directory `n`. It may not for a while
+ * after a repeated path walk found `n`. The caller's next call could otherwise be mistaken for that
+ * walk, and use a stale dentry. */
 bool permission_may_cache_name(const struct inode *n);
-/* The caller's walk has reached its last name. */
+/* Records that the caller's path walk has reached its last component. */
 void permission_end_walk(const struct request *rq);
 
-/* The command needs a right on the directory `n`. Adds what apply needs to check that. */
+/* Adds to the command what the state machine needs to check the caller's rights on the directory
+ * `n`. */
 void permission_attach(const struct request *rq, struct inode *n, struct command *c);
-/* The same for a command that links `n` or changes its attributes. */
+/* Like permission_attach, for a command that links `n` or changes its attributes. */
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c);
-/* The permissions that the kernel has gone by for `n` since `since_ns` (clock_mono_ns). They are
- * zeroed if another machine has changed them meanwhile. */
+/* Returns the permissions that the kernel has used for `n` since the monotonic time `since_ns`.
+ * They are zeroed if another machine has changed them meanwhile. */
 struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t since_ns);
 
-/* The caller is about to change the content of a file, which may lose its set-ID bits by that.
- * n->file.lock is held. */
+/* Handles the loss of set-ID bits before the caller changes a file's content. The caller holds
+ * n->file.lock. */
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller);
 
 #endif

@@ -1,3 +1,4 @@
+/* prune.c: chooses the inodes that the kernel is asked to forget. */
 #include "fs/cache/prune.h"
 
 #include "fs/fuse/connection.h"
@@ -7,11 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Inodes differ in size, and some are in use. So several are pruned for each new one. */
+/* This many inodes are pruned for each new inode, because sizes differ and some inodes are in
+ * use. */
 #define PRUNE_PER_INODE 8u
 #define PRUNE_BATCH 256u
-/* Memory that is freed in one arena of malloc(3) is of no use to the threads of another. So it goes
- * back to the system each time that so many inodes have been pruned. */
+/* malloc_trim(3) runs each time this many inodes were pruned. Threads can't reuse memory that was
+ * freed in another thread's arena. */
 #define PRUNE_TRIM 2048u
 
 static bool kernel_knows(struct inodes *t, uint64_t ino)
@@ -51,7 +53,7 @@ void prune_charge(struct request *rq, struct inode *n)
 		inode_charge(&rq->fs->inodes, n, rq->uid);
 }
 
-/* Returns how many it has asked for: at most PRUNE_BATCH. */
+/* Asks the kernel to forget up to `count` inodes, but at most PRUNE_BATCH. Returns their number. */
 static size_t prune_some(struct fs *fs, uint32_t uid, size_t count)
 {
 	uint64_t ids[PRUNE_BATCH];

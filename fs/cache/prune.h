@@ -1,26 +1,25 @@
-/* prune.h: lets the kernel forget versions that were replaced elsewhere. Their dentries would cost
- * the next caller a second LOOKUP. This only saves time and memory: freshness does not depend on
- * it.
+/* prune.h: asks the kernel to forget inodes that it does not use.
  *
- * The kernel keeps inodes until the machine is short of memory. So pruning also limits their
- * table. */
+ * The dentry of a replaced version would cost the next caller a second LOOKUP. The kernel also
+ * retains inodes until memory is short, so pruning bounds the inode table. Pruning only saves time
+ * and memory. Correctness does not depend on it. */
 #ifndef TALLY_FS_CACHE_PRUNE_H
 #define TALLY_FS_CACHE_PRUNE_H
 
 #include "fs/fuse/request.h"
 
-/* Above this memory for inodes, the kernel is asked to forget some. */
+/* Pruning starts when the inodes take more memory than this. */
 #define PRUNE_BYTES (UINT64_C(128) << 20)
 
-/* `n` is a superseded inode of the file at `key`. The caller holds it, but not its lock. Only the
- * `changes` thread calls this. */
+/* Prunes `n`, an outdated inode of the file at `key`. The caller holds a reference, but not the
+ * file's lock. Only the event thread of fs/sync/revalidate.c calls this. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key);
 
-/* Counts an inode that the kernel is about to get, if the kernel can be asked to forget it. */
+/* Charges the caller for an inode that the kernel is about to get, if that inode can be pruned. */
 void prune_charge(struct request *rq, struct inode *n);
-/* Call it on a worker before a request that can make up to `count` inodes. It prunes others if the
- * table is large. -ENOMEM: the caller keeps more inodes in use than its share. The kernel takes
- * this error from a LOOKUP without dropping the name. */
+/* Call this on a worker before a request that can create up to `count` inodes. It prunes other
+ * inodes if the table is large. Returns -ENOMEM if the caller exceeds its share of inode memory.
+ * That error from a LOOKUP does not make the kernel drop the dentry. */
 int prune_admit(struct request *rq, size_t count);
 
 #endif

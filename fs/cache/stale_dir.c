@@ -1,3 +1,4 @@
+/* stale_dir.c: resolves the path of a stale directory in the store, as the kernel would. */
 #include "fs/cache/stale_dir.h"
 
 #include "fs/cache/permission.h"
@@ -10,7 +11,8 @@
 /* A walk reads at most this many records. The longest path without links has half as many. */
 #define STEPS_MAX 4096
 #define LINKS_MAX 8
-/* A directory can move between the look at its key and the look at its record. */
+/* The lookup of a directory by inode number is tried this often, because a rename can race with
+ * it. */
 #define LOOKS_MAX 8
 
 /* A walk of a path in the store, at one revision. */
@@ -18,11 +20,11 @@ struct walk {
 	const struct request *rq;
 	struct credentials caller;
 	uint64_t revision;
-	char key[INODE_KEY_SIZE]; /* The walk has reached this key. */
+	char key[INODE_KEY_SIZE]; /* The key that the walk has reached. */
 	size_t size;
-	struct record at; /* This is the record of `key`. */
+	struct record at; /* The record stored under `key`. */
 	int steps;
-	int links; /* The walk has met this many symbolic links. */
+	int links; /* The number of symbolic links that the walk has met. */
 };
 
 static int walk_read(struct walk *w)
@@ -52,9 +54,9 @@ static int walk_step(struct walk *w, const char *name, size_t size)
 
 static int walk_path(struct walk *w, struct span path);
 
-/* Follows the link that the walk has reached, from the directory whose key has `dir_size` bytes.
- * Only the kernel knows where a link leads that is absolute or goes upwards: the caller may be
- * below a bind mount. A revision path is no key. */
+/* Follows the symbolic link that the walk has reached. The key of its directory has `dir_size`
+ * bytes. Links that are absolute or contain ".." give -ESTALE, because bind mounts can change their
+ * meaning. So do links to revision paths. */
 static int walk_link(struct walk *w, size_t dir_size)
 {
 	struct record link = w->at;
@@ -90,7 +92,7 @@ static int walk_path(struct walk *w, struct span path)
 	return error;
 }
 
-/* Walks the path of rq->inode as it is now. The caller ends w->at. */
+/* Walks the path of rq->inode in the newest revision. The caller frees w->at. */
 static int walk_to_dir(struct walk *w, const struct request *rq)
 {
 	char path[INODE_KEY_SIZE];
@@ -102,8 +104,8 @@ static int walk_to_dir(struct walk *w, const struct request *rq)
 	return error ? error : walk_path(w, (struct span){path, (size_t)size});
 }
 
-/* Goes to the directory rq->inode itself, wherever it is now. A caller that has just found it may
- * use it there, as on a local disk. */
+/* Moves the walk to the directory rq->inode, wherever it was renamed to. A caller that has just
+ * found the directory may use it there, as on a local disk. */
 static int walk_to_moved(struct walk *w)
 {
 	struct mvcc *m = w->rq->fs->mvcc;

@@ -1,3 +1,4 @@
+/* caller.c: reads a caller's supplementary groups from /proc. */
 #include "fs/fuse/caller.h"
 
 #include <inttypes.h>
@@ -14,8 +15,8 @@ void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint3
 	c->groups_count = 1;
 }
 
-/* Returns the numbers of the line "Groups:", malloc'ed. NULL if the thread does not run as
- * `uid`. */
+/* Returns the malloc'ed rest of the line "Groups:" in /proc/PID/status. Returns NULL if the thread
+ * does not run as `uid`. */
 static char *caller_read_groups(pid_t thread, uint32_t uid)
 {
 	char name[64], *line = NULL, *groups = NULL;

@@ -1,19 +1,20 @@
 /* caller.h: the credentials of the process that sent a request.
  *
- * FUSE tells the user and one group. The other groups stand in /proc/PID/status. They stay unknown
- * for a process of another PID namespace, and for a thread that acts for another user, as those of
- * an NFS server do. Any thread. */
+ * FUSE reports the user and one group. The supplementary groups come from /proc/PID/status. They
+ * stay unknown for a process of another PID namespace, and for a thread that acts for another user,
+ * as in an NFS server. Any thread may call these functions. */
 #ifndef TALLY_FS_FUSE_CALLER_H
 #define TALLY_FS_FUSE_CALLER_H
 
 #include "fs/fuse/mount.h"
 #include "store/command/rights.h"
 
-/* Sets the credentials that FUSE tells. They are not complete. */
+/* Sets the user and the primary group. The supplementary groups are still missing afterwards. */
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid);
-/* Adds the groups of the thread, unless they are complete or can't be read. */
+/* Adds the thread's supplementary groups, unless `c` already has them or /proc can't be read. */
 void caller_complete(struct credentials *c, pid_t thread);
-/* Is the caller root, or known to be in the group? Reads /proc only if it must. */
+/* Returns whether the caller is root, or is known to be in the group. It reads /proc only if
+ * needed. */
 bool caller_in_group(const struct fuse_ctx *caller, uint32_t gid);
 
 #endif

@@ -1,3 +1,4 @@
+/* connection.c: reads from and writes to /dev/fuse on behalf of libfuse. */
 #include "fs/fuse/connection.h"
 
 #include "base/clock.h"
@@ -11,11 +12,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define CLOSED (1u << 31) /* in fs->writers */
+#define CLOSED (1u << 31) /* This bit of fs->writers forbids further writes to the kernel. */
 #define CLOSE_NS INT64_C(5000000000)
-#define RAISE_DESCRIPTORS 32 /* other threads open and close a few during the mount */
+/* The FUSE descriptor moves up by this much. The margin covers descriptors that other threads open
+ * and close during the mount. */
+#define RAISE_DESCRIPTORS 32
 
-/* Of protocol 7.45, which the headers of Debian 12 lack. */
+/* FUSE_NOTIFY_PRUNE belongs to protocol 7.45, which the headers of Debian 12 lack. */
 #define NOTIFY_PRUNE 9
 struct prune {
 	struct fuse_out_header head;
@@ -52,8 +55,8 @@ static ssize_t connection_read(int fd, void *buffer, size_t size, void *userdata
 	return got;
 }
 
-/* libfuse before 3.17 never asks the kernel for parallel look-ups in a directory
- * (FUSE_PARALLEL_DIROPS). */
+/* Adds flags to the reply to INIT. libfuse before 3.17 never asks the kernel for parallel lookups
+ * in a directory (FUSE_PARALLEL_DIROPS). */
 static void connection_amend_init(struct fs *fs, struct iovec *iov, int count)
 {
 	const struct fuse_out_header *head = iov[0].iov_base;
@@ -71,7 +74,7 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	const struct fuse_out_header *head = iov[0].iov_base;
 	ssize_t size = -1;
 
-	/* The first answer is that to INIT. A notification has no number, and can come before
+	/* The first reply is the reply to INIT. A notification, whose `unique` is 0, can precede
 	 * it. */
 	if (head->unique != 0 && !fs->answered && !atomic_exchange(&fs->answered, true))
 		connection_amend_init(fs, iov, count);
@@ -101,7 +104,7 @@ int connection_open(struct fs *fs)
 	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
 	int error = fuse_session_custom_io(fs->session, &io, high >= 0 ? high : fd);
 	if (high >= 0)
-		close(error ? high : fd); /* libfuse owns the other one */
+		close(error ? high : fd); /* libfuse owns the descriptor that stays open. */
 	return error;
 }
 
@@ -116,7 +119,7 @@ void connection_prune(struct fs *fs, uint64_t node_id)
 				 &(struct iovec){&prune, sizeof(prune)}, 1, fs);
 }
 
-/* False if there was no request that waits for an answer. */
+/* Reads one request and fails it with ENOTCONN. Returns false if no request awaited a reply. */
 static bool connection_refuse(struct fuse_session *session, struct fuse_buf *request)
 {
 	if (fuse_session_receive_buf(session, request) <= 0)

@@ -1,4 +1,5 @@
-/* counters.h: what metrics.c counts and metrics_text.c tells. */
+/* counters.h: the request counters, which metrics.c updates and fs/virtual/metrics_text.c
+ * prints. */
 #ifndef TALLY_FS_FUSE_COUNTERS_H
 #define TALLY_FS_FUSE_COUNTERS_H
 
@@ -7,7 +8,7 @@
 
 #include <stdalign.h>
 
-#define METRICS_LINE 64 /* bytes of a line of the processor's cache */
+#define METRICS_LINE 64 /* The size of a CPU cache line, in bytes. */
 
 struct metrics_operation_counts {
 	alignas(METRICS_LINE) _Atomic uint64_t requests;

@@ -1,3 +1,4 @@
+/* fusermount.c: redirects standard error to a memory file while libfuse mounts. */
 #include "fs/fuse/fusermount.h"
 
 #include <fcntl.h>
@@ -8,7 +9,7 @@
 
 #define PROGRAM "fusermount3: "
 
-static void sort_out(FILE *caught, char *said, size_t said_size)
+static void filter_stderr(FILE *caught, char *said, size_t said_size)
 {
 	char line[1024];
 
@@ -41,7 +42,7 @@ int fusermount(struct fuse_session *session, const char *mountpoint, char *said,
 	int result = fuse_session_mount(session, mountpoint);
 	dup2(before, STDERR_FILENO);
 	close(before);
-	sort_out(caught, said, said_size);
+	filter_stderr(caught, said, said_size);
 	fclose(caught);
 	return result;
 }

@@ -1,3 +1,4 @@
+/* handle.c: creates and frees handles, and finds out which process owns a handle. */
 #include "fs/fuse/handle.h"
 
 #include "base/clock.h"
@@ -30,7 +31,7 @@ struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
 	return h;
 }
 
-/* What compaction has removed since it was looked up is not to be opened. */
+/* Loads a file of an old revision. This fails if the revision was compacted since the LOOKUP. */
 static int load_past(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -96,7 +97,7 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 	return -ENFILE;
 }
 
-/* n->file.lock is held. */
+/* Chooses the user who is charged for the pinned version. The caller holds n->file.lock. */
 static void charge_holder(struct inode *n)
 {
 	const struct handle *user = LIST_FIRST(&n->of_users);
@@ -118,7 +119,7 @@ void handle_hold(struct handle *h)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-/* The inode's file.lock is held. */
+/* Undoes handle_hold. The caller holds the inode's file.lock. */
 static void end_hold(struct handle *h)
 {
 	if (!h->holds)
@@ -127,7 +128,7 @@ static void end_hold(struct handle *h)
 		LIST_REMOVE(h, of_users);
 	else
 		h->inode->of_root--;
-	/* The last handle gives the version up altogether. */
+	/* Closing the last handle unpins the version, so no other user needs to be charged. */
 	if (h->inode->handles > 1)
 		charge_holder(h->inode);
 }
@@ -150,7 +151,8 @@ void handle_close(struct fs *fs, struct handle *h)
 		n->direct_handles -= h->direct;
 		if (!n->writing)
 			n->mapping.shared_memory = false;
-		/* Whoever wrote it has been told. */
+		/* All writers have closed the file, so close(2) has reported the lost data to each
+		 * of them. */
 		if (!n->writers)
 			n->lost = 0;
 		if (--n->handles == 0)
@@ -185,10 +187,11 @@ static bool same_process(pid_t thread, pid_t other)
 
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
-	pid_t other = -1; /* an opener that is known to be another process */
+	pid_t other = -1; /* The last opener that turned out to be another process. */
 
 	for (const struct handle *h = n->writing; h; h = h->writing_next) {
-		/* All processes of another PID namespace have the number 0. */
+		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must
+		 * match too. */
 		if (!h->writes || h->opener == other || (thread == 0 && h->uid != uid))
 			continue;
 		if (same_process(thread, h->opener))

@@ -1,64 +1,77 @@
-/* handle.h: open file descriptions: what open(2) made, shared by all duplicates of its descriptor.
- * What is read and written is the inode's. */
+/* handle.h: open file descriptions. Each open(2) creates one handle, which all duplicates of the
+ * descriptor share. The file's data belongs to the inode, not to the handle. */
 #ifndef TALLY_FS_FUSE_HANDLE_H
 #define TALLY_FS_FUSE_HANDLE_H
 
 #include "fs/fuse/mount.h"
 
-#define OPEN_EXEC 0x20 /* __FMODE_EXEC: the kernel opens a program */
+#define OPEN_EXEC 0x20 /* The kernel sets this open flag (__FMODE_EXEC) for execve(2). */
 
-/* What an open file costs its user, with the record that it keeps loaded. */
+/* The bytes that a user is charged for an open file, including its loaded record. */
 #define HANDLE_COST 8192u
 
 struct stream;
 
 struct handle {
-	struct inode *inode; /* held */
-	struct handle *next; /* of all that are open, under fs->open_lock */
+	struct inode *inode; /* The handle holds a reference to its inode. */
+	struct handle *next; /* These link the list fs->handles. fs->open_lock guards them. */
 	struct handle **at;
-	pid_t opener; /* the thread that opened it */
-	/* its user, for whom counts what is written to a file. The kernel names nobody for a page
-	 * of a mapping */
+	pid_t opener; /* The id of the thread that opened the file. */
+	/* The user who opened the file, and is charged for writes through the handle. The kernel
+	 * names no user when it writes back a mapped page. */
 	uint32_t uid;
-	bool executes;         /* by execve(2): a program runs as long as it is open */
-	bool appends;          /* it was opened with O_APPEND */
-	int64_t opened_ns;     /* when it was opened for writing, by the monotonic clock */
-	struct writer text;    /* of a control file: what it said when it was opened */
-	struct stream *stream; /* of an @watch; else NULL */
+	/* True if execve(2) opened the file. The program runs until the handle is released. */
+	bool executes;
+	bool appends;      /* True if the file was opened with O_APPEND. */
+	int64_t opened_ns; /* The monotonic time of the open(2). Only writers set it. */
+	/* The content of a control file, generated when the file was opened. */
+	struct writer text;
+	struct stream *stream; /* The event stream of an @watch file, or NULL. */
 	/* handle_close calls this function to end `stream`. */
 	void (*close_stream)(struct stream *s);
 
-	struct budget_part part; /* of fs->open_budget */
+	struct budget_part part; /* The handle's charge to fs->open_budget. */
 
-	/* under the inode's file.lock */
-	bool holds; /* handle_hold has counted it */
+	/* The inode's file.lock guards the fields from here on. */
+	bool holds; /* True after handle_hold has registered the handle with its inode. */
 	LIST_ENTRY(handle) of_users;
 	struct handle *writing_next;
-	struct handle **writing_at; /* in inode->writing; NULL: it was opened for reading */
+	/* The handle's link in inode->writing, or NULL for a handle that only reads. */
+	struct handle **writing_at;
 
-	bool writes; /* or has made or emptied the file; until it is released */
-	/* the publication that takes along what this one last changed, by the inode's generation;
-	 * 0: it never did */
+	/* True until RELEASE if the handle is writable, or was opened with O_CREAT or O_TRUNC. */
+	bool writes;
+	/* The writeback generation (inode->generation) that includes this handle's last change. It
+	 * is 0 if the handle has changed nothing. */
 	uint64_t wrote;
-	/* a duplicate was closed, or ftruncate(2) was called: the next close publishes an empty
-	 * file too */
+	/* True after a duplicate was closed, or ftruncate(2) was called. The next close then starts
+	 * a writeback even if the file is empty. */
 	bool may_end_empty;
-	bool timed_out; /* Its last close or fsync(2) timed out, and it has not written since. */
-	bool flushed;   /* a duplicate was closed */
-	int refused;    /* a write was refused with this error: the close fails */
-	/* what it is called among this mount's locks; 0: it never asked for one */
+	/* True if the handle's last close or fsync(2) timed out, and no write has followed. */
+	bool timed_out;
+	/* True after the handle's first FLUSH, that is, after a descriptor was closed. */
+	bool flushed;
+	/* The error with which a write was refused, or 0. close(2) returns it too. */
+	int refused;
+	/* The handle's id in lock commands, or 0 if it never requested a lock. */
 	uint64_t lock_number;
-	uint64_t lock_session; /* under which it holds locks, or may; 0: none */
-	uint32_t lock_asks;    /* requests for locks under way */
+	uint64_t lock_session; /* The lock lease under which the handle may hold locks, or 0. */
+	uint32_t lock_asks;    /* The number of this handle's lock requests in flight. */
 
-	bool writable; /* The access mode allows writes. It never changes. */
-	bool direct;   /* It was opened with O_DIRECT. It never changes. */
-	bool uncached; /* It bypasses the kernel's pages, so it allows no shared mapping. */
-	bool mappable; /* It allows a writable shared mapping. */
-	bool fenced;   /* Its writes were dropped with a lost lock, so further ones fail. */
-	uint64_t claim_session; /* It has a claim in this session (mapping_claim.h), or 0. */
+	bool writable; /* True if the access mode allows writes. This is constant. */
+	bool direct;   /* True if the file was opened with O_DIRECT. This is constant. */
+	/* True if the handle bypasses the page cache, which rules out shared mappings. */
+	bool uncached;
+	bool mappable; /* True if the handle allows a writable shared mapping. */
+	/* True if a lost lock discarded the handle's writes. Later writes fail. */
+	bool fenced;
+	/* The lock lease under which the handle has the right to map the file (mapping_claim.h), or
+	 * 0. */
+	uint64_t claim_session;
 
-	struct fence *fence; /* It is NULL without a lock. The lock of fence.c guards it. */
+	/* The fencing state of the handle's file locks, or NULL if it holds none. The mutex in
+	 * fence.c guards this field. */
+	struct fence *fence;
 };
 
 static inline struct handle *handle_of(const struct fuse_file_info *file)
@@ -66,37 +79,37 @@ static inline struct handle *handle_of(const struct fuse_file_info *file)
 	return (struct handle *)(uintptr_t)file->fh;
 }
 
-/* For a control file; `n` is held from here on. */
+/* Creates a handle for a control file. The handle takes a reference to `n`. */
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener);
-/* The same for a file, which is loaded. -ESTALE: its version is gone. `flags` are those of
- * open(2). */
+/* Creates a handle for a file, and loads the file's record. `flags` are those of open(2). Returns
+ * -ESTALE if the version was compacted. */
 int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct handle **out);
-/* Makes it a handle of this user, and charges the user for it and its text. -ENFILE: the user has
- * too much open, and the handle is closed. */
+/* Assigns the handle to `uid`, and charges that user for the handle and its `text`. If the user has
+ * too many open files, it closes the handle and returns -ENFILE. */
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
-/* The handle of a file keeps its version in the store. Root is charged for that while it has the
- * file open, and else a user who has. */
+/* Updates who is charged for the version that this open file pins in the store. Root is charged
+ * while root has the file open. Otherwise one of the users who have it open is charged. */
 void handle_hold(struct handle *h);
-/* The kernel has released it. */
+/* Frees the handle. Call it when the kernel has sent RELEASE. */
 void handle_close(struct fs *fs, struct handle *h);
-/* The end of the file system: those whose RELEASE the kernel did not send any more. No other thread
- * is left. */
+/* Closes the handles that got no RELEASE before the unmount. All other threads must have ended. */
 void handles_drop(struct fs *fs);
 
-/* Does the process of this thread have the inode open for writing? Its file.lock is held. */
+/* Returns whether the process of `thread` has the inode open for writing. The caller holds
+ * n->file.lock. */
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid);
-/* Has the process of this thread opened the inode, and is that file still open? The answer is also
- * true if too many other processes have it open to compare them all. No lock is held. */
+/* Returns whether the process of `thread` opened a handle of the inode that is still open. It also
+ * returns true if there are too many openers to compare. The caller holds no lock. */
 bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
-/* Is a handle other than `but` (NULL is fine) still at work on the file? One that was closed, and
- * whose changes are all published, is not: its RELEASE may just be late. n->file.lock is held. */
+/* Returns whether a handle other than `but` (which may be NULL) is still writing the file. A closed
+ * handle whose changes are all written back does not count, since its RELEASE may just be late. The
+ * caller holds n->file.lock. */
 bool handle_others_write(const struct inode *n, const struct handle *but);
-/* May a call by this thread on this handle publish what is pending? A handle that only reads must
- * not publish what another process is still writing. The inode's file.lock is held. */
+/* Returns whether a call by `thread` on this handle may start a writeback. A read-only handle must
+ * not write back what another process is still writing. The caller holds the inode's file.lock. */
 bool handle_may_publish(const struct handle *h, pid_t thread);
-/* Does the process of this thread share its descriptors with the one that opened the file? Then a
- * close of it is the opener's. What the kernel tells no number of, and an opener that has ended,
- * count as the same. */
+/* Returns whether `thread` belongs to the process that opened the file. It also returns true if
+ * either thread id is unknown, or if the opener has exited. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);
 
 #endif

@@ -1,6 +1,8 @@
+/* ino_alloc.c: hands out inode numbers from a batch that the cluster has reserved for this
+ * mount. */
 #include "fs/fuse/ino_alloc.h"
 
-static uint64_t take(struct fs *fs)
+static uint64_t ino_take_reserved(struct fs *fs)
 {
 	uint64_t number = 0;
 
@@ -11,9 +13,10 @@ static uint64_t take(struct fs *fs)
 	return number;
 }
 
-/* The first is for who asked. If two asked at once, the later answer is kept: the cluster lets two
- * lots be used. */
-static void given(struct request *rq, int error)
+/* Receives a new batch of inode numbers, and gives the first number to the request. If two requests
+ * fetched batches at once, the mount retains the later batch. The cluster accepts numbers from
+ * both. */
+static void ino_batch_received(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
 
@@ -33,12 +36,12 @@ void numbers_take(struct request *rq, request_step *next)
 {
 	struct command c = request_command(rq, COMMAND_NUMBERS);
 
-	rq->number = take(rq->fs);
+	rq->number = ino_take_reserved(rq->fs);
 	rq->number_taken = next;
 	if (rq->number) {
 		next(rq, 0);
 		return;
 	}
 	c.numbers = COMMAND_NUMBERS_COUNT;
-	request_submit(rq, &c, given);
+	request_submit(rq, &c, ino_batch_received);
 }

@@ -1,13 +1,14 @@
-/* ino_alloc.h: inode numbers for files that are made here. A file has its number from open(2) on,
- * though the cluster hears of it only when it is published: programs compare what fstat(2) said at
- * first with what stat(2) says later. The cluster gives a mount some hundred at a time; whoever
- * finds none left asks for more. */
+/* ino_alloc.h: allocates inode numbers for new files.
+ *
+ * A new file needs its final number at open(2), before the cluster knows the file. Programs compare
+ * an early fstat(2) with a later stat(2). So the mount reserves numbers from the cluster in
+ * batches. The request that finds the batch empty fetches the next one. */
 #ifndef TALLY_FS_FUSE_INO_ALLOC_H
 #define TALLY_FS_FUSE_INO_ALLOC_H
 
 #include "fs/fuse/request.h"
 
-/* On to `next` with a number in rq->number, which nobody else gets. */
+/* Stores a unique inode number in rq->number, and then calls `next`. */
 void numbers_take(struct request *rq, request_step *next);
 
 #endif

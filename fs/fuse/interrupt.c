@@ -1,3 +1,4 @@
+/* interrupt.c: reads a thread's signal masks from /proc. */
 #include "fs/fuse/interrupt.h"
 
 #include <inttypes.h>
@@ -5,7 +6,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-static uint64_t bit(int sig)
+static uint64_t signal_bit(int sig)
 {
 	return UINT64_C(1) << (sig - 1);
 }
@@ -29,7 +30,8 @@ enum interrupt interrupt_of(pid_t tid)
 		    sscanf(line, "SigCgt: %" SCNx64, &caught) == 1)
 			continue;
 	fclose(f);
-	uint64_t ignored_by_default = bit(SIGCHLD) | bit(SIGCONT) | bit(SIGURG) | bit(SIGWINCH);
+	uint64_t ignored_by_default = signal_bit(SIGCHLD) | signal_bit(SIGCONT) |
+				      signal_bit(SIGURG) | signal_bit(SIGWINCH);
 	uint64_t waiting =
 		(thread | shared) & ~blocked & ~ignored & ~(ignored_by_default & ~caught);
 	if (!waiting)

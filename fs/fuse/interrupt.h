@@ -1,11 +1,12 @@
-/* interrupt.h: whether an interrupted caller must be let go, and when. Private to fs/.
+/* interrupt.h: decides whether a signal ends a waiting request with EINTR, and when.
  *
- * The kernel passes FUSE_INTERRUPT on for any pending signal, even one that its receiver ignores
- * (SIGCHLD may be taken up while another thread has it blocked). Answering EINTR then would make
- * programs fail that did nothing wrong. So would it at once for a signal that is caught: on a local
- * disk mkdir(2) or close(2) are never interrupted, and SA_RESTART does not help, as the kernel
- * repeats no call that a file system has answered. Those who only wait for the usual rounds of the
- * cluster get their answer; those who wait longer are let go. */
+ * The kernel sends FUSE_INTERRUPT for any pending signal, even an ignored one. For example, SIGCHLD
+ * can be queued while another thread blocks it. An EINTR for such a signal would break correct
+ * programs.
+ *
+ * So would an immediate EINTR for a caught signal. On a local disk, mkdir(2) and close(2) are never
+ * interrupted. SA_RESTART does not help, because the kernel restarts no call that a file system has
+ * answered. So a caught signal interrupts only a request that takes unusually long. */
 #ifndef TALLY_FS_FUSE_INTERRUPT_H
 #define TALLY_FS_FUSE_INTERRUPT_H
 
@@ -14,13 +15,14 @@
 #define INTERRUPT_GRACE_NS INT64_C(1000000000)
 
 enum interrupt {
-	INTERRUPT_IGNORED, /* no signal waits that the thread does not block or ignore */
-	INTERRUPT_CAUGHT,  /* its handler is to run: within INTERRUPT_GRACE_NS */
-	INTERRUPT_FATAL    /* it ends the process: at once */
+	INTERRUPT_IGNORED, /* The thread blocks or ignores all its pending signals. */
+	/* A signal handler is due. The request ends within INTERRUPT_GRACE_NS. */
+	INTERRUPT_CAUGHT,
+	INTERRUPT_FATAL /* The signal kills the process. The request ends at once. */
 };
 
-/* What the signals that wait for thread `tid` mean. INTERRUPT_FATAL if /proc cannot tell. Any
- * thread. */
+/* Classifies the pending signals of thread `tid`. Returns INTERRUPT_FATAL if /proc can't be read.
+ * Any thread may call it. */
 enum interrupt interrupt_of(pid_t tid);
 
 #endif

@@ -1,3 +1,4 @@
+/* metrics.c: counts the requests, errors and durations of each FUSE operation. */
 #include "fs/fuse/counters.h"
 
 #include "base/clock.h"
@@ -5,7 +6,9 @@
 #include <stdlib.h>
 
 static _Thread_local struct {
-	struct metrics_call call; /* metrics NULL: none, or taken over */
+	/* The request that this worker is running. call.metrics is NULL if there is none, or after
+	 * metrics_take. */
+	struct metrics_call call;
 	int error;
 } present;
 

@@ -1,8 +1,8 @@
-/* metrics.h: what is counted of the kernel's requests, and the text of @metrics.
+/* metrics.h: counts and times the FUSE requests, for @metrics.
  *
- * A request is counted when it is taken in, and how long it took (and whether the answer was an
- * error) just before it is answered, so whoever has the answer finds it counted. Each kind of
- * request has counters of its own, so that threads seldom meet there. */
+ * A request is counted when it arrives. Its duration and error are recorded just before the reply,
+ * so a program that has its reply sees it in the metrics. Each operation has its own counters,
+ * which limits contention. */
 #ifndef TALLY_FS_FUSE_METRICS_H
 #define TALLY_FS_FUSE_METRICS_H
 
@@ -60,27 +60,27 @@ struct metrics;
 struct metrics *metrics_new(void);
 void metrics_free(struct metrics *m);
 
-/* A request whose answer is still to come; zeroed: nothing is counted. */
+/* The measurement of a request that awaits its reply. A zeroed value records nothing. */
 struct metrics_call {
 	struct metrics *metrics;
 	enum metrics_operation operation;
 	int64_t began_ns;
 };
 
-/* The thread that took a request in, before and after its operation is carried out. If nobody has
- * taken the call over meanwhile, it was answered there. */
+/* A worker calls these before and after it runs an operation. metrics_end records the reply, unless
+ * the operation has called metrics_take. */
 void metrics_begin(struct metrics *m, enum metrics_operation operation);
 void metrics_end(void);
-/* In between: somebody else will answer it. */
+/* Detaches the measurement from the current worker, for a request that is answered later. */
 struct metrics_call metrics_take(void);
-/* In between: it is answered there, with an error. */
+/* Notes that the current worker's operation replies directly with this error. */
 void metrics_refuse(int error);
-/* It is about to be answered: `error` is a negative errno or 0. The second time nothing is
- * counted. */
+/* Records the duration and the result, just before the reply. `error` is a negative errno or 0. A
+ * second call does nothing. */
 void metrics_answer(struct metrics_call *call, int error);
 
-/* metrics_text.c: all figures of the node and its mount in the text format of Prometheus, version
- * 0.0.4. Waits for nothing. */
+/* Writes all metrics of the node and its mount in the Prometheus text format, version 0.0.4. It
+ * never waits for the cluster. fs/virtual/metrics_text.c implements it. */
 void metrics_text(struct fs *fs, struct writer *out);
 
 #endif

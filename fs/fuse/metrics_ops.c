@@ -1,3 +1,4 @@
+/* metrics_ops.c: generates one counting wrapper for each FUSE operation. */
 #include "fs/fuse/metrics_ops.h"
 
 #include "fs/fuse/metrics.h"

@@ -1,10 +1,11 @@
-/* metrics_ops.h: the operations, each counted on its way in (metrics.h). */
+/* metrics_ops.h: wraps the FUSE operations so that each request is counted (metrics.h). */
 #ifndef TALLY_FS_FUSE_METRICS_OPS_H
 #define TALLY_FS_FUSE_METRICS_OPS_H
 
 #include "fs/fuse/mount.h"
 
-/* Wrappers of those that are there; they find what they wrap in fs->operations. */
+/* Returns a table with a counting wrapper for each operation that is set in `operations`. The
+ * wrappers call the originals through fs->operations. */
 struct fuse_lowlevel_ops counted_operations(const struct fuse_lowlevel_ops *operations);
 
 #endif

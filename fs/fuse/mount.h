@@ -1,4 +1,4 @@
-/* mount.h: one mounted file system, as the files of this folder share it. */
+/* mount.h: struct fs, the state of one mounted file system, which all of fs/ shares. */
 #ifndef TALLY_FS_FUSE_MOUNT_H
 #define TALLY_FS_FUSE_MOUNT_H
 
@@ -11,11 +11,12 @@
 #define TIMEOUTS 64u
 #define OPEN_BYTES_MAX (UINT64_C(256) << 20)
 
-/* A look-up that waited for timeout= in vain. */
+/* The record of a LOOKUP that got no answer from the cluster within timeout=. */
 struct timed_out {
 	_Atomic int64_t at_ns;
-	_Atomic uint64_t name; /* a hash of it, if it was answered ETIMEDOUT */
-	_Atomic uint64_t dir;  /* the directory that was shown all the same, or 0 */
+	_Atomic uint64_t name; /* A hash of the name, if the LOOKUP failed with ETIMEDOUT. */
+	/* The directory that the LOOKUP returned in spite of the timeout, or 0. */
+	_Atomic uint64_t dir;
 };
 
 struct fs {
@@ -23,60 +24,77 @@ struct fs {
 	struct mvcc *mvcc;
 	struct fs_config config;
 	const struct store_config *settings;
-	const struct fuse_lowlevel_ops *operations; /* as they are, uncounted */
+	/* The FUSE operations without their counting wrappers. */
+	const struct fuse_lowlevel_ops *operations;
 	struct metrics *metrics;
 	struct page_inval *page_inval;
-	struct follow *changes;    /* what revalidate.c follows */
-	atomic_bool publish_timer; /* its thread will look for idle files (publish_due) ... */
-	int64_t publish_timer_ns;  /* ... at this time; 0: not chosen yet */
+	struct follow *changes; /* The event thread of fs/sync/revalidate.c. */
+	/* True if the event thread is due to check for idle dirty files. */
+	atomic_bool publish_timer;
+	/* The time of that check for idle files, or 0 if it is not chosen yet. */
+	int64_t publish_timer_ns;
 	struct names *names;
 	struct offload *offload;
-	struct inotify *inotify;             /* NULL: off, like the next two */
-	struct own_revisions *own_revisions; /* for it */
-	_Atomic pid_t repeater;  /* its thread, which never waits for the cluster; or -1 */
-	struct streams *streams; /* open @watch files */
+	/* The state of -o inotify, or NULL if the option is off. */
+	struct inotify *inotify;
+	/* The revisions that this mount made. Only -o inotify needs them. */
+	struct own_revisions *own_revisions;
+	/* The id of the thread that replays remote changes for inotify, or -1. Its requests never
+	 * wait for the cluster. */
+	_Atomic pid_t repeater;
+	struct streams *streams; /* The open @watch files. */
 	struct lock_session *lock_session;
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;
-	const struct endpoint *clients; /* for metrics_text; NULL: none */
+	/* The client endpoint whose metrics @metrics includes, or NULL. */
+	const struct endpoint *clients;
 	struct inodes inodes;
-	_Atomic uint64_t hold_numbers; /* the last number that a held save got */
-	_Atomic int64_t released_ns;   /* the last RELEASE of a held save, by the monotonic clock */
-	atomic_uint holds;             /* how many files have one */
-	pthread_mutex_t numbers_lock;  /* of ino_alloc.h */
+	_Atomic uint64_t hold_numbers; /* The id that was given to the most recent held save. */
+	/* The monotonic time of the last RELEASE of a file with a held save. */
+	_Atomic int64_t released_ns;
+	atomic_uint holds; /* The number of files that have a held save. */
+	/* This lock guards the range of free inode numbers below (ino_alloc.h). */
+	pthread_mutex_t numbers_lock;
 	uint64_t numbers_next;
 	uint64_t numbers_end;
-	pthread_mutex_t open_lock; /* over the lists of what is open */
+	pthread_mutex_t open_lock; /* This lock guards the lists `directories` and `handles`. */
 	struct directory *directories;
 	struct handle *handles;
 
-	struct budget open_budget; /* the memory of both, of users other than root */
+	/* The memory for open files and directories of users other than root. */
+	struct budget open_budget;
 
 	atomic_bool skips_flush; /* The kernel knows FOPEN_NOFLUSH. */
-	atomic_bool prunes;      /* the kernel knows FUSE_NOTIFY_PRUNE */
-	atomic_size_t pruned; /* how many inodes the kernel was asked to forget for their memory */
-	/* the kernel sends a second LOOKUP after an error for a name that it knows */
+	atomic_bool prunes;      /* The kernel supports FUSE_NOTIFY_PRUNE. */
+	/* The number of inodes that the kernel was asked to forget to save memory. */
+	atomic_size_t pruned;
+	/* True if the kernel sends a second LOOKUP after the revalidation of a dentry fails. */
 	atomic_bool lookup_repeats;
-	struct timed_out timeouts[TIMEOUTS]; /* of lookup.c: by thread */
-	struct rewalks walks; /* These threads have met a stale name of a file (stale_name.h). */
-	/* permission.c uses these three. Times are by the monotonic clock. */
-	_Atomic uint64_t followed; /* the kernel has been told of all changes up to this revision */
-	/* when it was last told of new permissions of a directory */
+	/* The LOOKUPs that timed out recently, indexed by thread (fs/ops/lookup.c). */
+	struct timed_out timeouts[TIMEOUTS];
+	/* The threads that got ESTALE for the stale dentry of a file (stale_name.h). */
+	struct rewalks walks;
+	/* fs/cache/permission.c uses the next three fields. */
+	/* The kernel has been notified of all changes up to this revision. */
+	_Atomic uint64_t followed;
+	/* The monotonic time when the kernel was last notified of a directory's new permissions. */
 	_Atomic int64_t directories_changed_ns;
-	struct rewalks rewalks; /* These threads have met a stale directory. */
+	struct rewalks rewalks; /* The threads that got ESTALE for a stale directory. */
 	/* handle_close calls this function, unless it is NULL, with the file's lock held. */
 	void (*file_closed)(struct fs *fs, struct inode *n);
 	struct fuse_session *session;
-	dev_t device; /* of the mount; 0: not known */
+	dev_t device; /* The device number of the mount, or 0 if it is unknown. */
 	bool mounted;
-	bool keeps_mountpoint; /* fs_keep_mountpoint was called. */
+	bool keeps_mountpoint; /* True after fs_keep_mountpoint was called. */
 	atomic_bool ready_told;
-	atomic_bool answered;       /* INIT, the kernel's first request ... */
-	int init_error;             /* ... and how */
-	atomic_uint writers;        /* of connection.c: writes to the kernel that are under way */
-	_Atomic uint64_t under_way; /* requests */
-	atomic_bool ending;         /* somebody waits for there to be none: */
+	atomic_bool answered; /* True once the kernel's INIT request has been answered. */
+	int init_error;       /* The error in the reply to INIT, or 0. */
+	/* The number of writes to /dev/fuse in flight (connection.c). */
+	atomic_uint writers;
+	_Atomic uint64_t under_way; /* The number of requests in flight. */
+	/* True during shutdown. The last request in flight then signals `idle`. */
+	atomic_bool ending;
 	pthread_mutex_t idle_lock;
 	pthread_cond_t idle;
 };

@@ -1,8 +1,10 @@
+/* mountpoint.c: checks a mount point before mounting, detaches dead mounts, and remounts. */
 #include "fs/fuse/mountpoint.h"
 
 #include "fs/fs.h"
 
 #include <errno.h>
+#include <libmount.h>
 #include <limits.h>
 #include <poll.h>
 #include <signal.h>
@@ -13,7 +15,6 @@
 #include <sys/mount.h>
 #include <sys/pidfd.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,9 +23,9 @@
 
 extern char **environ;
 
-/* The absolute path, also of a dead mount, which realpath(3) cannot enter: that of its parent, and
- * its own name. */
-static int resolve(const char *path, char *real)
+/* Works like realpath(3), but also for a dead FUSE mount. In that case it resolves the parent
+ * directory and appends the last name. */
+static int resolve_mountpoint(const char *path, char *real)
 {
 	char copy[PATH_MAX], parent[PATH_MAX];
 
@@ -46,7 +47,7 @@ static int resolve(const char *path, char *real)
 	return size < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-/* fusermount3 may unmount for a user who mounted. */
+/* Unmounts through fusermount3, which lets unprivileged users remove their own mounts. */
 static void unmount_by_helper(const char *real)
 {
 	char program[] = "fusermount3", unmount[] = "-u", lazy[] = "-z", quiet[] = "-q",
@@ -66,63 +67,37 @@ void mountpoint_clear(const char *real)
 		unmount_by_helper(real);
 }
 
-static bool octal(const char *s)
-{
-	return s[0] == '\\' && s[1] >= '0' && s[1] <= '3' && s[2] >= '0' && s[2] <= '7' &&
-	       s[3] >= '0' && s[3] <= '7';
-}
-
-/* Undoes the escapes of /proc/self/mountinfo. */
-static void unescape(char *s)
-{
-	char *to = s;
-
-	while (*s) {
-		if (octal(s)) {
-			*to++ = (char)((s[1] - '0') * 64 + (s[2] - '0') * 8 + (s[3] - '0'));
-			s += 4;
-		} else {
-			*to++ = *s++;
-		}
-	}
-	*to = '\0';
-}
-
-/* The line of what is seen there. */
+/* The properties of a mount, from the kernel's mount table. */
 struct mounted {
 	dev_t device;
 	bool tallyfs;
 };
 
-/* A line of /proc/self/mountinfo: 36 35 98:0 /root /mount/point options ... - type source
- * options */
-static bool read_line(const char *line, const char *real, struct mounted *out)
+/* Finds the newest mount on the path `real`, or of `device` if `real` is NULL. Paths are compared
+ * as strings. The mnt_table_find functions may canonicalize them, which hangs on a stuck mount. */
+static bool find_mounted(const char *real, dev_t device, struct mounted *out)
 {
-	char target[PATH_MAX + 1];
-	unsigned high, low;
-
-	if (sscanf(line, "%*s %*s %u:%u %*s %4096s", &high, &low, target) != 3)
-		return false;
-	unescape(target);
-	if (strcmp(target, real) != 0)
-		return false;
-	*out = (struct mounted){makedev(high, low), strstr(line, " - fuse.tallyfs ") != NULL};
-	return true;
-}
-
-static bool find_mounted(const char *real, struct mounted *out)
-{
-	char *line = NULL;
-	size_t capacity = 0;
+	struct libmnt_table *table = mnt_new_table_from_file("/proc/self/mountinfo");
+	struct libmnt_iter *iter = mnt_new_iter(MNT_ITER_BACKWARD);
+	struct libmnt_fs *entry = NULL;
 	bool found = false;
-	FILE *f = fopen("/proc/self/mountinfo", "re");
 
-	/* The last one on a place is the one that is seen there. */
-	while (f && getline(&line, &capacity, f) > 0)
-		found |= read_line(line, real, out);
-	free(line);
-	if (f)
-		fclose(f);
+	if (!iter)
+		abort();
+	while (table && !found && mnt_table_next_fs(table, iter, &entry) == 0) {
+		const char *target = mnt_fs_get_target(entry);
+
+		found = real ? target && strcmp(target, real) == 0
+			     : mnt_fs_get_devno(entry) == device;
+	}
+	if (found) {
+		const char *type = mnt_fs_get_fstype(entry);
+
+		out->device = mnt_fs_get_devno(entry);
+		out->tallyfs = type && strcmp(type, "fuse.tallyfs") == 0;
+	}
+	mnt_free_iter(iter);
+	mnt_unref_table(table);
 	return found;
 }
 
@@ -130,7 +105,7 @@ bool mountpoint_device(const char *real, dev_t *device)
 {
 	struct mounted m;
 
-	if (!find_mounted(real, &m))
+	if (!find_mounted(real, 0, &m))
 		return false;
 	*device = m.device;
 	return true;
@@ -138,23 +113,13 @@ bool mountpoint_device(const char *real, dev_t *device)
 
 bool mountpoint_shows(dev_t device)
 {
-	char *line = NULL;
-	size_t capacity = 0;
-	unsigned high, low;
-	bool found = false;
-	FILE *f = fopen("/proc/self/mountinfo", "re");
+	struct mounted m;
 
-	while (f && !found && getline(&line, &capacity, f) > 0)
-		found = sscanf(line, "%*s %*s %u:%u", &high, &low) == 2 &&
-			makedev(high, low) == device;
-	free(line);
-	if (f)
-		fclose(f);
-	return found;
+	return find_mounted(NULL, device, &m);
 }
 
-/* With these set Linux ends a mount as soon as one request has waited for so long. A program may
- * wait for a lock, or for a change, as long as it likes. */
+/* Refuses to mount if a FUSE request timeout is set by sysctl. Linux would abort the mount when one
+ * request exceeds it. Waits for locks and for @watch events have no time limit. */
 static int check_waits(char *why, size_t why_size)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
@@ -181,10 +146,10 @@ static int check_waits(char *why, size_t why_size)
 
 enum state { ALIVE, DEAD, SILENT };
 
-/* Does somebody answer behind it? A daemon that was killed is gone only once its memory is. Unlike
- * stat(2), statfs(2) is answered from no cache, and without the cluster. Who asks one that never
- * answers can only be killed: so a child does. */
-static enum state state_of(const char *path)
+/* Probes whether a daemon answers for the mount at `path`. A killed daemon stays connected until
+ * its memory is freed. The probe is statfs(2), which uses neither a cache nor the cluster. It runs
+ * in a child process, because it may block for ever. */
+static enum state probe_mount(const char *path)
 {
 	struct statfs st;
 	int status = 0;
@@ -198,7 +163,8 @@ static enum state state_of(const char *path)
 	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
 	if (ended.fd >= 0)
 		close(ended.fd);
-	/* Nobody waits for it: if its question was taken it lives until that is answered. */
+	/* The killed child is not reaped. If a daemon has read its request, it can't exit before
+	 * the reply. */
 	if (silent)
 		kill(child, SIGKILL);
 	else if (child > 0)
@@ -211,11 +177,12 @@ int mountpoint_check(const char *path, char *real, char *why, size_t why_size)
 	struct stat st;
 	dev_t device;
 
-	/* A mount over a dead mount over a dead mount: a few rounds. */
-	enum state state = state_of(path);
-	for (int round = 0; round < 8 && state == DEAD && resolve(path, real) == 0; round++) {
+	/* Dead mounts can be stacked, so several may have to be detached. */
+	enum state state = probe_mount(path);
+	for (int round = 0; round < 8 && state == DEAD && resolve_mountpoint(path, real) == 0;
+	     round++) {
 		mountpoint_clear(real);
-		state = state_of(path);
+		state = probe_mount(path);
 	}
 	if (state == SILENT) {
 		snprintf(why, why_size,
@@ -233,7 +200,7 @@ int mountpoint_check(const char *path, char *real, char *why, size_t why_size)
 		snprintf(why, why_size, "mount point %s is not a directory", path);
 		return -ENOTDIR;
 	}
-	int error = resolve(path, real);
+	int error = resolve_mountpoint(path, real);
 	if (error) {
 		snprintf(why, why_size, "mount point %s: %s", path, strerror(-error));
 		return error;
@@ -278,9 +245,9 @@ int mountpoint_remount(const char *path, bool read_only, const char *words, char
 {
 	char real[PATH_MAX];
 	struct mounted m;
-	int error = resolve(path, real);
+	int error = resolve_mountpoint(path, real);
 
-	if (!error && (!find_mounted(real, &m) || !m.tallyfs))
+	if (!error && (!find_mounted(real, 0, &m) || !m.tallyfs))
 		error = -EINVAL;
 	if (!error && mount(NULL, real, NULL,
 			    MS_REMOUNT | (read_only ? MS_RDONLY : 0) | flags_of(words), NULL) != 0)

@@ -1,14 +1,15 @@
-/* mountpoint.h: what is mounted where. Private to fs/; the check before a mount is in fs.h. */
+/* mountpoint.h: inspects and detaches mounts. Only fs/ uses this header. fs/fs.h declares the check
+ * that precedes a mount. */
 #ifndef TALLY_FS_FUSE_MOUNTPOINT_H
 #define TALLY_FS_FUSE_MOUNTPOINT_H
 
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* The device of what is mounted on the absolute path `real`, as seen there; false: nothing is
- * mounted. It asks the kernel's table of mounts alone, so nobody has to answer behind the mount. */
+/* Gets the device of the topmost mount on the canonical path `real`. Returns false if nothing is
+ * mounted there. It reads only the kernel's mount table, so a hung mount can't block it. */
 bool mountpoint_device(const char *real, dev_t *device);
-/* Detaches what is mounted there, even if it is in use. */
+/* Detaches the mount on `real` lazily, even if it is in use. */
 void mountpoint_clear(const char *real);
 
 #endif

@@ -1,3 +1,4 @@
+/* offload.c: the offload thread and its queues, which are served round-robin. */
 #include "fs/fuse/offload.h"
 
 #include "base/thread.h"
@@ -6,21 +7,21 @@
 #include <stdlib.h>
 
 struct offload_queue {
-	struct request *first; /* linked by `queued` */
+	struct request *first; /* The requests are linked by their field `queued`. */
 	struct request *last;
 };
 
 struct offload {
 	pthread_t thread;
-	pthread_mutex_t lock; /* over what follows */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
 	pthread_cond_t more;
 	struct offload_queue queues[OFFLOAD_QUEUES];
 	size_t count;
-	size_t turn; /* the queue that was served last */
+	size_t turn; /* The index of the queue that was served last. */
 	bool ending;
 };
 
-/* Returns NULL at the end. */
+/* Waits for the next request. Returns NULL when the thread must exit. */
 static struct request *offload_take(struct offload *o)
 {
 	struct request *rq = NULL;

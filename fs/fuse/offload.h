@@ -1,21 +1,23 @@
-/* offload.h: a thread for the work whose cost a user chooses, such as checking the past.
+/* offload.h: a thread for work whose cost an unprivileged user controls, such as permission checks
+ * on old revisions.
  *
- * On a worker or on a thread of the store, such work would hold up all requests. Here users take
- * turns, one request each. Requests of root never come here. */
+ * On a FUSE worker or a store thread, such work would delay all requests. This thread serves users
+ * round-robin, one request each. Root's requests bypass it. */
 #ifndef TALLY_FS_FUSE_OFFLOAD_H
 #define TALLY_FS_FUSE_OFFLOAD_H
 
 #include "fs/fuse/request.h"
 
-/* Users whose numbers are equal modulo this share their turns. */
+/* The number of queues. A request goes to the queue with the index uid % OFFLOAD_QUEUES. */
 #define OFFLOAD_QUEUES 61u
 
 int offload_start(struct fs *fs);
-/* Call it when no request can come any more. Finishes the requests that wait. */
+/* Finishes the queued requests and stops the thread. Call it when no new request can arrive. */
 void offload_end(struct fs *fs);
-/* Calls `next` on this thread, or at once if the caller is root. Uses rq->after. */
+/* Calls `next` on the offload thread, or directly if the caller is root. It overwrites
+ * rq->after. */
 void offload(struct request *rq, request_step *next);
-/* The same after request_read. */
+/* Like offload, but does request_read first. */
 void offload_read(struct request *rq, request_step *next);
 
 #endif

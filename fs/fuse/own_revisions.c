@@ -1,14 +1,16 @@
+/* own_revisions.c: a ring buffer of the revisions that this mount created. */
 #include "fs/fuse/own_revisions.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
-/* Revisions that were not met yet. */
+/* The ring holds this many revisions that the reader has not reached yet. */
 #define OWN_MAX 65536u
 
 struct own_revisions {
 	pthread_mutex_t lock;
-	uint64_t missed; /* nothing up to this revision is told apart */
+	/* The ring overflowed at this revision. All revisions up to it count as local. */
+	uint64_t missed;
 	size_t first;
 	size_t count;
 	uint64_t ring[OWN_MAX];

@@ -1,5 +1,5 @@
-/* own_revisions.h: which revisions the commands of this mount made, for one thread that follows the
- * store's events. The kernel knows of those changes. */
+/* own_revisions.h: records the revisions that this mount's own commands created. The inotify thread
+ * skips them, because the kernel has already raised their events. */
 #ifndef TALLY_FS_FUSE_OWN_REVISIONS_H
 #define TALLY_FS_FUSE_OWN_REVISIONS_H
 
@@ -9,12 +9,12 @@
 struct own_revisions;
 
 struct own_revisions *own_revisions_new(void);
-/* NULL is fine for these two. */
+/* own_revisions_free and own_revisions_add do nothing if `o` is NULL. */
 void own_revisions_free(struct own_revisions *o);
-/* In order. Any thread. */
+/* Records a revision. Any thread may call it, but revisions must be added in ascending order. */
 void own_revisions_add(struct own_revisions *o, uint64_t revision);
-/* Was it made here? Asked in order, too; what lies before is forgotten. A thread that is very far
- * behind hears yes for all that it missed. */
+/* Returns whether this mount created the revision, and forgets all earlier revisions. Call it in
+ * ascending order. After an overflow, it returns true for all revisions up to the overflow. */
 bool own_revisions_has(struct own_revisions *o, uint64_t revision);
 
 #endif

@@ -1,3 +1,4 @@
+/* request.c: passes requests to the store, handles their interrupts, and sends their replies. */
 #include "fs/fuse/request.h"
 
 #include "base/clock.h"
@@ -32,7 +33,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 	return rq;
 }
 
-static void unref(struct request *rq)
+static void request_unref(struct request *rq)
 {
 	struct fs *fs = rq->fs;
 
@@ -62,9 +63,9 @@ void request_name(struct request *rq, struct inode *parent, const char *name)
 		abort();
 }
 
-/* libfuse calls it with a lock of `req` held, which fuse_req_interrupt_func takes too: so it never
- * runs after done() took it back. */
-static void interrupted(fuse_req_t req, void *data)
+/* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, which fuse_req_interrupt_func also
+ * takes. So this callback never runs after it has been unregistered. */
+static void request_on_interrupt(fuse_req_t req, void *data)
 {
 	struct request *rq = data;
 	enum interrupt interrupt = interrupt_of(fuse_req_ctx(req)->pid);
@@ -81,7 +82,7 @@ static void interrupted(fuse_req_t req, void *data)
 	pthread_mutex_unlock(&rq->lock);
 }
 
-static void done(struct store_op *op)
+static void request_op_done(struct store_op *op)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
 
@@ -96,7 +97,9 @@ static void done(struct store_op *op)
 	rq->next(rq, op->result.error);
 }
 
-/* Listings, revision paths and their like wait for every held save. */
+/* Tells the store which file or key the request reads, so that it waits only for that file's held
+ * save. Returns false for requests that must wait for all held saves, such as listings and revision
+ * paths. */
 static bool request_scope(struct store_op *op, struct store_scope *out)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
@@ -114,26 +117,27 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	return size >= 0;
 }
 
-/* Hands rq->op to the store, with a command, or without one to `wait`. It may be done, and the
- * request gone on or ended, before that returns: hence the reference and the stage. */
-static bool launch(struct request *rq, struct request *heir, const struct command *c,
-		   void (*wait)(struct store *s, struct store_op *op), request_step *next)
+/* Starts a store operation: it submits `c`, or joins `heir`, or calls `wait`. The operation may
+ * complete on another thread before this function returns. The extra reference keeps `rq` alive,
+ * and `stage` detects that case. */
+static bool request_start_op(struct request *rq, struct request *heir, const struct command *c,
+			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
 	bool launched = true;
 
 	assert(!rq->in_store);
 	record_done(&rq->op.result.attr);
 	memset(&rq->op, 0, sizeof(rq->op));
-	rq->op.done = done;
+	rq->op.done = request_op_done;
 	rq->op.scope = request_scope;
 	rq->op.deferred = rq->deferred;
 	rq->next = next;
 	atomic_fetch_add(&rq->refs, 1);
 	uint32_t stage = rq->stage;
 	if (rq->req)
-		fuse_req_interrupt_func(rq->req, interrupted, rq);
+		fuse_req_interrupt_func(rq->req, request_on_interrupt, rq);
 	if (heir && c) {
-		heir->op.done = done;
+		heir->op.done = request_op_done;
 		heir->next = next;
 		rq->op.heir = &heir->op;
 	}
@@ -152,23 +156,23 @@ static bool launch(struct request *rq, struct request *heir, const struct comman
 	pthread_mutex_unlock(&rq->lock);
 	if (!launched && rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	unref(rq);
+	request_unref(rq);
 	return launched;
 }
 
 void request_barrier(struct request *rq, request_step *next)
 {
-	launch(rq, NULL, NULL, store_barrier, next);
+	request_start_op(rq, NULL, NULL, store_barrier, next);
 }
 
 void request_read(struct request *rq, request_step *next)
 {
 	bool complete = store_complete(rq->fs->store);
 
-	/* What lacks the files of the others must not be shown as if it were all, not even without
-	 * a quorum. */
+	/* A new node that is still catching up lacks files. It must not serve reads, even when it
+	 * has no quorum. */
 	if ((rq->fs->config.linearizable || !complete) && rq->pid != rq->fs->repeater)
-		launch(rq, NULL, NULL, complete ? store_read : store_barrier, next);
+		request_start_op(rq, NULL, NULL, complete ? store_read : store_barrier, next);
 	else
 		next(rq, store_readable(rq->fs->store));
 }
@@ -192,18 +196,18 @@ bool request_may_be_behind(const struct request *rq)
 
 void request_submit(struct request *rq, const struct command *c, request_step *next)
 {
-	launch(rq, NULL, c, NULL, next);
+	request_start_op(rq, NULL, c, NULL, next);
 }
 
 void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
 			 request_step *next)
 {
-	launch(rq, heir, c, NULL, next);
+	request_start_op(rq, heir, c, NULL, next);
 }
 
 bool request_join(struct request *rq, struct request *heir, request_step *next)
 {
-	return launch(rq, heir, NULL, NULL, next);
+	return request_start_op(rq, heir, NULL, NULL, next);
 }
 
 struct command request_command(const struct request *rq, enum command_type type)
@@ -231,7 +235,7 @@ void request_error(struct request *rq, int error)
 	request_answers(rq, error);
 	if (rq->req)
 		fuse_reply_err(rq->req, -error);
-	unref(rq);
+	request_unref(rq);
 }
 
 void request_attr(struct request *rq, const struct stat *attr, double timeout)
@@ -239,7 +243,7 @@ void request_attr(struct request *rq, const struct stat *attr, double timeout)
 	request_answers(rq, 0);
 	if (rq->req)
 		fuse_reply_attr(rq->req, attr, timeout);
-	unref(rq);
+	request_unref(rq);
 }
 
 void request_data(struct request *rq, const void *data, size_t size)
@@ -247,12 +251,12 @@ void request_data(struct request *rq, const void *data, size_t size)
 	request_answers(rq, 0);
 	if (rq->req)
 		fuse_reply_buf(rq->req, data, size);
-	unref(rq);
+	request_unref(rq);
 }
 
 void request_end(struct request *rq)
 {
-	/* The caller may be in another call by now. */
+	/* The reply may be sent already, and the caller may have started another system call. */
 	metrics_answer(&rq->call, 0);
-	unref(rq);
+	request_unref(rq);
 }

@@ -1,9 +1,8 @@
-/* request.h: a request of the kernel on its way through the cluster: what it asked, and what is to
- * be done next.
+/* request.h: a FUSE request that is answered asynchronously, in steps.
  *
- * It is made on a FUSE worker, may pass barriers and commands, each ending on a thread of the
- * store, and ends with one reply, sent from whichever thread has it then. So no worker waits. An
- * interrupt of the caller ends the step under way, and those after it, in time (interrupt.h). */
+ * A FUSE worker creates the request. Each step may start a read barrier or a command, and the next
+ * step then runs on a store thread. The last step sends the only reply. So no worker waits for the
+ * cluster. A signal to the caller ends the current wait and later ones (interrupt.h). */
 #ifndef TALLY_FS_FUSE_REQUEST_H
 #define TALLY_FS_FUSE_REQUEST_H
 
@@ -12,26 +11,28 @@
 
 struct request;
 struct handle;
-/* The next step, with the outcome of the one before (0 or a negative errno). It owns the request
- * now. */
+/* A continuation of a request. It takes ownership of `rq`. `error` is the result of the previous
+ * step: 0 or a negative errno. */
 typedef void request_step(struct request *rq, int error);
 
 struct request {
 	struct store_op op;
 	struct fs *fs;
-	fuse_req_t req; /* NULL: nobody waits for a reply */
-	/* what the operation keeps across its steps */
-	struct inode *inode; /* the kernel holds these two until the reply */
+	/* The libfuse request, or NULL for a background request, which sends no reply. */
+	fuse_req_t req;
+	/* The fields from here to `call` carry an operation's state from step to step. */
+	struct inode *inode; /* The kernel keeps `inode` and `inode2` alive until the reply. */
 	struct inode *inode2;
-	struct inode *held;  /* put at the end */
-	struct inode *held2; /* put at the end */
+	struct inode *held;  /* The request drops this reference when it ends. */
+	struct inode *held2; /* The request drops this reference when it ends. */
 	struct handle *handle;
 	struct directory *directory;
 	struct fuse_pollhandle *poll;
-	bool names_only; /* of a READDIRPLUS: its caller gets no more inodes */
+	/* True if a READDIRPLUS must return names without creating more inodes. */
+	bool names_only;
 
-	char *name;  /* freed at the end */
-	char *name2; /* freed at the end */
+	char *name;  /* The request frees this name when it ends. */
+	char *name2; /* The request frees this second name when it ends. */
 	struct writer value;
 	struct stat attr;
 	struct fuse_file_info file;
@@ -41,73 +42,86 @@ struct request {
 	unsigned flags;
 	size_t size;
 	off_t offset;
-	/* gives a lock back: even a killed caller waits INTERRUPT_GRACE_NS for that */
+	/* True if the request releases a lock. Even a killed caller then waits for
+	 * INTERRUPT_GRACE_NS. */
 	bool patient;
-	bool impatient; /* waits for other callers: a signal that is caught interrupts it at once */
-	pid_t pid;      /* of the calling thread */
+	/* True if the request waits for other programs. A caught signal then interrupts it at
+	 * once. */
+	bool impatient;
+	pid_t pid; /* The id of the calling thread. */
 	uint32_t uid;
 	uint32_t gid;
-	int64_t arrived_ns; /* by the monotonic clock */
+	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
 	bool by_path;       /* The directory of this LOOKUP is stale (stale_dir.h). */
-	uint64_t number;    /* of numbers_take */
+	uint64_t number;    /* The inode number that numbers_take has allocated. */
 	request_step *number_taken;
-	struct lock_ask *ask; /* freed at the end */
-	/* where to go on after a publication, or once the kernel has dropped pages */
+	/* The arguments of a lock request. The request frees them when it ends. */
+	struct lock_ask *ask;
+	/* The step to run after a wait, such as for a writeback or a page invalidation. */
 	request_step *after;
-	request_step *then;     /* of publish_quietly */
-	request_step *resumes;  /* the step after holder_await_closed */
-	struct request *queued; /* the next one that waits for the same */
-	bool only_waits;        /* for the end of a publication, and begins none */
-	bool holds;             /* it is a close that may hold the file in place of publishing it */
-	bool deferred;          /* its command is, as in struct store_op */
-	bool joined;            /* a publication that another request began */
-	uint64_t generation;    /* the publication that it waits for */
+	request_step *then;     /* The step to run after publish_quietly. */
+	request_step *resumes;  /* The step to run after holder_await_closed. */
+	struct request *queued; /* The next request in the same wait queue. */
+	/* True if the request waits for a writeback in flight, but starts none itself. */
+	bool only_waits;
+	/* True if this close(2) may send a held save instead of a writeback. */
+	bool holds;
+	/* This flag is copied to `deferred` of the request's struct store_op. */
+	bool deferred;
+	/* True if the request has joined a writeback that another request started. */
+	bool joined;
+	/* The generation of the writeback that the request waits for. */
+	uint64_t generation;
 	struct metrics_call call;
-	/* private to request.c */
+	/* The remaining fields are private to request.c. */
 	request_step *next;
 	pthread_mutex_t lock;
 	atomic_uint refs;
 	uint32_t stage;
 	bool in_store;
-	/* its caller was interrupted: to be let go at this time; 0: it was not */
+	/* The monotonic time at which a signal ends the request's wait, or 0 without a signal. */
 	int64_t let_go_ns;
 };
 
-/* `req` may be NULL; the caller's identity is then zero. */
+/* Creates a request. With a NULL `req` it is a background request, whose uid, gid and pid are 0. */
 struct request *request_new(struct fs *fs, fuse_req_t req);
 void request_name(struct request *rq, struct inode *parent, const char *name);
-/* Passes a barrier, then `next`. */
+/* Waits until this node has applied all committed changes (a read barrier), then calls `next`. */
 void request_barrier(struct request *rq, request_step *next);
-/* A barrier if the mount is linearizable (store_read), else `next` at once. */
+/* Prepares a read, then calls `next`. It waits for the cluster on a linearizable mount
+ * (store_read), and while a new node is still catching up. */
 void request_read(struct request *rq, request_step *next);
-/* Does each LOOKUP on this mount pass a barrier with a quorum? Then the same call needs no
- * other. */
+/* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
+ * same system call then needs no other barrier. */
 bool request_has_looked(const struct request *rq);
-/* Does a call that changes the file rq->inode need a barrier of its own? It does if no LOOKUP has
- * passed one. A user can reach a file that is open without a LOOKUP, through /proc/self/fd. */
+/* Returns whether a call that changes the file rq->inode needs its own read barrier, because no
+ * LOOKUP may have passed one. A user can reach an open file without a LOOKUP, through
+ * /proc/self/fd. */
 bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);
-/* The same. If the caller is let go before the outcome is known (rq->op.inherited), `next` is
- * called for `heir` as well, once it is. */
+/* Like request_submit, but the command survives a timeout or signal (rq->op.inherited). The
+ * background request `heir` then takes the command over, and `next` is called again, for `heir`,
+ * with the outcome. */
 void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
 			 request_step *next);
-/* Waits for that outcome like the caller before. False, and nothing happens, if the heir does not
- * wait for it (store_join). */
+/* Makes `rq` wait for the command that the background request `heir` has taken over. Returns false
+ * and does nothing if `heir` is not waiting for a command (store_join). */
 bool request_join(struct request *rq, struct request *heir, request_step *next);
-/* A command of this type from this caller, all else at rest. */
+/* Returns a command of this type with the caller's uid and gid, and defaults in all other
+ * fields. */
 struct command request_command(const struct request *rq, enum command_type type);
 
-/* Each of these replies (if anybody waits) and ends the request. `error` is a negative errno or
- * 0. */
+/* Each of these three functions sends a reply, if there is a caller, and ends the request. `error`
+ * is a negative errno, or 0 for success. */
 void request_error(struct request *rq, int error);
 void request_attr(struct request *rq, const struct stat *attr, double timeout);
 void request_data(struct request *rq, const void *data, size_t size);
-/* Before a reply that none of these gives: counts it. */
+/* Records the request's metrics. Call it before replying directly through libfuse. */
 void request_answers(struct request *rq, int error);
-/* For an operation that is refused before it has become a request. */
+/* Replies with a negative errno to an operation that has no struct request. */
 void request_refuse(fuse_req_t req, int error);
-/* Ends a request that was replied to, or needs no reply. */
+/* Ends a request that has been answered, or needs no reply. */
 void request_end(struct request *rq);
 
 #endif

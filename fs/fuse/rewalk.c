@@ -1,3 +1,4 @@
+/* rewalk.c: a lock-free table of the threads that recently got ESTALE. */
 #include "fs/fuse/rewalk.h"
 
 #include "base/clock.h"

@@ -16,9 +16,9 @@
 
 struct rewalk {
 	_Atomic pid_t thread;
-	/* ESTALE was sent at this time (clock_mono_ns). 0: the slot is free. */
+	/* The monotonic time when the thread got ESTALE, or 0 if the slot is free. */
 	_Atomic int64_t sent_ns;
-	_Atomic uint64_t number; /* The inode with this `number` was stale. */
+	_Atomic uint64_t number; /* The `number` (struct inode) of the inode that was stale. */
 };
 
 /* A zeroed table is empty. */
@@ -26,12 +26,12 @@ struct rewalks {
 	struct rewalk slots[REWALK_SLOTS];
 };
 
-/* The thread is about to get ESTALE for the inode with this `number`. */
+/* Records that the thread is about to get ESTALE for the inode with this `number`. */
 void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
 /* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
  * `number` is NULL, it gets the number of the stale inode. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
-/* The thread's call has reached its end. */
+/* Frees the thread's slot. Call it when the thread's system call is complete. */
 void rewalk_end(struct rewalks *t, pid_t thread);
 
 #endif

@@ -1,3 +1,4 @@
+/* workers.c: the FUSE worker pool and its supervisor. */
 #include "fs/fuse/workers.h"
 
 #include "base/clock.h"
@@ -16,15 +17,17 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-/* A worker calls another after so many requests without a pause. */
+/* A worker wakes another worker after serving this many requests without a pause. */
 #define BACKLOG_REQUESTS 8
-/* The supervisor calls a worker if none has had time to listen between two checks. */
+/* The supervisor checks at this interval. It wakes a worker if all were busy since the last
+ * check. */
 #define CHECK_NS 2000000
-/* After an answer, the listener spins for so long before it sleeps. */
+/* After a reply, the listening worker busy-polls for this long before it sleeps. */
 #define SPIN_NS 50000
-/* After spins in vain, the listener leaves out 1, 3, 7, ... spins, up to so many. */
+/* After unsuccessful busy-polls, the listener skips the next 1, 3, 7, ... of them, up to this
+ * limit. */
 #define BACKOFF_MAX 255
-/* A worker that waits for another one sleeps after so many yields. */
+/* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
 
 /* The count is odd while its worker reads a request, or serves a RELEASE. */
@@ -34,21 +37,23 @@ struct progress {
 
 struct workers {
 	const atomic_uint *ordered;
-	struct progress *progress; /* one for each worker */
+	struct progress *progress; /* This array has one entry for each worker. */
 	atomic_uint started;
 	struct fuse_session *session;
 	uint32_t count;
 	uint32_t processors;
-	int stop_fd;  /* an eventfd: readable once `stopped` */
-	int check_fd; /* a timerfd: the next check */
-	sem_t calls;  /* resting workers wait here */
+	int stop_fd;  /* This eventfd becomes readable when `stopped` is set. */
+	int check_fd; /* This timerfd fires at the supervisor's next check. */
+	sem_t calls;  /* Sleeping workers wait on this semaphore. */
 	atomic_uint on_duty;
 	atomic_bool listening;
 	atomic_bool check_due;
-	atomic_bool listened; /* a listener has taken a request since the last check */
+	/* True if a listener has received a request since the supervisor's last check. */
+	atomic_bool listened;
 	atomic_bool stopped;
 	atomic_int error;
-	uint32_t backoff; /* the listener owns these two */
+	/* Only the listener uses `backoff` and `skips`, which limit its busy-polling. */
+	uint32_t backoff;
 	uint32_t skips;
 };
 
@@ -70,7 +75,7 @@ static void workers_stop(struct workers *w, int error)
 		sem_post(&w->calls);
 }
 
-/* Calls a resting worker, unless one listens or `limit` are on duty. */
+/* Wakes a sleeping worker, unless a worker is listening or `limit` workers are already awake. */
 static void workers_call(struct workers *w, uint32_t limit)
 {
 	unsigned on_duty = w->on_duty;
@@ -87,7 +92,8 @@ static void workers_plan_check(struct workers *w)
 				NULL);
 }
 
-/* A listener plans the next check when it takes a request, so an idle mount needs no timer. */
+/* Runs the supervisor's check. A listener arms the timer when it receives a request, so an idle
+ * mount needs no timer. */
 static void workers_check(struct workers *w)
 {
 	uint64_t expirations;
@@ -111,8 +117,8 @@ static void worker_advance(void)
 	own_progress->count++;
 }
 
-/* Another worker may have read a RELEASE before this one read its request. Neither reading nor
- * RELEASE waits for the cluster. */
+/* Waits for each RELEASE that another worker may have read before this worker read its request. The
+ * wait is short, because RELEASE never waits for the cluster. */
 static void worker_await_releases(struct workers *w)
 {
 	for (uint32_t i = 0; i < w->started; i++) {
@@ -122,7 +128,8 @@ static void worker_await_releases(struct workers *w)
 	}
 }
 
-/* The size of a request; -EAGAIN: there is none; 0 or another negative errno: the end. */
+/* Reads a request and returns its size, or -EAGAIN if none is queued. Another negative errno, or 0,
+ * means that the worker must stop. */
 static int worker_receive(struct workers *w, struct fuse_buf *request)
 {
 	worker_advance();
@@ -132,7 +139,8 @@ static int worker_receive(struct workers *w, struct fuse_buf *request)
 	return size == -EINTR ? -EAGAIN : size;
 }
 
-/* Spins fail if callers are slow, or wait for this processor. */
+/* Busy-polls for a request. This finds none if the callers are slow, or are waiting for this
+ * CPU. */
 static int worker_spin(struct workers *w, struct fuse_buf *request)
 {
 	int size = -EAGAIN;
@@ -166,7 +174,8 @@ static int worker_listen(struct workers *w, struct fuse_buf *request)
 	return size;
 }
 
-/* Serves until the end, or until no request waits and another worker listens. */
+/* Serves requests until the pool stops, or until the queue is empty and another worker is
+ * listening. */
 static void worker_serve(struct workers *w, struct fuse_buf *request)
 {
 	for (uint32_t in_a_row = 1;; in_a_row++) {

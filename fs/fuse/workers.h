@@ -1,10 +1,11 @@
 /* workers.h: the threads that read requests from the kernel and run the operations.
  *
  * Waking a thread costs more than most requests. In libfuse's loop all idle threads wait for the
- * kernel, so most requests wake one. Here at most one worker listens, and the other idle ones rest
- * (after "Leader/Followers", Schmidt and others, PLoP 2000). A resting worker is called when
- * requests queue up and the machine has another processor, or when the others stay busy for 2 to 4
- * ms. */
+ * kernel, so most requests wake one. Here only one idle worker, the listener, polls /dev/fuse. The
+ * others sleep ("Leader/Followers", Schmidt and others, PLoP 2000).
+ *
+ * A sleeping worker is woken when requests queue up and another CPU is available. It is also woken
+ * when all active workers stay busy for 2 to 4 ms. */
 #ifndef TALLY_FS_FUSE_WORKERS_H
 #define TALLY_FS_FUSE_WORKERS_H
 
@@ -19,8 +20,8 @@
  * can start or the connection fails. */
 int workers_serve(struct fuse_session *session, uint32_t count, int end_fd,
 		  const atomic_uint *ordered);
-/* This thread has answered a request, so the caller's next request may come at once. Any thread;
- * only workers act on it. */
+/* Hints that this thread has sent a reply, so the caller's next request may follow at once. Any
+ * thread may call it, but it affects only workers. */
 void workers_expect(void);
 
 #endif

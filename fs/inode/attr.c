@@ -1,3 +1,4 @@
+/* attr.c: converts and merges file attributes. */
 #include "fs/inode/attr.h"
 
 #include <fuse_lowlevel.h>

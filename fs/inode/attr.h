@@ -1,5 +1,5 @@
-/* attr.h: attributes as the kernel has them (struct stat) and as the store has them (struct record,
- * struct command). Pure. */
+/* attr.h: converts attributes between the kernel's form (struct stat) and the store's forms (struct
+ * record, struct command). The functions are pure. */
 #ifndef TALLY_FS_INODE_ATTR_H
 #define TALLY_FS_INODE_ATTR_H
 
@@ -8,47 +8,51 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* How long the kernel may keep attributes and names: a day for the present, where notifications
- * correct it, and for ever for the past. */
+/* The kernel may cache attributes for these times. Notifications correct the attributes of live
+ * files, and those of old revisions never change. */
 #define ATTR_DAY_SECONDS 86400.0
 #define ATTR_FOREVER_SECONDS 1.0e9
 
-/* A time in nanoseconds since 1970, and back. Years before 1678 and after 2262 become the first and
- * the last moment. */
+/* These convert between nanoseconds since 1970 and a timespec. attr_time_ns clamps years before
+ * 1678 and after 2262 to the limits of int64_t. */
 struct timespec attr_time(int64_t ns);
 int64_t attr_time_ns(struct timespec t);
 
-/* The inode number to show for a file as of a revision (0: the present). Versions of one file are
- * different files to cp and diff. */
+/* Returns the st_ino of a file at revision `rev` (0 is the present). Each revision gets its own
+ * number, so that cp and diff treat two versions as different files. */
 uint64_t attr_ino(uint64_t ino, uint64_t rev);
 void attr_from_record(const struct record *r, uint64_t rev, struct stat *st);
-/* Of something that the store has no record of, such as @status: `number` tells it from others. */
+/* Makes attributes for a virtual file, such as @status. `number` makes its st_ino unique. */
 void attr_synthetic(uint64_t number, mode_t mode, struct stat *st);
 
-/* Attributes that a program sets. */
+/* A change of attributes that a program has requested, as by chmod(2), chown(2) or utimes(2). */
 struct attr_change {
-	uint32_t mask; /* enum command_set, SET_SIZE aside */
+	/* These bits of enum command_set say which fields are valid. SET_SIZE is not used. */
+	uint32_t mask;
 	uint32_t mode;
 	uint32_t uid;
 	uint32_t gid;
 	int64_t atime_ns;
 	int64_t mtime_ns;
-	/* The first user other than root who set any of them, or 0. Apply checks this user's
-	 * rights. */
+	/* The first user other than root who set one of these attributes, or 0. The state machine
+	 * checks this user's rights when it applies the change. */
 	uint32_t setter;
-	struct permissions cached; /* what the kernel checked this user by; zeroed if not known */
-	struct permissions before; /* as in struct command */
+	/* The permissions against which the kernel checked `setter`. They are zeroed if unknown. */
+	struct permissions cached;
+	/* This value is copied to the field `before` of struct command. */
+	struct permissions before;
 };
 
-/* From a SETATTR: to_set holds FUSE_SET_ATTR_* bits. */
+/* Builds a change from a SETATTR request. `to_set` holds FUSE_SET_ATTR_* bits. */
 struct attr_change attr_change_from(const struct stat *attr, int to_set);
-/* Of what is no directory: a later change of the owner takes set-user-ID from an earlier mode. */
+/* Merges a later change of a file into an earlier one. A later change of the owner clears
+ * set-user-ID in the earlier mode. Do not use this for directories. */
 void attr_change_merge(struct attr_change *into, const struct attr_change *later);
-/* "Now" is this time. */
+/* Replaces each request for the current time (UTIME_NOW) by `now_ns`. */
 void attr_change_resolve(struct attr_change *a, int64_t now_ns);
-/* Shows a resolved change in `st`. Changing the owner takes set-user-ID away. */
+/* Applies a change to `st`, after attr_change_resolve. A change of the owner clears set-user-ID. */
 void attr_change_show(const struct attr_change *a, struct stat *st);
-/* Fills the command's set_mask and the fields that belong to it. c->mode keeps its type bits. */
+/* Copies the change into a command: set_mask and its fields. c->mode keeps its file type bits. */
 void attr_change_command(const struct attr_change *a, struct command *c);
 
 #endif

@@ -1,3 +1,4 @@
+/* budget.c: accounts for the memory that each user holds. */
 #include "fs/inode/budget.h"
 
 #include "store/state/user_share.h"
@@ -16,7 +17,7 @@ void budget_done(struct budget *b)
 	pthread_mutex_destroy(&b->lock);
 }
 
-/* The lock is held. NULL if the user has nothing. */
+/* Returns the user's entry, or NULL if the user is charged nothing. The caller holds b->lock. */
 static struct budget_part *budget_find(const struct budget *b, uint32_t uid)
 {
 	for (size_t i = 0; i < b->count; i++)
@@ -39,7 +40,8 @@ bool budget_allows(struct budget *b, uint32_t uid, uint64_t more)
 {
 	uint64_t used = b->bytes;
 
-	/* Fast path: assume that all is this user's. */
+	/* Fast path: assume that this user holds all used memory. If the share allows that, skip
+	 * the lock. */
 	if (user_share_allows(uid, used, used, b->bytes_max, more))
 		return true;
 	pthread_mutex_lock(&b->lock);

@@ -1,8 +1,8 @@
-/* budget.h: an amount of memory that users share (store/state/user_share.h), and how much of it
- * each one holds.
+/* budget.h: a memory limit that all users share, with the usage of each user.
+ * store/state/user_share.h defines how much one user may take.
  *
- * A mount has three: for what is written and not published, for what is open, and for inodes.
- * Any thread. The lock of a budget is taken last. */
+ * A mount has three budgets: for dirty data, for open files, and for inodes. Any thread may call
+ * these functions. Take a budget's lock after all other locks. */
 #ifndef TALLY_FS_INODE_BUDGET_H
 #define TALLY_FS_INODE_BUDGET_H
 
@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Root can always hold this fraction of a budget, even if many users have left nothing. */
+/* Root may always use this fraction of a budget, even if other users have exhausted the budget. */
 #define BUDGET_ROOT_DIVISOR 8u
 
 struct budget_part {
@@ -21,21 +21,21 @@ struct budget_part {
 
 struct budget {
 	uint64_t bytes_max;
-	pthread_mutex_t lock;      /* over what follows */
-	_Atomic uint64_t bytes;    /* It may be read without the lock. */
-	struct budget_part *users; /* those who have any */
+	pthread_mutex_t lock;      /* This lock guards the fields below. */
+	_Atomic uint64_t bytes;    /* The total usage. Reading it needs no lock. */
+	struct budget_part *users; /* The usage of each user who is charged for anything. */
 	size_t count;
 	size_t capacity;
 };
 
 void budget_init(struct budget *b, uint64_t bytes_max);
 void budget_done(struct budget *b);
-/* May the user hold so many bytes more? */
+/* Returns whether the user may allocate `more` additional bytes. */
 bool budget_allows(struct budget *b, uint32_t uid, uint64_t more);
-/* The part (zeroed at first) is from now on so many bytes of this user. */
+/* Replaces the charge recorded in `part` by a charge of `bytes` to `uid`. A part starts zeroed. */
 void budget_count(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes);
-/* Both in one step, for a part that stays with one user. False if the share does not allow it.
- * Root is neither counted nor refused. */
+/* Does budget_allows and budget_count atomically, for a part whose user never changes. Returns
+ * false if the user's share is too small. Root is neither charged nor refused. */
 bool budget_take(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes);
 
 #endif

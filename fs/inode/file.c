@@ -1,3 +1,4 @@
+/* file.c: overlays a stored file version with local changes, and turns them into a command. */
 #include "fs/inode/file.h"
 
 #include "base/clock.h"
@@ -20,8 +21,8 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 		writer_raw(&f->inherited, r->xattrs.data, r->xattrs.size);
 }
 
-/* After each change of what the buffers hold. */
-static void count_bytes(struct file *f)
+/* Updates the file's charge for dirty data. Call it after each change to a write buffer. */
+static void charge_dirty_bytes(struct file *f)
 {
 	if (f->unpublished)
 		budget_count(f->unpublished, &f->part, f->part.uid,
@@ -34,7 +35,7 @@ void file_done(struct file *f)
 	writer_free(&f->inherited);
 	write_buffer_done(&f->sent);
 	write_buffer_done(&f->written);
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	pthread_mutex_destroy(&f->lock);
 }
 
@@ -45,7 +46,7 @@ static int get_stored(struct mvcc *m, struct rev stored, struct record *out)
 	return error == -ENODATA ? -ESTALE : error;
 }
 
-/* f->lock is held. */
+/* Builds a record for a file that is not in the store yet. The caller holds f->lock. */
 static void record_created(const struct file *f, struct record *out)
 {
 	struct writer xattrs = {0};
@@ -231,7 +232,7 @@ ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void
 	return (ssize_t)size;
 }
 
-/* A time that was set gives way to that of a later change. */
+/* Records that `uid` has changed the content. This overrides an mtime that was set earlier. */
 static void changed_by(struct file *f, uint32_t uid)
 {
 	f->attr.mask &= ~(uint32_t)SET_MTIME;
@@ -255,7 +256,7 @@ int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, b
 	}
 	if (append || *at < f->changed_from)
 		f->changed_from = append ? 0 : *at;
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	changed_by(f, uid);
 	return 0;
 }
@@ -266,10 +267,10 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid)
 
 	if (error)
 		return error;
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	changed_by(f, uid);
 	f->changed_from = 0;
-	/* A truncation that leaves the size changes the times nevertheless. */
+	/* A truncation updates the mtime even if the size stays the same. */
 	if (!write_buffer_pending(&f->written, size_with_sent(f))) {
 		f->attr.mask |= SET_MTIME;
 		f->attr.mtime_ns = f->written_ns;
@@ -300,13 +301,13 @@ void file_heed_attr(struct file *f, const struct attr_change *a)
 		return;
 	file_set_attr(f, a);
 	f->attr.setter = setter;
-	/* Apply may refuse the new permissions, so they must not become pending under another
-	 * name. */
+	/* The state machine may refuse the new permissions. They must not stay pending, or a later
+	 * writeback would set them with another user's rights. */
 	pending &= ~(a->mask & SET_PERMISSIONS);
-	/* A user's pending mode ends with that user's ownership. */
+	/* A user's pending chmod is dropped when the file gets another owner. */
 	if (a->mask & SET_UID && setter && a->uid != setter)
 		pending &= ~(uint32_t)SET_MODE;
-	/* A publication of content sets the time of its last write. */
+	/* A writeback of content also sets the mtime, so the new mtime must be part of it. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
 	f->attr.mask &= pending;
@@ -331,8 +332,8 @@ void file_freeze(struct file *f)
 	f->writer = 0;
 }
 
-/* The store takes the owner of a new file for whoever wrote to it. If that matters, the file gets
- * the mode that it was shown with. */
+/* Sets the mode of a new set-ID file explicitly, to the mode that stat(2) has shown. Otherwise the
+ * store would assume that the owner wrote the content, and could get the set-ID bits wrong. */
 static void keep_privileges(const struct file *f, struct attr_change *attr)
 {
 	struct stat st = f->st;
@@ -348,8 +349,9 @@ static void keep_privileges(const struct file *f, struct attr_change *attr)
 	attr->mask |= SET_MODE;
 }
 
-/* What others have written by now came after an empty file. But a truncation takes set-user-ID
- * away. */
+/* Returns whether `sent` only truncates a file that was already empty. Such a truncation is
+ * omitted, so that it can't erase later writes of other nodes. A stored set-ID file still needs it,
+ * to lose those bits. */
 static bool empties_nothing(const struct file *f)
 {
 	const struct write_buffer *sent = &f->sent;
@@ -390,7 +392,7 @@ void file_command(const struct file *f, struct command *c)
 	} else if (!c->uid) {
 		c->uid = f->sent_writer;
 	}
-	/* Times stay what they were shown as until now: those of the last write, rather than of the
+	/* The file keeps the times that stat(2) has shown: those of the last write, not of the
 	 * commit. */
 	struct attr_change attr = f->sent_attr;
 	struct attr_change own = {.atime_ns = attr_time_ns(f->st.st_atim),
@@ -410,7 +412,7 @@ void file_thaw_held(struct file *f)
 	write_buffer_merge(&f->sent, (uint64_t)f->st.st_size, &f->written);
 	f->written = f->sent;
 	write_buffer_init(&f->sent);
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	if (f->writer)
 		attr.mode = mode_without_privileges(attr.mode);
 	attr_change_merge(&attr, &f->attr);
@@ -424,7 +426,8 @@ void file_thaw(struct file *f)
 {
 	struct attr_change *attr = &f->sent_attr;
 
-	/* The caller that set these has been told of the failure. They must not land later. */
+	/* The caller that changed the owner or mode has received an error. A retry must not apply
+	 * that change. */
 	if (f->version)
 		attr->mask &= ~(uint32_t)(attr->before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
 	file_thaw_held(f);
@@ -434,7 +437,7 @@ void file_discard(struct file *f)
 {
 	f->changed_from = 0;
 	write_buffer_done(&f->written);
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	f->attr = (struct attr_change){0};
 	f->writer = 0;
 	f->outsider = f->outsider && f->sent_writer;
@@ -473,7 +476,7 @@ void file_show_attr(struct file *f, const struct record *r)
 	struct stat now;
 
 	attr_from_record(r, 0, &now);
-	/* Set-ID bits were given to other content than this. */
+	/* The newer record's set-ID bits were granted to other content, so they are hidden. */
 	now.st_mode = mode_without_privileges(now.st_mode);
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;
@@ -484,7 +487,7 @@ void file_published(struct file *f, struct record *r)
 {
 	file_stand_for(f, r);
 	write_buffer_done(&f->sent);
-	count_bytes(f);
+	charge_dirty_bytes(f);
 	f->sent_attr = (struct attr_change){0};
 	f->sent_writer = 0;
 	f->outsider = f->outsider && f->writer;
@@ -505,7 +508,7 @@ int file_newest_record(struct mvcc *m, uint64_t ino, struct record *r)
 	char key[MVCC_KEY_MAX];
 	int error = -ENOENT;
 
-	/* It may be renamed between the two looks. */
+	/* A rename between mvcc_key_of and mvcc_get makes the read miss, so it is retried. */
 	for (int looks = 0; error == -ENOENT && looks < 8; looks++) {
 		int size = mvcc_key_of(m, ino, key);
 		if (size < 0)

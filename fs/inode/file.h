@@ -1,12 +1,12 @@
-/* file.h: what a kernel inode of a file stands for: one version of it, and what programs on this
- * mount have changed since.
+/* file.h: the content and attributes of a file inode: one stored version, plus the local changes.
  *
- * All programs on this mount that have the inode open share it, as on a local disk. Two layers lie
- * over the version: `sent` is on its way through the cluster and does not change meanwhile,
- * `written` came after it. Publishing freezes one into the other (writeback.h).
+ * All programs on this mount that have the inode open share this state, as on a local disk. Two
+ * write buffers overlay the stored version. `sent` holds the changes of the writeback in flight,
+ * and is immutable. `written` holds later changes, which are called pending. A writeback starts by
+ * moving `written` to `sent` (fs/sync/writeback.h).
  *
- * Threads: every function wants f->lock, unless it says otherwise. Errors are negative errnos, and
- * change nothing. */
+ * Every function needs f->lock, unless its comment says otherwise. Errors are negative errnos, and
+ * leave the file unchanged. */
 #ifndef TALLY_FS_INODE_FILE_H
 #define TALLY_FS_INODE_FILE_H
 
@@ -17,129 +17,143 @@
 
 #include <pthread.h>
 
-/* What all users together may have written and not published: so many of the largest files, and
- * never less than so many bytes. A file counts for the user who wrote to it last. */
+/* A mount's dirty data is limited to this many files of the maximum size, but the limit is at least
+ * this many bytes. A file's dirty data is charged to the user who wrote last. */
 #define UNPUBLISHED_FILES 16u
 #define UNPUBLISHED_BYTES_MIN (UINT64_C(1) << 30)
 
 struct file {
-	pthread_mutex_t lock; /* over what follows */
-	/* The revision that made the version (modified.main); 0: the file is not in the store yet.
-	 * Anybody may read it without the lock. */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
+	/* The revision that created this version (modified.main), or 0 if the file is not in the
+	 * store yet. Reading it needs no lock. */
 	_Atomic uint64_t version;
-	struct rev stored; /* where its record is stored */
-	/* its attributes; of a file that is not in the store yet, those it is to have */
+	struct rev stored; /* The position of this version's record in the store. */
+	/* The attributes of the stored version, or the initial attributes of a new file. */
 	struct stat st;
-	bool loaded; /* `record` is there: while somebody has the file open */
+	bool loaded; /* True if `record` is valid, which it is while the file is open. */
 	struct record record;
-	/* xattrs of a file that is not in the store yet: the ACL that it got from its directory */
+	/* The xattrs of a file that is not in the store yet: the ACL inherited from its
+	 * directory. */
 	struct writer inherited;
-	bool unlinked; /* no name leads to the file any more: nothing is published */
+	/* True if the file has lost its last name. Its changes are then never written back. */
+	bool unlinked;
 	struct write_buffer sent;
 	struct write_buffer written;
-	struct budget *unpublished; /* counts what both hold; NULL: nobody does */
-	struct budget_part part;    /* as it was counted last */
+	/* The budget that is charged for both write buffers, or NULL. */
+	struct budget *unpublished;
+	struct budget_part part; /* The file's current charge to that budget. */
 	struct attr_change sent_attr;
 	struct attr_change attr;
-	uint32_t holder; /* the user who is charged for the open version (record_pin_for) */
+	/* The user whose quota is charged for pinning the open version (record_pin_for). */
+	uint32_t holder;
 	uint32_t sent_writer;
-	/* a user other than root who changed the content: set-user-ID goes. 0: none */
+	/* A user other than root who has changed the content, or 0. Such a write clears
+	 * set-user-ID. */
 	uint32_t writer;
-	bool outsider; /* such a user is not in the file's group: set-group-ID goes in any case */
-	/* The content has changed under a program that still runs, so set-ID bits are not shown. */
+	/* True if an unprivileged writer is not in the file's group. That always clears
+	 * set-group-ID. */
+	bool outsider;
+	/* True if the content changed while the file was being executed. Set-ID bits are then
+	 * hidden. */
 	bool changed_while_run;
-	uint64_t changed_from; /* no byte before this offset has changed since holder_prepare */
+	/* No byte before this offset has changed since a held save was last sent (held_save.h). */
+	uint64_t changed_from;
 	int64_t sent_written_ns;
-	/* the last change of the content that is not published, by the wall clock */
+	/* The wall-clock time of the last local change to the content. */
 	int64_t written_ns;
-	int64_t changed_ns; /* the last change of any kind that was made here */
+	/* The wall-clock time of the last local change to content or attributes. */
+	int64_t changed_ns;
 };
 
-/* A zeroed file becomes one that stands for the record, as of a revision (0: the present); only its
- * attributes are taken, and if it is not in the store yet its xattrs. No lock. */
+/* Initializes a zeroed file from a record at revision `rev` (0 is the present). It copies the
+ * attributes, and the xattrs too if the file is not in the store yet. It needs no lock. */
 void file_init(struct file *f, const struct record *r, uint64_t rev);
-/* No lock: nobody uses it any more. */
+/* Frees the file's memory. No other thread may use the file, so this needs no lock. */
 void file_done(struct file *f);
 
-/* Loads the file with this record, which is taken over. Of extended attributes that are larger
- * than an ACL can be, only the access ACL is kept: file_record has the others. */
+/* Makes `r` the file's loaded record, and takes ownership of its memory. If the xattrs exceed
+ * ACL_BYTES_MAX, only the access ACL is retained. file_record returns all xattrs. */
 void file_keep_record(struct file *f, const struct record *r);
-/* Reads the record, unless it is there. -ESTALE: compaction has removed the version. */
+/* Loads the file's record, unless it is loaded. Returns -ESTALE if the version was compacted. */
 int file_load_record(struct file *f, struct mvcc *m);
-/* The record of what the file stands for, in *out, whether it is loaded or not. Of a file that is
- * not in the store yet it has owner, mode and xattrs, and no revisions. No lock. -ESTALE as
- * above. */
+/* Reads the record of the file's version into *out, whether or not the file is loaded. For a file
+ * that is not in the store yet, only owner, mode and xattrs are set. The caller must not hold
+ * f->lock. Returns -ESTALE if the version was compacted. */
 int file_record(struct file *f, struct mvcc *m, struct record *out);
-/* This user has the file open, and is charged if the version outlives its name. */
+/* Charges the pinned version to `uid`, who has the file open. The charge applies if the version
+ * outlives its name. */
 void file_hold_for(struct file *f, uint32_t uid);
-/* Nobody has the file open any more. */
+/* Frees the loaded record. Call it after the last handle is closed. */
 void file_unload(struct file *f);
 
-/* Attributes and size as programs on this mount see them. */
+/* These return the attributes and the size that local programs see, including local changes. */
 void file_stat(const struct file *f, struct stat *st);
 uint64_t file_size(const struct file *f);
-/* Is there something to publish? */
+/* Returns whether the file needs a writeback. */
 bool file_pending(const struct file *f);
-/* Is there something to publish besides the creation or the truncation by which the file was
- * opened? */
+/* Returns whether the file has pending changes other than those of O_CREAT or O_TRUNC. */
 bool file_has_data(const struct file *f);
 
-/* Was something cut off that the store may still have? */
+/* Returns whether a pending truncation removes bytes that the store may still have. */
 bool file_cuts(const struct file *f);
-/* Does the store still have bytes that were cut off or overwritten here? */
+/* Returns whether local changes truncate or overwrite bytes of the stored version. */
 bool file_overwrites(const struct file *f);
 
-/* May `uid` write so many bytes, after which the file has this size? -EFBIG over max_file=. What it
- * takes of the quota is its size, so -ENOSPC if what it has in the store grows too much; and if the
- * user has its share of memory (budget.h). If it may, the file counts for this user from now on. */
+/* Checks whether `uid` may write `bytes` bytes that give the file this `size`. On success the
+ * file's dirty data is charged to `uid`. Returns -EFBIG if the size exceeds max_file=. Returns
+ * -ENOSPC if the growth exceeds the store's quota, or the user's share of memory (budget.h). It
+ * also returns errors of store_writable. */
 int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uint64_t bytes);
 
-/* Up to `size` bytes from `offset` on; returns how many, 0 at the end. The file is loaded. */
+/* Reads up to `size` bytes at `offset` from a loaded file, including local changes. Returns the
+ * number of bytes, which is 0 at the end of the file. */
 ssize_t file_read_at(const struct file *f, struct mvcc *m, uint64_t offset, void *buffer,
 		     size_t size);
-/* `uid` writes. With `append` the bytes go to the end; *at is then where that is. -EFBIG: too many
- * separate ranges. */
+/* Buffers a write by user `uid` at offset *at. With `append`, the bytes go to the end of the file,
+ * and *at receives their offset. Returns -EFBIG if the buffer has too many separate ranges. */
 int file_write_at(struct file *f, const void *data, size_t size, uint64_t *at, bool append,
 		  uint32_t uid);
 int file_truncate(struct file *f, uint64_t size, uint32_t uid);
-/* A user who is not in the file's group is about to change its content. */
+/* Clears set-group-ID. Call it before a user outside the file's group changes the content. */
 void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);
-/* The store is told of `a` now, and of what is pending later: that is not to undo it. Nothing else
- * becomes pending. */
+/* Call this when the change `a` is sent to the store directly, ahead of the pending changes. It
+ * adjusts the pending attributes so that their writeback will not undo `a`. */
 void file_heed_attr(struct file *f, const struct attr_change *a);
 
-/* The store has given the file this ctime. What is pending gets a later one, which then stays when
- * it is published. No lock. */
+/* Moves the ctime of pending changes past `ctime_ns`, which the store has just given the file. The
+ * ctime then stays the same at writeback. The caller must not hold f->lock. */
 void file_keep_ctime(struct file *f, int64_t ctime_ns);
 
-/* Everything pending becomes `sent`, which is empty. */
+/* Starts a writeback: moves all pending changes to `sent`, which must be empty. */
 void file_freeze(struct file *f);
-/* -ENOSPC if `sent` makes the file larger than its writer has room for by now. file_admit does not
- * know what other open files will take. */
+/* Returns -ENOSPC if the growth in `sent` now exceeds the writer's quota. This second check is
+ * needed because file_admit ignores the dirty data of other open files. */
 int file_admit_sent(const struct file *f, struct store *s);
-/* Fills in what `sent` means. c->ranges is malloc'ed, for the caller to free, and borrows from
- * f->sent, which stays as it is until file_thaw or file_published. */
+/* Fills a write command from `sent`. The caller frees c->ranges. The ranges point into f->sent,
+ * which stays valid until file_thaw or file_published. */
 void file_command(const struct file *f, struct command *c);
-/* It was not published: back under what was written since. */
+/* Ends a failed writeback: `sent` becomes pending again, with later writes on top of it. */
 void file_thaw(struct file *f);
-/* The same after it was held, which is no failure. */
+/* Like file_thaw, but after the cluster has stored a held save. It retains all attribute
+ * changes. */
 void file_thaw_held(struct file *f);
-/* Drops what is pending. */
+/* Discards the pending changes. */
 void file_discard(struct file *f);
-/* Frees what was written to a deleted file that nobody has open. An O_PATH descriptor can open the
- * file again, so it gets no permission bit back. Returns whether the kernel's pages are stale. */
+/* Frees the dirty data of a deleted file that is no longer open. Cleared permission bits stay
+ * cleared, because an O_PATH descriptor can reopen the file. Returns whether the kernel's pages are
+ * now stale. */
 bool file_discard_deleted(struct file *f);
-/* The file stands for that record from now on, which is taken over. What was changed since stays on
- * top of it. */
+/* Switches the file to the version in `r`, and takes ownership of `r`. Local changes stay on top of
+ * the new version. */
 void file_stand_for(struct file *f, struct record *r);
-/* The file shows the attributes of that newer record, and goes on to stand for its own content. */
+/* Adopts the attributes of the newer record `r`, but retains the file's old content and size. */
 void file_show_attr(struct file *f, const struct record *r);
-/* The file stands for the record once `sent` is part of it. */
+/* Ends a successful writeback: switches the file to the resulting record `r`, and frees `sent`. */
 void file_published(struct file *f, struct record *r);
-/* The store has a newer record of the file. If only attributes, names or appended bytes differ, the
- * loaded file goes on to stand for it, and the record is taken over. Returns 1 then, else 0, or an
- * error of mvcc_extends. */
+/* Switches a loaded file to the record `newer`, if only attributes, names or appended bytes differ.
+ * In that case it takes ownership of `newer` and returns 1. Otherwise it returns 0, or an error of
+ * mvcc_extends. */
 int file_take_over(struct file *f, struct mvcc *m, struct record *newer);
 
 /* Gets the newest record of a file or directory by its inode number. Returns -ENOENT if the inode

@@ -1,3 +1,4 @@
+/* inode.c: the hash table of inodes, their reference counts, and the tree of directory names. */
 #include "fs/inode/inode.h"
 
 #include <assert.h>
@@ -8,7 +9,8 @@
 #include <string.h>
 
 #define BUCKETS_MIN 1024u
-/* An inode's slot and bucket, and what malloc(3) adds. */
+/* The bytes that an inode needs besides its struct: node id slot, hash bucket and malloc
+ * overhead. */
 #define INODE_OVERHEAD 96u
 #define CHAIN_USUAL 16u
 #define CHAIN_COST 256u
@@ -43,7 +45,7 @@ uint64_t inode_id(const struct inodes *t, const struct inode *n)
 	return n == &t->root ? FUSE_ROOT_ID : n->id;
 }
 
-/* --- with the table's lock, up to the next line like this one --- */
+/* --- Helpers whose caller holds the table's lock --- */
 
 static uint64_t hash_ino(uint64_t ino)
 {
@@ -66,8 +68,8 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
 	return hash_ino(ino ^ rev << 32);
 }
 
-/* Directories are found by their place, files by their number, those of the past by their revision
- * as well, and all others never. */
+/* Returns the inode's hash bucket. Directories hash by parent and name, files by inode number, and
+ * old revisions by inode number and revision. Other inodes are never searched for. */
 static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
 {
 	uint64_t hash = n->found ? hash_place(n->parent, n->name)
@@ -78,7 +80,7 @@ static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
 	return &t->buckets[hash & (t->buckets_count - 1)];
 }
 
-static void chain(struct inode **bucket, struct inode *n)
+static void chain_insert(struct inode **bucket, struct inode *n)
 {
 	n->next = *bucket;
 	n->at = bucket;
@@ -99,7 +101,7 @@ static void table_grow(struct inodes *t)
 	for (size_t i = 0; i < count; i++)
 		for (struct inode *n = old[i], *next; n; n = next) {
 			next = n->next;
-			chain(bucket_of(t, n), n);
+			chain_insert(bucket_of(t, n), n);
 		}
 	free(old);
 }
@@ -108,7 +110,7 @@ static void table_add(struct inodes *t, struct inode *n)
 {
 	if (t->count >= t->buckets_count)
 		table_grow(t);
-	chain(bucket_of(t, n), n);
+	chain_insert(bucket_of(t, n), n);
 	t->count++;
 }
 
@@ -123,8 +125,9 @@ static void table_remove(struct inodes *t, struct inode *n)
 	t->count--;
 }
 
-/* Frees an inode that nobody refers to, and then perhaps its directory. */
-static void drop(struct inodes *t, struct inode *n)
+/* Frees the inode if it has no lookups and no references, and then does the same for its
+ * ancestors. */
+static void inode_free_unused(struct inodes *t, struct inode *n)
 {
 	while (n && !n->lookups && !n->refs) {
 		struct inode *parent = n->parent;
@@ -145,7 +148,7 @@ static void drop(struct inodes *t, struct inode *n)
 	}
 }
 
-static struct inode *allocate(struct inodes *t, enum inode_kind kind, mode_t type)
+static struct inode *inode_allocate(struct inodes *t, enum inode_kind kind, mode_t type)
 {
 	struct inode *n = calloc(1, sizeof(*n));
 
@@ -159,7 +162,7 @@ static struct inode *allocate(struct inodes *t, enum inode_kind kind, mode_t typ
 	return n;
 }
 
-static void place(struct inode *n, struct inode *parent, const char *name)
+static void inode_set_name(struct inode *n, struct inode *parent, const char *name)
 {
 	char *copy = strdup(name);
 
@@ -182,7 +185,8 @@ static struct inode *dir_find(const struct inodes *t, const struct inode *parent
 	return n;
 }
 
-/* Files that are not published yet are few. */
+/* Finds a file that is not in the store yet. A linear search suffices, because few files are
+ * dirty. */
 static struct inode *created_find(const struct inodes *t, const struct inode *parent,
 				  const char *name)
 {
@@ -216,7 +220,7 @@ static void set_key(struct inode *n, struct span key, uint64_t rev)
 	n->rev = rev;
 }
 
-/* Its path leads to another inode from now on. */
+/* Makes the directory unreachable by its path, so that another inode can take that path. */
 static void dir_hide(struct inodes *t, struct inode *n)
 {
 	table_remove(t, n);
@@ -224,7 +228,7 @@ static void dir_hide(struct inodes *t, struct inode *n)
 	table_add(t, n);
 }
 
-static void leave(struct inodes *t, struct inode *n)
+static void inode_unlink(struct inodes *t, struct inode *n)
 {
 	if (n->kind == INODE_DIR) {
 		dir_hide(t, n);
@@ -235,17 +239,17 @@ static void leave(struct inodes *t, struct inode *n)
 	n->parent = NULL;
 	if (parent)
 		parent->refs--;
-	drop(t, parent);
+	inode_free_unused(t, parent);
 }
 
-static void move(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
+static void inode_move(struct inodes *t, struct inode *n, struct inode *parent, const char *name)
 {
 	struct inode *before = n->parent;
 
 	table_remove(t, n);
-	place(n, parent, name);
+	inode_set_name(n, parent, name);
 	table_add(t, n);
-	drop(t, before);
+	inode_free_unused(t, before);
 }
 
 static void changed_remove(struct inode *n)
@@ -257,7 +261,7 @@ static void changed_remove(struct inode *n)
 	n->refs--;
 }
 
-/* The list grows whenever its count is a power of two. */
+/* Appends a new reference to the array. The array doubles whenever its count is a power of two. */
 static void add_held(struct inode ***list, size_t *count, struct inode *n)
 {
 	if ((*count & (*count - 1)) == 0) {
@@ -269,7 +273,7 @@ static void add_held(struct inode ***list, size_t *count, struct inode *n)
 	(*list)[(*count)++] = n;
 }
 
-/* --- without it --- */
+/* --- Functions that are called without the table's lock --- */
 
 void inodes_done(struct inodes *t)
 {
@@ -306,7 +310,7 @@ void inode_put(struct inodes *t, struct inode *n)
 		return;
 	pthread_mutex_lock(&t->lock);
 	n->refs--;
-	drop(t, n);
+	inode_free_unused(t, n);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -325,8 +329,8 @@ uint64_t inode_lookups(struct inodes *t, const struct inode *n)
 	return lookups;
 }
 
-/* All versions of a file are in one hash chain, and each change of the file visits them all. So a
- * long chain costs more, which limits a user to about 1,000 versions. */
+/* Returns a surcharge for a long hash chain. All versions of a file share one chain, and each
+ * change of the file visits them all. The surcharge limits a user to about 1,000 versions. */
 static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
 {
 	uint64_t length = 0;
@@ -372,7 +376,7 @@ void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups)
 		return;
 	pthread_mutex_lock(&t->lock);
 	n->lookups -= lookups;
-	drop(t, n);
+	inode_free_unused(t, n);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -386,10 +390,10 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 		/* A process that holds the old directory gets ESTALE from now on. */
 		if (n)
 			dir_hide(t, n);
-		n = allocate(t, INODE_DIR, S_IFDIR);
+		n = inode_allocate(t, INODE_DIR, S_IFDIR);
 		n->ino = ino;
 		n->found = true;
-		place(n, parent, name);
+		inode_set_name(n, parent, name);
 		table_add(t, n);
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -426,7 +430,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = version_find(t, r->ino, r->modified.main, mine);
 	if (!n) {
-		n = allocate(t, INODE_FILE, r->mode);
+		n = inode_allocate(t, INODE_FILE, r->mode);
 		n->ino = r->ino;
 		n->named_revision = r->modified.main;
 		n->cached.permissions = permissions_of(r);
@@ -442,7 +446,7 @@ struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, str
 			uint64_t rev)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = allocate(t, kind, type);
+	struct inode *n = inode_allocate(t, kind, type);
 	set_key(n, key, rev);
 	table_add(t, n);
 	pthread_mutex_unlock(&t->lock);
@@ -459,7 +463,7 @@ struct inode *inode_past(struct inodes *t, const struct inode *parent, const str
 	if (n) {
 		n->lookups++;
 	} else {
-		n = allocate(t, INODE_PAST, r->mode);
+		n = inode_allocate(t, INODE_PAST, r->mode);
 		n->ino = r->ino;
 		n->via = via;
 		set_key(n, r->key, rev);
@@ -474,12 +478,12 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 			   const struct record *r)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = allocate(t, INODE_FILE, r->mode);
+	struct inode *n = inode_allocate(t, INODE_FILE, r->mode);
 	n->ino = r->ino;
 	n->cached.permissions = permissions_of(r);
 	file_init(&n->file, r, 0);
 	n->file.unpublished = &t->unpublished;
-	place(n, parent, name);
+	inode_set_name(n, parent, name);
 	table_add(t, n);
 	pthread_mutex_unlock(&t->lock);
 	return n;
@@ -591,7 +595,7 @@ void inode_set_apart(struct inode *n, const struct record *newer)
 void inode_remove(struct inodes *t, struct inode *n)
 {
 	pthread_mutex_lock(&t->lock);
-	leave(t, n);
+	inode_unlink(t, n);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -609,11 +613,11 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 	pthread_mutex_lock(&t->lock);
 	struct inode *n = place_find(t, parent, name), *other = place_find(t, parent2, name2);
 	if (other && exchange)
-		move(t, other, parent, name);
+		inode_move(t, other, parent, name);
 	else if (other)
-		leave(t, other);
+		inode_unlink(t, other);
 	if (n)
-		move(t, n, parent2, name2);
+		inode_move(t, n, parent2, name2);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -738,7 +742,7 @@ void inode_clear_changed(struct inodes *t, struct inode *n)
 	pthread_mutex_lock(&t->lock);
 	if (n->changed_at) {
 		changed_remove(n);
-		drop(t, n);
+		inode_free_unused(t, n);
 	}
 	pthread_mutex_unlock(&t->lock);
 }

@@ -1,19 +1,12 @@
-/* inode.h: the table of inodes: what the kernel's node ids stand for.
+/* inode.h: the inode table, which maps the kernel's node ids to files and directories.
  *
- * 	INODE_DIR       a directory of the live tree, by its path. It is stale once another than `ino` is there
- * 	INODE_FILE      anything else in the live tree: one version of it, and what is written to it here (file.h). A version that was made elsewhere gets
- * 	                another inode, so sizes, pages and attributes that the kernel keeps always belong together
- * 	INODE_PAST      a key as it was at a revision
- * 	INODE_VERSIONS  NAME@
- * 	INODE_CONTROL   @status, @watch and their like
+ * A directory's path is a chain of parent pointers, so a rename changes only one inode. A file has
+ * a parent and a name only until its first writeback. After that it is found by its inode number.
  *
- * A path is a chain of names up to the root, so renaming a directory moves all below it by changing
- * one inode. A file has a place in the tree only until it is published; then its number in the
- * store finds it.
+ * An inode lives until the kernel has forgotten it and the daemon has dropped all references. Node
+ * ids are never reused. The root has FUSE_ROOT_ID.
  *
- * An inode lives until the kernel has forgotten it and nobody here holds it. Its id is never
- * reused; that of the root is FUSE_ROOT_ID. Any thread may call the functions here. The table's
- * lock is taken last. */
+ * Any thread may call these functions. Take the table's lock after a file's lock. */
 #ifndef TALLY_FS_INODE_INODE_H
 #define TALLY_FS_INODE_INODE_H
 
@@ -25,264 +18,335 @@
 #include <sys/queue.h>
 
 #define INODE_KEY_SIZE (MVCC_KEY_MAX + 1)
-/* The memory for inodes that users other than root share. */
+/* Users other than root share this much memory for inodes. */
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
-enum inode_kind { INODE_DIR, INODE_FILE, INODE_PAST, INODE_VERSIONS, INODE_CONTROL };
+enum inode_kind {
+	/* A live directory, found by path. It is stale once its path has another inode number. */
+	INODE_DIR,
+	/* One version of a live non-directory, with its local changes (file.h). A remote version
+	 * gets a new inode, so the kernel's cached size, pages and attributes always match. */
+	INODE_FILE,
+	INODE_PAST,     /* A file or directory as it was at an old revision. */
+	INODE_VERSIONS, /* The directory NAME@, which lists the versions of a file. */
+	INODE_CONTROL   /* A control file, such as @status or @watch. */
+};
 
 struct handle;
 struct request;
 
-/* The permissions that the kernel has for an inode (permission.h). */
+/* The permissions that the kernel has cached for an inode (fs/cache/permission.h). */
 struct cached_permissions {
-	struct permissions permissions; /* zeroed: they are not known */
-	int64_t changed_ns; /* when another machine last changed them (clock_mono_ns), or 0 */
+	/* The cached permissions are zeroed if they are unknown. */
+	struct permissions permissions;
+	/* The monotonic time when another machine last changed the permissions, or 0. */
+	int64_t changed_ns;
 };
 
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
-	uint8_t **bases;     /* Each page has its malloc'ed base here, or NULL. */
+	/* For each page, a malloc'ed copy of the old content that the kernel caches (its base), or
+	 * NULL. */
+	uint8_t **bases;
 	size_t bases_count;
-	struct budget_part part; /* The bases count as unpublished data. */
-	int error;               /* A base is missing, so page writes fail with this error. */
-	bool grown;         /* Another machine made the file longer since pages were dropped. */
-	bool shared_memory; /* Programs change the pages without a write lock. */
+	struct budget_part part; /* The saved copies of old pages are charged as dirty data. */
+	/* If an old page could not be saved, writes of mapped pages fail with this error. */
+	int error;
+	bool grown; /* Another machine made the file longer since pages were dropped. */
+	/* True if programs change mapped pages without holding a write lock. */
+	bool shared_memory;
 	bool refusal_logged;
 };
 
-/* The held save of a file (held_save.h). */
+/* The state of a file's held save: content that the cluster has stored, but not yet made visible
+ * (fs/sync/held_save.h). */
 struct held {
-	uint64_t number;         /* 0: the file has no hold */
-	const struct handle *by; /* the open file whose closes hold it; NULL after its RELEASE */
-	uint32_t parts;          /* how many parts the cluster has stored */
-	bool changed;            /* what is pending differs from what is held */
-	uint32_t flags;          /* the command_hold_flag of the command in flight */
-	/* The hold of the next save, sent while the last one is being published; or NULL. */
+	uint64_t number; /* The id of the held save, or 0 if the file has none. */
+	/* The handle whose close(2) calls made the held save. It is NULL after that handle's
+	 * RELEASE. */
+	const struct handle *by;
+	/* The number of parts of the held save that the cluster has stored. */
+	uint32_t parts;
+	bool changed;   /* True if the pending changes differ from the held save. */
+	uint32_t flags; /* The command_hold_flag bits of the command in flight. */
+	/* The request for the next held save, if it was sent during the previous save's
+	 * writeback. */
 	struct request *next;
-	uint64_t from; /* that command leaves out the bytes before this offset */
+	uint64_t from; /* The command in flight omits the bytes before this offset. */
 };
 
 struct inode {
+	/* --- Identity. These fields need no lock. --- */
 	enum inode_kind kind;
-	mode_t type;     /* S_IFMT bits */
-	uint64_t id;     /* the kernel's node id (node_ids.h) */
-	uint64_t number; /* counts inodes */
-	/* in the store. Of a file that is not there yet: the number that it is to have */
+	/* The file type, as S_IFMT bits. */
+	mode_t type;
+	/* The kernel's node id (node_ids.h). */
+	uint64_t id;
+	/* A serial number that is unique on this mount. */
+	uint64_t number;
+	/* The inode number in the store. A new file has a preallocated number. */
 	_Atomic uint64_t ino;
 
-	/* under the table's lock */
-	uint64_t lookups; /* by the kernel, not forgotten yet */
-	uint64_t refs;    /* by this process */
+	/* --- Table. The table's lock guards all but reads of atomics. --- */
+	/* The number of lookups that the kernel has not forgotten. */
+	uint64_t lookups;
+	/* The number of references that the daemon holds. */
+	uint64_t refs;
 	struct inode *next;
-	struct inode **at;    /* in its hash chain; NULL: in none */
-	struct inode *parent; /* held; NULL: it has no place in the tree */
+	/* The link to this inode in its hash chain, or NULL. */
+	struct inode **at;
+	/* A reference to the parent directory, or NULL if the inode has no name. */
+	struct inode *parent;
 	char *name;
-	bool found; /* a directory: its place leads to it */
-	/* a directory that was removed or replaced on this mount: nothing is in it any more.
-	 * Anybody may read it */
+	/* True if a lookup of this directory's path finds this inode. */
+	bool found;
+	/* True if this mount has removed or replaced the directory. */
 	atomic_bool gone;
-	/* of a directory: when a file that is not in the store yet came or went. Anybody may use
-	 * it */
-	_Atomic int64_t names_ns;
-	/* of a directory, as last shown: for when it is gone. Anybody may use them */
-	_Atomic uint32_t mode, uid, gid;
 	struct cached_permissions cached;
-	/* when it last passed a check. permission.c owns it, without the lock */
-	_Atomic uint64_t checked;
 	struct inode *changed_next;
-	/* among the files with changes to publish; NULL: not among them */
+	/* The link to this inode in the list of dirty files, or NULL. */
 	struct inode **changed_at;
-
-	/* INODE_PAST, INODE_VERSIONS and INODE_CONTROL; these do not change */
-	char *key;
-	size_t key_size;
-	uint64_t rev; /* 0: the present */
-	uint64_t via; /* of a past directory: the `number` of the inode in which it was found */
-	enum path_shape shape; /* of a control file */
-	bool below;            /* of an @watch: DIR/@watch */
-
-	/* INODE_FILE, under file.lock. An INODE_PAST has `file` and `handles` as well */
-	struct file file;
-	uint32_t handles;         /* open file descriptions */
-	_Atomic uint32_t writers; /* those of them that may write. Anybody may read it */
-	uint32_t executors;       /* those by which a program runs */
-	/* of its name, if it was made with O_EXCL and is not published; or 0 */
-	uint64_t reservation;
-	/* Of a file that is not in the store yet: */
-	struct permissions made_in; /* its directory at its creation */
-	pid_t creator_thread;
-	struct credentials *creator; /* malloc'ed; NULL for root */
-	int64_t made_ns;             /* its creation, by the monotonic clock */
-	bool shared; /* a user other than its creator has opened it, or set attributes */
-	/* of locks, under which it was written to: what is published lands while that lasts; or
-	 * 0 */
-	uint64_t session;
-	uint64_t sent_session;  /* the same of what is on its way */
-	uint64_t generation;    /* counts publications */
-	uint64_t published;     /* the last of them that succeeded */
-	atomic_bool publishing; /* one is on its way. Anybody may read it */
-	bool failed;            /* the last one did, and its caller was told */
-	bool owed;              /* one failed, and nobody was told: it is tried again */
-	bool unreported;        /* A writer has gone, and can't be told if its changes fail. */
-	bool abandoned; /* All writers of the publication in flight were told that it failed. */
-	/* why bytes were dropped of which nobody knows whether they were appended. fsync(2) and
-	 * close(2) say so while somebody writes to the file */
-	int lost;
-	struct request *waiting; /* for the end of the publication */
-	/* waits for its outcome when no caller does any more; NULL: none is under way */
-	struct request *heir;
-	/* when the kernel was last given a name of it to keep (entry.c), by the monotonic clock */
-	_Atomic int64_t named_ns;
-	atomic_bool apart;  /* names lead to another inode (inode_set_apart). Anybody may read it */
-	atomic_bool opened; /* changes_opened has seen it. Anybody may use it */
-	atomic_bool superseded; /* the store has another version by now. Anybody may read it */
-	int64_t superseded_ns;  /* since when, by the monotonic clock */
-	struct held held;
-	/* when it was opened with O_TRUNC, by the monotonic clock; 0 after a publication */
-	int64_t emptied_ns;
-	bool marked;  /* among the files with changes to publish */
-	bool put_off; /* a close returned without a publication, and nothing was written since */
-	int64_t written_ns; /* the last write, by the monotonic clock */
-	bool dropping; /* the kernel is to drop its pages, and has not done so yet (page_inval.h) */
-	struct request *answers; /* those with attributes wait for that */
-
-	struct mapping mapping;          /* file.lock guards it. */
-	_Atomic uint32_t direct_handles; /* This many handles were opened with O_DIRECT. */
-
-	/* under the lock of page_inval.c */
-	struct inode *drop_next;
-	bool drop_queued;
-
-	/* Set once by inode_charge, under the table's lock. */
+	/* The inode's memory use, which inode_charge sets once. */
 	_Atomic uint32_t bytes;
 	struct budget_part charged;
 
-	LIST_HEAD(, handle) of_users; /* the open files of users other than root, under file.lock */
-	uint32_t of_root;             /* how many root has open, under file.lock */
-	struct handle *writing;       /* those that were opened for writing, under file.lock */
+	/* --- Virtual files (INODE_PAST, INODE_VERSIONS, INODE_CONTROL). These are constant. --- */
+	char *key;
+	size_t key_size;
+	/* The revision that the inode shows, or 0 for the present. */
+	uint64_t rev;
+	/* For an old directory, the `number` of the parent in which it was looked up. */
+	uint64_t via;
+	/* This says which control file the inode is. */
+	enum path_shape shape;
+	/* True for DIR/@watch, and false for NAME@watch. */
+	bool below;
 
-	/* A second walk last found this directory then. permission.c owns it, without a lock. */
-	_Atomic int64_t rewalked_ns;
+	/* --- Open files. file.lock guards all but reads of atomics. --- */
+	struct file file;
+	/* The number of open handles. */
+	uint32_t handles;
+	/* The number of handles that may write. */
+	_Atomic uint32_t writers;
+	/* The number of handles that execve(2) opened. */
+	uint32_t executors;
+	/* The number of handles that were opened with O_DIRECT. */
+	_Atomic uint32_t direct_handles;
+	/* The handles of users other than root. */
+	LIST_HEAD(, handle) of_users;
+	/* The number of handles that root has open. */
+	uint32_t of_root;
+	/* The list of handles that were opened for writing. */
+	struct handle *writing;
 
-	/* stale_name.c reads these two of a file, without a lock. */
-	/* The name that the kernel got last was right at this revision. */
+	/* --- New files that are not in the store yet. file.lock guards these fields. --- */
+	/* The id under which O_EXCL has reserved the file's name, or 0. */
+	uint64_t reservation;
+	/* The parent directory's permissions when the file was created. */
+	struct permissions made_in;
+	pid_t creator_thread;
+	/* The creator's malloc'ed credentials, or NULL for root. */
+	struct credentials *creator;
+	/* The monotonic time at which the file was created. */
+	int64_t made_ns;
+	/* True if a user other than the creator has opened the file or set attributes. */
+	bool shared;
+
+	/* --- Writeback (fs/sync/writeback.h). file.lock guards all but reads of atomics. --- */
+	/* The lock lease of the pending writes, or 0. They commit only while it lasts. */
+	uint64_t session;
+	/* The lock lease of the writeback in flight, or 0. */
+	uint64_t sent_session;
+	/* This counter numbers the file's writebacks. */
+	uint64_t generation;
+	/* The generation of the last writeback that succeeded. */
+	uint64_t published;
+	/* True while a writeback is in flight. */
+	atomic_bool publishing;
+	/* True if the last writeback failed, and its caller got the error. */
+	bool failed;
+	/* True if a background writeback failed. The timer retries it. */
+	bool owed;
+	/* True if a writer has gone, so that a failed writeback can't be reported to it. */
+	bool unreported;
+	/* True if all writers of the writeback in flight have been given an error. */
+	bool abandoned;
+	/* The error for data that was dropped with an unknown outcome, or 0.
+	 * fsync(2) and close(2) return it while the file has writers. */
+	int lost;
+	/* The requests that wait for the end of the writeback. */
+	struct request *waiting;
+	/* The background request that awaits the writeback's outcome after its caller
+	 * has stopped waiting. It is NULL if no writeback is in flight. */
+	struct request *heir;
+	struct held held;
+	/* The monotonic time of an open with O_TRUNC. A writeback resets it to 0. */
+	int64_t emptied_ns;
+	/* True if the file is on the dirty list. */
+	bool marked;
+	/* True if a close deferred the writeback, and no write has followed. */
+	bool put_off;
+	/* The monotonic time of the last write. */
+	int64_t written_ns;
+
+	/* --- Cached pages and versions. file.lock guards the fields that are not atomic. --- */
+	/* True if lookups must not return this inode any more (inode_set_apart). */
+	atomic_bool apart;
+	/* True once fs/sync/revalidate.c has seen an open of this inode. */
+	atomic_bool opened;
+	/* True if the store has a newer version of the file. */
+	atomic_bool superseded;
+	/* The monotonic time at which `superseded` was set. */
+	int64_t superseded_ns;
+	/* True while a page invalidation is outstanding (page_inval.h). */
+	bool dropping;
+	/* The requests whose attribute replies wait for the page invalidation. */
+	struct request *answers;
+	struct mapping mapping;
+
+	/* --- The queue of page invalidations. The lock in page_inval.c guards these fields. --- */
+	struct inode *drop_next;
+	bool drop_queued;
+
+	/* --- Cached dentries and attributes. These fields need no lock. --- */
+	/* The monotonic time when the kernel last got a cacheable dentry. */
+	_Atomic int64_t named_ns;
+	/* The kernel's newest dentry of the file was valid at this revision. */
 	_Atomic uint64_t named_revision;
-	atomic_bool named_linked; /* The file had several names when the kernel got one. */
-
-	/* of a directory: the file in it that is not pruned, or 0. prune.c owns it */
+	/* True if the file had several hard links when the kernel got a dentry. */
+	atomic_bool named_linked;
+	/* The time when a file not yet in the store entered or left this directory. */
+	_Atomic int64_t names_ns;
+	/* A directory's last known attributes, shown after its removal. */
+	_Atomic uint32_t mode, uid, gid;
+	/* The revision at which permission.c last found the inode unchanged. */
+	_Atomic uint64_t checked;
+	/* The time when a path walk, repeated after ESTALE, found this directory. */
+	_Atomic int64_t rewalked_ns;
+	/* The file in this directory that is exempt from pruning, or 0.
+	 * Only the thread that calls prune_superseded uses this field. */
 	uint64_t spared_ino;
 };
 
 struct inodes {
 	pthread_mutex_t lock;
 	struct inode **buckets;
-	size_t buckets_count; /* a power of two */
-	size_t count;         /* in them */
+	size_t buckets_count; /* The number of hash buckets is a power of two. */
+	size_t count;         /* The number of inodes in the hash table. */
 	struct inode *changed;
 	uint64_t numbered;
 	struct node_ids ids;
-	uint32_t sweep_slot;    /* where inodes_sweep goes on */
-	_Atomic uint64_t bytes; /* of all that were charged. Anybody may read it */
-	struct budget budget;   /* of those that users other than root were charged for */
+	uint32_t sweep_slot; /* The node id slot at which inodes_sweep continues. */
+	/* The memory of all inodes counted by inode_charge. Reading it needs no lock. */
+	_Atomic uint64_t bytes;
+	/* The memory of inodes that is charged to users other than root. */
+	struct budget budget;
 
-	struct budget unpublished; /* of all files in it; has a lock of its own */
+	/* The budget for the dirty data of all files. It has its own lock. */
+	struct budget unpublished;
 	struct inode root;
 };
 
-/* unpublished_max: how much may be written to its files before it is published. */
+/* Initializes the table. `unpublished_max` limits the dirty data of all files, in bytes. */
 void inodes_init(struct inodes *t, uint64_t unpublished_max);
-/* Frees all that is left; nothing may use the table any more. */
+/* Frees the table and all remaining inodes. No other thread may use the table. */
 void inodes_done(struct inodes *t);
 
 struct inode *inode_from_id(struct inodes *t, uint64_t id);
 uint64_t inode_id(const struct inodes *t, const struct inode *n);
 void inode_hold(struct inodes *t, struct inode *n);
-/* NULL is fine. */
+/* Drops a reference taken by inode_hold or by a function below. `n` may be NULL. */
 void inode_put(struct inodes *t, struct inode *n);
-/* One more lookup, for an answer to the kernel. */
+/* Increments the lookup count. Call it before a reply gives the inode to the kernel. */
 void inode_remember(struct inodes *t, struct inode *n);
-/* How many lookups the kernel has not forgotten yet. */
+/* Returns the lookup count: the number of lookups that the kernel has not forgotten yet. */
 uint64_t inode_lookups(struct inodes *t, const struct inode *n);
-/* Counts the memory of an inode for the user who looks it up first. */
+/* Charges the inode's memory to `uid`. Only the first call for an inode has an effect. */
 void inode_charge(struct inodes *t, struct inode *n, uint32_t uid);
-/* Writes the ids of up to `count` charged inodes, going round the table from call to call. Unless
- * `uid` is 0, they are this user's. Looks at 64 slots for each at most. Returns how many. */
+/* Selects up to `count` charged inodes for pruning, round-robin, and writes their node ids to
+ * `ids`. Unless `uid` is 0, it selects only that user's inodes. It scans at most 64 * `count`
+ * slots. Returns the number of ids. */
 size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count);
-/* The kernel forgets so many lookups. */
+/* Decrements the lookup count, as for a FORGET request. This may free the inode. */
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
 
-/* These return an inode with one more lookup, for an answer to the kernel. */
+/* The functions from here to inode_create return an inode with its lookup count incremented.
+ *
+ * inode_dir finds or creates the inode of the directory `name` in `parent`. */
 struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name, uint64_t ino);
-/* The one that stands for this version of a file, of several one that is written to. `mine`: or one
- * that is being published, as this version may be what it has become, and who looks it up is to
- * share it with its writers. */
+/* Finds or creates the inode for the file version `r`. Of several matches, it picks the inode with
+ * the most writers. With `mine`, an inode with a writeback in flight also matches, because `r` may
+ * be the result of that writeback. */
 struct inode *inode_file(struct inodes *t, const struct record *r, bool mine);
-/* What the store had under a key at a revision: the same inode for as long as the kernel knows it.
- * A directory has one for each `parent` that it is found in. The kernel would move it otherwise,
- * which fails with ESTALE while the other parent is locked. */
+/* Finds or creates the inode for the record `r` at the old revision `rev`. A directory gets a
+ * separate inode for each `parent`. Otherwise the kernel would move its dentry, which fails with
+ * ESTALE while the other parent is locked. */
 struct inode *inode_past(struct inodes *t, const struct inode *parent, const struct record *r,
 			 uint64_t rev);
-/* An INODE_VERSIONS or INODE_CONTROL; the caller fills in what else there is. */
+/* Creates an INODE_VERSIONS or INODE_CONTROL. The caller sets the remaining fields. */
 struct inode *inode_new(struct inodes *t, enum inode_kind kind, mode_t type, struct span key,
 			uint64_t rev);
-/* The same if there is one; else NULL. */
+/* Finds the inode for this version of a file. Returns NULL if the table has none. */
 struct inode *inode_known(struct inodes *t, uint64_t ino, uint64_t version);
-/* A new file, not in the store yet. `r` has its attributes and its number. */
+/* Creates the inode of a file that is not in the store yet. `r` has its attributes and inode
+ * number. */
 struct inode *inode_create(struct inodes *t, struct inode *parent, const char *name,
 			   const struct record *r);
 
-/* The directory, or the file that is not published yet, at that place, held; or NULL. */
+/* Returns a reference to the directory, or the file not yet in the store, that is `name` in
+ * `parent`. Returns NULL if there is neither. */
 struct inode *inode_at(struct inodes *t, struct inode *parent, const char *name);
-/* The same for a file alone. The inode of a directory can outlive it, if another machine removes
- * it. */
+/* Like inode_at, but ignores directories. A directory's inode may remain after another machine has
+ * removed the directory. */
 struct inode *inode_created_at(struct inodes *t, struct inode *parent, const char *name);
-/* The inode of the directory with this path ("": the root), held; or NULL if the kernel does not
- * know it. */
+/* Returns a reference to the directory at `path` ("" is the root), or NULL if the kernel does not
+ * know that directory. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
-/* Has the path of this directory, or of one above it, led to another inode since? The kernel is no
- * longer told of its changes then, even if the directory has come back. */
+/* Returns whether this directory, or an ancestor, has lost its path to another inode. The kernel
+ * then gets no more notifications for the directory, even if it moves back. */
 bool inode_is_replaced(struct inodes *t, const struct inode *n);
-/* The directory that has the inode in it, held; or NULL. */
+/* Returns a reference to the parent directory, or NULL if the inode has none. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
 struct cached_permissions inode_permissions(struct inodes *t, const struct inode *n);
 void inode_set_permissions(struct inodes *t, struct inode *n,
 			   const struct cached_permissions *cached);
-/* A file was published, and got this number: usually the one that it was to have. */
+/* Sets the inode number that the store gave a new file. It is usually the preallocated number. */
 void inode_set_ino(struct inodes *t, struct inode *n, uint64_t ino);
-/* The file is about to stand for a record that others made. The kernel takes no attributes that it
- * asked for before a write to the same inode. While somebody writes all the time, it would go on to
- * let in whoever was allowed before. So if the record changes who is, names lead to another inode
- * from now on. n->file.lock is held. */
+/* Call this before the file switches to the record `newer` from another machine. If the file has
+ * writers and its owner or mode changes, later lookups get a new inode.
+ *
+ * The kernel discards attribute replies that race with a write. During constant writes it would
+ * otherwise go on using the old permissions. The caller holds n->file.lock. */
 void inode_set_apart(struct inode *n, const struct record *newer);
-/* It leaves its place. A directory is gone for good. */
+/* Removes the inode's name from the tree. A directory is marked as gone permanently. */
 void inode_remove(struct inodes *t, struct inode *n);
-/* What is at one place moves to the other, where whatever was there is removed, or with `exchange`
- * comes here. */
+/* Moves the inode at the first name to the second name. An inode at the second name is removed, or
+ * with `exchange` moves to the first name. */
 void inode_rename(struct inodes *t, struct inode *parent, const char *name, struct inode *parent2,
 		  const char *name2, bool exchange);
 
-/* The path of `name` in a directory, or with NULL of the inode itself, NUL-terminated; returns its
- * length. *dir (NULL is fine) is the number of the directory that it is meant to be in.
- * -ENAMETOOLONG; -ENOENT if a directory on the way is gone. */
+/* Writes the NUL-terminated path of `name` in directory `n`, or of `n` itself if `name` is NULL.
+ * Unless `dir` is NULL, it receives the inode number of the containing directory. Returns the
+ * length, -ENAMETOOLONG, or -ENOENT if an ancestor was removed. */
 int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
 	      uint64_t *dir);
 
-/* All inodes of the file with this number, held, malloc'ed into *out. Returns how many; 0 allocates
- * nothing. */
+/* Collects references to all inodes of the file `ino`, in a malloc'ed array *out. Returns their
+ * count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
-/* The same for all files with changes to publish. */
+/* Like inodes_of, but collects all dirty files. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
-/* The same for all directories and files of the live tree. */
+/* Like inodes_of, but collects all directories and files of the live tree. */
 size_t inodes_live(struct inodes *t, struct inode ***out);
-/* Is a file that is not in the store yet in this directory? */
+/* Returns whether the directory contains a new file that is not in the store yet. */
 bool inode_has_created(struct inodes *t, const struct inode *dir);
-/* Writes the number (8 bytes) and the name, with a NUL, of a file that is not in the store yet, if
- * it is in this directory. */
+/* If the new file `n` is in `dir`, appends its inode number (8 bytes) and NUL-terminated name to
+ * `out`. */
 void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
 			struct writer *out);
-/* Enters the file among those, which holds it, or takes it out. Returns whether it was the first to
- * be entered. */
+/* These add a file to the dirty list, and remove it. The list holds a reference. inode_mark_changed
+ * returns whether the list was empty before. */
 bool inode_mark_changed(struct inodes *t, struct inode *n);
 void inode_clear_changed(struct inodes *t, struct inode *n);
 

@@ -1,3 +1,4 @@
+/* node_ids.c: allocates FUSE node ids from a table of slots. */
 #include "fs/inode/node_ids.h"
 
 #include <assert.h>
@@ -59,7 +60,7 @@ void node_ids_remove(struct node_ids *t, uint64_t id)
 	struct node_slot *slot = node_ids_slot(t, id);
 
 	slot->inode = NULL;
-	/* A slot whose count would repeat is never used again. */
+	/* A slot whose use counter would wrap is retired, so that no node id repeats. */
 	if (slot->uses == UINT32_MAX)
 		return;
 	slot->next_free = t->first_free;

@@ -13,24 +13,27 @@
 struct inode;
 
 struct node_slot {
-	struct inode *inode; /* NULL: the slot is free */
+	struct inode *inode; /* The inode that uses this slot, or NULL if the slot is free. */
 	uint32_t uses;
-	uint32_t next_free; /* the next free slot plus 1; 0: none */
+	/* The index of the next free slot plus 1, or 0 at the end of the list. */
+	uint32_t next_free;
 };
 
 struct node_ids {
-	uint32_t generation; /* never changes, so it needs no lock */
+	/* The FUSE generation of all inodes. It is constant and needs no lock. */
+	uint32_t generation;
 	struct node_slot *slots;
 	uint32_t count;
 	uint32_t capacity;
-	uint32_t first_free; /* a free slot plus 1; 0: none */
+	/* The index of the first free slot plus 1, or 0 if no slot is free. */
+	uint32_t first_free;
 };
 
 void node_ids_init(struct node_ids *t);
 void node_ids_done(struct node_ids *t);
 /* Returns a new id for the inode. It is never 0 or FUSE_ROOT_ID. */
 uint64_t node_ids_add(struct node_ids *t, struct inode *n);
-/* The id must be in use, for both of these. */
+/* These two functions require an id that is in use. */
 struct inode *node_ids_find(const struct node_ids *t, uint64_t id);
 void node_ids_remove(struct node_ids *t, uint64_t id);
 

@@ -1,8 +1,10 @@
+/* path.c: parses the suffix of revision paths and control files. */
 #include "fs/inode/path.h"
 
 #include <string.h>
+#include <time.h>
 
-static bool digits(const char *s, uint64_t *number)
+static bool parse_number(const char *s, uint64_t *number)
 {
 	if (!*s)
 		return false;
@@ -17,7 +19,8 @@ static bool digits(const char *s, uint64_t *number)
 	return true;
 }
 
-/* RFC 3339 in UTC, in whole seconds or with up to nine digits of a fraction; only the shape. */
+/* Returns whether `s` has the syntax of an RFC 3339 time in UTC, with up to nine fractional
+ * digits. */
 static bool is_time(const char *s)
 {
 	static const char shape[] = "dddd-dd-ddTdd:dd:dd";
@@ -37,36 +40,13 @@ static bool is_time(const char *s)
 	return strcmp(s, "Z") == 0;
 }
 
-static int64_t number_at(const char *s, size_t digits_count)
+static int number_at(const char *s, size_t digits_count)
 {
-	int64_t n = 0;
+	int n = 0;
 
 	for (size_t i = 0; i < digits_count; i++)
 		n = n * 10 + (s[i] - '0');
 	return n;
-}
-
-/* Days from 1970-01-01 to a date of the Gregorian calendar: years begin in March, so that the leap
- * day is the last. */
-static int64_t days_until(int64_t year, int64_t month, int64_t day)
-{
-	int64_t y = month > 2 ? year : year - 1;
-	int64_t of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
-	/* There is a year 0, and it is the first of a cycle of 400; counted from one cycle before,
-	 * nothing is negative. */
-	int64_t from = y + 400;
-
-	return from * 365 + from / 4 - from / 100 + from / 400 + of_year - 719468 - 146097;
-}
-
-static bool is_date(int64_t year, int64_t month, int64_t day)
-{
-	bool december = month == 12;
-
-	if (month < 1 || month > 12 || day < 1)
-		return false;
-	return day <= days_until(december ? year + 1 : year, december ? 1 : month + 1, 1) -
-			      days_until(year, month, 1);
 }
 
 static int64_t fraction_ns(const char *s)
@@ -80,17 +60,21 @@ static int64_t fraction_ns(const char *s)
 	return ns;
 }
 
-/* Of what is_time said yes to. A leap second is the first second after it, as in POSIX. */
+/* Parses a time that is_time has accepted. A leap second counts as the next second, as in POSIX. */
 static void read_time(const char *s, struct path_name *p)
 {
-	int64_t year = number_at(s, 4), month = number_at(s + 5, 2), day = number_at(s + 8, 2);
-	int64_t hour = number_at(s + 11, 2), minute = number_at(s + 14, 2),
-		second = number_at(s + 17, 2);
+	const int month = number_at(s + 5, 2) - 1;
+	struct tm date = {
+		.tm_year = number_at(s, 4) - 1900, .tm_mon = month, .tm_mday = number_at(s + 8, 2)};
+	int64_t hour = number_at(s + 11, 2), minute = number_at(s + 14, 2);
+	int64_t second = number_at(s + 17, 2);
+	int64_t midnight = timegm(&date);
 
-	p->no_date = !is_date(year, month, day) || hour > 23 || minute > 59 || second > 60;
+	/* timegm(3) normalizes an impossible date, which moves it into another month. */
+	p->no_date = date.tm_mon != month || hour > 23 || minute > 59 || second > 60;
 	if (p->no_date)
 		return;
-	int64_t seconds = ((days_until(year, month, day) * 24 + hour) * 60 + minute) * 60 + second;
+	int64_t seconds = midnight + (hour * 60 + minute) * 60 + second;
 	if (__builtin_mul_overflow(seconds, INT64_C(1000000000), &p->time_ns) ||
 	    __builtin_add_overflow(p->time_ns, fraction_ns(s + 19), &p->time_ns))
 		p->time_ns = seconds < 0 ? INT64_MIN : INT64_MAX;
@@ -120,9 +104,9 @@ struct path_name path_parse(const char *name, bool in_root, char mark)
 	size_t base_len = (size_t)(last - name);
 	if (!*after)
 		p.shape = PATH_VERSIONS;
-	else if (digits(after, &p.number))
+	else if (parse_number(after, &p.number))
 		p.shape = PATH_REVISION;
-	else if (*after == '-' && digits(after + 1, &p.number))
+	else if (*after == '-' && parse_number(after + 1, &p.number))
 		p.shape = PATH_BACK;
 	else if (is_time(after))
 		p.shape = PATH_TIME;

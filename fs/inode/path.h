@@ -1,4 +1,5 @@
-/* path.h: the grammar of names (docs/guide.md, "History" and "Watching for changes"). Pure. */
+/* path.h: parses special file names, such as NAME@120 and @watch. The "mark" is the character @.
+ * See "History" and "Watching for changes" in docs/guide.md. The functions are pure. */
 #ifndef TALLY_FS_INODE_PATH_H
 #define TALLY_FS_INODE_PATH_H
 
@@ -6,33 +7,36 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PATH_MARK '@' /* unless rev_mark= says otherwise */
+#define PATH_MARK '@' /* The default mark. The option rev_mark= overrides it. */
 
 enum path_shape {
-	PATH_PLAIN,    /* an ordinary name */
-	PATH_REVISION, /* NAME@120, @120: number */
-	PATH_BACK,     /* NAME@-2: number versions ago */
-	PATH_VERSIONS, /* NAME@ */
-	PATH_TIME,     /* NAME@2026-11-22T10:00:00Z: time_ns, unless there is no such date */
-	PATH_STATUS,   /* @status in the root */
-	PATH_MEMBERS,  /* @members in the root */
-	PATH_METRICS,  /* @metrics in the root */
-	PATH_WATCH     /* @watch, NAME@watch */
+	PATH_PLAIN,    /* The name has no special meaning. */
+	PATH_REVISION, /* NAME@120 or @120 selects the revision `number`. */
+	PATH_BACK,     /* NAME@-2 goes back by `number` versions. */
+	PATH_VERSIONS, /* NAME@ lists the versions of a file. */
+	PATH_TIME,     /* NAME@2026-11-22T10:00:00Z selects the time `time_ns`. */
+	PATH_STATUS,   /* The name is @status, in the root directory. */
+	PATH_MEMBERS,  /* The name is @members, in the root directory. */
+	PATH_METRICS,  /* The name is @metrics, in the root directory. */
+	PATH_WATCH     /* The name is @watch or NAME@watch. */
 };
 
 struct path_name {
 	enum path_shape shape;
-	size_t base_len; /* bytes before the last mark; all of them if the name is plain */
-	uint64_t number; /* UINT64_MAX stands for all that is larger */
-	bool no_date;    /* of a PATH_TIME: the 30th of February and the like */
-	int64_t time_ns; /* since 1970; INT64_MIN and INT64_MAX stand for all that is beyond */
+	/* The length of the name before the last mark, or the whole length of a plain name. */
+	size_t base_len;
+	uint64_t number; /* The number after the mark, clamped to UINT64_MAX. */
+	/* True if a PATH_TIME names an impossible date, such as February 30. */
+	bool no_date;
+	/* The time of a PATH_TIME since 1970, clamped to the range of int64_t. */
+	int64_t time_ns;
 };
 
-/* What a name in a directory of the live tree means. Only what follows its last `mark` counts. */
+/* Classifies a name in a directory of the live tree, by the text after its last `mark`. */
 struct path_name path_parse(const char *name, bool in_root, char mark);
 
-/* Can it be a mark: a punctuation character of ASCII that neither ends a name nor occurs in what
- * follows a mark? */
+/* Returns whether rev_mark= may be this character. It must be ASCII punctuation, but neither a
+ * slash nor a character that occurs in revision suffixes. */
 bool path_mark_valid(char mark);
 
 #endif

@@ -1,3 +1,4 @@
+/* write_buffer.c: merges writes and truncations into a sorted array of byte ranges. */
 #include "fs/inode/write_buffer.h"
 
 #include "store/command/command.h"
@@ -41,7 +42,8 @@ static void range_reserve(struct written_range *r, size_t size)
 	r->capacity = capacity;
 }
 
-/* Gives memory back if the range uses half of it or less. realloc(3) could keep a whole page. */
+/* Shrinks the allocation if the range uses at most half. It copies, because realloc(3) could keep a
+ * whole page. */
 static void range_shrink(struct written_range *r)
 {
 	if (r->capacity <= RANGE_CAPACITY_MIN || r->size > r->capacity / 2)
@@ -54,7 +56,7 @@ static void range_shrink(struct written_range *r)
 	free(old);
 }
 
-/* The first range that ends at or after `offset`. */
+/* Returns the index of the first range that ends at or after `offset`. */
 static uint32_t range_find(const struct write_buffer *d, uint64_t offset)
 {
 	uint32_t low = 0, high = d->count;
@@ -74,7 +76,7 @@ static uint32_t range_find(const struct write_buffer *d, uint64_t offset)
 
 static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 {
-	/* The tail is a range of the command, too. */
+	/* One range of the command is reserved for the appended tail. */
 	if (d->count == COMMAND_RANGES_MAX - 1)
 		return -EFBIG;
 	if (d->count == d->capacity) {
@@ -103,7 +105,7 @@ static void ranges_remove(struct write_buffer *d, uint32_t from, uint32_t to)
 	}
 }
 
-/* Makes range `at` cover up to `end`, taking in the ranges after it that it meets. */
+/* Extends range `at` up to `end`, and absorbs the later ranges that it reaches. */
 static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 {
 	struct written_range *r = &d->ranges[at];
@@ -115,8 +117,8 @@ static void range_grow(struct write_buffer *d, uint32_t at, uint64_t end)
 			d->bytes -= other->size;
 			continue;
 		}
-		/* It reaches past the end of the write: keep what lies beyond, and that closes the
-		 * gap. */
+		/* The other range ends after the write, so its remaining bytes are copied into the
+		 * merged range. */
 		size_t kept = (size_t)(range_end(other) - end);
 		range_reserve(r, (size_t)(range_end(other) - r->offset));
 		memcpy(r->data + (end - r->offset), other->data + (other->size - kept), kept);
@@ -148,7 +150,7 @@ static int write_range(struct write_buffer *d, uint64_t offset, const void *data
 	return 0;
 }
 
-/* The end of the file without the tail. */
+/* Returns the size of the file without the appended tail. */
 static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size)
 {
 	uint64_t end = base_size < d->truncate_to ? base_size : d->truncate_to;
@@ -158,7 +160,7 @@ static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size
 	return d->extend_to > end ? d->extend_to : end;
 }
 
-/* From here on the tail stands where it stands now. */
+/* Converts the appended tail into an ordinary range at the current end of the file. */
 static int fix_tail(struct write_buffer *d, uint64_t base_size)
 {
 	if (!d->tail.size)
@@ -175,7 +177,7 @@ static int fix_tail(struct write_buffer *d, uint64_t base_size)
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
 		       const void *data, size_t size)
 {
-	/* A write that meets the appended bytes gives them a place. */
+	/* A write that reaches the appended tail pins the tail to its current offset. */
 	int error = offset + size > end_before_tail(d, base_size) ? fix_tail(d, base_size) : 0;
 	return error ? error : write_range(d, offset, data, size);
 }
@@ -190,7 +192,7 @@ void write_buffer_append(struct write_buffer *d, const void *data, size_t size)
 	d->bytes += size;
 }
 
-static void cut(struct write_buffer *d, uint64_t size)
+static void write_buffer_cut(struct write_buffer *d, uint64_t size)
 {
 	if (size < d->truncate_to)
 		d->truncate_to = size;
@@ -213,7 +215,7 @@ int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t s
 	int error = fix_tail(d, base_size);
 	if (error)
 		return error;
-	cut(d, size);
+	write_buffer_cut(d, size);
 	d->extend_to = size;
 	return 0;
 }
@@ -238,7 +240,8 @@ bool write_buffer_pending(const struct write_buffer *d, uint64_t base_size)
 	return d->count || d->tail.size || d->truncate_to < base_size || d->extend_to > base_size;
 }
 
-/* Copies the part of [offset, offset + size) that `r` covers. */
+/* Copies the bytes of `r`, which starts at file offset `at`, that fall in [offset, offset +
+ * size). */
 static void overlay_range(const struct written_range *r, uint64_t at, uint64_t offset,
 			  uint8_t *buffer, size_t size)
 {
@@ -269,7 +272,7 @@ int write_buffer_merge(struct write_buffer *d, uint64_t base_size, struct write_
 
 	if (later->truncate_to != COMMAND_NO_TRUNCATE) {
 		error = fix_tail(d, base_size);
-		cut(d, later->truncate_to);
+		write_buffer_cut(d, later->truncate_to);
 	}
 	for (uint32_t i = 0; i < later->count && !error; i++)
 		error = write_buffer_write(d, base_size, later->ranges[i].offset,

@@ -1,3 +1,4 @@
+/* control.c: serves LOOKUP, OPEN and READ for @status, @members and @metrics. */
 #include "fs/virtual/control.h"
 
 #include "fs/cache/entry.h"

@@ -1,3 +1,4 @@
+/* history.c: maps a revision path to a revision, and replies with the inode of that revision. */
 #include "fs/virtual/history.h"
 
 #include "base/clock.h"
@@ -22,7 +23,8 @@ static void drop_tombstones(struct mvcc_version *v, size_t *count)
 	*count = kept;
 }
 
-/* The revision of the version `back` before the present one. A deletion counts as the present. */
+/* Finds the revision that lies `back` versions before the present. For a deleted key, the deletion
+ * is the present. */
 static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *rev)
 {
 	struct mvcc_version *v;
@@ -32,10 +34,12 @@ static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *re
 	if (error)
 		return error;
 	bool deleted = count && v[count - 1].tombstone;
-	/* What stood at the floor hides what was before, if there was anything. */
+	/* If the oldest version is at or below the compact revision, earlier versions may have been
+	 * compacted. */
 	bool floor = count && v[0].rev.main <= mvcc_compact_revision(fs->mvcc);
 	drop_tombstones(v, &count);
-	/* Counted from the end: the live version is number 0, if there is one. */
+	/* `index` counts from the end of the list, starting at 1. A live version takes the first
+	 * position. */
 	uint64_t index = deleted ? back : back + 1;
 	if (index > count && floor)
 		error = -ENODATA;
@@ -47,7 +51,7 @@ static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *re
 	return error;
 }
 
-/* Revision 0 would mean the present to the store. */
+/* Reads a key at a revision. Revision 0 gives -ENOENT, because the store would read the present. */
 static int get_at(const struct request *rq, struct span key, uint64_t rev, struct record *out)
 {
 	return rev ? past_get(rq, key, rev, 0, out) : -ENOENT;
@@ -70,7 +74,8 @@ static void reply_versions(struct request *rq, struct span key)
 	entry_reply(rq, n, &st, 0, 0);
 }
 
-/* A time is passed once something was made later: until then what is yet to come may get it. */
+/* Returns whether a later revision exists. Until then, a future commit could still get this
+ * timestamp. */
 static bool time_passed(struct fs *fs, int64_t time_ns)
 {
 	return time_ns < mvcc_last_time(fs->mvcc);
@@ -83,7 +88,8 @@ bool revision_reached(struct fs *fs, const struct path_name *p)
 	return p->shape == PATH_TIME && (p->no_date || time_passed(fs, p->time_ns));
 }
 
-/* Times beyond the newest revision lead to that one, up to the present. */
+/* Finds the revision for a time. A time between the newest revision and now selects the newest
+ * revision. */
 static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 {
 	if (p->no_date)
@@ -93,7 +99,7 @@ static int find_time(struct fs *fs, const struct path_name *p, uint64_t *rev)
 	return mvcc_revision_at(fs->mvcc, p->time_ns, rev);
 }
 
-/* The revision that the name means. */
+/* Finds the revision that the parsed name selects. */
 static int find_revision(struct fs *fs, const struct path_name *p, struct span key, uint64_t *rev)
 {
 	*rev = p->number;
@@ -102,8 +108,8 @@ static int find_revision(struct fs *fs, const struct path_name *p, struct span k
 	return p->shape == PATH_BACK ? step_back(fs, key, p->number, rev) : find_time(fs, p, rev);
 }
 
-/* The kernel keeps no name of the past: the next caller may not be allowed to use it, nor may this
- * one be tomorrow. */
+/* Replies with an inode of an old revision. The dentry is not cached, because each caller needs its
+ * own check against the current permissions. */
 static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 {
 	struct inode *n = inode_past(&rq->fs->inodes, rq->inode, r, rev);
@@ -176,8 +182,8 @@ int revision_list(struct fs *fs, const struct inode *n, struct mvcc_version **ou
 	return error;
 }
 
-/* Does the NAME@ directory list it? As mvcc_history has it: a version of its own, or what stood at
- * the floor. */
+/* Returns whether NAME@ lists this revision. As in mvcc_history, the revision must have created a
+ * version, or be the compact revision. */
 static bool is_version(struct fs *fs, const struct record *r, uint64_t rev)
 {
 	return (r->stored.main == rev && !(r->flags & RECORD_TOUCH)) ||

@@ -1,3 +1,4 @@
+/* history_access.c: checks old and current permissions, and traces inodes through renames. */
 #include "fs/virtual/history_access.h"
 
 #include "fs/fuse/offload.h"
@@ -7,19 +8,22 @@
 #include <string.h>
 #include <unistd.h>
 
-/* So many versions of a key, or events of a revision, cost as much as reading one record. */
+/* Scanning this many versions of a key, or events of a revision, costs as much as reading one
+ * record. */
 #define VERSIONS_PER_READ 1024u
 #define EVENTS_PER_READ 8u
 #define EVENTS_BATCH 256u
-/* The last place of a deleted file can be in a directory that was moved and deleted later. */
+/* This limits recursion. A deleted file's last directory may itself have been moved and deleted. */
 #define NESTING_MAX 8u
 
-/* One check on its way. */
+/* The state of one permission check. */
 struct check {
 	struct past_reader *reader;
-	uint64_t reads_end; /* the check fails once reader->reads has reached this */
+	uint64_t reads_end; /* The check fails once reader->reads reaches this value. */
 	unsigned nesting;
-	size_t passed_size; /* the reader may pass all directories above this live key: */
+	/* `passed` caches a live key whose ancestors the reader may all search. This is its
+	 * length. */
+	size_t passed_size;
 	char passed[MVCC_KEY_MAX];
 };
 
@@ -64,7 +68,7 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 	return acl_permits(&p->user, &g, want);
 }
 
-/* False if the check has used up its reads. */
+/* Charges `reads` record reads to the check. Returns false if the check has exceeded its limit. */
 static bool past_spend(struct check *c, size_t reads)
 {
 	c->reader->reads += reads;
@@ -76,7 +80,7 @@ static int past_record(struct check *c, struct span key, uint64_t rev, struct re
 	return past_spend(c, 1) ? mvcc_get(c->reader->m, key, rev, out) : -EACCES;
 }
 
-/* --- where an inode went --- */
+/* --- Tracing an inode through renames --- */
 
 /* Finds a revision after `rev` at which the inode left the key. */
 static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino,
@@ -88,7 +92,8 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 	size_t high = count;
 
 	past_spend(c, 1 + count / VERSIONS_PER_READ);
-	/* The inode was there at `low`, and is gone at `high`. */
+	/* Invariant: the key has the inode in version `low`, and no longer has it in version
+	 * `high`. */
 	while (!error && low + 1 < high) {
 		size_t middle = (low + high) / 2;
 		struct record r = {0};
@@ -112,7 +117,7 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 struct search {
 	uint64_t ino;
 	uint64_t rev;
-	struct writer key; /* empty: none was found */
+	struct writer key; /* The key that was found. It is empty until then. */
 };
 
 static void past_search_event(void *ctx, const struct mvcc_event *e)
@@ -125,9 +130,9 @@ static void past_search_event(void *ctx, const struct mvcc_event *e)
 		writer_raw(&s->key, key.data, key.size);
 }
 
-/* Writes a key that the inode of `last` has after its departure, or nothing if that deleted it.
- * A rename shows in the two records at the departure. An exchange, or another hard link, can show
- * anywhere in the revision. */
+/* Writes the key that the inode of `last` moved to at `departure`, or nothing if it was deleted. A
+ * rename shows in the two records at `departure`. An exchange or another hard link can show
+ * anywhere in that revision. */
 static int past_successor(struct check *c, const struct record *last,
 			  const struct mvcc_version *departure, struct writer *out)
 {
@@ -147,8 +152,8 @@ static int past_successor(struct check *c, const struct record *last,
 	return error;
 }
 
-/* Follows a deleted inode through its renames. Gives its last record, and the last revision that
- * had it. The caller ends *last, also after an error. */
+/* Traces a deleted inode through its renames. Sets *last to its last record, and *rev to the last
+ * revision that had it. The caller frees *last, even after an error. */
 static int past_last(struct check *c, const struct record *then, uint64_t *rev, struct record *last)
 {
 	struct writer key = {0};
@@ -172,12 +177,12 @@ static int past_last(struct check *c, const struct record *then, uint64_t *rev, 
 	return error;
 }
 
-/* --- the rules --- */
+/* --- The access rules --- */
 
 static int past_way(struct check *c, struct span key, uint64_t rev);
 
-/* May the reader do that with what is under a live key? The directories that this key shares with
- * the one before are not read again, so a tree that was moved costs its depth only once. */
+/* Returns whether the reader has the access `want` to a live key. Ancestors shared with the
+ * previous key are not checked again, so a moved tree is checked only once. */
 static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned want)
 {
 	const char *at = key.data;
@@ -202,8 +207,8 @@ static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned w
 	return may;
 }
 
-/* Could the reader do that with a deleted inode to the end? Its owner could have changed the
- * mode. */
+/* Returns whether the reader had the access `want` to a deleted inode just before its deletion. The
+ * owner passes the mode check, since an owner could have changed the mode. */
 static bool past_deleted(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record last = {0};
@@ -218,7 +223,7 @@ static bool past_deleted(struct check *c, const struct record *then, uint64_t re
 	return may;
 }
 
-/* May the reader do that with an inode that has left its place? */
+/* Returns whether the reader has the access `want` to an inode that was moved or deleted. */
 static bool past_elsewhere(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct mvcc_list names = {0};
@@ -234,7 +239,7 @@ static bool past_elsewhere(struct check *c, const struct record *then, uint64_t 
 	return may;
 }
 
-/* May the reader do that with a directory: as of the revision, and today? */
+/* Checks the access `want` to a directory, both at revision `rev` and now. */
 static int past_directory(struct check *c, struct span key, uint64_t rev, unsigned want)
 {
 	struct record then = {0}, now = {0};
@@ -253,7 +258,7 @@ static int past_directory(struct check *c, struct span key, uint64_t rev, unsign
 	return error;
 }
 
-/* May the reader pass all directories above the key? */
+/* Checks that the reader may search all ancestors of the key. */
 static int past_way(struct check *c, struct span key, uint64_t rev)
 {
 	const char *at = key.data;
@@ -265,7 +270,8 @@ static int past_way(struct check *c, struct span key, uint64_t rev)
 	return error;
 }
 
-/* May the reader do that with the file today? The table in history_access.h. */
+/* Returns whether the current permissions allow `want` on an old file, by the rules in
+ * history_access.h. */
 static bool past_today(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record now = {0};
@@ -278,8 +284,8 @@ static bool past_today(struct check *c, const struct record *then, uint64_t rev,
 	return may && (same || past_elsewhere(c, then, rev, want));
 }
 
-/* The kernel opens a device without a request, by the permissions of then. So a look at a device
- * needs today all that these allow. */
+/* The kernel opens a device node without asking the daemon, by the old permissions. So a LOOKUP
+ * succeeds only if the current permissions allow all that the old ones do. */
 static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 {
 	if (!S_ISCHR(r->mode) && !S_ISBLK(r->mode))
@@ -293,12 +299,12 @@ static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 
 static bool past_allows(struct check *c, const struct record *r, uint64_t rev, unsigned want)
 {
-	/* Who may pass the directories above a directory may look at it, so that the owner of a
-	 * deleted file finds the way. */
+	/* Search permission on the ancestors suffices to stat a directory. This lets the owner of a
+	 * deleted file reach that file. */
 	if (S_ISDIR(r->mode) && !want)
 		return true;
-	/* An old program must not run with rights that were taken from it, or with holes that were
-	 * mended since. */
+	/* Old set-ID programs must not run. Their privileges may have been revoked, or their bugs
+	 * fixed. */
 	if (want & X_OK && r->mode != mode_without_privileges(r->mode))
 		return false;
 	if (!rev)
@@ -335,7 +341,8 @@ int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned w
 	return error;
 }
 
-/* If `rev` is compacted, the directory at the floor stands in, unless it was made later. */
+/* Checks access to a directory at `rev`. If `rev` is compacted, the directory at the compact
+ * revision is checked instead, unless it was created after `rev`. */
 static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t floor,
 		       unsigned want)
 {
@@ -354,7 +361,7 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 	uint64_t floor;
 	bool may;
 
-	/* If compaction has taken away what was to be looked at, it says nothing. */
+	/* A denial is retried if a concurrent compaction may have caused it. */
 	do {
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 		floor = mvcc_compact_revision(p->m);

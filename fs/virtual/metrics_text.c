@@ -1,6 +1,6 @@
-/* @metrics: the text format of Prometheus, version 0.0.4: for each family its help and type, then
- * its samples. Names begin with tallyfs_, units are seconds and bytes, what only rises ends in
- * _total. */
+/* metrics_text.c: generates the text of @metrics. */
+/* metrics_text.c: The output has the Prometheus text format, version 0.0.4. Names begin with
+ * tallyfs_, units are seconds and bytes, and counters end in _total. */
 #include "fs/fuse/counters.h"
 
 #include "fs/fuse/mount.h"
@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Histograms begin at 8 us: what is faster is not told apart. */
+/* The first histogram bucket holds all durations up to 8 microseconds. */
 #define FIRST_BUCKET 3u
 
 static void family(struct writer *out, const char *name, const char *type, const char *help)
@@ -32,7 +32,7 @@ static void counter(struct writer *out, const char *name, uint64_t value, const 
 	writer_line(out, "tallyfs_%s %" PRIu64, name, value);
 }
 
-/* Of what is labelled so (without braces; empty: not at all). */
+/* Writes the samples of one histogram. `label` has no braces, and may be empty. */
 static void histogram(struct writer *out, const char *name, const char *label,
 		      const struct histogram_snapshot *h)
 {
@@ -53,7 +53,8 @@ static void histogram(struct writer *out, const char *name, const char *label,
 	writer_line(out, "tallyfs_%s_count%s%s%s %" PRIu64, name, open, label, close, count);
 }
 
-static void tell_node(const char *consistency, const struct store_figures *f, struct writer *out)
+static void write_node_metrics(const char *consistency, const struct store_figures *f,
+			       struct writer *out)
 {
 	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
 
@@ -70,7 +71,7 @@ static void tell_node(const char *consistency, const struct store_figures *f, st
 	gauge(out, "raft_voter", f->voter, "1 if this node's vote counts.");
 }
 
-static void tell_raft(const struct store_figures *f, struct writer *out)
+static void write_raft_metrics(const struct store_figures *f, struct writer *out)
 {
 	gauge(out, "raft_term", f->status.term, "The term of Raft.");
 	gauge(out, "raft_last_index", f->status.raft_index, "The last entry of this node's log.");
@@ -95,7 +96,7 @@ static void tell_raft(const struct store_figures *f, struct writer *out)
 	gauge(out, "pending_commands", f->writes_pending, "Commands that wait for the cluster.");
 }
 
-static void tell_peers(const struct store_figures *f, struct writer *out)
+static void write_peers_metrics(const struct store_figures *f, struct writer *out)
 {
 	gauge(out, "raft_members", f->peers_count, "Members of the configuration in force.");
 	if (!f->leads)
@@ -112,7 +113,7 @@ static void tell_peers(const struct store_figures *f, struct writer *out)
 			    f->peers[i].recent);
 }
 
-static void tell_network(const struct store_figures *f, struct writer *out)
+static void write_network_metrics(const struct store_figures *f, struct writer *out)
 {
 	const struct store_status *t = &f->status;
 	const struct {
@@ -133,7 +134,7 @@ static void tell_network(const struct store_figures *f, struct writer *out)
 			    refused[i].reason, refused[i].count);
 }
 
-static void tell_store(const struct store_figures *f, struct writer *out)
+static void write_store_metrics(const struct store_figures *f, struct writer *out)
 {
 	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The log on disk.");
 	counter(out, "wal_saves_total", f->saves_made, "Saves that the log has taken.");
@@ -160,7 +161,7 @@ static void tell_store(const struct store_figures *f, struct writer *out)
 	histogram(out, "store_commit_duration_seconds", "", &f->commits);
 }
 
-/* What a kind of request has come to. */
+/* The metrics of one type of request. */
 struct kind {
 	char label[64];
 	uint64_t requests;
@@ -168,9 +169,10 @@ struct kind {
 	struct histogram_snapshot durations;
 };
 
-/* Requests, errors and durations of each kind; a histogram of what has happened at all. */
-static void tell_kinds(struct writer *out, const char *prefix, const char *who,
-		       const struct kind *kinds, size_t count)
+/* Writes the counts of requests and errors for each type. Only types that have occurred get a
+ * histogram. */
+static void write_kinds_metrics(struct writer *out, const char *prefix, const char *who,
+				const struct kind *kinds, size_t count)
 {
 	char name[64], help[128];
 
@@ -197,7 +199,7 @@ static void tell_kinds(struct writer *out, const char *prefix, const char *who,
 	}
 }
 
-static void tell_fuse(struct metrics *m, struct writer *out)
+static void write_fuse_metrics(struct metrics *m, struct writer *out)
 {
 #define METRICS_NAME(upper, lower) #lower,
 	static const char *const names[] = {METRICS_OPERATIONS(METRICS_NAME)};
@@ -211,17 +213,19 @@ static void tell_fuse(struct metrics *m, struct writer *out)
 		kinds[i].errors = atomic_load_explicit(&c->errors, memory_order_relaxed);
 		kinds[i].requests = atomic_load_explicit(&c->requests, memory_order_relaxed);
 	}
-	tell_kinds(out, "fuse", "the kernel", kinds, METRICS_COUNT);
+	write_kinds_metrics(out, "fuse", "the kernel", kinds, METRICS_COUNT);
 }
 
-static void tell_clients(const struct endpoint *e, const struct store_status *t, struct writer *out)
+static void write_clients_metrics(const struct endpoint *e, const struct store_status *t,
+				  struct writer *out)
 {
 	struct kind kinds[REQUEST_TYPES];
 	struct endpoint_metrics f;
 	size_t count = 0;
 
 	for (unsigned type = 0; endpoint_metrics(e, type, &f); type++) {
-		/* Numbers without a name: they are counted as malformed. */
+		/* Unassigned request types are skipped, because such requests are counted as
+		 * malformed. */
 		if (type > 0 && strcmp(f.type, request_type_name(0)) == 0)
 			continue;
 		struct kind *k = &kinds[count++];
@@ -230,16 +234,16 @@ static void tell_clients(const struct endpoint *e, const struct store_status *t,
 		k->errors = f.errors;
 		k->durations = f.durations;
 	}
-	tell_kinds(out, "client", "clients", kinds, count);
+	write_kinds_metrics(out, "client", "clients", kinds, count);
 	counter(out, "client_refused_total", t->requests_refused,
 		"Requests of clients over TCP that were refused for their seal.");
 	counter(out, "client_replayed_total", t->requests_replayed,
 		"Requests of clients over TCP that were dropped as seen before.");
 }
 
-static void tell_mount(struct fs *fs, struct writer *out)
+static void write_mount_metrics(struct fs *fs, struct writer *out)
 {
-	tell_fuse(fs->metrics, out);
+	write_fuse_metrics(fs->metrics, out);
 	pthread_mutex_lock(&fs->idle_lock);
 	uint64_t under_way = fs->under_way;
 	pthread_mutex_unlock(&fs->idle_lock);
@@ -252,15 +256,15 @@ void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, 
 	struct store_figures f;
 
 	store_figures(s, &f);
-	tell_node(store_consistency(store_settings(s)), &f, out);
-	tell_raft(&f, out);
-	tell_peers(&f, out);
-	tell_network(&f, out);
-	tell_store(&f, out);
+	write_node_metrics(store_consistency(store_settings(s)), &f, out);
+	write_raft_metrics(&f, out);
+	write_peers_metrics(&f, out);
+	write_network_metrics(&f, out);
+	write_store_metrics(&f, out);
 	if (fs)
-		tell_mount(fs, out);
+		write_mount_metrics(fs, out);
 	if (clients)
-		tell_clients(clients, &f.status, out);
+		write_clients_metrics(clients, &f.status, out);
 }
 
 void metrics_text(struct fs *fs, struct writer *out)

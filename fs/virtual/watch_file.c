@@ -1,3 +1,4 @@
+/* watch_file.c: serves LOOKUP, GETATTR, OPEN, READ and POLL for @watch files. */
 #include "fs/virtual/watch_file.h"
 
 #include "fs/cache/entry.h"
@@ -13,10 +14,11 @@
 #include <string.h>
 #include <unistd.h>
 
-/* What is watched has to be there: DIR, or NAME. Anybody who may read it may watch it. The kernel
- * goes by these attributes, which say nothing of today if they are from the past. Nor do they of an
- * ACL: the kernel lets everybody pass then, as past_get judges in any case. */
-static int watched(const struct request *rq, const struct inode *n, unsigned want, struct stat *st)
+/* Checks the watched file or directory, which must exist, and derives the attributes of its @watch.
+ * Read permission on the target allows watching it. Mode bits can't express an ACL, so such a
+ * target gets mode 0444. The daemon checks access itself in every case. */
+static int stat_watched(const struct request *rq, const struct inode *n, unsigned want,
+			struct stat *st)
 {
 	struct record r = {0};
 	struct span acl;
@@ -36,7 +38,7 @@ static int watched(const struct request *rq, const struct inode *n, unsigned wan
 	return error;
 }
 
-/* The key of what rq->name watches; returns its length. */
+/* Writes the key of the file or directory that rq->name watches. Returns its length. */
 static int watched_key(struct request *rq, size_t base_len, char key[INODE_KEY_SIZE])
 {
 	char base[NAME_MAX + 1];
@@ -66,7 +68,7 @@ void watch_file_lookup(struct request *rq, int error)
 				    (struct span){key, (size_t)size}, rq->inode->rev);
 	n->shape = PATH_WATCH;
 	n->below = base_len == 0;
-	error = watched(rq, n, 0, &st);
+	error = stat_watched(rq, n, 0, &st);
 	if (!error) {
 		entry_reply(rq, n, &st, 0, 0);
 		return;
@@ -80,7 +82,7 @@ static void getattr_now(struct request *rq, int error)
 	struct stat st;
 
 	if (!error)
-		error = watched(rq, rq->inode, 0, &st);
+		error = stat_watched(rq, rq->inode, 0, &st);
 	if (error)
 		request_error(rq, error == -ENOENT ? -ESTALE : error);
 	else
@@ -102,7 +104,7 @@ static void open_now(struct request *rq, int error)
 	struct stat st;
 
 	if (!error)
-		error = watched(rq, n, R_OK, &st);
+		error = stat_watched(rq, n, R_OK, &st);
 	if (!error)
 		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
 				    n->rev ? n->rev + 1 : 0, &s);
@@ -134,7 +136,7 @@ void watch_file_open(struct request *rq)
 		offload_read(rq, open_now);
 }
 
-/* The stream knows by itself whether the store can be read. */
+/* `error` is ignored, because the stream itself checks whether the store is readable. */
 static void read_now(struct request *rq, int error)
 {
 	(void)error;
@@ -151,8 +153,9 @@ static void poll_now(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* A stream checks permissions for its opener, whoever reads it. The kernel may name no caller. */
-static void in_turn(struct request *rq, request_step *next)
+/* Offloads the request in the name of the user who opened the stream, whose permissions the stream
+ * checks. The kernel may report no caller. */
+static void offload_as_opener(struct request *rq, request_step *next)
 {
 	rq->uid = rq->handle->uid;
 	offload(rq, next);
@@ -161,11 +164,11 @@ static void in_turn(struct request *rq, request_step *next)
 void watch_file_read(struct request *rq, size_t size)
 {
 	rq->size = size;
-	in_turn(rq, read_now);
+	offload_as_opener(rq, read_now);
 }
 
 void watch_file_poll(struct request *rq, struct fuse_pollhandle *poll)
 {
 	rq->poll = poll;
-	in_turn(rq, poll_now);
+	offload_as_opener(rq, poll_now);
 }

@@ -1,3 +1,4 @@
+/* watch_index.c: matches a changed key, and each of its ancestors, against the watchers. */
 #include "fs/virtual/watch_index.h"
 
 #include <stdint.h>
@@ -11,8 +12,8 @@ static uint64_t mix(uint64_t hash, char c)
 	return (hash ^ (uint8_t)c) * FNV_PRIME;
 }
 
-/* `hash` is that of the key, by FNV-1a, so that a walk along a path has those of all directories on
- * it. */
+/* `hash` is the key's FNV-1a hash. It is incremental, so one pass over a path also hashes all
+ * ancestors. */
 static struct watcher **bucket_of(struct watchers *t, uint64_t hash, bool below)
 {
 	hash ^= below;
@@ -41,14 +42,15 @@ void watchers_remove(struct watcher *w)
 		w->next->at = w->at;
 }
 
-/* One look for those who watch a key in one of the two ways. */
+/* The arguments of one search for matching watchers. */
 struct look {
 	struct watchers *t;
 	void (*fn)(void *ctx, struct watcher *w);
 	void *ctx;
 };
 
-static void look_at(const struct look *l, const char *key, size_t size, uint64_t hash, bool below)
+static void match_bucket(const struct look *l, const char *key, size_t size, uint64_t hash,
+			 bool below)
 {
 	for (struct watcher *w = *bucket_of(l->t, hash, below); w; w = w->next)
 		if (w->below == below && w->key.size == size &&
@@ -63,13 +65,13 @@ void watchers_match(struct watchers *t, struct span changed,
 	const char *key = changed.data;
 	uint64_t hash = FNV_BASIS;
 
-	look_at(&l, key, 0, hash, true);
+	match_bucket(&l, key, 0, hash, true);
 	for (size_t i = 0; i < changed.size; i++) {
 		if (key[i] == '/')
-			look_at(&l, key, i, hash, true);
+			match_bucket(&l, key, i, hash, true);
 		hash = mix(hash, key[i]);
 	}
-	look_at(&l, key, changed.size, hash, false);
+	match_bucket(&l, key, changed.size, hash, false);
 }
 
 void watchers_each(struct watchers *t, void (*fn)(void *ctx, struct watcher *w), void *ctx)

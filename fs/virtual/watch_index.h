@@ -1,7 +1,8 @@
-/* watch_index.h: who watches which keys, found by what changes. Pure; the caller locks.
+/* watch_index.h: a hash table that finds the watchers of a changed key. The caller does the
+ * locking.
  *
- * Finding those to whom a change matters costs the depth of its key and their number, however many
- * others there are. */
+ * A search costs time in proportion to the key's depth and the number of matches, regardless of
+ * other watchers. */
 #ifndef TALLY_FS_VIRTUAL_WATCH_INDEX_H
 #define TALLY_FS_VIRTUAL_WATCH_INDEX_H
 
@@ -13,9 +14,10 @@
 #define WATCHERS_BUCKETS 4096u
 
 struct watcher {
-	struct span key; /* of the caller's, as long as it is listed */
-	/* all keys below that directory ("": all there are), not the key itself; else that key
-	 * alone */
+	/* The watched key. The caller keeps its memory valid while the watcher is in the table. */
+	struct span key;
+	/* If true, the watcher matches all keys below the directory `key` ("" is the root), but not
+	 * `key` itself. If false, it matches only `key`. */
 	bool below;
 	struct watcher *next;
 	struct watcher **at;

@@ -1,3 +1,4 @@
+/* watch_stream.c: fills @watch streams from the store's history, and answers their reads. */
 #include "fs/virtual/watch_stream.h"
 
 #include "fs/cache/event_thread.h"
@@ -13,20 +14,20 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Batches that one look may take, so that a long search through the past holds nobody up: then the
- * thread goes on with it, in turn. */
+/* A stream reads at most this many batches at a time, so that a long scan delays no other stream.
+ * The event thread continues the scan later. */
 #define LOOKS_MAX 16
-/* Records that the permission checks of a user may read in one turn. The rest waits for the
- * next. */
+/* A user's permission checks may read this many records before other users get their turn. */
 #define TURN_READS 4096u
-/* Users whose numbers are equal modulo this share their turns. */
+/* Users whose uids are equal modulo this number share one turn. */
 #define TURN_USERS 61u
-/* Events after which the thread answers whom it has found, though more are there. */
+/* The event thread serves the matched streams after this many events, even if more events are
+ * ready. */
 #define ANSWER_EVENTS 256u
-/* A buffer that grew larger than this is not kept when it is empty. */
+/* A line buffer larger than this is freed when it becomes empty. */
 #define KEEP_BYTES 4096u
 
-/* A read that waits. */
+/* A read(2) that is blocked until the stream has lines. */
 struct waiter {
 	struct request *rq;
 	struct stream *stream;
@@ -36,23 +37,27 @@ struct waiter {
 };
 
 struct stream {
-	struct watcher watcher; /* its key is that of `watch` */
+	/* The stream's entry in the index. Its key points into `watch`. */
+	struct watcher watcher;
 	struct streams *streams;
-	struct past_reader reader; /* who opened it */
+	struct past_reader reader; /* The user who opened the stream. */
 	atomic_uint refs;
 
-	/* under the lock of the streams */
+	/* The lock of struct streams guards the next four fields. */
 	struct stream *next_queued;
 	bool queued;
-	bool found; /* something for it is there, not before `from` */
+	/* True if the event thread has matched an event. The first match is at or after `from`. */
+	bool found;
 	struct rev from;
 
-	pthread_mutex_t lock; /* over what follows */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
 	struct watch watch;
-	bool behind; /* there may be something at its position; else the thread looks out for it */
-	int error;   /* once and for all */
+	/* True if unread events may exist at the stream's position. If false, the event thread
+	 * reports the next match. */
+	bool behind;
+	int error; /* Once this error is set, the stream fails permanently. */
 	struct watch_batch lines;
-	size_t taken; /* of them */
+	size_t taken; /* The number of bytes in `lines` that were already read. */
 	struct waiter *waiting;
 	struct fuse_pollhandle *poll;
 };
@@ -60,13 +65,16 @@ struct stream {
 struct streams {
 	struct store *store;
 	struct watch_hub *hub;
-	pthread_mutex_t lock; /* over what follows */
+	pthread_mutex_t lock; /* This lock guards the fields below. */
 	struct watchers watchers;
-	struct follow *follow; /* from the first stream on */
-	struct stream *queue;  /* to be looked after by the thread; holds them */
-	struct rev seen;       /* the thread has found all before this */
+	/* The event thread. It starts when the first stream is opened. */
+	struct follow *follow;
+	/* The streams that the event thread must serve. The queue holds a reference to each. */
+	struct stream *queue;
+	/* The event thread has matched all events before this position. */
+	struct rev seen;
 	uint32_t count;
-	int over; /* the error for all, once there is one */
+	int over; /* An error that fails all streams, or 0. */
 	uint32_t events;
 };
 
@@ -77,7 +85,8 @@ static bool rev_less(struct rev a, struct rev b)
 
 size_t stream_cut(const char *lines, size_t left, size_t size)
 {
-	/* The kernel splits a large read, and goes on waiting after a part that came back full. */
+	/* The kernel splits a large read, and blocks on the next part if a part comes back full. So
+	 * large replies are one byte short. */
 	if (size >= 4096)
 		size--;
 	if (left <= size)
@@ -86,7 +95,7 @@ size_t stream_cut(const char *lines, size_t left, size_t size)
 	return end ? (size_t)(end - lines) + 1 : size;
 }
 
-static void put(struct stream *s)
+static void stream_unref(struct stream *s)
 {
 	if (atomic_fetch_sub(&s->refs, 1) != 1)
 		return;
@@ -100,8 +109,8 @@ static void put(struct stream *s)
 	free(s);
 }
 
-/* t->lock is held. */
-static void enqueue(struct stream *s)
+/* Queues the stream for the event thread. The caller holds the lock of struct streams. */
+static void stream_enqueue(struct stream *s)
 {
 	struct streams *t = s->streams;
 
@@ -113,25 +122,25 @@ static void enqueue(struct stream *s)
 	t->queue = s;
 }
 
-/* The thread is to look after it soon. */
-static void hand_over(struct stream *s)
+/* Queues the stream and wakes the event thread. */
+static void stream_schedule(struct stream *s)
 {
 	struct streams *t = s->streams;
 
 	pthread_mutex_lock(&t->lock);
-	enqueue(s);
+	stream_enqueue(s);
 	follow_stir(t->follow);
 	pthread_mutex_unlock(&t->lock);
 }
 
-/* --- with the stream's lock --- */
+/* --- Helpers whose caller holds the stream's lock --- */
 
 static bool has_lines(const struct stream *s)
 {
 	return s->taken < s->lines.out.size;
 }
 
-static void empty(struct stream *s)
+static void stream_clear_lines(struct stream *s)
 {
 	s->taken = 0;
 	s->lines.events = 0;
@@ -144,9 +153,8 @@ static void begin_turn(struct stream *s)
 	s->lines.paused = false;
 }
 
-/* Where it goes on: where it was, unless the thread knows that nothing is there up to what it
- * found, or has seen. */
-static void catch_up(struct stream *s)
+/* Advances the stream past the events that the event thread has seen and found irrelevant to it. */
+static void stream_advance(struct stream *s)
 {
 	struct streams *t = s->streams;
 
@@ -161,28 +169,29 @@ static void catch_up(struct stream *s)
 	if (!over)
 		over = store_readable(t->store);
 	if (over && !s->error) {
-		empty(s);
+		stream_clear_lines(s);
 		s->error = over;
 	}
 }
 
-/* Has it lines, or an error? Bounded work: s->behind may be left. */
-static bool look(struct stream *s)
+/* Refills the line buffer, and returns whether the stream has lines or an error. The work is
+ * bounded, so s->behind may stay true. */
+static bool stream_refill(struct stream *s)
 {
 	struct watch_hub *hub = s->streams->hub;
 
-	catch_up(s);
+	stream_advance(s);
 	for (int i = 0;
 	     i < LOOKS_MAX && s->behind && !s->error && !has_lines(s) && !s->lines.paused; i++) {
 		s->behind = watch_ready(hub, &s->watch);
-		empty(s);
+		stream_clear_lines(s);
 		if (s->behind)
 			s->error = watch_read(hub, &s->watch, &s->lines);
 	}
 	return has_lines(s) || s->error;
 }
 
-static void give(struct stream *s, struct request *rq, size_t size)
+static void stream_reply_lines(struct stream *s, struct request *rq, size_t size)
 {
 	const char *lines = (const char *)s->lines.out.data + s->taken;
 	size_t count = stream_cut(lines, s->lines.out.size - s->taken, size);
@@ -193,47 +202,49 @@ static void give(struct stream *s, struct request *rq, size_t size)
 		return;
 	if (s->taken > KEEP_BYTES)
 		writer_free(&s->lines.out);
-	empty(s);
+	stream_clear_lines(s);
 }
 
-static void answer(struct stream *s, struct waiter *w, int error)
+static void waiter_reply(struct stream *s, struct waiter *w, int error)
 {
-	/* From here on `interrupted` is not called any more. */
+	/* After this call, libfuse no longer runs the interrupt callback. */
 	fuse_req_interrupt_func(w->rq->req, NULL, NULL);
 	if (error)
 		request_error(w->rq, error);
 	else
-		give(s, w->rq, w->size);
+		stream_reply_lines(s, w->rq, w->size);
 	free(w);
 }
 
-/* Those who can be answered are; what is taken may make room for more. */
+/* Answers each blocked read that has data, an error or a signal. The buffer is refilled between
+ * reads. */
 static void answer_waiting(struct stream *s)
 {
 	struct waiter **at = &s->waiting;
 
 	while (*at) {
 		struct waiter *w = *at;
-		bool ready = look(s);
+		bool ready = stream_refill(s);
 		if (!ready && !w->interrupted) {
 			at = &w->next;
 			continue;
 		}
 		*at = w->next;
-		answer(s, w, has_lines(s) ? 0 : s->error ? s->error : -EINTR);
+		waiter_reply(s, w, has_lines(s) ? 0 : s->error ? s->error : -EINTR);
 	}
 }
 
-/* Somebody waits for what has not been found yet, though there is more to be looked through. */
+/* Returns whether a reader or poller is waiting while the stream still has history to scan. */
 static bool unfinished(const struct stream *s)
 {
 	return s->behind && !s->error && !has_lines(s) && (s->waiting || s->poll);
 }
 
-/* --- the thread --- */
+/* --- The event thread --- */
 
-/* Returns how many records it read for permission checks. */
-static uint64_t look_after(struct stream *s)
+/* Serves a stream's blocked reads and its poller. Returns the number of records read for permission
+ * checks. */
+static uint64_t stream_serve(struct stream *s)
 {
 	struct fuse_pollhandle *due = NULL;
 
@@ -241,7 +252,7 @@ static uint64_t look_after(struct stream *s)
 	begin_turn(s);
 	if (s->waiting)
 		answer_waiting(s);
-	if (s->poll && look(s)) {
+	if (s->poll && stream_refill(s)) {
 		due = s->poll;
 		s->poll = NULL;
 	}
@@ -253,12 +264,13 @@ static uint64_t look_after(struct stream *s)
 		fuse_pollhandle_destroy(due);
 	}
 	if (again)
-		hand_over(s);
+		stream_schedule(s);
 	return reads;
 }
 
-/* A user gets one turn in each call, however many streams the user has. */
-static void look_after_queue(struct streams *t)
+/* Serves the queued streams. Each user gets one turn in a call, however many streams the user
+ * has. */
+static void streams_serve_queue(struct streams *t)
 {
 	uint64_t reads[TURN_USERS] = {0};
 
@@ -273,17 +285,17 @@ static void look_after_queue(struct streams *t)
 		bool has_turn = uid == 0 || t->over || reads[uid % TURN_USERS] < TURN_READS;
 		pthread_mutex_unlock(&t->lock);
 		if (has_turn)
-			reads[uid % TURN_USERS] += look_after(s);
+			reads[uid % TURN_USERS] += stream_serve(s);
 		else
-			hand_over(s);
-		put(s);
+			stream_schedule(s);
+		stream_unref(s);
 		pthread_mutex_lock(&t->lock);
 		s = next;
 	}
 	pthread_mutex_unlock(&t->lock);
 }
 
-static void found(void *ctx, struct watcher *w)
+static void stream_matched(void *ctx, struct watcher *w)
 {
 	struct stream *s = (struct stream *)((char *)w - offsetof(struct stream, watcher));
 	const struct rev *from = ctx;
@@ -291,7 +303,7 @@ static void found(void *ctx, struct watcher *w)
 	if (!s->found)
 		s->from = *from;
 	s->found = true;
-	enqueue(s);
+	stream_enqueue(s);
 }
 
 static void on_event(void *ctx, const struct mvcc_event *e)
@@ -301,15 +313,15 @@ static void on_event(void *ctx, const struct mvcc_event *e)
 	bool rename = e->type == MVCC_EVENT_RENAME;
 
 	pthread_mutex_lock(&t->lock);
-	watchers_match(&t->watchers, e->key, found, &rev);
+	watchers_match(&t->watchers, e->key, stream_matched, &rev);
 	if (rename)
-		watchers_match(&t->watchers, e->to, found, &rev);
-	/* A rename takes two records. */
+		watchers_match(&t->watchers, e->to, stream_matched, &rev);
+	/* A rename takes two records in the store's history. */
 	t->seen = (struct rev){rev.main, rev.sub + (rename ? 2u : 1u)};
 	bool enough = ++t->events >= ANSWER_EVENTS;
 	pthread_mutex_unlock(&t->lock);
 	if (enough)
-		look_after_queue(t);
+		streams_serve_queue(t);
 }
 
 static void on_lost(void *ctx, uint64_t revision)
@@ -318,7 +330,7 @@ static void on_lost(void *ctx, uint64_t revision)
 
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
-	watchers_each(&t->watchers, found, &from);
+	watchers_each(&t->watchers, stream_matched, &from);
 	t->seen = (struct rev){revision + 1, 0};
 	pthread_mutex_unlock(&t->lock);
 }
@@ -331,14 +343,14 @@ static int on_idle(void *ctx)
 	if (!t->over && store_readable(t->store)) {
 		struct rev from = t->seen;
 		t->over = store_readable(t->store);
-		watchers_each(&t->watchers, found, &from);
+		watchers_each(&t->watchers, stream_matched, &from);
 	}
 	pthread_mutex_unlock(&t->lock);
-	look_after_queue(t);
+	streams_serve_queue(t);
 	return -1;
 }
 
-/* --- */
+/* --- Opening, reading and closing streams --- */
 
 struct streams *streams_new(struct store *store)
 {
@@ -361,13 +373,13 @@ void streams_end(struct streams *t)
 	t->follow = NULL;
 	t->over = -ESHUTDOWN;
 	pthread_mutex_unlock(&t->lock);
-	/* It looks at no event any more: the rest is done here. */
+	/* The event thread stops here, so this function fails the remaining reads itself. */
 	follow_end(follow);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
-	watchers_each(&t->watchers, found, &from);
+	watchers_each(&t->watchers, stream_matched, &from);
 	pthread_mutex_unlock(&t->lock);
-	look_after_queue(t);
+	streams_serve_queue(t);
 }
 
 void streams_free(struct streams *t)
@@ -392,8 +404,9 @@ static void count_own(void *ctx, struct watcher *w)
 	own->count += s->reader.user.uid == own->uid;
 }
 
-/* t->lock is held. Whose they are matters only once many are open. */
-static bool has_room(struct streams *t, uint32_t uid)
+/* Returns whether the user may open another stream. The user's own streams are counted only when
+ * many are open. The caller holds t->lock. */
+static bool streams_have_capacity(struct streams *t, uint32_t uid)
 {
 	struct tally own = {.uid = uid};
 
@@ -403,24 +416,25 @@ static bool has_room(struct streams *t, uint32_t uid)
 	return user_share_allows(uid, own.count, t->count, STREAMS_MAX, 1);
 }
 
-/* t->lock is held. */
-static int admit(struct streams *t, uint32_t uid)
+/* Admits a new stream, and starts the event thread if needed. The caller holds t->lock. */
+static int streams_admit(struct streams *t, uint32_t uid)
 {
 	const struct follow_events events = {
 		.ctx = t, .event = on_event, .idle = on_idle, .lost = on_lost};
 
 	if (t->over)
 		return t->over;
-	if (!has_room(t, uid))
+	if (!streams_have_capacity(t, uid))
 		return -ENFILE;
 	return t->follow ? 0 : follow_start(t->hub, "tally-watch", &events, &t->follow);
 }
 
-/* From here on the thread finds what is for it; what was there before is found by its position. */
-static int list(struct streams *t, struct stream *s)
+/* Adds the stream to the index, so that the event thread matches new events. The stream scans for
+ * earlier events itself. */
+static int streams_add(struct streams *t, struct stream *s)
 {
 	pthread_mutex_lock(&t->lock);
-	int error = admit(t, s->reader.user.uid);
+	int error = streams_admit(t, s->reader.user.uid);
 	if (!error) {
 		t->count++;
 		watchers_add(&t->watchers, &s->watcher);
@@ -429,8 +443,9 @@ static int list(struct streams *t, struct stream *s)
 	return error;
 }
 
-/* Whoever watches a file knows its name, and only has to get to it. */
-static bool knows(struct stream *s, struct span key, uint64_t rev)
+/* Returns whether the reader may learn the name `key`. The watcher of a file already knows that
+ * name, and needs only search permission. */
+static bool stream_may_see(struct stream *s, struct span key, uint64_t rev)
 {
 	bool named = !s->watcher.below && span_equal(key, s->watcher.key);
 	bool may = past_names(&s->reader, key, rev, named ? X_OK : R_OK);
@@ -439,15 +454,15 @@ static bool knows(struct stream *s, struct span key, uint64_t rev)
 	return may;
 }
 
-/* A name that goes belongs to the directory before the revision, and any other to that after it.
- * Whoever may know only one name of a rename is told of a deletion or a creation. */
-static bool admits(void *ctx, struct mvcc_event *e)
+/* Filters an event by permissions. A removed name is checked before the revision, and a new name
+ * after it. A reader who may see only one name of a rename gets a deletion or a creation. */
+static bool stream_filter_event(void *ctx, struct mvcc_event *e)
 {
-	bool from = knows(ctx, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT));
+	bool from = stream_may_see(ctx, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT));
 
 	if (e->type != MVCC_EVENT_RENAME)
 		return from;
-	bool to = knows(ctx, e->to, e->rev.main);
+	bool to = stream_may_see(ctx, e->to, e->rev.main);
 	if (from && !to) {
 		e->type = MVCC_EVENT_DELETE;
 	} else if (to && !from) {
@@ -476,7 +491,7 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 	s->reader = past_reader_of(rq);
 	s->lines =
 		(struct watch_batch){.format = watch_format_line,
-				     .admit = rq->uid ? admits : NULL,
+				     .admit = rq->uid ? stream_filter_event : NULL,
 				     .ctx = s,
 				     .bytes_soft = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES,
 				     .bytes_hard = rq->uid ? STREAM_USER_BYTES : STREAM_BYTES_HARD};
@@ -484,14 +499,15 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 	writer_free(&prefix);
 	s->watcher.key = (struct span){s->watch.key, key.size};
 	s->watcher.below = below;
-	int error = list(t, s);
+	int error = streams_add(t, s);
 	if (error) {
-		put(s);
+		stream_unref(s);
 		return error;
 	}
-	/* If nothing is there for it, it has no position that could be passed. */
+	/* A first scan lets an empty stream advance with the event thread, so that compaction can't
+	 * overtake it. */
 	pthread_mutex_lock(&s->lock);
-	look(s);
+	stream_refill(s);
 	pthread_mutex_unlock(&s->lock);
 	*out = s;
 	return 0;
@@ -505,30 +521,31 @@ void stream_close(struct stream *s)
 	watchers_remove(&s->watcher);
 	s->streams->count--;
 	pthread_mutex_unlock(&s->streams->lock);
-	put(s);
+	stream_unref(s);
 }
 
-/* libfuse calls it with a lock of `req` held, so the answer is the thread's to give. */
-static void interrupted(fuse_req_t req, void *data)
+/* Handles FUSE_INTERRUPT. libfuse holds a lock of `req` here, so the event thread must send the
+ * reply. */
+static void waiter_on_interrupt(fuse_req_t req, void *data)
 {
 	struct waiter *w = data;
 
 	if (interrupt_of(fuse_req_ctx(req)->pid) == INTERRUPT_IGNORED)
 		return;
 	w->interrupted = true;
-	hand_over(w->stream);
+	stream_schedule(w->stream);
 }
 
-static void park(struct stream *s, struct waiter *w)
+static void waiter_park(struct stream *s, struct waiter *w)
 {
 	struct waiter **at = &s->waiting;
 
-	/* How long it waits tells nothing about how fast this is. */
+	/* The metrics record the read now, because waiting for events is not latency. */
 	request_answers(w->rq, 0);
 	while (*at)
 		at = &(*at)->next;
 	*at = w;
-	fuse_req_interrupt_func(w->rq->req, interrupted, w);
+	fuse_req_interrupt_func(w->rq->req, waiter_on_interrupt, w);
 }
 
 void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
@@ -538,21 +555,22 @@ void stream_read(struct stream *s, struct request *rq, size_t size, bool wait)
 	if (!w)
 		abort();
 	*w = (struct waiter){.rq = rq, .stream = s, .size = size};
-	/* Whoever is answered may close it before this is over. */
+	/* The extra reference is needed because the reader may close the stream as soon as it has
+	 * the reply. */
 	atomic_fetch_add(&s->refs, 1);
 	pthread_mutex_lock(&s->lock);
 	begin_turn(s);
-	if (look(s))
-		answer(s, w, has_lines(s) ? 0 : s->error);
+	if (stream_refill(s))
+		waiter_reply(s, w, has_lines(s) ? 0 : s->error);
 	else if (wait)
-		park(s, w);
+		waiter_park(s, w);
 	else
-		answer(s, w, -EAGAIN);
+		waiter_reply(s, w, -EAGAIN);
 	bool again = unfinished(s);
 	pthread_mutex_unlock(&s->lock);
 	if (again)
-		hand_over(s);
-	put(s);
+		stream_schedule(s);
+	stream_unref(s);
 }
 
 unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle)
@@ -566,11 +584,11 @@ unsigned stream_poll(struct stream *s, struct fuse_pollhandle *handle)
 			fuse_pollhandle_destroy(s->poll);
 		s->poll = handle;
 	}
-	if (look(s))
+	if (stream_refill(s))
 		events = POLLIN | POLLRDNORM | (has_lines(s) ? 0 : POLLERR);
 	bool again = unfinished(s);
 	pthread_mutex_unlock(&s->lock);
 	if (again)
-		hand_over(s);
+		stream_schedule(s);
 	return events;
 }

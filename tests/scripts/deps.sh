@@ -18,6 +18,7 @@ need_to_build() {
 	need_library nanomsg libnanomsg-dev
 	need_library libsodium libsodium-dev
 	need_library libmicrohttpd libmicrohttpd-dev
+	need_library mount libmount-dev
 	need_library jansson libjansson-dev
 	need_library smartcols libsmartcols-dev
 	need_library cmocka libcmocka-dev
