@@ -169,7 +169,7 @@ static const struct fuse_lowlevel_ops operations = {
 	.getlk = op_getlk,
 	.setlk = op_setlk,
 	.flock = op_flock,
-	.retrieve_reply = holder_marker_arrived,
+	.retrieve_reply = held_save_marker_arrived,
 };
 
 static void add_option(struct fuse_args *args, const char *option)
@@ -215,7 +215,7 @@ static int mount_session(struct fs *fs, char *why, size_t why_size)
 
 	build_options(&fs->config, &args);
 	fuse_set_log_func(save_libfuse_message);
-	const struct fuse_lowlevel_ops counted = counted_operations(&operations);
+	const struct fuse_lowlevel_ops counted = metrics_ops_wrap(&operations);
 	fs->session = fuse_session_new(&args, &counted, sizeof(counted), fs);
 	fuse_opt_free_args(&args);
 	if (!fs->session)
@@ -241,10 +241,10 @@ static int start_threads(struct fs *fs)
 	int error = page_inval_start(fs);
 
 	if (!error)
-		error = names_start(fs);
+		error = dentry_inval_start(fs);
 	if (!error)
 		error = offload_start(fs);
-	return error ? error : changes_start(fs);
+	return error ? error : revalidate_start(fs);
 }
 
 static void begin_inotify(struct fs *fs)
@@ -277,10 +277,10 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->operations = &operations;
 	fs->metrics = metrics_new();
 	fs->streams = streams_new(s);
-	fs->lock_session = lock_session_new(fs, lock_waits_lost);
+	fs->lock_lease = lock_lease_new(fs, lock_waits_lost);
 	fs->lock_owners = lock_owners_new(fs);
 	fs->fences = fences_new();
-	fs->file_closed = publish_file_closed;
+	fs->file_closed = writeback_file_closed;
 	uint64_t unpublished_max = fs->settings->max_file * UNPUBLISHED_FILES;
 	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max
 									 : UNPUBLISHED_BYTES_MIN);
@@ -324,9 +324,9 @@ int fs_serve(struct fs *fs, const sigset_t *ends)
 		return -errno;
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGUSR1, SIG_IGN);
-	holder_start(fs);
+	held_save_start(fs);
 	int error = workers_serve(fs->session, fs->config.max_threads, end_fd, &fs->holds);
-	holder_stop(fs);
+	held_save_stop(fs);
 	if (read(end_fd, &told, sizeof(told)) > 0)
 		log_info("signal %u: ending", told.ssi_signo);
 	else
@@ -400,7 +400,7 @@ void fs_unmount(struct fs *fs)
 	struct timespec until;
 
 	inotify_stop(fs->inotify);
-	follow_stop(fs->changes);
+	event_thread_stop(fs->changes);
 	streams_end(fs->streams);
 	lock_waits_end(fs);
 	lock_owners_end(fs->lock_owners);
@@ -408,10 +408,10 @@ void fs_unmount(struct fs *fs)
 	until.tv_sec += fs->settings->timeout_ns / 1000000000 + 1;
 	/* Waiting callers can get their replies only while the connection is open. */
 	if (wait_idle(fs, &until)) {
-		publish_closed(fs);
+		writeback_closed_files(fs);
 		wait_idle(fs, &until);
 	}
-	lock_session_end(fs->lock_session, &until);
+	lock_lease_end(fs->lock_lease, &until);
 	connection_close(fs);
 	if (fs->keeps_mountpoint)
 		close_fuse_device(fs);
@@ -428,8 +428,8 @@ void fs_free(struct fs *fs)
 	/* A read on the offload thread may have queued its watch stream again. The stream's poll
 	 * handle needs the FUSE session. */
 	streams_end(fs->streams);
-	follow_end(fs->changes);
-	names_end(fs);
+	event_thread_end(fs->changes);
+	dentry_inval_end(fs);
 	/* Stopping page invalidation answers the requests that waited for it. */
 	page_inval_end(fs);
 	assert(fs->under_way == 0);
@@ -446,7 +446,7 @@ void fs_free(struct fs *fs)
 	lock_waits_free(fs);
 	lock_owners_free(fs->lock_owners);
 	fences_free(fs->fences);
-	lock_session_free(fs->lock_session);
+	lock_lease_free(fs->lock_lease);
 	metrics_free(fs->metrics);
 	pthread_cond_destroy(&fs->idle);
 	pthread_mutex_destroy(&fs->idle_lock);

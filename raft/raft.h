@@ -184,7 +184,7 @@ struct raft_config {
 		/* Read ids count up from this value. It must exceed all read ids of this
 		 * member's earlier runs, so that a late reply cannot confirm a new read. The
 		 * driver puts its boot epoch in the high bits. */
-		ticket_base;
+		read_id_base;
 	/* The hard state that was recovered from disk, or zeros for a new member. */
 	struct raft_hard_state hard;
 	/* The index of the first entry in the durable log, or 1 for a new member. */
@@ -274,7 +274,7 @@ struct raft_counters {
 	/* The number of heartbeat rounds that this member started as leader to confirm reads. */
 	uint64_t read_rounds;
 	/* The number of read index requests that this member sent to a leader. */
-	uint64_t read_questions;
+	uint64_t read_index_requests;
 };
 
 struct raft_status {

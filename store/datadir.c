@@ -10,15 +10,15 @@
 #include <stdio.h>
 #include <unistd.h>
 
-void folder_path(const char *data, const char *folder, char path[FOLDER_PATH_BYTES])
+void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES])
 {
-	snprintf(path, FOLDER_PATH_BYTES, "%s/%s", data, folder);
+	snprintf(path, DATADIR_PATH_BYTES, "%s/%s", data, folder);
 }
 
-void folder_remove(const char *data, const char *folder)
+void datadir_remove(const char *data, const char *folder)
 {
-	char path[FOLDER_PATH_BYTES], file[FOLDER_PATH_BYTES + 400];
-	folder_path(data, folder, path);
+	char path[DATADIR_PATH_BYTES], file[DATADIR_PATH_BYTES + 400];
+	datadir_path(data, folder, path);
 	DIR *d = opendir(path);
 	if (!d)
 		return;
@@ -33,82 +33,83 @@ void folder_remove(const char *data, const char *folder)
 
 static bool folder_exists(const char *data, const char *folder)
 {
-	char path[FOLDER_PATH_BYTES];
-	folder_path(data, folder, path);
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(data, folder, path);
 	return access(path, F_OK) == 0;
 }
 
 static int folder_rename(const char *data, const char *from, const char *to)
 {
-	char a[FOLDER_PATH_BYTES], b[FOLDER_PATH_BYTES];
-	folder_path(data, from, a);
-	folder_path(data, to, b);
+	char a[DATADIR_PATH_BYTES], b[DATADIR_PATH_BYTES];
+	datadir_path(data, from, a);
+	datadir_path(data, to, b);
 	return rename(a, b) < 0 ? -errno : 0;
 }
 
-int folders_switch(const char *data)
+int datadir_switch(const char *data)
 {
-	int rc = folders_drop_old(data);
+	int rc = datadir_drop_old(data);
 	if (rc == 0)
-		rc = folder_rename(data, FOLDER_STORE, FOLDER_OLD);
+		rc = folder_rename(data, DATADIR_STORE, DATADIR_OLD);
 	if (rc == 0)
-		rc = folder_rename(data, FOLDER_NEW, FOLDER_STORE);
+		rc = folder_rename(data, DATADIR_NEW, DATADIR_STORE);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
-int folders_drop_old(const char *data)
+int datadir_drop_old(const char *data)
 {
-	char path[FOLDER_PATH_BYTES];
-	folder_path(data, FOLDER_OLD, path);
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(data, DATADIR_OLD, path);
 	return mvcc_load_remove(path);
 }
 
-void folders_drop_aside(const char *data)
+void datadir_drop_aside(const char *data)
 {
-	folder_remove(data, FOLDER_STORE_ASIDE);
-	folder_remove(data, FOLDER_LOG_ASIDE);
+	datadir_remove(data, DATADIR_STORE_ASIDE);
+	datadir_remove(data, DATADIR_LOG_ASIDE);
 }
 
-int folders_set_aside(const char *data)
+int datadir_set_aside(const char *data)
 {
 	int rc = 0;
-	folders_drop_aside(data);
-	if (folder_exists(data, FOLDER_LOG))
-		rc = folder_rename(data, FOLDER_LOG, FOLDER_LOG_ASIDE);
-	if (rc == 0 && folder_exists(data, FOLDER_STORE))
-		rc = folder_rename(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
+	datadir_drop_aside(data);
+	if (folder_exists(data, DATADIR_LOG))
+		rc = folder_rename(data, DATADIR_LOG, DATADIR_LOG_ASIDE);
+	if (rc == 0 && folder_exists(data, DATADIR_STORE))
+		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);
 	return rc;
 }
 
-/* After a crash between the two renames, folders_settle sets the store aside again. */
-int folders_put_back(const char *data)
+/* After a crash between the two renames, datadir_settle sets the store aside again. */
+int datadir_put_back(const char *data)
 {
-	if (!folder_exists(data, FOLDER_STORE_ASIDE))
+	if (!folder_exists(data, DATADIR_STORE_ASIDE))
 		return 0;
-	folder_remove(data, FOLDER_LOG);
-	folder_remove(data, FOLDER_STORE);
-	int rc = folder_rename(data, FOLDER_STORE_ASIDE, FOLDER_STORE);
-	if (rc == 0 && folder_exists(data, FOLDER_LOG_ASIDE))
-		rc = folder_rename(data, FOLDER_LOG_ASIDE, FOLDER_LOG);
+	datadir_remove(data, DATADIR_LOG);
+	datadir_remove(data, DATADIR_STORE);
+	int rc = folder_rename(data, DATADIR_STORE_ASIDE, DATADIR_STORE);
+	if (rc == 0 && folder_exists(data, DATADIR_LOG_ASIDE))
+		rc = folder_rename(data, DATADIR_LOG_ASIDE, DATADIR_LOG);
 	return rc < 0 ? rc : dir_sync_entries(data);
 }
 
-int folders_settle(const char *data)
+int datadir_settle(const char *data)
 {
 	int rc = 0;
-	if (folder_exists(data, FOLDER_LOG_ASIDE) && !folder_exists(data, FOLDER_LOG) &&
-	    !folder_exists(data, FOLDER_STORE_ASIDE) && folder_exists(data, FOLDER_STORE))
-		rc = folder_rename(data, FOLDER_STORE, FOLDER_STORE_ASIDE);
+	if (folder_exists(data, DATADIR_LOG_ASIDE) && !folder_exists(data, DATADIR_LOG) &&
+	    !folder_exists(data, DATADIR_STORE_ASIDE) && folder_exists(data, DATADIR_STORE))
+		rc = folder_rename(data, DATADIR_STORE, DATADIR_STORE_ASIDE);
 	if (rc < 0)
 		return rc;
-	if (!folder_exists(data, FOLDER_OLD))
+	if (!folder_exists(data, DATADIR_OLD))
 		return 0;
-	if (!folder_exists(data, FOLDER_STORE))
-		rc = folder_rename(data, folder_exists(data, FOLDER_NEW) ? FOLDER_NEW : FOLDER_OLD,
-				   FOLDER_STORE);
+	if (!folder_exists(data, DATADIR_STORE))
+		rc = folder_rename(data,
+				   folder_exists(data, DATADIR_NEW) ? DATADIR_NEW : DATADIR_OLD,
+				   DATADIR_STORE);
 	if (rc == 0)
 		rc = dir_sync_entries(data);
-	return rc < 0 ? rc : folders_drop_old(data);
+	return rc < 0 ? rc : datadir_drop_old(data);
 }

@@ -15,30 +15,30 @@
 #include <stddef.h>
 
 /* The names of the directories inside DATA. */
-#define FOLDER_STORE "store"
-#define FOLDER_NEW "store.new"
-#define FOLDER_OLD "store.old"
-#define FOLDER_LOG "wal"
-#define FOLDER_LOG_ASIDE "wal.damaged"
-#define FOLDER_STORE_ASIDE "store.damaged"
-#define FOLDER_PATH_BYTES 4200
-void folder_path(const char *data, const char *folder, char path[FOLDER_PATH_BYTES]);
+#define DATADIR_STORE "store"
+#define DATADIR_NEW "store.new"
+#define DATADIR_OLD "store.old"
+#define DATADIR_LOG "wal"
+#define DATADIR_LOG_ASIDE "wal.damaged"
+#define DATADIR_STORE_ASIDE "store.damaged"
+#define DATADIR_PATH_BYTES 4200
+void datadir_path(const char *data, const char *folder, char path[DATADIR_PATH_BYTES]);
 
 /* Removes a directory inside DATA, with its files. Errors are ignored. */
-void folder_remove(const char *data, const char *folder);
+void datadir_remove(const char *data, const char *folder);
 
 /* Durably renames store to store.old, and store.new to store. Both stores may be open. */
-int folders_switch(const char *data);
+int datadir_switch(const char *data);
 /* Removes store.old. */
-int folders_drop_old(const char *data);
+int datadir_drop_old(const char *data);
 /* Durably renames log and store to *.damaged, and removes older directories of those names. The
  * node then counts as having lost its data. */
-int folders_set_aside(const char *data);
+int datadir_set_aside(const char *data);
 /* Durably renames the *.damaged directories back. The node must have no log and an empty store. */
-int folders_put_back(const char *data);
+int datadir_put_back(const char *data);
 /* Removes wal.damaged and store.damaged. */
-void folders_drop_aside(const char *data);
+void datadir_drop_aside(const char *data);
 /* Completes the renames that a crash has interrupted, and removes store.old. Call it at startup. */
-int folders_settle(const char *data);
+int datadir_settle(const char *data);
 
 #endif

@@ -77,7 +77,7 @@ void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 /* Returns this node's key-value store, for reading. */
 struct mvcc *store_mvcc(struct store *s);
 /* Returns the table of snapshots that clients are downloading. */
-struct dumps *store_dumps(struct store *s);
+struct exports *store_dumps(struct store *s);
 /* Returns the leases that this node has applied, for reading only. */
 struct leases *store_leases(struct store *s);
 /* Returns the locks that this node has applied, for reading only. */

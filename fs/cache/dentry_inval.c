@@ -107,7 +107,7 @@ static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *nam
 	return e->type == MVCC_EVENT_DELETE || !is_current(fs, e->ino, e->rev.main);
 }
 
-void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e)
+void dentry_inval_queue(struct fs *fs, struct span key, const struct mvcc_event *e)
 {
 	const char *slash = memrchr(key.data, '/', key.size);
 	size_t above = slash ? (size_t)(slash - (const char *)key.data) : 0,
@@ -155,7 +155,7 @@ static void *dentry_inval_main(void *arg)
 	return NULL;
 }
 
-int names_start(struct fs *fs)
+int dentry_inval_start(struct fs *fs)
 {
 	struct names *q = calloc(1, sizeof(*q));
 
@@ -173,7 +173,7 @@ int names_start(struct fs *fs)
 	return 0;
 }
 
-void names_end(struct fs *fs)
+void dentry_inval_end(struct fs *fs)
 {
 	struct names *q = fs->names;
 

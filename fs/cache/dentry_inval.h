@@ -9,13 +9,13 @@
 #include "fs/fuse/mount.h"
 
 /* Starts the thread. Returns 0 or a negative errno. */
-int names_start(struct fs *fs);
+int dentry_inval_start(struct fs *fs);
 /* Stops and joins the thread, if it was started. The kernel may block the thread until the
  * connection is closed. */
-void names_end(struct fs *fs);
+void dentry_inval_end(struct fs *fs);
 
 /* Queues the dentry of `key` for expiry, if the event has made it stale. `key` is e->key or
  * e->to. */
-void names_changed(struct fs *fs, struct span key, const struct mvcc_event *e);
+void dentry_inval_queue(struct fs *fs, struct span key, const struct mvcc_event *e);
 
 #endif

@@ -44,7 +44,7 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
 	struct fuse_entry_param e = entry_param(rq->fs, n, st, name_seconds, attr_seconds);
 
 	prune_charge(rq, n);
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	/* ENOENT means that the kernel has aborted the request, so no FORGET will come for this
 	 * lookup. */
 	if (fuse_reply_entry(rq->req, &e) == -ENOENT)

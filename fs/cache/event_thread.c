@@ -19,7 +19,7 @@ struct follow {
 	struct watch_hub *hub;
 	struct watch watch;
 	struct watch_batch batch;
-	struct follow_events events;
+	struct event_callbacks events;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t moved;
@@ -67,7 +67,7 @@ static struct mvcc_event event_decode(struct reader *in)
 static bool wait_announced(struct follow *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
-	while (!f->stop && watch_told(f->hub) < revision) {
+	while (!f->stop && watch_notified_revision(f->hub) < revision) {
 		if (!f->woken)
 			pthread_cond_wait(&f->moved, &f->lock);
 		f->woken = false;
@@ -91,7 +91,7 @@ static void deliver_batch(struct follow *f)
 /* Skips to the newest revision, because compaction has removed the next events. */
 static void skip_lost_events(struct follow *f)
 {
-	uint64_t revision = watch_told(f->hub);
+	uint64_t revision = watch_notified_revision(f->hub);
 
 	f->watch.next = (struct rev){revision + 1, 0};
 	f->events.lost(f->events.ctx, revision);
@@ -150,8 +150,8 @@ static void event_thread_free(struct follow *f)
 	free(f);
 }
 
-int follow_start(struct watch_hub *hub, const char *name, const struct follow_events *events,
-		 struct follow **out)
+int event_thread_start(struct watch_hub *hub, const char *name,
+		       const struct event_callbacks *events, struct follow **out)
 {
 	struct follow *f = calloc(1, sizeof(*f));
 	pthread_condattr_t monotonic;
@@ -179,13 +179,13 @@ int follow_start(struct watch_hub *hub, const char *name, const struct follow_ev
 	return error;
 }
 
-void follow_stir(struct follow *f)
+void event_thread_wake(struct follow *f)
 {
 	if (f)
 		wake(f);
 }
 
-void follow_stop(struct follow *f)
+void event_thread_stop(struct follow *f)
 {
 	if (!f)
 		return;
@@ -193,16 +193,16 @@ void follow_stop(struct follow *f)
 	wake(f);
 }
 
-bool follow_stopping(const struct follow *f)
+bool event_thread_stopping(const struct follow *f)
 {
 	return f->stop;
 }
 
-void follow_end(struct follow *f)
+void event_thread_end(struct follow *f)
 {
 	if (!f)
 		return;
-	follow_stop(f);
+	event_thread_stop(f);
 	pthread_join(f->thread, NULL);
 	event_thread_free(f);
 }

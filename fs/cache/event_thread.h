@@ -11,7 +11,7 @@
 
 struct follow;
 
-struct follow_events {
+struct event_callbacks {
 	void *ctx;
 	/* This optional callback runs on the thread before any other callback. */
 	void (*begun)(void *ctx);
@@ -31,16 +31,16 @@ struct follow_events {
 /* Starts a thread that delivers all future events. *out is set before the thread runs. `name` names
  * the thread, in at most 15 characters. On failure it returns a negative errno, and *out is
  * NULL. */
-int follow_start(struct watch_hub *hub, const char *name, const struct follow_events *events,
-		 struct follow **out);
+int event_thread_start(struct watch_hub *hub, const char *name,
+		       const struct event_callbacks *events, struct follow **out);
 /* Wakes the thread, so that it calls `idle` soon. Callbacks may call this too. `f` may be NULL. */
-void follow_stir(struct follow *f);
+void event_thread_wake(struct follow *f);
 /* Asks the thread to stop before the next event, without waiting. `f` may be NULL. */
-void follow_stop(struct follow *f);
+void event_thread_stop(struct follow *f);
 /* Stops the thread, waits for its current callback, and frees it. Call this before the store is
  * closed. `f` may be NULL. */
-void follow_end(struct follow *f);
+void event_thread_end(struct follow *f);
 /* Returns whether the thread was asked to stop. Slow callbacks should poll this. */
-bool follow_stopping(const struct follow *f);
+bool event_thread_stopping(const struct follow *f);
 
 #endif

@@ -3,7 +3,7 @@
  * The kernel caches the names of directories, so a path can lead it into a stale one. The usual
  * answer is ESTALE, after which the kernel walks the path again. It does not do that twice in one
  * call, nor for the last name of mkdir(2) and its like. These functions find what to answer there.
- * Any thread may call them. docs/internals/rights.md gives the reasons. */
+ * Any thread may call them. docs/design/rights.md gives the reasons. */
 #ifndef TALLY_FS_CACHE_STALE_DIR_H
 #define TALLY_FS_CACHE_STALE_DIR_H
 

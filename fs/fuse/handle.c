@@ -231,7 +231,7 @@ bool handle_others_write(const struct inode *n, const struct handle *but)
 	return h != NULL;
 }
 
-bool handle_may_publish(const struct handle *h, pid_t thread)
+bool handle_may_write_back(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
 

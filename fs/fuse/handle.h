@@ -55,8 +55,8 @@ struct handle {
 	int refused;
 	/* The handle's id in lock commands, or 0 if it never requested a lock. */
 	uint64_t lock_number;
-	uint64_t lock_session; /* The lock lease under which the handle may hold locks, or 0. */
-	uint32_t lock_asks;    /* The number of this handle's lock requests in flight. */
+	uint64_t lock_lease; /* The lock lease under which the handle may hold locks, or 0. */
+	uint32_t lock_asks;  /* The number of this handle's lock requests in flight. */
 
 	bool writable; /* True if the access mode allows writes. This is constant. */
 	bool direct;   /* True if the file was opened with O_DIRECT. This is constant. */
@@ -107,7 +107,7 @@ bool handle_opened_by(struct fs *fs, const struct inode *n, pid_t thread);
 bool handle_others_write(const struct inode *n, const struct handle *but);
 /* Returns whether a call by `thread` on this handle may start a writeback. A read-only handle must
  * not write back what another process is still writing. The caller holds the inode's file.lock. */
-bool handle_may_publish(const struct handle *h, pid_t thread);
+bool handle_may_write_back(const struct handle *h, pid_t thread);
 /* Returns whether `thread` belongs to the process that opened the file. It also returns true if
  * either thread id is unknown, or if the opener has exited. */
 bool handle_closed_by_opener(const struct handle *h, pid_t thread);

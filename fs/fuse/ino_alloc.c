@@ -32,7 +32,7 @@ static void ino_batch_received(struct request *rq, int error)
 	rq->number_taken(rq, error);
 }
 
-void numbers_take(struct request *rq, request_step *next)
+void ino_alloc_take(struct request *rq, request_step *next)
 {
 	struct command c = request_command(rq, COMMAND_NUMBERS);
 

@@ -9,6 +9,6 @@
 #include "fs/fuse/request.h"
 
 /* Stores a unique inode number in rq->number, and then calls `next`. */
-void numbers_take(struct request *rq, request_step *next);
+void ino_alloc_take(struct request *rq, request_step *next);
 
 #endif

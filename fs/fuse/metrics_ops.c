@@ -110,7 +110,7 @@ COUNTED(COPY_FILE_RANGE, copy_file_range,
 	 fuse_ino_t to, off_t to_offset, struct fuse_file_info *to_file, size_t size, int flags),
 	(req, from, from_offset, from_file, to, to_offset, to_file, size, flags))
 
-struct fuse_lowlevel_ops counted_operations(const struct fuse_lowlevel_ops *operations)
+struct fuse_lowlevel_ops metrics_ops_wrap(const struct fuse_lowlevel_ops *operations)
 {
 	struct fuse_lowlevel_ops counted = *operations;
 

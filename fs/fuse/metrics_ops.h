@@ -6,6 +6,6 @@
 
 /* Returns a table with a counting wrapper for each operation that is set in `operations`. The
  * wrappers call the originals through fs->operations. */
-struct fuse_lowlevel_ops counted_operations(const struct fuse_lowlevel_ops *operations);
+struct fuse_lowlevel_ops metrics_ops_wrap(const struct fuse_lowlevel_ops *operations);
 
 #endif

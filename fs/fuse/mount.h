@@ -43,7 +43,7 @@ struct fs {
 	 * wait for the cluster. */
 	_Atomic pid_t repeater;
 	struct streams *streams; /* The open @watch files. */
-	struct lock_session *lock_session;
+	struct lock_lease *lock_lease;
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;

@@ -76,9 +76,9 @@ static void request_on_interrupt(fuse_req_t req, void *data)
 				   ? 0
 				   : INTERRUPT_GRACE_NS;
 	pthread_mutex_lock(&rq->lock);
-	rq->let_go_ns = clock_mono_ns() + grace_ns;
+	rq->interrupt_at_ns = clock_mono_ns() + grace_ns;
 	if (rq->in_store)
-		store_interrupt(rq->fs->store, &rq->op, rq->let_go_ns);
+		store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
 	pthread_mutex_unlock(&rq->lock);
 }
 
@@ -150,8 +150,8 @@ static bool request_start_op(struct request *rq, struct request *heir, const str
 	pthread_mutex_lock(&rq->lock);
 	if (launched && rq->stage == stage) {
 		rq->in_store = true;
-		if (rq->let_go_ns)
-			store_interrupt(rq->fs->store, &rq->op, rq->let_go_ns);
+		if (rq->interrupt_at_ns)
+			store_interrupt(rq->fs->store, &rq->op, rq->interrupt_at_ns);
 	}
 	pthread_mutex_unlock(&rq->lock);
 	if (!launched && rq->req)
@@ -199,8 +199,8 @@ void request_submit(struct request *rq, const struct command *c, request_step *n
 	request_start_op(rq, NULL, c, NULL, next);
 }
 
-void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
-			 request_step *next)
+void request_submit_detachable(struct request *rq, struct request *heir, const struct command *c,
+			       request_step *next)
 {
 	request_start_op(rq, heir, c, NULL, next);
 }
@@ -218,7 +218,7 @@ struct command request_command(const struct request *rq, enum command_type type)
 				.truncate_to = COMMAND_NO_TRUNCATE};
 }
 
-void request_answers(struct request *rq, int error)
+void request_record_reply(struct request *rq, int error)
 {
 	metrics_answer(&rq->call, error);
 }
@@ -229,10 +229,10 @@ void request_refuse(fuse_req_t req, int error)
 	fuse_reply_err(req, -error);
 }
 
-void request_error(struct request *rq, int error)
+void request_reply(struct request *rq, int error)
 {
 	assert(error <= 0);
-	request_answers(rq, error);
+	request_record_reply(rq, error);
 	if (rq->req)
 		fuse_reply_err(rq->req, -error);
 	request_unref(rq);
@@ -240,7 +240,7 @@ void request_error(struct request *rq, int error)
 
 void request_attr(struct request *rq, const struct stat *attr, double timeout)
 {
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (rq->req)
 		fuse_reply_attr(rq->req, attr, timeout);
 	request_unref(rq);
@@ -248,7 +248,7 @@ void request_attr(struct request *rq, const struct stat *attr, double timeout)
 
 void request_data(struct request *rq, const void *data, size_t size)
 {
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (rq->req)
 		fuse_reply_buf(rq->req, data, size);
 	request_unref(rq);

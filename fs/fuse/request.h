@@ -53,14 +53,14 @@ struct request {
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
 	bool by_path;       /* The directory of this LOOKUP is stale (stale_dir.h). */
-	uint64_t number;    /* The inode number that numbers_take has allocated. */
+	uint64_t number;    /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */
 	request_step *after;
-	request_step *then;     /* The step to run after publish_quietly. */
-	request_step *resumes;  /* The step to run after holder_await_closed. */
+	request_step *then;     /* The step to run after writeback_quietly. */
+	request_step *resumes;  /* The step to run after held_save_await_closed. */
 	struct request *queued; /* The next request in the same wait queue. */
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
@@ -80,7 +80,7 @@ struct request {
 	uint32_t stage;
 	bool in_store;
 	/* The monotonic time at which a signal ends the request's wait, or 0 without a signal. */
-	int64_t let_go_ns;
+	int64_t interrupt_at_ns;
 };
 
 /* Creates a request. With a NULL `req` it is a background request, whose uid, gid and pid are 0. */
@@ -103,8 +103,8 @@ void request_submit(struct request *rq, const struct command *c, request_step *n
 /* Like request_submit, but the command survives a timeout or signal (rq->op.inherited). The
  * background request `heir` then takes the command over, and `next` is called again, for `heir`,
  * with the outcome. */
-void request_submit_kept(struct request *rq, struct request *heir, const struct command *c,
-			 request_step *next);
+void request_submit_detachable(struct request *rq, struct request *heir, const struct command *c,
+			       request_step *next);
 /* Makes `rq` wait for the command that the background request `heir` has taken over. Returns false
  * and does nothing if `heir` is not waiting for a command (store_join). */
 bool request_join(struct request *rq, struct request *heir, request_step *next);
@@ -114,11 +114,11 @@ struct command request_command(const struct request *rq, enum command_type type)
 
 /* Each of these three functions sends a reply, if there is a caller, and ends the request. `error`
  * is a negative errno, or 0 for success. */
-void request_error(struct request *rq, int error);
+void request_reply(struct request *rq, int error);
 void request_attr(struct request *rq, const struct stat *attr, double timeout);
 void request_data(struct request *rq, const void *data, size_t size);
 /* Records the request's metrics. Call it before replying directly through libfuse. */
-void request_answers(struct request *rq, int error);
+void request_record_reply(struct request *rq, int error);
 /* Replies with a negative errno to an operation that has no struct request. */
 void request_refuse(fuse_req_t req, int error);
 /* Ends a request that has been answered, or needs no reply. */

@@ -293,7 +293,7 @@ void file_set_attr(struct file *f, const struct attr_change *a)
 	attr_change_merge(&f->attr, &now);
 }
 
-void file_heed_attr(struct file *f, const struct attr_change *a)
+void file_override_attr(struct file *f, const struct attr_change *a)
 {
 	uint32_t pending = f->attr.mask, setter = f->attr.setter;
 
@@ -455,7 +455,7 @@ bool file_discard_deleted(struct file *f)
 	return true;
 }
 
-void file_stand_for(struct file *f, struct record *r)
+void file_switch_to(struct file *f, struct record *r)
 {
 	f->version = r->modified.main;
 	f->stored = r->stored;
@@ -483,9 +483,9 @@ void file_show_attr(struct file *f, const struct record *r)
 	f->st = now;
 }
 
-void file_published(struct file *f, struct record *r)
+void file_writeback_done(struct file *f, struct record *r)
 {
-	file_stand_for(f, r);
+	file_switch_to(f, r);
 	write_buffer_done(&f->sent);
 	charge_dirty_bytes(f);
 	f->sent_attr = (struct attr_change){0};
@@ -499,7 +499,7 @@ int file_take_over(struct file *f, struct mvcc *m, struct record *newer)
 		return 0;
 	int extends = mvcc_extends(m, &f->record, newer);
 	if (extends == 1)
-		file_stand_for(f, newer);
+		file_switch_to(f, newer);
 	return extends;
 }
 

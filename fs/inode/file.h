@@ -119,7 +119,7 @@ void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);
 /* Call this when the change `a` is sent to the store directly, ahead of the pending changes. It
  * adjusts the pending attributes so that their writeback will not undo `a`. */
-void file_heed_attr(struct file *f, const struct attr_change *a);
+void file_override_attr(struct file *f, const struct attr_change *a);
 
 /* Moves the ctime of pending changes past `ctime_ns`, which the store has just given the file. The
  * ctime then stays the same at writeback. The caller must not hold f->lock. */
@@ -131,7 +131,7 @@ void file_freeze(struct file *f);
  * needed because file_admit ignores the dirty data of other open files. */
 int file_admit_sent(const struct file *f, struct store *s);
 /* Fills a write command from `sent`. The caller frees c->ranges. The ranges point into f->sent,
- * which stays valid until file_thaw or file_published. */
+ * which stays valid until file_thaw or file_writeback_done. */
 void file_command(const struct file *f, struct command *c);
 /* Ends a failed writeback: `sent` becomes pending again, with later writes on top of it. */
 void file_thaw(struct file *f);
@@ -146,11 +146,11 @@ void file_discard(struct file *f);
 bool file_discard_deleted(struct file *f);
 /* Switches the file to the version in `r`, and takes ownership of `r`. Local changes stay on top of
  * the new version. */
-void file_stand_for(struct file *f, struct record *r);
+void file_switch_to(struct file *f, struct record *r);
 /* Adopts the attributes of the newer record `r`, but retains the file's old content and size. */
 void file_show_attr(struct file *f, const struct record *r);
 /* Ends a successful writeback: switches the file to the resulting record `r`, and frees `sent`. */
-void file_published(struct file *f, struct record *r);
+void file_writeback_done(struct file *f, struct record *r);
 /* Switches a loaded file to the record `newer`, if only attributes, names or appended bytes differ.
  * In that case it takes ownership of `newer` and returns 1. Otherwise it returns 0, or an error of
  * mvcc_extends. */

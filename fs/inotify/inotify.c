@@ -77,7 +77,7 @@ static void replay_end(struct inotify *i, int error)
 {
 	inotify_replay_lock(i)->on = false;
 	inotify_replay_unlock(i);
-	if (error && error != -ENOENT && error != -EXDEV && !follow_stopping(i->follow) &&
+	if (error && error != -ENOENT && error != -EXDEV && !event_thread_stopping(i->follow) &&
 	    i->refused++ == 0)
 		log_warn("a change made elsewhere raises no inotify event on this mount: %s",
 			 strerror(-error));
@@ -271,7 +271,7 @@ static void replay_deleted_dirs(struct inotify *i)
 	while (i->deleted_dir) {
 		struct deleted_dir *d = i->deleted_dir;
 		i->deleted_dir = d->next;
-		if (!follow_stopping(i->follow))
+		if (!event_thread_stopping(i->follow))
 			replay_put_or_delete(i, &d->event);
 		free(d);
 	}
@@ -347,7 +347,7 @@ static void replay_thread_started(void *ctx)
 
 	fs->repeater = gettid();
 	int error = calls_statfs(fs->config.mountpoint, fs->device);
-	if (!i->seen && !follow_stopping(i->follow))
+	if (!i->seen && !event_thread_stopping(i->follow))
 		log_warn("remote changes raise no inotify events: the mount does not recognise its "
 			 "own process (%s)",
 			 error ? strerror(-error) : "another pid namespace?");
@@ -363,12 +363,12 @@ struct inotify *inotify_start(struct fs *fs)
 	pthread_mutex_init(&i->replay_lock, NULL);
 	fs->own_revisions = own_revisions_new();
 	inotify_recognise(fs->operations, &i->operations);
-	const struct follow_events events = {.ctx = i,
-					     .begun = replay_thread_started,
-					     .event = replay_event,
-					     .idle = replay_idle,
-					     .lost = replay_lost};
-	int error = follow_start(store_watch(fs->store), "inotify", &events, &i->follow);
+	const struct event_callbacks events = {.ctx = i,
+					       .begun = replay_thread_started,
+					       .event = replay_event,
+					       .idle = replay_idle,
+					       .lost = replay_lost};
+	int error = event_thread_start(store_watch(fs->store), "inotify", &events, &i->follow);
 	if (!error)
 		return i;
 	log_warn("remote changes raise no inotify events: no thread can be made: %s",
@@ -380,14 +380,14 @@ struct inotify *inotify_start(struct fs *fs)
 void inotify_stop(struct inotify *i)
 {
 	if (i)
-		follow_stop(i->follow);
+		event_thread_stop(i->follow);
 }
 
 void inotify_end(struct inotify *i)
 {
 	if (!i)
 		return;
-	follow_end(i->follow);
+	event_thread_end(i->follow);
 	while (i->deleted_dir) {
 		struct deleted_dir *next = i->deleted_dir->next;
 		free(i->deleted_dir);

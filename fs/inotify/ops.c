@@ -193,7 +193,7 @@ static void recognise_lookup(fuse_req_t req, fuse_ino_t parent, const char *name
 	if (f.inode)
 		entry_reply(rq, f.inode, &f.st, 0, 0);
 	else
-		request_error(rq, -ENOENT);
+		request_reply(rq, -ENOENT);
 }
 
 /* Returns the inode that the replay creates under this name. If the replay creates nothing there,
@@ -265,7 +265,7 @@ static void recognise_create(fuse_req_t req, fuse_ino_t parent, const char *name
 	struct request *rq = request_new(fs, req);
 	struct fuse_entry_param e = entry_param(fs, f.inode, &f.st, 0, 0);
 	fill_replay_handle(file);
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_create(req, &e, file) == -ENOENT)
 		inode_forget(&fs->inodes, f.inode, 1);
 	request_end(rq);
@@ -287,11 +287,11 @@ static void recognise_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info
 	unlock_replay(req);
 	struct request *rq = request_new(fs, req);
 	if (!right) {
-		request_error(rq, -ESTALE);
+		request_reply(rq, -ESTALE);
 		return;
 	}
 	fill_replay_handle(file);
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	fuse_reply_open(req, file);
 	request_end(rq);
 }
@@ -325,7 +325,7 @@ static void recognise_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr,
 		pthread_mutex_unlock(&n->file.lock);
 		request_attr(rq, &st, 0);
 	} else {
-		request_error(rq, -ESTALE);
+		request_reply(rq, -ESTALE);
 	}
 }
 

@@ -90,7 +90,7 @@ static void getattr_dir(struct request *rq)
 	if (!error)
 		error = stat_dir(rq, &st);
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		request_attr(rq, &st, ATTR_DAY_SECONDS);
 }
@@ -105,7 +105,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	rq->inode = n;
 	switch (n->kind) {
 	case INODE_FILE:
-		changes_catch_up(fs, n);
+		revalidate_catch_up(fs, n);
 		if (file && handle_of(file)->direct)
 			direct_read_size(rq, getattr_file);
 		else
@@ -138,7 +138,7 @@ void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 static void setattr_reply(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		page_inval_await(rq, rq->inode, getattr_file);
 }
@@ -162,7 +162,7 @@ static void setattr_deleted(struct request *rq)
 	struct attr_change a = requested_attr_change(rq);
 	struct stat st;
 
-	changes_of_names(rq->fs, n->ino);
+	revalidate_names(rq->fs, n->ino);
 	/* Apply has not checked permissions, so they are checked here. They still matter, because a
 	 * deleted file can be executed. */
 	int error = permission_check_setattr(rq, n, &a);
@@ -180,7 +180,7 @@ static void setattr_deleted(struct request *rq)
 
 static void setattr_done(struct request *rq, int error)
 {
-	if (error == -ESTALE && changes_is_deleted(rq->fs, rq->inode)) {
+	if (error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode)) {
 		setattr_deleted(rq);
 		return;
 	}
@@ -192,9 +192,9 @@ static void setattr_done(struct request *rq, int error)
 		return;
 	}
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 	} else if (rq->inode->kind == INODE_FILE) {
-		changes_made_here(rq->fs, rq->inode, &rq->op.result.attr);
+		revalidate_made_here(rq->fs, rq->inode, &rq->op.result.attr);
 		file_keep_ctime(&rq->inode->file, rq->op.result.attr.ctime_ns);
 		setattr_reply(rq, 0);
 	} else {
@@ -215,7 +215,7 @@ static void setattr_prepare(struct request *rq, const struct attr_change *a, str
 	file_stat(f, &st);
 	c->outsider = chowns && st.st_mode & S_ISGID &&
 		      !caller_in_group(fuse_req_ctx(rq->req), st.st_gid);
-	file_heed_attr(f, a);
+	file_override_attr(f, a);
 }
 
 /* Submits a SETATTR command. It first waits for a writeback in flight, which may set the same
@@ -231,7 +231,7 @@ static void setattr_submit(struct request *rq, int error)
 	if (!error)
 		error = store_writable(rq->fs->store);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	if (n->kind == INODE_FILE) {
@@ -241,7 +241,7 @@ static void setattr_submit(struct request *rq, int error)
 			setattr_prepare(rq, &a, &c);
 		pthread_mutex_unlock(&n->file.lock);
 		if (waits) {
-			publish_await(rq, setattr_submit);
+			writeback_await(rq, setattr_submit);
 			return;
 		}
 	}
@@ -262,9 +262,9 @@ static void truncate_reply(struct request *rq, int error)
 	if (error) {
 		pthread_mutex_lock(&n->file.lock);
 		if (!n->owed)
-			publish_give_up(rq->fs, n, NULL);
+			writeback_discard(rq->fs, n, NULL);
 		pthread_mutex_unlock(&n->file.lock);
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	stat_file(n, &st);
@@ -285,13 +285,13 @@ static void truncate_file(struct request *rq, int error)
 	if (!error && !h)
 		error = permission_check_file(rq, n, W_OK);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
 	if (n->publishing) {
 		pthread_mutex_unlock(&n->file.lock);
-		publish_await(rq, truncate_file);
+		writeback_await(rq, truncate_file);
 		return;
 	}
 	error = fence_write(fs, n, h, h ? h->uid : rq->uid);
@@ -302,7 +302,7 @@ static void truncate_file(struct request *rq, int error)
 		error = file_truncate(&n->file, size, rq->uid);
 	}
 	if (!error) {
-		publish_later(fs, n);
+		writeback_mark_dirty(fs, n);
 		if (h) {
 			h->wrote = n->generation + 1;
 			h->may_end_empty = true;
@@ -311,7 +311,7 @@ static void truncate_file(struct request *rq, int error)
 	bool publish = !error && !h && !handle_others_write(n, NULL);
 	pthread_mutex_unlock(&n->file.lock);
 	if (publish)
-		publish_start(rq, truncate_reply);
+		writeback_start(rq, truncate_reply);
 	else
 		truncate_reply(rq, error);
 }
@@ -408,10 +408,10 @@ static void setattr_file(struct request *rq, int error)
 	bool own;
 
 	if (error || (error = permission_check_setattr(rq, n, &a))) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
-	bool waits = !n->file.version && !publish_note_user(n, rq->uid);
+	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	bool gone = n->file.unlinked, made = !n->file.version;
 	/* A permission change waits for a writeback in flight, which may alter the stored
@@ -427,14 +427,14 @@ static void setattr_file(struct request *rq, int error)
 	if (pends)
 		file_set_attr(&n->file, &a);
 	if (pends && !gone)
-		publish_later(rq->fs, n);
+		writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
-		publish_await(rq, setattr_file);
+		writeback_await(rq, setattr_file);
 	else if (route == ROUTE_NOW)
-		publish_start(rq, setattr_reply);
+		writeback_start(rq, setattr_reply);
 	else if (route == ROUTE_AFTER)
-		publish_start(rq, setattr_submit);
+		writeback_start(rq, setattr_submit);
 	else if (route == ROUTE_CLOSE)
 		setattr_reply(rq, 0);
 	else
@@ -452,7 +452,7 @@ static void setattr_begin(struct request *rq, int error)
 	bool own;
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
@@ -463,7 +463,7 @@ static void setattr_begin(struct request *rq, int error)
 	bool grants = a.mask & SET_MODE &&
 		      (a.mode != mode_without_privileges(a.mode) || (stored && a.mode & S_ISGID));
 	if (rq->uid && (grants || (a.mask & (SET_UID | SET_GID) && st.st_mode & S_ISGID)))
-		publish_start(rq, setattr_submit);
+		writeback_start(rq, setattr_submit);
 	else if (along && (rq->uid || a.mask & SET_PERMISSIONS))
 		request_barrier(rq, setattr_file);
 	else
@@ -512,7 +512,7 @@ void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set,
 	if (n->kind == INODE_DIR)
 		empty ? getattr_dir(rq) : permission_revalidate(rq, setattr_submit);
 	else if (n->kind != INODE_FILE)
-		request_error(rq, -EROFS);
+		request_reply(rq, -EROFS);
 	else if (resizes && !file)
 		stale_name_check(rq, truncate_by_path);
 	else if (resizes)

@@ -23,13 +23,13 @@ static void opendir_reply(struct request *rq)
 	struct directory *d = directory_open(rq->fs, rq->inode, rq->uid);
 
 	if (!d) {
-		request_error(rq, -ENFILE);
+		request_reply(rq, -ENFILE);
 		return;
 	}
 	rq->file.fh = (uint64_t)(uintptr_t)d;
 	/* A directory at a past revision never changes, so the kernel may cache its listing. */
 	rq->file.cache_readdir = rq->file.keep_cache = rq->inode->kind == INODE_PAST;
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
 		directory_close(rq->fs, d);
 	request_end(rq);
@@ -60,7 +60,7 @@ static void opendir_live(struct request *rq, int error)
 		permission_end_walk(rq);
 	/* A directory that was removed can be opened, and is empty. */
 	if (error && error != -ENOENT)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		opendir_reply(rq);
 }
@@ -75,7 +75,7 @@ static int may_list(struct request *rq)
 	size_t count = 0;
 	uint64_t rev = n->rev;
 
-	if (n->kind == INODE_VERSIONS && revision_list(rq->fs, n, &v, &count) == 0 && count)
+	if (n->kind == INODE_VERSIONS && history_list(rq->fs, n, &v, &count) == 0 && count)
 		rev = v[count - 1].rev.main;
 	free(v);
 	int error = rev ? past_get(rq, (struct span){n->key, n->key_size}, rev, R_OK, &r) : 0;
@@ -88,7 +88,7 @@ static void opendir_past(struct request *rq, int error)
 	if (!error)
 		error = may_list(rq);
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		opendir_reply(rq);
 }
@@ -110,7 +110,7 @@ void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:
-		request_error(rq, -ENOTDIR);
+		request_reply(rq, -ENOTDIR);
 		break;
 	}
 }
@@ -203,7 +203,7 @@ static void readdir_now(struct request *rq, int error)
 	if (error == -ENOENT || error == -ENOTDIR)
 		error = 0;
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		request_data(rq, a.buffer, a.used);
 	free(a.buffer);

@@ -216,7 +216,7 @@ int directory_fill(struct fs *fs, struct directory *d)
 		abort();
 	if (n->kind == INODE_VERSIONS) {
 		clear_directory(d);
-		error = revision_list(fs, n, &d->versions, &d->versions_count);
+		error = history_list(fs, n, &d->versions, &d->versions_count);
 	} else if (n->kind == INODE_PAST) {
 		l->rev = n->rev;
 		set_text(&l->key, n->key, n->key_size);
@@ -292,7 +292,7 @@ static void emit_versions(struct reading *r)
 	}
 }
 
-static void set_position(struct directory_place *p, const struct directory_place *to)
+static void set_position(struct directory_position *p, const struct directory_position *to)
 {
 	p->index = to->index;
 	set_text(&p->after, to->after.data, to->after.size);
@@ -348,8 +348,8 @@ static int emit_names(struct fs *fs, struct reading *r)
 
 	r->wanted = r->index - 2;
 	if (r->wanted < l->end.index)
-		set_position(&l->end,
-			     r->wanted < l->start.index ? &(struct directory_place){0} : &l->start);
+		set_position(&l->end, r->wanted < l->start.index ? &(struct directory_position){0}
+								 : &l->start);
 	while (created_is_due(r, span_of(&l->end.after)))
 		r->created++;
 	for (bool more = true; more && !error && !r->full;) {

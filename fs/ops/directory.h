@@ -19,7 +19,7 @@
 #define DIRECTORY_COST 1024u
 
 /* A position among the names of a listing, without "." and "..". */
-struct directory_place {
+struct directory_position {
 	size_t index;
 	/* The name before this position. It is empty at the start of the listing. */
 	struct writer after;
@@ -37,7 +37,7 @@ struct directory_listing {
 	uint64_t changed;
 	/* The positions at which the last read began and ended. Both are kept because the kernel
 	 * may consume only part of a reply. */
-	struct directory_place start, end;
+	struct directory_position start, end;
 	/* The directory's new files that were not in the store yet, sorted by name. */
 	struct mvcc_list created;
 	size_t created_bytes; /* The memory that `created` uses, in bytes. */

@@ -45,7 +45,7 @@ static void read_file(struct request *rq, size_t size, off_t offset)
 		mapping_cached(n, (uint64_t)offset, buffer, (size_t)got);
 	pthread_mutex_unlock(&n->file.lock);
 	if (got < 0)
-		request_error(rq, (int)got);
+		request_reply(rq, (int)got);
 	else
 		request_data(rq, buffer, (size_t)got);
 	free(buffer);
@@ -81,17 +81,17 @@ static int record_write_result(struct fs *fs, struct handle *h, int error)
 	}
 	h->wrote = n->generation + 1;
 	h->timed_out = false;
-	publish_later(fs, n);
+	writeback_mark_dirty(fs, n);
 	return 0;
 }
 
 static void write_synced(struct request *rq, int error)
 {
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	fuse_reply_write(rq->req, rq->size);
 	request_end(rq);
 }
@@ -103,7 +103,7 @@ static void write_uncached(struct request *rq, size_t size)
 	rq->size = size;
 	page_inval_attr(rq->fs, rq->inode);
 	if (rq->file.flags & O_DSYNC)
-		publish_start(rq, write_synced);
+		writeback_start(rq, write_synced);
 	else
 		write_synced(rq, 0);
 }
@@ -186,7 +186,7 @@ static void fallocate_file(struct request *rq, int error)
 	bool waits = false;
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
@@ -205,9 +205,9 @@ static void fallocate_file(struct request *rq, int error)
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
-		publish_await(rq, fallocate_file);
+		writeback_await(rq, fallocate_file);
 	else
-		request_error(rq, error);
+		request_reply(rq, error);
 }
 
 void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t size,
@@ -244,7 +244,7 @@ static void sync_reply(struct request *rq, int error)
 	if (!error)
 		error = n->lost;
 	pthread_mutex_unlock(&n->file.lock);
-	request_error(rq, error);
+	request_reply(rq, error);
 }
 
 void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_info *file)
@@ -263,7 +263,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t ino, int data_only, struct fuse_file_in
 	if (error)
 		request_refuse(req, error);
 	else
-		publish_by_handle(file_request(req, ino, file), sync_reply);
+		writeback_by_handle(file_request(req, ino, file), sync_reply);
 }
 
 /* Returns whether this FLUSH should start a writeback. close(2), dup2(2) and process exit each
@@ -296,7 +296,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		request_refuse(req, 0);
 		return;
 	}
-	bool unlocks = locks_go_with_close(fs, h, file->lock_owner);
+	bool unlocks = locks_released_by_close(fs, h, file->lock_owner);
 
 	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
@@ -309,7 +309,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	if (error) {
 		/* A write through this handle failed, so other machines must not see the incomplete
 		 * file. */
-		publish_give_up(fs, n, h);
+		writeback_discard(fs, n, h);
 	} else if (pending && h->writes && !publish && !unlocks) {
 		n->put_off = true;
 		n->failed = false;
@@ -318,13 +318,13 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	pthread_mutex_unlock(&n->file.lock);
 	if (unlocks) {
 		struct request *rq = file_request(req, ino, file);
-		locks_ask_new(rq, LOCK_KIND_POSIX, file->lock_owner)->closes = true;
+		locks_request_new(rq, LOCK_KIND_POSIX, file->lock_owner)->closes = true;
 		rq->patient = true;
-		locks_give_back(rq, error);
+		locks_unlock(rq, error);
 	} else if (publish) {
 		struct request *rq = file_request(req, ino, file);
 		rq->holds = holds;
-		publish_start(rq, sync_reply);
+		writeback_start(rq, sync_reply);
 	} else {
 		request_refuse(req, error ? error : lost);
 	}
@@ -343,13 +343,13 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
 		bool wrote = h->wrote > n->generation;
-		held = holder_release(n, h) && holder_is_current(n) && !n->publishing;
+		held = held_save_release(n, h) && held_save_is_current(n) && !n->publishing;
 		wrote = wrote || held;
 		/* Pending changes are discarded if this handle got an error. After another handle's
 		 * error they are kept if this handle wrote some of them. */
 		if (h->writes && (h->refused || (n->failed && !wrote) ||
 				  (h->timed_out && !n->unreported && !held))) {
-			publish_give_up(fs, n, h);
+			writeback_discard(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
 			/* From now on no program can get an error for this handle's changes. A held
@@ -362,10 +362,10 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		h->writes = false;
 		pthread_mutex_unlock(&n->file.lock);
 	}
-	if (publish && held && holder_in_loop(fs, h))
-		publish_deferred(fs, n);
+	if (publish && held && held_save_in_loop(fs, h))
+		writeback_deferred(fs, n);
 	else if (publish)
-		publish_behind(fs, n);
+		writeback_background(fs, n);
 	locks_drop_handle(fs, h);
 	handle_close(fs, h);
 	fuse_reply_err(req, 0);

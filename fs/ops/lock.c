@@ -17,7 +17,7 @@ static struct request *lock_request(fuse_req_t req, fuse_ino_t ino, struct fuse_
 
 	rq->inode = inode_of(fs, ino);
 	rq->handle = handle_of(file);
-	locks_ask_new(rq, kind, file->lock_owner);
+	locks_request_new(rq, kind, file->lock_owner);
 	return rq;
 }
 
@@ -27,7 +27,7 @@ static bool can_lock(struct request *rq)
 {
 	if (rq->inode->kind == INODE_FILE)
 		return true;
-	request_error(rq, -ENOLCK);
+	request_reply(rq, -ENOLCK);
 	return false;
 }
 
@@ -36,7 +36,7 @@ static void lock_or_unlock(struct request *rq, bool unlock)
 	if (!can_lock(rq))
 		return;
 	if (unlock)
-		locks_give_back(rq, 0);
+		locks_unlock(rq, 0);
 	else
 		locks_get(rq);
 }
@@ -76,10 +76,10 @@ static void getlk_now(struct request *rq, int error)
 	struct flock out = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
-	want->session = lock_session_now(rq->fs->lock_session);
+	want->session = lock_lease_current(rq->fs->lock_lease);
 	want->ino = rq->inode->ino;
 	if (want->ino && locks_conflict(store_locks(rq->fs->store), want, &found)) {
 		out.l_type = found.exclusive ? F_WRLCK : F_RDLCK;
@@ -87,7 +87,7 @@ static void getlk_now(struct request *rq, int error)
 		out.l_len = found.end == UINT64_MAX ? 0 : (off_t)(found.end - found.start + 1);
 		out.l_pid = (pid_t)found.pid;
 	}
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	fuse_reply_lock(rq->req, &out);
 	request_end(rq);
 }
@@ -110,7 +110,7 @@ void op_getlk(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file, struc
 	bool lost = locks_lost(rq->fs, rq->handle);
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	if (lost)
-		request_error(rq, -EIO);
+		request_reply(rq, -EIO);
 	else
 		lock_owners_settle(rq, getlk_settled);
 }

@@ -111,7 +111,7 @@ static void lookup_timed_out(struct request *rq)
 		return;
 	if (rq->fs->lookup_repeats)
 		timeout_note(rq, name_hash(rq), 0);
-	request_error(rq, -ETIMEDOUT);
+	request_reply(rq, -ETIMEDOUT);
 }
 
 /* Returns whether this LOOKUP continues a system call that has just timed out. It returns true once
@@ -179,7 +179,7 @@ static void lookup_live(struct request *rq, int error)
 	if (error == -ETIMEDOUT)
 		lookup_timed_out(rq);
 	else if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		entry_reply_live(rq, there);
 	record_done(&r);
@@ -203,9 +203,9 @@ static int lookup_check_special(struct request *rq, int error)
 static void lookup_revision(struct request *rq, int error)
 {
 	if ((error = lookup_check_special(rq, error)))
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
-		revision_lookup(rq, 0);
+		history_lookup(rq, 0);
 }
 
 static void lookup_watch(struct request *rq, int error)
@@ -222,14 +222,14 @@ static void lookup_in_live(struct request *rq)
 		if (!call_has_timed_out(rq))
 			request_read(rq, lookup_live);
 		else if (!answer_known_dir(rq))
-			request_error(rq, -ETIMEDOUT);
+			request_reply(rq, -ETIMEDOUT);
 		break;
 	case PATH_REVISION:
 	case PATH_TIME:
 		/* Root reads a past revision locally. Other users need a read barrier, because
 		 * current permissions decide what they may read. */
-		if (rq->uid == 0 && revision_reached(rq->fs, &p))
-			revision_lookup(rq, store_readable(rq->fs->store));
+		if (rq->uid == 0 && history_reached(rq->fs, &p))
+			history_lookup(rq, store_readable(rq->fs->store));
 		else
 			offload_read(rq, lookup_revision);
 		break;
@@ -261,14 +261,14 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 	int error = strlen(name) > NAME_MAX ? -ENAMETOOLONG : prune_admit(rq, 1);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	request_name(rq, inode_of(fs, parent), name);
 	switch (rq->inode->kind) {
 	case INODE_DIR:
 		if (fs->holds && entry_parse(fs, rq->inode, name).shape != PATH_PLAIN)
-			holder_await_closed(rq, lookup_special);
+			held_save_await_closed(rq, lookup_special);
 		else
 			lookup_in_live(rq);
 		break;
@@ -276,14 +276,14 @@ void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		if (entry_parse(fs, rq->inode, name).shape == PATH_WATCH)
 			past_enter(rq, watch_file_lookup);
 		else
-			past_enter(rq, revision_lookup_below);
+			past_enter(rq, history_lookup_below);
 		break;
 	case INODE_VERSIONS:
-		past_enter(rq, revision_lookup_version);
+		past_enter(rq, history_lookup_version);
 		break;
 	case INODE_FILE:
 	case INODE_CONTROL:
-		request_error(rq, -ENOTDIR);
+		request_reply(rq, -ENOTDIR);
 		break;
 	}
 }

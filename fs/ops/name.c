@@ -37,7 +37,7 @@ static void submit_named(struct request *rq, struct command *c, request_step *ne
 					  rq->uid, &c->fence);
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	c->key = (struct span){key, (size_t)size};
@@ -53,7 +53,7 @@ static void make_name_done(struct request *rq, int error)
 	struct record r = {0};
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	/* The command's result lacks the ACL, which permission checks need, so the full record is
@@ -68,7 +68,7 @@ static void submit_make_name(struct request *rq, struct command *c)
 	int error = entry_admissible(rq->fs, rq->inode, rq->name);
 
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		submit_named(rq, c, make_name_done);
 }
@@ -107,7 +107,7 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 static void link_done(struct request *rq, int error)
 {
 	if (!error)
-		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
+		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
 	make_name_done(rq, error);
 }
 
@@ -116,7 +116,7 @@ static void link_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_LINK);
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	rq->inode = rq->held2;
@@ -139,9 +139,9 @@ static bool may_link(struct request *rq, struct inode *n)
 static void link_write_back(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else if (may_link(rq, rq->inode))
-		publish_start(rq, link_submit);
+		writeback_start(rq, link_submit);
 	else
 		link_submit(rq, rq->inode->file.version ? 0 : -EPERM);
 }
@@ -156,7 +156,7 @@ void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name
 	if (!error && rq->inode2->kind != INODE_FILE)
 		error = -EPERM;
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	/* Pending changes are written back first, so that they are visible under the new name
@@ -184,7 +184,7 @@ static void dir_removed(struct request *rq, int error)
 	 * inode. */
 	if (!error && rq->held)
 		inode_remove(&rq->fs->inodes, rq->held);
-	request_error(rq, error);
+	request_reply(rq, error);
 }
 
 static void rmdir_submit(struct request *rq, int error)
@@ -192,7 +192,7 @@ static void rmdir_submit(struct request *rq, int error)
 	struct command c = request_command(rq, COMMAND_RMDIR);
 
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		submit_named(rq, &c, dir_removed);
 }
@@ -230,14 +230,14 @@ static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 static void name_changed(struct request *rq, uint64_t ino)
 {
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
-	changes_of_names(rq->fs, ino);
+	revalidate_names(rq->fs, ino);
 }
 
 static void unlink_done(struct request *rq, int error)
 {
 	if (!error && rq->number)
 		name_changed(rq, rq->number);
-	request_error(rq, error);
+	request_reply(rq, error);
 }
 
 static void unlink_submit(struct request *rq)
@@ -256,7 +256,7 @@ static void unlink_rest(struct request *rq, int error)
 	if (ino_at(rq->fs, rq->inode, rq->name))
 		unlink_submit(rq);
 	else
-		request_error(rq, 0);
+		request_reply(rq, 0);
 }
 
 /* Unlinks a file that was new on this mount. It waits for a writeback in flight, which would create
@@ -268,26 +268,26 @@ static void unlink_created(struct request *rq, int error)
 
 	rq->inode = rq->inode2;
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
 	bool published = n->file.version, publishing = !published && n->publishing;
 	if (!published && !publishing) {
 		if (n->held.number)
-			c = holder_take(rq->fs, n, false);
-		c.reservation = publish_unlink(rq->fs, n);
+			c = held_save_take(rq->fs, n, false);
+		c.reservation = writeback_unlink(rq->fs, n);
 		rq->inode->names_ns = clock_wall_ns();
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (publishing) {
 		rq->inode = n;
-		publish_await(rq, unlink_created);
+		writeback_await(rq, unlink_created);
 	} else if (published) {
 		unlink_submit(rq);
 	} else if (c.reservation || c.hold.number) {
 		if (c.reservation && c.hold.number)
-			publish_give_back(rq->fs, c.reservation);
+			writeback_release_name(rq->fs, c.reservation);
 		request_submit(rq, &c, unlink_rest);
 	} else {
 		unlink_rest(rq, 0);
@@ -300,7 +300,7 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	int error = check_removable(rq->fs, rq->inode, name);
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	struct inode *n = inode_created_at(&rq->fs->inodes, rq->inode, name);
@@ -312,12 +312,12 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 	/* Apply never checks the unlink of a file that is not in the store, so permissions are
 	 * checked here. */
 	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	rq->inode2 = rq->inode;
 	rq->inode = n;
-	publish_await(rq, unlink_created);
+	writeback_await(rq, unlink_created);
 }
 
 /* --- renaming --- */
@@ -327,7 +327,7 @@ static void rename_done(struct request *rq, int error)
 	struct fs *fs = rq->fs;
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	inode_rename(&fs->inodes, rq->inode, rq->name, rq->inode2, rq->name2,
@@ -335,7 +335,7 @@ static void rename_done(struct request *rq, int error)
 	name_changed(rq, ino_at(fs, rq->inode2, rq->name2));
 	if (rq->number)
 		name_changed(rq, rq->number);
-	request_error(rq, 0);
+	request_reply(rq, 0);
 }
 
 /* Adds a moved directory to the command's permission checks. A directory that changes its parent
@@ -361,7 +361,7 @@ static void rename_submit(struct request *rq, int error)
 	if (!error && (size < 0 || size2 < 0))
 		error = size < 0 ? size : size2;
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
@@ -380,7 +380,7 @@ static void rename_submit(struct request *rq, int error)
 	if (!error)
 		error = fence_name(rq->fs, c.key2, rq->number, rq->uid, &c.fence);
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		request_submit(rq, &c, rename_done);
 }
@@ -435,7 +435,7 @@ static void rename_write_back(struct request *rq, struct inode *n, request_step 
 	rq->held = n;
 	if (n) {
 		rq->inode = rq->held;
-		publish_start(rq, next);
+		writeback_start(rq, next);
 	} else {
 		next(rq, 0);
 	}
@@ -456,7 +456,7 @@ static void rename_write_back_target(struct request *rq, int error)
 static void rename_begin(struct request *rq, int error)
 {
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	rq->held2 = rq->inode;

@@ -66,7 +66,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	handle_hold(*out);
 	if (n->kind != INODE_FILE)
 		return 0;
-	if (!n->file.version && !publish_note_user(n, rq->uid)) {
+	if (!n->file.version && !writeback_note_user(n, rq->uid)) {
 		handle_close(rq->fs, *out);
 		return -EAGAIN;
 	}
@@ -74,21 +74,22 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	if ((*out)->direct)
 		page_inval_attr(rq->fs, n);
 	if (!(rq->file.flags & O_TRUNC)) {
-		changes_opened(rq->fs, n);
+		revalidate_opened(rq->fs, n);
 		return 0;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	error = n->executors                                ? -ETXTBSY
-		: n->publishing && !holder_is_publishing(n) ? -EAGAIN
-							    : fence_write(rq->fs, n, *out, rq->uid);
+	error = n->executors ? -ETXTBSY
+		: n->publishing && !held_save_is_committing(n)
+			? -EAGAIN
+			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
 		permission_before_write(rq->fs, n, fuse_req_ctx(rq->req));
 		error = file_truncate(&n->file, 0, rq->uid);
 	}
 	if (!error) {
 		(*out)->wrote = n->generation + 1;
-		publish_note_emptied(n, rq->file.flags);
-		publish_later(rq->fs, n);
+		writeback_note_emptied(n, rq->file.flags);
+		writeback_mark_dirty(rq->fs, n);
 	}
 	pthread_mutex_unlock(&n->file.lock);
 	if (error)
@@ -107,15 +108,15 @@ static void open_now(struct request *rq, int error)
 	if (!error)
 		error = open_file(rq, rq->inode, &h);
 	if (error == -EAGAIN) {
-		publish_await(rq, open_live);
+		writeback_await(rq, open_live);
 		return;
 	}
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	fill_open_reply(&rq->file, h);
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
 		handle_close(rq->fs, h);
 	request_end(rq);
@@ -124,7 +125,7 @@ static void open_now(struct request *rq, int error)
 static void open_live(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		page_inval_await(rq, rq->inode, open_now);
 }
@@ -168,13 +169,13 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	rq->file = *file;
 	switch (rq->inode->kind) {
 	case INODE_CONTROL:
-		holder_await_closed(rq, open_control);
+		held_save_await_closed(rq, open_control);
 		break;
 	case INODE_PAST:
 		past_enter(rq, open_past);
 		break;
 	case INODE_FILE:
-		changes_catch_up(fs, rq->inode);
+		revalidate_catch_up(fs, rq->inode);
 		/* On a linearizable mount, the LOOKUP of the same call has passed a read barrier. A
 		 * writer needs a barrier on any mount. */
 		if (opens_for_writing(file->flags) && request_may_be_behind(rq))
@@ -183,7 +184,7 @@ void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 			next(rq, store_readable(fs->store));
 		break;
 	default:
-		request_error(rq, -EISDIR);
+		request_reply(rq, -EISDIR);
 	}
 }
 
@@ -198,7 +199,7 @@ static void create_answer(struct request *rq, int error)
 	(void)error;
 	prune_charge(rq, n);
 	fill_open_reply(&rq->file, rq->handle);
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_create(rq->req, &e, &rq->file) == -ENOENT) {
 		inode_forget(&rq->fs->inodes, n, 1);
 		handle_close(rq->fs, rq->handle);
@@ -214,7 +215,7 @@ static void create_reply(struct request *rq, struct inode *n)
 	if (error) {
 		inode_forget(&rq->fs->inodes, n, 1);
 		/* ESTALE makes the kernel repeat the open. */
-		request_error(rq, error == -EAGAIN ? -ESTALE : error);
+		request_reply(rq, error == -EAGAIN ? -ESTALE : error);
 	} else {
 		page_inval_await(rq, n, create_answer);
 	}
@@ -267,10 +268,10 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	 * another machine may write to the same name meanwhile. */
 	if (rq->file.flags & O_TRUNC) {
 		file_truncate(&n->file, 0, 0);
-		publish_note_emptied(n, rq->file.flags);
+		writeback_note_emptied(n, rq->file.flags);
 	}
 	rq->file.flags &= ~O_TRUNC;
-	publish_later(rq->fs, n);
+	writeback_mark_dirty(rq->fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	create_reply(rq, n);
 }
@@ -317,11 +318,11 @@ static void create_now(struct request *rq, int error)
 	else if (!error || made)
 		/* The kernel has not checked the caller's permission on the existing file. ESTALE
 		 * makes it look the name up again. */
-		request_error(rq, -ESTALE);
+		request_reply(rq, -ESTALE);
 	else if (error == -ENOENT)
 		create_new(rq, &dir, 0);
 	else
-		request_error(rq, error);
+		request_reply(rq, error);
 	inode_put(t, made);
 	record_done(&dir);
 	record_done(&r);
@@ -341,8 +342,8 @@ static void create_reserved(struct request *rq, int error)
 		/* The reservation may exist, so it is released. The store no longer retries the
 		 * first command, which therefore cannot take effect after the release. */
 		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
-			publish_give_back(rq->fs, reservation);
-		request_error(rq, error);
+			writeback_release_name(rq->fs, reservation);
+		request_reply(rq, error);
 	}
 	record_done(&dir);
 }
@@ -357,7 +358,7 @@ static void reserve_name(struct request *rq)
 
 	if (size < 0 || made) {
 		inode_put(&rq->fs->inodes, made);
-		request_error(rq, made ? -EEXIST : size);
+		request_reply(rq, made ? -EEXIST : size);
 		return;
 	}
 	c.key = (struct span){key, (size_t)size};
@@ -368,7 +369,7 @@ static void reserve_name(struct request *rq)
 static void create_numbered(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else if (rq->file.flags & O_EXCL)
 		reserve_name(rq);
 	else if (request_has_looked(rq))
@@ -413,7 +414,7 @@ void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 	if (!error)
 		error = store_admit(fs->store, MVCC_KEY_COST, rq->uid);
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
-		numbers_take(rq, create_numbered);
+		ino_alloc_take(rq, create_numbered);
 }

@@ -36,11 +36,11 @@ static int name_supported(const struct fs *fs, const char *name)
 static void reply_sized(struct request *rq, const void *data, size_t size)
 {
 	if (rq->size == 0) {
-		request_answers(rq, 0);
+		request_record_reply(rq, 0);
 		fuse_reply_xattr(rq->req, size);
 		request_end(rq);
 	} else if (size > rq->size) {
-		request_error(rq, -ERANGE);
+		request_reply(rq, -ERANGE);
 	} else {
 		request_data(rq, data, size);
 	}
@@ -124,7 +124,7 @@ static void reply_from_record(struct request *rq,
 	if (!error)
 		error = check_live(rq, &r);
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		reply(rq, &r);
 	record_done(&r);
@@ -161,7 +161,7 @@ static void reply_value(struct request *rq, const struct record *r)
 			value = fit_to_mode(rq, value);
 	}
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		reply_sized(rq, value.data, value.size);
 }
@@ -169,7 +169,7 @@ static void reply_value(struct request *rq, const struct record *r)
 static void get_value(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		reply_from_record(rq, reply_value);
 }
@@ -189,7 +189,7 @@ void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 	if (rq->inode->kind == INODE_PAST && !is_acl(name))
 		past_enter(rq, get_value);
 	else if (strncmp(name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
-		holder_await_closed(rq, get_value);
+		held_save_await_closed(rq, get_value);
 	else
 		get_value(rq, 0);
 }
@@ -211,7 +211,7 @@ static void reply_names(struct request *rq, const struct record *r)
 	int error = r->xattrs.size ? xattrs_each(r->xattrs, gather_name, rq) : 0;
 
 	if (error)
-		request_error(rq, error == -EBADMSG ? -EIO : error);
+		request_reply(rq, error == -EBADMSG ? -EIO : error);
 	else
 		reply_sized(rq, rq->value.data, rq->value.size);
 }
@@ -219,7 +219,7 @@ static void reply_names(struct request *rq, const struct record *r)
 static void get_names(struct request *rq, int error)
 {
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		reply_from_record(rq, reply_names);
 }
@@ -248,14 +248,14 @@ static bool has_cached_owner(const struct request *rq)
 static void xattr_change_done(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
-		changes_made_here(rq->fs, NULL, &rq->op.result.attr);
+		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
 	/* The reply to SETXATTR carries no attributes. So the new permissions count as cached only
 	 * if the kernel already has the right owner. */
 	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 	/* If the file was replaced after the lookup, the call succeeds: the change counts as made
 	 * before the replacement. */
-	request_error(rq, error == -ESTALE && changes_is_deleted(rq->fs, rq->inode) ? 0 : error);
+	request_reply(rq, error == -ESTALE && revalidate_is_deleted(rq->fs, rq->inode) ? 0 : error);
 }
 
 static void change_submit(struct request *rq, int error)
@@ -263,7 +263,7 @@ static void change_submit(struct request *rq, int error)
 	struct command c = request_command(rq, rq->to_set ? COMMAND_SETXATTR : COMMAND_REMOVEXATTR);
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	c.ino = rq->inode->ino;
@@ -313,7 +313,7 @@ static bool needs_writeback_first(const struct request *rq)
 static void change_file(struct request *rq, int error)
 {
 	if (!error && needs_writeback_first(rq))
-		publish_start(rq, change_submit);
+		writeback_start(rq, change_submit);
 	else
 		change_submit(rq, error);
 }
@@ -329,7 +329,7 @@ static void change_xattr(struct request *rq)
 	if (!error && strncmp(rq->name, OWN_PREFIX, sizeof(OWN_PREFIX) - 1) == 0)
 		error = -EPERM;
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else if (n->kind == INODE_DIR)
 		permission_revalidate(rq, change_submit);
 	else

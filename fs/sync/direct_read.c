@@ -45,7 +45,7 @@ static void direct_read_now(struct request *rq, int error)
 	struct inode *n = rq->inode;
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	char *buffer = malloc(rq->size);
@@ -56,9 +56,9 @@ static void direct_read_now(struct request *rq, int error)
 	ssize_t got = waits ? 0 : direct_read_newest(rq, buffer);
 	pthread_mutex_unlock(&n->file.lock);
 	if (waits)
-		publish_await(rq, direct_read_now);
+		writeback_await(rq, direct_read_now);
 	else if (got < 0)
-		request_error(rq, (int)got);
+		request_reply(rq, (int)got);
 	else
 		request_data(rq, buffer, (size_t)got);
 	free(buffer);
@@ -76,7 +76,7 @@ static void direct_read_resize(struct request *rq, int error)
 	struct record r = {0};
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
@@ -84,8 +84,8 @@ static void direct_read_resize(struct request *rq, int error)
 		       r.size != (uint64_t)n->file.st.st_size;
 	pthread_mutex_unlock(&n->file.lock);
 	record_done(&r);
-	if (resized && !changes_refresh(rq->fs, n))
-		publish_await(rq, direct_read_resize);
+	if (resized && !revalidate_refresh(rq->fs, n))
+		writeback_await(rq, direct_read_resize);
 	else
 		page_inval_await(rq, n, rq->then);
 }

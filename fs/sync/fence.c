@@ -67,7 +67,7 @@ static struct fence_bucket *fence_bucket(struct fences *t, uint64_t ino)
 
 static bool fence_is_lost(struct fs *fs, const struct fence *f)
 {
-	return !lock_session_valid(fs->lock_session, f->lock.session);
+	return !lock_lease_valid(fs->lock_lease, f->lock.session);
 }
 
 /* --- adding and removing --- */
@@ -178,7 +178,7 @@ static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
 {
 	pthread_mutex_lock(&n->file.lock);
 	if (n->session == session && !fence_exists(fs, n->ino) &&
-	    lock_session_valid(fs->lock_session, session))
+	    lock_lease_valid(fs->lock_lease, session))
 		n->session = 0;
 	bool in_flight = n->publishing && n->sent_session == session;
 	pthread_mutex_unlock(&n->file.lock);
@@ -189,7 +189,7 @@ static void fence_writeback_done(struct request *rq, int error)
 {
 	(void)error;
 	fence_detach(rq->fs, rq->inode, rq->number);
-	lock_session_use(rq->fs->lock_session, -1);
+	lock_lease_use(rq->fs->lock_lease, -1);
 	request_end(rq);
 }
 
@@ -201,8 +201,8 @@ static void fence_retain_lease(struct fs *fs, struct inode *n, uint64_t session)
 
 	rq->inode = rq->held = n;
 	rq->number = session;
-	lock_session_use(fs->lock_session, 1);
-	publish_await(rq, fence_writeback_done);
+	lock_lease_use(fs->lock_lease, 1);
+	writeback_await(rq, fence_writeback_done);
 }
 
 void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
@@ -299,7 +299,7 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	pthread_mutex_lock(&t->lock);
 	/* A handle with its own lock skips other fences: fence_write has already checked the
 	 * handle's lease. */
-	bool holds = h && h->fence && h->lock_session;
+	bool holds = h && h->fence && h->lock_lease;
 	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
 	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, session);
 	pthread_mutex_unlock(&t->lock);
@@ -311,7 +311,7 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 
 void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 {
-	if (!n->session || lock_session_valid(fs->lock_session, n->session))
+	if (!n->session || lock_lease_valid(fs->lock_lease, n->session))
 		return;
 	n->session = 0;
 	if (!file_pending(&n->file))
@@ -325,16 +325,16 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 	if (n->file.attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
 	if (!n->publishing)
-		holder_end(fs, n, false);
+		held_save_end(fs, n, false);
 	file_discard(&n->file);
 	page_inval(fs, n);
 }
 
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
-	uint64_t session = h ? h->lock_session : 0;
+	uint64_t session = h ? h->lock_lease : 0;
 
-	if (session && !lock_session_is(fs->lock_session, session))
+	if (session && !lock_lease_is_current(fs->lock_lease, session))
 		return -EIO;
 	int error = fence_check_inode(fs, n, h, uid, &session);
 	if (error)

@@ -15,7 +15,7 @@
 
 /* --- commands --- */
 
-static bool holder_suits(struct fs *fs, const struct inode *n, const struct handle *h)
+static bool held_save_suits(struct fs *fs, const struct inode *n, const struct handle *h)
 {
 	if (store_format(fs->store) < MVCC_FORMAT_CHECKS || h->appends || n->file.written.tail.size)
 		return false;
@@ -27,21 +27,21 @@ static bool holder_suits(struct fs *fs, const struct inode *n, const struct hand
 	return true;
 }
 
-bool holder_is_possible(struct fs *fs, const struct inode *n, const struct handle *h)
+bool held_save_is_possible(struct fs *fs, const struct inode *n, const struct handle *h)
 {
-	return (!n->held.number || n->held.by == h) && holder_suits(fs, n, h);
+	return (!n->held.number || n->held.by == h) && held_save_suits(fs, n, h);
 }
 
-bool holder_is_current(const struct inode *n)
+bool held_save_is_current(const struct inode *n)
 {
 	return n->held.number && !n->held.changed;
 }
 
-void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by)
+void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held *held = &n->held;
 
-	held->flags = by ? WRITE_HOLD : holder_is_current(n) ? WRITE_AS_HELD : 0;
+	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
 	/* A file without data is only marked. Then a crash of this machine leaves no empty file for
 	 * a program that has not written yet. */
 	if (by && held->parts == 0 && !file_has_data(&n->file))
@@ -57,7 +57,7 @@ void holder_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 		held->by = by;
 }
 
-void holder_fill(const struct inode *n, struct command *c)
+void held_save_fill(const struct inode *n, struct command *c)
 {
 	const struct held *held = &n->held;
 	struct command_range *ranges = (struct command_range *)c->ranges;
@@ -81,14 +81,14 @@ void holder_fill(const struct inode *n, struct command *c)
 	c->ranges_count = count;
 }
 
-static void holder_forget(struct fs *fs, struct inode *n)
+static void held_save_forget(struct fs *fs, struct inode *n)
 {
 	if (n->held.number)
 		fs->holds--;
 	n->held = (struct held){.changed = n->held.changed};
 }
 
-void holder_settle(struct fs *fs, struct inode *n, int error)
+void held_save_settle(struct fs *fs, struct inode *n, int error)
 {
 	struct held *held = &n->held;
 	uint32_t flags = held->flags;
@@ -97,38 +97,38 @@ void holder_settle(struct fs *fs, struct inode *n, int error)
 	held->changed = held->changed || (error && held->next);
 	held->next = NULL;
 	if (!error && !(flags & WRITE_HOLD)) {
-		holder_forget(fs, n);
+		held_save_forget(fs, n);
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
 		/* close(2) has already succeeded for the held data, so the cluster must commit it.
 		 * Apply finds the file even if this mount cannot. */
-		holder_end(fs, n, true);
+		held_save_end(fs, n, true);
 	} else if (error) {
 		held->changed = true;
 		n->file.changed_from = 0;
 	}
 }
 
-struct command holder_take(struct fs *fs, struct inode *n, bool publishes)
+struct command held_save_take(struct fs *fs, struct inode *n, bool publishes)
 {
 	const struct command c = {.type = COMMAND_HOLD_END,
 				  .hold.number = n->held.number,
 				  .hold_publishes = publishes};
 
-	holder_forget(fs, n);
+	held_save_forget(fs, n);
 	return c;
 }
 
-void holder_end(struct fs *fs, struct inode *n, bool publishes)
+void held_save_end(struct fs *fs, struct inode *n, bool publishes)
 {
 	if (!n->held.number)
 		return;
-	const struct command c = holder_take(fs, n, publishes);
-	request_submit(request_new(fs, NULL), &c, request_error);
+	const struct command c = held_save_take(fs, n, publishes);
+	request_submit(request_new(fs, NULL), &c, request_reply);
 }
 
-bool holder_release(struct inode *n, const struct handle *h)
+bool held_save_release(struct inode *n, const struct handle *h)
 {
 	bool held = n->held.by == h;
 
@@ -143,17 +143,17 @@ bool holder_release(struct inode *n, const struct handle *h)
 
 /* --- loops of saves --- */
 
-bool holder_in_loop(struct fs *fs, const struct handle *h)
+bool held_save_in_loop(struct fs *fs, const struct handle *h)
 {
 	return h->opened_ns - atomic_exchange(&fs->released_ns, clock_mono_ns()) < STORE_DEFER_NS;
 }
 
-bool holder_is_publishing(const struct inode *n)
+bool held_save_is_committing(const struct inode *n)
 {
 	return n->held.flags == WRITE_AS_HELD && !n->held.by && n->file.version;
 }
 
-static void holder_next_done(struct request *rq, int error)
+static void held_save_next_done(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.number = rq->number};
@@ -168,12 +168,12 @@ static void holder_next_done(struct request *rq, int error)
 	if (adopted)
 		rq->then(rq, error);
 	else
-		request_submit(rq, &drop, request_error);
+		request_submit(rq, &drop, request_reply);
 }
 
 /* Only a save that replaces all content is sent early, because its command does not depend on the
  * previous version. */
-void holder_send_next(struct request *rq, request_step *done)
+void held_save_send_next(struct request *rq, request_step *done)
 {
 	struct fs *fs = rq->fs;
 	struct inode *n = rq->inode;
@@ -181,15 +181,15 @@ void holder_send_next(struct request *rq, request_step *done)
 	const struct write_buffer *w = &n->file.written;
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
-	if (!holder_is_publishing(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    n->session || !holder_suits(fs, n, rq->handle))
+	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
+	    n->session || !held_save_suits(fs, n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	next->inode = next->held = n;
 	inode_hold(&fs->inodes, n);
 	next->handle = rq->handle;
-	next->after = request_error;
+	next->after = request_reply;
 	next->then = done;
 	file_freeze(&frozen);
 	file_command(&frozen, &c);
@@ -199,11 +199,11 @@ void holder_send_next(struct request *rq, request_step *done)
 	c.hold.number = next->number = ++fs->hold_numbers;
 	n->held.changed = false;
 	n->file.changed_from = UINT64_MAX;
-	request_submit(next, &c, holder_next_done);
+	request_submit(next, &c, held_save_next_done);
 	free((struct command_range *)c.ranges);
 }
 
-void holder_adopt_next(struct fs *fs, struct inode *n, struct request *next)
+void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 {
 	n->held = (struct held){.number = next->number,
 				.by = next->handle,
@@ -220,7 +220,7 @@ void holder_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 
 /* --- saves that were closed --- */
 
-static bool holder_has_closed(struct fs *fs)
+static bool held_save_has_closed(struct fs *fs)
 {
 	struct inode **changed;
 	size_t count = inodes_changed(&fs->inodes, &changed);
@@ -237,38 +237,38 @@ static bool holder_has_closed(struct fs *fs)
 	return closed;
 }
 
-static void holder_awaited(struct request *rq, int error)
+static void held_save_awaited(struct request *rq, int error)
 {
 	request_step *next = rq->resumes;
 
 	(void)error;
 	rq->resumes = NULL;
 	pthread_mutex_lock(&rq->lock);
-	rq->let_go_ns = 0;
+	rq->interrupt_at_ns = 0;
 	pthread_mutex_unlock(&rq->lock);
 	next(rq, 0);
 }
 
-void holder_await_closed(struct request *rq, request_step *next)
+void held_save_await_closed(struct request *rq, request_step *next)
 {
 	struct fs *fs = rq->fs;
 
 	if (!fs->holds || store_cut_off(fs->store) || rq->pid == fs->repeater ||
-	    !holder_has_closed(fs)) {
+	    !held_save_has_closed(fs)) {
 		next(rq, 0);
 		return;
 	}
 	rq->resumes = next;
-	rq->let_go_ns = clock_mono_ns() + AWAIT_NS;
+	rq->interrupt_at_ns = clock_mono_ns() + AWAIT_NS;
 	store_hurry(fs->store);
-	request_barrier(rq, holder_awaited);
+	request_barrier(rq, held_save_awaited);
 }
 
 /* --- telling the cluster which held files are still open --- */
 
 /* Returns the number of the file's held save if the kernel has not released its handle, or else
  * 0. */
-static uint64_t holder_if_open(struct inode *n)
+static uint64_t held_save_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t number = n->held.by ? n->held.number : 0;
@@ -276,8 +276,8 @@ static uint64_t holder_if_open(struct inode *n)
 	return number;
 }
 
-void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
-			   struct fuse_bufvec *data)
+void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t offset,
+			      struct fuse_bufvec *data)
 {
 	struct fs *fs = cookie;
 	struct inode **changed;
@@ -288,7 +288,7 @@ void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t o
 	(void)offset;
 	(void)data;
 	for (size_t i = 0; i < count; i++) {
-		if (found < STORE_HOLDS_MAX && (open[found] = holder_if_open(changed[i])))
+		if (found < STORE_HOLDS_MAX && (open[found] = held_save_if_open(changed[i])))
 			found++;
 		inode_put(&fs->inodes, changed[i]);
 	}
@@ -300,7 +300,7 @@ void holder_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_t o
 /* Sends FUSE_NOTIFY_RETRIEVE as a marker. The kernel queues RELEASE before the last close(2)
  * returns, and answers the marker at the end of the same queue. So when the answer arrives, the
  * daemon has seen all earlier closes, however busy the queue is. */
-static void holder_ask_kernel(void *ctx)
+static void held_save_send_marker(void *ctx)
 {
 	struct fs *fs = ctx;
 	struct inode **changed;
@@ -309,7 +309,7 @@ static void holder_ask_kernel(void *ctx)
 
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
-		if (!asked && holder_if_open(n))
+		if (!asked && held_save_if_open(n))
 			asked = fuse_lowlevel_notify_retrieve(fs->session, inode_id(&fs->inodes, n),
 							      0, 0, fs) == 0;
 		inode_put(&fs->inodes, n);
@@ -319,12 +319,12 @@ static void holder_ask_kernel(void *ctx)
 		store_answer_holds(fs->store, NULL, 0);
 }
 
-void holder_start(struct fs *fs)
+void held_save_start(struct fs *fs)
 {
-	store_on_hold_question(fs->store, holder_ask_kernel, fs);
+	store_on_hold_question(fs->store, held_save_send_marker, fs);
 }
 
-void holder_stop(struct fs *fs)
+void held_save_stop(struct fs *fs)
 {
 	store_on_hold_question(fs->store, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 /* The delay before a failed renewal is retried. */
 #define RENEW_RETRY_NS INT64_C(100000000)
 
-struct lock_session {
+struct lock_lease {
 	struct fs *fs;
 	void (*lost)(struct fs *fs);
 	pthread_mutex_t lock; /* Guards all fields below. */
@@ -41,7 +41,7 @@ struct lease_command {
 	/* This field must be first: the completion callback casts its address to the whole
 	 * struct. */
 	struct store_op op;
-	struct lock_session *s;
+	struct lock_lease *s;
 	uint8_t type;
 	uint64_t id;
 	int64_t sent_ns;
@@ -49,9 +49,9 @@ struct lease_command {
 
 static void *lease_thread_main(void *ctx);
 
-struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs))
+struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs))
 {
-	struct lock_session *s = calloc(1, sizeof(*s));
+	struct lock_lease *s = calloc(1, sizeof(*s));
 	pthread_condattr_t monotonic;
 
 	if (!s)
@@ -67,7 +67,7 @@ struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs)
 	return s;
 }
 
-static void stop_lease_thread(struct lock_session *s)
+static void stop_lease_thread(struct lock_lease *s)
 {
 	pthread_mutex_lock(&s->lock);
 	bool runs = s->runs;
@@ -79,7 +79,7 @@ static void stop_lease_thread(struct lock_session *s)
 		pthread_join(s->thread, NULL);
 }
 
-void lock_session_free(struct lock_session *s)
+void lock_lease_free(struct lock_lease *s)
 {
 	if (!s)
 		return;
@@ -92,7 +92,7 @@ void lock_session_free(struct lock_session *s)
 
 /* Restarts the lease's lifetime from the time at which the command was sent. The caller holds
  * s->lock. */
-static void start_ttl(struct lock_session *s, int64_t sent_ns)
+static void start_ttl(struct lock_lease *s, int64_t sent_ns)
 {
 	s->until_ns = sent_ns + s->ttl_ns;
 	s->renew_ns = sent_ns + s->ttl_ns / 3;
@@ -101,8 +101,7 @@ static void start_ttl(struct lock_session *s, int64_t sent_ns)
 
 /* Records the result of a grant, and returns the requests that waited for it. The caller holds
  * s->lock. */
-static struct request *lease_granted(struct lock_session *s, const struct lease_command *t,
-				     int error)
+static struct request *lease_granted(struct lock_lease *s, const struct lease_command *t, int error)
 {
 	struct request *joins = s->joins;
 
@@ -119,7 +118,7 @@ static struct request *lease_granted(struct lock_session *s, const struct lease_
 
 /* Records the result of a renewal, and returns whether the lease is lost. A failed renewal is
  * retried until the lease expires. The caller holds s->lock. */
-static bool lease_renewed(struct lock_session *s, const struct lease_command *t, int error)
+static bool lease_renewed(struct lock_lease *s, const struct lease_command *t, int error)
 {
 	s->renewing = false;
 	if (t->id != s->id)
@@ -148,7 +147,7 @@ static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 	}
 }
 
-static void report_lease_lost(struct lock_session *s, uint64_t id)
+static void report_lease_lost(struct lock_lease *s, uint64_t id)
 {
 	log_warn("the session %016llx of this mount's locks is lost: changes of the locked files "
 		 "fail until their holders close them",
@@ -159,7 +158,7 @@ static void report_lease_lost(struct lock_session *s, uint64_t id)
 static void lease_command_done(struct store_op *op)
 {
 	struct lease_command *t = (struct lease_command *)op;
-	struct lock_session *s = t->s;
+	struct lock_lease *s = t->s;
 	struct request *joins = NULL;
 	int error = op->result.error;
 	bool lost = false;
@@ -183,7 +182,7 @@ static void lease_command_done(struct store_op *op)
 }
 
 /* Submits a lease command. The caller holds s->lock. */
-static void submit_lease_command(struct lock_session *s, enum command_type type, uint64_t id)
+static void submit_lease_command(struct lock_lease *s, enum command_type type, uint64_t id)
 {
 	struct command c = {.type = (uint8_t)type,
 			    .truncate_to = COMMAND_NO_TRUNCATE,
@@ -202,13 +201,13 @@ static void submit_lease_command(struct lock_session *s, enum command_type type,
 	store_submit(s->fs->store, &c, &t->op);
 }
 
-static bool lease_is_alive(const struct lock_session *s)
+static bool lease_is_alive(const struct lock_lease *s)
 {
 	return s->id && clock_mono_ns() < s->until_ns;
 }
 
 /* Requests a new lease with a random id. The caller holds s->lock. */
-static void request_new_lease(struct lock_session *s)
+static void request_new_lease(struct lock_lease *s)
 {
 	while (s->granting == 0)
 		if (getrandom(&s->granting, sizeof(s->granting), 0) != (ssize_t)sizeof(s->granting))
@@ -222,7 +221,7 @@ static void request_new_lease(struct lock_session *s)
 }
 
 /* Renews the lease, or revokes it if it has no users. The caller holds s->lock. */
-static void renew_or_revoke(struct lock_session *s)
+static void renew_or_revoke(struct lock_lease *s)
 {
 	if (s->users > 0) {
 		s->renewing = true;
@@ -233,7 +232,7 @@ static void renew_or_revoke(struct lock_session *s)
 	s->id = 0;
 }
 
-static void lease_wait_until(struct lock_session *s, int64_t at_ns)
+static void lease_wait_until(struct lock_lease *s, int64_t at_ns)
 {
 	struct timespec at = {at_ns / 1000000000, at_ns % 1000000000};
 
@@ -242,7 +241,7 @@ static void lease_wait_until(struct lock_session *s, int64_t at_ns)
 
 static void *lease_thread_main(void *ctx)
 {
-	struct lock_session *s = ctx;
+	struct lock_lease *s = ctx;
 
 	pthread_mutex_lock(&s->lock);
 	while (!s->closing) {
@@ -264,9 +263,9 @@ static void *lease_thread_main(void *ctx)
 	return NULL;
 }
 
-void lock_session_join(struct request *rq, request_step *next)
+void lock_lease_join(struct request *rq, request_step *next)
 {
-	struct lock_session *s = rq->fs->lock_session;
+	struct lock_lease *s = rq->fs->lock_lease;
 	uint64_t id = 0;
 	int error = 0;
 
@@ -291,22 +290,22 @@ void lock_session_join(struct request *rq, request_step *next)
 	next(rq, error);
 }
 
-bool lock_session_is(struct lock_session *s, uint64_t id)
+bool lock_lease_is_current(struct lock_lease *s, uint64_t id)
 {
-	return id && lock_session_now(s) == id;
+	return id && lock_lease_current(s) == id;
 }
 
-bool lock_session_valid(struct lock_session *s, uint64_t id)
+bool lock_lease_valid(struct lock_lease *s, uint64_t id)
 {
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 
-	return lock_session_is(s, id) &&
-	       leases_look(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns,
-			   NULL) == 0;
+	return lock_lease_is_current(s, id) &&
+	       leases_get(store_leases(s->fs->store), id, clock_mono_ns(), &ttl_s, &remaining_ns,
+			  NULL) == 0;
 }
 
-uint64_t lock_session_now(struct lock_session *s)
+uint64_t lock_lease_current(struct lock_lease *s)
 {
 	pthread_mutex_lock(&s->lock);
 	uint64_t id = lease_is_alive(s) ? s->id : 0;
@@ -314,14 +313,14 @@ uint64_t lock_session_now(struct lock_session *s)
 	return id;
 }
 
-void lock_session_use(struct lock_session *s, int change)
+void lock_lease_use(struct lock_lease *s, int change)
 {
 	pthread_mutex_lock(&s->lock);
 	s->users += change;
 	pthread_mutex_unlock(&s->lock);
 }
 
-void lock_session_lost(struct lock_session *s, uint64_t id)
+void lock_lease_lost(struct lock_lease *s, uint64_t id)
 {
 	pthread_mutex_lock(&s->lock);
 	bool lost = id && s->id == id;
@@ -334,14 +333,14 @@ void lock_session_lost(struct lock_session *s, uint64_t id)
 
 /* Returns how long to wait for the revocation: until the deadline, or until the lease expires
  * anyway. */
-static struct timespec revoke_deadline(const struct lock_session *s, const struct timespec *until)
+static struct timespec revoke_deadline(const struct lock_lease *s, const struct timespec *until)
 {
 	struct timespec runs_out = {s->until_ns / 1000000000, s->until_ns % 1000000000};
 
 	return lease_is_alive(s) && runs_out.tv_sec < until->tv_sec ? runs_out : *until;
 }
 
-void lock_session_end(struct lock_session *s, const struct timespec *until)
+void lock_lease_end(struct lock_lease *s, const struct timespec *until)
 {
 	stop_lease_thread(s);
 	pthread_mutex_lock(&s->lock);

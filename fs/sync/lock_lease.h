@@ -17,30 +17,30 @@
 
 #include <time.h>
 
-struct lock_session;
+struct lock_lease;
 
 /* Creates the lease state. `lost` is called, with no mutex held, whenever a lease is lost. */
-struct lock_session *lock_session_new(struct fs *fs, void (*lost)(struct fs *fs));
+struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs));
 /* Frees the lease state. Call it after store_stop. */
-void lock_session_free(struct lock_session *s);
+void lock_lease_free(struct lock_lease *s);
 
 /* Obtains a lease if there is none, and counts one more user of it. Then calls `next` with the
  * lease id in rq->ask->lock.session, or with an error. */
-void lock_session_join(struct request *rq, request_step *next);
+void lock_lease_join(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
-bool lock_session_is(struct lock_session *s, uint64_t id);
+bool lock_lease_is_current(struct lock_lease *s, uint64_t id);
 /* Like lock_lease_is_current, but also checks that this node has not applied the end of the
  * lease. */
-bool lock_session_valid(struct lock_session *s, uint64_t id);
+bool lock_lease_valid(struct lock_lease *s, uint64_t id);
 /* Returns the id of the current lease, or 0 if there is none or it has expired. */
-uint64_t lock_session_now(struct lock_session *s);
+uint64_t lock_lease_current(struct lock_lease *s);
 /* Adds `change` to the number of the lease's users. A lease without users is revoked at its next
  * renewal. */
-void lock_session_use(struct lock_session *s, int change);
+void lock_lease_use(struct lock_lease *s, int change);
 /* Marks the lease as lost, after the cluster has reported its end. */
-void lock_session_lost(struct lock_session *s, uint64_t id);
+void lock_lease_lost(struct lock_lease *s, uint64_t id);
 /* Revokes the lease at unmount, and rejects further users. Waits for the cluster until the
  * monotonic time `until`, or until the lease expires. */
-void lock_session_end(struct lock_session *s, const struct timespec *until);
+void lock_lease_end(struct lock_lease *s, const struct timespec *until);
 
 #endif

@@ -139,7 +139,7 @@ static void owner_released(struct request *rq, int error)
 	const struct lock *lock = &rq->ask->lock;
 
 	if (error == -ETIMEDOUT && !rq->fs->ending &&
-	    lock_session_is(rq->fs->lock_session, lock->session)) {
+	    lock_lease_is_current(rq->fs->lock_lease, lock->session)) {
 		owner_release(rq);
 		return;
 	}

@@ -46,7 +46,7 @@ static bool sync_commit(struct request *rq, bool dirty)
 	pthread_mutex_unlock(&n->file.lock);
 	if (!under_lock || !rq->ask->publishes || n == rq->ask->sync.locked)
 		return false;
-	publish_start(rq, sync_continue);
+	writeback_start(rq, sync_continue);
 	return true;
 }
 
@@ -89,10 +89,10 @@ static void sync_advance(struct request *rq, int error)
 {
 	if (error)
 		sync_continue(rq, error);
-	else if (changes_refresh(rq->fs, rq->inode))
+	else if (revalidate_refresh(rq->fs, rq->inode))
 		page_inval_await(rq, rq->inode, sync_continue);
 	else
-		publish_await(rq, sync_advance);
+		writeback_await(rq, sync_advance);
 }
 
 static bool sync_refresh(struct request *rq)

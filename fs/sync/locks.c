@@ -56,7 +56,7 @@ static struct locks *lock_table_of(const struct fs *fs)
 	return store_locks(fs->store);
 }
 
-struct lock_ask *locks_ask_new(struct request *rq, enum lock_kind kind, uint64_t owner)
+struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner)
 {
 	struct lock_waits *w = rq->fs->lock_waits;
 	struct lock_ask *ask = calloc(1, sizeof(*ask));
@@ -84,7 +84,7 @@ struct lock_ask *locks_ask_new(struct request *rq, enum lock_kind kind, uint64_t
 
 bool locks_lost(const struct fs *fs, const struct handle *h)
 {
-	return h->lock_session && !lock_session_is(fs->lock_session, h->lock_session);
+	return h->lock_lease && !lock_lease_is_current(fs->lock_lease, h->lock_lease);
 }
 
 /* --- a handle's use of the lock lease --- */
@@ -95,17 +95,17 @@ static int begin_lock_request(struct request *rq)
 	uint64_t session = rq->ask->lock.session;
 
 	pthread_mutex_lock(&h->inode->file.lock);
-	bool had = h->lock_session, lost = had && h->lock_session != session;
+	bool had = h->lock_lease, lost = had && h->lock_lease != session;
 	if (!lost) {
 		rq->ask->had = had;
-		h->lock_session = session;
+		h->lock_lease = session;
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
 	/* A handle that had locks already counts as a user of the lease, so the new count is
 	 * undone. */
 	if (had)
-		lock_session_use(rq->fs->lock_session, -1);
+		lock_lease_use(rq->fs->lock_lease, -1);
 	return lost ? -EIO : 0;
 }
 
@@ -115,13 +115,13 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 {
 	const struct inode *n = h->inode;
 
-	if (!h->lock_session || h->lock_asks || n->publishing || file_pending(&n->file) ||
+	if (!h->lock_lease || h->lock_asks || n->publishing || file_pending(&n->file) ||
 	    locks_lost(fs, h))
 		return;
 	if (locks_of_handle(lock_table_of(fs), lock) > 0)
 		return;
-	h->lock_session = 0;
-	lock_session_use(fs->lock_session, -1);
+	h->lock_lease = 0;
+	lock_lease_use(fs->lock_lease, -1);
 }
 
 static void end_lock_request(struct request *rq)
@@ -140,7 +140,7 @@ static void end_lock_request(struct request *rq)
 static void finish_refreshed(struct request *rq, int error)
 {
 	end_lock_request(rq);
-	request_error(rq, error);
+	request_reply(rq, error);
 }
 
 static void finish_claimed(struct request *rq, int error)
@@ -161,11 +161,11 @@ static void refresh_locked_inode(struct request *rq, int error)
 {
 	if (error) {
 		finish_refreshed(rq, error);
-	} else if (changes_refresh(rq->fs, rq->inode)) {
+	} else if (revalidate_refresh(rq->fs, rq->inode)) {
 		fence_add(rq);
 		page_inval_await(rq, rq->inode, finish_dropped);
 	} else {
-		publish_await(rq, refresh_locked_inode);
+		writeback_await(rq, refresh_locked_inode);
 	}
 }
 
@@ -173,7 +173,7 @@ static void finish_lock_request(struct request *rq, int error)
 {
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	if (!error && !lock_session_is(rq->fs->lock_session, rq->ask->lock.session))
+	if (!error && !lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
 		error = -EIO;
 	if (error) {
 		finish_refreshed(rq, error);
@@ -215,7 +215,7 @@ static bool lock_is_unanswered(int error)
 static bool should_retry_lock(const struct request *rq, int error)
 {
 	return lock_is_unanswered(error) &&
-	       lock_session_is(rq->fs->lock_session, rq->ask->lock.session);
+	       lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session);
 }
 
 static void release_submit(struct request *rq);
@@ -235,7 +235,7 @@ static void release_done(struct request *rq, int error)
 	if (!error)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	if (rq->ask->uses_session)
-		lock_session_use(rq->fs->lock_session, -1);
+		lock_lease_use(rq->fs->lock_lease, -1);
 	request_end(rq);
 }
 
@@ -339,7 +339,7 @@ static void park_waiter(struct request *rq)
 		finish_lock_request(rq, -EIO);
 	else if (interrupted)
 		cancel_lock_request(rq->fs, ask, rq);
-	else if (!lock_session_is(rq->fs->lock_session, rq->ask->lock.session))
+	else if (!lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
 		lock_waits_lost(rq->fs);
 }
 
@@ -370,7 +370,7 @@ static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
 
 static bool waiter_is_lost(struct fs *fs, const struct lock_ask *ask)
 {
-	return !lock_session_is(fs->lock_session, ask->lock.session);
+	return !lock_lease_is_current(fs->lock_lease, ask->lock.session);
 }
 
 static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
@@ -385,8 +385,8 @@ static bool lease_is_in_store(struct fs *fs, uint64_t session)
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 
-	return leases_look(store_leases(fs->store), session, clock_mono_ns(), &ttl_s, &remaining_ns,
-			   NULL) == 0;
+	return leases_get(store_leases(fs->store), session, clock_mono_ns(), &ttl_s, &remaining_ns,
+			  NULL) == 0;
 }
 
 /* Runs on the apply thread when waiters have left the store's lock table. Each of them was either
@@ -444,7 +444,7 @@ static void lock_command_done(struct request *rq, int error)
 	if (error == -ETIMEDOUT)
 		cancel_lock_request(rq->fs, ask, NULL);
 	if (error == -EIO && !lease_is_in_store(rq->fs, ask->lock.session))
-		lock_session_lost(rq->fs->lock_session, ask->lock.session);
+		lock_lease_lost(rq->fs->lock_lease, ask->lock.session);
 	finish_lock_request(rq, error);
 }
 
@@ -455,7 +455,7 @@ static void submit_lock_command(struct request *rq, int error)
 	if (!error)
 		error = begin_lock_request(rq);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	ask->lock.ino = rq->inode->ino;
@@ -488,9 +488,9 @@ static bool covers_writes(struct request *rq)
 static void writeback_for_lock(struct request *rq, request_step *next)
 {
 	if (covers_writes(rq))
-		publish_start(rq, next);
+		writeback_start(rq, next);
 	else
-		publish_by_handle(rq, next);
+		writeback_by_handle(rq, next);
 }
 
 static void lock_after_writeback(struct request *rq, int error)
@@ -498,9 +498,9 @@ static void lock_after_writeback(struct request *rq, int error)
 	if (!error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
-		lock_session_join(rq, submit_lock_command);
+		lock_lease_join(rq, submit_lock_command);
 }
 
 /* Commits two kinds of pending change before the lock is requested. A new file is committed, so
@@ -524,7 +524,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 		     (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
 	pthread_mutex_unlock(&f->lock);
 	if (!error && bare)
-		publish_start(rq, lock_after_writeback);
+		writeback_start(rq, lock_after_writeback);
 	else if (!error && (publishes || resized || rq->ask->publishes))
 		writeback_for_lock(rq, lock_after_writeback);
 	else
@@ -543,7 +543,7 @@ static bool downgrades(const struct request *rq)
 {
 	struct lock held = rq->ask->lock, found;
 
-	held.session = lock_session_now(rq->fs->lock_session);
+	held.session = lock_lease_current(rq->fs->lock_lease);
 	held.ino = rq->inode->ino;
 	const struct lock reader = {
 		.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
@@ -580,9 +580,9 @@ static void unlock_done(struct request *rq, int error)
 	if (rq->ask->closes && error == -EIO)
 		error = 0;
 	if (rq->ask->error || error || rq->ask->closes)
-		request_error(rq, rq->ask->error ? rq->ask->error : error);
+		request_reply(rq, rq->ask->error ? rq->ask->error : error);
 	else
-		mapping_claim(rq, request_error);
+		mapping_claim(rq, request_reply);
 }
 
 /* Releases the lock of a close whose writeback timed out. The data may still commit, so the lock is
@@ -590,8 +590,8 @@ static void unlock_done(struct request *rq, int error)
 static void unlock_settled(struct request *rq, int error)
 {
 	if (should_retry_lock(rq, error))
-		publish_await(rq, unlock_settled);
-	else if (lock_session_is(rq->fs->lock_session, rq->ask->lock.session))
+		writeback_await(rq, unlock_settled);
+	else if (lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
 		release_submit(rq);
 	else
 		request_end(rq);
@@ -603,7 +603,7 @@ static void unlock_later(const struct request *rq)
 
 	later->inode = later->held = rq->inode;
 	inode_hold(&rq->fs->inodes, rq->inode);
-	publish_await(later, unlock_settled);
+	writeback_await(later, unlock_settled);
 }
 
 /* Sends the unlock after the writeback. A close releases the lock even if the writeback failed. An
@@ -611,7 +611,7 @@ static void unlock_later(const struct request *rq)
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	uint64_t session = lock_session_now(rq->fs->lock_session);
+	uint64_t session = lock_lease_current(rq->fs->lock_lease);
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
@@ -624,14 +624,14 @@ static void unlock_after_writeback(struct request *rq, int error)
 	if (ask->lock.start == 0 && ask->lock.end == UINT64_MAX)
 		fence_remove_lost(rq->fs, rq->handle, ask->lock.owner);
 	if (!session || (error && !ask->closes)) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	ask->lock.session = session;
 	ask->lock.ino = rq->inode->ino;
 	if (lock_is_unanswered(error) && rq->inode->publishing) {
 		unlock_later(rq);
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	struct command c = lock_command_of(rq, COMMAND_UNLOCK);
@@ -646,7 +646,7 @@ static void unlock_after_page_flush(struct request *rq, int error)
 		writeback_for_lock(rq, unlock_after_writeback);
 }
 
-void locks_give_back(struct request *rq, int error)
+void locks_unlock(struct request *rq, int error)
 {
 	rq->ask->publishes = fence_is_for_all(rq->fs, rq->handle);
 	if (error)
@@ -655,9 +655,9 @@ void locks_give_back(struct request *rq, int error)
 		lock_sync_write_back(rq, unlock_after_page_flush);
 }
 
-bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner)
+bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner)
 {
-	struct lock of = {.session = lock_session_now(fs->lock_session),
+	struct lock of = {.session = lock_lease_current(fs->lock_lease),
 			  .ino = h->inode->ino,
 			  .owner = owner,
 			  .kind = LOCK_KIND_POSIX};
@@ -673,22 +673,22 @@ static void drop_after_writeback(struct request *rq, int error);
 static void drop_start_writeback(struct request *rq)
 {
 	if (rq->flags || covers_writes(rq))
-		publish_quietly(rq, drop_after_writeback);
+		writeback_quietly(rq, drop_after_writeback);
 	else
-		publish_await(rq, drop_after_writeback);
+		writeback_await(rq, drop_after_writeback);
 }
 
 /* While the writeback gets no answer, it is retried and the lock is kept, for as long as the lease
  * lasts. */
 static void drop_after_writeback(struct request *rq, int error)
 {
-	struct lock_session *s = rq->fs->lock_session;
+	struct lock_lease *s = rq->fs->lock_lease;
 
 	if (should_retry_lock(rq, error)) {
 		drop_start_writeback(rq);
 		return;
 	}
-	if (lock_session_is(s, rq->ask->lock.session))
+	if (lock_lease_is_current(s, rq->ask->lock.session))
 		release_submit(rq);
 	else
 		release_done(rq, -EIO);
@@ -710,7 +710,7 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 				 .ino = h->inode->ino | MAPPING_CLAIM_BIT,
 				 .handle = h->lock_number,
 				 .kind = LOCK_KIND_POSIX};
-	if (h->claim_session && lock_session_is(fs->lock_session, h->claim_session))
+	if (h->claim_session && lock_lease_is_current(fs->lock_lease, h->claim_session))
 		release_submit(background_lock_request(fs, &ask));
 }
 
@@ -723,24 +723,24 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 		return;
 	ask.publishes = fence_is_for_all(fs, h);
 	fence_remove(fs, h);
-	if (!h->lock_session)
+	if (!h->lock_lease)
 		return;
-	ask.lock = (struct lock){.session = h->lock_session,
+	ask.lock = (struct lock){.session = h->lock_lease,
 				 .ino = h->inode->ino,
 				 .handle = h->lock_number,
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
-	h->lock_session = 0;
-	if (!lock_session_is(fs->lock_session, ask.lock.session) ||
+	h->lock_lease = 0;
+	if (!lock_lease_is_current(fs->lock_lease, ask.lock.session) ||
 	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
-		lock_session_use(fs->lock_session, -1);
+		lock_lease_use(fs->lock_lease, -1);
 		return;
 	}
 	struct request *rq = background_lock_request(fs, &ask);
 	rq->inode = rq->held = h->inode;
 	inode_hold(&fs->inodes, h->inode);
 	pthread_mutex_lock(&h->inode->file.lock);
-	rq->flags = h->opened_ns || handle_may_publish(h, 0);
+	rq->flags = h->opened_ns || handle_may_write_back(h, 0);
 	pthread_mutex_unlock(&h->inode->file.lock);
 	lock_sync_write_back(rq, drop_after_page_flush);
 }

@@ -24,16 +24,16 @@ void lock_waits_lost(struct fs *fs);
 
 /* Allocates rq->ask for a lock on the whole file, through rq->handle. The kernel must keep the
  * handle open until the reply. */
-struct lock_ask *locks_ask_new(struct request *rq, enum lock_kind kind, uint64_t owner);
+struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner);
 /* Takes the lock in rq->ask, replies to the kernel, and ends the request. */
 void locks_get(struct request *rq);
 /* Releases the lock in rq->ask, replies to the kernel, and ends the request. Pending changes are
  * written back first, unless `error` is already set. */
-void locks_give_back(struct request *rq, int error);
+void locks_unlock(struct request *rq, int error);
 
 /* Returns whether this lock owner has fcntl(2) locks on the file, through any handle. POSIX
  * releases them at any close(2) of the file. */
-bool locks_go_with_close(struct fs *fs, const struct handle *h, uint64_t owner);
+bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner);
 /* Releases all locks of a handle at its RELEASE, in the background. Pending changes are written
  * back first. */
 void locks_drop_handle(struct fs *fs, struct handle *h);

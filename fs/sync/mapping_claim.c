@@ -64,7 +64,7 @@ void mapping_claim(struct request *rq, request_step *next)
 static bool is_claimed_elsewhere(struct fs *fs, uint64_t ino)
 {
 	struct locks *table = store_locks(fs->store);
-	struct lock claim, all = {.session = lock_session_now(fs->lock_session),
+	struct lock claim, all = {.session = lock_lease_current(fs->lock_lease),
 				  .ino = ino | MAPPING_CLAIM_BIT,
 				  .end = UINT64_MAX,
 				  .kind = LOCK_KIND_POSIX,

@@ -18,7 +18,7 @@
 /* A reply with a replaced version's attributes may take this long to reach the kernel. */
 #define CATCH_UP_NS INT64_C(1000000000)
 
-bool changes_is_deleted(struct fs *fs, const struct inode *n)
+bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
 {
 	struct rev stored;
 
@@ -35,7 +35,7 @@ static void advance_inode(struct fs *fs, struct inode *n)
 		inode_set_apart(n, &r);
 		permission_shown(fs, n, &r);
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
-		file_stand_for(&n->file, &r);
+		file_switch_to(&n->file, &r);
 		n->superseded = false;
 		page_inval(fs, n);
 	}
@@ -64,7 +64,7 @@ static bool has_content_of(const struct inode *n, const struct record *r)
 	return r->rewritten <= f->version && r->size == (uint64_t)f->st.st_size;
 }
 
-void changes_made_here(struct fs *fs, struct inode *told, const struct record *attr)
+void revalidate_made_here(struct fs *fs, struct inode *told, const struct record *attr)
 {
 	struct inode **found;
 	size_t count = inodes_of(&fs->inodes, attr->ino, &found);
@@ -83,7 +83,7 @@ void changes_made_here(struct fs *fs, struct inode *told, const struct record *a
 				inode_set_apart(n, &r);
 				permission_shown(fs, n, &r);
 			}
-			file_stand_for(&n->file, &r);
+			file_switch_to(&n->file, &r);
 			n->superseded = false;
 			if (n != told)
 				page_inval_attr(fs, n);
@@ -98,7 +98,7 @@ void changes_made_here(struct fs *fs, struct inode *told, const struct record *a
 	free(found);
 }
 
-void changes_catch_up(struct fs *fs, struct inode *n)
+void revalidate_catch_up(struct fs *fs, struct inode *n)
 {
 	if (!n->superseded)
 		return;
@@ -109,7 +109,7 @@ void changes_catch_up(struct fs *fs, struct inode *n)
 	pthread_mutex_unlock(&n->file.lock);
 }
 
-bool changes_newest(struct fs *fs, struct inode *n)
+bool revalidate_newest(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
 	struct record r = {0};
@@ -127,7 +127,7 @@ bool changes_newest(struct fs *fs, struct inode *n)
 	return current;
 }
 
-bool changes_refresh(struct fs *fs, struct inode *n)
+bool revalidate_refresh(struct fs *fs, struct inode *n)
 {
 	struct file *f = &n->file;
 
@@ -155,7 +155,7 @@ static void follow_special(struct fs *fs, struct inode *n)
 
 	if (file_newest_record(fs->mvcc, n->ino, &r) == 0) {
 		permission_shown(fs, n, &r);
-		file_stand_for(&n->file, &r);
+		file_switch_to(&n->file, &r);
 	} else {
 		n->file.st.st_mode &= S_IFMT;
 		n->superseded = true;
@@ -181,7 +181,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 		rq->inode = rq->held = n;
 		rq->number = revision;
 		inode_hold(&fs->inodes, n);
-		publish_await(rq, follow_again);
+		writeback_await(rq, follow_again);
 		return;
 	}
 	if (behind && n->handles && file_newest_record(fs->mvcc, n->ino, &r) == 0) {
@@ -219,7 +219,7 @@ static void follow_newest(struct fs *fs, struct inode *n)
 
 /* The event thread can miss an inode that a LOOKUP is just creating. So the first open checks the
  * store, and does not rely on `superseded`. */
-void changes_opened(struct fs *fs, struct inode *n)
+void revalidate_opened(struct fs *fs, struct inode *n)
 {
 	if (!atomic_exchange(&n->opened, true) || n->superseded)
 		follow_newest(fs, n);
@@ -236,7 +236,7 @@ static void set_unlinked(struct fs *fs, uint64_t ino)
 		struct inode *n = found[i];
 		pthread_mutex_lock(&n->file.lock);
 		if (n->file.version && !n->file.unlinked) {
-			publish_unlink(fs, n);
+			writeback_unlink(fs, n);
 			page_inval_attr(fs, n);
 		}
 		pthread_mutex_unlock(&n->file.lock);
@@ -245,7 +245,7 @@ static void set_unlinked(struct fs *fs, uint64_t ino)
 	free(found);
 }
 
-void changes_of_names(struct fs *fs, uint64_t ino)
+void revalidate_names(struct fs *fs, uint64_t ino)
 {
 	char key[MVCC_KEY_MAX];
 	struct record r = {0};
@@ -253,7 +253,7 @@ void changes_of_names(struct fs *fs, uint64_t ino)
 	if (mvcc_key_of(fs->mvcc, ino, key) == -ENOENT)
 		set_unlinked(fs, ino);
 	else if (file_newest_record(fs->mvcc, ino, &r) == 0)
-		changes_made_here(fs, NULL, &r);
+		revalidate_made_here(fs, NULL, &r);
 	record_done(&r);
 }
 
@@ -309,7 +309,7 @@ static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_ev
 	struct record r = {0};
 
 	if (mvcc_get(fs->mvcc, key, e->rev.main - 1, &r) == 0 && r.ino != e->ino)
-		changes_of_names(fs, r.ino);
+		revalidate_names(fs, r.ino);
 	record_done(&r);
 }
 
@@ -318,11 +318,11 @@ static void follow_names(struct fs *fs, const struct mvcc_event *e)
 	const struct mvcc_event gone = {.type = MVCC_EVENT_DELETE, .rev = e->rev};
 
 	if (e->type != MVCC_EVENT_RENAME) {
-		names_changed(fs, e->key, e);
+		dentry_inval_queue(fs, e->key, e);
 		return;
 	}
-	names_changed(fs, e->key, &gone);
-	names_changed(fs, e->to, e);
+	dentry_inval_queue(fs, e->key, &gone);
+	dentry_inval_queue(fs, e->to, e);
 }
 
 static void revalidate_event(void *ctx, const struct mvcc_event *e)
@@ -330,7 +330,7 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 	struct fs *fs = ctx;
 
 	if (e->type != MVCC_EVENT_PUT)
-		changes_of_names(fs, e->ino);
+		revalidate_names(fs, e->ino);
 	if (e->type != MVCC_EVENT_DELETE)
 		follow_files(fs, e);
 	if (e->type == MVCC_EVENT_RENAME) {
@@ -367,7 +367,7 @@ static void revalidate_root(void *ctx, uint64_t revision)
 
 static int run_idle_timer(void *ctx)
 {
-	return publish_due(ctx);
+	return writeback_run_timer(ctx);
 }
 
 static bool is_unlinked(struct inode *n)
@@ -390,9 +390,9 @@ static void revalidate_inode(struct fs *fs, struct inode *n)
 	}
 	/* A deleted file's permissions may have changed before the deletion, so its cached
 	 * attributes are invalidated. */
-	if (changes_is_deleted(fs, n) && !is_unlinked(n))
+	if (revalidate_is_deleted(fs, n) && !is_unlinked(n))
 		follow_file(fs, n, UINT64_MAX);
-	changes_of_names(fs, n->ino);
+	revalidate_names(fs, n->ino);
 	follow_newest(fs, n);
 }
 
@@ -412,14 +412,14 @@ static void revalidate_all(void *ctx, uint64_t revision)
 	free(live);
 }
 
-int changes_start(struct fs *fs)
+int revalidate_start(struct fs *fs)
 {
-	const struct follow_events events = {.ctx = fs,
-					     .event = revalidate_event,
-					     .idle = run_idle_timer,
-					     .passed = revalidate_root,
-					     .lost = revalidate_all};
+	const struct event_callbacks events = {.ctx = fs,
+					       .event = revalidate_event,
+					       .idle = run_idle_timer,
+					       .passed = revalidate_root,
+					       .lost = revalidate_all};
 
 	fs->followed = mvcc_revision(fs->mvcc);
-	return follow_start(store_watch(fs->store), "changes", &events, &fs->changes);
+	return event_thread_start(store_watch(fs->store), "changes", &events, &fs->changes);
 }

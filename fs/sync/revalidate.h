@@ -13,33 +13,33 @@
 #include "fs/fuse/request.h"
 
 /* Starts the thread that follows the store's events. Returns 0 or a negative errno. */
-int changes_start(struct fs *fs);
+int revalidate_start(struct fs *fs);
 
 /* Returns whether `n` is a file that has no name in the store. */
-bool changes_is_deleted(struct fs *fs, const struct inode *n);
+bool revalidate_is_deleted(struct fs *fs, const struct inode *n);
 
 /* Advances a file's inodes after a command of this mount has given the file the attributes `attr`.
  * `told` is the inode whose attributes the reply carries to the kernel, or NULL. If the content has
  * changed meanwhile, no inode advances: `told` then shows the new attributes with its old content
  * and size. */
-void changes_made_here(struct fs *fs, struct inode *told, const struct record *attr);
+void revalidate_made_here(struct fs *fs, struct inode *told, const struct record *attr);
 /* Updates a file's inodes after one of its names was added, removed or renamed. If no name is left,
  * the inodes are marked as unlinked. */
-void changes_of_names(struct fs *fs, uint64_t ino);
+void revalidate_names(struct fs *fs, uint64_t ino);
 /* Call this after a file is opened. It gives the inode the bytes that were appended since its
  * LOOKUP. */
-void changes_opened(struct fs *fs, struct inode *n);
+void revalidate_opened(struct fs *fs, struct inode *n);
 /* Advances an inode that is not open and whose version was replaced over a second ago. A
  * bind-mounted file needs this, because the kernel never looks its name up again. */
-void changes_catch_up(struct fs *fs, struct inode *n);
+void revalidate_catch_up(struct fs *fs, struct inode *n);
 /* Advances an inode at once, for an open through a name that the kernel has cached. An inode that
  * is already open advances only if the existing bytes are unchanged. Returns false if the inode is
  * still out of date or the file is deleted. An inode with a writeback in flight counts as up to
  * date. */
-bool changes_newest(struct fs *fs, struct inode *n);
+bool revalidate_newest(struct fs *fs, struct inode *n);
 /* Advances an inode to the newest version even if it is open, as a newly granted lock requires.
  * Pending writes stay on top of that version. An inode with a pending truncation does not advance.
  * Returns false, and does nothing, while a writeback is in flight. */
-bool changes_refresh(struct fs *fs, struct inode *n);
+bool revalidate_refresh(struct fs *fs, struct inode *n);
 
 #endif

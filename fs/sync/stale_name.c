@@ -61,7 +61,7 @@ static int stale_name_refuse(const struct request *rq, bool stale)
 int stale_name_check_open(const struct request *rq, bool writes)
 {
 	return stale_name_refuse(rq, (writes && stale_name_is_lost(rq)) ||
-					     !changes_newest(rq->fs, rq->inode));
+					     !revalidate_newest(rq->fs, rq->inode));
 }
 
 static void stale_name_checked(struct request *rq, int error)
@@ -115,7 +115,7 @@ void stale_name_changed_here(struct fs *fs, uint64_t ino, uint64_t revision)
 
 	for (size_t i = 0; i < count; i++) {
 		found[i]->named_revision = revision;
-		if (changes_is_deleted(fs, found[i]))
+		if (revalidate_is_deleted(fs, found[i]))
 			found[i]->named_ns = 0;
 		inode_put(&fs->inodes, found[i]);
 	}

@@ -31,10 +31,10 @@
 static void arm_idle_timer(struct fs *fs)
 {
 	if (!atomic_exchange(&fs->publish_timer, true))
-		follow_stir(fs->changes);
+		event_thread_wake(fs->changes);
 }
 
-void publish_later(struct fs *fs, struct inode *n)
+void writeback_mark_dirty(struct fs *fs, struct inode *n)
 {
 	n->written_ns = clock_mono_ns();
 	n->put_off = n->failed = false;
@@ -46,13 +46,13 @@ void publish_later(struct fs *fs, struct inode *n)
 		arm_idle_timer(fs);
 }
 
-void publish_note_emptied(struct inode *n, int flags)
+void writeback_note_emptied(struct inode *n, int flags)
 {
 	if (!(flags & O_APPEND) && !n->emptied_ns)
 		n->emptied_ns = clock_mono_ns();
 }
 
-bool publish_note_user(struct inode *n, uint32_t uid)
+bool writeback_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
 	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid,
@@ -69,7 +69,7 @@ static void mark_clean(struct fs *fs, struct inode *n)
 		return;
 	n->emptied_ns = 0;
 	if (!n->publishing)
-		holder_end(fs, n, false);
+		held_save_end(fs, n, false);
 	/* The next writer may hold no lock, so the file no longer depends on the lock lease. */
 	n->session = 0;
 	n->unreported &= n->publishing;
@@ -79,16 +79,16 @@ static void mark_clean(struct fs *fs, struct inode *n)
 	inode_clear_changed(&fs->inodes, n);
 }
 
-void publish_give_back(struct fs *fs, uint64_t reservation)
+void writeback_release_name(struct fs *fs, uint64_t reservation)
 {
 	struct request *rq = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_RESERVE);
 
 	c.reservation = reservation;
-	request_submit(rq, &c, request_error);
+	request_submit(rq, &c, request_reply);
 }
 
-uint64_t publish_unlink(struct fs *fs, struct inode *n)
+uint64_t writeback_unlink(struct fs *fs, struct inode *n)
 {
 	uint64_t reservation = n->reservation;
 
@@ -100,7 +100,7 @@ uint64_t publish_unlink(struct fs *fs, struct inode *n)
 	return reservation;
 }
 
-void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
+void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told)
 {
 	struct file *f = &n->file;
 
@@ -111,7 +111,7 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 	/* A held save is committed, because close(2) has succeeded for it. It is dropped only if a
 	 * later call has failed. */
 	if (!n->publishing)
-		holder_end(fs, n, !told && holder_is_current(n));
+		held_save_end(fs, n, !told && held_save_is_current(n));
 	n->held.changed = true;
 	file_discard(f);
 	/* A command in flight cannot be recalled. */
@@ -122,15 +122,15 @@ void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told)
 	}
 	n->owed = false;
 	if (!f->version && !f->unlinked) {
-		uint64_t reservation = publish_unlink(fs, n);
+		uint64_t reservation = writeback_unlink(fs, n);
 		if (reservation)
-			publish_give_back(fs, reservation);
+			writeback_release_name(fs, reservation);
 	}
 	mark_clean(fs, n);
 	page_inval(fs, n);
 }
 
-void publish_discard_deleted(struct fs *fs, struct inode *n)
+void writeback_discard_deleted(struct fs *fs, struct inode *n)
 {
 	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
 		return;
@@ -139,7 +139,7 @@ void publish_discard_deleted(struct fs *fs, struct inode *n)
 	page_inval(fs, n);
 }
 
-void publish_file_closed(struct fs *fs, struct inode *n)
+void writeback_file_closed(struct fs *fs, struct inode *n)
 {
 	if (!n->executors && n->file.changed_while_run) {
 		n->file.changed_while_run = false;
@@ -147,7 +147,7 @@ void publish_file_closed(struct fs *fs, struct inode *n)
 	}
 	/* The kernel may keep the inode of a deleted file for a long time, so its buffer is freed
 	 * now. */
-	publish_discard_deleted(fs, n);
+	writeback_discard_deleted(fs, n);
 }
 
 /* Returns whether the wait ended without an answer from the cluster, so that the outcome is
@@ -182,9 +182,9 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	} else if (!f->version && (error == -EEXIST || error == -EACCES)) {
 		/* Another file has taken the name, or the creator has lost the right to it. The new
 		 * file is unlinked, so that no retry can take the name. */
-		uint64_t reservation = publish_unlink(fs, n);
+		uint64_t reservation = writeback_unlink(fs, n);
 		if (reservation)
-			publish_give_back(fs, reservation);
+			writeback_release_name(fs, reservation);
 		log_warn("a new file of user %u is dropped: another machine has %s", f->st.st_uid,
 			 error == -EEXIST ? "taken its name" : "closed the name to this user");
 		n->lost = error;
@@ -202,7 +202,7 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	}
 	restore_pending(n, file_thaw);
 	/* The file may have been deleted and closed during the writeback. */
-	publish_discard_deleted(fs, n);
+	writeback_discard_deleted(fs, n);
 }
 
 /* Advances the inode to the committed version, which may include changes of other machines. Returns
@@ -241,7 +241,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 		permission_shown(fs, n, &r);
 	if (merged && f->loaded)
 		mapping_save_bases(fs, n, &r, fence_exists(fs, n->ino));
-	file_published(f, &r);
+	file_writeback_done(f, &r);
 	if (merged)
 		page_inval(fs, n);
 	return 0;
@@ -286,9 +286,9 @@ static void resume_waiters(struct request *waiting, int error)
 			complete_waiter(waiting, error);
 		else if (waiting->only_waits)
 			/* An earlier request in this list may have started a new writeback. */
-			publish_await(waiting, waiting->after);
+			writeback_await(waiting, waiting->after);
 		else
-			publish_start(waiting, waiting->after);
+			writeback_start(waiting, waiting->after);
 		waiting = next;
 	}
 }
@@ -318,7 +318,7 @@ static struct request *detached_request_new(struct request *rq)
 	heir->inode = heir->held = rq->inode;
 	heir->uid = rq->uid;
 	heir->gid = rq->gid;
-	heir->after = request_error;
+	heir->after = request_reply;
 	inode_hold(&rq->fs->inodes, rq->inode);
 	return heir;
 }
@@ -378,13 +378,13 @@ static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
 
-	n->put_off = n->put_off || holder_is_current(n);
+	n->put_off = n->put_off || held_save_is_current(n);
 	if (!released || !n->abandoned)
 		return released;
 	/* The cluster commits its held copy, because sending the changes again could overwrite a
 	 * later save. */
-	holder_end(fs, n, true);
-	publish_give_up(fs, n, NULL);
+	held_save_end(fs, n, true);
+	writeback_discard(fs, n, NULL);
 	return false;
 }
 
@@ -402,7 +402,7 @@ static void settle_writeback(struct request *rq, int error)
 	n->heir = NULL;
 	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
-	holder_settle(fs, n, error);
+	held_save_settle(fs, n, error);
 	if (is_retried(rq, error, held)) {
 		restore_pending(n, held || error == -ERANGE ? file_thaw_held : file_thaw);
 		send_writeback(rq);
@@ -430,14 +430,14 @@ static void settle_writeback(struct request *rq, int error)
 	 * file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
 	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
-		publish_give_up(fs, n, NULL);
+		writeback_discard(fs, n, NULL);
 	mark_clean(fs, n);
 	if (next && !error && !n->apart && file_pending(&n->file))
-		holder_adopt_next(fs, n, next);
+		held_save_adopt_next(fs, n, next);
 	bool released = held && !error && settle_held(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
 	if (released)
-		publish_behind(fs, n);
+		writeback_background(fs, n);
 	if (rq->joined) {
 		rq->queued = waiting;
 		waiting = rq;
@@ -510,7 +510,7 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->lease = n->sent_session;
 	}
 	file_command(&n->file, c);
-	holder_fill(n, c);
+	held_save_fill(n, c);
 	return 0;
 }
 
@@ -522,9 +522,9 @@ static void send_writeback(struct request *rq)
 	struct request *heir = detached_request_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
-	bool holds = rq->holds && holder_is_possible(rq->fs, n, rq->handle);
+	bool holds = rq->holds && held_save_is_possible(rq->fs, n, rq->handle);
 
-	holder_prepare(rq->fs, n, holds ? rq->handle : NULL);
+	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->emptied_ns = holds ? n->emptied_ns : 0;
 	n->publishing = true;
 	n->heir = heir;
@@ -540,7 +540,7 @@ static void send_writeback(struct request *rq)
 	if (error)
 		settle_writeback(rq, error);
 	else
-		request_submit_kept(rq, heir, &c, writeback_command_done);
+		request_submit_detachable(rq, heir, &c, writeback_command_done);
 	free((struct command_range *)c.ranges);
 }
 
@@ -561,7 +561,7 @@ static void queue_behind_writeback(struct request *rq, bool only_waits)
 	n->waiting = rq;
 }
 
-void publish_await(struct request *rq, request_step *next)
+void writeback_await(struct request *rq, request_step *next)
 {
 	struct inode *n = rq->inode;
 
@@ -575,7 +575,7 @@ void publish_await(struct request *rq, request_step *next)
 		next(rq, 0);
 }
 
-void publish_start(struct request *rq, request_step *after)
+void writeback_start(struct request *rq, request_step *after)
 {
 	struct inode *n = rq->inode;
 
@@ -583,16 +583,17 @@ void publish_start(struct request *rq, request_step *after)
 	pthread_mutex_lock(&n->file.lock);
 	if (n->publishing) {
 		if (rq->holds)
-			holder_send_next(rq, writeback_command_done);
+			held_save_send_next(rq, writeback_command_done);
 		queue_behind_writeback(rq, false);
 		pthread_mutex_unlock(&n->file.lock);
 		return;
 	}
 	bool pending = file_pending(&n->file);
-	bool fenced = pending && n->session && !lock_session_is(rq->fs->lock_session, n->session);
+	bool fenced =
+		pending && n->session && !lock_lease_is_current(rq->fs->lock_lease, n->session);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
-	    !(rq->holds && holder_is_current(n) && n->held.by == rq->handle)) {
+	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
 		rq->joined = rq->only_waits = false;
 		send_writeback(rq);
 		return;
@@ -603,15 +604,15 @@ void publish_start(struct request *rq, request_step *after)
 	after(rq, error);
 }
 
-void publish_by_handle(struct request *rq, request_step *after)
+void writeback_by_handle(struct request *rq, request_step *after)
 {
 	pthread_mutex_lock(&rq->inode->file.lock);
-	bool may = handle_may_publish(rq->handle, rq->pid);
+	bool may = handle_may_write_back(rq->handle, rq->pid);
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	if (may)
-		publish_start(rq, after);
+		writeback_start(rq, after);
 	else
-		publish_await(rq, after);
+		writeback_await(rq, after);
 }
 
 /* Handles the failure of a background writeback. The timer retries it if the cluster did not
@@ -625,7 +626,7 @@ static void background_writeback_failed(struct fs *fs, struct inode *n, int erro
 	if (again)
 		n->written_ns = clock_mono_ns();
 	else
-		publish_give_up(fs, n, NULL);
+		writeback_discard(fs, n, NULL);
 	n->owed = again;
 	n->failed = n->failed && !again;
 	if (!n->writers)
@@ -646,10 +647,10 @@ static void background_writeback_done(struct request *rq, int error)
 	rq->then(rq, error);
 }
 
-void publish_quietly(struct request *rq, request_step *then)
+void writeback_quietly(struct request *rq, request_step *then)
 {
 	rq->then = then;
-	publish_start(rq, background_writeback_done);
+	writeback_start(rq, background_writeback_done);
 }
 
 static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
@@ -659,15 +660,15 @@ static void start_in_background(struct fs *fs, struct inode *n, bool deferred)
 	rq->deferred = deferred;
 	rq->inode = rq->held = n;
 	inode_hold(&fs->inodes, n);
-	publish_quietly(rq, request_error);
+	writeback_quietly(rq, request_reply);
 }
 
-void publish_behind(struct fs *fs, struct inode *n)
+void writeback_background(struct fs *fs, struct inode *n)
 {
 	start_in_background(fs, n, false);
 }
 
-void publish_deferred(struct fs *fs, struct inode *n)
+void writeback_deferred(struct fs *fs, struct inode *n)
 {
 	start_in_background(fs, n, true);
 }
@@ -701,14 +702,14 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 		waits = waits || meant || set_ns;
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)
-			publish_behind(fs, n);
+			writeback_background(fs, n);
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);
 	return waits;
 }
 
-int publish_due(struct fs *fs)
+int writeback_run_timer(struct fs *fs)
 {
 	int64_t idle_ns = fs->config.publish_idle_ns ? fs->config.publish_idle_ns
 						     : WRITEBACK_RETRY_NS,
@@ -727,7 +728,7 @@ int publish_due(struct fs *fs)
 	return (int)((fs->publish_timer_ns - now_ns) / 1000000) + 1;
 }
 
-void publish_closed(struct fs *fs)
+void writeback_closed_files(struct fs *fs)
 {
 	struct inode **changed;
 	size_t count = inodes_changed(&fs->inodes, &changed);
@@ -741,10 +742,10 @@ void publish_closed(struct fs *fs)
 				 "open; stop the programs that write before you stop tallyfs",
 				 (unsigned long long)n->ino);
 		if (!closed && n->reservation)
-			publish_give_back(fs, n->reservation);
+			writeback_release_name(fs, n->reservation);
 		pthread_mutex_unlock(&n->file.lock);
 		if (closed)
-			publish_behind(fs, n);
+			writeback_background(fs, n);
 		inode_put(&fs->inodes, n);
 	}
 	free(changed);

@@ -18,54 +18,54 @@
  * pending, so that fsync(2) can be retried. After -ETIMEDOUT or -EINTR the command stays in flight,
  * and takes effect at most once. Later requests wait for its outcome. Once a caller has got such an
  * error, the command expires (store_expire). */
-void publish_start(struct request *rq, request_step *after);
+void writeback_start(struct request *rq, request_step *after);
 /* Like writeback_start, for a call on rq->handle. If that handle may not start a writeback
- * (handle_may_publish), the request only waits for a writeback in flight. */
-void publish_by_handle(struct request *rq, request_step *after);
+ * (handle_may_write_back), the request only waits for a writeback in flight. */
+void writeback_by_handle(struct request *rq, request_step *after);
 /* Like writeback_start, for a request that cannot report an error to a program. A failure is
  * logged, and retried if the cluster did not answer. */
-void publish_quietly(struct request *rq, request_step *then);
+void writeback_quietly(struct request *rq, request_step *then);
 /* Starts a writeback of `n` in the background. A failure is handled as in writeback_quietly. */
-void publish_behind(struct fs *fs, struct inode *n);
+void writeback_background(struct fs *fs, struct inode *n);
 /* Like writeback_background, but the command may wait briefly to share a log commit with the next
  * command (struct store_op). */
-void publish_deferred(struct fs *fs, struct inode *n);
+void writeback_deferred(struct fs *fs, struct inode *n);
 
 /* Marks the file as dirty after a change, and arms the idle timer. The caller holds
  * n->file.lock. */
-void publish_later(struct fs *fs, struct inode *n);
+void writeback_mark_dirty(struct fs *fs, struct inode *n);
 /* Records that an open with these flags has emptied the file. The idle timer then gives the writer
  * a minute to fill it. The caller holds n->file.lock. */
-void publish_note_emptied(struct inode *n, int flags);
+void writeback_note_emptied(struct inode *n, int flags);
 /* Records that this user opens, or sets attributes of, a new file that is not in the store yet.
  * Returns false if the caller must first wait for the writeback in flight. Takes n->file.lock. */
-bool publish_note_user(struct inode *n, uint32_t uid);
+bool writeback_note_user(struct inode *n, uint32_t uid);
 /* Runs the idle timer, which starts the writebacks that are due. Returns the milliseconds until the
  * next call, or -1 if the timer is not armed. */
-int publish_due(struct fs *fs);
+int writeback_run_timer(struct fs *fs);
 /* Discards the pending changes that are not in flight, after their writer has got an error. `told`
  * is that writer's handle, or NULL. Does nothing if other handles still write to the file. A file
  * that was never committed loses its name. The caller holds n->file.lock. */
-void publish_give_up(struct fs *fs, struct inode *n, const struct handle *told);
+void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told);
 /* Frees the write buffer of a file that is deleted and no longer open. The caller holds
  * n->file.lock. */
-void publish_discard_deleted(struct fs *fs, struct inode *n);
+void writeback_discard_deleted(struct fs *fs, struct inode *n);
 /* Drops the data and pages that only a closed handle needed. n->file.lock is held. */
-void publish_file_closed(struct fs *fs, struct inode *n);
+void writeback_file_closed(struct fs *fs, struct inode *n);
 
 /* Calls `next` once rq->inode has no writeback in flight. After -ETIMEDOUT, -EINTR or -ESHUTDOWN
  * the outcome is unknown, and the writeback may still be in flight. */
-void publish_await(struct request *rq, request_step *next);
+void writeback_await(struct request *rq, request_step *next);
 /* Marks the file as deleted: it is never written back again, but open descriptors keep its content.
  * Returns the O_EXCL reservation of a new file's name, which the caller must release, or 0. The
  * caller holds n->file.lock. */
-uint64_t publish_unlink(struct fs *fs, struct inode *n);
+uint64_t writeback_unlink(struct fs *fs, struct inode *n);
 /* Releases the reservation of a name that was created with O_EXCL, in the background. */
-void publish_give_back(struct fs *fs, uint64_t reservation);
+void writeback_release_name(struct fs *fs, uint64_t reservation);
 
 /* At unmount, starts the background writebacks that were deferred at a close or need a retry. Other
  * pending changes are dropped. Call it when no request is in flight and no new request can
  * arrive. */
-void publish_closed(struct fs *fs);
+void writeback_closed_files(struct fs *fs);
 
 #endif

@@ -42,20 +42,20 @@ static void write_text(struct fs *fs, enum path_shape shape, struct writer *out)
 void control_open(struct request *rq)
 {
 	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC)) {
-		request_error(rq, -EROFS);
+		request_reply(rq, -EROFS);
 		return;
 	}
 	struct handle *h = handle_new(rq->fs, rq->inode, rq->pid);
 	write_text(rq->fs, rq->inode->shape, &h->text);
 	int error = handle_charge(rq->fs, h, rq->uid);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	rq->file.fh = (uint64_t)(uintptr_t)h;
 	rq->file.direct_io = 1;
 	rq->file.noflush = 1;
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
 		handle_close(rq->fs, h);
 	request_end(rq);

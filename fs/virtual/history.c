@@ -65,7 +65,7 @@ static void reply_versions(struct request *rq, struct span key)
 	int error = mvcc_history(rq->fs->mvcc, key, &v, &count);
 
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	free(v);
@@ -81,7 +81,7 @@ static bool time_passed(struct fs *fs, int64_t time_ns)
 	return time_ns < mvcc_last_time(fs->mvcc);
 }
 
-bool revision_reached(struct fs *fs, const struct path_name *p)
+bool history_reached(struct fs *fs, const struct path_name *p)
 {
 	if (p->shape == PATH_REVISION)
 		return p->number <= mvcc_revision(fs->mvcc);
@@ -117,7 +117,7 @@ static void reply_past(struct request *rq, const struct record *r, uint64_t rev)
 	entry_reply(rq, n, &n->file.st, 0, ATTR_FOREVER_SECONDS);
 }
 
-void revision_lookup(struct request *rq, int error)
+void history_lookup(struct request *rq, int error)
 {
 	struct path_name p = entry_parse(rq->fs, rq->inode, rq->name);
 	char base[NAME_MAX + 1], text[INODE_KEY_SIZE];
@@ -133,7 +133,7 @@ void revision_lookup(struct request *rq, int error)
 		if (p.base_len)
 			reply_versions(rq, key);
 		else
-			request_error(rq, -ENOENT);
+			request_reply(rq, -ENOENT);
 		return;
 	}
 	if (!error)
@@ -141,7 +141,7 @@ void revision_lookup(struct request *rq, int error)
 	if (!error)
 		error = get_at(rq, key, rev, &r);
 	if (error) {
-		request_error(rq, error == -ESTALE ? -ENOENT : error);
+		request_reply(rq, error == -ESTALE ? -ENOENT : error);
 		return;
 	}
 	reply_past(rq, &r, rev);
@@ -156,7 +156,7 @@ int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZ
 	return size < (int)INODE_KEY_SIZE ? size : -ENAMETOOLONG;
 }
 
-void revision_lookup_below(struct request *rq, int error)
+void history_lookup_below(struct request *rq, int error)
 {
 	char text[INODE_KEY_SIZE];
 	struct record r = {0};
@@ -166,14 +166,14 @@ void revision_lookup_below(struct request *rq, int error)
 	if (!error)
 		error = size < 0 ? size : get_at(rq, (struct span){text, (size_t)size}, rev, &r);
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	reply_past(rq, &r, rev);
 	record_done(&r);
 }
 
-int revision_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count)
+int history_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count)
 {
 	int error = mvcc_history(fs->mvcc, (struct span){n->key, n->key_size}, out, count);
 
@@ -190,7 +190,7 @@ static bool is_version(struct fs *fs, const struct record *r, uint64_t rev)
 	       rev == mvcc_compact_revision(fs->mvcc);
 }
 
-void revision_lookup_version(struct request *rq, int error)
+void history_lookup_version(struct request *rq, int error)
 {
 	char *end;
 	struct record r = {0};
@@ -203,7 +203,7 @@ void revision_lookup_version(struct request *rq, int error)
 	if (!error && !is_version(rq->fs, &r, rev))
 		error = -ENOENT;
 	if (error)
-		request_error(rq, error);
+		request_reply(rq, error);
 	else
 		reply_past(rq, &r, rev);
 	record_done(&r);

@@ -8,17 +8,17 @@
 /* These three look up rq->name in rq->inode in the local store, reply, and end the request.
  * rq->inode is a live directory, a directory of an old revision, and a NAME@ directory,
  * respectively. */
-void revision_lookup(struct request *rq, int error);
-void revision_lookup_below(struct request *rq, int error);
-void revision_lookup_version(struct request *rq, int error);
+void history_lookup(struct request *rq, int error);
+void history_lookup_below(struct request *rq, int error);
+void history_lookup_version(struct request *rq, int error);
 /* Writes the key of `name` in the old directory `n`, or of `n` itself if `name` is NULL. Returns
  * the key's length, or -ENAMETOOLONG. */
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE]);
 /* Returns whether the local store has already reached the revision or time in `p`. Its lookup then
  * needs no read barrier. */
-bool revision_reached(struct fs *fs, const struct path_name *p);
+bool history_reached(struct fs *fs, const struct path_name *p);
 /* Lists the retained versions for the NAME@ directory `n`, oldest first and without deletions. The
  * caller frees *out. */
-int revision_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count);
+int history_list(struct fs *fs, const struct inode *n, struct mvcc_version **out, size_t *count);
 
 #endif

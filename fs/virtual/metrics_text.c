@@ -53,7 +53,7 @@ static void histogram(struct writer *out, const char *name, const char *label,
 	writer_line(out, "tallyfs_%s_count%s%s%s %" PRIu64, name, open, label, close, count);
 }
 
-static void write_node_metrics(const char *consistency, const struct store_figures *f,
+static void write_node_metrics(const char *consistency, const struct store_metrics *f,
 			       struct writer *out)
 {
 	static const char *const roles[] = {"leader", "follower", "candidate", "learner"};
@@ -71,7 +71,7 @@ static void write_node_metrics(const char *consistency, const struct store_figur
 	gauge(out, "raft_voter", f->voter, "1 if this node's vote counts.");
 }
 
-static void write_raft_metrics(const struct store_figures *f, struct writer *out)
+static void write_raft_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "raft_term", f->status.term, "The term of Raft.");
 	gauge(out, "raft_last_index", f->status.raft_index, "The last entry of this node's log.");
@@ -96,7 +96,7 @@ static void write_raft_metrics(const struct store_figures *f, struct writer *out
 	gauge(out, "pending_commands", f->writes_pending, "Commands that wait for the cluster.");
 }
 
-static void write_peers_metrics(const struct store_figures *f, struct writer *out)
+static void write_peers_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "raft_members", f->peers_count, "Members of the configuration in force.");
 	if (!f->leads)
@@ -113,7 +113,7 @@ static void write_peers_metrics(const struct store_figures *f, struct writer *ou
 			    f->peers[i].recent);
 }
 
-static void write_network_metrics(const struct store_figures *f, struct writer *out)
+static void write_network_metrics(const struct store_metrics *f, struct writer *out)
 {
 	const struct store_status *t = &f->status;
 	const struct {
@@ -134,7 +134,7 @@ static void write_network_metrics(const struct store_figures *f, struct writer *
 			    refused[i].reason, refused[i].count);
 }
 
-static void write_store_metrics(const struct store_figures *f, struct writer *out)
+static void write_store_metrics(const struct store_metrics *f, struct writer *out)
 {
 	gauge(out, "wal_size_bytes", f->status.wal_bytes, "The log on disk.");
 	counter(out, "wal_saves_total", f->saves_made, "Saves that the log has taken.");
@@ -253,9 +253,9 @@ static void write_mount_metrics(struct fs *fs, struct writer *out)
 
 void fs_metrics(struct store *s, struct fs *fs, const struct endpoint *clients, struct writer *out)
 {
-	struct store_figures f;
+	struct store_metrics f;
 
-	store_figures(s, &f);
+	store_metrics(s, &f);
 	write_node_metrics(store_consistency(store_settings(s)), &f, out);
 	write_raft_metrics(&f, out);
 	write_peers_metrics(&f, out);

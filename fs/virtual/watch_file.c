@@ -61,7 +61,7 @@ void watch_file_lookup(struct request *rq, int error)
 	if (!error && size < 0)
 		error = size;
 	if (error) {
-		request_error(rq, error);
+		request_reply(rq, error);
 		return;
 	}
 	struct inode *n = inode_new(&fs->inodes, INODE_CONTROL, S_IFREG,
@@ -74,7 +74,7 @@ void watch_file_lookup(struct request *rq, int error)
 		return;
 	}
 	inode_forget(&fs->inodes, n, 1);
-	request_error(rq, error);
+	request_reply(rq, error);
 }
 
 static void getattr_now(struct request *rq, int error)
@@ -84,7 +84,7 @@ static void getattr_now(struct request *rq, int error)
 	if (!error)
 		error = stat_watched(rq, rq->inode, 0, &st);
 	if (error)
-		request_error(rq, error == -ENOENT ? -ESTALE : error);
+		request_reply(rq, error == -ENOENT ? -ESTALE : error);
 	else
 		request_attr(rq, &st, 0);
 }
@@ -109,7 +109,7 @@ static void open_now(struct request *rq, int error)
 		error = stream_open(rq, (struct span){n->key, n->key_size}, n->below,
 				    n->rev ? n->rev + 1 : 0, &s);
 	if (error) {
-		request_error(rq, error == -ENOENT ? -ESTALE : error);
+		request_reply(rq, error == -ENOENT ? -ESTALE : error);
 		return;
 	}
 	struct handle *h = handle_new(rq->fs, n, rq->pid);
@@ -120,7 +120,7 @@ static void open_now(struct request *rq, int error)
 	rq->file.direct_io = 1;
 	rq->file.nonseekable = 1;
 	rq->file.noflush = 1;
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	if (fuse_reply_open(rq->req, &rq->file) == -ENOENT)
 		handle_close(rq->fs, h);
 	request_end(rq);
@@ -129,7 +129,7 @@ static void open_now(struct request *rq, int error)
 void watch_file_open(struct request *rq)
 {
 	if ((rq->file.flags & O_ACCMODE) != O_RDONLY || (rq->file.flags & O_TRUNC))
-		request_error(rq, -EROFS);
+		request_reply(rq, -EROFS);
 	else if (rq->inode->rev)
 		past_enter(rq, open_now);
 	else
@@ -148,7 +148,7 @@ static void poll_now(struct request *rq, int error)
 	unsigned events = stream_poll(rq->handle->stream, rq->poll);
 
 	(void)error;
-	request_answers(rq, 0);
+	request_record_reply(rq, 0);
 	fuse_reply_poll(rq->req, events);
 	request_end(rq);
 }

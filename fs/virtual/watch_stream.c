@@ -129,7 +129,7 @@ static void stream_schedule(struct stream *s)
 
 	pthread_mutex_lock(&t->lock);
 	stream_enqueue(s);
-	follow_stir(t->follow);
+	event_thread_wake(t->follow);
 	pthread_mutex_unlock(&t->lock);
 }
 
@@ -210,7 +210,7 @@ static void waiter_reply(struct stream *s, struct waiter *w, int error)
 	/* After this call, libfuse no longer runs the interrupt callback. */
 	fuse_req_interrupt_func(w->rq->req, NULL, NULL);
 	if (error)
-		request_error(w->rq, error);
+		request_reply(w->rq, error);
 	else
 		stream_reply_lines(s, w->rq, w->size);
 	free(w);
@@ -374,7 +374,7 @@ void streams_end(struct streams *t)
 	t->over = -ESHUTDOWN;
 	pthread_mutex_unlock(&t->lock);
 	/* The event thread stops here, so this function fails the remaining reads itself. */
-	follow_end(follow);
+	event_thread_end(follow);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
 	watchers_each(&t->watchers, stream_matched, &from);
@@ -419,14 +419,14 @@ static bool streams_have_capacity(struct streams *t, uint32_t uid)
 /* Admits a new stream, and starts the event thread if needed. The caller holds t->lock. */
 static int streams_admit(struct streams *t, uint32_t uid)
 {
-	const struct follow_events events = {
+	const struct event_callbacks events = {
 		.ctx = t, .event = on_event, .idle = on_idle, .lost = on_lost};
 
 	if (t->over)
 		return t->over;
 	if (!streams_have_capacity(t, uid))
 		return -ENFILE;
-	return t->follow ? 0 : follow_start(t->hub, "tally-watch", &events, &t->follow);
+	return t->follow ? 0 : event_thread_start(t->hub, "tally-watch", &events, &t->follow);
 }
 
 /* Adds the stream to the index, so that the event thread matches new events. The stream scans for
@@ -541,7 +541,7 @@ static void waiter_park(struct stream *s, struct waiter *w)
 	struct waiter **at = &s->waiting;
 
 	/* The metrics record the read now, because waiting for events is not latency. */
-	request_answers(w->rq, 0);
+	request_record_reply(w->rq, 0);
 	while (*at)
 		at = &(*at)->next;
 	*at = w;

@@ -52,7 +52,7 @@ static struct progress take_progress(struct raft *r, uint64_t id)
  * slots. */
 static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t count)
 {
-	for (uint32_t i = 0; i < r->members_count && count < PLACES_MAX; i++) {
+	for (uint32_t i = 0; i < r->members_count && count < MEMBER_SLOTS_MAX; i++) {
 		struct progress *p = &r->members[i];
 		if (!p->inflight || r->role != RAFT_LEADER)
 			continue;
@@ -70,7 +70,7 @@ static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t c
 static void derive_progress(struct raft *r)
 {
 	const struct raft_members *m = raft_members_now(r);
-	struct progress next[PLACES_MAX];
+	struct progress next[MEMBER_SLOTS_MAX];
 	uint64_t ids[3 * RAFT_MEMBERS_MAX + 1];
 	uint32_t count = members_ids(m, ids);
 	if (!raft_members_has(m, r->id))

@@ -10,7 +10,7 @@
 
 /* The size of the progress array. It has slots for current members, for recently removed
  * members, and for this node even if it is no member. */
-#define PLACES_MAX (2 * RAFT_MEMBERS_MAX + 1)
+#define MEMBER_SLOTS_MAX (2 * RAFT_MEMBERS_MAX + 1)
 /* For this many election timeouts, a leader tries to notify a member of its removal. */
 #define DEPARTURE_ELECTIONS_MAX 2
 /* The maximum number of heartbeat rounds or read index requests in flight. Further reads wait,
@@ -85,7 +85,7 @@ struct progress {
 	 * delayed. */
 	uint64_t attended_ms;
 	/* True if the latest heartbeat round has not been sent to the member yet. */
-	bool round_owed;
+	bool round_deferred;
 	uint64_t round_acked;
 	uint64_t round_promised;
 	struct lease_request lease_request;
@@ -104,7 +104,7 @@ struct read_round {
 	struct {
 		uint64_t id;
 		uint64_t ticket; /* The member's highest read id that this round confirms. */
-	} askers[PLACES_MAX];
+	} askers[MEMBER_SLOTS_MAX];
 	uint32_t askers_count;
 };
 
@@ -134,7 +134,7 @@ struct raft {
 	uint64_t id;
 	uint32_t self; /* The slot of this node in `members`. */
 	uint32_t members_count;
-	struct progress members[PLACES_MAX];
+	struct progress members[MEMBER_SLOTS_MAX];
 	/* The configurations in log order. The first is committed, and the last is current.
 	 * Truncating the log can remove all but the first. */
 	struct configuration *configurations;
@@ -224,7 +224,7 @@ struct raft {
 		uint64_t due_ms; /* The time at which the delayed messages must be sent. */
 	} pace;
 
-	uint64_t ticket_base;
+	uint64_t read_id_base;
 	/* Until this time, the member votes for no candidate, not even for itself. */
 	uint64_t promised_ms;
 	struct raft_lease lease; /* The read lease that the leader last granted to this member. */
@@ -376,9 +376,9 @@ void core_handle_read_index(struct raft *r, struct progress *p, const struct raf
 void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
 
 /* --- pace.c: the leader delays messages under load --- */
-/* Says which messages the leader sends to a member now. PACE_QUESTIONS allows entries and
+/* Says which messages the leader sends to a member now. PACE_URGENT allows entries and
  * heartbeat rounds, but no message that only carries a commit index. */
-enum pace { PACE_NOTHING, PACE_QUESTIONS, PACE_ALL };
+enum pace { PACE_NOTHING, PACE_URGENT, PACE_ALL };
 /* Records which members completed a commit or heartbeat round: those whose slot in `values` is
  * at least `reached`. */
 void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached);

@@ -53,5 +53,5 @@ enum pace core_pace(const struct raft *r, const struct progress *p)
 {
 	if (!r->pace.holds || r->now_ms < p->attended_ms || p->state != PROGRESS_REPLICATE)
 		return PACE_ALL;
-	return p->quick || r->now_ms < p->lease_end_ms ? PACE_QUESTIONS : PACE_NOTHING;
+	return p->quick || r->now_ms < p->lease_end_ms ? PACE_URGENT : PACE_NOTHING;
 }

@@ -42,7 +42,7 @@ int raft_new(const struct raft_config *config, struct raft **out)
 	r->commit_hint =
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
-	r->read_last = r->read_done = r->read_asked = r->ticket_base = config->ticket_base;
+	r->read_last = r->read_done = r->read_asked = r->read_id_base = config->read_id_base;
 	core_promise(r); /* This member may have promised not to vote just before it restarted. */
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last;

@@ -61,7 +61,7 @@ static void confirm_own_reads(struct raft *r, uint64_t ticket, uint64_t index)
  * confirms leadership just as a heartbeat reply would. */
 static bool majority_with(const struct raft *r, const struct progress *asker)
 {
-	uint64_t agrees[PLACES_MAX];
+	uint64_t agrees[MEMBER_SLOTS_MAX];
 	for (uint32_t i = 0; i < r->members_count; i++)
 		agrees[i] = i == r->self || &r->members[i] == asker;
 	return configuration_reached(r, agrees) != 0;
@@ -135,7 +135,7 @@ static void end_round(struct raft *r, const struct read_round *round)
 
 void core_read_confirm(struct raft *r)
 {
-	uint64_t acked[PLACES_MAX];
+	uint64_t acked[MEMBER_SLOTS_MAX];
 	for (uint32_t i = 0; i < r->members_count; i++)
 		acked[i] = i == r->self ? r->round : r->members[i].round_acked;
 	uint64_t confirmed = configuration_reached(r, acked);
@@ -161,7 +161,7 @@ void core_read_ask(struct raft *r)
 	if (r->asks_count == 0)
 		r->ask_due_ms = r->now_ms + r->heartbeat_ms;
 	r->asks[r->asks_count++] = r->read_last;
-	r->counters.read_questions++;
+	r->counters.read_index_requests++;
 	r->read_asked = r->read_last;
 	core_send(r, (struct raft_message){
 			     .type = RAFT_READ_INDEX, .to = r->leader, .round = r->read_last});

@@ -40,7 +40,7 @@ bool core_promised(const struct raft *r)
 void raft_lease_ask(struct raft *r, uint64_t stamp)
 {
 	const struct raft_message m = {
-		.type = RAFT_LEASE, .to = r->leader, .round = r->ticket_base, .hint_index = stamp};
+		.type = RAFT_LEASE, .to = r->leader, .round = r->read_id_base, .hint_index = stamp};
 
 	if (r->role == RAFT_LEADER)
 		core_handle_lease(r, &r->members[r->self], &m);
@@ -51,7 +51,7 @@ void raft_lease_ask(struct raft *r, uint64_t stamp)
 void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
 {
 	/* Ignore a grant for an earlier boot, whose timestamp may come from another clock. */
-	if (m->round != r->ticket_base)
+	if (m->round != r->read_id_base)
 		return;
 	r->lease.stamp = lease_max(r->lease.stamp, m->hint_index);
 	r->lease.index = lease_max(r->lease.index, m->log_index);
@@ -117,7 +117,7 @@ static void lease_grant(struct raft *r, struct progress *p)
 
 void core_lease_grant(struct raft *r)
 {
-	uint64_t rounds[PLACES_MAX];
+	uint64_t rounds[MEMBER_SLOTS_MAX];
 
 	if (!core_lease_wanted(r) || !core_term_committed(r) || !configuration_committed(r) ||
 	    members_joint(raft_members_now(r)))

@@ -48,7 +48,7 @@ void core_lead(struct raft *r)
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
 		core_probe(p, r->log.last + 1);
-		p->snapshot_asked = p->round_owed = false;
+		p->snapshot_asked = p->round_deferred = false;
 		p->match = p->commit_sent = p->round_acked = p->round_promised = p->lease_end_ms =
 			0;
 		p->lease_request = (struct lease_request){0};
@@ -82,7 +82,7 @@ uint64_t core_everywhere(const struct raft *r)
  * (check-quorum, 6.2). */
 static bool quorum_silent(const struct raft *r)
 {
-	uint64_t heard[PLACES_MAX];
+	uint64_t heard[MEMBER_SLOTS_MAX];
 	for (uint32_t i = 0; i < r->members_count; i++)
 		heard[i] = i == r->self ? r->now_ms : r->members[i].heard_ms;
 	return r->now_ms - configuration_reached(r, heard) >= r->election_ms;
@@ -130,7 +130,7 @@ void core_leader_tick(struct raft *r, uint64_t slept_ms)
 
 bool core_advance_commit(struct raft *r)
 {
-	uint64_t stored[PLACES_MAX];
+	uint64_t stored[MEMBER_SLOTS_MAX];
 	for (uint32_t i = 0; i < r->members_count; i++)
 		stored[i] = i == r->self ? r->stored : r->members[i].match;
 	uint64_t index = least(configuration_reached(r, stored), core_lease_limit(r));
@@ -261,11 +261,11 @@ static void flush_to(struct raft *r, struct progress *p)
 	if (pace == PACE_NOTHING)
 		return;
 	replicate_to(r, p);
-	if (p->round_owed)
+	if (p->round_deferred)
 		send_heartbeat(r, p, r->round, r->everywhere);
 	else if (pace == PACE_ALL && least(r->commit, p->match) > p->commit_sent)
 		send_heartbeat(r, p, 0, r->everywhere);
-	p->round_owed = false;
+	p->round_deferred = false;
 }
 
 void core_leader_flush(struct raft *r)
@@ -284,7 +284,7 @@ void core_leader_flush(struct raft *r)
 		struct progress *p = &r->members[i];
 		if (i == r->self)
 			continue;
-		p->round_owed |= beat;
+		p->round_deferred |= beat;
 		flush_to(r, p);
 	}
 	configuration_dismiss(r);

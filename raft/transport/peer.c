@@ -249,11 +249,11 @@ static void backlog_drop(struct peer_net *n, struct link *l)
 static void finish_lookup(struct peer_net *n, struct link *l)
 {
 	char url[PEER_URL_BYTES];
-	int rc = l->lookup ? peer_lookup_url(l->lookup, url) : -EAGAIN;
+	int rc = l->lookup ? resolver_poll(l->lookup, url) : -EAGAIN;
 
 	if (rc == -EAGAIN)
 		return;
-	peer_lookup_end(l->lookup);
+	resolver_release(l->lookup);
 	l->lookup = NULL;
 	l->unresolved = rc != 0;
 	if (rc != 0)
@@ -272,7 +272,7 @@ static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
 	if (!l->lookup)
-		l->lookup = peer_lookup_begin(l->address);
+		l->lookup = resolver_start(l->address);
 	finish_lookup(n, l);
 }
 
@@ -417,7 +417,7 @@ static void close_link(struct peer_net *n, uint32_t place)
 	struct link *l = &n->links[place];
 
 	backlog_drop(n, l);
-	peer_lookup_end(l->lookup);
+	resolver_release(l->lookup);
 	nn_close(l->socket);
 	*l = n->links[--n->links_count];
 }
@@ -597,7 +597,7 @@ static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_h
 	if (n->accepts && !n->accepts(n->ctx, head->from, head->epoch, head->upgrades))
 		verdict = PEER_WINDOW_OLD_EPOCH;
 	else if (n->secret)
-		verdict = peer_window_take(&l->window, head->epoch, head->seq);
+		verdict = replay_window_accept(&l->window, head->epoch, head->seq);
 	else if (head->epoch < l->window.epoch)
 		verdict = PEER_WINDOW_OLD_EPOCH;
 	else

@@ -21,7 +21,7 @@ static void slide(struct peer_window *w, uint64_t top)
 	w->top = top;
 }
 
-enum peer_window_verdict peer_window_take(struct peer_window *w, uint64_t epoch, uint64_t seq)
+enum peer_window_verdict replay_window_accept(struct peer_window *w, uint64_t epoch, uint64_t seq)
 {
 	if (epoch < w->epoch)
 		return PEER_WINDOW_OLD_EPOCH;

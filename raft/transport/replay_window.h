@@ -27,6 +27,6 @@ enum peer_window_verdict {
 
 /* Checks a frame's sequence number, and marks it as seen. Pass only authenticated frames,
  * because forged ones could move the window. A zeroed window is empty. */
-enum peer_window_verdict peer_window_take(struct peer_window *w, uint64_t epoch, uint64_t seq);
+enum peer_window_verdict replay_window_accept(struct peer_window *w, uint64_t epoch, uint64_t seq);
 
 #endif

@@ -34,7 +34,7 @@ static void *lookup_thread(void *arg)
 	return NULL;
 }
 
-struct peer_lookup *peer_lookup_begin(const char *address)
+struct peer_lookup *resolver_start(const char *address)
 {
 	struct peer_lookup *l = calloc(1, sizeof(*l));
 	pthread_t thread;
@@ -56,7 +56,7 @@ struct peer_lookup *peer_lookup_begin(const char *address)
 	return l;
 }
 
-int peer_lookup_url(struct peer_lookup *l, char url[PEER_URL_BYTES])
+int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES])
 {
 	int rc = atomic_load(&l->result);
 
@@ -65,7 +65,7 @@ int peer_lookup_url(struct peer_lookup *l, char url[PEER_URL_BYTES])
 	return rc;
 }
 
-void peer_lookup_end(struct peer_lookup *l)
+void resolver_release(struct peer_lookup *l)
 {
 	if (l)
 		lookup_unref(l);

@@ -10,11 +10,11 @@
 struct peer_lookup;
 
 /* Starts a lookup of a valid HOST:PORT. A numeric address is resolved at once. */
-struct peer_lookup *peer_lookup_begin(const char *address);
+struct peer_lookup *resolver_start(const char *address);
 /* Polls a lookup. Returns 0 and writes tcp://A.B.C.D:PORT, -EAGAIN while it runs, or -ENOENT if
  * the host has no IPv4 address. */
-int peer_lookup_url(struct peer_lookup *l, char url[PEER_URL_BYTES]);
+int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES]);
 /* Releases a lookup, even if it is still running. Accepts NULL. */
-void peer_lookup_end(struct peer_lookup *l);
+void resolver_release(struct peer_lookup *l);
 
 #endif

@@ -82,8 +82,8 @@ static void answer_lease_ttl(struct store *s, const struct rpc_request *r, struc
 	int64_t remaining_ns;
 	size_t head = out->text.size;
 	writer_u64(&out->text, 0);
-	int rc = leases_look(store_leases(s), r->rev, clock_mono_ns(), &ttl_s, &remaining_ns,
-			     r->flags & REQUEST_KEYS_ONLY ? &out->text : NULL);
+	int rc = leases_get(store_leases(s), r->rev, clock_mono_ns(), &ttl_s, &remaining_ns,
+			    r->flags & REQUEST_KEYS_ONLY ? &out->text : NULL);
 	if (rc) {
 		refuse_lease(out, rc, r->rev);
 		return;

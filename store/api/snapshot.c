@@ -13,12 +13,12 @@ _Static_assert(DUMP_CHUNK_BYTES_MAX <= PROTOCOL_PAGE_BYTES &&
 static void answer_snapshot_begin(struct store *s, struct answer *out)
 {
 	uint64_t id = 0;
-	int rc = dumps_begin(store_dumps(s), clock_mono_ns(), &id, &out->text);
+	int rc = export_begin(store_dumps(s), clock_mono_ns(), &id, &out->text);
 	if (rc == -EBUSY) {
 		answer_refuse(
 			out, rc,
 			"snapshot: %u snapshots are being fetched from this node: try again later",
-			DUMPS_MAX);
+			EXPORT_MAX);
 		return;
 	}
 	if (rc) {
@@ -49,8 +49,8 @@ static void answer_snapshot_page(struct store *s, const struct rpc_request *r, s
 	struct reader in = reader_over(r->from.data, r->from.size);
 	dump_position_decode(&in, &at);
 	bool valid = r->from.size == 0 || reader_done(&in);
-	int rc = valid ? dumps_page(store_dumps(s), clock_mono_ns(), r->rev, r->limit, &at,
-				    &out->text, &sum)
+	int rc = valid ? export_page(store_dumps(s), clock_mono_ns(), r->rev, r->limit, &at,
+				     &out->text, &sum)
 		       : -EINVAL;
 	if (rc == -EIO) {
 		refuse_damaged_store(s, out);
@@ -76,7 +76,7 @@ void handler_snapshot(struct store *s, const struct rpc_request *r, struct answe
 	if (r->rev == 0)
 		answer_snapshot_begin(s, out);
 	else if (r->flags & REQUEST_COUNT_ONLY)
-		dumps_end(store_dumps(s), r->rev);
+		export_end(store_dumps(s), r->rev);
 	else
 		answer_snapshot_page(s, r, out);
 }

@@ -12,7 +12,7 @@
 
 struct apply {
 	struct mvcc *m;
-	struct sessions sessions;
+	struct dedup_table sessions;
 	struct reservations reservations;
 	struct leases *own_leases; /* The private lease table, or NULL after apply_share_leases. */
 	struct locks *own_locks;   /* The private lock table, or NULL after apply_share_locks. */
@@ -82,7 +82,7 @@ static int load_drafts(struct apply *a)
 
 static int load_tables(struct apply *a)
 {
-	int err = sessions_load(&a->sessions, a->m);
+	int err = dedup_table_load(&a->sessions, a->m);
 	if (err == 0)
 		err = reservations_load(&a->reservations, a->m);
 	if (err == 0)
@@ -104,7 +104,7 @@ static int load_tables(struct apply *a)
 int apply_reload(struct apply *a)
 {
 	reservations_done(&a->reservations);
-	sessions_done(&a->sessions);
+	dedup_table_done(&a->sessions);
 	a->members = (struct raft_members){0};
 	int err = load_tables(a);
 	a->plan.broken |= err < 0;
@@ -113,8 +113,8 @@ int apply_reload(struct apply *a)
 
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence)
 {
-	const struct session *one = sessions_find(&a->sessions, origin);
-	return one && session_has_seen(one, epoch, sequence);
+	const struct dedup_window *one = dedup_table_find(&a->sessions, origin);
+	return one && dedup_has_seen(one, epoch, sequence);
 }
 
 int apply_open(struct mvcc *m, struct apply **out)
@@ -150,7 +150,7 @@ void apply_close(struct apply *a)
 	pthread_mutex_destroy(&a->holds.mutex);
 	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
-	sessions_done(&a->sessions);
+	dedup_table_done(&a->sessions);
 	leases_free(a->own_leases);
 	locks_free(a->own_locks);
 	writer_free(&a->session_bytes);
@@ -201,7 +201,7 @@ struct step {
 	const struct command *c;
 	/* The command to plan: `c` itself, or the held WRITE that `c` publishes. */
 	const struct command *planned;
-	struct session *session;
+	struct dedup_window *session;
 	bool fresh;
 	/* True if the low-water mark or the epoch of the issuing node's dedup window has
 	 * advanced. */
@@ -212,7 +212,7 @@ struct step {
 /* Rejects a chunk of a large write whose operation number is outside the dedup window. Such a
  * chunk would never be dropped, or belongs to no operation. The size of the window also limits
  * the chunk number. */
-static int check_stage(const struct session *s, const struct command *c)
+static int check_stage(const struct dedup_window *s, const struct command *c)
 {
 	return c->stage < s->floor || c->stage - s->floor >= COMMAND_WINDOW ||
 			       c->stage_chunk >= COMMAND_WINDOW
@@ -234,8 +234,8 @@ static void step_plan(struct step *s)
 {
 	struct plan *p = &s->a->plan;
 	int64_t after_last = mvcc_last_time(s->a->m) + 1;
-	s->session = sessions_of(&s->a->sessions, s->c->id.origin);
-	s->fresh = session_admit(s->session, &s->c->id, &s->moved);
+	s->session = dedup_table_get(&s->a->sessions, s->c->id.origin);
+	s->fresh = dedup_admit(s->session, &s->c->id, &s->moved);
 	if (!s->fresh)
 		return;
 	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
@@ -265,7 +265,7 @@ static void store_stage_chunk(struct step *s)
 /* Drops the stored chunks of large writes whose operations have finished. */
 static void drop_stages(struct step *s)
 {
-	struct session *session = s->session;
+	struct dedup_window *session = s->session;
 	const struct stage_id below = {session->origin, session->epoch, session->floor};
 	mvcc_stage_drop(s->a->m, &below);
 	session->stages = session->floor < session->stages_end;
@@ -277,19 +277,19 @@ static void commit_numbers(struct step *s)
 {
 	struct plan *p = &s->a->plan;
 	if (p->number > 0)
-		session_use(s->session, p->number);
+		dedup_use_ino(s->session, p->number);
 	if (s->c->type != COMMAND_NUMBERS)
 		return;
 	p->done = mvcc_next_ino(s->a->m);
-	for (uint32_t i = 1; i < SESSION_NUMBERS; i++)
+	for (uint32_t i = 1; i < DEDUP_RANGE_INOS; i++)
 		mvcc_next_ino(s->a->m);
-	session_give(s->session, p->done);
+	dedup_allocate_inos(s->session, p->done);
 }
 
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
-	struct session *session = s->session;
+	struct dedup_window *session = s->session;
 	if (s->c->checked)
 		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
 	if (s->planned->author.known) {
@@ -308,7 +308,7 @@ static void step_commit(struct step *s)
 		drop_stages(s);
 	if (s->fresh || s->moved) {
 		writer_clear(&a->session_bytes);
-		session_encode(session, &a->session_bytes);
+		dedup_encode(session, &a->session_bytes);
 		mvcc_put_meta(a->m, (struct span){session->name, strlen(session->name)},
 			      (struct span){a->session_bytes.data, a->session_bytes.size});
 	}
@@ -385,7 +385,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	}
 	mvcc_begin(a->m, index, term);
 	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
-	sessions_keep(&a->sessions, a->m, &next);
+	dedup_table_retain(&a->sessions, a->m, &next);
 	mvcc_end(a->m, mvcc_last_time(a->m));
 	a->members = next;
 	a->members.context = NULL;

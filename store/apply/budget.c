@@ -93,7 +93,7 @@ static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live)
 	if (!ledger_others_have_history(p->ledger, uid, floor))
 		return true;
 	struct ledger now = *p->ledger;
-	ledger_forgive(&now, p->time_ns, room, floor);
+	ledger_decay(&now, p->time_ns, room, floor);
 	return ledger_allows(&now, uid, budget_history_made(&p->cost), room);
 }
 
@@ -136,7 +136,7 @@ void plan_commit_budget(struct plan *p, const struct command *c)
 	if (b->capacity > 0) {
 		mvcc_stats(p->m, &stats);
 		uint64_t room = budget_for_accounts(b, stats.live_bytes);
-		ledger_forgive(l, p->time_ns, room, mvcc_compact_revision(p->m));
+		ledger_decay(l, p->time_ns, room, mvcc_compact_revision(p->m));
 		uint64_t made = budget_history_made(&p->cost);
 		ledger_charge(l, command_payer(c), made, b->capacity, mvcc_next_revision(p->m));
 	}

@@ -283,7 +283,7 @@ static void drafting_close(struct plan *p, struct draft *d, const struct swap *s
 	mvcc_stage_drop(p->m, &behind);
 	if (plan_check_lease(p, d->lease) == 0)
 		leases_revoke(p->leases, p->m, d->lease);
-	locks_end_session(p->locks, p->m, d->lease);
+	locks_end_lease(p->locks, p->m, d->lease);
 	d->lease = 0;
 }
 

@@ -49,7 +49,7 @@ void plan_commit_locks(struct plan *p)
 {
 	const struct command *c = p->lock;
 	if (p->lease && p->lease->type == COMMAND_LEASE_REVOKE)
-		locks_end_session(p->locks, p->m, p->lease->lease);
+		locks_end_lease(p->locks, p->m, p->lease->lease);
 	if (!c)
 		return;
 	if (c->type == COMMAND_UNLOCK)

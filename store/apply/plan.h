@@ -117,7 +117,7 @@ struct plan {
 	struct mvcc *m;
 	/* The names reserved by open(O_EXCL). Planning does not change this table. */
 	struct reservations *reservations;
-	struct sessions *sessions;
+	struct dedup_table *sessions;
 	struct leases *leases;
 	struct locks *locks;
 	struct draft_cache *drafts;

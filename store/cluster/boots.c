@@ -332,7 +332,7 @@ static void receive_hello(struct boots *b, const struct hello *h, int64_t now_ns
 		send_hello(b, p, 0);
 }
 
-bool boots_take(struct boots *b, struct span payload, int64_t now_ns)
+bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 {
 	struct hello h = {0};
 	if (!hello_decode(payload, &h))

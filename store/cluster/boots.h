@@ -58,7 +58,7 @@ struct boots *boots_new(const struct boots_config *config, int64_t now_ns);
 void boots_free(struct boots *b);
 
 /* Handles the payload of a PEER_JOIN frame. Returns false if the payload is not a hello. */
-bool boots_take(struct boots *b, struct span payload, int64_t now_ns);
+bool boots_receive(struct boots *b, struct span payload, int64_t now_ns);
 /* Sends the hellos that are due. `members` is the current Raft configuration. */
 void boots_tick(struct boots *b, const struct raft_members *members, int64_t now_ns);
 int64_t boots_deadline_ns(const struct boots *b);

@@ -3,8 +3,8 @@
  * Both messages are payloads of PEER_JOIN. Integers are little-endian, and `bytes` is a u32
  * length followed by the data.
  *
- *   request  u8 JOIN_ASK, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge,
- *            u8 wants_place (0 or 1), bytes name, bytes address
+ *   request  u8 JOIN_REQUEST, u64 incarnation, u64 origin, u64 cluster id, u64 id, u64 challenge,
+ *            u8 needs_slot (0 or 1), bytes name, bytes address
  *   answer   u8 JOIN_ANSWER, u64 requester's incarnation, u64 incarnation, u64 cluster id,
  *            u64 challenge, u8 verdict, bytes name, bytes members
  *
@@ -16,24 +16,24 @@
 #include <stdio.h>
 #include <string.h>
 
-void join_ask_encode(const struct join_ask *a, struct writer *w)
+void join_request_encode(const struct join_request *a, struct writer *w)
 {
-	writer_u8(w, JOIN_ASK);
+	writer_u8(w, JOIN_REQUEST);
 	writer_u64(w, a->incarnation);
 	writer_u64(w, a->origin);
 	writer_u64(w, a->cluster_id);
 	writer_u64(w, a->id);
 	writer_u64(w, a->challenge);
-	writer_u8(w, a->wants_place);
+	writer_u8(w, a->needs_slot);
 	writer_string(w, a->who.name);
 	writer_string(w, a->who.address);
 }
 
-int join_ask_decode(struct span bytes, struct join_ask *out)
+int join_request_decode(struct span bytes, struct join_request *out)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
-	struct join_ask a = {0};
-	if (reader_u8(&r) != JOIN_ASK)
+	struct join_request a = {0};
+	if (reader_u8(&r) != JOIN_REQUEST)
 		reader_fail(&r);
 	a.incarnation = reader_u64(&r);
 	a.origin = reader_u64(&r);
@@ -41,7 +41,7 @@ int join_ask_decode(struct span bytes, struct join_ask *out)
 	a.id = reader_u64(&r);
 	a.challenge = reader_u64(&r);
 	uint8_t wants = reader_u8(&r);
-	a.wants_place = wants == 1;
+	a.needs_slot = wants == 1;
 	if (!reader_text(&r, a.who.name, sizeof(a.who.name)) ||
 	    !reader_text(&r, a.who.address, sizeof(a.who.address)))
 		return -EBADMSG;
@@ -141,13 +141,13 @@ void join_begin(struct join *j, const struct store_member *list, uint32_t count,
 	}
 }
 
-void join_question(const struct join *j, struct join_ask *out)
+void join_make_request(const struct join *j, struct join_request *out)
 {
-	*out = (struct join_ask){.incarnation = j->incarnation,
-				 .origin = j->origin,
-				 .challenge = j->challenge,
-				 .wants_place = j->wants_place,
-				 .who = j->self};
+	*out = (struct join_request){.incarnation = j->incarnation,
+				     .origin = j->origin,
+				     .challenge = j->challenge,
+				     .needs_slot = j->needs_slot,
+				     .who = j->self};
 }
 
 static bool is_founder(const struct join_heard *o)
@@ -155,11 +155,11 @@ static bool is_founder(const struct join_heard *o)
 	return o->answered && o->noted && !o->runs;
 }
 
-enum join_outcome join_look(const struct join *j, bool waited)
+enum join_outcome join_decide(const struct join *j, bool waited)
 {
 	uint32_t founders = 0, running = 0, noted = 0, noted_running = 0;
 	bool founded = false;
-	if (j->wants_place)
+	if (j->needs_slot)
 		return JOIN_GO_ON;
 	for (uint32_t i = 0; i < j->others_count; i++) {
 		const struct join_heard *o = &j->others[i];
@@ -172,11 +172,11 @@ enum join_outcome join_look(const struct join *j, bool waited)
 	/* A node uses its initial id only after a majority has noted its incarnation. So the
 	 * node is recognized if it later returns without its data. */
 	if (founded && noted + 1 >= j->majority)
-		return JOIN_FIRST;
+		return JOIN_INITIAL;
 	if (running > 0)
-		return noted_running >= j->majority ? JOIN_FIRST : JOIN_GO_ON;
+		return noted_running >= j->majority ? JOIN_INITIAL : JOIN_GO_ON;
 	bool all = founders == j->others_count;
-	return founders + 1 >= j->majority && (all || waited) ? JOIN_FIRST : JOIN_GO_ON;
+	return founders + 1 >= j->majority && (all || waited) ? JOIN_INITIAL : JOIN_GO_ON;
 }
 
 static struct join_heard *heard_of(struct join *j, const char *name)
@@ -199,14 +199,14 @@ static void remember_verdict(struct join *j, const struct join_answer *a)
 	memcpy(j->last_name, a->name, sizeof(j->last_name));
 }
 
-enum join_outcome join_take(struct join *j, const struct join_answer *a, bool waited)
+enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited)
 {
 	struct join_heard *o = heard_of(j, a->name);
 	if (a->asked != j->incarnation)
 		return JOIN_GO_ON;
 	if (a->challenge) {
 		j->challenge = a->challenge;
-		j->wants_place = true;
+		j->needs_slot = true;
 	}
 	if (o) {
 		o->answered = true;
@@ -219,12 +219,12 @@ enum join_outcome join_take(struct join *j, const struct join_answer *a, bool wa
 		remember_verdict(j, a);
 	switch ((enum join_verdict)a->verdict) {
 	case JOIN_GRANTED:
-		return a->cluster_id != 0 ? JOIN_PLACE : JOIN_GO_ON;
+		return a->cluster_id != 0 ? JOIN_ADMITTED : JOIN_GO_ON;
 	case JOIN_TAKEN:
 	case JOIN_RUNS:
 	case JOIN_STRANGER:
 	case JOIN_ALIVE:
-		j->wants_place |= o != NULL;
+		j->needs_slot |= o != NULL;
 		return JOIN_GO_ON;
 	case JOIN_NOTED:
 	case JOIN_FOUNDED:
@@ -232,7 +232,7 @@ enum join_outcome join_take(struct join *j, const struct join_answer *a, bool wa
 	case JOIN_DIFFERS:
 		break;
 	}
-	return join_look(j, waited);
+	return join_decide(j, waited);
 }
 
 void join_found(const struct join *j, struct join_notes *notes)
@@ -247,7 +247,7 @@ bool join_heard_cluster(const struct join *j)
 	for (uint32_t i = 0; i < j->others_count; i++)
 		if (j->others[i].runs)
 			return true;
-	return j->wants_place;
+	return j->needs_slot;
 }
 
 /* Lists the names of the initial members that have not answered, as far as they fit into `out`. */
@@ -275,17 +275,17 @@ void join_waits_for(const struct join *j, char *out, size_t size)
 	else if (j->last == JOIN_DIFFERS)
 		snprintf(out, size, "%s was started with another cluster=; this node takes no part",
 			 j->last_name);
-	else if (j->wants_place && j->last == 0)
+	else if (j->needs_slot && j->last == 0)
 		snprintf(out, size,
 			 "this node has lost its data: waits for a leader to give it a place%s%s%s",
 			 silent[0] ? " (no answer from " : "", silent, silent[0] ? ")" : "");
-	else if (j->wants_place && j->last == JOIN_WAIT)
+	else if (j->needs_slot && j->last == JOIN_WAIT)
 		snprintf(out, size, "waits to be let in as %s", j->self.name);
-	else if (j->wants_place && j->last == JOIN_RUNS)
+	else if (j->needs_slot && j->last == JOIN_RUNS)
 		snprintf(out, size,
 			 "new: waits for the leader of the cluster to let it in, as %s says",
 			 j->last_name);
-	else if (j->wants_place)
+	else if (j->needs_slot)
 		snprintf(out, size,
 			 "its data is new, but %s took part before, says %s: waits for a leader to "
 			 "give it a place%s%s%s",

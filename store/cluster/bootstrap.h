@@ -42,7 +42,7 @@ enum join_verdict {
 /* A join request, which a new node repeats until it has an id. A member without a leader also
  * sends it, to learn whether it was removed. A leader sends it to probe the address of a new
  * member. */
-struct join_ask {
+struct join_request {
 	uint64_t incarnation;
 	uint64_t origin;     /* The hash of the sender's cluster= option (identity.h). */
 	uint64_t cluster_id; /* The sender's cluster id, or 0 if it has none yet. */
@@ -52,7 +52,7 @@ struct join_ask {
 	uint64_t challenge;
 	/* True if the sender has given up its initial id, and needs the leader to admit it. In a
 	 * leader's probe, true means that the receiver is already in the leader's configuration. */
-	bool wants_place;
+	bool needs_slot;
 	struct store_member who;
 };
 
@@ -71,10 +71,10 @@ struct join_answer {
 
 /* The first byte of a PEER_JOIN payload. bootstrap.c describes requests and answers, and boots.c
  * describes hellos. */
-enum join_kind { JOIN_ASK = 1, JOIN_ANSWER = 2, JOIN_HELLO = 3 };
-void join_ask_encode(const struct join_ask *a, struct writer *w);
+enum join_kind { JOIN_REQUEST = 1, JOIN_ANSWER = 2, JOIN_HELLO = 3 };
+void join_request_encode(const struct join_request *a, struct writer *w);
 /* Returns 0, or -EBADMSG for a malformed join request. */
-int join_ask_decode(struct span bytes, struct join_ask *out);
+int join_request_decode(struct span bytes, struct join_request *out);
 void join_answer_encode(const struct join_answer *a, struct writer *w);
 /* Returns 0, or -EBADMSG for a malformed answer. out->members borrows from `bytes`. */
 int join_answer_decode(struct span bytes, struct join_answer *out);
@@ -122,24 +122,24 @@ struct join {
 	struct join_heard others[STORE_MEMBERS_MAX];
 	uint32_t others_count;
 	uint32_t majority;
-	bool wants_place;
+	bool needs_slot;
 	/* The last answer other than JOIN_NOTED, or 0. It is used for status messages. */
 	enum join_verdict last;
 	char last_name[STORE_NAME_MAX];
 };
 
-enum join_outcome { JOIN_GO_ON, JOIN_FIRST, JOIN_PLACE };
+enum join_outcome { JOIN_GO_ON, JOIN_INITIAL, JOIN_ADMITTED };
 
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin);
-void join_question(const struct join *j, struct join_ask *out);
-/* Processes an answer to a join request. JOIN_FIRST tells the node to use its initial id, with
- * `origin` as the cluster id. JOIN_PLACE tells it to use its incarnation as its id, in the
+void join_make_request(const struct join *j, struct join_request *out);
+/* Processes an answer to a join request. JOIN_INITIAL tells the node to use its initial id, with
+ * `origin` as the cluster id. JOIN_ADMITTED tells it to use its incarnation as its id, in the
  * responder's cluster. `waited` is true once the other nodes have had time to answer. */
-enum join_outcome join_take(struct join *j, const struct join_answer *a, bool waited);
-/* Decides like join_take when time has passed but no new answer has arrived. */
-enum join_outcome join_look(const struct join *j, bool waited);
-/* Marks the cluster's founders in `notes`. Call it after the outcome JOIN_FIRST. */
+enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited);
+/* Decides like join_receive when time has passed but no new answer has arrived. */
+enum join_outcome join_decide(const struct join *j, bool waited);
+/* Marks the cluster's founders in `notes`. Call it after the outcome JOIN_INITIAL. */
 void join_found(const struct join *j, struct join_notes *notes);
 /* Returns true if the joining node knows that a cluster is already running. */
 bool join_heard_cluster(const struct join *j);

@@ -43,7 +43,7 @@ void membership_set_links(struct membership *m)
 	/* Links to the initial members stay until Raft has started, even if the node already has
 	 * its id. */
 	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
-		link_add(&l, members_first_id(me->first[i].name), me->first[i].address);
+		link_add(&l, members_initial_id(me->first[i].name), me->first[i].address);
 	m->callbacks.links(m->callbacks.ctx, l.of, l.count);
 }
 

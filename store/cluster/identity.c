@@ -34,7 +34,7 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 	return hash ? hash : 1;
 }
 
-uint64_t members_first_id(const char *name)
+uint64_t members_initial_id(const char *name)
 {
 	return hash_text(0xcbf29ce484222325u, name);
 }
@@ -161,7 +161,7 @@ static bool file_is_whole(const struct identity *i)
 /* Fills in the fields that node file format 1 lacks. Such a node is always an initial member. */
 static void read_as_first(struct identity *i)
 {
-	i->id = members_first_id(i->name);
+	i->id = members_initial_id(i->name);
 	i->incarnation = i->id;
 	i->notes.lost = true;
 }
@@ -214,7 +214,7 @@ static void print_node_file(FILE *f, const struct identity *i)
 			i->notes.of[n].incarnation, i->notes.of[n].founder ? " founder" : "");
 }
 
-int identity_keep(const struct identity *i, const char *data)
+int identity_persist(const struct identity *i, const char *data)
 {
 	char path[4200], temporary[4300];
 	if (i->notes.lost)
@@ -264,13 +264,13 @@ static void describe_new(const struct store_config *config, struct identity *i)
 	if (i->first_count > 1)
 		return;
 	i->cluster_id = identity_draw();
-	i->id = members_first_id(i->name);
+	i->id = members_initial_id(i->name);
 }
 
 int identity_write_unnamed(const char *data, uint64_t cluster_id)
 {
 	const struct identity i = {.cluster_id = cluster_id};
-	return identity_keep(&i, data);
+	return identity_persist(&i, data);
 }
 
 static bool datadir_contains(const char *data, const char *part)
@@ -305,8 +305,8 @@ void identity_withdraw(const struct identity *i, const char *data)
 	char path[4200];
 	if (!i->fresh)
 		return;
-	folder_remove(data, FOLDER_LOG);
-	folder_remove(data, FOLDER_STORE);
+	datadir_remove(data, DATADIR_LOG);
+	datadir_remove(data, DATADIR_STORE);
 	snprintf(path, sizeof(path), "%s/node", data);
 	unlink(path);
 }
@@ -375,7 +375,7 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 		snprintf(why, why_size, "name=%s is not among the members in cluster=", i->name);
 		return -EINVAL;
 	}
-	rc = changed ? identity_keep(i, config->data) : 0;
+	rc = changed ? identity_persist(i, config->data) : 0;
 	return rc < 0 ? identity_error(why, why_size, rc, path, strerror(-rc)) : 0;
 }
 
@@ -416,7 +416,7 @@ int identity_use(struct identity *i, const char *data)
 {
 	struct identity used = *i;
 	used.unused = false;
-	int rc = i->unused ? identity_keep(&used, data) : 0;
+	int rc = i->unused ? identity_persist(&used, data) : 0;
 	if (rc == 0)
 		i->unused = false;
 	return rc;
@@ -453,7 +453,7 @@ void identity_close(struct identity *i)
 	i->lock_fd = -1;
 }
 
-bool identity_is_first(const struct identity *i)
+bool identity_is_initial(const struct identity *i)
 {
-	return i->id == members_first_id(i->name) && i->cluster_id == i->origin;
+	return i->id == members_initial_id(i->name) && i->cluster_id == i->origin;
 }

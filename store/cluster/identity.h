@@ -91,9 +91,9 @@ uint64_t identity_draw(void);
 /* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
 /* Replaces DATA/node atomically and durably. Does nothing if i->notes.lost is set. */
-int identity_keep(const struct identity *i, const char *data);
+int identity_persist(const struct identity *i, const char *data);
 /* Returns true if this node uses its initial id, in the cluster that its initial members
  * founded. */
-bool identity_is_first(const struct identity *i);
+bool identity_is_initial(const struct identity *i);
 
 #endif

@@ -44,7 +44,7 @@ struct probe {
 
 struct membership {
 	struct identity *identity;
-	struct membership_ports callbacks;
+	struct membership_callbacks callbacks;
 	int64_t election_ns;
 	uint64_t salt;
 	int64_t now_ns;
@@ -98,7 +98,7 @@ void membership_take_gossip(struct membership *m, bool committed, struct span by
 void membership_ask_all(struct membership *m);
 /* Does the periodic work of a node without an id: sends join requests, or founds the cluster. */
 void membership_tick_fresh(struct membership *m);
-void membership_take_ask(struct membership *m, const struct join_ask *a);
+void membership_take_ask(struct membership *m, const struct join_request *a);
 void membership_take_answer(struct membership *m, const struct join_answer *a);
 /* Returns the nonce that the requester `who` must echo to this leader. The nonce is never 0, and
  * changes with each configuration. */
@@ -122,7 +122,7 @@ bool membership_note_probe(struct membership *m, const struct join_answer *a);
 void membership_probe_silent(struct membership *m, const struct raft_status *status);
 /* Handles a probe from another cluster's leader, and records whether it lists this node as a
  * member. */
-void membership_note_claim(struct membership *m, const struct join_ask *a);
+void membership_note_claim(struct membership *m, const struct join_request *a);
 /* Writes a warning if this node and another member belong to different clusters. Otherwise `out`
  * is unchanged. */
 void membership_probe_health(const struct membership *m, char *out, size_t size);

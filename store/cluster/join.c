@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-static void send_join_answer(struct membership *m, const struct join_ask *asked,
+static void send_join_answer(struct membership *m, const struct join_request *asked,
 			     struct join_answer *a);
 
 /* --- sending requests --- */
@@ -37,17 +37,17 @@ void membership_ask_all(struct membership *m)
 {
 	const struct identity *me = m->identity;
 	const struct members *known = m->gossiped.version > m->now.version ? &m->gossiped : &m->now;
-	struct join_ask a;
-	join_question(&m->join, &a);
+	struct join_request a;
+	join_make_request(&m->join, &a);
 	a.cluster_id = me->cluster_id;
 	a.id = me->id;
 	writer_clear(&m->payload);
-	join_ask_encode(&a, &m->payload);
+	join_request_encode(&a, &m->payload);
 	request_join_from(m, known);
 	for (uint32_t i = 0; i < me->first_count; i++)
 		if (!lists_address(known, me->first[i].address))
 			request_join_at(m, me->first[i].address,
-					members_first_id(me->first[i].name));
+					members_initial_id(me->first[i].name));
 	for (uint32_t i = 0; known->count == 0 && i < me->peers_count; i++)
 		request_join_at(m, me->peers[i].who.address, me->peers[i].id);
 }
@@ -72,7 +72,7 @@ static void become_initial_member(struct membership *m)
 {
 	struct identity wanted = *m->identity;
 	wanted.cluster_id = wanted.origin;
-	wanted.id = members_first_id(wanted.name);
+	wanted.id = members_initial_id(wanted.name);
 	wanted.unused = true;
 	join_found(&m->join, &wanted.notes);
 	adopt_identity(m, &wanted);
@@ -108,7 +108,7 @@ static int64_t ask_young_ns(const struct membership *m)
 
 void membership_tick_fresh(struct membership *m)
 {
-	if (join_look(&m->join, answers_are_due(m)) == JOIN_FIRST) {
+	if (join_decide(&m->join, answers_are_due(m)) == JOIN_INITIAL) {
 		become_initial_member(m);
 		return;
 	}
@@ -143,8 +143,8 @@ static void invite_new_member(struct membership *m, const struct join_answer *a)
 	const struct member *one = members_find(&m->now, a->asked);
 	struct join_answer out = {.verdict = JOIN_WAIT,
 				  .challenge = membership_challenge(m, a->incarnation)};
-	struct join_ask asked = {.incarnation = a->incarnation};
-	if (!one || !membership_is_committed(m) || one->id == members_first_id(one->who.name))
+	struct join_request asked = {.incarnation = a->incarnation};
+	if (!one || !membership_is_committed(m) || one->id == members_initial_id(one->who.name))
 		return;
 	if (a->cluster_id != 0 || strcmp(one->who.name, a->name) != 0)
 		return;
@@ -175,10 +175,10 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 	}
 	if (tells)
 		learn_fresh(m, a, &t);
-	enum join_outcome outcome = join_take(&m->join, a, answers_are_due(m));
-	if (outcome == JOIN_FIRST)
+	enum join_outcome outcome = join_receive(&m->join, a, answers_are_due(m));
+	if (outcome == JOIN_INITIAL)
 		become_initial_member(m);
-	else if (outcome == JOIN_PLACE && m->gossiped.count > 0 &&
+	else if (outcome == JOIN_ADMITTED && m->gossiped.count > 0 &&
 		 m->gossiped_cluster == a->cluster_id)
 		become_member(m, a);
 }
@@ -206,7 +206,7 @@ static const struct raft_progress *join_progress_of(const struct raft_status *s,
 
 /* Handles the request of an empty node to replace the member `old`. Only the leader replaces a
  * member, and only if the member no longer responds under its old id. */
-static enum join_verdict readmit_member(struct membership *m, const struct join_ask *a,
+static enum join_verdict readmit_member(struct membership *m, const struct join_request *a,
 					const struct member *old, uint64_t *challenge)
 {
 	struct raft_status status;
@@ -235,7 +235,7 @@ static bool is_initial_member(const struct identity *me, const char *name)
 	return false;
 }
 
-static enum join_verdict note_incarnation(struct membership *m, const struct join_ask *a)
+static enum join_verdict note_incarnation(struct membership *m, const struct join_request *a)
 {
 	struct identity wanted = *m->identity;
 	bool added;
@@ -252,7 +252,7 @@ static enum join_verdict note_incarnation(struct membership *m, const struct joi
 	return verdict;
 }
 
-static enum join_verdict decide_join(struct membership *m, const struct join_ask *a,
+static enum join_verdict decide_join(struct membership *m, const struct join_request *a,
 				     uint64_t *challenge)
 {
 	const struct member *one = members_named(&m->now, a->who.name);
@@ -262,15 +262,15 @@ static enum join_verdict decide_join(struct membership *m, const struct join_ask
 	}
 	if (one->id == a->incarnation)
 		return membership_is_committed(m) ? JOIN_GRANTED : JOIN_WAIT;
-	bool notes = identity_is_first(m->identity) && a->origin == m->identity->origin &&
-		     one->id == members_first_id(a->who.name);
-	if (!a->wants_place)
+	bool notes = identity_is_initial(m->identity) && a->origin == m->identity->origin &&
+		     one->id == members_initial_id(a->who.name);
+	if (!a->needs_slot)
 		return notes ? note_incarnation(m, a) : JOIN_RUNS;
 	membership_note_wiped(m, a->who.name);
 	return readmit_member(m, a, one, challenge);
 }
 
-static void send_join_answer(struct membership *m, const struct join_ask *asked,
+static void send_join_answer(struct membership *m, const struct join_request *asked,
 			     struct join_answer *a)
 {
 	struct writer raft_bytes = {0};
@@ -299,7 +299,7 @@ static void hurry_join_request(struct membership *m)
 	m->lively_ns = m->ask_ns = m->now_ns;
 }
 
-void membership_take_ask(struct membership *m, const struct join_ask *a)
+void membership_take_ask(struct membership *m, const struct join_request *a)
 {
 	struct join_answer out = {0};
 	if (a->incarnation == m->identity->incarnation)

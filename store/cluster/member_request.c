@@ -168,7 +168,8 @@ static int execute_remove(struct member_judge *j, const struct member *who, char
 		return refuse_change(why, rc, "%s is the last voter", who->who.name);
 	if (rc < 0)
 		return -EINPROGRESS;
-	if (members_is_voter(j->now, who->id) && !members_stand_without(j->now, who->id, j->status))
+	if (members_is_voter(j->now, who->id) &&
+	    !members_quorum_without(j->now, who->id, j->status))
 		return refuse_change(
 			why, -EPERM,
 			"without %s the voters that answer now would be no majority: nothing "

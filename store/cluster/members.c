@@ -29,11 +29,11 @@ static int compare_member_names(const void *a, const void *b)
 	return strcmp(x->who.name, y->who.name);
 }
 
-void members_first(const struct store_member *list, uint32_t count, struct members *out)
+void members_initial(const struct store_member *list, uint32_t count, struct members *out)
 {
 	*out = (struct members){.count = count};
 	for (uint32_t i = 0; i < count; i++) {
-		uint64_t id = members_first_id(list[i].name);
+		uint64_t id = members_initial_id(list[i].name);
 		out->table[i] = (struct member){
 			.id = id, .added = id, .flags = MEMBER_VOTES, .who = list[i]};
 	}
@@ -313,7 +313,7 @@ const struct raft_progress *members_progress(const struct raft_status *s, uint64
 	return NULL;
 }
 
-bool members_stand_without(const struct members *m, uint64_t id, const struct raft_status *status)
+bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status)
 {
 	uint32_t voters = 0, answering = 0;
 	for (uint32_t i = 0; i < m->raft.voters_count; i++) {

@@ -39,9 +39,9 @@ struct members {
 };
 
 /* Returns the id of an initial member, which is a hash of its name. identity.c implements it. */
-uint64_t members_first_id(const char *name);
+uint64_t members_initial_id(const char *name);
 /* Builds the configuration of a new cluster. The order of `list` does not matter. */
-void members_first(const struct store_member *list, uint32_t count, struct members *out);
+void members_initial(const struct store_member *list, uint32_t count, struct members *out);
 
 /* Decodes the member table in a Raft configuration. An empty configuration gives an empty table.
  * Returns -EBADMSG for a malformed context. */
@@ -77,7 +77,7 @@ int members_locate(const struct members *now, uint64_t id, const char *address,
 		   struct members *next);
 
 /* Returns true if the voters that currently respond would be a quorum after `id` is removed. */
-bool members_stand_without(const struct members *m, uint64_t id, const struct raft_status *status);
+bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status);
 /* Computes the automatic promotion of a learner that has caught up and has MEMBER_VOTES. Returns
  * false if there is no such learner. */
 bool members_due(const struct members *m, const struct raft_status *status, struct members *next);

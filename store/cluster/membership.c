@@ -22,7 +22,7 @@
 #include <string.h>
 
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
-				  const struct membership_ports *callbacks)
+				  const struct membership_callbacks *callbacks)
 {
 	struct membership *m = calloc(1, sizeof(*m));
 	if (!m)
@@ -35,7 +35,7 @@ struct membership *membership_new(struct identity *identity, uint32_t election_m
 	m->judge.again_ns = 2 * m->election_ns;
 	join_begin(&m->join, identity->first, identity->first_count, identity->name,
 		   identity->incarnation, identity->origin);
-	m->join.wants_place = identity->lost;
+	m->join.needs_slot = identity->lost;
 	return m;
 }
 
@@ -49,10 +49,10 @@ void membership_free(struct membership *m)
 	free(m);
 }
 
-void membership_first(const struct identity *identity, struct members *out)
+void membership_initial(const struct identity *identity, struct members *out)
 {
-	if (identity->id == members_first_id(identity->name) && identity->peers_count == 0)
-		members_first(identity->first, identity->first_count, out);
+	if (identity->id == members_initial_id(identity->name) && identity->peers_count == 0)
+		members_initial(identity->first, identity->first_count, out);
 	else
 		*out = (struct members){0};
 }
@@ -105,10 +105,10 @@ void membership_committed(struct membership *m, const struct raft_members *commi
 void membership_frame(struct membership *m, const struct peer_frame *f)
 {
 	struct reader r = reader_over(f->payload.data, f->payload.size);
-	struct join_ask asked;
+	struct join_request asked;
 	struct join_answer answered;
 	if (f->kind == PEER_JOIN) {
-		if (join_ask_decode(f->payload, &asked) == 0)
+		if (join_request_decode(f->payload, &asked) == 0)
 			membership_take_ask(m, &asked);
 		else if (join_answer_decode(f->payload, &answered) == 0)
 			membership_take_answer(m, &answered);

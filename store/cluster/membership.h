@@ -14,7 +14,7 @@
 #include "store/cluster/identity.h"
 #include "store/cluster/member_request.h"
 
-struct membership_ports {
+struct membership_callbacks {
 	void *ctx;
 	/* Sends a frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, enum peer_kind kind, struct span payload);
@@ -35,13 +35,13 @@ struct membership;
 /* Creates the state machine. From now on only this module and identity_use may access
  * `identity`. The caller frees `identity` after membership_free. `salt` must be random. */
 struct membership *membership_new(struct identity *identity, uint32_t election_ms, uint64_t salt,
-				  const struct membership_ports *callbacks);
+				  const struct membership_callbacks *callbacks);
 /* Frees the state machine, and fails pending admin requests with -ESHUTDOWN. */
 void membership_free(struct membership *m);
 
 /* Returns the configuration to start Raft with if the store holds none. An initial member gets
  * the initial members, and a node that the leader admitted gets an empty configuration. */
-void membership_first(const struct identity *identity, struct members *out);
+void membership_initial(const struct identity *identity, struct members *out);
 /* Attaches the Raft instance, once the node has its id. `committed` is the last configuration
  * that is known to be committed. */
 void membership_start(struct membership *m, struct raft *raft,
@@ -80,7 +80,7 @@ bool membership_is_removed(const struct membership *m);
  * address. */
 bool membership_is_replaced(const struct membership *m);
 /* Returns true if this node is listed by another cluster, or leads a member of another cluster. */
-bool membership_is_torn(const struct membership *m);
+bool membership_is_split(const struct membership *m);
 /* Writes one line about what keeps this node from joining, or its cluster from working. The line
  * is empty if all is well. */
 void membership_health(const struct membership *m, char *out, size_t size);

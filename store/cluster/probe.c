@@ -29,15 +29,15 @@ static struct probe *probe_of(struct membership *m, uint64_t id)
 static void send_probe(struct membership *m, struct probe *g, const char *address, bool added)
 {
 	const struct member *self = members_find(&m->now, m->identity->id);
-	struct join_ask a = {.incarnation = g->id,
-			     .cluster_id = m->identity->cluster_id,
-			     .id = m->identity->id,
-			     .wants_place = added};
+	struct join_request a = {.incarnation = g->id,
+				 .cluster_id = m->identity->cluster_id,
+				 .id = m->identity->id,
+				 .needs_slot = added};
 	if (!self)
 		return;
 	a.who = self->who;
 	writer_clear(&m->payload);
-	join_ask_encode(&a, &m->payload);
+	join_request_encode(&a, &m->payload);
 	g->reached |= m->callbacks.send_to(m->callbacks.ctx, address, g->id,
 					   (struct span){m->payload.data, m->payload.size}) == 0;
 }
@@ -100,15 +100,15 @@ void membership_probe_silent(struct membership *m, const struct raft_status *sta
 	}
 }
 
-void membership_note_claim(struct membership *m, const struct join_ask *a)
+void membership_note_claim(struct membership *m, const struct join_request *a)
 {
-	if (!a->wants_place || m->identity->id == 0)
+	if (!a->needs_slot || m->identity->id == 0)
 		return;
 	m->claimant = a->who;
 	m->claimed_ns = m->now_ns;
 }
 
-bool membership_is_torn(const struct membership *m)
+bool membership_is_split(const struct membership *m)
 {
 	return m->stray.name[0] || (m->claimant.name[0] && m->now_ns - m->claimed_ns < CLAIM_NS);
 }
@@ -118,7 +118,7 @@ bool membership_is_torn(const struct membership *m)
 void membership_probe_health(const struct membership *m, char *out, size_t size)
 {
 	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;
-	if (membership_is_torn(m))
+	if (membership_is_split(m))
 		snprintf(out, size,
 			 "this node and %s at %s belong to different clusters: " KEEP_CURRENT,
 			 other->name, other->address);

@@ -20,7 +20,7 @@ struct store_op {
 	struct command_result result;
 	/* The sequence number of a completed command, or 0 if it was never proposed. */
 	uint64_t sequence;
-	/* The fields from here to settle_ticket are private to the store. */
+	/* The fields from here to hold_sync_ticket are private to the store. */
 	struct store_op *next;
 	struct store_op *prev;
 	int64_t deadline_ns;
@@ -41,8 +41,8 @@ struct store_op {
 	struct writer bytes;
 	bool allow_stale; /* The read may succeed without a quorum. */
 	bool blocked;     /* Apply has skipped the command because of a held save. */
-	uint64_t settle_index;
-	uint64_t settle_ticket;
+	uint64_t hold_sync_index;
+	uint64_t hold_sync_ticket;
 	/* A mount may set this callback to name the data that it reads after a barrier. The
 	 * barrier then waits only for held saves in that scope, except those that the mount shows
 	 * itself. Returning false selects all saves. A thread of the store may call it several

@@ -41,7 +41,8 @@ static const struct clocks_member *clocks_find(const struct clocks *c, uint64_t 
 	return NULL;
 }
 
-void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answer, int64_t mono_ns)
+void clocks_record(struct clocks *c, uint64_t from, const struct clocks_note *answer,
+		   int64_t mono_ns)
 {
 	int64_t round_trip_ns = mono_ns - answer->asked_ns;
 	if (round_trip_ns < 0 || round_trip_ns > ROUND_TRIP_MAX_NS)
@@ -54,7 +55,7 @@ void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answ
 			(struct clocks_member){from, answer->wall_ns + round_trip_ns / 2 - mono_ns};
 }
 
-void clocks_keep(struct clocks *c, const struct raft_members *members)
+void clocks_retain(struct clocks *c, const struct raft_members *members)
 {
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
 		if (!raft_members_has(members, c->members[i].id))
@@ -159,7 +160,7 @@ void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span p
 	if (clocks_decode(payload, &note) < 0)
 		return;
 	if (note.wall_ns > 0) {
-		clocks_hear(&m->clocks, from, &note, clock_mono_ns());
+		clocks_record(&m->clocks, from, &note, clock_mono_ns());
 		publish_clocks(m);
 		return;
 	}
@@ -198,7 +199,7 @@ void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns)
 	if (now_ns < m->due_ns)
 		return;
 	const struct raft_members *members = peers_members(m->peers);
-	clocks_keep(&m->clocks, members);
+	clocks_retain(&m->clocks, members);
 	bool known = clock_monitor_agree(m, &least_ns, &most_ns);
 	int64_t error_ns = known ? own_clock_error(least_ns, most_ns) : 0;
 	bool sure = known && (error_ns != 0) == m->doubted;

@@ -46,10 +46,10 @@ int clocks_decode(struct span frame, struct clocks_note *out);
 
 /* Records a member's time. An answer that took more than a second is too imprecise, and is
  * ignored. */
-void clocks_hear(struct clocks *c, uint64_t from, const struct clocks_note *answer,
-		 int64_t mono_ns);
+void clocks_record(struct clocks *c, uint64_t from, const struct clocks_note *answer,
+		   int64_t mono_ns);
 /* Forgets the clocks of nodes that are not in `members`. */
-void clocks_keep(struct clocks *c, const struct raft_members *members);
+void clocks_retain(struct clocks *c, const struct raft_members *members);
 /* Estimates a member's wall clock at `mono_ns`. Returns false if the member has never answered. */
 bool clocks_of(const struct clocks *c, uint64_t id, int64_t mono_ns, int64_t *wall_ns);
 

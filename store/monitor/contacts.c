@@ -14,7 +14,7 @@ static struct contact *contacts_find(struct contacts *c, uint64_t id)
 	return NULL;
 }
 
-void contacts_keep(struct contacts *c, const struct raft_status *status)
+void contacts_set_members(struct contacts *c, const struct raft_status *status)
 {
 	struct contact next[RAFT_MEMBERS_MAX] = {{0}};
 	for (uint32_t i = 0; i < status->members_count; i++) {
@@ -26,7 +26,7 @@ void contacts_keep(struct contacts *c, const struct raft_status *status)
 	memcpy(c->of, next, sizeof(next));
 }
 
-void contacts_hear(struct contacts *c, uint64_t from, int64_t now_ns)
+void contacts_record_frame(struct contacts *c, uint64_t from, int64_t now_ns)
 {
 	struct contact *member = contacts_find(c, from);
 	if (member)

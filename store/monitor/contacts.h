@@ -39,9 +39,9 @@ struct contacts {
 };
 
 /* Makes the table list the other members of `status`. */
-void contacts_keep(struct contacts *c, const struct raft_status *status);
+void contacts_set_members(struct contacts *c, const struct raft_status *status);
 /* Records that a frame from a member has arrived. Unknown senders are ignored. */
-void contacts_hear(struct contacts *c, uint64_t from, int64_t now_ns);
+void contacts_record_frame(struct contacts *c, uint64_t from, int64_t now_ns);
 /* Takes the payload of a PEER_CONTACTS frame. A malformed one is ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
 /* Encodes this node's note for a member. A node that is not `fit` to lead reports 0 contacts. */

@@ -29,7 +29,7 @@ static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
 	return value < low ? low : value > high ? high : value;
 }
 
-uint32_t room_segment_bytes(uint64_t disk_size)
+uint32_t disk_segment_bytes(uint64_t disk_size)
 {
 	return (uint32_t)within(disk_size / SEGMENTS_SHARE, MIB, WAL_SEGMENT_BYTES);
 }
@@ -39,21 +39,21 @@ static uint64_t beyond(uint64_t value, uint64_t held)
 	return value > held ? value - held : 0;
 }
 
-static uint64_t log_allowance(const struct room_disk *d)
+static uint64_t log_allowance(const struct disk_measurement *d)
 {
-	return (WAL_KEEP_SEGMENTS + SEGMENTS_MORE) * (uint64_t)room_segment_bytes(d->size);
+	return (WAL_KEEP_SEGMENTS + SEGMENTS_MORE) * (uint64_t)disk_segment_bytes(d->size);
 }
 
-bool room_log_is_long(const struct room_disk *d)
+bool disk_log_is_long(const struct disk_measurement *d)
 {
 	/* The log cannot use free pages in LMDB's file. */
-	uint64_t segment = room_segment_bytes(d->size);
+	uint64_t segment = disk_segment_bytes(d->size);
 	bool cramped = d->free < SEGMENTS_MORE * segment && d->log > (SEGMENTS_MORE + 1) * segment;
 	return cramped ||
 	       (d->log > log_allowance(d) && d->free < LOG_FREE_TIMES * log_allowance(d));
 }
 
-struct room_bytes room_of(const struct room_disk *d)
+struct room_bytes disk_space_of(const struct disk_measurement *d)
 {
 	uint64_t log_most = log_allowance(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
@@ -70,10 +70,10 @@ struct room_bytes room_of(const struct room_disk *d)
 
 static bool is_known(const struct disk_table_entry *m, int64_t now_ns)
 {
-	return m->id != 0 && now_ns - m->heard_ns < ROOM_FORGET_NS;
+	return m->id != 0 && now_ns - m->heard_ns < DISK_FORGET_NS;
 }
 
-void room_hear(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns)
+void disk_table_record(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns)
 {
 	struct disk_table_entry *place = &r->members[0];
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
@@ -88,7 +88,7 @@ void room_hear(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64
 	*place = (struct disk_table_entry){id, bytes, now_ns};
 }
 
-void room_keep(struct disk_table *r, const struct raft_members *members, uint64_t own)
+void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own)
 {
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++)
 		if (r->members[i].id != own && !raft_members_has(members, r->members[i].id))
@@ -103,7 +103,7 @@ static bool has_less(const struct disk_table_entry *m, const struct disk_table_e
 	       (m->bytes.left == than->bytes.left && m->bytes.spare < than->bytes.spare);
 }
 
-const struct disk_table_entry *room_least(const struct disk_table *r, int64_t now_ns)
+const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns)
 {
 	const struct disk_table_entry *least = NULL;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
@@ -121,7 +121,8 @@ static uint64_t left_for_history(const struct room_bytes *b)
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
-uint64_t room_for_history(const struct disk_table *r, uint64_t used, uint64_t floor, int64_t now_ns)
+uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t floor,
+				  int64_t now_ns)
 {
 	uint64_t left = UINT64_MAX - used;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
@@ -133,7 +134,7 @@ uint64_t room_for_history(const struct disk_table *r, uint64_t used, uint64_t fl
 	return used + left;
 }
 
-void room_encode(struct writer *w, struct room_bytes bytes)
+void disk_space_encode(struct writer *w, struct room_bytes bytes)
 {
 	writer_u64(w, bytes.left);
 	writer_u64(w, bytes.spare);
@@ -141,7 +142,7 @@ void room_encode(struct writer *w, struct room_bytes bytes)
 	writer_u64(w, bytes.compacted);
 }
 
-int room_decode(struct span payload, struct room_bytes *out)
+int disk_space_decode(struct span payload, struct room_bytes *out)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	struct room_bytes bytes = {.left = reader_u64(&r)};
@@ -163,14 +164,14 @@ int room_decode(struct span payload, struct room_bytes *out)
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
 static uint64_t store_bytes(const struct disk_monitor *m)
 {
-	char path[FOLDER_PATH_BYTES];
+	char path[DATADIR_PATH_BYTES];
 	struct stat st;
-	folder_path(m->config->data, FOLDER_STORE "/data.mdb", path);
+	datadir_path(m->config->data, DATADIR_STORE "/data.mdb", path);
 	return stat(path, &st) == 0 ? (uint64_t)st.st_blocks * 512 : 0;
 }
 
 static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
-			 const struct mvcc_stats *stats, struct room_disk *out)
+			 const struct mvcc_stats *stats, struct disk_measurement *out)
 {
 	struct wal_writer_stats log;
 	struct statvfs st;
@@ -178,16 +179,16 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 	if (statvfs(m->config->data, &st) != 0)
 		return false;
 	wal_writer_stats(writer, &log);
-	*out = (struct room_disk){.size = st.f_blocks * st.f_frsize,
-				  .free = st.f_bavail * st.f_frsize,
-				  .reusable =
-					  bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
-				  .buffered = stats->buffered_bytes,
-				  .deleting = stats->delete_bytes,
-				  .log = log.bytes,
-				  .full = stats->full,
-				  .log_full = log.full,
-				  .compacted = stats->compacted};
+	*out = (struct disk_measurement){
+		.size = st.f_blocks * st.f_frsize,
+		.free = st.f_bavail * st.f_frsize,
+		.reusable = bytes > stats->used_bytes ? bytes - stats->used_bytes : 0,
+		.buffered = stats->buffered_bytes,
+		.deleting = stats->delete_bytes,
+		.log = log.bytes,
+		.full = stats->full,
+		.log_full = log.full,
+		.compacted = stats->compacted};
 	return true;
 }
 
@@ -204,7 +205,7 @@ static void broadcast_free_space(struct disk_monitor *m, struct room_bytes bytes
 		return;
 	m->sent = bytes;
 	m->sent_ns = now_ns;
-	room_encode(&w, bytes);
+	disk_space_encode(&w, bytes);
 	peers_broadcast(m->peers, PEER_ROOM, (struct span){w.data, w.size});
 	writer_free(&w);
 }
@@ -220,15 +221,15 @@ static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_st
 			      uint64_t floor, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
-	uint64_t most = room_for_history(&m->room, stats->used_bytes + stats->buffered_bytes, floor,
-					 now_ns);
+	uint64_t most = disk_table_history_limit(
+		&m->room, stats->used_bytes + stats->buffered_bytes, floor, now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
 bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct mvcc_stats *stats,
 		       int64_t now_ns)
 {
-	struct room_disk disk;
+	struct disk_measurement disk;
 	uint64_t written = apply_written(m->apply);
 	mvcc_stats(m->mvcc, stats);
 	if (!disk_measure(m, writer, stats, &disk))
@@ -236,12 +237,12 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	atomic_store(&m->own_free, disk.free);
 	atomic_store(&m->own_size, disk.size);
 	atomic_store(&m->log_taken, 0);
-	atomic_store(&m->log_is_long, room_log_is_long(&disk));
-	struct room_bytes bytes = room_of(&disk);
-	room_keep(&m->room, peers_members(m->peers), m->peers->self);
-	room_hear(&m->room, m->peers->self, bytes, now_ns);
+	atomic_store(&m->log_is_long, disk_log_is_long(&disk));
+	struct room_bytes bytes = disk_space_of(&disk);
+	disk_table_retain(&m->room, peers_members(m->peers), m->peers->self);
+	disk_table_record(&m->room, m->peers->self, bytes, now_ns);
 	broadcast_free_space(m, bytes, now_ns);
-	const struct disk_table_entry *least = room_least(&m->room, now_ns);
+	const struct disk_table_entry *least = disk_table_fullest(&m->room, now_ns);
 	atomic_store(&m->fullest_member, least->id);
 	atomic_store(&m->fullest_size, least->bytes.size);
 	atomic_store(&m->left, least->bytes.left);

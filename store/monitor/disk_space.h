@@ -19,7 +19,7 @@
 #include <stdatomic.h>
 
 /* One measurement of this node's disk. Sizes are in bytes. */
-struct room_disk {
+struct disk_measurement {
 	uint64_t size;
 	uint64_t free;
 	uint64_t reusable;  /* The size of the free pages in LMDB's file. */
@@ -40,11 +40,11 @@ struct room_bytes {
 	 * space yet. */
 	uint64_t compacted;
 };
-struct room_bytes room_of(const struct room_disk *d);
+struct room_bytes disk_space_of(const struct disk_measurement *d);
 /* Returns whether the Raft log takes space that the disk will need soon. */
-bool room_log_is_long(const struct room_disk *d);
+bool disk_log_is_long(const struct disk_measurement *d);
 /* Returns the segment size with which the whole log takes at most a fifth of a small disk. */
-uint32_t room_segment_bytes(uint64_t disk_size);
+uint32_t disk_segment_bytes(uint64_t disk_size);
 
 /* The free space that a member has last reported. */
 struct disk_table_entry {
@@ -58,25 +58,25 @@ struct disk_table {
 };
 
 /* A member's disk no longer counts after this time without a message. */
-#define ROOM_FORGET_NS INT64_C(10000000000)
+#define DISK_FORGET_NS INT64_C(10000000000)
 
-void room_hear(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns);
+void disk_table_record(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns);
 /* Forgets the disks of all nodes except this node and `members`. */
-void room_keep(struct disk_table *r, const struct raft_members *members, uint64_t own);
+void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own);
 /* Returns the member with the least free space, or NULL if none is known. */
-const struct disk_table_entry *room_least(const struct disk_table *r, int64_t now_ns);
+const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 
 /* Returns the limit for live data plus history, or UINT64_MAX for none. They now take `used` bytes,
  * and the compact revision is `floor`. A disk of which the store takes less than an eighth is
  * ignored, because compaction would hardly help it. */
-uint64_t room_for_history(const struct disk_table *r, uint64_t used, uint64_t floor,
-			  int64_t now_ns);
+uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t floor,
+				  int64_t now_ns);
 
 /* The payload of a PEER_ROOM frame is u64 left, spare, size and compacted. A longer payload is a
  * status report (PEER_REPORT in report.h). */
-void room_encode(struct writer *w, struct room_bytes bytes);
+void disk_space_encode(struct writer *w, struct room_bytes bytes);
 /* Returns -EBADMSG if the payload is malformed. */
-int room_decode(struct span payload, struct room_bytes *out);
+int disk_space_decode(struct span payload, struct room_bytes *out);
 
 /* The number of disk measurements in one second. */
 #define DISK_MEASUREMENTS 10u

@@ -57,7 +57,7 @@ static struct divergence_member *member_of(struct divergence *d, uint64_t id)
 	return vacant;
 }
 
-void divergence_hear(struct divergence *d, uint64_t from, const struct divergence_point *point)
+void divergence_record(struct divergence *d, uint64_t from, const struct divergence_point *point)
 {
 	struct divergence_member *m = member_of(d, from);
 	if (!m)
@@ -79,7 +79,7 @@ static bool is_among(uint64_t id, const uint64_t *ids, uint32_t count)
 	return false;
 }
 
-void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count)
+void divergence_retain(struct divergence *d, const uint64_t *ids, uint32_t count)
 {
 	for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
 		if (!is_among(d->members[i].id, ids, count))
@@ -177,7 +177,7 @@ void hash_monitor_receive(struct hash_monitor *m, uint64_t from, struct span pay
 	if (divergence_decode(payload, points, &count) < 0)
 		return;
 	for (uint32_t i = 0; i < count; i++)
-		divergence_hear(&m->divergence, from, &points[i]);
+		divergence_record(&m->divergence, from, &points[i]);
 }
 
 uint64_t hash_monitor_tick(struct hash_monitor *m)
@@ -185,7 +185,7 @@ uint64_t hash_monitor_tick(struct hash_monitor *m)
 	const struct raft_members *members = peers_members(m->peers);
 	if (!m->peers->net || atomic_load(&m->diverged) != 0)
 		return 0;
-	divergence_keep(&m->divergence, members->voters, members->voters_count);
+	divergence_retain(&m->divergence, members->voters, members->voters_count);
 	broadcast_hashes(m);
 	uint64_t index = divergence_find(&m->divergence, members->voters, members->voters_count,
 					 own_hash, m);

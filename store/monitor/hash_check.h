@@ -39,9 +39,9 @@ int divergence_decode(struct span frame, struct divergence_point points[DIVERGEN
 		      uint32_t *count);
 
 /* Records a hash that a member has sent. */
-void divergence_hear(struct divergence *d, uint64_t from, const struct divergence_point *point);
+void divergence_record(struct divergence *d, uint64_t from, const struct divergence_point *point);
 /* Forgets the hashes of nodes that are not in `ids`. */
-void divergence_keep(struct divergence *d, const uint64_t *ids, uint32_t count);
+void divergence_retain(struct divergence *d, const uint64_t *ids, uint32_t count);
 /* Returns a log index at which a majority of the voters disagrees with this node, or 0. The
  * callback `own` looks up this node's hash, and returns 0 if it has one. */
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,

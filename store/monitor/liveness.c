@@ -12,7 +12,8 @@ static int64_t last_ns(const struct liveness_table *h, uint64_t id, int64_t othe
 	return otherwise_ns;
 }
 
-void hearing_keep(struct liveness_table *h, const struct members *m, uint64_t self, int64_t now_ns)
+void liveness_set_members(struct liveness_table *h, const struct members *m, uint64_t self,
+			  int64_t now_ns)
 {
 	struct liveness_table next = {.count = 0};
 
@@ -27,7 +28,7 @@ void hearing_keep(struct liveness_table *h, const struct members *m, uint64_t se
 	*h = next;
 }
 
-void hearing_note(struct liveness_table *h, uint64_t id, int64_t now_ns)
+void liveness_record(struct liveness_table *h, uint64_t id, int64_t now_ns)
 {
 	for (uint32_t i = 0; i < h->count; i++) {
 		if (h->of[i].id != id)
@@ -51,20 +52,20 @@ int64_t liveness_ago_ns(const struct liveness_table *h, uint64_t id, int64_t now
 	return ago_ns > 0 ? ago_ns : 0;
 }
 
-void hearing_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
-		    char *out, size_t size)
+void liveness_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
+		     char *out, size_t size)
 {
 	size_t at = 0;
 
 	snprintf(out, size, "none");
 	for (uint32_t i = 0; i < m->count && at < size; i++)
-		if (liveness_ago_ns(h, m->table[i].id, now_ns) >= HEARING_SILENT_NS)
+		if (liveness_ago_ns(h, m->table[i].id, now_ns) >= LIVENESS_SILENT_NS)
 			at += (size_t)snprintf(out + at, size - at, "%s%s", at > 0 ? " " : "",
 					       m->table[i].who.name);
 }
 
-void hearing_members_text(const struct members *m, const struct raft_status *status,
-			  const struct liveness_table *heard, int64_t now_ns, struct writer *out)
+void liveness_members_text(const struct members *m, const struct raft_status *status,
+			   const struct liveness_table *heard, int64_t now_ns, struct writer *out)
 {
 	struct members sorted = *m;
 	char text[300];

@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 
 /* A member counts as silent after this time without a frame. */
-#define HEARING_SILENT_NS INT64_C(5000000000)
+#define LIVENESS_SILENT_NS INT64_C(5000000000)
 
 struct liveness_table {
 	struct {
@@ -23,21 +23,22 @@ struct liveness_table {
 };
 
 /* Makes the table list all members except `self`. A new member counts as just heard from. */
-void hearing_keep(struct liveness_table *h, const struct members *m, uint64_t self, int64_t now_ns);
+void liveness_set_members(struct liveness_table *h, const struct members *m, uint64_t self,
+			  int64_t now_ns);
 /* Records that a frame from a member has arrived. Unknown senders are ignored. */
-void hearing_note(struct liveness_table *h, uint64_t id, int64_t now_ns);
+void liveness_record(struct liveness_table *h, uint64_t id, int64_t now_ns);
 /* Returns whether any frame from the member has arrived since this node started. */
 bool liveness_ever(const struct liveness_table *h, uint64_t id);
 /* Returns the time since the member's last frame, or 0 for this node itself. */
 int64_t liveness_ago_ns(const struct liveness_table *h, uint64_t id, int64_t now_ns);
 /* Writes the names of the silent members, separated by spaces, or "none". */
-void hearing_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
-		    char *out, size_t size);
+void liveness_silent(const struct liveness_table *h, const struct members *m, int64_t now_ns,
+		     char *out, size_t size);
 
 /* Writes the text of @members, a line for each member in the order of names. A line has id, name,
  * address, role, the seconds since the last frame, and on the leader the match index. */
-void hearing_members_text(const struct members *m, const struct raft_status *status,
-			  const struct liveness_table *heard, int64_t now_ns, struct writer *out);
+void liveness_members_text(const struct members *m, const struct raft_status *status,
+			   const struct liveness_table *heard, int64_t now_ns, struct writer *out);
 
 /* What this node knows about which members are reachable. Only the loop thread changes it. */
 struct liveness {

@@ -21,8 +21,8 @@ static void receive_space_or_report(struct monitors *m, const struct peer_frame 
 {
 	struct room_bytes bytes;
 	int64_t now_ns = clock_mono_ns();
-	if (room_decode(frame->payload, &bytes) == 0)
-		room_hear(&m->disks.room, frame->from, bytes, now_ns);
+	if (disk_space_decode(frame->payload, &bytes) == 0)
+		disk_table_record(&m->disks.room, frame->from, bytes, now_ns);
 	else
 		report_monitor_receive(&m->reports, frame->from, frame->payload, now_ns);
 }

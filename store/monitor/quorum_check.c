@@ -7,7 +7,7 @@
  * most. */
 #define PAUSE_NS INT64_C(1200000000)
 
-void reach_tick(struct quorum_check *r, int64_t now_ns)
+void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
 {
 	int64_t turn_ns = now_ns - r->now_ns;
 
@@ -20,7 +20,7 @@ void reach_tick(struct quorum_check *r, int64_t now_ns)
 }
 
 /* A node without a slot takes that of the node that has been silent the longest. */
-void reach_hear(struct quorum_check *r, uint64_t id)
+void quorum_check_record(struct quorum_check *r, uint64_t id)
 {
 	uint32_t at = 0;
 
@@ -52,8 +52,8 @@ static bool quorum_check_majority(const struct quorum_check *r, const uint64_t *
 	return heard > count / 2;
 }
 
-bool reach_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
-		uint32_t election_ms)
+bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
+		       uint32_t election_ms)
 {
 	int64_t silence_ns = QUORUM_CHECK_SILENCE_NS + (int64_t)election_ms * 1000000;
 
@@ -86,8 +86,8 @@ static bool quorum_check_majority_since(const struct quorum_check *r, const uint
 	return count == 0 || heard > count / 2;
 }
 
-bool reach_timed_out(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
-		     uint32_t strangers, int64_t timeout_ns)
+bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
+			    uint64_t self, uint32_t strangers, int64_t timeout_ns)
 {
 	int64_t since_ns =
 		r->now_ns -
@@ -101,7 +101,7 @@ bool reach_timed_out(const struct quorum_check *r, const struct raft_members *m,
 	       !quorum_check_majority_since(r, m->outgoing, m->outgoing_count, self, since_ns);
 }
 
-void reach_restart(struct quorum_check *r)
+void quorum_check_restart(struct quorum_check *r)
 {
 	r->resumed_ns = r->now_ns;
 }

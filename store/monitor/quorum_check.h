@@ -14,7 +14,7 @@
 #define QUORUM_CHECK_VOTERS_MAX (2 * RAFT_MEMBERS_MAX)
 
 struct quorum_check {
-	int64_t now_ns; /* The monotonic time of the last reach_tick. */
+	int64_t now_ns; /* The monotonic time of the last quorum_check_tick. */
 	/* The total time that this node has listened. paused_ns and heard_ns use this clock. */
 	int64_t listened_ns;
 	/* The listening time at which the process last resumed after a pause. */
@@ -29,20 +29,20 @@ struct quorum_check {
 };
 
 /* Advances the time. The loop calls it in each turn, before it reads frames. */
-void reach_tick(struct quorum_check *r, int64_t now_ns);
+void quorum_check_tick(struct quorum_check *r, int64_t now_ns);
 /* Records a frame that proves that a member is running. */
-void reach_hear(struct quorum_check *r, uint64_t id);
+void quorum_check_record(struct quorum_check *r, uint64_t id);
 /* Returns whether this node, counting itself, reaches no majority. Returns false if `m` has no
  * voters. */
-bool reach_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
-		uint32_t election_ms);
+bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
+		       uint32_t election_ms);
 /* Returns whether no majority was heard for `timeout_ns`, and for QUORUM_CHECK_SILENCE_NS at least.
  * The time counts from the node's start or last pause at the earliest. If `m` has no voters, any
  * `strangers` other nodes count as a majority. */
-bool reach_timed_out(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
-		     uint32_t strangers, int64_t timeout_ns);
-/* Restarts the timer of reach_timed_out. A node calls it when the members have received
+bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
+			    uint64_t self, uint32_t strangers, int64_t timeout_ns);
+/* Restarts the timer of quorum_check_timed_out. A node calls it when the members have received
  * their ids. */
-void reach_restart(struct quorum_check *r);
+void quorum_check_restart(struct quorum_check *r);
 
 #endif

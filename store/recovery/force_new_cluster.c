@@ -68,16 +68,16 @@ static int survivor_plan(struct survivor *s)
 
 static int survivor_open_store(struct survivor *s, uint64_t cluster_id)
 {
-	char dir[FOLDER_PATH_BYTES];
-	folder_path(s->data, FOLDER_STORE, dir);
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = cluster_id};
 	return mvcc_open(&config, &s->store, s->why, s->why_size);
 }
 
 static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t id)
 {
-	char dir[FOLDER_PATH_BYTES];
-	folder_path(s->data, FOLDER_LOG, dir);
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_LOG, dir);
 	const struct wal_config config = {.dir = dir, .cluster_id = cluster_id, .node_id = id};
 	return wal_open(&config, &s->log, s->why, s->why_size);
 }
@@ -86,24 +86,24 @@ static int survivor_open_log(struct survivor *s, uint64_t cluster_id, uint64_t i
  * not needed. */
 static int survivor_open(struct survivor *s)
 {
-	int rc = folders_settle(s->data);
+	int rc = datadir_settle(s->data);
 	if (rc < 0)
-		return survivor_error(s, rc, FOLDER_STORE);
+		return survivor_error(s, rc, DATADIR_STORE);
 	if (!s->resumed || survivor_open_store(s, s->me.cluster_id) < 0) {
 		rc = survivor_open_store(s, s->me.former_cluster_id);
 		if (rc == 0)
 			rc = survivor_open_log(s, s->me.former_cluster_id, s->me.former_id);
 		if (rc == 0)
-			rc = recover_log(s->log, s->store, s->data, s->why, s->why_size);
+			rc = startup_check_log(s->log, s->store, s->data, s->why, s->why_size);
 	}
 	if (rc == 0 && (rc = apply_open(s->store, &s->apply)) < 0)
-		survivor_error(s, rc, FOLDER_STORE);
+		survivor_error(s, rc, DATADIR_STORE);
 	return rc;
 }
 
 static int survivor_persist(struct survivor *s)
 {
-	int rc = identity_keep(&s->me, s->data);
+	int rc = identity_persist(&s->me, s->data);
 	return rc < 0 ? survivor_error(s, rc, "node") : 0;
 }
 
@@ -127,7 +127,7 @@ static int survivor_apply_log(struct survivor *s)
 	if (!s->log || next > wal_last(s->log))
 		return 0;
 	int rc = wal_read(s->log, next, wal_last(s->log) + 1, SIZE_MAX, survivor_apply, s);
-	return rc < 0 ? survivor_error(s, rc, FOLDER_LOG) : 0;
+	return rc < 0 ? survivor_error(s, rc, DATADIR_LOG) : 0;
 }
 
 /* Applies a single-member configuration as if it were the next log entry, in a new term. Joining
@@ -150,19 +150,19 @@ static int survivor_found(struct survivor *s)
 	int rc = applied ? mvcc_flush(s->store) : -EIO;
 	writer_free(&context);
 	writer_free(&bytes);
-	return rc < 0 ? survivor_error(s, rc, FOLDER_STORE) : 0;
+	return rc < 0 ? survivor_error(s, rc, DATADIR_STORE) : 0;
 }
 
 static int survivor_begin_log(struct survivor *s)
 {
 	wal_close(s->log);
 	s->log = NULL;
-	folder_remove(s->data, FOLDER_LOG);
-	folder_remove(s->data, FOLDER_NEW);
+	datadir_remove(s->data, DATADIR_LOG);
+	datadir_remove(s->data, DATADIR_NEW);
 	int rc = survivor_open_log(s, s->me.cluster_id, s->me.id);
 	if (rc == 0 &&
 	    (rc = wal_reset(s->log, mvcc_applied(s->store), mvcc_applied_term(s->store))) < 0)
-		survivor_error(s, rc, FOLDER_LOG);
+		survivor_error(s, rc, DATADIR_LOG);
 	return rc;
 }
 

@@ -30,11 +30,11 @@ struct salvage {
  * aside, to wait for a copy from other members. */
 static int salvage_settle(const struct salvage *s)
 {
-	char dir[FOLDER_PATH_BYTES];
-	folder_path(s->data, FOLDER_LOG, dir);
-	int rc = folders_settle(s->data);
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_LOG, dir);
+	int rc = datadir_settle(s->data);
 	if (rc == 0 && (rc = wal_exists(dir)) == 0)
-		rc = folders_put_back(s->data);
+		rc = datadir_put_back(s->data);
 	if (rc < 0)
 		snprintf(s->why, s->why_size, "%s: cannot put log and store in their places: %s",
 			 s->data, strerror(-rc));
@@ -43,8 +43,8 @@ static int salvage_settle(const struct salvage *s)
 
 static int salvage_open_store(struct salvage *s)
 {
-	char dir[FOLDER_PATH_BYTES];
-	folder_path(s->data, FOLDER_STORE, dir);
+	char dir[DATADIR_PATH_BYTES];
+	datadir_path(s->data, DATADIR_STORE, dir);
 	const struct mvcc_config config = {.dir = dir, .cluster_id = s->cluster_id};
 	int rc = mvcc_open(&config, &s->store, s->why, s->why_size);
 	if (rc != -EBADMSG)
@@ -55,7 +55,7 @@ static int salvage_open_store(struct salvage *s)
 
 static int salvage_check_data(const struct salvage *s)
 {
-	int rc = recover_look(s->store, s->data, s->why, s->why_size);
+	int rc = startup_check_data(s->store, s->data, s->why, s->why_size);
 	if (rc == -ENODATA)
 		snprintf(s->why, s->why_size,
 			 "%s: neither a log nor a store is there, so there is nothing to recover",
@@ -67,9 +67,9 @@ static int salvage_check_data(const struct salvage *s)
  * changes. */
 static int salvage_log(struct salvage *s)
 {
-	char dir[FOLDER_PATH_BYTES], line[160];
+	char dir[DATADIR_PATH_BYTES], line[160];
 	struct wal *log = NULL;
-	folder_path(s->data, FOLDER_LOG, dir);
+	datadir_path(s->data, DATADIR_LOG, dir);
 	struct wal_config config = {.dir = dir, .cluster_id = s->cluster_id, .node_id = s->id};
 	int rc = wal_open(&config, &log, s->why, s->why_size);
 	config.salvage = rc == -EBADMSG;

@@ -38,7 +38,7 @@ static int reset_log_to_snapshot(struct wal *w, uint64_t index, uint64_t term)
 	return wal_reset(w, index, term);
 }
 
-int recover_look(const struct mvcc *m, const char *data, char *why, size_t why_size)
+int startup_check_data(const struct mvcc *m, const char *data, char *why, size_t why_size)
 {
 	char dir[4200];
 	snprintf(dir, sizeof(dir), "%s/wal", data);
@@ -66,7 +66,7 @@ static int refuse_without_store(struct wal *w, const char *data, char *why, size
 	return -EBADMSG;
 }
 
-int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size)
+int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size)
 {
 	uint64_t applied = mvcc_applied(m);
 	uint64_t index = 0, term = 0;

@@ -9,10 +9,10 @@
 /* Checks what data a node that has run before still has. Returns 0 if the log exists, and
  * -ENODATA if there is no log and the store is empty. Returns -EBADMSG with one line in `why` if
  * only the log is missing. */
-int recover_look(const struct mvcc *m, const char *data, char *why, size_t why_size);
+int startup_check_data(const struct mvcc *m, const char *data, char *why, size_t why_size);
 /* Checks that the log reaches the store's last applied entry, with the same term. If it does
  * not, and the store is a freshly installed or restored snapshot, the log is reset to begin
  * after the snapshot. Any other mismatch returns an error with one line in `why`. */
-int recover_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size);
+int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why, size_t why_size);
 
 #endif

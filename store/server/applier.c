@@ -79,7 +79,7 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 	if (outcome.blocked && outcome.id.origin == a->self && outcome.id.epoch == a->epoch)
 		a->events.blocked(a->events.ctx, outcome.id.sequence, outcome.own_hold);
 	bool own = outcome.fresh && outcome.id.origin == a->self && outcome.id.epoch == a->epoch;
-	struct store_op *op = own ? pending_take_write(a->pending, outcome.id.sequence) : NULL;
+	struct store_op *op = own ? inflight_take_write(a->pending, outcome.id.sequence) : NULL;
 	if (outcome.id.origin == a->self)
 		check_own_command(a, op, &outcome);
 	if (!op) {
@@ -87,9 +87,9 @@ static void apply_one(struct applier *a, const struct raft_entry *e)
 		return;
 	}
 	op->result = outcome.result;
-	if (op->withdrawn && outcome.type == PENDING_WITHDRAWAL)
+	if (op->withdrawn && outcome.type == INFLIGHT_WITHDRAWAL)
 		op->result.error = -ECANCELED;
-	pending_finish(op);
+	inflight_finish(op);
 }
 
 static bool was_applied(void *ctx, uint64_t sequence)
@@ -112,7 +112,7 @@ static void install_snapshot(struct applier *a, struct mvcc *with)
 	if (!a->stopped && was_applied(a, UINT64_MAX))
 		a->events.went_back(a->events.ctx, BOOTS_REPEATED);
 	else if (!a->stopped)
-		pending_finish(pending_take_passed(a->pending, was_applied, a));
+		inflight_finish(inflight_take_passed(a->pending, was_applied, a));
 	a->events.replaced(a->events.ctx);
 }
 
@@ -156,7 +156,7 @@ static void *applier_run(void *arg)
 		apply_all(a, &full);
 		a->events.applied(a->events.ctx);
 		a->events.reads(a->events.ctx,
-				pending_take_reads(a->pending, mvcc_applied(a->mvcc)));
+				inflight_take_reads(a->pending, mvcc_applied(a->mvcc)));
 		batch = full;
 		writer_clear(&batch);
 		if (batch.capacity > MVCC_COMMIT_BYTES)

@@ -117,7 +117,7 @@ void loop_boots_refuse(struct store *s, enum boots_verdict verdict, const char *
 		log_error("%s (%s hears both)", health, witness);
 	else
 		log_error("%s (%s %s)", health, witness, evidence(verdict));
-	watch_hub_stir(s->watch);
+	watch_hub_wake(s->watch);
 	waker_wake(&s->waker);
 	if (verdict != BOOTS_CLONE && s->config.went_back)
 		s->config.went_back(s->config.went_back_ctx);
@@ -153,7 +153,7 @@ static void remember_members(struct store *s)
 		if (t->table[i].id != me->id && t->table[i].who.address[0])
 			me->peers[me->peers_count++] =
 				(struct identity_peer){t->table[i].id, t->table[i].who};
-	int rc = identity_keep(me, s->config.data);
+	int rc = identity_persist(me, s->config.data);
 	if (rc < 0)
 		log_warn("%s/node cannot be written: %s", s->config.data, strerror(-rc));
 }
@@ -165,13 +165,13 @@ void loop_boots_close(struct store *s)
 	if (verdict == BOOTS_OK || verdict == BOOTS_CLONE)
 		return;
 	remember_members(s);
-	int rc = folders_set_aside(s->config.data);
+	int rc = datadir_set_aside(s->config.data);
 	if (rc < 0)
 		log_error("%s: cannot set the older data aside: %s; move wal/ and store/ away by "
 			  "hand",
 			  s->config.data, strerror(-rc));
 	else
-		log_warn("the older data is now in %s/" FOLDER_STORE_ASIDE " and " FOLDER_LOG_ASIDE
-			 ", and the other members are asked for a copy",
+		log_warn("the older data is now in %s/" DATADIR_STORE_ASIDE
+			 " and " DATADIR_LOG_ASIDE ", and the other members are asked for a copy",
 			 s->config.data);
 }

@@ -15,5 +15,5 @@ void catch_up_run(struct catch_up *c, const struct raft_status *status, int64_t 
 	    atomic_exchange(&c->completing, true))
 		return;
 	c->op = (struct store_op){.done = caught_up};
-	pending_add_read(c->pending, &c->op, now_ns);
+	inflight_add_read(c->pending, &c->op, now_ns);
 }

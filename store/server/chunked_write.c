@@ -79,14 +79,14 @@ static void send_chunk(struct staging *g)
 	command_encode(&k->op.bytes, &c);
 	g->sent += size;
 	g->in_flight++;
-	pending_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
+	inflight_add_part(g->owner->pending, &k->op, g->sequence, c.stage_chunk, clock_mono_ns());
 }
 
 /* Sends as many chunks as are allowed now. Returns true when no chunk is in flight, because all are
  * stored or one has failed. The content needs twice its size on disk until the final command. */
 static bool send_more_chunks(struct staging *g)
 {
-	if (g->error == 0 && !pending_extend(g->owner->pending, g->sequence, clock_mono_ns()))
+	if (g->error == 0 && !inflight_extend(g->owner->pending, g->sequence, clock_mono_ns()))
 		g->error = -ECANCELED;
 	if (g->error == 0 && g->sent < g->content.size)
 		g->error =
@@ -103,12 +103,12 @@ static void send_final_command(struct staging *g)
 	if (g->error == 0) {
 		struct writer bytes = {0};
 		command_encode(&bytes, &g->last);
-		pending_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
+		inflight_release(g->owner->pending, g->sequence, &bytes, clock_mono_ns());
 	} else {
-		struct store_op *op = pending_take_write(g->owner->pending, g->sequence);
+		struct store_op *op = inflight_take_write(g->owner->pending, g->sequence);
 		if (op)
 			op->result.error = g->error;
-		pending_finish(op);
+		inflight_finish(op);
 	}
 	waker_wake(g->owner->waker);
 	staging_free(g);
@@ -207,7 +207,7 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 	if (!admission_needs_chunks(c) && !waits)
 		return false;
 	if (howmany(admission_content_bytes(c), CHUNK_BYTES) > CHUNKS_MAX) {
-		pending_add_failed(owner->pending, op, -EFBIG);
+		inflight_add_failed(owner->pending, op, -EFBIG);
 		return true;
 	}
 	struct staging *g = calloc(1, sizeof(*g));
@@ -222,9 +222,9 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 	int error = copy_final_command(g, c);
 	if (error < 0) {
 		staging_free(g);
-		pending_add_failed(owner->pending, op, error);
+		inflight_add_failed(owner->pending, op, error);
 	} else {
-		pending_add_held(owner->pending, op, g->last.stage_chunk, g, clock_mono_ns());
+		inflight_add_held(owner->pending, op, g->last.stage_chunk, g, clock_mono_ns());
 	}
 	return true;
 }

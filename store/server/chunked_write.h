@@ -20,7 +20,7 @@ bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 			  const struct throttle_need *waits, struct store_op *op);
 /* Starts to send a write. The throttle calls it when the write's wait is over. */
 void chunked_write_resume(struct staging *g);
-/* Receives a write's sequence number. Pass this callback to pending_new. */
+/* Receives a write's sequence number. Pass this callback to inflight_new. */
 void chunked_write_admitted(void *staging, uint64_t sequence);
 
 #endif

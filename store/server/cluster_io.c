@@ -40,7 +40,7 @@ static void membership_cb_links(void *ctx, const struct peer_member *members, ui
 static int persist_identity(void *ctx, const struct identity *identity)
 {
 	struct store *s = ctx;
-	int rc = identity_keep(identity, s->config.data);
+	int rc = identity_persist(identity, s->config.data);
 	if (rc < 0)
 		log_error("%s/node cannot be written: %s", s->config.data, strerror(-rc));
 	return rc;
@@ -55,12 +55,12 @@ static void membership_cb_foreign(void *ctx)
 
 void loop_cluster_open(struct store *s)
 {
-	const struct membership_ports callbacks = {s,
-						   membership_cb_send,
-						   membership_cb_send_to,
-						   membership_cb_links,
-						   persist_identity,
-						   membership_cb_foreign};
+	const struct membership_callbacks callbacks = {s,
+						       membership_cb_send,
+						       membership_cb_send_to,
+						       membership_cb_links,
+						       persist_identity,
+						       membership_cb_foreign};
 	uint64_t salt =
 		s->identity.incarnation ^ (uint64_t)clock_wall_ns() ^ (uint64_t)(uintptr_t)s << 20;
 	s->membership = membership_new(&s->identity, s->config.election_ms, salt, &callbacks);
@@ -81,7 +81,7 @@ int loop_cluster_members(struct store *s, struct writer *bytes, struct raft_memb
 	writer_clear(bytes);
 	if (rc == -ENOENT) {
 		struct members first;
-		membership_first(&s->identity, &first);
+		membership_initial(&s->identity, &first);
 		*out = first.count > 0 ? members_raft(&first, bytes) : (struct raft_members){0};
 		return 0;
 	}
@@ -110,7 +110,7 @@ static bool catch_up_was_cut_short(struct store *s)
 void loop_begin_catch_up(struct store *s)
 {
 	const struct identity *me = &s->identity;
-	s->catch_up.joins = me->lost || (me->id != 0 && !s->alone && !identity_is_first(me) &&
+	s->catch_up.joins = me->lost || (me->id != 0 && !s->alone && !identity_is_initial(me) &&
 					 wal_last(s->wal) == 0);
 	atomic_store(&s->catch_up.complete,
 		     s->alone || (mvcc_applied(s->mvcc) > 0 && !catch_up_was_cut_short(s)));
@@ -188,9 +188,9 @@ static void publish_cluster_status(struct store *s, int64_t now_ns)
 				     .at_ns = now_ns};
 	memcpy(now.name, s->identity.name, sizeof(now.name));
 	membership_health(s->membership, now.health, sizeof(now.health));
-	hearing_keep(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
-	hearing_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
-		       sizeof(now.silent));
+	liveness_set_members(&s->monitors.liveness.heard, &now.members, s->identity.id, now_ns);
+	liveness_silent(&s->monitors.liveness.heard, &now.members, now_ns, now.silent,
+			sizeof(now.silent));
 	now.heard = s->monitors.liveness.heard;
 	if (s->net)
 		read_transport_status(s, &now);
@@ -229,7 +229,7 @@ void loop_cluster_tick(struct store *s, int64_t now_ns)
 	if (s->replica)
 		replica_keep_quiet(s->replica, membership_is_removed(s->membership));
 	bool quiet = s->status.raft.leader != 0 && !membership_is_removed(s->membership) &&
-		     !s->status.cluster.health[0] && !membership_is_torn(s->membership);
+		     !s->status.cluster.health[0] && !membership_is_split(s->membership);
 	if (!quiet || now_ns - s->status.cluster.at_ns >= PUBLISH_NS ||
 	    membership_now(s->membership)->version != s->status.cluster.members.version ||
 	    membership_now(s->membership)->count != s->status.cluster.members.count)
@@ -269,5 +269,5 @@ void store_members_text(struct store *s, struct writer *out)
 	members = s->status.cluster.members;
 	heard = s->status.cluster.heard;
 	pthread_mutex_unlock(&s->status.mutex);
-	hearing_members_text(&members, &status, &heard, clock_mono_ns(), out);
+	liveness_members_text(&members, &status, &heard, clock_mono_ns(), out);
 }

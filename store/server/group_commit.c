@@ -4,7 +4,7 @@
 #define GROUP_MIN 4
 #define GROUP_MAX 64
 
-bool gather_add(struct group_commit *g)
+bool group_commit_add(struct group_commit *g)
 {
 	size_t count = atomic_fetch_add(&g->count, 1) + 1;
 	return count == 1 || count >= atomic_load(&g->wanted);
@@ -23,12 +23,12 @@ static size_t group_commit_next_size(size_t wanted, size_t count, size_t in_flig
 static int64_t group_commit_patience_ns(size_t wanted)
 {
 	int64_t ns = (int64_t)wanted * GROUP_COMMIT_EACH_NS;
-	return ns < GROUP_COMMIT_MIN_NS ? GROUP_COMMIT_MIN_NS
-	       : ns < GATHER_MAX_NS     ? ns
-					: GATHER_MAX_NS;
+	return ns < GROUP_COMMIT_MIN_NS   ? GROUP_COMMIT_MIN_NS
+	       : ns < GROUP_COMMIT_MAX_NS ? ns
+					  : GROUP_COMMIT_MAX_NS;
 }
 
-bool gather_waits(struct group_commit *g, size_t in_flight, int64_t now_ns)
+bool group_commit_waits(struct group_commit *g, size_t in_flight, int64_t now_ns)
 {
 	size_t count = atomic_load(&g->count), wanted = atomic_load(&g->wanted);
 

@@ -3,7 +3,7 @@
  * The idea is that of PostgreSQL's commit_delay, but the group size adapts to half of the
  * operations in flight. Half of the callers then prepare while the cluster serves the others. With
  * fewer than 8 operations in flight, nothing waits. A zeroed struct is ready for use. Only
- * gather_add may be called outside the loop thread. */
+ * group_commit_add may be called outside the loop thread. */
 #ifndef TALLY_STORE_SERVER_GROUP_COMMIT_H
 #define TALLY_STORE_SERVER_GROUP_COMMIT_H
 
@@ -15,7 +15,7 @@
 /* A group waits GROUP_COMMIT_EACH_NS for each operation that it wants, within these limits. */
 #define GROUP_COMMIT_EACH_NS INT64_C(250000)
 #define GROUP_COMMIT_MIN_NS INT64_C(2000000)
-#define GATHER_MAX_NS INT64_C(8000000)
+#define GROUP_COMMIT_MAX_NS INT64_C(8000000)
 
 struct group_commit {
 	atomic_size_t count; /* The number of operations in the current group. */
@@ -25,9 +25,9 @@ struct group_commit {
 };
 
 /* Counts a new operation, and returns whether the caller must wake the loop. */
-bool gather_add(struct group_commit *g);
+bool group_commit_add(struct group_commit *g);
 /* Returns true while new operations should wait for their group to fill. The count of operations in
  * flight includes the new ones. */
-bool gather_waits(struct group_commit *g, size_t in_flight, int64_t now_ns);
+bool group_commit_waits(struct group_commit *g, size_t in_flight, int64_t now_ns);
 
 #endif

@@ -146,14 +146,14 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
-		if (h->index > op->settle_index || h->answered >= op->settle_ticket)
+		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_ticket)
 			continue;
 		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
 		    (scoped && !hold_sync_concerns(s, h, &scope)))
 			continue;
 		waits = true;
-		if (asks && h->wanted < op->settle_ticket) {
-			h->wanted = op->settle_ticket;
+		if (asks && h->wanted < op->hold_sync_ticket) {
+			h->wanted = op->hold_sync_ticket;
 			s->asks = true;
 		}
 		h->urgent |= asks;
@@ -164,8 +164,8 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 
 static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
 {
-	op->settle_index = mvcc_applied(s->node.mvcc);
-	op->settle_ticket = s->ticket + 1;
+	op->hold_sync_index = mvcc_applied(s->node.mvcc);
+	op->hold_sync_ticket = s->ticket + 1;
 }
 
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
@@ -185,7 +185,7 @@ static void hold_sync_each(struct hold_sync *s, struct store_op *list, bool begi
 		if (any && begins)
 			hold_sync_begin(s, op);
 		if (!any || !hold_sync_waits(s, op, true))
-			pending_finish(op);
+			inflight_finish(op);
 		else if (inflight_park(s->node.pending, op) || s->asks)
 			waker_wake(s->node.waker);
 	}

@@ -76,8 +76,8 @@ static void queue_remove(struct queue *q, struct store_op *op)
 	q->count--;
 }
 
-struct inflight *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			     void (*admitted)(void *staging, uint64_t sequence))
+struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			      void (*admitted)(void *staging, uint64_t sequence))
 {
 	struct inflight *p = calloc(1, sizeof(*p));
 	if (!p)
@@ -91,7 +91,7 @@ struct inflight *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns
 	return p;
 }
 
-void pending_free(struct inflight *p)
+void inflight_free(struct inflight *p)
 {
 	if (!p)
 		return;
@@ -115,7 +115,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 	op->result = (struct command_result){0};
 }
 
-void pending_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
+void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	init_operation(p, op, KIND_READ, now_ns);
 	pthread_mutex_lock(&p->mutex);
@@ -205,7 +205,7 @@ static void queue_write(struct inflight *p, struct store_op *op)
 	notify_admitted(p, &news);
 }
 
-void pending_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
+void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
 	if (op->deferred)
@@ -232,8 +232,8 @@ static bool is_deferred(struct inflight *p, const struct store_op *op, int64_t n
 	return false;
 }
 
-void pending_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
-		      int64_t now_ns)
+void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
+		       int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
 	op->state = STATE_HELD;
@@ -267,8 +267,8 @@ static void queue_insert(struct queue *q, struct store_op *op)
 	q->count++;
 }
 
-void pending_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
-		      int64_t now_ns)
+void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
+		       int64_t now_ns)
 {
 	init_operation(p, op, KIND_WRITE, now_ns);
 	pthread_mutex_lock(&p->mutex);
@@ -292,7 +292,7 @@ static void restart_timeout(const struct inflight *p, struct store_op *op, int64
 		op->deadline_ns = now_ns + p->timeout_ns;
 }
 
-void pending_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
+void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -309,7 +309,7 @@ void pending_release(struct inflight *p, uint64_t sequence, struct writer *bytes
 	writer_free(bytes);
 }
 
-bool pending_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
+bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -320,7 +320,7 @@ bool pending_extend(struct inflight *p, uint64_t sequence, int64_t now_ns)
 	return alive;
 }
 
-void pending_add_failed(struct inflight *p, struct store_op *op, int error)
+void inflight_add_failed(struct inflight *p, struct store_op *op, int error)
 {
 	init_operation(p, op, KIND_WRITE, 0);
 	pthread_mutex_lock(&p->mutex);
@@ -328,7 +328,7 @@ void pending_add_failed(struct inflight *p, struct store_op *op, int error)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-void pending_cancel(struct inflight *p, struct store_op *op)
+void inflight_cancel(struct inflight *p, struct store_op *op)
 {
 	pthread_mutex_lock(&p->mutex);
 	op->deadline_ns = 0;
@@ -336,7 +336,7 @@ void pending_cancel(struct inflight *p, struct store_op *op)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-void pending_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
+void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	if (op->deadline_ns > at_ns) {
@@ -379,7 +379,7 @@ static int64_t grace_ns(const struct inflight *p)
 	return p->timeout_ns / 2;
 }
 
-void pending_expire(struct inflight *p, struct store_op *heir, int64_t began_ns)
+void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	if (heir->expires_ns == 0)
@@ -392,7 +392,7 @@ void pending_expire(struct inflight *p, struct store_op *heir, int64_t began_ns)
 static void replace_by_noop(struct inflight *p, struct store_op *op)
 {
 	struct command original;
-	struct command nothing = {.type = PENDING_WITHDRAWAL,
+	struct command nothing = {.type = INFLIGHT_WITHDRAWAL,
 				  .truncate_to = COMMAND_NO_TRUNCATE,
 				  .reservation = UINT64_MAX};
 	/* The applier knows a caller's command by its clock, whichever of the two is applied. */
@@ -420,8 +420,8 @@ static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now
 	return last_ns != 0 && last_ns < copy_ns && !op->withdrawn ? last_ns : copy_ns;
 }
 
-void pending_send(struct inflight *p, int64_t now_ns,
-		  bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
+void inflight_send(struct inflight *p, int64_t now_ns,
+		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx)
 {
 	struct news news = {.count = 0};
 	pthread_mutex_lock(&p->mutex);
@@ -448,7 +448,7 @@ void pending_send(struct inflight *p, int64_t now_ns,
 	notify_admitted(p, &news);
 }
 
-void pending_resend(struct inflight *p, int64_t before_ns)
+void inflight_resend(struct inflight *p, int64_t before_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->writes.head; op; op = op->next) {
@@ -471,7 +471,7 @@ bool inflight_has_sent(struct inflight *p, int64_t before_ns)
 	return op != NULL;
 }
 
-bool pending_has_new_reads(struct inflight *p)
+bool inflight_has_new_reads(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool any = p->new_reads > 0;
@@ -479,7 +479,7 @@ bool pending_has_new_reads(struct inflight *p)
 	return any;
 }
 
-void pending_ticket_reads(struct inflight *p, uint64_t ticket)
+void inflight_ticket_reads(struct inflight *p, uint64_t ticket)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->reads.tail; op && op->state == STATE_NEW; op = op->prev) {
@@ -490,7 +490,7 @@ void pending_ticket_reads(struct inflight *p, uint64_t ticket)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool pending_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
+bool inflight_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
 {
 	bool any = false;
 	pthread_mutex_lock(&p->mutex);
@@ -506,7 +506,7 @@ bool pending_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
 	return any;
 }
 
-struct store_op *pending_take_reads(struct inflight *p, uint64_t applied)
+struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -579,7 +579,7 @@ static void take_stale_reads_from(struct inflight *p, struct queue *from, struct
 	}
 }
 
-struct store_op *pending_take_lenient(struct inflight *p)
+struct store_op *inflight_take_stale_reads(struct inflight *p)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -595,7 +595,7 @@ static void leave_window(struct inflight *p, struct store_op *op)
 	queue_remove(&p->writes, op);
 }
 
-struct store_op *pending_take_write(struct inflight *p, uint64_t sequence)
+struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence)
 {
 	pthread_mutex_lock(&p->mutex);
 	struct store_op *op = find_write(p, sequence);
@@ -618,8 +618,8 @@ static bool is_part(const struct store_op *op)
 	return command_peek_type((struct span){op->bytes.data, op->bytes.size}) == COMMAND_STAGE;
 }
 
-struct store_op *pending_take_passed(struct inflight *p,
-				     bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
+struct store_op *inflight_take_passed(struct inflight *p,
+				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -651,7 +651,7 @@ static void transfer_command(struct inflight *p, struct store_op *from, struct s
 	queue_insert(&p->writes, op);
 }
 
-bool pending_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns)
+bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool waits = heir->sequence && find_write(p, heir->sequence) == heir;
@@ -699,7 +699,7 @@ static void take_overdue_from(struct inflight *p, struct queue *from, int64_t no
 	}
 }
 
-struct store_op *pending_take_overdue(struct inflight *p, int64_t now_ns)
+struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns)
 {
 	struct queue taken = {0};
 	pthread_mutex_lock(&p->mutex);
@@ -716,15 +716,15 @@ struct store_op *pending_take_overdue(struct inflight *p, int64_t now_ns)
 	return taken.head;
 }
 
-struct store_op *pending_take_all(struct inflight *p, int error)
+struct store_op *inflight_take_all(struct inflight *p, int error)
 {
-	struct store_op *list = pending_take_overdue(p, INT64_MAX);
+	struct store_op *list = inflight_take_overdue(p, INT64_MAX);
 	for (struct store_op *op = list; op; op = op->next)
 		op->result.error = error;
 	return list;
 }
 
-bool pending_overdue(struct inflight *p)
+bool inflight_overdue(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool any = p->cancelled > 0;
@@ -732,7 +732,7 @@ bool pending_overdue(struct inflight *p)
 	return any;
 }
 
-void pending_counts(struct inflight *p, size_t *reads, size_t *writes)
+void inflight_counts(struct inflight *p, size_t *reads, size_t *writes)
 {
 	pthread_mutex_lock(&p->mutex);
 	*reads = p->reads.count;
@@ -740,7 +740,7 @@ void pending_counts(struct inflight *p, size_t *reads, size_t *writes)
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool pending_empty(struct inflight *p)
+bool inflight_empty(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
 	bool empty = !p->reads.head && !p->writes.head && !p->waiting.head && !p->failed.head &&
@@ -758,7 +758,7 @@ uint64_t inflight_oldest_ticket(struct inflight *p)
 	return ticket;
 }
 
-void pending_finish(struct store_op *list)
+void inflight_finish(struct store_op *list)
 {
 	while (list) {
 		struct store_op *op = list;

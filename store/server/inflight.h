@@ -15,69 +15,69 @@
 
 /* An expired command is replaced by a no-op of this type, which releases a reservation that does
  * not exist. All versions refuse the no-op with -ENOENT. No detached command has this type. */
-#define PENDING_WITHDRAWAL COMMAND_RESERVE
+#define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
 struct inflight;
 
 /* Creates the table. Sequence numbers start at 1 for each node and boot. `admitted` is called
- * without the mutex, as pending_add_held describes. */
-struct inflight *pending_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
-			     void (*admitted)(void *staging, uint64_t sequence));
+ * without the mutex, as inflight_add_held describes. */
+struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
+			      void (*admitted)(void *staging, uint64_t sequence));
 /* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
 void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch);
-void pending_free(struct inflight *p); /* Frees the table, which must be empty. */
+void inflight_free(struct inflight *p); /* Frees the table, which must be empty. */
 
 /* Adds a read barrier. The loop requests its read index later. */
-void pending_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
+void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
 /* Adds a write whose encoded command is in op->bytes. The command gets its id once the window has a
  * free sequence number. */
-void pending_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
-/* Adds the final command of a chunked write, which is not sent before pending_release. The write
+void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
+/* Adds the final command of a chunked write, which is not sent before inflight_release. The write
  * reserves `parts` more sequence numbers, so its chunks never wait for the window. The `admitted`
  * callback gets `staging` and the sequence number, or 0 if the write ends before it has a
  * number. */
-void pending_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
-		      int64_t now_ns);
+void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
+		       int64_t now_ns);
 /* Adds chunk number `part`, counted from 0, of the write `sequence`. The chunk has its own
  * deadline. */
-void pending_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
-		      int64_t now_ns);
+void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
+		       int64_t now_ns);
 /* Gives a held-back write its encoded command and a new deadline, and lets it be sent. The function
  * takes ownership of `bytes`, even if the write has ended. */
-void pending_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
+void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
-bool pending_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
+bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
 /* Implements store_join. */
-bool pending_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
+bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
 /* Implements store_expire. */
-void pending_expire(struct inflight *p, struct store_op *heir, int64_t began_ns);
-/* Adds a write that was refused at once. pending_take_overdue returns it with `error`. */
-void pending_add_failed(struct inflight *p, struct store_op *op, int error);
-/* Marks the operation to be returned by pending_take_overdue with -EINTR. */
-void pending_cancel(struct inflight *p, struct store_op *op);
+void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns);
+/* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
+void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
+/* Marks the operation to be returned by inflight_take_overdue with -EINTR. */
+void inflight_cancel(struct inflight *p, struct store_op *op);
 /* Cancels the operation at the time `at_ns`, unless its own deadline comes first. */
-void pending_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
+void inflight_interrupt(struct inflight *p, struct store_op *op, int64_t at_ns);
 /* Expires all reads that need a quorum, and with `writes` also all writes that have a deadline.
  * Returns whether any operation is overdue now. */
 bool inflight_time_out(struct inflight *p, bool writes);
 
 /* Passes the unsent writes to `send` in order, until `send` returns false. A command must not enter
  * a log from its `expires_ns` on. */
-void pending_send(struct inflight *p, int64_t now_ns,
-		  bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
+void inflight_send(struct inflight *p, int64_t now_ns,
+		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
 /* Returns the time until which a deferred write waits for a second write, or 0 if none waits. */
 int64_t inflight_deferred_ns(struct inflight *p);
 /* Ends the delay of a deferred write. Returns false if no write was deferred. */
 bool inflight_hurry(struct inflight *p);
 /* Marks the writes that were sent before `before_ns` as unsent, because they may have been lost. */
-void pending_resend(struct inflight *p, int64_t before_ns);
+void inflight_resend(struct inflight *p, int64_t before_ns);
 /* Returns whether a write still waits that was last sent before `before_ns`. */
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
-bool pending_has_new_reads(struct inflight *p);
-void pending_ticket_reads(struct inflight *p, uint64_t ticket);
+bool inflight_has_new_reads(struct inflight *p);
+void inflight_ticket_reads(struct inflight *p, uint64_t ticket);
 /* Gives the read index to all reads with an id up to `ticket`. Returns whether there were any. */
-bool pending_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index);
+bool inflight_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index);
 
 /* Parks an operation that waits for held saves, until its deadline or inflight_take_parked. Returns
  * true if the operation has been cancelled meanwhile. */
@@ -91,31 +91,31 @@ void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
 
 /* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
  * operation has its result.error set. */
-struct store_op *pending_take_reads(struct inflight *p, uint64_t applied);
+struct store_op *inflight_take_reads(struct inflight *p, uint64_t applied);
 struct store_op *inflight_take_parked(struct inflight *p);
 /* Takes the reads that may proceed without a quorum, and marks them as unconfirmed. */
-struct store_op *pending_take_lenient(struct inflight *p);
-struct store_op *pending_take_write(struct inflight *p, uint64_t sequence);
+struct store_op *inflight_take_stale_reads(struct inflight *p);
+struct store_op *inflight_take_write(struct inflight *p, uint64_t sequence);
 /* Returns whether this boot of the node has assigned the sequence number. */
 bool inflight_has_issued(struct inflight *p, uint64_t sequence);
 /* Takes the writes that an installed snapshot already contains, according to `applied`. Their
  * results are unknown, so they end with -ETIMEDOUT. Chunks cannot fail, so they end with 0. */
-struct store_op *pending_take_passed(struct inflight *p,
-				     bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
+struct store_op *inflight_take_passed(struct inflight *p,
+				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
 /* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
  * been sent, its op->heir stays in the table in its place. */
-struct store_op *pending_take_overdue(struct inflight *p, int64_t now_ns);
-struct store_op *pending_take_all(struct inflight *p, int error);
-/* Returns whether a cancelled operation still waits for pending_take_overdue. */
-bool pending_overdue(struct inflight *p);
-bool pending_empty(struct inflight *p);
+struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);
+struct store_op *inflight_take_all(struct inflight *p, int error);
+/* Returns whether a cancelled operation still waits for inflight_take_overdue. */
+bool inflight_overdue(struct inflight *p);
+bool inflight_empty(struct inflight *p);
 /* Counts the reads and writes in flight. Any thread may call it. */
-void pending_counts(struct inflight *p, size_t *reads, size_t *writes);
+void inflight_counts(struct inflight *p, size_t *reads, size_t *writes);
 /* Returns the read id of the oldest waiting read, or 0 if that read has none. Raft need not retry
  * older requests. */
 uint64_t inflight_oldest_ticket(struct inflight *p);
 
 /* Calls op->done for each operation in a list that a take function returned. */
-void pending_finish(struct store_op *list);
+void inflight_finish(struct store_op *list);
 
 #endif

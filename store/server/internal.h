@@ -81,7 +81,7 @@ struct store {
 	struct leases *leases;
 	struct locks *locks;
 	struct watch_hub *watch;
-	struct dumps *dumps;
+	struct exports *dumps;
 
 	/* The connection to the cluster. */
 	struct peer_net *net; /* The transport, or NULL on a single node without a network. */

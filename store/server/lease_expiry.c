@@ -36,8 +36,8 @@ static void on_ended(struct store_op *op)
 	else if (op->result.error == 0 && op->result.undone)
 		log_warn("revision %llu was not confirmed in time, and is undone",
 			 (unsigned long long)op->result.undone);
-	else if (op->result.error == 0 && leases_look(e->expiry->leases, e->id, 0, &(uint32_t){0},
-						      &(int64_t){0}, NULL) == -ENOENT)
+	else if (op->result.error == 0 && leases_get(e->expiry->leases, e->id, 0, &(uint32_t){0},
+						     &(int64_t){0}, NULL) == -ENOENT)
 		log_info("lease %016llx has run out: %llu keys deleted", (unsigned long long)e->id,
 			 (unsigned long long)op->result.count);
 	atomic_fetch_sub(&e->expiry->endings, 1);

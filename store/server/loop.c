@@ -157,7 +157,8 @@ static void publish_counts(struct store *s)
 {
 	const struct raft_counters now = raft_counters(s->raft);
 	atomic_store_explicit(&s->counts.read_rounds, now.read_rounds, memory_order_relaxed);
-	atomic_store_explicit(&s->counts.read_questions, now.read_questions, memory_order_relaxed);
+	atomic_store_explicit(&s->counts.read_index_requests, now.read_index_requests,
+			      memory_order_relaxed);
 }
 
 static void replica_cb_reads_confirmed(void *ctx)
@@ -214,7 +215,7 @@ static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
 	if (frame->kind != PEER_JOIN || !s->boots ||
-	    !boots_take(s->boots, frame->payload, clock_mono_ns()))
+	    !boots_receive(s->boots, frame->payload, clock_mono_ns()))
 		return false;
 	loop_boots_run(s, clock_mono_ns());
 	return true;
@@ -232,7 +233,7 @@ static void take_frames(struct store *s)
 		if (frame.known && store_format(s) < MVCC_FORMAT_CHECKS)
 			cluster_version_receive(&s->monitors.version, &frame, clock_mono_ns());
 		if (!s->replica || (frame.kind != PEER_JOIN && frame.kind != PEER_MEMBERS))
-			reach_hear(&s->monitors.liveness.reach, frame.from);
+			quorum_check_record(&s->monitors.liveness.reach, frame.from);
 		if (frame.kind == PEER_JOIN || frame.kind == PEER_MEMBERS)
 			membership_frame(s->membership, &frame);
 		else if (frame.kind == PEER_SNAPSHOT && s->snapshots)
@@ -242,9 +243,9 @@ static void take_frames(struct store *s)
 		else if (!monitors_receive(&s->monitors, &frame) && s->replica)
 			take_replica_frame(s, &frame);
 		if (frame.known) {
-			hearing_note(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
-			contacts_hear(&s->monitors.contacts, frame.from,
-				      s->monitors.liveness.reach.now_ns);
+			liveness_record(&s->monitors.liveness.heard, frame.from, clock_mono_ns());
+			contacts_record_frame(&s->monitors.contacts, frame.from,
+					      s->monitors.liveness.reach.now_ns);
 		}
 		peer_frame_done(&frame);
 	}
@@ -289,7 +290,7 @@ static void check_hashes(struct store *s)
 		return;
 	int none = 0;
 	atomic_compare_exchange_strong(&s->health.disk_error, &none, -EIO);
-	watch_hub_stir(s->watch);
+	watch_hub_wake(s->watch);
 	log_error("diverged at index %llu: a majority of the members agrees on what was applied up "
 		  "to there, and this node holds something "
 		  "else; it "
@@ -305,7 +306,7 @@ static void run_each_second(struct store *s, const struct raft_status *status, u
 		log_error("the store cannot be written: %s; this node takes no more part",
 			  strerror(-stats.error));
 	loop_trim_log(s, status, trimmed);
-	dumps_expire(s->dumps, clock_mono_ns());
+	export_expire(s->dumps, clock_mono_ns());
 	if (atomic_load(&s->health.disk_error) != 0)
 		return;
 	check_hashes(s);
@@ -395,10 +396,10 @@ static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;
 	if (!s->replica)
-		return reach_timed_out(&s->monitors.liveness.reach, &unknown, 0,
-				       s->identity.first_count / 2, s->config.timeout_ns);
-	return reach_timed_out(&s->monitors.liveness.reach, raft_members_now(s->raft),
-			       s->identity.id, 1, s->config.timeout_ns);
+		return quorum_check_timed_out(&s->monitors.liveness.reach, &unknown, 0,
+					      s->identity.first_count / 2, s->config.timeout_ns);
+	return quorum_check_timed_out(&s->monitors.liveness.reach, raft_members_now(s->raft),
+				      s->identity.id, 1, s->config.timeout_ns);
 }
 
 /* Expires the operations in flight, which the next turn then fails. Writes fail in batches, because
@@ -419,21 +420,21 @@ static void handle_lost_quorum(struct store *s, struct turns *t)
 {
 	bool leaderless = t->status.leader == 0;
 	s->monitors.liveness.timed_out = leaderless && majority_timed_out(s);
-	bool lost =
-		s->monitors.liveness.timed_out ||
-		(leaderless && reach_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
-					  s->identity.id, s->config.election_ms));
+	bool lost = s->monitors.liveness.timed_out ||
+		    (leaderless &&
+		     quorum_check_lost(&s->monitors.liveness.reach, raft_members_now(s->raft),
+				       s->identity.id, s->config.election_ms));
 
 	atomic_store(&s->monitors.liveness.cut_off, lost);
 	if (lost)
-		pending_finish(pending_take_lenient(s->pending));
+		inflight_finish(inflight_take_stale_reads(s->pending));
 	if (s->monitors.liveness.timed_out)
 		fail_at_once(s, t);
 }
 
 static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 {
-	pending_finish(pending_take_overdue(s->pending, now_ns));
+	inflight_finish(inflight_take_overdue(s->pending, now_ns));
 	s->monitors.liveness.timed_out = majority_timed_out(s);
 	if (s->monitors.liveness.timed_out)
 		fail_at_once(s, t);
@@ -442,8 +443,8 @@ static void wait_for_identity(struct store *s, struct turns *t, int64_t now_ns)
 static void group_commit_operations(struct store *s, int64_t now_ns)
 {
 	size_t reads, writes;
-	pending_counts(s->pending, &reads, &writes);
-	replica_defer(s->replica, gather_waits(&s->loop.gather, reads + writes, now_ns));
+	inflight_counts(s->pending, &reads, &writes);
+	replica_defer(s->replica, group_commit_waits(&s->loop.gather, reads + writes, now_ns));
 }
 
 static void watch_disk(struct store *s)
@@ -477,7 +478,7 @@ static void loop_watch_contacts(struct store *s, const struct raft_status *statu
 	s->monitors.contacts.due_ns = now_ns + CONTACTS_NOTE_NS;
 	if (!s->net || store_format(s) < MVCC_FORMAT_CHECKS)
 		return;
-	contacts_keep(&s->monitors.contacts, status);
+	contacts_set_members(&s->monitors.contacts, status);
 	bool fit = store_complete(s) && atomic_load(&s->health.disk_error) == 0 &&
 		   !atomic_load(&s->health.disk_stalls) && !atomic_load(&s->loop.closing);
 	contacts_send_notes(&s->monitors.contacts, &s->monitors.peers, fit, now_ns);
@@ -540,7 +541,7 @@ static void *loop_run(void *arg)
 		int64_t now_ns = clock_mono_ns();
 		if (s->replica)
 			replica_tick(s->replica, now_ns);
-		reach_tick(&s->monitors.liveness.reach, now_ns);
+		quorum_check_tick(&s->monitors.liveness.reach, now_ns);
 		take_frames(s);
 		loop_cluster_tick(s, now_ns);
 		if (s->replica)
@@ -554,7 +555,7 @@ static void *loop_run(void *arg)
 
 void loop_make_replica(struct store *s)
 {
-	const struct replica_ports callbacks = {
+	const struct replica_callbacks callbacks = {
 		.ctx = s,
 		.send = replica_cb_send,
 		.save = replica_cb_save,
@@ -572,7 +573,7 @@ void loop_make_replica(struct store *s)
 		.passes = loop_boots_passes,
 	};
 	s->replica = replica_new(s->raft, s->pending, &callbacks);
-	reach_restart(&s->monitors.liveness.reach);
+	quorum_check_restart(&s->monitors.liveness.reach);
 }
 
 int loop_start(struct store *s)

@@ -17,7 +17,7 @@ struct store_peer {
 };
 
 /* The fields whose names end in a verb count events since the daemon started. */
-struct store_figures {
+struct store_metrics {
 	struct store_status status;
 	bool leads;
 	bool has_leader;
@@ -51,6 +51,6 @@ struct store_figures {
 };
 
 /* Collects the current metrics. Any thread may call it. */
-void store_figures(struct store *s, struct store_figures *out);
+void store_metrics(struct store *s, struct store_metrics *out);
 
 #endif

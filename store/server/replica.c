@@ -40,7 +40,7 @@ struct probe {
 struct replica {
 	struct raft *raft;
 	struct inflight *pending;
-	struct replica_ports callbacks;
+	struct replica_callbacks callbacks;
 	struct writer message;      /* A scratch buffer for encoding messages. */
 	struct writer forward;      /* The next frame for the leader is built here (forward.h). */
 	struct raft_entry *entries; /* A scratch array for decoding entries. */
@@ -68,7 +68,7 @@ struct replica {
 };
 
 struct replica *replica_new(struct raft *raft, struct inflight *pending,
-			    const struct replica_ports *callbacks)
+			    const struct replica_callbacks *callbacks)
 {
 	struct replica *r = calloc(1, sizeof(*r));
 	if (!r || !(r->entries = calloc(RAFT_APPEND_ENTRIES_MAX, sizeof(*r->entries))))
@@ -268,7 +268,7 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 		p->state = PROBE_COMMITTED;
 		p->due_ns = r->now_ns + PROBE_NS;
 	} else if (p->state == PROBE_COMMITTED && r->now_ns >= p->due_ns) {
-		pending_resend(r->pending, p->sent_ns);
+		inflight_resend(r->pending, p->sent_ns);
 		p->state = PROBE_NONE;
 	}
 }
@@ -294,7 +294,7 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 	if (status->leader == 0)
 		return;
 	if (status->leader != r->leader || status->term != r->term) {
-		pending_resend(r->pending, INT64_MAX);
+		inflight_resend(r->pending, INT64_MAX);
 		r->probe.state = PROBE_NONE;
 	} else if (status->role != RAFT_LEADER) {
 		find_lost_writes(r, status);
@@ -304,9 +304,9 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 	if (r->callbacks.apply_is_full(r->callbacks.ctx))
 		return;
 	if (status->role == RAFT_LEADER) {
-		pending_send(r->pending, r->now_ns, propose_here, r);
+		inflight_send(r->pending, r->now_ns, propose_here, r);
 	} else {
-		pending_send(r->pending, r->now_ns, forward_command, r);
+		inflight_send(r->pending, r->now_ns, forward_command, r);
 		forward_now(r);
 	}
 }
@@ -314,9 +314,9 @@ static void send_writes(struct replica *r, const struct raft_status *status)
 static void take_pending(struct replica *r)
 {
 	struct raft_status status;
-	if (pending_has_new_reads(r->pending)) {
+	if (inflight_has_new_reads(r->pending)) {
 		r->ticket = raft_read(r->raft);
-		pending_ticket_reads(r->pending, r->ticket);
+		inflight_ticket_reads(r->pending, r->ticket);
 	}
 	raft_status(r->raft, &status);
 	send_writes(r, &status);
@@ -382,7 +382,7 @@ static void handle_ready(struct replica *r, const struct raft_ready *ready)
 	if (ready->committed_count > 0)
 		r->callbacks.apply(r->callbacks.ctx, ready->committed, ready->committed_count);
 	if (ready->read_ready &&
-	    pending_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
+	    inflight_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
 		r->callbacks.reads_confirmed(r->callbacks.ctx);
 	if (ready->read_ready)
 		note_probe_answer(r, ready);
@@ -399,7 +399,7 @@ static void handle_ready(struct replica *r, const struct raft_ready *ready)
 
 static void end_overdue(struct replica *r)
 {
-	struct store_op *overdue = pending_take_overdue(r->pending, r->now_ns);
+	struct store_op *overdue = inflight_take_overdue(r->pending, r->now_ns);
 	r->overdue_ns = r->now_ns;
 	if (!overdue)
 		return;
@@ -408,7 +408,7 @@ static void end_overdue(struct replica *r)
 	if (r->probe.state == PROBE_ASKED && forget >= r->probe.ticket)
 		forget = r->probe.ticket - 1;
 	raft_read_forget(r->raft, forget);
-	pending_finish(overdue);
+	inflight_finish(overdue);
 }
 
 void replica_tick(struct replica *r, int64_t now_ns)
@@ -421,7 +421,7 @@ void replica_tick(struct replica *r, int64_t now_ns)
 void replica_run(struct replica *r)
 {
 	if (r->failed) {
-		pending_finish(pending_take_all(r->pending, -EIO));
+		inflight_finish(inflight_take_all(r->pending, -EIO));
 		return;
 	}
 	if (!r->defers)
@@ -429,7 +429,7 @@ void replica_run(struct replica *r)
 	publish_lease(r);
 	while (raft_has_ready(r->raft))
 		handle_ready(r, raft_ready(r->raft));
-	if (pending_overdue(r->pending) || r->now_ns - r->overdue_ns >= TICK_NS)
+	if (inflight_overdue(r->pending) || r->now_ns - r->overdue_ns >= TICK_NS)
 		end_overdue(r);
 }
 
@@ -443,7 +443,7 @@ int64_t replica_deadline_ns(const struct replica *r)
 	int64_t raft_ns = (int64_t)raft_deadline_ms(r->raft) * 1000000;
 	if (r->failed)
 		return r->now_ns + TICK_NS;
-	if (raft_ns > r->now_ns + TICK_NS && !pending_empty(r->pending))
+	if (raft_ns > r->now_ns + TICK_NS && !inflight_empty(r->pending))
 		return r->now_ns + TICK_NS;
 	return raft_ns;
 }

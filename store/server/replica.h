@@ -1,7 +1,7 @@
 /* replica.h: drives Raft, and moves operations to and from it.
  *
  * The replica has no thread, clock or disk of its own. Inputs are function calls, and outputs are
- * the callbacks in struct replica_ports. Only the loop thread uses it.
+ * the callbacks in struct replica_callbacks. Only the loop thread uses it.
  *
  * A write goes from the table of operations to the leader's Raft, directly or in a PEER_PROPOSE
  * frame. It returns as a committed entry. A lost write is resent with the same id, and is applied
@@ -15,7 +15,7 @@
 
 struct replica;
 
-struct replica_ports {
+struct replica_callbacks {
 	void *ctx;
 	/* Sends a frame, which may be lost. */
 	void (*send)(void *ctx, uint64_t to, enum peer_kind kind, struct span payload);
@@ -58,7 +58,7 @@ struct replica_ports {
 
 /* Creates a replica that borrows `raft` and `pending`. The caller frees both after the replica. */
 struct replica *replica_new(struct raft *raft, struct inflight *pending,
-			    const struct replica_ports *callbacks);
+			    const struct replica_callbacks *callbacks);
 void replica_free(struct replica *r);
 
 /* Sets the current time. Call it before the inputs that arrive at that time. */

@@ -47,7 +47,7 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	config.boot_random = (uint32_t)identity_draw() | 1;
 	struct statvfs disk;
 	if (statvfs(s->config.data, &disk) == 0)
-		config.segment_bytes = room_segment_bytes(disk.f_blocks * disk.f_frsize);
+		config.segment_bytes = disk_segment_bytes(disk.f_blocks * disk.f_frsize);
 	int rc = wal_open(&config, &s->wal, why, why_size);
 	s->unreadable = rc == -EBADMSG;
 	if (rc == 0)
@@ -77,20 +77,20 @@ static int open_apply(struct store *s, const char *dir, char *why, size_t why_si
 
 static int open_mvcc(struct store *s, char *why, size_t why_size)
 {
-	char dir[FOLDER_PATH_BYTES];
-	int rc = folders_settle(s->config.data);
+	char dir[DATADIR_PATH_BYTES];
+	int rc = datadir_settle(s->config.data);
 	if (rc < 0) {
 		snprintf(why, why_size, "%s: cannot put the store in its place: %s", s->config.data,
 			 strerror(-rc));
 		return rc;
 	}
-	folder_path(s->config.data, FOLDER_STORE, dir);
+	datadir_path(s->config.data, DATADIR_STORE, dir);
 	struct mvcc_config config = {.dir = dir, .cluster_id = s->identity.cluster_id};
 	rc = mvcc_open(&config, &s->mvcc, why, why_size);
 	s->unreadable = rc == -EBADMSG;
 	if (rc < 0)
 		return rc;
-	s->dumps = dumps_new(s->mvcc, (uint64_t)clock_wall_ns());
+	s->dumps = export_new(s->mvcc, (uint64_t)clock_wall_ns());
 	s->watch = watch_hub_new(s->mvcc);
 	return open_apply(s, dir, why, why_size);
 }
@@ -112,7 +112,7 @@ static int open_raft(struct store *s, const struct raft_members *members, char *
 		.abandon_ms = (uint64_t)(s->config.timeout_ns / 1000000),
 		.seed = s->identity.id ^ (uint64_t)clock_wall_ns(),
 		.now_ms = (uint64_t)(clock_mono_ns() / 1000000),
-		.ticket_base = wal_epoch_count(s->epoch) << EPOCH_SHIFT,
+		.read_id_base = wal_epoch_count(s->epoch) << EPOCH_SHIFT,
 		.hard = wal_hard_state(s->wal),
 		.log_first = wal_first(s->wal),
 		.log_base_term = wal_base_term(s->wal),
@@ -158,7 +158,7 @@ static int check_data(struct store *s, char *why, size_t why_size)
 {
 	if (s->identity.id == 0 || s->identity.unused)
 		return 0;
-	int rc = recover_look(s->mvcc, s->config.data, why, why_size);
+	int rc = startup_check_data(s->mvcc, s->config.data, why, why_size);
 	if (rc != -ENODATA)
 		return rc;
 	rc = identity_forget(&s->identity, &s->config, why, why_size);
@@ -177,7 +177,7 @@ static int open_log_and_raft(struct store *s, char *why, size_t why_size)
 	struct raft_members members;
 	int rc = open_log(s, why, why_size);
 	if (rc == 0)
-		rc = recover_log(s->wal, s->mvcc, s->config.data, why, why_size);
+		rc = startup_check_log(s->wal, s->mvcc, s->config.data, why, why_size);
 	if (rc == 0 && (rc = identity_use(&s->identity, s->config.data)) < 0)
 		snprintf(why, why_size, "%s/node: %s", s->config.data, strerror(-rc));
 	if (rc == 0 && (rc = loop_cluster_members(s, &bytes, &members)) < 0)
@@ -279,7 +279,7 @@ int store_start_replica(struct store *s, char *why, size_t why_size)
 	atomic_store(&s->takes_part, true);
 	/* Data that was moved aside is not needed now, because another member leads and has it
 	 * all. */
-	folders_drop_aside(s->config.data);
+	datadir_drop_aside(s->config.data);
 	return 0;
 }
 
@@ -289,7 +289,7 @@ static void end_threads(struct store *s)
 	loop_stop(s);
 	snapshots_stop(s->snapshots);
 	if (s->pending)
-		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
+		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
 	if (s->writer)
 		wal_writer_stop(s->writer);
 	loop_drop_fetched(s);
@@ -297,7 +297,7 @@ static void end_threads(struct store *s)
 		mvcc_stop_waiting(s->mvcc);
 	applier_stop(s->applier);
 	if (s->pending)
-		pending_finish(pending_take_all(s->pending, -ESHUTDOWN));
+		inflight_finish(inflight_take_all(s->pending, -ESHUTDOWN));
 	throttle_run(&s->throttle, INT64_MAX);
 	if (s->membership)
 		loop_cluster_close(s);
@@ -319,12 +319,12 @@ static void teardown(struct store *s)
 		apply_close(s->apply);
 	leases_free(s->leases);
 	locks_free(s->locks);
-	dumps_free(s->dumps);
+	export_free(s->dumps);
 	watch_hub_free(s->watch);
 	if (s->mvcc)
 		mvcc_close(s->mvcc);
 	wal_close(s->wal);
-	pending_free(s->pending);
+	inflight_free(s->pending);
 	loop_boots_close(s);
 	hold_sync_free(s->hold_sync);
 	identity_close(&s->identity);
@@ -372,13 +372,13 @@ static int open_without_damaged(const struct store_config *config, struct store 
 				size_t why_size)
 {
 	log_error("%s", why);
-	int rc = folders_set_aside(config->data);
+	int rc = datadir_set_aside(config->data);
 	if (rc < 0) {
 		snprintf(why, why_size, "%s: cannot set the damaged data aside: %s", config->data,
 			 strerror(-rc));
 		return rc;
 	}
-	log_warn("the damaged data is now in %s/" FOLDER_STORE_ASIDE " and " FOLDER_LOG_ASIDE
+	log_warn("the damaged data is now in %s/" DATADIR_STORE_ASIDE " and " DATADIR_LOG_ASIDE
 		 ", and the other members are asked for a copy",
 		 config->data);
 	return store_open(config, out, why, why_size);
@@ -402,7 +402,7 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	if (rc == 0)
 		rc = open_net(s, why, why_size);
 	if (rc == 0) {
-		s->pending = pending_new(0, 0, config->timeout_ns, chunked_write_admitted);
+		s->pending = inflight_new(0, 0, config->timeout_ns, chunked_write_admitted);
 		snprintf(s->author_node, sizeof(s->author_node), "%s", s->identity.name);
 		connect_parts(s);
 		cluster_version_start(&s->monitors.version, mvcc_format(s->mvcc));
@@ -504,8 +504,8 @@ static void begin_read(struct store *s, struct store_op *op, bool allow_stale)
 {
 	atomic_fetch_add_explicit(&s->counts.barriers, 1, memory_order_relaxed);
 	op->allow_stale = allow_stale;
-	pending_add_read(s->pending, op, clock_mono_ns());
-	if (gather_add(&s->loop.gather))
+	inflight_add_read(s->pending, op, clock_mono_ns());
+	if (group_commit_add(&s->loop.gather))
 		waker_wake(&s->waker);
 }
 
@@ -582,12 +582,12 @@ void store_submit(struct store *s, const struct command *c, struct store_op *op)
 	op->bytes = (struct writer){0};
 	atomic_fetch_add_explicit(&s->counts.commands, 1, memory_order_relaxed);
 	if (error < 0) {
-		pending_add_failed(s->pending, op, error);
+		inflight_add_failed(s->pending, op, error);
 	} else if (!chunked_write_submit(&s->chunked, &stamped,
 					 store_must_wait(s, &stamped, &need) ? &need : NULL, op)) {
 		command_encode(&op->bytes, &stamped);
-		pending_add_write(s->pending, op, clock_mono_ns());
-		if (!gather_add(&s->loop.gather))
+		inflight_add_write(s->pending, op, clock_mono_ns());
+		if (!group_commit_add(&s->loop.gather))
 			return;
 	}
 	waker_wake(&s->waker);
@@ -601,12 +601,12 @@ void store_hurry(struct store *s)
 
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op)
 {
-	return pending_join(s->pending, heir, op, clock_mono_ns());
+	return inflight_join(s->pending, heir, op, clock_mono_ns());
 }
 
 void store_expire(struct store *s, struct store_op *heir, int64_t began_ns)
 {
-	pending_expire(s->pending, heir, began_ns);
+	inflight_expire(s->pending, heir, began_ns);
 }
 
 void store_cancel(struct store *s, struct store_op *op)
@@ -616,13 +616,13 @@ void store_cancel(struct store *s, struct store_op *op)
 	if (op->kind == OP_MEMBERS)
 		atomic_store(&s->loop.requests_dropped, true);
 	else
-		pending_cancel(s->pending, op);
+		inflight_cancel(s->pending, op);
 	waker_wake(&s->waker);
 }
 
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns)
 {
-	pending_interrupt(s->pending, op, at_ns);
+	inflight_interrupt(s->pending, op, at_ns);
 	waker_wake(&s->waker);
 }
 
@@ -631,7 +631,7 @@ struct mvcc *store_mvcc(struct store *s)
 	return s->mvcc;
 }
 
-struct dumps *store_dumps(struct store *s)
+struct exports *store_dumps(struct store *s)
 {
 	return s->dumps;
 }

@@ -103,7 +103,7 @@ int loop_switch_stores(void *ctx, uint64_t index, uint64_t term)
 {
 	struct store *s = ctx;
 	(void)index, (void)term;
-	return folders_switch(s->config.data);
+	return datadir_switch(s->config.data);
 }
 
 /* Stops retaining log entries for members that have caught up after their snapshot. */
@@ -127,7 +127,7 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 					 .durable = mvcc_durable(s->mvcc),
 					 .everywhere = status->everywhere,
 					 .recent = stats.recent,
-					 .held = snapshots_floor(s->snapshots),
+					 .held = snapshots_retain_index(s->snapshots),
 					 .bytes = stats.bytes};
 	uint64_t point = trim_point(&facts);
 	note_caught_up(s, status, facts);

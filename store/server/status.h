@@ -56,7 +56,7 @@ struct node_counters {
 	atomic_uint_fast64_t leased_reads;
 	atomic_uint_fast64_t commands;
 	atomic_uint_fast64_t read_rounds;
-	atomic_uint_fast64_t read_questions;
+	atomic_uint_fast64_t read_index_requests;
 	atomic_uint_fast64_t requests_refused;
 	atomic_uint_fast64_t requests_replayed;
 	struct histogram applies;

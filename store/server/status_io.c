@@ -444,7 +444,7 @@ void loop_send_report(struct store *s, int64_t now_ns)
 /* --- metrics --- */
 
 static void describe_peers(const struct raft_status *raft, const struct members *members,
-			   struct store_figures *out)
+			   struct store_metrics *out)
 {
 	for (uint32_t i = 0; i < raft->members_count && out->peers_count < STORE_MEMBERS_MAX; i++) {
 		const struct raft_progress *p = &raft->members[i];
@@ -456,7 +456,7 @@ static void describe_peers(const struct raft_status *raft, const struct members 
 	}
 }
 
-static void describe_raft(struct store *s, struct store_figures *out)
+static void describe_raft(struct store *s, struct store_metrics *out)
 {
 	pthread_mutex_lock(&s->status.mutex);
 	const struct raft_status raft = s->status.raft;
@@ -468,11 +468,11 @@ static void describe_raft(struct store *s, struct store_figures *out)
 	out->elections_begun = raft.counters.elections;
 	out->leaders_seen = raft.counters.leader_changes;
 	out->read_rounds_begun = atomic_load(&s->counts.read_rounds);
-	out->read_questions_asked = atomic_load(&s->counts.read_questions);
+	out->read_questions_asked = atomic_load(&s->counts.read_index_requests);
 	describe_peers(&raft, &members, out);
 }
 
-static void describe_log(struct store *s, struct store_figures *out)
+static void describe_log(struct store *s, struct store_metrics *out)
 {
 	struct wal_writer_stats wal = {0};
 	if (atomic_load(&s->takes_part))
@@ -482,7 +482,7 @@ static void describe_log(struct store *s, struct store_figures *out)
 	out->log_writes = wal.durations;
 }
 
-static void describe_network(struct store *s, struct store_figures *out)
+static void describe_network(struct store *s, struct store_metrics *out)
 {
 	struct peer_stats net = {0};
 	if (s->net)
@@ -493,10 +493,10 @@ static void describe_network(struct store *s, struct store_figures *out)
 	out->frames_stale = net.stale;
 }
 
-void store_figures(struct store *s, struct store_figures *out)
+void store_metrics(struct store *s, struct store_metrics *out)
 {
 	struct mvcc_stats mvcc;
-	*out = (struct store_figures){.quota_bytes = s->config.quota};
+	*out = (struct store_metrics){.quota_bytes = s->config.quota};
 	store_status(s, &out->status);
 	describe_raft(s, out);
 	describe_log(s, out);
@@ -508,6 +508,6 @@ void store_figures(struct store *s, struct store_figures *out)
 	out->leased_reads = atomic_load(&s->counts.leased_reads);
 	out->barriers_asked = atomic_load(&s->counts.barriers);
 	out->commands_submitted = atomic_load(&s->counts.commands);
-	pending_counts(s->pending, &out->reads_pending, &out->writes_pending);
+	inflight_counts(s->pending, &out->reads_pending, &out->writes_pending);
 	out->watchers = watch_count(s->watch);
 }

@@ -18,16 +18,16 @@ struct slot {
 	uint32_t before;
 };
 
-struct dumps {
+struct exports {
 	struct mvcc *mvcc;
 	pthread_mutex_t mutex;
 	uint64_t last_id;
-	struct slot slots[DUMPS_MAX];
+	struct slot slots[EXPORT_MAX];
 };
 
-struct dumps *dumps_new(struct mvcc *m, uint64_t seed)
+struct exports *export_new(struct mvcc *m, uint64_t seed)
 {
-	struct dumps *d = calloc(1, sizeof(*d));
+	struct exports *d = calloc(1, sizeof(*d));
 	if (!d)
 		abort();
 	d->mvcc = m;
@@ -42,31 +42,31 @@ static void end_slot(struct slot *s)
 	*s = (struct slot){0};
 }
 
-void dumps_free(struct dumps *d)
+void export_free(struct exports *d)
 {
 	if (!d)
 		return;
-	for (unsigned i = 0; i < DUMPS_MAX; i++)
+	for (unsigned i = 0; i < EXPORT_MAX; i++)
 		end_slot(&d->slots[i]);
 	pthread_mutex_destroy(&d->mutex);
 	free(d);
 }
 
-static struct slot *find_export(struct dumps *d, uint64_t id)
+static struct slot *find_export(struct exports *d, uint64_t id)
 {
-	for (unsigned i = 0; i < DUMPS_MAX; i++)
+	for (unsigned i = 0; i < EXPORT_MAX; i++)
 		if (d->slots[i].id == id)
 			return &d->slots[i];
 	return NULL;
 }
 
-int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *manifest)
+int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest)
 {
 	struct mvcc_dump *dump;
 	int rc = mvcc_flush(d->mvcc);
 	if (rc < 0)
 		return rc;
-	dumps_expire(d, now_ns);
+	export_expire(d, now_ns);
 	pthread_mutex_lock(&d->mutex);
 	struct slot *s = find_export(d, 0);
 	rc = s ? mvcc_dump_open(d->mvcc, &dump) : -EBUSY;
@@ -97,8 +97,8 @@ static int read_page(struct slot *s, uint64_t number, struct dump_position *at,
 	return rc;
 }
 
-int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
-	       struct dump_position *at, struct writer *chunk, uint32_t *sum)
+int export_page(struct exports *d, int64_t now_ns, uint64_t id, uint64_t number,
+		struct dump_position *at, struct writer *chunk, uint32_t *sum)
 {
 	int rc = -ENOENT;
 	pthread_mutex_lock(&d->mutex);
@@ -112,7 +112,7 @@ int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
 	return rc;
 }
 
-void dumps_end(struct dumps *d, uint64_t id)
+void export_end(struct exports *d, uint64_t id)
 {
 	pthread_mutex_lock(&d->mutex);
 	struct slot *s = id ? find_export(d, id) : NULL;
@@ -121,14 +121,14 @@ void dumps_end(struct dumps *d, uint64_t id)
 	pthread_mutex_unlock(&d->mutex);
 }
 
-void dumps_expire(struct dumps *d, int64_t now_ns)
+void export_expire(struct exports *d, int64_t now_ns)
 {
 	if (pthread_mutex_trylock(&d->mutex) != 0)
 		return;
-	for (unsigned i = 0; i < DUMPS_MAX; i++) {
+	for (unsigned i = 0; i < EXPORT_MAX; i++) {
 		struct slot *s = &d->slots[i];
-		if (s->id &&
-		    (now_ns - s->used_ns >= DUMPS_IDLE_NS || now_ns - s->begun_ns >= DUMPS_LIFE_NS))
+		if (s->id && (now_ns - s->used_ns >= EXPORT_IDLE_NS ||
+			      now_ns - s->begun_ns >= EXPORT_LIFE_NS))
 			end_slot(s);
 	}
 	pthread_mutex_unlock(&d->mutex);

@@ -9,28 +9,28 @@
 
 #include "store/mvcc/dump.h"
 
-#define DUMPS_MAX 4
-#define DUMPS_IDLE_NS INT64_C(60000000000)
-#define DUMPS_LIFE_NS INT64_C(3600000000000)
+#define EXPORT_MAX 4
+#define EXPORT_IDLE_NS INT64_C(60000000000)
+#define EXPORT_LIFE_NS INT64_C(3600000000000)
 
-struct dumps;
+struct exports;
 
 /* Creates the table of exports. `seed` must differ for each boot, so that export ids are not
  * reused. */
-struct dumps *dumps_new(struct mvcc *m, uint64_t seed);
+struct exports *export_new(struct mvcc *m, uint64_t seed);
 /* Ends all exports, and frees the table. `d` may be NULL. */
-void dumps_free(struct dumps *d);
+void export_free(struct exports *d);
 
 /* Starts an export of all that is applied now, and appends its manifest to `manifest`. Waits for
- * an LMDB commit. Returns -EBUSY if DUMPS_MAX exports are open. */
-int dumps_begin(struct dumps *d, int64_t now_ns, uint64_t *id, struct writer *manifest);
+ * an LMDB commit. Returns -EBUSY if EXPORT_MAX exports are open. */
+int export_begin(struct exports *d, int64_t now_ns, uint64_t *id, struct writer *manifest);
 /* Reads page `number` (from 0), which begins at *at, and advances *at. *sum is the checksum of
  * all pages so far. Returns 1 if more pages follow, and 0 for the last page. Returns -ENOENT if
  * the export has ended, and -EINVAL unless the page is the next or the previous one. */
-int dumps_page(struct dumps *d, int64_t now_ns, uint64_t id, uint64_t number,
-	       struct dump_position *at, struct writer *chunk, uint32_t *sum);
-void dumps_end(struct dumps *d, uint64_t id);
+int export_page(struct exports *d, int64_t now_ns, uint64_t id, uint64_t number,
+		struct dump_position *at, struct writer *chunk, uint32_t *sum);
+void export_end(struct exports *d, uint64_t id);
 /* Ends the exports that are idle or too old. Never blocks. */
-void dumps_expire(struct dumps *d, int64_t now_ns);
+void export_expire(struct exports *d, int64_t now_ns);
 
 #endif

@@ -12,10 +12,10 @@
 
 enum sink_state { IDLE, PULLING, HANDED_OVER };
 
-struct sink {
-	struct sink_config config;
-	struct sink_ports callbacks;
-	char dir[FOLDER_PATH_BYTES];
+struct receiver {
+	struct receiver_config config;
+	struct receiver_callbacks callbacks;
+	char dir[DATADIR_PATH_BYTES];
 	enum sink_state state;
 	uint64_t from;
 	uint64_t id;
@@ -32,18 +32,19 @@ struct sink {
 	struct writer payload; /* A reusable buffer for encoding frames. */
 };
 
-struct sink *sink_new(const struct sink_config *config, const struct sink_ports *callbacks)
+struct receiver *receiver_new(const struct receiver_config *config,
+			      const struct receiver_callbacks *callbacks)
 {
-	struct sink *k = calloc(1, sizeof(*k));
+	struct receiver *k = calloc(1, sizeof(*k));
 	if (!k)
 		abort();
 	k->config = *config;
 	k->callbacks = *callbacks;
-	folder_path(config->data, FOLDER_NEW, k->dir);
+	datadir_path(config->data, DATADIR_NEW, k->dir);
 	return k;
 }
 
-void sink_free(struct sink *k)
+void receiver_free(struct receiver *k)
 {
 	if (!k)
 		return;
@@ -52,24 +53,24 @@ void sink_free(struct sink *k)
 	free(k);
 }
 
-static void send_to_sender(struct sink *k, uint64_t to, const struct transfer_frame *f)
+static void send_to_sender(struct receiver *k, uint64_t to, const struct transfer_frame *f)
 {
 	writer_clear(&k->payload);
 	transfer_encode(&k->payload, f);
 	k->callbacks.send(k->callbacks.ctx, to, (struct span){k->payload.data, k->payload.size});
 }
 
-static void send_over(struct sink *k, uint64_t to, uint64_t id, uint8_t outcome)
+static void send_over(struct receiver *k, uint64_t to, uint64_t id, uint8_t outcome)
 {
 	send_to_sender(
 		k, to,
 		&(struct transfer_frame){.kind = TRANSFER_OVER, .id = id, .outcome = outcome});
 }
 
-static void receiver_log(struct sink *k, const char *format, ...)
+static void receiver_log(struct receiver *k, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
-static void receiver_log(struct sink *k, const char *format, ...)
+static void receiver_log(struct receiver *k, const char *format, ...)
 {
 	char line[700];
 	va_list args;
@@ -79,11 +80,11 @@ static void receiver_log(struct sink *k, const char *format, ...)
 	k->callbacks.say(k->callbacks.ctx, line);
 }
 
-static void request_chunks(struct sink *k, bool again, int64_t now_ns)
+static void request_chunks(struct receiver *k, bool again, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
-	k->until = p->chunks + SINK_AHEAD;
-	k->again_ns = now_ns + SINK_AGAIN_NS;
+	k->until = p->chunks + RECEIVER_AHEAD;
+	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
 	send_to_sender(k, k->from,
 		       &(struct transfer_frame){.kind = TRANSFER_PULL,
 						.id = k->id,
@@ -93,7 +94,7 @@ static void request_chunks(struct sink *k, bool again, int64_t now_ns)
 						.at = p->at});
 }
 
-static void become_idle(struct sink *k)
+static void become_idle(struct receiver *k)
 {
 	mvcc_load_close(k->load);
 	k->load = NULL;
@@ -102,14 +103,14 @@ static void become_idle(struct sink *k)
 }
 
 /* Ends the transfer with this outcome, and deletes the chunks received so far. */
-static void discard_transfer(struct sink *k, uint8_t outcome)
+static void discard_transfer(struct receiver *k, uint8_t outcome)
 {
 	send_over(k, k->from, k->id, outcome);
 	become_idle(k);
 	mvcc_load_remove(k->dir);
 }
 
-static void fail_transfer(struct sink *k, int error)
+static void fail_transfer(struct receiver *k, int error)
 {
 	const char *what = error == -EBADMSG ? "what was sent fails its checks" : strerror(-error);
 	receiver_log(k, "a snapshot could not be taken: %s", k->why[0] ? k->why : what);
@@ -127,7 +128,7 @@ static int try_apply(struct mvcc *m)
 	return rc;
 }
 
-static void hand_over(struct sink *k)
+static void hand_over(struct receiver *k)
 {
 	struct mvcc_config config = {.dir = k->dir,
 				     .cluster_id = k->config.cluster_id,
@@ -150,7 +151,7 @@ static void hand_over(struct sink *k)
 	k->callbacks.ready(k->callbacks.ctx, store, k->manifest.index, k->manifest.term);
 }
 
-static void complete_transfer(struct sink *k, uint32_t sum)
+static void complete_transfer(struct receiver *k, uint32_t sum)
 {
 	int rc = mvcc_load_finish(k->load, sum);
 	if (rc < 0)
@@ -160,7 +161,7 @@ static void complete_transfer(struct sink *k, uint32_t sum)
 }
 
 /* Starts loading an offered snapshot, or resumes an interrupted transfer of the same snapshot. */
-static void begin_transfer(struct sink *k, uint64_t from, const struct transfer_frame *f,
+static void begin_transfer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 			   int64_t now_ns)
 {
 	struct writer name = {0};
@@ -193,7 +194,7 @@ static void begin_transfer(struct sink *k, uint64_t from, const struct transfer_
 		request_chunks(k, true, now_ns);
 }
 
-static void receive_offer(struct sink *k, uint64_t from, const struct transfer_frame *f,
+static void receive_offer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 			  int64_t now_ns)
 {
 	struct dump_manifest m;
@@ -201,7 +202,7 @@ static void receive_offer(struct sink *k, uint64_t from, const struct transfer_f
 		return;
 	/* Drop the current transfer if its sender has gone silent, or offers a new snapshot. A
 	 * sender has only one snapshot for each member. */
-	bool gone = k->state == PULLING && (from == k->from || k->attempts >= SINK_DOUBT);
+	bool gone = k->state == PULLING && (from == k->from || k->attempts >= RECEIVER_DOUBT);
 	if (gone)
 		become_idle(k);
 	if (k->state != IDLE) {
@@ -221,7 +222,7 @@ static void receive_offer(struct sink *k, uint64_t from, const struct transfer_f
 	begin_transfer(k, from, f, now_ns);
 }
 
-static void receive_chunk(struct sink *k, const struct transfer_frame *f, int64_t now_ns)
+static void receive_chunk(struct receiver *k, const struct transfer_frame *f, int64_t now_ns)
 {
 	const struct load_progress *p = mvcc_load_progress(k->load);
 	if (f->number != p->chunks) {
@@ -235,17 +236,18 @@ static void receive_chunk(struct sink *k, const struct transfer_frame *f, int64_
 	}
 	k->gap = false;
 	k->attempts = 0;
-	k->again_ns = now_ns + SINK_AGAIN_NS;
+	k->again_ns = now_ns + RECEIVER_AGAIN_NS;
 	int rc = f->chunk.size > 0 ? mvcc_load_chunk(k->load, f->chunk) : f->last ? 0 : -EBADMSG;
 	if (rc < 0)
 		fail_transfer(k, rc);
 	else if (f->last)
 		complete_transfer(k, f->sum);
-	else if (k->until - p->chunks <= SINK_AHEAD / 2)
+	else if (k->until - p->chunks <= RECEIVER_AHEAD / 2)
 		request_chunks(k, false, now_ns);
 }
 
-void sink_frame(struct sink *k, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
+void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
+		    int64_t now_ns)
 {
 	bool mine = k->state == PULLING && from == k->from && f->id == k->id;
 	if (f->kind == TRANSFER_OFFER)
@@ -256,23 +258,23 @@ void sink_frame(struct sink *k, uint64_t from, const struct transfer_frame *f, i
 		become_idle(k);
 }
 
-void sink_settled(struct sink *k, bool taken)
+void receiver_settled(struct receiver *k, bool taken)
 {
 	if (k->state != HANDED_OVER)
 		return;
 	send_over(k, k->from, k->id, taken ? TRANSFER_TAKEN : TRANSFER_NEEDLESS);
 	become_idle(k);
 	if (taken)
-		folders_drop_old(k->config.data);
+		datadir_drop_old(k->config.data);
 	else
 		mvcc_load_remove(k->dir);
 }
 
-void sink_run(struct sink *k, int64_t now_ns)
+void receiver_run(struct receiver *k, int64_t now_ns)
 {
 	if (k->state != PULLING || now_ns < k->again_ns)
 		return;
-	if (++k->attempts < SINK_ATTEMPTS) {
+	if (++k->attempts < RECEIVER_ATTEMPTS) {
 		request_chunks(k, true, now_ns);
 		return;
 	}
@@ -281,14 +283,14 @@ void sink_run(struct sink *k, int64_t now_ns)
 	become_idle(k);
 }
 
-int64_t sink_deadline_ns(const struct sink *k)
+int64_t receiver_deadline_ns(const struct receiver *k)
 {
 	return k->state == PULLING ? k->again_ns : INT64_MAX;
 }
 
-void sink_stats(const struct sink *k, struct sink_stats *out)
+void receiver_stats(const struct receiver *k, struct receiver_stats *out)
 {
-	*out = (struct sink_stats){.id = k->id};
+	*out = (struct receiver_stats){.id = k->id};
 	if (k->state == IDLE)
 		return;
 	out->bytes = k->load ? mvcc_load_progress(k->load)->bytes : k->manifest.bytes;

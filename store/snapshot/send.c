@@ -38,9 +38,9 @@ struct transfer {
 	uint64_t chunks;
 };
 
-struct source {
+struct sender {
 	struct mvcc *mvcc;
-	struct source_ports callbacks;
+	struct sender_callbacks callbacks;
 	uint64_t last_id;
 	bool leads;
 	int64_t pace_ns; /* The rate limit allows no chunk before this time. */
@@ -51,9 +51,9 @@ struct source {
 	struct writer chunk;
 };
 
-struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *callbacks)
+struct sender *sender_new(struct mvcc *m, uint64_t seed, const struct sender_callbacks *callbacks)
 {
-	struct source *s = calloc(1, sizeof(*s));
+	struct sender *s = calloc(1, sizeof(*s));
 	if (!s)
 		abort();
 	s->mvcc = m;
@@ -68,7 +68,7 @@ static void close_dump(struct transfer *x)
 	x->dump = NULL;
 }
 
-void source_free(struct source *s)
+void sender_free(struct sender *s)
 {
 	if (!s)
 		return;
@@ -90,14 +90,14 @@ static void end_transfer(struct transfer *x)
 	*x = (struct transfer){.state = FREE};
 }
 
-static void send_to_receiver(struct source *s, uint64_t to, const struct transfer_frame *f)
+static void send_to_receiver(struct sender *s, uint64_t to, const struct transfer_frame *f)
 {
 	writer_clear(&s->payload);
 	transfer_encode(&s->payload, f);
 	s->callbacks.send(s->callbacks.ctx, to, (struct span){s->payload.data, s->payload.size});
 }
 
-static struct transfer *transfer_of(struct source *s, uint64_t to)
+static struct transfer *transfer_of(struct sender *s, uint64_t to)
 {
 	struct transfer *unused = NULL;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
@@ -110,7 +110,7 @@ static struct transfer *transfer_of(struct source *s, uint64_t to)
 }
 
 /* Returns the oldest LINGERING transfer, whose slot can be reused, or NULL. */
-static struct transfer *oldest_lingering(struct source *s)
+static struct transfer *oldest_lingering(struct sender *s)
 {
 	struct transfer *oldest = NULL;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++)
@@ -120,7 +120,7 @@ static struct transfer *oldest_lingering(struct source *s)
 	return oldest;
 }
 
-void source_want(struct source *s, uint64_t to)
+void sender_want(struct sender *s, uint64_t to)
 {
 	s->leads = true;
 	struct transfer *x = transfer_of(s, to);
@@ -131,7 +131,7 @@ void source_want(struct source *s, uint64_t to)
 	*x = (struct transfer){.state = WAITING, .to = to};
 }
 
-void source_lead(struct source *s, bool leads)
+void sender_lead(struct sender *s, bool leads)
 {
 	s->leads = leads;
 	for (size_t i = 0; !leads && i < TRANSFERS_MAX; i++)
@@ -139,9 +139,9 @@ void source_lead(struct source *s, bool leads)
 			end_transfer(&s->transfers[i]);
 }
 
-static void send_offer(struct source *s, struct transfer *x, int64_t now_ns)
+static void send_offer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
-	x->due_ns = now_ns + SOURCE_OFFER_NS;
+	x->due_ns = now_ns + SENDER_OFFER_NS;
 	send_to_receiver(s, x->to,
 			 &(struct transfer_frame){.kind = TRANSFER_OFFER,
 						  .id = x->id,
@@ -152,7 +152,7 @@ static void send_offer(struct source *s, struct transfer *x, int64_t now_ns)
  * leader may open a new snapshot. A follower's snapshot could hold entries from terms that the
  * receiver does not know. The receiver would then wrongly acknowledge them to its outdated
  * leader. */
-static void defer_transfer(struct source *s, struct transfer *x, int64_t until_ns)
+static void defer_transfer(struct sender *s, struct transfer *x, int64_t until_ns)
 {
 	uint64_t to = x->to;
 	end_transfer(x);
@@ -162,14 +162,14 @@ static void defer_transfer(struct source *s, struct transfer *x, int64_t until_n
 		s->callbacks.over(s->callbacks.ctx, to);
 }
 
-static void open_transfer(struct source *s, struct transfer *x, int64_t now_ns)
+static void open_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	struct dump_manifest m;
 	int rc = mvcc_dump_open(s->mvcc, &x->dump);
 	if (rc == 0)
 		rc = dump_manifest_decode(mvcc_dump_manifest(x->dump), &m);
 	if (rc < 0) {
-		defer_transfer(s, x, now_ns + SOURCE_FAILED_NS);
+		defer_transfer(s, x, now_ns + SENDER_FAILED_NS);
 		if (rc == -EIO)
 			s->callbacks.damaged(s->callbacks.ctx);
 		return;
@@ -182,13 +182,13 @@ static void open_transfer(struct source *s, struct transfer *x, int64_t now_ns)
 	send_offer(s, x, now_ns);
 }
 
-static void finish_transfer(struct source *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
+static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns, uint8_t outcome)
 {
 	uint64_t to = x->to;
 	if (outcome == TRANSFER_BUSY || outcome == TRANSFER_FAILED) {
 		defer_transfer(
 			s, x,
-			now_ns + (outcome == TRANSFER_BUSY ? SOURCE_RETRY_NS : SOURCE_FAILED_NS));
+			now_ns + (outcome == TRANSFER_BUSY ? SENDER_RETRY_NS : SENDER_FAILED_NS));
 		return;
 	}
 	close_dump(x);
@@ -196,7 +196,7 @@ static void finish_transfer(struct source *s, struct transfer *x, int64_t now_ns
 		*x = (struct transfer){.state = LINGERING,
 				       .to = to,
 				       .index = x->index,
-				       .due_ns = now_ns + SOURCE_IDLE_NS};
+				       .due_ns = now_ns + SENDER_IDLE_NS};
 	else
 		end_transfer(x);
 	s->callbacks.over(s->callbacks.ctx, to);
@@ -221,14 +221,14 @@ static bool receive_pull(struct transfer *x, const struct transfer_frame *f)
 	return true;
 }
 
-void source_caught_up(struct source *s, uint64_t to)
+void sender_caught_up(struct sender *s, uint64_t to)
 {
 	struct transfer *x = transfer_of(s, to);
 	if (x && x->state == LINGERING)
 		end_transfer(x);
 }
 
-void source_frame(struct source *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
+void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns)
 {
 	struct transfer *x = transfer_of(s, from);
 	bool known = x && transfer_is_open(x) && x->to == from && x->id == f->id;
@@ -248,7 +248,7 @@ void source_frame(struct source *s, uint64_t from, const struct transfer_frame *
 	}
 	x->state = SENDING;
 	x->heard_ns = now_ns;
-	x->due_ns = now_ns + SOURCE_OFFER_NS;
+	x->due_ns = now_ns + SENDER_OFFER_NS;
 }
 
 static bool has_chunk(const struct transfer *x)
@@ -256,7 +256,7 @@ static bool has_chunk(const struct transfer *x)
 	return x->state == SENDING && x->next < x->until && x->next < x->chunks;
 }
 
-static void send_chunk(struct source *s, struct transfer *x, int64_t now_ns)
+static void send_chunk(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	writer_clear(&s->chunk);
 	int rc = mvcc_dump_read(x->dump, &x->at, &s->chunk);
@@ -265,7 +265,7 @@ static void send_chunk(struct source *s, struct transfer *x, int64_t now_ns)
 				 &(struct transfer_frame){.kind = TRANSFER_OVER,
 							  .id = x->id,
 							  .outcome = TRANSFER_GONE});
-		defer_transfer(s, x, now_ns + SOURCE_FAILED_NS);
+		defer_transfer(s, x, now_ns + SENDER_FAILED_NS);
 		if (rc == -EIO)
 			s->callbacks.damaged(s->callbacks.ctx);
 		return;
@@ -284,10 +284,10 @@ static void send_chunk(struct source *s, struct transfer *x, int64_t now_ns)
 						  .sum = x->sum,
 						  .chunk = {s->chunk.data, s->chunk.size}});
 	x->next++;
-	s->pace_ns = now_ns + (int64_t)(s->chunk.size * UINT64_C(1000000000) / SOURCE_BYTES_PER_S);
+	s->pace_ns = now_ns + (int64_t)(s->chunk.size * UINT64_C(1000000000) / SENDER_BYTES_PER_S);
 }
 
-static void send_one(struct source *s, int64_t now_ns)
+static void send_one(struct sender *s, int64_t now_ns)
 {
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
 		struct transfer *x = &s->transfers[(s->turn + i) % TRANSFERS_MAX];
@@ -299,7 +299,7 @@ static void send_one(struct source *s, int64_t now_ns)
 	}
 }
 
-static size_t open_count(const struct source *s)
+static size_t open_count(const struct sender *s)
 {
 	size_t count = 0;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++)
@@ -307,7 +307,7 @@ static size_t open_count(const struct source *s)
 	return count;
 }
 
-static void run_transfer(struct source *s, struct transfer *x, int64_t now_ns)
+static void run_transfer(struct sender *s, struct transfer *x, int64_t now_ns)
 {
 	uint64_t to = x->to;
 	if (x->state == FREE || now_ns < x->due_ns)
@@ -315,9 +315,9 @@ static void run_transfer(struct source *s, struct transfer *x, int64_t now_ns)
 	if (x->state == LINGERING) {
 		end_transfer(x);
 	} else if (x->state == WAITING) {
-		if (open_count(s) < SOURCE_AT_ONCE)
+		if (open_count(s) < SENDER_AT_ONCE)
 			open_transfer(s, x, now_ns);
-	} else if (now_ns - x->heard_ns >= SOURCE_IDLE_NS) {
+	} else if (now_ns - x->heard_ns >= SENDER_IDLE_NS) {
 		end_transfer(x);
 		s->callbacks.over(s->callbacks.ctx, to);
 	} else {
@@ -325,7 +325,7 @@ static void run_transfer(struct source *s, struct transfer *x, int64_t now_ns)
 	}
 }
 
-void source_run(struct source *s, int64_t now_ns)
+void sender_run(struct sender *s, int64_t now_ns)
 {
 	for (size_t i = 0; i < TRANSFERS_MAX; i++)
 		run_transfer(s, &s->transfers[i], now_ns);
@@ -333,10 +333,10 @@ void source_run(struct source *s, int64_t now_ns)
 		send_one(s, now_ns);
 }
 
-int64_t source_deadline_ns(const struct source *s)
+int64_t sender_deadline_ns(const struct sender *s)
 {
 	int64_t deadline = INT64_MAX;
-	bool full = open_count(s) >= SOURCE_AT_ONCE;
+	bool full = open_count(s) >= SENDER_AT_ONCE;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
 		const struct transfer *x = &s->transfers[i];
 		if (x->state != FREE && !(x->state == WAITING && full) && x->due_ns < deadline)
@@ -347,7 +347,7 @@ int64_t source_deadline_ns(const struct source *s)
 	return deadline;
 }
 
-uint64_t source_floor(const struct source *s)
+uint64_t sender_retain_index(const struct sender *s)
 {
 	uint64_t floor = UINT64_MAX;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {

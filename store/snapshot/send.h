@@ -2,10 +2,10 @@
  * Private to store/.
  *
  * When a member's turn comes, the sender opens a snapshot of the last LMDB commit, and offers
- * it. It then sends the chunks that the member requests. At most SOURCE_AT_ONCE transfers run at
- * a time. Together they send at most SOURCE_BYTES_PER_S, which leaves disk and network capacity
+ * it. It then sends the chunks that the member requests. At most SENDER_AT_ONCE transfers run at
+ * a time. Together they send at most SENDER_BYTES_PER_S, which leaves disk and network capacity
  * for other work. The log entries after a snapshot are retained until some time after its
- * installation (source_floor).
+ * installation (sender_retain_index).
  *
  * Only the leader opens a new snapshot. A started transfer continues after a change of leader,
  * because its data is committed. */
@@ -14,19 +14,19 @@
 
 #include "store/snapshot/protocol.h"
 
-#define SOURCE_AT_ONCE 2
-#define SOURCE_BYTES_PER_S (32u << 20)
+#define SENDER_AT_ONCE 2
+#define SENDER_BYTES_PER_S (32u << 20)
 /* The sender repeats its offer after this time without a request. */
-#define SOURCE_OFFER_NS INT64_C(1000000000)
+#define SENDER_OFFER_NS INT64_C(1000000000)
 /* The sender abandons a transfer after this time without a request. It also retains the log for
  * this long after a successful transfer. */
-#define SOURCE_IDLE_NS INT64_C(60000000000)
+#define SENDER_IDLE_NS INT64_C(60000000000)
 /* The delay before a new offer, after a snapshot was damaged or a disk was full. */
-#define SOURCE_FAILED_NS INT64_C(5000000000)
+#define SENDER_FAILED_NS INT64_C(5000000000)
 /* The delay before a new offer, after the member was busy with another snapshot. */
-#define SOURCE_RETRY_NS INT64_C(2000000000)
+#define SENDER_RETRY_NS INT64_C(2000000000)
 
-struct source_ports {
+struct sender_callbacks {
 	void *ctx;
 	/* Sends a PEER_SNAPSHOT frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, struct span payload);
@@ -37,28 +37,28 @@ struct source_ports {
 	void (*damaged)(void *ctx);
 };
 
-struct source;
+struct sender;
 
 /* Creates the sender. `seed` must differ for each boot, so that snapshot ids are not reused. */
-struct source *source_new(struct mvcc *m, uint64_t seed, const struct source_ports *callbacks);
+struct sender *sender_new(struct mvcc *m, uint64_t seed, const struct sender_callbacks *callbacks);
 /* Frees the sender. `s` may be NULL. */
-void source_free(struct source *s);
+void sender_free(struct sender *s);
 
-/* Queues a snapshot for the member `to`. Call source_run after this and the other inputs below. */
-void source_want(struct source *s, uint64_t to);
+/* Queues a snapshot for the member `to`. Call sender_run after this and the other inputs below. */
+void sender_want(struct sender *s, uint64_t to);
 /* Reports whether this node is the leader. A former leader drops the transfers that have not
  * started. */
-void source_lead(struct source *s, bool leads);
-void source_frame(struct source *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns);
+void sender_lead(struct sender *s, bool leads);
+void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns);
 /* Reports that a member has caught up after its snapshot, so no log entries are retained for it
  * any more. */
-void source_caught_up(struct source *s, uint64_t to);
+void sender_caught_up(struct sender *s, uint64_t to);
 /* Handles the timers that are due, and reads and sends at most one chunk. */
-void source_run(struct source *s, int64_t now_ns);
-/* Returns the time of the next source_run, or INT64_MAX if there is no work. */
-int64_t source_deadline_ns(const struct source *s);
+void sender_run(struct sender *s, int64_t now_ns);
+/* Returns the time of the next sender_run, or INT64_MAX if there is no work. */
+int64_t sender_deadline_ns(const struct sender *s);
 /* Returns the index after which the log must retain all entries, or UINT64_MAX if no transfer
  * needs any. */
-uint64_t source_floor(const struct source *s);
+uint64_t sender_retain_index(const struct sender *s);
 
 #endif

@@ -27,8 +27,8 @@ struct frames {
 struct snapshots {
 	struct snapshots_config config;
 	pthread_t thread;
-	struct source *source; /* Only the snapshot thread uses `source` and `sink`. */
-	struct sink *sink;
+	struct sender *source; /* Only the snapshot thread uses `source` and `sink`. */
+	struct receiver *sink;
 	_Atomic uint64_t floor;
 	/* The number of bytes of the incoming snapshot that have been stored. */
 	_Atomic uint64_t taken;
@@ -151,8 +151,8 @@ struct work {
 
 static int64_t deadline_of(const struct snapshots *t)
 {
-	int64_t source_ns = source_deadline_ns(t->source);
-	int64_t sink_ns = sink_deadline_ns(t->sink);
+	int64_t source_ns = sender_deadline_ns(t->source);
+	int64_t sink_ns = receiver_deadline_ns(t->sink);
 	return source_ns < sink_ns ? source_ns : sink_ns;
 }
 
@@ -196,32 +196,32 @@ static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64
 		return;
 	/* Both the sender and the receiver see each frame, because an OVER can be meant for
 	 * either. Each ignores frames of unknown transfers. */
-	source_frame(t->source, frame->member, &f, now_ns);
-	sink_frame(t->sink, frame->member, &f, now_ns);
+	sender_frame(t->source, frame->member, &f, now_ns);
+	receiver_frame(t->sink, frame->member, &f, now_ns);
 }
 
 static void process_input(struct snapshots *t, struct work *w)
 {
-	struct sink_stats stats;
+	struct receiver_stats stats;
 	if (w->settled) {
 		bool taken = !w->unwanted;
 		if (w->unwanted)
 			mvcc_close(w->unwanted);
-		sink_settled(t->sink, taken);
+		receiver_settled(t->sink, taken);
 	}
 	if (w->lost_lead)
-		source_lead(t->source, false);
+		sender_lead(t->source, false);
 	for (size_t i = 0; i < w->caught_up_count; i++)
-		source_caught_up(t->source, w->caught_up[i]);
+		sender_caught_up(t->source, w->caught_up[i]);
 	for (size_t i = 0; i < w->wanted_count; i++)
-		source_want(t->source, w->wanted[i]);
+		sender_want(t->source, w->wanted[i]);
 	for (size_t i = 0; i < w->in.count; i++)
 		dispatch_frame(t, w->in.items[i], clock_mono_ns());
 	frames_drop(&w->in);
-	source_run(t->source, clock_mono_ns());
-	sink_run(t->sink, clock_mono_ns());
-	atomic_store(&t->floor, source_floor(t->source));
-	sink_stats(t->sink, &stats);
+	sender_run(t->source, clock_mono_ns());
+	receiver_run(t->sink, clock_mono_ns());
+	atomic_store(&t->floor, sender_retain_index(t->source));
+	receiver_stats(t->sink, &stats);
 	atomic_store(&t->taken, stats.bytes);
 	atomic_store(&t->total, stats.total_bytes);
 }
@@ -243,17 +243,17 @@ static void *snapshot_thread_main(void *arg)
 
 struct snapshots *snapshots_start(const struct snapshots_config *config)
 {
-	struct source_ports source = {NULL, on_send, on_over, on_damaged};
-	struct sink_ports sink = {NULL, on_send, on_applied, on_ready, on_log};
-	struct sink_config into = {.data = config->data, .cluster_id = config->cluster_id};
+	struct sender_callbacks source = {NULL, on_send, on_over, on_damaged};
+	struct receiver_callbacks sink = {NULL, on_send, on_applied, on_ready, on_log};
+	struct receiver_config into = {.data = config->data, .cluster_id = config->cluster_id};
 	pthread_condattr_t attr;
 	struct snapshots *t = calloc(1, sizeof(*t));
 	if (!t)
 		abort();
 	t->config = *config;
 	source.ctx = sink.ctx = t;
-	t->source = source_new(config->mvcc, config->epoch, &source);
-	t->sink = sink_new(&into, &sink);
+	t->source = sender_new(config->mvcc, config->epoch, &source);
+	t->sink = receiver_new(&into, &sink);
 	atomic_store(&t->floor, UINT64_MAX);
 	pthread_mutex_init(&t->mutex, NULL);
 	pthread_condattr_init(&attr);
@@ -280,8 +280,8 @@ void snapshots_free(struct snapshots *t)
 {
 	if (!t)
 		return;
-	source_free(t->source);
-	sink_free(t->sink);
+	sender_free(t->source);
+	receiver_free(t->sink);
 	if (t->ready)
 		mvcc_close(t->ready);
 	if (t->unwanted)
@@ -331,7 +331,7 @@ void snapshots_lead(struct snapshots *t, bool leads)
 	pthread_mutex_unlock(&t->mutex);
 }
 
-uint64_t snapshots_floor(const struct snapshots *t)
+uint64_t snapshots_retain_index(const struct snapshots *t)
 {
 	return atomic_load(&t->floor);
 }

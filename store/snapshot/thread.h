@@ -33,8 +33,9 @@ void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload);
 void snapshots_want(struct snapshots *t, uint64_t to);
 void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
-/* Returns a recent value of source_floor: the index after which the log must retain all entries. */
-uint64_t snapshots_floor(const struct snapshots *t);
+/* Returns a recent value of sender_retain_index: the index after which the log must retain all
+ * entries. */
+uint64_t snapshots_retain_index(const struct snapshots *t);
 
 /* Returns the bytes received so far, and the estimated size of the incoming snapshot. Both are 0
  * if no snapshot is being received. Any thread may call this. */

@@ -5,11 +5,11 @@
  * u64  floor (the low-water mark)
  * u64  one word per 64 sequences, from floor / 64 to the last applied one;
  *      bit s % 64 is set if sequence s was applied
- * If the node has been allocated inode numbers, SESSION_RANGES ranges follow:
+ * If the node has been allocated inode numbers, DEDUP_RANGES ranges follow:
  * u64  the first number of the range, then one bit per number, set if it is used
  * u8   1, once after all ranges; the odd length shows that ranges are present
  *
- * There are at most SESSION_WORDS words. The last is not 0, and no bit below the floor is set. */
+ * There are at most DEDUP_WORDS words. The last is not 0, and no bit below the floor is set. */
 #include "store/state/dedup.h"
 
 #include "raft/raft.h"
@@ -21,30 +21,30 @@
 #include <string.h>
 
 #define PREFIX "session/"
-#define RANGES_BYTES (SESSION_RANGES * sizeof(struct session_numbers))
+#define RANGES_BYTES (DEDUP_RANGES * sizeof(struct dedup_ino_range))
 
-_Static_assert(sizeof(struct session_numbers) == 8 + SESSION_NUMBERS / 8, "as it is written");
+_Static_assert(sizeof(struct dedup_ino_range) == 8 + DEDUP_RANGE_INOS / 8, "as it is written");
 
-static uint64_t *word_of(struct session *s, uint64_t sequence)
+static uint64_t *word_of(struct dedup_window *s, uint64_t sequence)
 {
-	return &s->seen[sequence / 64 % SESSION_WORDS];
+	return &s->seen[sequence / 64 % DEDUP_WORDS];
 }
 
-static void raise_floor(struct session *s, uint64_t floor)
+static void raise_floor(struct dedup_window *s, uint64_t floor)
 {
 	uint64_t last = floor / 64;
-	if (last - s->floor / 64 >= SESSION_WORDS)
+	if (last - s->floor / 64 >= DEDUP_WORDS)
 		memset(s->seen, 0, sizeof(s->seen));
 	else
 		for (uint64_t word = s->floor / 64; word < last; word++)
-			s->seen[word % SESSION_WORDS] = 0;
+			s->seen[word % DEDUP_WORDS] = 0;
 	*word_of(s, floor) &= UINT64_MAX << (floor % 64);
 	s->floor = floor;
 	if (s->end < floor)
 		s->end = floor;
 }
 
-bool session_admit(struct session *s, const struct command_id *id, bool *moved)
+bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved)
 {
 	*moved = false;
 	if (id->epoch < s->epoch)
@@ -72,74 +72,74 @@ bool session_admit(struct session *s, const struct command_id *id, bool *moved)
 	return true;
 }
 
-bool session_has_seen(const struct session *s, uint64_t epoch, uint64_t sequence)
+bool dedup_has_seen(const struct dedup_window *s, uint64_t epoch, uint64_t sequence)
 {
 	if (epoch != s->epoch || sequence < s->floor)
 		return epoch <= s->epoch;
 	return sequence < s->end &&
-	       (s->seen[sequence / 64 % SESSION_WORDS] & (uint64_t)1 << (sequence % 64));
+	       (s->seen[sequence / 64 % DEDUP_WORDS] & (uint64_t)1 << (sequence % 64));
 }
 
-void session_give(struct session *s, uint64_t first)
+void dedup_allocate_inos(struct dedup_window *s, uint64_t first)
 {
 	memmove(s->numbers + 1, s->numbers, sizeof(s->numbers) - sizeof(s->numbers[0]));
-	s->numbers[0] = (struct session_numbers){.first = first};
+	s->numbers[0] = (struct dedup_ino_range){.first = first};
 }
 
 /* Returns the allocated range that contains the inode number `ino`, or NULL. */
-static const struct session_numbers *range_of(const struct session *s, uint64_t ino)
+static const struct dedup_ino_range *range_of(const struct dedup_window *s, uint64_t ino)
 {
-	for (size_t i = 0; i < SESSION_RANGES; i++) {
-		const struct session_numbers *r = &s->numbers[i];
-		if (r->first > 0 && ino >= r->first && ino - r->first < SESSION_NUMBERS)
+	for (size_t i = 0; i < DEDUP_RANGES; i++) {
+		const struct dedup_ino_range *r = &s->numbers[i];
+		if (r->first > 0 && ino >= r->first && ino - r->first < DEDUP_RANGE_INOS)
 			return r;
 	}
 	return NULL;
 }
 
-bool session_may_use(const struct session *s, uint64_t ino)
+bool dedup_ino_available(const struct dedup_window *s, uint64_t ino)
 {
-	const struct session_numbers *r = range_of(s, ino);
+	const struct dedup_ino_range *r = range_of(s, ino);
 	return r && !(r->used[(ino - r->first) / 64] & (uint64_t)1 << ((ino - r->first) % 64));
 }
 
-void session_use(struct session *s, uint64_t ino)
+void dedup_use_ino(struct dedup_window *s, uint64_t ino)
 {
-	assert(session_may_use(s, ino));
-	struct session_numbers *r = (struct session_numbers *)range_of(s, ino);
+	assert(dedup_ino_available(s, ino));
+	struct dedup_ino_range *r = (struct dedup_ino_range *)range_of(s, ino);
 	r->used[(ino - r->first) / 64] |= (uint64_t)1 << ((ino - r->first) % 64);
 }
 
-static void encode_numbers(const struct session *s, struct writer *w)
+static void encode_numbers(const struct dedup_window *s, struct writer *w)
 {
 	if (s->numbers[0].first == 0)
 		return;
-	for (size_t i = 0; i < SESSION_RANGES; i++) {
+	for (size_t i = 0; i < DEDUP_RANGES; i++) {
 		writer_u64(w, s->numbers[i].first);
-		for (size_t word = 0; word < SESSION_NUMBERS / 64; word++)
+		for (size_t word = 0; word < DEDUP_RANGE_INOS / 64; word++)
 			writer_u64(w, s->numbers[i].used[word]);
 	}
 	writer_u8(w, 1);
 }
 
-static void decode_numbers(struct reader *r, struct session *s)
+static void decode_numbers(struct reader *r, struct dedup_window *s)
 {
-	for (size_t i = 0; i < SESSION_RANGES; i++) {
+	for (size_t i = 0; i < DEDUP_RANGES; i++) {
 		s->numbers[i].first = reader_u64(r);
-		for (size_t word = 0; word < SESSION_NUMBERS / 64; word++)
+		for (size_t word = 0; word < DEDUP_RANGE_INOS / 64; word++)
 			s->numbers[i].used[word] = reader_u64(r);
 	}
 	if (reader_u8(r) != 1 || s->numbers[0].first == 0)
 		reader_fail(r);
 }
 
-void session_encode(const struct session *s, struct writer *w)
+void dedup_encode(const struct dedup_window *s, struct writer *w)
 {
 	writer_u64(w, s->epoch);
 	writer_u64(w, s->floor);
 	if (s->end > s->floor)
 		for (uint64_t word = s->floor / 64; word <= (s->end - 1) / 64; word++)
-			writer_u64(w, s->seen[word % SESSION_WORDS]);
+			writer_u64(w, s->seen[word % DEDUP_WORDS]);
 	encode_numbers(s, w);
 }
 
@@ -148,20 +148,20 @@ static uint64_t top_bit(uint64_t word)
 	return 63u - (uint64_t)__builtin_clzll(word);
 }
 
-int session_decode(struct span bytes, struct session *s)
+int dedup_decode(struct span bytes, struct dedup_window *s)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
-	struct session got = {.origin = s->origin};
+	struct dedup_window got = {.origin = s->origin};
 	got.epoch = reader_u64(&r);
 	got.floor = got.end = reader_u64(&r);
 	bool given = reader_left(&r) % 8 == 1 && reader_left(&r) > RANGES_BYTES;
 	size_t words = (reader_left(&r) - (given ? RANGES_BYTES : 0)) / 8;
-	if (words > SESSION_WORDS)
+	if (words > DEDUP_WORDS)
 		return -EBADMSG;
 	uint64_t word = 0;
 	for (size_t i = 0; i < words; i++) {
 		word = reader_u64(&r);
-		got.seen[(got.floor / 64 + i) % SESSION_WORDS] = word;
+		got.seen[(got.floor / 64 + i) % DEDUP_WORDS] = word;
 		if (i == 0 && (word & ~(UINT64_MAX << (got.floor % 64))))
 			return -EBADMSG;
 	}
@@ -176,7 +176,7 @@ int session_decode(struct span bytes, struct session *s)
 	return 0;
 }
 
-struct session *sessions_find(const struct sessions *s, uint64_t origin)
+struct dedup_window *dedup_table_find(const struct dedup_table *s, uint64_t origin)
 {
 	for (size_t i = 0; i < s->count; i++)
 		if (s->items[i]->origin == origin)
@@ -184,13 +184,14 @@ struct session *sessions_find(const struct sessions *s, uint64_t origin)
 	return NULL;
 }
 
-struct session *sessions_of(struct sessions *s, uint64_t origin)
+struct dedup_window *dedup_table_get(struct dedup_table *s, uint64_t origin)
 {
-	struct session *known = sessions_find(s, origin);
+	struct dedup_window *known = dedup_table_find(s, origin);
 	if (known)
 		return known;
-	struct session **items = realloc(s->items, (s->count + 1) * sizeof(struct session *));
-	struct session *made = calloc(1, sizeof(*made));
+	struct dedup_window **items =
+		realloc(s->items, (s->count + 1) * sizeof(struct dedup_window *));
+	struct dedup_window *made = calloc(1, sizeof(*made));
 	if (!items || !made)
 		abort();
 	made->origin = origin;
@@ -206,11 +207,11 @@ struct session *sessions_of(struct sessions *s, uint64_t origin)
 
 static int load_one(void *ctx, struct span name, struct span value)
 {
-	struct sessions *s = ctx;
+	struct dedup_table *s = ctx;
 	size_t prefix = strlen(PREFIX);
 	if (name.size < prefix || memcmp(name.data, PREFIX, prefix) != 0)
 		return 0;
-	char text[SESSION_NAME_BYTES];
+	char text[DEDUP_NAME_BYTES];
 	size_t digits = name.size - prefix;
 	if (digits == 0 || digits >= sizeof(text))
 		return -EBADMSG;
@@ -221,8 +222,8 @@ static int load_one(void *ctx, struct span name, struct span value)
 	uint64_t origin = strtoull(text, &end, 10);
 	if (errno || *end)
 		return -EBADMSG;
-	struct session *one = sessions_of(s, origin);
-	int err = session_decode(value, one);
+	struct dedup_window *one = dedup_table_get(s, origin);
+	int err = dedup_decode(value, one);
 	/* The stored value does not say whether the node has staged writes, so assume that it
 	 * does. */
 	one->stages = true;
@@ -230,23 +231,23 @@ static int load_one(void *ctx, struct span name, struct span value)
 	return err;
 }
 
-int sessions_load(struct sessions *s, struct mvcc *m)
+int dedup_table_load(struct dedup_table *s, struct mvcc *m)
 {
-	struct sessions got = {0};
+	struct dedup_table got = {0};
 	int err = mvcc_each_meta(m, load_one, &got);
 	if (err < 0) {
-		sessions_done(&got);
+		dedup_table_done(&got);
 		return err;
 	}
 	*s = got;
 	return 0;
 }
 
-void sessions_keep(struct sessions *s, struct mvcc *m, const struct raft_members *members)
+void dedup_table_retain(struct dedup_table *s, struct mvcc *m, const struct raft_members *members)
 {
 	size_t kept = 0;
 	for (size_t i = 0; i < s->count; i++) {
-		struct session *one = s->items[i];
+		struct dedup_window *one = s->items[i];
 		if (raft_members_has(members, one->origin)) {
 			s->items[kept++] = one;
 			continue;
@@ -260,10 +261,10 @@ void sessions_keep(struct sessions *s, struct mvcc *m, const struct raft_members
 	s->count = kept;
 }
 
-void sessions_done(struct sessions *s)
+void dedup_table_done(struct dedup_table *s)
 {
 	for (size_t i = 0; i < s->count; i++)
 		free(s->items[i]);
 	free(s->items);
-	*s = (struct sessions){0};
+	*s = (struct dedup_table){0};
 }

@@ -425,8 +425,8 @@ uint32_t leases_tick(struct leases *l, int64_t now_ns, uint64_t term, bool leads
 	return count;
 }
 
-int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
-		int64_t *remaining_ns, struct writer *keys)
+int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
+	       int64_t *remaining_ns, struct writer *keys)
 {
 	pthread_mutex_lock(&l->lock);
 	const struct lease *one = find_lease(l, id);

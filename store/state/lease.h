@@ -64,8 +64,8 @@ bool leases_any(struct leases *l);
 
 /* Gets a lease's TTL and its remaining time on this node's clock, or returns -ENOENT. Appends
  * the attached keys to `keys` as length-prefixed strings, unless `keys` is NULL. */
-int leases_look(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
-		int64_t *remaining_ns, struct writer *keys);
+int leases_get(struct leases *l, uint64_t id, int64_t now_ns, uint32_t *ttl_s,
+	       int64_t *remaining_ns, struct writer *keys);
 /* Appends the id of each lease to `ids`, as a u64. */
 void leases_list(struct leases *l, struct writer *ids);
 

@@ -1,5 +1,5 @@
 /* ledger.c: stores the metadata value "ledger":
- * u64 written, i64 forgiven_ns, u64 replaced_revision, u32 replaced_uid,
+ * u64 written, i64 decayed_ns, u64 replaced_revision, u32 replaced_uid,
  * u64 other_revision, u32 count; then count times: u32 uid, u64 bytes, u64 revision.
  *
  * It is valid if the count is at most LEDGER_ACCOUNTS_MAX, and no byte is missing or left over. */
@@ -27,7 +27,7 @@ int ledger_load(struct mvcc *m, struct ledger *out)
 		return err == -ENOENT ? 0 : err;
 	struct reader r = reader_over(value, size);
 	l.written = reader_u64(&r);
-	l.forgiven_ns = (int64_t)reader_u64(&r);
+	l.decayed_ns = (int64_t)reader_u64(&r);
 	l.replaced_revision = reader_u64(&r);
 	l.replaced_uid = reader_u32(&r);
 	l.other_revision = reader_u64(&r);
@@ -37,7 +37,7 @@ int ledger_load(struct mvcc *m, struct ledger *out)
 		l.accounts[i].bytes = reader_u64(&r);
 		l.accounts[i].revision = reader_u64(&r);
 	}
-	bool valid = reader_done(&r) && l.count <= LEDGER_ACCOUNTS_MAX && l.forgiven_ns >= 0;
+	bool valid = reader_done(&r) && l.count <= LEDGER_ACCOUNTS_MAX && l.decayed_ns >= 0;
 	free(value);
 	if (valid)
 		*out = l;
@@ -48,7 +48,7 @@ void ledger_save(struct mvcc *m, const struct ledger *l)
 {
 	struct writer w = {0};
 	writer_u64(&w, l->written);
-	writer_u64(&w, (uint64_t)l->forgiven_ns);
+	writer_u64(&w, (uint64_t)l->decayed_ns);
 	writer_u64(&w, l->replaced_revision);
 	writer_u32(&w, l->replaced_uid);
 	writer_u64(&w, l->other_revision);
@@ -62,14 +62,14 @@ void ledger_save(struct mvcc *m, const struct ledger *l)
 	writer_free(&w);
 }
 
-void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor)
+void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor)
 {
-	int64_t seconds = now_ns > l->forgiven_ns ? (now_ns - l->forgiven_ns) / SECOND_NS : 0;
+	int64_t seconds = now_ns > l->decayed_ns ? (now_ns - l->decayed_ns) / SECOND_NS : 0;
 	uint64_t forgiven;
 	uint32_t kept = 0;
 	if (__builtin_mul_overflow(room / 2 / LEDGER_PERIOD_S + 1, (uint64_t)seconds, &forgiven))
 		forgiven = UINT64_MAX;
-	l->forgiven_ns += seconds * SECOND_NS;
+	l->decayed_ns += seconds * SECOND_NS;
 	for (uint32_t i = 0; i < l->count; i++) {
 		struct ledger_account a = l->accounts[i];
 		if (a.bytes <= forgiven || a.revision <= floor)

@@ -22,8 +22,8 @@ struct ledger_account {
 
 /* The history accounts of all users. A new store has a zeroed ledger. */
 struct ledger {
-	uint64_t written;    /* The total bytes that commands have ever stored. */
-	int64_t forgiven_ns; /* The cluster time up to which the accounts have been decayed. */
+	uint64_t written;   /* The total bytes that commands have ever stored. */
+	int64_t decayed_ns; /* The cluster time up to which the accounts have been decayed. */
 	/* The last revision that replaced or deleted a file, and its user. */
 	uint64_t replaced_revision;
 	uint32_t replaced_uid;
@@ -40,7 +40,7 @@ void ledger_save(struct mvcc *m, const struct ledger *l);
 
 /* Decays the accounts for the elapsed time. `room` is the space for history in bytes. An account
  * is removed once the compact revision `floor` reaches its last revision. */
-void ledger_forgive(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
+void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
 /* Returns true if the user may create `bytes` more history. Users share `room` bytes by the rule
  * in user_share.h. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room);

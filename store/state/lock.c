@@ -40,7 +40,7 @@ static bool has_room(const struct table *t, const struct lock *want)
 	}
 	return user_share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
 	       user_share_allows(want->uid, own_here, table_count_of(t, want->session),
-				 LOCKS_PER_SESSION_MAX, 2);
+				 LOCKS_PER_LEASE_MAX, 2);
 }
 
 /* The check needs two free entries, because a new lock can split an existing lock of its owner. */
@@ -61,7 +61,7 @@ int locks_check(struct locks *l, const struct lock *want, bool waits)
 int locks_check_release(struct locks *l, const struct lock *what)
 {
 	const struct locked_file *f = table_file(&l->has, what->ino);
-	if (table_count_of(&l->has, what->session) < LOCKS_PER_SESSION_MAX)
+	if (table_count_of(&l->has, what->session) < LOCKS_PER_LEASE_MAX)
 		return 0;
 	for (uint32_t i = 0; f && i < f->held.count; i++) {
 		const struct lock *has = &f->held.items[i]->lock;
@@ -156,7 +156,7 @@ static void grant_waiters(struct locks *l, uint64_t ino)
 static void unlock_and_persist(struct locks *l, struct mvcc *m)
 {
 	pthread_mutex_unlock(&l->lock);
-	table_keep(l, m);
+	lock_table_persist(l, m);
 }
 
 /* The new lock may downgrade an exclusive lock of its owner, so waiters are checked afterwards. */
@@ -234,7 +234,7 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 
 /* Removes all locks and waiters of the lease first, and only then grants other waiters. So no
  * lock is granted to the ended lease. */
-void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session)
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t session)
 {
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;

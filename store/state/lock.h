@@ -19,7 +19,7 @@
 /* The limits on locks plus waiters, in total and per lock lease. Each user gets a share of both
  * (user_share.h). */
 #define LOCKS_MAX 65536u
-#define LOCKS_PER_SESSION_MAX 8192u
+#define LOCKS_PER_LEASE_MAX 8192u
 /* Deadlock detection visits at most this many lock owners, so it misses larger cycles. */
 #define LOCKS_DEADLOCK_OWNERS_MAX 256u
 
@@ -52,7 +52,7 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
 /* Removes a waiter if it is still queued. Returns true if its owner already holds the requested
  * lock. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
-void locks_end_session(struct locks *l, struct mvcc *m, uint64_t session);
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t session);
 
 /* --- For any thread --- */
 

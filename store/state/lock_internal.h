@@ -76,7 +76,7 @@ struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t reque
 void table_drop(struct locks *l, struct entry *e);
 void table_clear(struct table *t);
 /* Writes the changed slots to the store. The caller must not hold l->lock. */
-void table_keep(struct locks *l, struct mvcc *m);
+void lock_table_persist(struct locks *l, struct mvcc *m);
 
 /* --- lock_rules.c: pure --- */
 

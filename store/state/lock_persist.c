@@ -233,7 +233,7 @@ static int by_number(const void *a, const void *b)
 
 /* Writes each changed slot once. Reading needs no mutex here, because only this thread changes
  * the table. */
-void table_keep(struct locks *l, struct mvcc *m)
+void lock_table_persist(struct locks *l, struct mvcc *m)
 {
 	char name[NAME_BYTES];
 	struct writer w = {0};

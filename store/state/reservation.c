@@ -104,10 +104,10 @@ bool reservation_is_own(const struct reservation *r, const struct command *c)
 	       r->epoch == c->id.epoch;
 }
 
-bool reservation_is_live(const struct reservation *r, const struct sessions *sessions,
+bool reservation_is_live(const struct reservation *r, const struct dedup_table *sessions,
 			 int64_t now_ns)
 {
-	const struct session *origin = sessions_find(sessions, r->origin);
+	const struct dedup_window *origin = dedup_table_find(sessions, r->origin);
 	return now_ns - r->time_ns < RESERVATION_NS && origin && origin->epoch == r->epoch;
 }
 

@@ -110,10 +110,10 @@ void watch_hub_applied(struct watch_hub *h)
 {
 	uint64_t revision = mvcc_revision(h->m);
 	if (atomic_exchange(&h->notified, revision) != revision)
-		watch_hub_stir(h);
+		watch_hub_wake(h);
 }
 
-void watch_hub_stir(struct watch_hub *h)
+void watch_hub_wake(struct watch_hub *h)
 {
 	pthread_mutex_lock(&h->listeners_lock);
 	for (struct watch_listener *l = h->listeners; l; l = l->next)
@@ -174,7 +174,7 @@ bool watch_ready(const struct watch_hub *h, const struct watch *w)
 	return w->next.main <= mvcc_revision(h->m);
 }
 
-uint64_t watch_told(const struct watch_hub *h)
+uint64_t watch_notified_revision(const struct watch_hub *h)
 {
 	return atomic_load(&h->notified);
 }

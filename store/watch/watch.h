@@ -26,10 +26,10 @@ void watch_hub_applied(struct watch_hub *h);
 
 /* Wakes the listeners without a new revision, for example when the store becomes unreadable. Any
  * thread may call this. */
-void watch_hub_stir(struct watch_hub *h);
+void watch_hub_wake(struct watch_hub *h);
 
 /* A callback for new events, in memory that the caller owns. `wake` runs on the apply thread, or
- * in watch_hub_stir. It must not block or call any watch function. */
+ * in watch_hub_wake. It must not block or call any watch function. */
 struct watch_listener {
 	void (*wake)(struct watch_listener *l);
 	struct watch_listener *next;
@@ -61,7 +61,7 @@ bool watch_ready(const struct watch_hub *h, const struct watch *w);
 
 /* Returns the last revision of which listeners were notified. All commands up to it have been
  * answered. */
-uint64_t watch_told(const struct watch_hub *h);
+uint64_t watch_notified_revision(const struct watch_hub *h);
 
 /* Returns the oldest revision whose events have not been compacted. */
 uint64_t watch_oldest(const struct watch_hub *h);

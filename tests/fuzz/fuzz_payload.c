@@ -19,12 +19,12 @@ static void same(const struct writer *w, struct span bytes)
 
 static void join(struct span bytes)
 {
-	struct join_ask ask;
+	struct join_request ask;
 	struct join_answer answer;
 	struct writer w = {0};
 
-	if (join_ask_decode(bytes, &ask) == 0) {
-		join_ask_encode(&ask, &w);
+	if (join_request_decode(bytes, &ask) == 0) {
+		join_request_encode(&ask, &w);
 		same(&w, bytes);
 	}
 	writer_clear(&w);
@@ -78,14 +78,14 @@ static void clock_note(struct span bytes)
 
 static void session(struct span bytes)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	struct writer w = {0}, again = {0};
 
-	if (session_decode(bytes, &s) != 0)
+	if (dedup_decode(bytes, &s) != 0)
 		return;
-	session_encode(&s, &w);
-	FUZZ_CHECK(session_decode((struct span){w.data, w.size}, &s) == 0);
-	session_encode(&s, &again);
+	dedup_encode(&s, &w);
+	FUZZ_CHECK(dedup_decode((struct span){w.data, w.size}, &s) == 0);
+	dedup_encode(&s, &again);
 	same(&again, (struct span){w.data, w.size});
 	writer_free(&w);
 	writer_free(&again);
@@ -125,18 +125,18 @@ static void transfer(struct reader in)
 {
 	bool ready = false;
 	const char *data = fuzz_path("data");
-	struct sink_config config = {
+	struct receiver_config config = {
 		.data = data, .cluster_id = 7, .map_bytes = 64u << 20, .no_sync = true};
-	struct sink_ports ports = {.ctx = &ready,
-				   .send = sink_send,
-				   .applied = sink_applied,
-				   .ready = sink_ready,
-				   .say = sink_say};
+	struct receiver_callbacks ports = {.ctx = &ready,
+					   .send = sink_send,
+					   .applied = sink_applied,
+					   .ready = sink_ready,
+					   .say = sink_say};
 	int64_t now = 1;
 
 	fuzz_remove(data);
 	fuzz_make(data);
-	struct sink *k = sink_new(&config, &ports);
+	struct receiver *k = receiver_new(&config, &ports);
 	while (reader_left(&in) > 0) {
 		uint64_t from = 1 + reader_u8(&in) % 2;
 		struct span bytes = reader_bytes(&in, 1 << 16);
@@ -147,14 +147,14 @@ static void transfer(struct reader in)
 			transfer_encode(&w, &f);
 			same(&w, bytes);
 			writer_free(&w);
-			sink_frame(k, from, &f, now);
+			receiver_frame(k, from, &f, now);
 		}
-		sink_run(k, now);
+		receiver_run(k, now);
 		if (ready)
-			sink_settled(k, false);
+			receiver_settled(k, false);
 		ready = false;
 	}
-	sink_free(k);
+	receiver_free(k);
 }
 
 /* --- a replica that leads --- */
@@ -233,28 +233,28 @@ static void proposals(struct reader in)
 				     .heartbeat_ms = 10,
 				     .seed = 1,
 				     .now_ms = 1,
-				     .ticket_base = 1000,
+				     .read_id_base = 1000,
 				     .log_first = 1,
 				     .cache_bytes_max = 4096,
 				     .inflight_max = 4,
 				     .uncommitted_bytes_max = 1 << 20};
-	struct replica_ports ports = {.ctx = &l,
-				      .send = port_send,
-				      .save = port_save,
-				      .reset = port_index,
-				      .installed = port_nothing,
-				      .snapshot = port_snapshot,
-				      .fetch = port_fetch,
-				      .apply = port_apply,
-				      .reads_confirmed = port_nothing,
-				      .members = port_members,
-				      .members_committed = port_members,
-				      .apply_is_full = port_is_full,
-				      .date = port_date};
+	struct replica_callbacks ports = {.ctx = &l,
+					  .send = port_send,
+					  .save = port_save,
+					  .reset = port_index,
+					  .installed = port_nothing,
+					  .snapshot = port_snapshot,
+					  .fetch = port_fetch,
+					  .apply = port_apply,
+					  .reads_confirmed = port_nothing,
+					  .members = port_members,
+					  .members_committed = port_members,
+					  .apply_is_full = port_is_full,
+					  .date = port_date};
 	int64_t now = 1000000;
 
 	FUZZ_CHECK(raft_new(&config, &l.raft) == 0);
-	struct inflight *pending = pending_new(1, 1, INT64_C(1000000000), NULL);
+	struct inflight *pending = inflight_new(1, 1, INT64_C(1000000000), NULL);
 	l.replica = replica_new(l.raft, pending, &ports);
 	while (reader_left(&in) > 0) {
 		uint64_t from = 1 + reader_u8(&in) % 3;
@@ -270,7 +270,7 @@ static void proposals(struct reader in)
 	}
 	replica_free(l.replica);
 	raft_free(l.raft);
-	pending_free(pending);
+	inflight_free(pending);
 }
 
 static void name(struct span bytes)

@@ -42,10 +42,10 @@ static void window(struct reader in)
 	while (reader_left(&in) > 0) {
 		uint64_t epoch = reader_u8(&in) % 4, seq = reader_u16(&in),
 			 top = w.epoch == epoch ? w.top : 0, before = w.epoch;
-		enum peer_window_verdict verdict = peer_window_take(&w, epoch, seq);
+		enum peer_window_verdict verdict = replay_window_accept(&w, epoch, seq);
 		FUZZ_CHECK((verdict == PEER_WINDOW_OLD_EPOCH) == (epoch < before));
 		FUZZ_CHECK(verdict == PEER_WINDOW_OLD_EPOCH ||
-			   peer_window_take(&w, epoch, seq) == PEER_WINDOW_SEEN);
+			   replay_window_accept(&w, epoch, seq) == PEER_WINDOW_SEEN);
 		FUZZ_CHECK(verdict != PEER_WINDOW_SEEN || seq <= top);
 	}
 }

@@ -38,7 +38,7 @@ static void member_new(struct member *m)
 		.heartbeat_ms = 10,
 		.seed = 1,
 		.now_ms = 1,
-		.ticket_base = 1000,
+		.read_id_base = 1000,
 		.log_first = 1,
 		.cache_bytes_max = 4096,
 		.inflight_max = 4,

@@ -305,16 +305,16 @@ static void client(void)
 static void payload(void)
 {
 	struct writer w = {0}, all = {0}, members = {0};
-	struct join_ask ask = {.incarnation = 5,
-			       .origin = 7,
-			       .cluster_id = 7,
-			       .wants_place = true,
-			       .who = {"n1", "10.0.0.1:7701"}};
+	struct join_request ask = {.incarnation = 5,
+				   .origin = 7,
+				   .cluster_id = 7,
+				   .needs_slot = true,
+				   .who = {"n1", "10.0.0.1:7701"}};
 	struct members m;
 
-	join_ask_encode(&ask, &w);
+	join_request_encode(&ask, &w);
 	seed_writer("payload", 0, &w);
-	members_first(&(struct store_member){"n1", "10.0.0.1:7701"}, 1, &m);
+	members_initial(&(struct store_member){"n1", "10.0.0.1:7701"}, 1, &m);
 	struct raft_members raft = members_raft(&m, &members);
 	raft_members_encode(&w, &raft);
 	join_answer_encode(&(struct join_answer){.asked = 5,
@@ -332,7 +332,7 @@ static void payload(void)
 	seed_writer("payload", 2, &w);
 	member_request_encode(&(struct member_request){.type = MEMBER_REMOVE, .target = "n1"}, &w);
 	seed_writer("payload", 2, &w);
-	session_encode(&(struct session){.origin = 1, .epoch = 2, .floor = 3, .end = 4}, &w);
+	dedup_encode(&(struct dedup_window){.origin = 1, .epoch = 2, .floor = 3, .end = 4}, &w);
 	seed_writer("payload", 3, &w);
 	/* Proposals: of a command, twice. */
 	command_encode(&w,

@@ -137,10 +137,10 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 	if (one_in(2))
 		c.pace_ms = (uint32_t)draw_between(20, 80);
 	/* A late answer to a read of an earlier boot must not fit one of this boot. */
-	if (c.ticket_base <= v->ticket_base)
+	if (c.read_id_base <= v->read_id_base)
 		violated("read tickets from %llu on, which an earlier boot has given out",
-			 (unsigned long long)c.ticket_base);
-	v->ticket_base = c.ticket_base;
+			 (unsigned long long)c.read_id_base);
+	v->read_id_base = c.read_id_base;
 	v->listed = c.applied;
 	v->votes_count = 0;
 	v->saved = v->stored = 0;

@@ -59,8 +59,8 @@ struct view {
 	 * since */
 	struct raft_members led;
 	uint64_t led_term;
-	uint64_t audited;     /* the hash of all that its store holds; 0: not looked at */
-	uint64_t ticket_base; /* of the last boot */
+	uint64_t audited;      /* the hash of all that its store holds; 0: not looked at */
+	uint64_t read_id_base; /* of the last boot */
 };
 
 struct checks {

@@ -471,7 +471,7 @@ static void save_held(struct client *c, uint64_t key)
 }
 
 /* Keys 0 and 1 are renamed to each other, and the others get held saves. A command on two keys is
- * not linearizable with a close that overlaps it ("Held saves" in docs/internals/store.md). */
+ * not linearizable with a close that overlaps it ("Held saves" in store/state/README.md). */
 static void change(struct client *c, uint64_t key)
 {
 	uint64_t what = draw_below(100);

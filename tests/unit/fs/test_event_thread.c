@@ -74,9 +74,9 @@ static int follow_setup(void **state)
 	sem_init(&x->idle, 0, 0);
 	sem_init(&x->go, 0, 0);
 	x->again_ms = -1;
-	const struct follow_events events = {
+	const struct event_callbacks events = {
 		.ctx = x, .event = note, .idle = note_idle, .lost = note_lost};
-	assert_int_equal(follow_start(x->h, "follow", &events, &x->f), 0);
+	assert_int_equal(event_thread_start(x->h, "follow", &events, &x->f), 0);
 	/* It has looked, and does so again only when it is told. */
 	wait_for(&x->idle, 1);
 	*state = x;
@@ -86,7 +86,7 @@ static int follow_setup(void **state)
 static int follow_teardown(void **state)
 {
 	struct followed *x = *state;
-	follow_end(x->f);
+	event_thread_end(x->f);
 	writer_free(&x->lines);
 	watch_hub_free(x->h);
 	return teardown(state);
@@ -144,7 +144,7 @@ static void who_wants_to_be_called_again_is(void **state)
 	struct followed *x = *state;
 	x->again_ms = 20;
 	int64_t begin = clock_mono_ns();
-	follow_stir(x->f);
+	event_thread_wake(x->f);
 	wait_for(&x->idle, 2);
 	assert_true(clock_mono_ns() - begin >= 20000000);
 }

@@ -53,7 +53,7 @@ static void arrive(struct world *w, struct file *f)
 {
 	struct record r = {0};
 	assert_int_equal(mvcc_get_stored(w->m, w->out.result.attr.stored, &r), 0);
-	file_published(f, &r);
+	file_writeback_done(f, &r);
 }
 
 static void publish(struct world *w, struct file *f)

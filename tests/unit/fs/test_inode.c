@@ -229,7 +229,7 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	assert_non_null(fs);
 	inodes_init(&fs->inodes, UINT64_MAX);
 	pthread_mutex_init(&fs->open_lock, NULL);
-	fs->file_closed = publish_file_closed;
+	fs->file_closed = writeback_file_closed;
 	struct inode *n = create(&fs->inodes, &fs->inodes.root, "f", 7);
 	assert_int_equal(handle_open(fs, n, 0, O_WRONLY, &one), 0);
 	assert_int_equal(handle_open(fs, n, 0, O_RDONLY, &two), 0);

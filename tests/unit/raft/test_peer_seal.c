@@ -364,17 +364,17 @@ static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
 		bool left = seq + PEER_WINDOW_FRAMES <= top;
 		enum peer_window_verdict expected =
 			left || taken[seq] ? PEER_WINDOW_SEEN : PEER_WINDOW_NEW;
-		assert_int_equal(peer_window_take(&w, 3, seq), expected);
+		assert_int_equal(replay_window_accept(&w, 3, seq), expected);
 		taken[seq] = true;
 		top = seq > top ? seq : top;
 	}
 	assert_in_range(top, NUMBERS / 2, NUMBERS);
-	assert_int_equal(peer_window_take(&w, 2, top + 1), PEER_WINDOW_OLD_EPOCH);
-	assert_int_equal(peer_window_take(&w, 4, 1), PEER_WINDOW_NEW);
-	assert_int_equal(peer_window_take(&w, 4, 1), PEER_WINDOW_SEEN);
-	assert_int_equal(peer_window_take(&w, 4, UINT64_MAX), PEER_WINDOW_NEW);
-	assert_int_equal(peer_window_take(&w, 4, UINT64_MAX), PEER_WINDOW_SEEN);
-	assert_int_equal(peer_window_take(&w, 4, 2), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, 2, top + 1), PEER_WINDOW_OLD_EPOCH);
+	assert_int_equal(replay_window_accept(&w, 4, 1), PEER_WINDOW_NEW);
+	assert_int_equal(replay_window_accept(&w, 4, 1), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, 4, UINT64_MAX), PEER_WINDOW_NEW);
+	assert_int_equal(replay_window_accept(&w, 4, UINT64_MAX), PEER_WINDOW_SEEN);
+	assert_int_equal(replay_window_accept(&w, 4, 2), PEER_WINDOW_SEEN);
 }
 
 int main(void)

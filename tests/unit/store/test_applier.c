@@ -24,7 +24,7 @@ static void on_applied(void *ctx)
 static void on_reads(void *ctx, struct store_op *reads)
 {
 	(void)ctx;
-	pending_finish(reads);
+	inflight_finish(reads);
 }
 
 static void on_done(struct store_op *op)
@@ -54,15 +54,15 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 			    .clock_ns = CLOCK_NS};
 	struct store_op op = {.done = on_done};
 	struct writer entry = {0};
-	struct inflight *p = pending_new(ORIGIN, EPOCH, SECOND, NULL);
+	struct inflight *p = inflight_new(ORIGIN, EPOCH, SECOND, NULL);
 	verdict = BOOTS_OK;
 	answer = UNANSWERED;
 	command_encode(&op.bytes, &c);
-	pending_add_write(p, &op, 0);
+	inflight_add_write(p, &op, 0);
 	if (withdraws) {
 		op.deadline_ns = INT64_MAX;
-		pending_expire(p, &op, 0);
-		pending_send(p, 2 * SECOND, on_send, NULL);
+		inflight_expire(p, &op, 0);
+		inflight_send(p, 2 * SECOND, on_send, NULL);
 		assert_true(op.withdrawn);
 		withdraws = false;
 	}
@@ -75,8 +75,8 @@ static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequ
 		a, &(struct raft_entry){1, 1, RAFT_ENTRY_COMMAND, (uint32_t)entry.size, entry.data},
 		1);
 	applier_stop(a);
-	pending_finish(pending_take_all(p, UNANSWERED));
-	pending_free(p);
+	inflight_finish(inflight_take_all(p, UNANSWERED));
+	inflight_free(p);
 	writer_free(&entry);
 }
 

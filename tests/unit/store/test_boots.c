@@ -68,7 +68,7 @@ static void deliver(void)
 		struct process *p = &processes[queue[i].to];
 		struct span bytes = {queue[i].bytes.data, queue[i].bytes.size};
 		if (p->boots && !p->cut)
-			assert_true(boots_take(p->boots, bytes, now_ns));
+			assert_true(boots_receive(p->boots, bytes, now_ns));
 		if (queue[i].to == 3) {
 			writer_clear(&recorded);
 			writer_raw(&recorded, bytes.data, bytes.size);
@@ -222,11 +222,11 @@ static void a_hello_for_another_boot_or_a_damaged_one_changes_nothing(void **sta
 	(void)state;
 	pass(1000);
 	boot(3, 3, EPOCH(1, 1));
-	assert_true(boots_take(processes[3].boots, (struct span){recorded.data, recorded.size},
-			       now_ns));
+	assert_true(boots_receive(processes[3].boots, (struct span){recorded.data, recorded.size},
+				  now_ns));
 	for (size_t size = 0; size < recorded.size; size++)
-		assert_false(
-			boots_take(processes[3].boots, (struct span){recorded.data, size}, now_ns));
+		assert_false(boots_receive(processes[3].boots, (struct span){recorded.data, size},
+					   now_ns));
 	assert_int_equal(verdict(3), BOOTS_OK);
 	deliver();
 }

@@ -19,7 +19,7 @@ static const struct clocks_now now = {.mono_ns = 100 * SECOND, .wall_ns = DATE};
 /* A member's clock is so far ahead of DATE. */
 static void hear(struct clocks *c, uint64_t id, int64_t ahead_ns)
 {
-	clocks_hear(c, id, &(struct clocks_note){now.mono_ns, DATE + ahead_ns}, now.mono_ns);
+	clocks_record(c, id, &(struct clocks_note){now.mono_ns, DATE + ahead_ns}, now.mono_ns);
 }
 
 static void assert_agree(const struct clocks *c, const struct raft_members *members,
@@ -36,7 +36,7 @@ static void half_of_the_round_trip_is_taken_off(void **state)
 	struct clocks c = {0};
 	int64_t wall_ns;
 	(void)state;
-	clocks_hear(&c, 2, &(struct clocks_note){100 * SECOND, DATE}, 100 * SECOND + 600);
+	clocks_record(&c, 2, &(struct clocks_note){100 * SECOND, DATE}, 100 * SECOND + 600);
 	assert_true(clocks_of(&c, 2, 100 * SECOND + 600, &wall_ns));
 	assert_int_equal(wall_ns, DATE + 300);
 	/* It goes on by this node's clock. */
@@ -49,8 +49,8 @@ static void an_answer_that_was_long_on_its_way_is_ignored(void **state)
 	struct clocks c = {0};
 	int64_t wall_ns;
 	(void)state;
-	clocks_hear(&c, 2, &(struct clocks_note){98 * SECOND, DATE}, 100 * SECOND);
-	clocks_hear(&c, 2, &(struct clocks_note){101 * SECOND, DATE}, 100 * SECOND);
+	clocks_record(&c, 2, &(struct clocks_note){98 * SECOND, DATE}, 100 * SECOND);
+	clocks_record(&c, 2, &(struct clocks_note){101 * SECOND, DATE}, 100 * SECOND);
 	assert_false(clocks_of(&c, 2, 100 * SECOND, &wall_ns));
 }
 
@@ -115,7 +115,7 @@ static void who_left_is_forgotten(void **state)
 	/* There is room for as many as a configuration has. */
 	for (uint64_t id = 2; id < 2 + RAFT_MEMBERS_MAX + 3; id++)
 		hear(&c, id, 0);
-	clocks_keep(&c, &three);
+	clocks_retain(&c, &three);
 	assert_true(clocks_of(&c, 3, 0, &wall_ns));
 	assert_false(clocks_of(&c, 4, 0, &wall_ns));
 	hear(&c, 40, 0);

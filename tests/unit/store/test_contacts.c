@@ -31,13 +31,13 @@ static void run_node(struct world *w, uint64_t id)
 	for (uint64_t i = 1; i <= NODES; i++)
 		status.members[i - 1] =
 			(struct raft_progress){.id = i, .voter = true, .match = w->lags[i] ? 8 : 9};
-	contacts_keep(c, &status);
+	contacts_set_members(c, &status);
 	for (const struct contact *to = c->of; to < c->of + NODES; to++) {
 		struct writer note = {0};
 		if (to->id == 0 || w->cut[id][to->id])
 			continue;
 		contacts_encode_note(c, to, !w->unfit[id], w->now_ns, &note);
-		contacts_hear(&w->contacts[to->id], id, w->now_ns);
+		contacts_record_frame(&w->contacts[to->id], id, w->now_ns);
 		contacts_take_note(&w->contacts[to->id], id, (struct span){note.data, note.size});
 		writer_free(&note);
 	}

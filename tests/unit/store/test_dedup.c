@@ -7,16 +7,16 @@
 #include <errno.h>
 #include <string.h>
 
-static bool admit(struct session *s, uint64_t epoch, uint64_t sequence, uint64_t floor)
+static bool admit(struct dedup_window *s, uint64_t epoch, uint64_t sequence, uint64_t floor)
 {
 	const struct command_id id = {s->origin, epoch, sequence, floor};
 	bool moved;
-	return session_admit(s, &id, &moved);
+	return dedup_admit(s, &id, &moved);
 }
 
 static void an_operation_is_fresh_once(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	assert_true(admit(&s, 1, 1, 1));
 	assert_false(admit(&s, 1, 1, 1));
@@ -27,7 +27,7 @@ static void an_operation_is_fresh_once(void **state)
 
 static void what_is_below_the_floor_is_not_fresh(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	assert_true(admit(&s, 1, 10, 10));
 	assert_false(admit(&s, 1, 9, 5));
@@ -37,7 +37,7 @@ static void what_is_below_the_floor_is_not_fresh(void **state)
 
 static void a_floor_never_falls(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	assert_true(admit(&s, 1, 200, 200));
 	assert_true(admit(&s, 1, 201, 100));
@@ -46,7 +46,7 @@ static void a_floor_never_falls(void **state)
 
 static void an_older_boot_is_not_fresh_and_a_newer_one_starts_over(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	assert_true(admit(&s, 5, 7, 7));
 	assert_false(admit(&s, 4, 8, 8));
@@ -57,7 +57,7 @@ static void an_older_boot_is_not_fresh_and_a_newer_one_starts_over(void **state)
 
 static void a_sequence_beyond_the_window_is_not_fresh(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	assert_true(admit(&s, 1, 10, 10));
 	assert_true(admit(&s, 1, 10 + COMMAND_WINDOW - 1, 10));
@@ -65,24 +65,24 @@ static void a_sequence_beyond_the_window_is_not_fresh(void **state)
 	assert_true(admit(&s, 1, 10 + COMMAND_WINDOW, 11));
 }
 
-static struct session reloaded(const struct session *s)
+static struct dedup_window reloaded(const struct dedup_window *s)
 {
 	struct writer w = {0};
-	struct session got = {.origin = s->origin};
-	session_encode(s, &w);
-	assert_int_equal(session_decode((struct span){w.data, w.size}, &got), 0);
+	struct dedup_window got = {.origin = s->origin};
+	dedup_encode(s, &w);
+	assert_int_equal(dedup_decode((struct span){w.data, w.size}, &got), 0);
 	writer_free(&w);
 	return got;
 }
 
 static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
 		assert_true(admit(&s, 1, sequence, 1));
 	/* the same bits of the ring, had they not been cleared */
-	uint64_t leap = (uint64_t)SESSION_WORDS * 64 * 3;
+	uint64_t leap = (uint64_t)DEDUP_WORDS * 64 * 3;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
 		assert_true(admit(&s, 1, leap + sequence, leap));
 	assert_false(admit(&s, 1, leap + 50, leap));
@@ -93,7 +93,7 @@ static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
 static void a_session_that_is_kept_and_read_again_decides_the_same(void **state)
 {
 	static bool applied[40000];
-	struct session s = {.origin = 3};
+	struct dedup_window s = {.origin = 3};
 	uint32_t random = 7;
 	uint64_t floor = 1;
 	(void)state;
@@ -112,96 +112,96 @@ static void a_session_that_is_kept_and_read_again_decides_the_same(void **state)
 
 static void what_is_kept_grows_with_the_operations_in_flight_only(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	struct writer w = {0};
 	(void)state;
 	for (uint64_t sequence = 1; sequence <= 5000; sequence++)
 		assert_true(admit(&s, 1, sequence, sequence > 8 ? sequence - 8 : 1));
-	session_encode(&s, &w);
+	dedup_encode(&s, &w);
 	assert_in_range(w.size, 24, 32);
 	writer_free(&w);
 }
 
 static void what_was_seen_can_be_asked_for_without_a_change(void **state)
 {
-	struct session s = {0};
+	struct dedup_window s = {0};
 	(void)state;
 	admit(&s, 3, 10, 5);
 	admit(&s, 3, 12, 5);
-	assert_true(session_has_seen(&s, 3, 10));
-	assert_false(session_has_seen(&s, 3, 11));
-	assert_true(session_has_seen(&s, 3, 12));
-	assert_false(session_has_seen(&s, 3, 13));
-	assert_false(session_has_seen(&s, 3, 12 + COMMAND_WINDOW));
-	assert_true(session_has_seen(&s, 3, 4));  /* given up */
-	assert_true(session_has_seen(&s, 2, 11)); /* of a boot that is over */
-	assert_false(session_has_seen(&s, 4, 10));
+	assert_true(dedup_has_seen(&s, 3, 10));
+	assert_false(dedup_has_seen(&s, 3, 11));
+	assert_true(dedup_has_seen(&s, 3, 12));
+	assert_false(dedup_has_seen(&s, 3, 13));
+	assert_false(dedup_has_seen(&s, 3, 12 + COMMAND_WINDOW));
+	assert_true(dedup_has_seen(&s, 3, 4));  /* given up */
+	assert_true(dedup_has_seen(&s, 2, 11)); /* of a boot that is over */
+	assert_false(dedup_has_seen(&s, 4, 10));
 	assert_true(admit(&s, 3, 11, 5));
 }
 
 static void malformed_sessions_are_refused(void **state)
 {
-	struct session s = {0};
-	struct session got = {0};
+	struct dedup_window s = {0};
+	struct dedup_window got = {0};
 	struct writer w = {0};
 	(void)state;
 	admit(&s, 1, 70, 70);
-	session_encode(&s, &w);
+	dedup_encode(&s, &w);
 	for (size_t size = 0; size < w.size; size++)
-		assert_int_equal(session_decode((struct span){w.data, size}, &got),
+		assert_int_equal(dedup_decode((struct span){w.data, size}, &got),
 				 size == 16 ? 0 : -EBADMSG);
 	w.data[16] |= 1; /* a bit below the floor */
-	assert_int_equal(session_decode((struct span){w.data, w.size}, &got), -EBADMSG);
+	assert_int_equal(dedup_decode((struct span){w.data, w.size}, &got), -EBADMSG);
 	writer_free(&w);
 }
 
 static void numbers_that_were_given_are_used_once(void **state)
 {
 	(void)state;
-	struct session s = {.origin = 3};
+	struct dedup_window s = {.origin = 3};
 	assert_true(admit(&s, 1, 1, 1));
-	assert_false(session_may_use(&s, 100));
-	session_give(&s, 100);
-	assert_false(session_may_use(&s, 99));
-	assert_true(session_may_use(&s, 100));
-	assert_true(session_may_use(&s, 100 + SESSION_NUMBERS - 1));
-	assert_false(session_may_use(&s, 100 + SESSION_NUMBERS));
-	session_use(&s, 163);
-	session_use(&s, 100);
-	assert_false(session_may_use(&s, 100));
-	assert_false(session_may_use(&s, 163));
-	assert_true(session_may_use(&s, 162));
+	assert_false(dedup_ino_available(&s, 100));
+	dedup_allocate_inos(&s, 100);
+	assert_false(dedup_ino_available(&s, 99));
+	assert_true(dedup_ino_available(&s, 100));
+	assert_true(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS - 1));
+	assert_false(dedup_ino_available(&s, 100 + DEDUP_RANGE_INOS));
+	dedup_use_ino(&s, 163);
+	dedup_use_ino(&s, 100);
+	assert_false(dedup_ino_available(&s, 100));
+	assert_false(dedup_ino_available(&s, 163));
+	assert_true(dedup_ino_available(&s, 162));
 	/* The last two lots count, and what is kept of them is all of it. */
-	session_give(&s, 1000);
+	dedup_allocate_inos(&s, 1000);
 	s = reloaded(&s);
-	assert_false(session_may_use(&s, 163));
-	assert_true(session_may_use(&s, 164));
-	assert_true(session_may_use(&s, 1000));
-	session_give(&s, 2000);
-	assert_false(session_may_use(&s, 164));
-	assert_true(session_may_use(&s, 1000));
+	assert_false(dedup_ino_available(&s, 163));
+	assert_true(dedup_ino_available(&s, 164));
+	assert_true(dedup_ino_available(&s, 1000));
+	dedup_allocate_inos(&s, 2000);
+	assert_false(dedup_ino_available(&s, 164));
+	assert_true(dedup_ino_available(&s, 1000));
 	/* With the next boot they lapse. */
 	assert_true(admit(&s, 2, 1, 1));
-	assert_false(session_may_use(&s, 2000));
+	assert_false(dedup_ino_available(&s, 2000));
 	s = reloaded(&s);
-	assert_false(session_may_use(&s, 2000));
+	assert_false(dedup_ino_available(&s, 2000));
 }
 
 static void a_session_is_kept_with_numbers_and_without_whatever_is_open(void **state)
 {
 	(void)state;
 	for (uint64_t open = 0; open < 200; open += 9) {
-		struct session s = {.origin = 3};
+		struct dedup_window s = {.origin = 3};
 		for (uint64_t i = 1; i <= open; i += 3)
 			assert_true(admit(&s, 1, i, 1));
-		struct session without = reloaded(&s);
-		session_give(&s, 7);
-		session_use(&s, 9);
-		struct session with = reloaded(&s);
+		struct dedup_window without = reloaded(&s);
+		dedup_allocate_inos(&s, 7);
+		dedup_use_ino(&s, 9);
+		struct dedup_window with = reloaded(&s);
 		for (uint64_t i = 1; i < 256; i++) {
-			assert_int_equal(session_has_seen(&with, s.epoch, i),
-					 session_has_seen(&without, s.epoch, i));
-			assert_int_equal(session_may_use(&with, i), i >= 7 && i != 9);
+			assert_int_equal(dedup_has_seen(&with, s.epoch, i),
+					 dedup_has_seen(&without, s.epoch, i));
+			assert_int_equal(dedup_ino_available(&with, i), i >= 7 && i != 9);
 		}
 	}
 }

@@ -15,89 +15,90 @@
 
 static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **state)
 {
-	struct room_disk d = {.size = 100 * MIB, .free = 90 * MIB, .log = 10 * MIB};
+	struct disk_measurement d = {.size = 100 * MIB, .free = 90 * MIB, .log = 10 * MIB};
 	(void)state;
-	uint64_t left = room_of(&d).left;
+	uint64_t left = disk_space_of(&d).left;
 	assert_in_range(left, 60 * MIB, 80 * MIB);
 	/* what the log takes of its share makes no difference */
 	d.free -= 5 * MIB;
 	d.log += 5 * MIB;
-	assert_int_equal(room_of(&d).left, left);
+	assert_int_equal(disk_space_of(&d).left, left);
 	/* pages that LMDB will use again count, and so does what it has not written yet */
 	d.reusable = 7 * MIB;
-	assert_int_equal(room_of(&d).left, left + 7 * MIB);
+	assert_int_equal(disk_space_of(&d).left, left + 7 * MIB);
 	d.buffered = 7 * MIB;
-	assert_int_equal(room_of(&d).left, left);
+	assert_int_equal(disk_space_of(&d).left, left);
 	/* files that are written anew may use a part of what is held back, but not all */
-	assert_in_range(room_of(&d).spare - left, 2 * MIB, 6 * MIB);
+	assert_in_range(disk_space_of(&d).spare - left, 2 * MIB, 6 * MIB);
 	d.free = d.reusable = 0;
-	assert_int_equal(room_of(&d).left, 0);
+	assert_int_equal(disk_space_of(&d).left, 0);
 }
 
 static void room_is_kept_for_deleting_every_key(void **state)
 {
-	struct room_disk d = {.size = 96 * MIB, .free = 60 * MIB};
-	uint64_t spare = room_of(&d).spare;
+	struct disk_measurement d = {.size = 96 * MIB, .free = 60 * MIB};
+	uint64_t spare = disk_space_of(&d).spare;
 	(void)state;
 	d.deleting = 9 * MIB;
-	assert_int_equal(room_of(&d).spare, spare - 9 * MIB);
+	assert_int_equal(disk_space_of(&d).spare, spare - 9 * MIB);
 }
 
 static void a_full_log_stops_writes_unless_it_is_about_to_be_trimmed(void **state)
 {
-	struct room_disk d = {
+	struct disk_measurement d = {
 		.size = 96 * MIB, .reusable = 40 * MIB, .log = 18 * MIB, .log_full = true};
 	(void)state;
-	assert_int_equal(room_of(&d).spare, 0);
+	assert_int_equal(disk_space_of(&d).spare, 0);
 	d.log = 21 * MIB;
-	assert_true(room_of(&d).spare > 30 * MIB);
+	assert_true(disk_space_of(&d).spare > 30 * MIB);
 }
 
 static void a_long_log_matters_only_on_a_disk_with_little_room(void **state)
 {
 	(void)state;
-	assert_false(room_log_is_long(
-		&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 18 * MIB}));
-	assert_true(room_log_is_long(
-		&(struct room_disk){.size = 96 * MIB, .free = 40 * MIB, .log = 21 * MIB}));
-	assert_true(room_log_is_long(
-		&(struct room_disk){.size = 96 * MIB, .free = 5 * MIB, .log = 12 * MIB}));
-	assert_false(room_log_is_long(
-		&(struct room_disk){.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
+	assert_false(disk_log_is_long(
+		&(struct disk_measurement){.size = 96 * MIB, .free = 40 * MIB, .log = 18 * MIB}));
+	assert_true(disk_log_is_long(
+		&(struct disk_measurement){.size = 96 * MIB, .free = 40 * MIB, .log = 21 * MIB}));
+	assert_true(disk_log_is_long(
+		&(struct disk_measurement){.size = 96 * MIB, .free = 5 * MIB, .log = 12 * MIB}));
+	assert_false(disk_log_is_long(&(struct disk_measurement){
+		.size = 9000 * MIB, .free = 5000 * MIB, .log = 900 * MIB}));
 }
 
 static void a_disk_on_which_something_waits_for_room_has_none(void **state)
 {
-	const struct room_disk d = {.size = 1000 * MIB, .free = 900 * MIB, .full = true};
+	const struct disk_measurement d = {.size = 1000 * MIB, .free = 900 * MIB, .full = true};
 	(void)state;
-	assert_int_equal(room_of(&d).left, 0);
+	assert_int_equal(disk_space_of(&d).left, 0);
 }
 
 static void segments_of_the_log_are_smaller_on_a_small_disk(void **state)
 {
 	(void)state;
-	assert_int_equal(room_segment_bytes(10 * MIB), MIB);
-	assert_int_equal(room_segment_bytes(96 * MIB), 3 * MIB);
-	assert_int_equal(room_segment_bytes(1000000 * MIB), WAL_SEGMENT_BYTES);
+	assert_int_equal(disk_segment_bytes(10 * MIB), MIB);
+	assert_int_equal(disk_segment_bytes(96 * MIB), 3 * MIB);
+	assert_int_equal(disk_segment_bytes(1000000 * MIB), WAL_SEGMENT_BYTES);
 }
 
 static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
-	assert_null(room_least(&r, SECOND));
-	room_hear(&r, 1, (struct room_bytes){.left = 500}, SECOND);
-	room_hear(&r, 2, (struct room_bytes){.left = 300}, SECOND);
-	room_hear(&r, 3, (struct room_bytes){.left = 400}, 2 * SECOND);
-	assert_int_equal(room_least(&r, 2 * SECOND)->id, 2);
-	room_hear(&r, 2, (struct room_bytes){.left = 600}, 3 * SECOND);
-	assert_int_equal(room_least(&r, 3 * SECOND)->id, 3);
-	room_hear(&r, 1, (struct room_bytes){.left = 500}, SECOND + ROOM_FORGET_NS);
-	assert_int_equal(room_least(&r, 2 * SECOND + ROOM_FORGET_NS)->id, 1);
+	assert_null(disk_table_fullest(&r, SECOND));
+	disk_table_record(&r, 1, (struct room_bytes){.left = 500}, SECOND);
+	disk_table_record(&r, 2, (struct room_bytes){.left = 300}, SECOND);
+	disk_table_record(&r, 3, (struct room_bytes){.left = 400}, 2 * SECOND);
+	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
+	disk_table_record(&r, 2, (struct room_bytes){.left = 600}, 3 * SECOND);
+	assert_int_equal(disk_table_fullest(&r, 3 * SECOND)->id, 3);
+	disk_table_record(&r, 1, (struct room_bytes){.left = 500}, SECOND + DISK_FORGET_NS);
+	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 1);
 	/* Of two that are full, the one with less to spare. */
-	room_hear(&r, 1, (struct room_bytes){.left = 0, .spare = 9}, 2 * SECOND + ROOM_FORGET_NS);
-	room_hear(&r, 2, (struct room_bytes){.left = 0}, 2 * SECOND + ROOM_FORGET_NS);
-	assert_int_equal(room_least(&r, 2 * SECOND + ROOM_FORGET_NS)->id, 2);
+	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .spare = 9},
+			  2 * SECOND + DISK_FORGET_NS);
+	disk_table_record(&r, 2, (struct room_bytes){.left = 0}, 2 * SECOND + DISK_FORGET_NS);
+	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 2);
 }
 
 static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void **state)
@@ -105,9 +106,10 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 	struct disk_table r = {0};
 	(void)state;
 	for (uint64_t id = 1; id <= STORE_MEMBERS_MAX; id++)
-		room_hear(&r, id, (struct room_bytes){.left = 100 + id}, SECOND + (int64_t)id);
-	room_hear(&r, 99, (struct room_bytes){.left = 1000}, 2 * SECOND);
-	assert_int_equal(room_least(&r, 2 * SECOND)->id, 2);
+		disk_table_record(&r, id, (struct room_bytes){.left = 100 + id},
+				  SECOND + (int64_t)id);
+	disk_table_record(&r, 99, (struct room_bytes){.left = 1000}, 2 * SECOND);
+	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
 }
 
 static void a_former_member_does_not_count(void **state)
@@ -117,25 +119,27 @@ static void a_former_member_does_not_count(void **state)
 		.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
 	(void)state;
 	for (uint64_t id = 1; id <= 5; id++)
-		room_hear(&r, id, (struct room_bytes){.left = 100 * id}, SECOND);
-	room_keep(&r, &members, 3);
-	assert_int_equal(room_least(&r, SECOND)->id, 2);
-	room_keep(&r, &(struct raft_members){.learners = {5}, .learners_count = 1}, 3);
-	assert_int_equal(room_least(&r, SECOND)->id, 3);
-	room_hear(&r, 3, (struct room_bytes){.left = 1000}, SECOND);
-	assert_int_equal(room_least(&r, SECOND)->id, 5);
+		disk_table_record(&r, id, (struct room_bytes){.left = 100 * id}, SECOND);
+	disk_table_retain(&r, &members, 3);
+	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 2);
+	disk_table_retain(&r, &(struct raft_members){.learners = {5}, .learners_count = 1}, 3);
+	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 3);
+	disk_table_record(&r, 3, (struct room_bytes){.left = 1000}, SECOND);
+	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 5);
 }
 
 static void history_yields_to_the_smallest_disk_of_any_member(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
-	assert_true(room_for_history(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	room_hear(&r, 1, (struct room_bytes){.left = 70000 * MIB, .size = 76000 * MIB}, SECOND);
-	assert_true(room_for_history(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	room_hear(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
-	assert_int_equal(room_for_history(&r, 40 * MIB, 0, SECOND), 42 * MIB);
-	assert_true(room_for_history(&r, 40 * MIB, 0, SECOND + ROOM_FORGET_NS) == UINT64_MAX);
+	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, 1, (struct room_bytes){.left = 70000 * MIB, .size = 76000 * MIB},
+			  SECOND);
+	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
+	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
+	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND + DISK_FORGET_NS) ==
+		    UINT64_MAX);
 }
 
 static void history_stays_where_it_makes_no_room(void **state)
@@ -143,21 +147,22 @@ static void history_stays_where_it_makes_no_room(void **state)
 	struct disk_table r = {0};
 	(void)state;
 	/* Other files fill a large disk. */
-	room_hear(&r, 1, (struct room_bytes){.left = 0, .size = 76000 * MIB}, SECOND);
-	assert_true(room_for_history(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .size = 76000 * MIB}, SECOND);
+	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
 	/* That does not hide a small disk, which has more room. */
-	room_hear(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
-	assert_int_equal(room_for_history(&r, 40 * MIB, 0, SECOND), 42 * MIB);
-	assert_true(room_for_history(&r, 7 * MIB, 0, SECOND) == UINT64_MAX);
+	disk_table_record(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
+	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
+	assert_true(disk_table_history_limit(&r, 7 * MIB, 0, SECOND) == UINT64_MAX);
 }
 
 static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
-	room_hear(&r, 3, (struct room_bytes){.left = 0, .size = 64 * MIB, .compacted = 99}, SECOND);
-	assert_true(room_for_history(&r, 40 * MIB, 100, SECOND) == UINT64_MAX);
-	assert_int_equal(room_for_history(&r, 40 * MIB, 99, SECOND), 40 * MIB);
+	disk_table_record(&r, 3, (struct room_bytes){.left = 0, .size = 64 * MIB, .compacted = 99},
+			  SECOND);
+	assert_true(disk_table_history_limit(&r, 40 * MIB, 100, SECOND) == UINT64_MAX);
+	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 99, SECOND), 40 * MIB);
 }
 
 static void a_frame_of_another_length_is_refused(void **state)
@@ -165,10 +170,10 @@ static void a_frame_of_another_length_is_refused(void **state)
 	struct writer w = {0};
 	struct room_bytes bytes = {.left = 7};
 	(void)state;
-	room_encode(&w, (struct room_bytes){12345, 23456, 34567, 45678});
-	assert_int_equal(room_decode((struct span){w.data, w.size - 1}, &bytes), -EBADMSG);
+	disk_space_encode(&w, (struct room_bytes){12345, 23456, 34567, 45678});
+	assert_int_equal(disk_space_decode((struct span){w.data, w.size - 1}, &bytes), -EBADMSG);
 	assert_int_equal(bytes.left, 7);
-	assert_int_equal(room_decode((struct span){w.data, w.size}, &bytes), 0);
+	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &bytes), 0);
 	assert_int_equal(bytes.left, 12345);
 	assert_int_equal(bytes.spare, 23456);
 	assert_int_equal(bytes.size, 34567);

@@ -10,8 +10,8 @@ static void a_few_callers_never_wait(void **state)
 	(void)state;
 	struct group_commit g = {0};
 	for (int i = 0; i < 100; i++) {
-		assert_true(gather_add(&g));
-		assert_false(gather_waits(&g, 7, 1));
+		assert_true(group_commit_add(&g));
+		assert_false(group_commit_waits(&g, 7, 1));
 	}
 }
 
@@ -19,11 +19,11 @@ static void many_callers_go_in_groups_that_wake_the_loop_twice(void **state)
 {
 	(void)state;
 	struct group_commit g = {0};
-	gather_add(&g);
-	assert_false(gather_waits(&g, 20, 1));
+	group_commit_add(&g);
+	assert_false(group_commit_waits(&g, 20, 1));
 	for (int i = 1; i <= 10; i++) {
-		assert_int_equal(gather_add(&g), i == 1 || i == 10);
-		assert_int_equal(gather_waits(&g, 20, 1), i < 10);
+		assert_int_equal(group_commit_add(&g), i == 1 || i == 10);
+		assert_int_equal(group_commit_waits(&g, 20, 1), i < 10);
 	}
 }
 
@@ -31,13 +31,13 @@ static void the_last_caller_of_a_crowd_waits_once(void **state)
 {
 	(void)state;
 	struct group_commit g = {.wanted = 32};
-	gather_add(&g);
-	assert_true(gather_waits(&g, 1, 1));
-	assert_true(gather_waits(&g, 1, GATHER_MAX_NS));
-	assert_false(gather_waits(&g, 1, 1 + GATHER_MAX_NS));
+	group_commit_add(&g);
+	assert_true(group_commit_waits(&g, 1, 1));
+	assert_true(group_commit_waits(&g, 1, GROUP_COMMIT_MAX_NS));
+	assert_false(group_commit_waits(&g, 1, 1 + GROUP_COMMIT_MAX_NS));
 	assert_int_equal(g.due_ns, 0);
-	gather_add(&g);
-	assert_false(gather_waits(&g, 1, 1 + GATHER_MAX_NS));
+	group_commit_add(&g);
+	assert_false(group_commit_waits(&g, 1, 1 + GROUP_COMMIT_MAX_NS));
 }
 
 static void a_larger_group_has_more_time_to_fill(void **state)
@@ -49,8 +49,8 @@ static void a_larger_group_has_more_time_to_fill(void **state)
 	} cases[] = {{4, 2}, {8, 2}, {16, 4}, {32, 8}, {64, 8}};
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
 		struct group_commit g = {.wanted = cases[i].wanted};
-		gather_add(&g);
-		assert_true(gather_waits(&g, 1, 0));
+		group_commit_add(&g);
+		assert_true(group_commit_waits(&g, 1, 0));
 		assert_int_equal(g.due_ns, cases[i].ms * 1000000);
 	}
 }

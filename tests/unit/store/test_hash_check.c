@@ -24,7 +24,7 @@ static int own(void *ctx, uint64_t index, uint64_t *hash)
 
 static void hear(struct divergence *d, uint64_t from, uint64_t index, uint64_t hash)
 {
-	divergence_hear(d, from, &(struct divergence_point){index, hash});
+	divergence_record(d, from, &(struct divergence_point){index, hash});
 }
 
 static uint64_t find(const struct divergence *d, uint32_t voters)
@@ -98,7 +98,7 @@ static void a_learner_and_a_removed_member_do_not_count(void **state)
 	assert_int_equal(find(&d, 3), 0);
 	hear(&d, 4, 512, 77);
 	hear(&d, 5, 512, 77);
-	divergence_keep(&d, kept, 3);
+	divergence_retain(&d, kept, 3);
 	assert_int_equal(find(&d, 5), 0);
 }
 

@@ -63,15 +63,15 @@ static bool note_sent(void *ctx, struct span command, int64_t expires_ns)
 
 static void end_all(struct inflight *p)
 {
-	for (struct store_op *op = pending_take_all(p, -ESHUTDOWN), *next; op; op = next) {
+	for (struct store_op *op = inflight_take_all(p, -ESHUTDOWN), *next; op; op = next) {
 		next = op->next;
 		writer_free(&op->bytes);
 		free(op);
 	}
 	size_t reads, writes;
-	pending_counts(p, &reads, &writes);
+	inflight_counts(p, &reads, &writes);
 	assert_int_equal(reads + writes, 0);
-	pending_free(p);
+	inflight_free(p);
 }
 
 static bool is_odd(void *ctx, uint64_t sequence)
@@ -85,7 +85,7 @@ static bool is_odd(void *ctx, uint64_t sequence)
 static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **state)
 {
 	(void)state;
-	struct inflight *p = pending_new(1, 1, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(1, 1, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
 	struct store_op *ops[4], *part = new_op();
 	struct command chunk = {.type = COMMAND_STAGE,
@@ -94,12 +94,12 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 				.truncate_to = COMMAND_NO_TRUNCATE};
 	for (int i = 0; i < 4; i++) {
 		ops[i] = new_write();
-		pending_add_write(p, ops[i], 0);
+		inflight_add_write(p, ops[i], 0);
 	}
 	command_encode(&part->bytes, &chunk);
-	pending_add_write(p, part, 0); /* 5 */
-	pending_send(p, 0, note_sent, &sent);
-	struct store_op *list = pending_take_passed(p, is_odd, NULL);
+	inflight_add_write(p, part, 0); /* 5 */
+	inflight_send(p, 0, note_sent, &sent);
+	struct store_op *list = inflight_take_passed(p, is_odd, NULL);
 	assert_ptr_equal(list, ops[0]);
 	assert_int_equal(list->result.error, -ETIMEDOUT);
 	assert_ptr_equal(list->next, ops[2]);
@@ -107,8 +107,8 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 	assert_ptr_equal(list->next->next, part);
 	assert_int_equal(part->result.error, 0);
 	assert_null(part->next);
-	assert_ptr_equal(pending_take_write(p, 2), ops[1]);
-	assert_null(pending_take_passed(p, is_odd, NULL));
+	assert_ptr_equal(inflight_take_write(p, 2), ops[1]);
+	assert_null(inflight_take_passed(p, is_odd, NULL));
 	writer_free(&ops[0]->bytes);
 	writer_free(&ops[1]->bytes);
 	writer_free(&ops[2]->bytes);
@@ -122,13 +122,13 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 
 static void a_write_is_stamped_with_origin_epoch_sequence_and_floor(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	(void)state;
 
-	pending_add_write(p, new_write(), 0);
-	pending_add_write(p, new_write(), 0);
-	pending_send(p, 0, note_sent, &sent);
+	inflight_add_write(p, new_write(), 0);
+	inflight_add_write(p, new_write(), 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].origin, 7);
 	assert_int_equal(sent.ids[1].epoch, 3);
@@ -139,19 +139,19 @@ static void a_write_is_stamped_with_origin_epoch_sequence_and_floor(void **state
 
 static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	(void)state;
 
-	pending_add_write(p, new_write(), 0);
-	pending_send(p, SECOND, note_sent, &sent);
-	pending_send(p, SECOND, note_sent, &sent);
+	inflight_add_write(p, new_write(), 0);
+	inflight_send(p, SECOND, note_sent, &sent);
+	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	pending_resend(p, SECOND); /* only what was sent before that second */
-	pending_send(p, SECOND, note_sent, &sent);
+	inflight_resend(p, SECOND); /* only what was sent before that second */
+	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	pending_resend(p, 2 * SECOND);
-	pending_send(p, 2 * SECOND, note_sent, &sent);
+	inflight_resend(p, 2 * SECOND);
+	inflight_send(p, 2 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].sequence, 1);
 	end_all(p);
@@ -159,16 +159,16 @@ static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 
 static void what_the_sender_refuses_is_offered_again(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 1};
 	(void)state;
 
-	pending_add_write(p, new_write(), 0);
-	pending_add_write(p, new_write(), 0);
-	pending_send(p, 0, note_sent, &sent);
+	inflight_add_write(p, new_write(), 0);
+	inflight_add_write(p, new_write(), 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	sent.room = 8;
-	pending_send(p, 0, note_sent, &sent);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].sequence, 2);
 	end_all(p);
@@ -176,20 +176,20 @@ static void what_the_sender_refuses_is_offered_again(void **state)
 
 static void at_most_a_window_of_sequences_is_open(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	(void)state;
 
 	for (uint32_t i = 0; i < COMMAND_WINDOW + 2; i++)
-		pending_add_write(p, new_write(), 0);
-	pending_send(p, 0, note_sent, &sent);
+		inflight_add_write(p, new_write(), 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW);
-	struct store_op *second = pending_take_write(p, 2);
-	pending_send(p, 0, note_sent, &sent);
+	struct store_op *second = inflight_take_write(p, 2);
+	inflight_send(p, 0, note_sent, &sent);
 	/* the first is still open: the window has not moved */
 	assert_int_equal(sent.count, COMMAND_WINDOW);
-	struct store_op *first = pending_take_write(p, 1);
-	pending_send(p, 0, note_sent, &sent);
+	struct store_op *first = inflight_take_write(p, 1);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW + 2);
 	writer_free(&first->bytes);
 	writer_free(&second->bytes);
@@ -200,22 +200,22 @@ static void at_most_a_window_of_sequences_is_open(void **state)
 
 static void reads_are_released_in_order_of_ticket_and_index(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *a = new_op(), *b = new_op();
 	(void)state;
 
-	pending_add_read(p, a, 0);
-	pending_ticket_reads(p, 10);
-	pending_add_read(p, b, 0);
-	assert_true(pending_has_new_reads(p));
-	pending_ticket_reads(p, 11);
-	assert_false(pending_has_new_reads(p));
-	assert_true(pending_confirm_reads(p, 10, 100));
-	assert_null(pending_take_reads(p, 99));
-	assert_ptr_equal(pending_take_reads(p, 100), a);
-	assert_null(pending_take_reads(p, 1000)); /* b is not confirmed */
-	assert_true(pending_confirm_reads(p, 11, 100));
-	assert_ptr_equal(pending_take_reads(p, 100), b);
+	inflight_add_read(p, a, 0);
+	inflight_ticket_reads(p, 10);
+	inflight_add_read(p, b, 0);
+	assert_true(inflight_has_new_reads(p));
+	inflight_ticket_reads(p, 11);
+	assert_false(inflight_has_new_reads(p));
+	assert_true(inflight_confirm_reads(p, 10, 100));
+	assert_null(inflight_take_reads(p, 99));
+	assert_ptr_equal(inflight_take_reads(p, 100), a);
+	assert_null(inflight_take_reads(p, 1000)); /* b is not confirmed */
+	assert_true(inflight_confirm_reads(p, 11, 100));
+	assert_ptr_equal(inflight_take_reads(p, 100), b);
 	free(a);
 	free(b);
 	end_all(p);
@@ -223,20 +223,20 @@ static void reads_are_released_in_order_of_ticket_and_index(void **state)
 
 static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *soon = new_op(), *late = new_op();
 	(void)state;
 
-	pending_add_read(p, late, 0);
-	pending_add_read(p, soon, 3 * SECOND);
-	pending_interrupt(p, late, 6 * SECOND);
-	pending_interrupt(p, soon, 6 * SECOND);
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), late);
+	inflight_add_read(p, late, 0);
+	inflight_add_read(p, soon, 3 * SECOND);
+	inflight_interrupt(p, late, 6 * SECOND);
+	inflight_interrupt(p, soon, 6 * SECOND);
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), late);
 	assert_int_equal(late->result.error, -ETIMEDOUT);
-	assert_null(pending_take_overdue(p, 6 * SECOND - 1));
-	assert_ptr_equal(pending_take_overdue(p, 6 * SECOND), soon);
+	assert_null(inflight_take_overdue(p, 6 * SECOND - 1));
+	assert_ptr_equal(inflight_take_overdue(p, 6 * SECOND), soon);
 	assert_int_equal(soon->result.error, -EINTR);
-	assert_true(pending_empty(p));
+	assert_true(inflight_empty(p));
 	free(late);
 	free(soon);
 	end_all(p);
@@ -244,23 +244,23 @@ static void an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_an
 
 static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *late = new_op(), *cancelled = new_write();
 	(void)state;
 
-	pending_add_read(p, late, 0);
-	pending_add_write(p, cancelled, 3 * SECOND);
-	assert_null(pending_take_overdue(p, 5 * SECOND - 1));
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), late);
+	inflight_add_read(p, late, 0);
+	inflight_add_write(p, cancelled, 3 * SECOND);
+	assert_null(inflight_take_overdue(p, 5 * SECOND - 1));
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), late);
 	assert_int_equal(late->result.error, -ETIMEDOUT);
-	assert_false(pending_overdue(p));
-	pending_cancel(p, cancelled);
-	assert_true(pending_overdue(p));
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), cancelled);
+	assert_false(inflight_overdue(p));
+	inflight_cancel(p, cancelled);
+	assert_true(inflight_overdue(p));
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), cancelled);
 	assert_int_equal(cancelled->result.error, -EINTR);
-	assert_true(pending_empty(p));
+	assert_true(inflight_empty(p));
 	finished = 0;
-	pending_finish(cancelled);
+	inflight_finish(cancelled);
 	assert_int_equal(finished, 1);
 	free(late);
 	free(cancelled);
@@ -269,32 +269,32 @@ static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void *
 
 static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *first = new_write(), *heir = new_op(), *second = new_op();
 	struct sent sent = {.room = 8};
 	(void)state;
 
 	first->heir = heir;
-	pending_add_write(p, first, 0);
-	pending_add_write(p, new_write(), 4 * SECOND);
-	pending_send(p, 0, note_sent, &sent);
-	assert_false(pending_join(p, heir, second, 0)); /* the first waits itself */
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), first);
+	inflight_add_write(p, first, 0);
+	inflight_add_write(p, new_write(), 4 * SECOND);
+	inflight_send(p, 0, note_sent, &sent);
+	assert_false(inflight_join(p, heir, second, 0)); /* the first waits itself */
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), first);
 	assert_int_equal(first->result.error, -ETIMEDOUT);
 	assert_true(first->inherited);
 	assert_null(first->next);
 
-	assert_true(pending_join(p, heir, second, 6 * SECOND));
-	pending_interrupt(p, second, 7 * SECOND);
-	assert_ptr_equal(pending_take_overdue(p, 7 * SECOND), second);
+	assert_true(inflight_join(p, heir, second, 6 * SECOND));
+	inflight_interrupt(p, second, 7 * SECOND);
+	assert_ptr_equal(inflight_take_overdue(p, 7 * SECOND), second);
 	assert_int_equal(second->result.error, -EINTR);
 	assert_true(second->inherited);
 
-	pending_resend(p, SECOND);
-	pending_send(p, 8 * SECOND, note_sent, &sent);
+	inflight_resend(p, SECOND);
+	inflight_send(p, 8 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.ids[2].sequence, 1);
-	assert_ptr_equal(pending_take_write(p, 1), heir);
-	assert_false(pending_join(p, heir, second, 8 * SECOND));
+	assert_ptr_equal(inflight_take_write(p, 1), heir);
+	assert_false(inflight_join(p, heir, second, 8 * SECOND));
 	writer_free(&heir->bytes);
 	free(first);
 	free(heir);
@@ -304,15 +304,15 @@ static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void *
 
 static void a_write_that_was_never_sent_has_no_heir(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *held = new_op(), *heir = new_op();
 	(void)state;
 
 	held->heir = heir;
-	pending_add_held(p, held, 1, &admitted, 0);
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), held);
+	inflight_add_held(p, held, 1, &admitted, 0);
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
 	assert_false(held->inherited);
-	assert_true(pending_empty(p));
+	assert_true(inflight_empty(p));
 	free(held);
 	free(heir);
 	end_all(p);
@@ -320,65 +320,65 @@ static void a_write_that_was_never_sent_has_no_heir(void **state)
 
 static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 8};
 	struct writer bytes = {0};
 	struct command c = {
 		.type = COMMAND_UNLINK, .key = {"k", 1}, .truncate_to = COMMAND_NO_TRUNCATE};
 	(void)state;
 
-	pending_add_held(p, new_op(), 2, &sent, 0);
+	inflight_add_held(p, new_op(), 2, &sent, 0);
 	assert_int_equal(admitted, 1);
-	pending_add_write(p, new_write(), 0); /* 2 and 3 are for the parts */
-	pending_send(p, 0, note_sent, &sent);
+	inflight_add_write(p, new_write(), 0); /* 2 and 3 are for the parts */
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	assert_int_equal(sent.ids[0].sequence, 4);
 	assert_int_equal(sent.ids[0].floor, 1);
-	pending_add_part(p, new_write(), 1, 1, 0);
-	pending_send(p, 0, note_sent, &sent);
+	inflight_add_part(p, new_write(), 1, 1, 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.ids[1].sequence, 3);
 	command_encode(&bytes, &c);
-	assert_true(pending_extend(p, 1, SECOND));
-	pending_release(p, 1, &bytes, SECOND);
+	assert_true(inflight_extend(p, 1, SECOND));
+	inflight_release(p, 1, &bytes, SECOND);
 	assert_null(bytes.data);
-	pending_send(p, SECOND, note_sent, &sent);
+	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 3);
 	assert_int_equal(sent.ids[2].sequence, 1);
-	assert_false(pending_extend(p, 99, SECOND));
+	assert_false(inflight_extend(p, 99, SECOND));
 	end_all(p);
 }
 
 static void the_parts_of_a_held_write_never_wait_for_the_window(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	(void)state;
 
-	pending_add_held(p, new_op(), 1, &sent, 0);
+	inflight_add_held(p, new_op(), 1, &sent, 0);
 	for (uint32_t i = 0; i < COMMAND_WINDOW; i++)
-		pending_add_write(p, new_write(), 0);
-	pending_send(p, 0, note_sent, &sent);
+		inflight_add_write(p, new_write(), 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW - 2);
-	pending_add_part(p, new_write(), 1, 0, 0);
-	pending_send(p, 0, note_sent, &sent);
+	inflight_add_part(p, new_write(), 1, 0, 0);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, COMMAND_WINDOW - 1);
 	end_all(p);
 }
 
 static void a_held_write_waits_until_there_is_room_for_all_its_parts(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct sent sent = {.room = 2 * COMMAND_WINDOW};
 	struct store_op *first, *held = new_op();
 	(void)state;
 
-	pending_add_write(p, new_write(), 0);
+	inflight_add_write(p, new_write(), 0);
 	admitted = 0;
-	pending_add_held(p, held, COMMAND_WINDOW - 1, &sent, 0);
+	inflight_add_held(p, held, COMMAND_WINDOW - 1, &sent, 0);
 	assert_int_equal(admitted, 0);
-	first = pending_take_write(p, 1);
-	pending_send(p, 0, note_sent, &sent);
+	first = inflight_take_write(p, 1);
+	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(admitted, 2);
 	writer_free(&first->bytes);
 	free(first);
@@ -387,14 +387,14 @@ static void a_held_write_waits_until_there_is_room_for_all_its_parts(void **stat
 
 static void a_part_whose_whole_is_gone_fails(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *held = new_op(), *part = new_write();
 	(void)state;
 
-	pending_add_held(p, held, 1, &admitted, 0);
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), held);
-	pending_add_part(p, part, 1, 0, 5 * SECOND);
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), part);
+	inflight_add_held(p, held, 1, &admitted, 0);
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
+	inflight_add_part(p, part, 1, 0, 5 * SECOND);
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), part);
 	assert_int_equal(part->result.error, -ECANCELED);
 	writer_free(&part->bytes);
 	free(part);
@@ -404,13 +404,13 @@ static void a_part_whose_whole_is_gone_fails(void **state)
 
 static void a_refused_operation_ends_with_its_own_error(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *op = new_op();
 	(void)state;
 
-	pending_add_failed(p, op, -EFBIG);
-	assert_true(pending_overdue(p));
-	assert_ptr_equal(pending_take_overdue(p, 0), op);
+	inflight_add_failed(p, op, -EFBIG);
+	assert_true(inflight_overdue(p));
+	assert_ptr_equal(inflight_take_overdue(p, 0), op);
 	assert_int_equal(op->result.error, -EFBIG);
 	free(op);
 	end_all(p);
@@ -418,25 +418,25 @@ static void a_refused_operation_ends_with_its_own_error(void **state)
 
 static void only_lenient_reads_go_on_without_a_quorum(void **state)
 {
-	struct inflight *p = pending_new(7, 3, 5 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *strict = new_op(), *allow_stale = new_op(), *confirmed = new_op();
 	(void)state;
 
 	allow_stale->allow_stale = confirmed->allow_stale = true;
-	pending_add_read(p, confirmed, 0);
-	pending_ticket_reads(p, 1);
-	assert_true(pending_confirm_reads(p, 1, 9));
-	pending_add_read(p, strict, 0);
-	pending_add_read(p, allow_stale, 0);
+	inflight_add_read(p, confirmed, 0);
+	inflight_ticket_reads(p, 1);
+	assert_true(inflight_confirm_reads(p, 1, 9));
+	inflight_add_read(p, strict, 0);
+	inflight_add_read(p, allow_stale, 0);
 	/* What this node has not applied yet may never come. */
-	assert_ptr_equal(pending_take_lenient(p), confirmed);
+	assert_ptr_equal(inflight_take_stale_reads(p), confirmed);
 	assert_ptr_equal(confirmed->next, allow_stale);
 	assert_null(allow_stale->next);
 	assert_true(allow_stale->unconfirmed);
 	assert_int_equal(allow_stale->result.error, 0);
-	assert_true(pending_has_new_reads(p));
-	assert_ptr_equal(pending_take_overdue(p, 5 * SECOND), strict);
-	assert_false(pending_has_new_reads(p));
+	assert_true(inflight_has_new_reads(p));
+	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), strict);
+	assert_false(inflight_has_new_reads(p));
 	free(strict);
 	free(allow_stale);
 	free(confirmed);
@@ -446,30 +446,30 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **state)
 {
 	(void)state;
-	struct inflight *p = pending_new(1, 1, 4 * SECOND, note_admitted);
+	struct inflight *p = inflight_new(1, 1, 4 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
 	struct store_op *op = new_write(), *heir = new_op();
 	op->heir = heir;
-	pending_add_write(p, op, 0);
-	pending_send(p, SECOND, note_sent, &sent);
+	inflight_add_write(p, op, 0);
+	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
 
-	pending_resend(p, INT64_MAX);
-	pending_send(p, 4 * SECOND, note_sent, &sent);
+	inflight_resend(p, INT64_MAX);
+	inflight_send(p, 4 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	assert_ptr_equal(pending_take_overdue(p, 4 * SECOND), op);
-	pending_expire(p, heir, 0);
-	pending_send(p, 5 * SECOND, note_sent, &sent);
+	assert_ptr_equal(inflight_take_overdue(p, 4 * SECOND), op);
+	inflight_expire(p, heir, 0);
+	inflight_send(p, 5 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.type, COMMAND_UNLINK);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
 
 	/* A later call that waits for the same command does not prolong it. */
-	assert_true(pending_join(p, heir, op, 5 * SECOND));
-	pending_expire(p, heir, 5 * SECOND);
-	pending_resend(p, INT64_MAX);
-	pending_send(p, 6 * SECOND, note_sent, &sent);
-	assert_int_equal(sent.type, PENDING_WITHDRAWAL);
+	assert_true(inflight_join(p, heir, op, 5 * SECOND));
+	inflight_expire(p, heir, 5 * SECOND);
+	inflight_resend(p, INT64_MAX);
+	inflight_send(p, 6 * SECOND, note_sent, &sent);
+	assert_int_equal(sent.type, INFLIGHT_WITHDRAWAL);
 	assert_int_equal(sent.ids[2].sequence, sent.ids[0].sequence);
 	free(heir);
 	op->heir = NULL;

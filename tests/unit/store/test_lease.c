@@ -57,7 +57,7 @@ static const char *keys_of(struct leased *x, uint64_t id)
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 	size_t size = 0;
-	assert_int_equal(leases_look(x->l, id, 0, &ttl_s, &remaining_ns, &keys), 0);
+	assert_int_equal(leases_get(x->l, id, 0, &ttl_s, &remaining_ns, &keys), 0);
 	struct reader in = reader_over(keys.data, keys.size);
 	out[0] = '\0';
 	while (reader_left(&in) > 0) {
@@ -256,15 +256,15 @@ static void what_remains_is_told(void **state)
 	struct lease_due due[8];
 	uint32_t ttl_s = 0;
 	int64_t remaining_ns = 0;
-	assert_int_equal(leases_look(x->l, 7, 0, &ttl_s, &remaining_ns, NULL), -ENOENT);
+	assert_int_equal(leases_get(x->l, 7, 0, &ttl_s, &remaining_ns, NULL), -ENOENT);
 	grant(x, 7, 10);
-	assert_int_equal(leases_look(x->l, 7, S(50), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(leases_get(x->l, 7, S(50), &ttl_s, &remaining_ns, NULL), 0);
 	assert_int_equal(ttl_s, 10);
 	assert_true(remaining_ns == S(10));
 	tick(x, 100, 1, false, due);
-	assert_int_equal(leases_look(x->l, 7, S(103), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(leases_get(x->l, 7, S(103), &ttl_s, &remaining_ns, NULL), 0);
 	assert_true(remaining_ns == S(7));
-	assert_int_equal(leases_look(x->l, 7, S(113), &ttl_s, &remaining_ns, NULL), 0);
+	assert_int_equal(leases_get(x->l, 7, S(113), &ttl_s, &remaining_ns, NULL), 0);
 	assert_true(remaining_ns == 0);
 }
 

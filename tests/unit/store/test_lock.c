@@ -366,12 +366,12 @@ static void a_name_does_not_change_under_a_session_that_is_over(void **state)
 static void locks_are_bounded(void **state)
 {
 	struct locked *x = *state;
-	for (uint64_t i = 0; i < LOCKS_PER_SESSION_MAX - 1; i++)
+	for (uint64_t i = 0; i < LOCKS_PER_LEASE_MAX - 1; i++)
 		assert_int_equal(get(x, posix(1, 1, true, 4 * i, 4 * i + 2), 0), 0);
 	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX, UINT32_MAX), 0), -ENOLCK);
 	assert_int_equal(get(x, posix(2, 1, true, UINT32_MAX, UINT32_MAX), 0), 0);
 	/* A hole makes two of one. */
-	assert_int_equal(give(x, posix(1, 1, true, 1, 1)), LOCKS_PER_SESSION_MAX);
+	assert_int_equal(give(x, posix(1, 1, true, 1, 1)), LOCKS_PER_LEASE_MAX);
 	assert_int_equal(give(x, posix(1, 1, true, 5, 5)), -ENOLCK);
 	assert_int_equal(give(x, posix(1, 1, true, 0, UINT32_MAX)), 0);
 	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX - 1, UINT32_MAX - 1), 0), 0);
@@ -384,8 +384,8 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 	int err;
 	x->w.uid = uid;
 	while ((err = get(x,
-			  posix(1, uid + 1, true, 2 * (count + uid * LOCKS_PER_SESSION_MAX),
-				2 * (count + uid * LOCKS_PER_SESSION_MAX)),
+			  posix(1, uid + 1, true, 2 * (count + uid * LOCKS_PER_LEASE_MAX),
+				2 * (count + uid * LOCKS_PER_LEASE_MAX)),
 			  0)) == 0)
 		count++;
 	assert_int_equal(err, -ENOLCK);
@@ -396,11 +396,11 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 static void each_user_has_a_share_of_the_locks(void **state)
 {
 	struct locked *x = *state;
-	assert_in_range(fill(x, 1), LOCKS_PER_SESSION_MAX / 2 - 2, LOCKS_PER_SESSION_MAX / 2);
+	assert_in_range(fill(x, 1), LOCKS_PER_LEASE_MAX / 2 - 2, LOCKS_PER_LEASE_MAX / 2);
 	restart(x);
 	assert_int_equal(fill(x, 1), 0);
-	assert_in_range(fill(x, 2), LOCKS_PER_SESSION_MAX / 4 - 2, LOCKS_PER_SESSION_MAX / 4);
-	assert_in_range(fill(x, 0), LOCKS_PER_SESSION_MAX / 4 - 2, LOCKS_PER_SESSION_MAX / 4 + 2);
+	assert_in_range(fill(x, 2), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4);
+	assert_in_range(fill(x, 0), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4 + 2);
 	/* What one gives back others can have. */
 	x->w.uid = 1;
 	assert_int_equal(give(x, posix(1, 2, true, 0, UINT64_MAX)), 0);

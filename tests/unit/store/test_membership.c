@@ -171,7 +171,7 @@ static void take_part(struct node *n)
 {
 	struct writer context = {0};
 	struct members first;
-	membership_first(&n->memory, &first);
+	membership_initial(&n->memory, &first);
 	struct raft_members raft =
 		first.count > 0 ? members_raft(&first, &context) : (struct raft_members){0};
 	n->raft = new_raft(n->world, &n->memory, &raft);
@@ -182,8 +182,8 @@ static void take_part(struct node *n)
 static void start(struct world *w, int i)
 {
 	struct node *n = &w->nodes[i];
-	const struct membership_ports ports = {n,          port_send, port_send_to,
-					       port_links, port_keep, port_foreign};
+	const struct membership_callbacks ports = {n,          port_send, port_send_to,
+						   port_links, port_keep, port_foreign};
 	n->world = w;
 	n->number = i;
 	n->memory = n->disk;
@@ -274,7 +274,7 @@ static void free_world(struct world *w)
 static bool is_first(const struct world *w, int i)
 {
 	return w->nodes[i].disk.id != 0 &&
-	       w->nodes[i].disk.id == members_first_id(w->nodes[i].disk.name);
+	       w->nodes[i].disk.id == members_initial_id(w->nodes[i].disk.name);
 }
 
 static int count_first(const struct world *w)
@@ -537,7 +537,7 @@ static void carry_out(struct node *n)
 static struct world *new_leader(void)
 {
 	struct world *w = new_world(11, 1);
-	w->nodes[0].disk.id = members_first_id("n1");
+	w->nodes[0].disk.id = members_initial_id("n1");
 	w->nodes[0].disk.cluster_id = 0x123;
 	start(w, 0);
 	look_after(w, 0);
@@ -583,17 +583,17 @@ static const struct member *named(struct world *w, const char *name)
 
 /* What n1 answers to a question. */
 static struct join_answer question(struct world *w, uint64_t incarnation, uint64_t challenge,
-				   bool wants_place)
+				   bool needs_slot)
 {
-	struct join_ask a = {.incarnation = incarnation,
-			     .origin = 5,
-			     .challenge = challenge,
-			     .wants_place = wants_place};
+	struct join_request a = {.incarnation = incarnation,
+				 .origin = 5,
+				 .challenge = challenge,
+				 .needs_slot = needs_slot};
 	struct writer bytes = {0};
 	struct join_answer answer = {0};
 	snprintf(a.who.name, sizeof(a.who.name), "n2");
 	snprintf(a.who.address, sizeof(a.who.address), "h:7001");
-	join_ask_encode(&a, &bytes);
+	join_request_encode(&a, &bytes);
 	struct peer_frame f = {
 		.from = incarnation, .kind = PEER_JOIN, .payload = {bytes.data, bytes.size}};
 	w->frames_count = 0;
@@ -658,7 +658,7 @@ static void set_alone(struct world *w, int i, uint64_t cluster_id)
 	struct identity *d = &w->nodes[i].disk;
 	set_new_disk(w, i, 2, 0);
 	d->first[d->first_count++] = (struct store_member){"n2", "h:7001"};
-	d->id = members_first_id("n2");
+	d->id = members_initial_id("n2");
 	d->cluster_id = cluster_id;
 }
 
@@ -893,13 +893,13 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	(void)state;
 	struct world *w = new_world(12, 3);
 	struct node *n = &w->nodes[0];
-	n->disk.id = members_first_id("n1");
+	n->disk.id = members_initial_id("n1");
 	n->disk.cluster_id = 0x123;
 	start(w, 0);
 	struct members first, without;
 	struct writer context = {0}, next_context = {0}, bytes = {0};
-	membership_first(&n->memory, &first);
-	assert_int_equal(members_remove(&first, members_first_id("n3"), &without), 0);
+	membership_initial(&n->memory, &first);
+	assert_int_equal(members_remove(&first, members_initial_id("n3"), &without), 0);
 	struct raft_members committed = members_raft(&first, &context);
 	struct raft_members next = members_raft(&without, &next_context);
 	raft_members_encode(&bytes, &next);
@@ -912,8 +912,8 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	assert_int_equal(raft_restore(n->raft, &removal), 0);
 	membership_start(n->membership, n->raft, &committed);
 	assert_null(members_named(membership_now(n->membership), "n3"));
-	assert_true(is_linked(n, members_first_id("n2")));
-	assert_true(is_linked(n, members_first_id("n3")));
+	assert_true(is_linked(n, members_initial_id("n2")));
+	assert_true(is_linked(n, members_initial_id("n3")));
 	writer_free(&context);
 	writer_free(&next_context);
 	writer_free(&bytes);
@@ -933,8 +933,8 @@ static void hear_survivor(struct world *w, int listener)
 				.members = {0}};
 	struct writer context = {0}, table = {0}, bytes = {0};
 	struct members first, old;
-	members_first(me->first, me->first_count, &first);
-	assert_int_equal(members_replace(&first, members_first_id("n1"), 501, "", &old), 0);
+	members_initial(me->first, me->first_count, &first);
+	assert_int_equal(members_replace(&first, members_initial_id("n1"), 501, "", &old), 0);
 	old.version = 9;
 	struct raft_members raft = members_raft(&old, &context);
 	raft_members_encode(&table, &raft);
@@ -965,7 +965,7 @@ static void who_joins_a_restored_cluster_believes_it_and_not_a_survivor_of_the_o
 		carry_out(&w->nodes[0]);
 	}
 	assert_int_equal(joiner->disk.cluster_id, 0x123);
-	assert_true(is_linked(joiner, members_first_id("n1")));
+	assert_true(is_linked(joiner, members_initial_id("n1")));
 	assert_false(is_linked(joiner, 501));
 	free_world(w);
 }
@@ -1017,7 +1017,7 @@ static void data_of_the_first_format_keeps_its_id_and_vouches_for_nobody(void **
 	struct world *w = new_world(10, 3);
 	for (int i = 0; i < 2; i++) {
 		struct identity *d = &w->nodes[i].disk;
-		d->id = d->incarnation = members_first_id(d->name);
+		d->id = d->incarnation = members_initial_id(d->name);
 		d->cluster_id = d->origin;
 		d->notes.lost = true;
 		start(w, i);

@@ -18,17 +18,17 @@ static const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3
 static void turns(struct quorum_check *r, int ms, uint64_t one, uint64_t other)
 {
 	for (; ms > 0; ms -= 50) {
-		reach_tick(r, r->now_ns + 50 * MS);
+		quorum_check_tick(r, r->now_ns + 50 * MS);
 		if (one)
-			reach_hear(r, one);
+			quorum_check_record(r, one);
 		if (other)
-			reach_hear(r, other);
+			quorum_check_record(r, other);
 	}
 }
 
 static bool lost(const struct quorum_check *r, const struct raft_members *m)
 {
-	return reach_lost(r, m, 1, ELECTION_MS);
+	return quorum_check_lost(r, m, 1, ELECTION_MS);
 }
 
 static void a_majority_is_lost_once_it_was_silent_for_long_enough(void **state)
@@ -36,7 +36,7 @@ static void a_majority_is_lost_once_it_was_silent_for_long_enough(void **state)
 	struct quorum_check r = {0};
 
 	(void)state;
-	reach_tick(&r, 5000 * MS);
+	quorum_check_tick(&r, 5000 * MS);
 	assert_false(lost(&r, &three));
 	turns(&r, 5000, 2, 3);
 	turns(&r, 5000, 2, 0);
@@ -57,12 +57,12 @@ static void a_pause_of_this_node_is_no_silence_of_the_others(void **state)
 
 	(void)state;
 	turns(&r, 5000, 2, 3);
-	reach_tick(&r, r.now_ns + 1000 * MS);
+	quorum_check_tick(&r, r.now_ns + 1000 * MS);
 	assert_false(lost(&r, &three));
 	turns(&r, 5000, 0, 0);
 	assert_true(lost(&r, &three));
 	/* All may be well again by now. */
-	reach_tick(&r, r.now_ns + 60000 * MS);
+	quorum_check_tick(&r, r.now_ns + 60000 * MS);
 	assert_false(lost(&r, &three));
 	turns(&r, SILENCE_MS, 0, 0);
 	assert_true(lost(&r, &three));
@@ -97,7 +97,7 @@ static void a_node_alone_or_without_a_cluster_has_nobody_to_lose(void **state)
 
 static bool timed_out(const struct quorum_check *r, const struct raft_members *m)
 {
-	return reach_timed_out(r, m, 1, 2, 5000 * MS);
+	return quorum_check_timed_out(r, m, 1, 2, 5000 * MS);
 }
 
 static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(void **state)
@@ -105,7 +105,7 @@ static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(vo
 	struct quorum_check r = {0};
 
 	(void)state;
-	reach_tick(&r, 100 * MS);
+	quorum_check_tick(&r, 100 * MS);
 	turns(&r, 4950, 0, 0);
 	assert_false(timed_out(&r, &three));
 	turns(&r, 50, 4, 0);
@@ -114,10 +114,10 @@ static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(vo
 	/* An idle loop sleeps for a second, and that is no pause. */
 	for (int i = 0; i < 5; i++) {
 		assert_false(timed_out(&r, &three));
-		reach_tick(&r, r.now_ns + 1000 * MS);
+		quorum_check_tick(&r, r.now_ns + 1000 * MS);
 	}
 	assert_true(timed_out(&r, &three));
-	reach_tick(&r, r.now_ns + 60000 * MS);
+	quorum_check_tick(&r, r.now_ns + 60000 * MS);
 	turns(&r, 4950, 0, 0);
 	assert_false(timed_out(&r, &three));
 	turns(&r, 50, 0, 0);
@@ -134,7 +134,7 @@ static void a_node_without_members_counts_strangers(void **state)
 	assert_true(timed_out(&r, &none));
 	turns(&r, 50, 8, 0);
 	assert_false(timed_out(&r, &none));
-	reach_restart(&r);
+	quorum_check_restart(&r);
 	assert_false(timed_out(&r, &three));
 }
 

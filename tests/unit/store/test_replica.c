@@ -168,7 +168,7 @@ static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t cou
 			n->ids = realloc(n->ids, (n->ids_count + 1) * sizeof(*n->ids));
 			n->ids[n->ids_count++] = id;
 			if (c.id.origin == (uint64_t)n->number + 1 && c.id.epoch == n->epoch)
-				pending_finish(pending_take_write(n->pending, c.id.sequence));
+				inflight_finish(inflight_take_write(n->pending, c.id.sequence));
 		}
 		command_done(&c);
 	}
@@ -225,14 +225,14 @@ static void start_node(struct world *w, struct node *n)
 				     .heartbeat_ms = 20,
 				     .seed = draw(w),
 				     .now_ms = (uint64_t)(w->now_ns / 1000000),
-				     .ticket_base = ++n->epoch << 40,
+				     .read_id_base = ++n->epoch << 40,
 				     .hard = n->hard,
 				     .log_first = 1,
 				     .applied = 0,
 				     .cache_bytes_max = 64 << 20,
 				     .inflight_max = 16,
 				     .uncommitted_bytes_max = 1 << 20};
-	struct replica_ports ports = {
+	struct replica_callbacks ports = {
 		.ctx = n,
 		.send = port_send,
 		.save = port_save,
@@ -250,7 +250,7 @@ static void start_node(struct world *w, struct node *n)
 				       n->log[i].size, n->log[i].data};
 		assert_int_equal(raft_restore(n->raft, &e), 0);
 	}
-	n->pending = pending_new((uint64_t)n->number + 1, n->epoch, TIMEOUT_NS, NULL);
+	n->pending = inflight_new((uint64_t)n->number + 1, n->epoch, TIMEOUT_NS, NULL);
 	n->replica = replica_new(n->raft, n->pending, &ports);
 	n->applied = 0;
 	n->ids_count = 0;
@@ -267,11 +267,11 @@ static void free_save(struct save *s)
 
 static void stop_node(struct node *n)
 {
-	pending_finish(pending_take_all(n->pending, -ESHUTDOWN));
+	inflight_finish(inflight_take_all(n->pending, -ESHUTDOWN));
 	n->up = false;
 	replica_free(n->replica);
 	raft_free(n->raft);
-	pending_free(n->pending);
+	inflight_free(n->pending);
 	while (n->saves) {
 		struct save *s = n->saves;
 		n->saves = s->next;
@@ -320,7 +320,7 @@ static void submit(struct world *w, struct node *n, bool is_read)
 	t->acknowledged_before = w->acknowledged_count;
 	w->ops[w->ops_count++] = t;
 	if (is_read) {
-		pending_add_read(n->pending, &t->op, w->now_ns);
+		inflight_add_read(n->pending, &t->op, w->now_ns);
 		return;
 	}
 	t->id = (uint64_t)w->ops_count;
@@ -329,7 +329,7 @@ static void submit(struct world *w, struct node *n, bool is_read)
 			    .key = {"k", 1},
 			    .truncate_to = COMMAND_NO_TRUNCATE};
 	command_encode(&t->op.bytes, &c);
-	pending_add_write(n->pending, &t->op, w->now_ns);
+	inflight_add_write(n->pending, &t->op, w->now_ns);
 }
 
 static void step(struct world *w)
@@ -351,7 +351,7 @@ static void step(struct world *w)
 			free_save(s);
 		}
 		replica_run(n->replica);
-		pending_finish(pending_take_reads(n->pending, n->applied));
+		inflight_finish(inflight_take_reads(n->pending, n->applied));
 	}
 }
 

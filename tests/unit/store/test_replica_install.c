@@ -62,17 +62,17 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 				     .log_first = 1,
 				     .cache_bytes_max = 1 << 20,
 				     .inflight_max = 4};
-	const struct replica_ports ports = {.ctx = &told,
-					    .send = port_send,
-					    .save = port_save,
-					    .reset = port_reset,
-					    .members = port_members,
-					    .members_committed = port_members_committed,
-					    .apply_is_full = port_never_full};
+	const struct replica_callbacks ports = {.ctx = &told,
+						.send = port_send,
+						.save = port_save,
+						.reset = port_reset,
+						.members = port_members,
+						.members_committed = port_members_committed,
+						.apply_is_full = port_never_full};
 	struct writer bytes = {0}, frame = {0};
 	struct raft *raft;
 	assert_int_equal(raft_new(&config, &raft), 0);
-	struct inflight *pending = pending_new(1, 1, 1000000000, NULL);
+	struct inflight *pending = inflight_new(1, 1, 1000000000, NULL);
 	struct replica *r = replica_new(raft, pending, &ports);
 
 	raft_members_encode(&bytes, &four);
@@ -100,7 +100,7 @@ static void a_configuration_that_comes_right_behind_a_snapshot_is_not_committed_
 
 	replica_free(r);
 	raft_free(raft);
-	pending_free(pending);
+	inflight_free(pending);
 	writer_free(&bytes);
 	writer_free(&frame);
 }

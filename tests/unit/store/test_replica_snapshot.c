@@ -98,7 +98,7 @@ static int setup(void **state)
 					   .cache_bytes_max = 1 << 20,
 					   .inflight_max = 8,
 					   .uncommitted_bytes_max = 1 << 20};
-	const struct replica_ports ports = {
+	const struct replica_callbacks ports = {
 		.ctx = w,
 		.send = port_send,
 		.save = port_save,
@@ -112,7 +112,7 @@ static int setup(void **state)
 		.date = port_date,
 	};
 	assert_int_equal(raft_new(&config, &w->raft), 0);
-	w->pending = pending_new(1, 1, 5 * SECOND, NULL);
+	w->pending = inflight_new(1, 1, 5 * SECOND, NULL);
 	w->replica = replica_new(w->raft, w->pending, &ports);
 	*state = w;
 	return 0;
@@ -123,7 +123,7 @@ static int teardown(void **state)
 	struct world *w = *state;
 	replica_free(w->replica);
 	raft_free(w->raft);
-	pending_free(w->pending);
+	inflight_free(w->pending);
 	free(w);
 	return 0;
 }

@@ -78,7 +78,7 @@ static void a_report_can_grow_and_is_never_taken_for_room(void **state)
 	struct writer w = {0};
 	survey_report_encode(&w, &r);
 	size_t matches_at = w.size - 1;
-	assert_int_equal(room_decode((struct span){w.data, w.size}, &room), -EBADMSG);
+	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &room), -EBADMSG);
 	for (int i = 0; i < 100; i++)
 		writer_u64(&w, 0);
 	assert_int_equal(survey_report_decode((struct span){w.data, w.size}, &r), 0);

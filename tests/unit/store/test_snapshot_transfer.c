@@ -29,8 +29,8 @@ struct world {
 	int64_t delay_ns; /* at most */
 	struct frame frames[FRAMES_MAX];
 	int frames_count;
-	struct source *source;
-	struct sink *sink;
+	struct sender *source;
+	struct receiver *sink;
 	uint64_t applied; /* at the sink */
 	struct mvcc *ready;
 	uint64_t ready_index;
@@ -134,21 +134,22 @@ static void sink_says(void *ctx, const char *line)
 
 static void start_source(struct world *w)
 {
-	const struct source_ports ports = {w, source_sends, source_is_over, source_is_damaged};
-	w->source = source_new(w->a.m, ++w->seed, &ports);
+	const struct sender_callbacks ports = {w, source_sends, source_is_over, source_is_damaged};
+	w->source = sender_new(w->a.m, ++w->seed, &ports);
 }
 
 static void start_sink(struct world *w)
 {
-	const struct sink_ports ports = {w, sink_sends, sink_applied, sink_is_ready, sink_says};
-	const struct sink_config config = {
+	const struct receiver_callbacks ports = {w, sink_sends, sink_applied, sink_is_ready,
+						 sink_says};
+	const struct receiver_config config = {
 		.data = w->data, .cluster_id = CLUSTER, .map_bytes = 1 << 28, .no_sync = true};
-	w->sink = sink_new(&config, &ports);
+	w->sink = receiver_new(&config, &ports);
 }
 
 static void stop_sink(struct world *w)
 {
-	sink_free(w->sink);
+	receiver_free(w->sink);
 	if (w->ready)
 		mvcc_close(w->ready);
 	w->ready = NULL;
@@ -197,7 +198,7 @@ static int teardown(void **state)
 {
 	struct world *w = *state;
 	stop_sink(w);
-	source_free(w->source);
+	sender_free(w->source);
 	for (int i = 0; i < w->frames_count; i++)
 		writer_free(&w->frames[i].bytes);
 	mvcc_close(w->a.m);
@@ -217,9 +218,9 @@ static void deliver(struct world *w)
 		w->frames[i--] = w->frames[--w->frames_count];
 		assert_int_equal(transfer_decode((struct span){x.bytes.data, x.bytes.size}, &f), 0);
 		if (x.to == SINK)
-			sink_frame(w->sink, x.from, &f, w->now_ns);
+			receiver_frame(w->sink, x.from, &f, w->now_ns);
 		else if (x.to == SOURCE)
-			source_frame(w->source, x.from, &f, w->now_ns);
+			sender_frame(w->source, x.from, &f, w->now_ns);
 		writer_free(&x.bytes);
 	}
 }
@@ -228,10 +229,10 @@ static void step(struct world *w)
 {
 	w->now_ns += MS;
 	deliver(w);
-	if (w->now_ns >= source_deadline_ns(w->source))
-		source_run(w->source, w->now_ns);
-	if (w->now_ns >= sink_deadline_ns(w->sink))
-		sink_run(w->sink, w->now_ns);
+	if (w->now_ns >= sender_deadline_ns(w->source))
+		sender_run(w->source, w->now_ns);
+	if (w->now_ns >= receiver_deadline_ns(w->sink))
+		receiver_run(w->sink, w->now_ns);
 }
 
 static void run_ms(struct world *w, int64_t ms)
@@ -265,18 +266,18 @@ static void settle(struct world *w)
 	w->ready = NULL;
 	w->applied = w->ready_index;
 	/* there is no store to be replaced here */
-	assert_int_equal(folders_switch(w->data), -ENOENT);
-	sink_settled(w->sink, true);
+	assert_int_equal(datadir_switch(w->data), -ENOENT);
+	receiver_settled(w->sink, true);
 }
 
 static void a_snapshot_is_offered_pulled_and_taken(void **state)
 {
 	struct world *w = world_of(state);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
-	source_want(w->source, SINK);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
+	sender_want(w->source, SINK);
 	run_ms(w, 3000);
 	must_be_ready(w);
-	assert_int_equal(source_floor(w->source), w->a.index);
+	assert_int_equal(sender_retain_index(w->source), w->a.index);
 	assert_int_equal(w->over, 0);
 	settle(w);
 	for (int i = 0; i < 10; i++)
@@ -285,42 +286,42 @@ static void a_snapshot_is_offered_pulled_and_taken(void **state)
 	assert_int_equal(w->outcome, TRANSFER_TAKEN);
 	/* Nothing was sent twice, and the log is held back for a while yet. */
 	assert_in_range(w->chunks, 12, 20);
-	assert_int_equal(source_floor(w->source), w->a.index);
-	w->now_ns += SOURCE_IDLE_NS;
+	assert_int_equal(sender_retain_index(w->source), w->a.index);
+	w->now_ns += SENDER_IDLE_NS;
 	step(w);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
 	assert_int_equal(w->over, 1);
 }
 
 static void the_log_is_held_back_no_longer_than_the_member_needs_it(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	while (w->chunks < 3)
 		step(w);
-	source_caught_up(w->source, SINK); /* with the log that it had: the snapshot goes on */
+	sender_caught_up(w->source, SINK); /* with the log that it had: the snapshot goes on */
 	run_ms(w, 3000);
 	must_be_ready(w);
 	settle(w);
 	for (int i = 0; i < 10; i++)
 		step(w);
-	assert_int_equal(source_floor(w->source), w->a.index);
-	source_caught_up(w->source, 9);
-	assert_int_equal(source_floor(w->source), w->a.index);
-	source_caught_up(w->source, SINK);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
+	assert_int_equal(sender_retain_index(w->source), w->a.index);
+	sender_caught_up(w->source, 9);
+	assert_int_equal(sender_retain_index(w->source), w->a.index);
+	sender_caught_up(w->source, SINK);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
 }
 
 static void it_keeps_to_its_pace_and_is_never_far_ahead(void **state)
 {
 	struct world *w = world_of(state);
 	w->delay_ns = 0;
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	int64_t began = w->now_ns;
 	while (!w->ready) {
 		step(w);
-		assert_in_range(w->frames_count, 0, SINK_AHEAD + 2);
-		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / SOURCE_BYTES_PER_S);
+		assert_in_range(w->frames_count, 0, RECEIVER_AHEAD + 2);
+		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / SENDER_BYTES_PER_S);
 		/* The last chunk is just out, and time goes in steps. */
 		assert_true(w->now_ns - began + 10 * MS >= due);
 		assert_true(w->now_ns - began < 3000 * MS);
@@ -336,29 +337,29 @@ static void it_arrives_over_a_network_that_loses_a_third(void **state)
 		w->loss_percent = 33;
 		w->delay_ns = 30 * MS;
 		w->applied = 0;
-		source_want(w->source, SINK);
+		sender_want(w->source, SINK);
 		run_ms(w, 120000);
 		must_be_ready(w);
 		settle(w);
 		mvcc_load_remove(w->data);
 		char dir[300];
-		snprintf(dir, sizeof dir, "%s/" FOLDER_NEW, w->data);
+		snprintf(dir, sizeof dir, "%s/" DATADIR_NEW, w->data);
 		assert_int_equal(mvcc_load_remove(dir), 0);
 		w->loss_percent = 0;
 		for (int i = 0; i < 100; i++)
 			step(w);
-		w->now_ns += SOURCE_IDLE_NS;
+		w->now_ns += SENDER_IDLE_NS;
 		step(w);
-		assert_int_equal(source_floor(w->source), UINT64_MAX);
+		assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
 	}
 }
 
 static void a_sink_that_goes_away_goes_on_where_it_was(void **state)
 {
 	struct world *w = world_of(state);
-	struct sink_stats stats = {0};
+	struct receiver_stats stats = {0};
 	uint64_t last = 0;
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	for (int round = 0; round < 4; round++) {
 		w->chunks = 0;
 		while (w->chunks < 4)
@@ -368,7 +369,7 @@ static void a_sink_that_goes_away_goes_on_where_it_was(void **state)
 		start_sink(w);
 		do {
 			step(w);
-			sink_stats(w->sink, &stats);
+			receiver_stats(w->sink, &stats);
 		} while (stats.id == 0);
 		assert_true(stats.resumed_bytes > last);
 		assert_int_equal(stats.bytes, stats.resumed_bytes);
@@ -381,7 +382,7 @@ static void a_sink_that_goes_away_goes_on_where_it_was(void **state)
 static void a_whole_snapshot_that_was_not_handed_over_is_after_a_restart(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	run_ms(w, 3000);
 	must_be_ready(w);
 	stop_sink(w);
@@ -395,12 +396,12 @@ static void a_whole_snapshot_that_was_not_handed_over_is_after_a_restart(void **
 static void a_source_that_came_back_has_another_one_and_it_begins_anew(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	while (w->chunks < 8)
 		step(w);
-	source_free(w->source);
+	sender_free(w->source);
 	start_source(w);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	w->chunks = 0;
 	run_ms(w, 10000);
 	must_be_ready(w);
@@ -410,14 +411,14 @@ static void a_source_that_came_back_has_another_one_and_it_begins_anew(void **st
 static void a_source_that_fell_silent_is_given_up_and_what_it_gave_is_kept(void **state)
 {
 	struct world *w = world_of(state);
-	struct sink_stats stats;
-	source_want(w->source, SINK);
+	struct receiver_stats stats;
+	sender_want(w->source, SINK);
 	while (w->chunks < 8)
 		step(w);
 	w->loss_percent = 100;
 	for (int i = 0; i < 20000; i++)
 		step(w);
-	sink_stats(w->sink, &stats);
+	receiver_stats(w->sink, &stats);
 	assert_int_equal(stats.id, 0);
 	w->loss_percent = 0;
 	w->chunks = 0;
@@ -430,23 +431,23 @@ static void a_member_that_is_silent_for_a_minute_is_given_up(void **state)
 {
 	struct world *w = world_of(state);
 	w->loss_percent = 100;
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	for (int i = 0; i < 59000; i++)
 		step(w);
 	assert_int_equal(w->over, 0);
-	assert_int_equal(source_floor(w->source), w->a.index);
+	assert_int_equal(sender_retain_index(w->source), w->a.index);
 	for (int i = 0; i < 2000; i++)
 		step(w);
 	assert_int_equal(w->over, 1);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
-	assert_int_equal(source_deadline_ns(w->source), INT64_MAX);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
+	assert_int_equal(sender_deadline_ns(w->source), INT64_MAX);
 }
 
 static void what_a_member_has_already_is_not_sent(void **state)
 {
 	struct world *w = world_of(state);
 	w->applied = w->a.index;
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	run_ms(w, 100);
 	assert_int_equal(w->outcome, TRANSFER_NEEDLESS);
 	assert_int_equal(w->chunks, 0);
@@ -457,21 +458,21 @@ static void a_second_one_has_to_wait_until_the_first_is_taken(void **state)
 {
 	struct world *w = world_of(state);
 	struct mvcc_dump *d;
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	while (w->chunks < 4)
 		step(w);
 	assert_int_equal(mvcc_dump_open(w->a.m, &d), 0);
 	struct transfer_frame f = {
 		.kind = TRANSFER_OFFER, .id = 77, .manifest = mvcc_dump_manifest(d)};
-	sink_frame(w->sink, 3, &f, w->now_ns);
+	receiver_frame(w->sink, 3, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
 	run_ms(w, 3000);
 	must_be_ready(w);
 	w->outcome = -1;
-	sink_frame(w->sink, 3, &f, w->now_ns);
+	receiver_frame(w->sink, 3, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_BUSY);
 	settle(w);
-	sink_frame(w->sink, 3, &f, w->now_ns);
+	receiver_frame(w->sink, 3, &f, w->now_ns);
 	assert_int_equal(w->outcome, TRANSFER_NEEDLESS);
 	mvcc_dump_close(d);
 }
@@ -479,12 +480,12 @@ static void a_second_one_has_to_wait_until_the_first_is_taken(void **state)
 static void a_busy_member_is_offered_a_fresh_one_later(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	step(w);
 	struct transfer_frame busy = {
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
-	source_frame(w->source, SINK, &busy, w->now_ns);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
+	sender_frame(w->source, SINK, &busy, w->now_ns);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
 	assert_int_equal(w->over, 0);
 	put_file(&w->a, "one more", "x");
 	assert_int_equal(mvcc_flush(w->a.m), 0);
@@ -498,31 +499,31 @@ static void only_so_many_are_sent_at_once(void **state)
 	struct world *w = world_of(state);
 	w->loss_percent = 100;
 	for (uint64_t to = 10; to < 14; to++)
-		source_want(w->source, to);
+		sender_want(w->source, to);
 	step(w);
-	uint64_t first = source_floor(w->source);
+	uint64_t first = sender_retain_index(w->source);
 	put_file(&w->a, "one more", "x");
 	assert_int_equal(mvcc_flush(w->a.m), 0);
 	for (int i = 0; i < 1000; i++)
 		step(w);
-	assert_int_equal(source_floor(w->source), first);
+	assert_int_equal(sender_retain_index(w->source), first);
 	/* The first two are given up after a minute; then it is the turn of the others, with what
 	 * there is then. */
 	for (int i = 0; i < 61000; i++)
 		step(w);
 	assert_int_equal(w->over, 2);
-	assert_int_equal(source_floor(w->source), first + 1);
+	assert_int_equal(sender_retain_index(w->source), first + 1);
 }
 
 static void when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	while (w->chunks < 2)
 		step(w);
-	source_want(w->source, 9);
+	sender_want(w->source, 9);
 	step(w);
-	source_lead(w->source, false);
+	sender_lead(w->source, false);
 	run_ms(w, 3000);
 	must_be_ready(w);
 	settle(w);
@@ -536,19 +537,19 @@ static void when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on(voi
 static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 {
 	struct world *w = world_of(state);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	while (w->chunks < 2)
 		step(w);
-	source_lead(w->source, false);
+	sender_lead(w->source, false);
 	struct transfer_frame busy = {
 		.kind = TRANSFER_OVER, .id = w->seed * (1 << 20) + 1, .outcome = TRANSFER_BUSY};
-	source_frame(w->source, SINK, &busy, w->now_ns);
+	sender_frame(w->source, SINK, &busy, w->now_ns);
 	assert_int_equal(w->over, 1);
 	run_ms(w, 5000);
 	assert_null(w->ready);
-	assert_int_equal(source_floor(w->source), UINT64_MAX);
+	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
 	/* As a leader again it does. */
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	run_ms(w, 5000);
 	must_be_ready(w);
 }
@@ -562,12 +563,12 @@ static void members_that_took_one_are_in_nobody_s_way(void **state)
 		struct transfer_frame taken = {.kind = TRANSFER_OVER,
 					       .id = w->seed * (1 << 20) + n,
 					       .outcome = TRANSFER_TAKEN};
-		source_want(w->source, 100 + n);
+		sender_want(w->source, 100 + n);
 		step(w);
-		source_frame(w->source, 100 + n, &taken, w->now_ns);
+		sender_frame(w->source, 100 + n, &taken, w->now_ns);
 		assert_int_equal(w->over, n);
 	}
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	run_ms(w, 5000);
 	must_be_ready(w);
 }
@@ -593,13 +594,13 @@ static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
 {
 	struct world *w = world_of(state);
 	char dir[300];
-	snprintf(dir, sizeof dir, "%s/" FOLDER_NEW, w->data);
+	snprintf(dir, sizeof dir, "%s/" DATADIR_NEW, w->data);
 	void (*const spoils[])(struct world *, struct transfer_frame *) = {spoil_seventh,
 									   spoil_sum};
 	for (int i = 0; i < 2; i++) {
 		w->meddle = spoils[i];
 		w->outcome = -1;
-		source_want(w->source, SINK);
+		sender_want(w->source, SINK);
 		while (w->outcome == -1)
 			step(w);
 		assert_int_equal(w->outcome, TRANSFER_FAILED);
@@ -642,7 +643,7 @@ static void what_is_damaged_at_its_source_is_not_sent_and_told_each_time(void **
 {
 	struct world *w = world_of(state);
 	flip_a_bit(w->a.m);
-	source_want(w->source, SINK);
+	sender_want(w->source, SINK);
 	run_ms(w, 4000);
 	assert_int_equal(w->damaged, 1);
 	assert_null(w->ready);

@@ -29,8 +29,8 @@ struct fixture {
 
 static const char *below(const struct fixture *f, const char *folder)
 {
-	char path[FOLDER_PATH_BYTES];
-	folder_path(f->data, folder, path);
+	char path[DATADIR_PATH_BYTES];
+	datadir_path(f->data, folder, path);
 	return intern(path);
 }
 
@@ -122,7 +122,7 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 						  .term = 2, .index = i, .size = 900, .data = f},
 					  1),
 				 0);
-	f->store = open_store(f, FOLDER_STORE);
+	f->store = open_store(f, DATADIR_STORE);
 	for (uint64_t i = 1; i <= applied; i++)
 		apply(f->store, i, 2);
 	assert_int_equal(mvcc_flush(f->store), 0);
@@ -141,7 +141,7 @@ static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole
 	assert_int_equal(mvcc_flush(from), 0);
 	assert_int_equal(mvcc_dump_open(from, &d), 0);
 	struct mvcc_load_config config = {
-		.dir = below(f, FOLDER_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
+		.dir = below(f, DATADIR_NEW), .cluster_id = CLUSTER, .map_bytes = 1 << 28};
 	assert_int_equal(mvcc_load_open(&config, (struct span){"x", 1}, mvcc_dump_manifest(d), &l,
 					f->why, sizeof(f->why)),
 			 0);
@@ -157,10 +157,10 @@ static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole
 
 static int start(struct fixture *f)
 {
-	assert_int_equal(folders_settle(f->data), 0);
+	assert_int_equal(datadir_settle(f->data), 0);
 	open_log(f);
-	f->store = open_store(f, FOLDER_STORE);
-	return recover_log(f->wal, f->store, f->data, f->why, sizeof(f->why));
+	f->store = open_store(f, DATADIR_STORE);
+	return startup_check_log(f->wal, f->store, f->data, f->why, sizeof(f->why));
 }
 
 static void must_stand_behind(struct fixture *f, uint64_t index, uint64_t term)
@@ -171,7 +171,7 @@ static void must_stand_behind(struct fixture *f, uint64_t index, uint64_t term)
 	assert_int_equal(wal_base_term(f->wal), term);
 	assert_int_equal(wal_hard_state(f->wal).term, 4);
 	assert_int_equal(wal_hard_state(f->wal).vote, 9);
-	assert_false(exists(f, FOLDER_OLD));
+	assert_false(exists(f, DATADIR_OLD));
 }
 
 static void nothing_happens_to_what_belongs_together(void **state)
@@ -190,7 +190,7 @@ static void a_snapshot_that_is_not_whole_waits_and_disturbs_nothing(void **state
 	receive(f, 100, 3, false);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(wal_last(f->wal), 20);
-	assert_true(exists(f, FOLDER_NEW));
+	assert_true(exists(f, DATADIR_NEW));
 }
 
 static void a_whole_one_whose_turn_had_not_come_waits_too(void **state)
@@ -200,20 +200,20 @@ static void a_whole_one_whose_turn_had_not_come_waits_too(void **state)
 	receive(f, 100, 3, true);
 	assert_int_equal(start(f), 0);
 	assert_int_equal(mvcc_applied(f->store), 15);
-	assert_true(exists(f, FOLDER_NEW));
+	assert_true(exists(f, DATADIR_NEW));
 }
 
 static void a_crash_between_the_two_renames_is_made_good(void **state)
 {
 	struct fixture *f = *state;
-	char old[FOLDER_PATH_BYTES];
+	char old[DATADIR_PATH_BYTES];
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	folder_path(f->data, FOLDER_OLD, old);
-	assert_int_equal(rename(below(f, FOLDER_STORE), old), 0);
+	datadir_path(f->data, DATADIR_OLD, old);
+	assert_int_equal(rename(below(f, DATADIR_STORE), old), 0);
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 100, 3);
-	assert_false(exists(f, FOLDER_NEW));
+	assert_false(exists(f, DATADIR_NEW));
 }
 
 static void a_crash_before_the_log_was_emptied_empties_it_at_the_start(void **state)
@@ -221,8 +221,8 @@ static void a_crash_before_the_log_was_emptied_empties_it_at_the_start(void **st
 	struct fixture *f = *state;
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
-	assert_true(exists(f, FOLDER_OLD));
+	assert_int_equal(datadir_switch(f->data), 0);
+	assert_true(exists(f, DATADIR_OLD));
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 100, 3);
 }
@@ -232,7 +232,7 @@ static void so_does_one_whose_log_has_other_entries_up_to_there(void **state)
 	struct fixture *f = *state;
 	make_node(f, 20, 5);
 	receive(f, 12, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
+	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 12, 3);
 	stop(f);
@@ -245,7 +245,7 @@ static void a_crash_after_the_log_was_emptied_finds_all_done(void **state)
 	struct fixture *f = *state;
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
+	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, 100, 3), 0);
 	assert_int_equal(
@@ -264,9 +264,9 @@ static void a_new_snapshot_takes_the_place_of_one_whose_old_store_is_still_there
 	struct fixture *f = *state;
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
+	assert_int_equal(datadir_switch(f->data), 0);
 	receive(f, 200, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
+	assert_int_equal(datadir_switch(f->data), 0);
 	assert_int_equal(start(f), 0);
 	must_stand_behind(f, 200, 3);
 }
@@ -275,7 +275,7 @@ static void a_store_ahead_of_its_log_that_is_no_snapshot_is_refused(void **state
 {
 	struct fixture *f = *state;
 	make_node(f, 10, 10);
-	f->store = open_store(f, FOLDER_STORE);
+	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 11, 2);
 	stop(f);
 	assert_int_equal(start(f), -EBADMSG);
@@ -289,8 +289,8 @@ static void so_is_a_snapshot_that_has_gone_on_without_its_log(void **state)
 	struct fixture *f = *state;
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
-	f->store = open_store(f, FOLDER_STORE);
+	assert_int_equal(datadir_switch(f->data), 0);
+	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 101, 3);
 	stop(f);
 	assert_int_equal(start(f), -EBADMSG);
@@ -303,7 +303,7 @@ static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 	struct fixture *f = *state;
 	make_node(f, 20, 15);
 	receive(f, 100, 3, true);
-	assert_int_equal(folders_switch(f->data), 0);
+	assert_int_equal(datadir_switch(f->data), 0);
 	open_log(f);
 	assert_int_equal(wal_reset(f->wal, 200, 3), 0);
 	assert_int_equal(
@@ -319,7 +319,7 @@ static void so_is_a_log_with_another_term_at_the_store_s_last_entry(void **state
 {
 	struct fixture *f = *state;
 	make_node(f, 10, 9);
-	f->store = open_store(f, FOLDER_STORE);
+	f->store = open_store(f, DATADIR_STORE);
 	apply(f->store, 10, 1);
 	stop(f);
 	assert_int_equal(start(f), -EBADMSG);

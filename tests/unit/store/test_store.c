@@ -468,11 +468,11 @@ static void lose_the_majority(const struct identity *me)
 						       .node_id = me->id},
 				  &w, why, sizeof(why)),
 			 0);
-	members_first(list, 3, &m);
+	members_initial(list, 3, &m);
 	struct raft_members raft = members_raft(&m, &context);
 	raft_members_encode(&bytes, &raft);
 	struct command late = {.type = COMMAND_PUT,
-			       .id = {members_first_id("n2"), 1, 1, 1},
+			       .id = {members_initial_id("n2"), 1, 1, 1},
 			       .key = {"late", 4},
 			       .value = {"2", 1},
 			       .truncate_to = COMMAND_NO_TRUNCATE};
@@ -777,7 +777,7 @@ static void a_recovery_that_was_interrupted_is_done_again(const struct identity 
 	now.former_id = was->id;
 	for (size_t i = 0; i < sizeof(states) / sizeof(states[0]); i++) {
 		shell(states[i]);
-		assert_int_equal(identity_keep(&now, data), 0);
+		assert_int_equal(identity_persist(&now, data), 0);
 		assert_int_equal(store_open(&config, &s, why, sizeof(why)), -EINVAL);
 		assert_non_null(strstr(why, "tallyctl recover"));
 		recover_and_go_on();

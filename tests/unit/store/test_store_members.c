@@ -18,7 +18,7 @@ static const struct store_member abc[] = {{"c", "h:3"}, {"a", "h:1"}, {"b", "h:2
 static struct members three(void)
 {
 	struct members m;
-	members_first(abc, 3, &m);
+	members_initial(abc, 3, &m);
 	return m;
 }
 
@@ -48,7 +48,7 @@ static void the_first_configuration_is_the_same_whatever_the_order_of_its_list(v
 	(void)state;
 	const struct store_member other[] = {{"b", "h:2"}, {"c", "h:3"}, {"a", "h:1"}};
 	struct members x = three(), y;
-	members_first(other, 3, &y);
+	members_initial(other, 3, &y);
 	struct writer a = {0}, b = {0};
 	members_raft(&x, &a);
 	members_raft(&y, &b);
@@ -234,11 +234,11 @@ static void a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it(v
 	struct members m = three();
 	struct raft_status s = leading(&m, 10);
 	uint64_t a = id_of(&m, "a"), b = id_of(&m, "b");
-	assert_true(members_stand_without(&m, a, &s));
+	assert_true(members_quorum_without(&m, a, &s));
 	for (uint32_t i = 0; i < s.members_count; i++)
 		s.members[i].recent = s.members[i].id != b;
-	assert_true(members_stand_without(&m, b, &s));  /* the dead one */
-	assert_false(members_stand_without(&m, a, &s)); /* one of the living */
+	assert_true(members_quorum_without(&m, b, &s));  /* the dead one */
+	assert_false(members_quorum_without(&m, a, &s)); /* one of the living */
 }
 
 static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **state)
@@ -247,19 +247,19 @@ static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **stat
 	struct members m = three(), next;
 	struct liveness_table heard = {.count = 0};
 	char silent[100];
-	hearing_keep(&heard, &m, id_of(&m, "a"), SECOND);
-	hearing_silent(&heard, &m, SECOND + HEARING_SILENT_NS - 1, silent, sizeof(silent));
+	liveness_set_members(&heard, &m, id_of(&m, "a"), SECOND);
+	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS - 1, silent, sizeof(silent));
 	assert_string_equal(silent, "none");
-	hearing_silent(&heard, &m, SECOND + HEARING_SILENT_NS, silent, sizeof(silent));
+	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "b c");
-	hearing_note(&heard, id_of(&m, "b"), 2 * SECOND);
-	hearing_note(&heard, 4711, 2 * SECOND);
-	hearing_silent(&heard, &m, SECOND + HEARING_SILENT_NS, silent, sizeof(silent));
+	liveness_record(&heard, id_of(&m, "b"), 2 * SECOND);
+	liveness_record(&heard, 4711, 2 * SECOND);
+	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "c");
 	/* Those that are removed are not missed. */
 	assert_int_equal(members_remove(&m, id_of(&m, "c"), &next), 0);
-	hearing_keep(&heard, &next, id_of(&m, "a"), 3 * SECOND);
-	hearing_silent(&heard, &next, SECOND + HEARING_SILENT_NS, silent, sizeof(silent));
+	liveness_set_members(&heard, &next, id_of(&m, "a"), 3 * SECOND);
+	liveness_silent(&heard, &next, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "none");
 }
 
@@ -271,9 +271,9 @@ static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state
 	struct writer w = {0};
 	char expected[300];
 	struct liveness_table heard = {.count = 0};
-	hearing_keep(&heard, &m, id_of(&m, "a"), SECOND);
-	hearing_note(&heard, id_of(&m, "c"), 3 * SECOND);
-	hearing_members_text(&m, &s, &heard, 9 * SECOND, &w);
+	liveness_set_members(&heard, &m, id_of(&m, "a"), SECOND);
+	liveness_record(&heard, id_of(&m, "c"), 3 * SECOND);
+	liveness_members_text(&m, &s, &heard, 9 * SECOND, &w);
 	snprintf(expected, sizeof(expected),
 		 "%016llx a h:1 voter 0 10\n%016llx b h:2 voter 8 10\n%016llx c h:3 voter 6 10\n",
 		 (unsigned long long)id_of(&m, "a"), (unsigned long long)id_of(&m, "b"),
@@ -282,7 +282,7 @@ static void the_list_is_by_name_and_the_leader_adds_how_far_each_is(void **state
 	assert_memory_equal(w.data, expected, w.size);
 	writer_clear(&w);
 	s.role = RAFT_FOLLOWER;
-	hearing_members_text(&m, &s, &heard, 9 * SECOND, &w);
+	liveness_members_text(&m, &s, &heard, 9 * SECOND, &w);
 	assert_null(memmem(w.data, w.size, "8 10", 4));
 	writer_free(&w);
 }
@@ -291,7 +291,7 @@ static void who_was_alone_without_an_address_may_get_one(void **state)
 {
 	(void)state;
 	struct members m, next;
-	members_first(&(struct store_member){"solo", ""}, 1, &m);
+	members_initial(&(struct store_member){"solo", ""}, 1, &m);
 	assert_int_equal(members_locate(&m, id_of(&m, "solo"), "h:1", &next), 0);
 	assert_string_equal(members_named(&next, "solo")->who.address, "h:1");
 	assert_int_equal(members_locate(&next, id_of(&m, "solo"), "h:2", &m), -EEXIST);
