@@ -1,3 +1,4 @@
+/* Implements fuzz.h: the switchable checksum and the temporary files of the fuzz targets. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/lib/intern.h"
 
@@ -11,7 +12,7 @@ bool fuzz_weak_crc;
 uint32_t __real_crc32c(uint32_t crc, const void *data, size_t size);
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size);
 
-/* The linker puts this in the place of crc32c. */
+/* The linker substitutes this function for crc32c. */
 uint32_t __wrap_crc32c(uint32_t crc, const void *data, size_t size)
 {
 	return fuzz_weak_crc ? 0 : __real_crc32c(crc, data, size);

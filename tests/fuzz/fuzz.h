@@ -1,5 +1,7 @@
-/* fuzz.h: what the fuzz targets share. A target is a program of its own (libFuzzer):
- * LLVMFuzzerTestOneInput takes any bytes, and must neither crash nor break what FUZZ_CHECK says. */
+/* fuzz.h: support code for the fuzz targets.
+ *
+ * Each target is a separate libFuzzer program. Its LLVMFuzzerTestOneInput must accept any bytes
+ * without a crash and without a failed FUZZ_CHECK. */
 #ifndef TALLY_TESTS_FUZZ_FUZZ_H
 #define TALLY_TESTS_FUZZ_FUZZ_H
 
@@ -22,20 +24,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 		}                                                                                  \
 	} while (0)
 
-/* While it is true every CRC32C is 0, so that what lies behind a checksum is reached, too: a
- * format's zeroed checksums are right then. */
+/* While this is true, every CRC32C is 0. Zeroed checksums are then valid, so the fuzzer can reach
+ * the code after a checksum test. */
 extern bool fuzz_weak_crc;
 
-/* An empty folder of this process, in memory if the machine has such a file system; it is removed
- * when the process ends. */
+/* Returns this process's temporary directory, which starts empty. The directory is in memory if
+ * /dev/shm is writable, and is removed at exit. */
 const char *fuzz_folder(void);
-/* Returns a path in that folder. The string stays valid until the process ends. */
+/* Returns a path in the temporary directory. The string stays valid until the process ends. */
 const char *fuzz_path(const char *name);
-/* Removes what is below a folder, and the folder. */
+/* Removes a directory and all its contents. */
 void fuzz_remove(const char *folder);
-/* Makes a folder. */
+/* Creates a directory. */
 void fuzz_make(const char *folder);
-/* Writes a file anew. */
+/* Creates or overwrites a file. */
 void fuzz_write(const char *path, const void *data, size_t size);
 
 #endif

@@ -1,5 +1,7 @@
-/* What clients and endpoints say: requests decoded, handled by a node of one, and answered, the
- * answer decoded again; responses; sealed messages, at the gate and at the client. */
+/* Fuzzes the client protocol.
+ *
+ * Requests are decoded and handled by a single-node cluster, and each response is decoded again.
+ * Other inputs go to the response decoder, or as sealed messages to the replay guard. */
 #include "tests/fuzz/fuzz.h"
 
 #include "store/api/handler.h"
@@ -43,7 +45,7 @@ static void close_node(void)
 	store_close(node);
 }
 
-/* It has a few files, with a history. */
+/* Returns the single node, which has a few files and some history. */
 static struct store *the_node(void)
 {
 	char why[256];
@@ -83,8 +85,8 @@ static void check_answer(const struct rpc_request *r, const struct answer *a)
 	writer_free(&w);
 }
 
-/* What a request is for, the endpoint decides; snapshots and watches keep something there, and are
- * left to it. */
+/* Returns true if handler_read can serve the request. The endpoint normally decides this. Snapshots
+ * and watches keep state in the endpoint, so they are skipped here. */
 static bool reads_at_once(const struct rpc_request *r)
 {
 	return r->type == REQUEST_GET || r->type == REQUEST_HISTORY || r->type == REQUEST_STATUS ||
@@ -135,7 +137,7 @@ static void gate(struct reader in)
 		static uint8_t copy[1 << 14];
 		memcpy(h.session, session, sizeof(session));
 		if (reader_u8(&in) % 4 == 0) {
-			/* As it comes: nobody passes a gate by chance. */
+			/* Unsealed input must be refused: no tag is valid by chance. */
 			memcpy(copy, text.data ? text.data : "", text.size);
 			FUZZ_CHECK(replay_guard_check(g, copy, text.size, &asked, &body, &reply) ==
 				   REPLAY_GUARD_REFUSED);

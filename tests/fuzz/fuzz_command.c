@@ -1,6 +1,8 @@
-/* Commands: decoded and encoded again; and lists of them, as bytes or as the input draws them,
- * applied to two stores, of which one is closed and opened again in between. Apply never fails but
- * by the command's own error, and both stores end with the same hash. */
+/* Fuzzes the command codec and apply.
+ *
+ * A single command is decoded and encoded again. A list of commands, raw or generated from the
+ * input, is applied to two stores. The second store is sometimes closed and reopened in between.
+ * Apply may fail only with the command's own error, and both stores must end with the same hash. */
 #include "tests/fuzz/fuzz.h"
 
 #include "store/apply/apply.h"
@@ -52,7 +54,7 @@ static void world_close(struct world *w)
 	mvcc_close(w->m);
 }
 
-/* --- drawing a command --- */
+/* --- generating a command from the input --- */
 
 static struct span draw_key(struct reader *in)
 {
@@ -84,7 +86,8 @@ static void draw_content(struct reader *in, struct command *c)
 	c->extend_to = reader_u16(in) % 4 ? 0 : reader_u16(in);
 }
 
-/* A transaction of a few comparisons and operations: what is drawn twice is refused as a whole. */
+/* Generates a transaction with a few comparisons and operations. If it happens to write a key
+ * twice, the whole transaction is refused. */
 static struct span draw_txn(struct reader *in)
 {
 	static struct writer bytes;
@@ -118,7 +121,7 @@ static struct span draw_txn(struct reader *in)
 	return (struct span){bytes.data, bytes.size};
 }
 
-/* Few enough leases that they meet. */
+/* Uses only a few lease ids, so that commands often refer to the same lease. */
 static void draw_lease(struct reader *in, struct command *c)
 {
 	c->lease = 1 + reader_u8(in) % 3u;
@@ -128,8 +131,8 @@ static void draw_lease(struct reader *in, struct command *c)
 		c->write_flags |= WRITE_LEASED;
 }
 
-/* Of few owners on two files, so that they stand in each other's way; their sessions are the leases
- * of draw_lease. */
+/* Uses a few owners and two files, so that locks conflict. The lock sessions are the leases of
+ * draw_lease. */
 static void draw_lock(struct reader *in, struct command *c)
 {
 	uint8_t who = reader_u8(in), how = reader_u8(in);
@@ -145,7 +148,7 @@ static void draw_lock(struct reader *in, struct command *c)
 	c->lock_flags = how / 32u % 4u;
 }
 
-/* An access ACL or a default one, which is valid unless its permissions are not. */
+/* Generates an access ACL or a default ACL. Only its permission bits can be invalid. */
 static void draw_acl(struct reader *in, struct command *c)
 {
 	static uint8_t acl[] = {2, 0, 0,   0,   1,   0,   0,  0, 255, 255, 255, 255, 2,   0,  0,
@@ -158,7 +161,7 @@ static void draw_acl(struct reader *in, struct command *c)
 	c->value = (struct span){acl, sizeof(acl)};
 }
 
-/* An entry or a block. */
+/* Generates a tree entry or a block for a draft. */
 static void draw_draft_data(struct reader *in, uint8_t verb, struct writer *out)
 {
 	static const uint32_t types[] = {S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO};
@@ -252,7 +255,8 @@ static void draw_budget(struct reader *in, struct command *c)
 		*limits[i] = which >> i & 1 ? reader_u16(in) : 0;
 }
 
-/* A caller whose kernel has decided nothing, and whose new file comes from a mount. */
+/* Generates a caller whose kernel has checked no permissions. A new file looks as if it came from a
+ * mount. */
 static void draw_rights(struct reader *in, struct command *c)
 {
 	uint8_t how = reader_u8(in);
@@ -283,7 +287,8 @@ static struct span next_command(struct reader *in, const struct world *w, struct
 		writer_raw(out, raw.data, raw.size);
 	} else {
 		struct command c = draw_command(in, mvcc_revision(w->m));
-		/* A kind without a meaning of its own cannot be encoded: those come as bytes. */
+		/* The encoder cannot encode unknown command types, so only raw input covers
+		 * them. */
 		if (c.type > COMMAND_LINK)
 			c.type = COMMAND_PUT;
 		if (how >= 128)
@@ -313,7 +318,7 @@ static void check_equal(const struct world *a, const struct world *b)
 		   mvcc_revision(a->m) == mvcc_revision(b->m));
 }
 
-/* Two stores cost twice the time, so most inputs go to one. */
+/* Two stores take twice the time, so most inputs use only one store. */
 static void apply_all(struct reader in, bool twice)
 {
 	struct world a = {.dir = fuzz_path("one")}, b = {.dir = fuzz_path("two")};
@@ -331,7 +336,8 @@ static void apply_all(struct reader in, bool twice)
 		struct command_id id;
 		index++;
 		if (command_peek_id(command, &id) == 0) {
-			/* Nearly each one is fresh. */
+			/* Most commands get a new sequence number. One in 16 repeats the last
+			 * number. */
 			id = (struct command_id){.origin = 1,
 						 .epoch = 1,
 						 .sequence = index - (reader_u8(&in) % 16 == 0),

@@ -1,5 +1,5 @@
-/* What log entries hold besides commands: transactions and configurations; and what users type:
- * cluster=, transactions as text. */
+/* Fuzzes the decoders of transactions, their results and Raft configurations. It also fuzzes the
+ * parsers of user input: cluster=, durations and sizes. */
 #include "tests/fuzz/fuzz.h"
 
 #include "cmd/lib/cluster_option.h"

@@ -1,7 +1,8 @@
-/* What frames between members carry besides raft messages: proposals into a replica that leads,
- * questions and answers of nodes that join, tables of members, requests about them, the time, what
- * is said about snapshots and a node that takes one; and what the store keeps of sessions, and
- * names with marks. */
+/* Fuzzes the payloads that members exchange, other than Raft messages.
+ *
+ * These are proposals to a leader, join requests and answers, member tables, member requests, clock
+ * messages and snapshot transfers. The target also covers stored dedup windows, and file names with
+ * the '@' mark. */
 #include "tests/fuzz/fuzz.h"
 
 #include "fs/inode/path.h"
@@ -91,7 +92,7 @@ static void session(struct span bytes)
 	writer_free(&again);
 }
 
-/* --- a node that takes a snapshot --- */
+/* --- a node that receives a snapshot --- */
 
 static void sink_send(void *ctx, uint64_t to, struct span payload)
 {
@@ -157,7 +158,7 @@ static void transfer(struct reader in)
 	receiver_free(k);
 }
 
-/* --- a replica that leads --- */
+/* --- a replica that is the leader --- */
 
 struct leading {
 	struct raft *raft;
@@ -222,7 +223,7 @@ static bool port_date(void *ctx, struct span command)
 	return true;
 }
 
-/* Of a cluster of one, so that it leads at once and commits what it stores. */
+/* The cluster has one member, so the replica leads at once and commits whatever it stores. */
 static void proposals(struct reader in)
 {
 	static const struct raft_members alone = {.voters = {1}, .voters_count = 1};

@@ -1,5 +1,5 @@
-/* Frames between members: bytes as they come, bytes whose CRC is right, bytes that were sealed; and
- * the window against repetitions. */
+/* Fuzzes the decoder of peer frames with raw bytes, with valid CRCs and with a secret. It also
+ * fuzzes the replay window. */
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
@@ -15,7 +15,7 @@ static struct secret *secret(void)
 	return s;
 }
 
-/* A frame that is good says what it was made of: made again, it is the same. */
+/* A valid frame without a key must encode to the same bytes again. */
 static void decode(const uint8_t *data, size_t size, const struct secret *key, bool may_be_good)
 {
 	struct peer_frame_head h;
@@ -63,7 +63,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		decode(data, size, NULL, true);
 		fuzz_weak_crc = false;
 	} else if (mode == 2) {
-		/* Nobody makes a tag by chance. */
+		/* No input has a valid authentication tag by chance. */
 		decode(data, size, secret(), false);
 	} else {
 		window(reader_over(data, size));

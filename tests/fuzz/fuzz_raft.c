@@ -1,6 +1,8 @@
-/* Raft messages: decoded and encoded again; and streams of them, with time and saves between, into
- * a member that must keep what always holds: terms, commit and what it has applied never go back,
- * and nothing is committed that is not in the log. */
+/* Fuzzes the Raft message codec and the Raft core.
+ *
+ * A single message is decoded and encoded again. A stream of messages, mixed with ticks and saves,
+ * is fed to one member. Its term, commit index and applied index must never decrease. It must not
+ * commit an entry that is not in its log. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raft/raft.h"
@@ -25,7 +27,7 @@ struct member {
 	uint64_t saved;
 	uint64_t term;
 	uint64_t commit;
-	uint64_t listed; /* committed entries given out so far */
+	uint64_t listed; /* The number of committed entries that Raft has returned so far. */
 };
 
 static void member_new(struct member *m)
@@ -72,8 +74,8 @@ static void member_ready(struct member *m, bool stores)
 	m->commit = s.commit;
 }
 
-/* A leader that is not lying never asks a member to drop what is committed, so such appends are
- * left out: they would be a broken cluster, not a broken network. */
+/* A correct leader never asks a member to drop committed entries, so such appends are skipped. Only
+ * a broken cluster could send them, not a broken network. */
 static bool is_possible(const struct member *m, const struct raft_message *msg)
 {
 	if (msg->term > UINT64_MAX / 2 || msg->log_index > UINT64_MAX / 2)

@@ -1,6 +1,8 @@
-/* Snapshots: files of them, and streams of chunks into a new store. What is taken to the end opens
- * as a store; what is refused leaves nothing behind but what was taken before. Checksums are weak
- * in half of the inputs, so that what lies behind them is reached. */
+/* Fuzzes snapshot files, and streams of chunks that are loaded into a new store.
+ *
+ * A stream that loads completely is then opened as a store. A refused chunk must not add to the
+ * chunks that were accepted before. Half of the inputs disable checksums, to reach the code after
+ * them. */
 #include "tests/fuzz/fuzz.h"
 
 #include "store/snapshot/file.h"
@@ -15,7 +17,7 @@ static void manifest(struct span bytes)
 		FUZZ_CHECK(m.state.size <= bytes.size);
 }
 
-/* A frame that is taken is written again byte for byte. */
+/* An accepted frame must encode to the same bytes again. */
 static void frame(struct span bytes)
 {
 	struct transfer_frame f;
@@ -57,8 +59,8 @@ static void open_store(const char *dir, uint64_t cluster_id)
 		FUZZ_CHECK(why[0]);
 }
 
-/* A manifest and chunks, each with its length before it; the sum is theirs, so that it is never the
- * reason. */
+/* The input is a manifest and chunks, each prefixed with its length. The load finishes with its own
+ * checksum, so that a mismatch never causes a refusal. */
 static void stream(struct reader in)
 {
 	struct mvcc_load *l;

@@ -1,7 +1,9 @@
-/* The log: a good one is made, then bytes of it are changed, cut or moved as the input says. It may
- * be refused; if it opens, it holds what was saved, and lacks at most what the frame at its very
- * end held. With weak checksums, which forgive any change, it must only not crash; nor may the
- * decoder of records. */
+/* Fuzzes WAL recovery and the WAL record decoder.
+ *
+ * The target writes a valid log. Then it changes, cuts or moves bytes as the input directs.
+ * wal_open may refuse the result. If the log opens, it must hold what was saved, except perhaps its
+ * last frame. Disabled checksums accept any change, so that mode only checks for crashes, as does
+ * the record decoder's mode. */
 #include "tests/fuzz/fuzz.h"
 
 #include "raft/wal/record.h"
@@ -34,7 +36,7 @@ static int open_log(struct wal **out)
 	return wal_open(&config, out, why, sizeof(why));
 }
 
-/* Entry i of the log that was saved: what it holds says which it is. */
+/* Generates the data of a saved entry. The data identifies the entry's index. */
 static uint32_t content(uint64_t index, uint8_t *out)
 {
 	uint32_t size = (uint32_t)(index * 97 % 700);
@@ -76,7 +78,7 @@ static void load_image(struct image *m)
 		m->sizes[m->count++] = (size_t)size;
 	}
 	closedir(dir);
-	/* In order of their names, so that an input means the same on each machine. */
+	/* Sort the segments by name, so that an input has the same effect on every machine. */
 	for (uint32_t i = 0; i < m->count; i++)
 		for (uint32_t k = i + 1; k < m->count; k++)
 			if (strcmp(m->names[k], m->names[i]) < 0) {
@@ -115,7 +117,8 @@ static const struct image *good_image(bool weak)
 	return m;
 }
 
-/* False if it blanks the rest of a segment: that looks like a log which ended there. */
+/* Damages the image once. Returns false if the change zeroes the rest of a segment, which looks
+ * like a log that ended there. */
 static bool change(struct image *m, struct reader *in)
 {
 	uint32_t file = reader_u8(in) % m->count;
@@ -190,7 +193,7 @@ static void check_log(const struct image *original, bool strict, bool whole)
 	if (strict)
 		FUZZ_CHECK(s.next == wal_last(w) + 1 && wal_first(w) == 1 &&
 			   wal_last(w) <= original->last);
-	/* Of one change alone: only the last save may be missing, the one whose frame could have
+	/* After a single change, only the last save may be missing, because its frame could have
 	 * been torn. */
 	if (strict && whole)
 		FUZZ_CHECK(wal_last(w) + 4 >= original->last);

@@ -1,4 +1,4 @@
-/* seeds DIR: writes what the fuzz targets begin with: a few good inputs for each, DIR/TARGET/N. */
+/* seeds DIR: writes a few valid inputs for each fuzz target, as DIR/TARGET/seed-N. */
 #include "tests/fuzz/fuzz.h"
 
 #include "base/crc32c.h"
@@ -21,7 +21,7 @@
 
 static const char *top;
 
-/* The mode, then the bytes. */
+/* Writes one seed file: the mode byte, followed by the data. */
 static void seed(const char *target, uint8_t mode, const void *data, size_t size)
 {
 	static unsigned number;
@@ -89,7 +89,7 @@ static void raft(void)
 		seed_writer("raft", 0, &one);
 	}
 	seed_writer("raft", 1, &all);
-	/* A candidate that wins: time passes, then both kinds of votes arrive. */
+	/* A candidate wins: time passes, and then a pre-vote and a vote arrive. */
 	writer_raw(&all, "\x0f\x0f\x0f", 3);
 	for (uint8_t type = RAFT_PREVOTE_REPLY; type <= RAFT_VOTE_REPLY; type += 2) {
 		raft_message_encode(
@@ -172,7 +172,7 @@ static void command(void)
 	}
 	seed("command", 3, all.data, all.size);
 	seed_writer("command", 1, &all);
-	/* Drawn ones: the bytes choose. */
+	/* These bytes make the target generate its own commands. */
 	for (uint8_t b = 1; b < 60; b += 2) {
 		writer_u8(&all, b);
 		for (uint8_t i = 0; i < 28; i++)
@@ -226,7 +226,7 @@ static void entry(void)
 	writer_free(&w);
 }
 
-/* A publish and its rollback, as requests and as commands. */
+/* Writes seeds for a publish and its rollback, as requests and as commands. */
 static void draft(void)
 {
 	struct writer entries = {0}, block = {0}, value = {0}, w = {0}, all = {0};
@@ -334,7 +334,7 @@ static void payload(void)
 	seed_writer("payload", 2, &w);
 	dedup_encode(&(struct dedup_window){.origin = 1, .epoch = 2, .floor = 3, .end = 4}, &w);
 	seed_writer("payload", 3, &w);
-	/* Proposals: of a command, twice. */
+	/* The same command is proposed twice. */
 	command_encode(&w,
 		       &(struct command){.type = COMMAND_MKDIR,
 					 .id = {.origin = 2, .epoch = 1, .sequence = 1, .floor = 1},
@@ -367,7 +367,7 @@ static void add_frame(struct writer *all, const struct transfer_frame *f)
 	writer_free(&w);
 }
 
-/* A store with a few files, dumped. */
+/* Writes seeds from the dump of a store that has a few files. */
 static void snapshot_of(struct mvcc *m, uint8_t weak)
 {
 	struct mvcc_dump *d;

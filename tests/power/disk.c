@@ -1,3 +1,5 @@
+/* Implements the disk model of disk.h. A change is certain once a sync has covered it, and
+ * uncertain until then. */
 #include "tests/power/disk.h"
 
 #include <dirent.h>
@@ -16,7 +18,7 @@
 #define ROOT 0u
 #define NOWHERE UINT32_MAX
 
-/* A write, or (data NULL) zeros, or a new size. */
+/* A write or a size change. A write with NULL data writes zeros. */
 struct change {
 	uint32_t event;
 	bool resize;
@@ -25,14 +27,14 @@ struct change {
 	const uint8_t *data;
 };
 
-/* A file or directory, whatever it is called. */
+/* A file or directory, independent of its names. */
 struct object {
 	bool is_dir;
 	uint64_t ino;
-	uint64_t size; /* what is certain, like the bytes */
+	uint64_t size; /* The durable size. `bytes` has the durable content. */
 	uint8_t *bytes;
 	uint64_t capacity;
-	uint64_t used; /* that many are kept; only zeros from here on */
+	uint64_t used; /* The number of stored bytes. The rest of the file is zeros. */
 	struct change *changes;
 	uint32_t changes_count;
 	uint32_t changes_capacity;
@@ -52,7 +54,7 @@ struct tree {
 
 enum name_kind { NAME_MADE, NAME_GONE, NAME_MOVED, NAME_EXCHANGED };
 
-/* A change of names, which happens whole or not at all. */
+/* An atomic change of directory entries. */
 struct naming {
 	uint32_t event;
 	enum name_kind kind;
@@ -72,12 +74,12 @@ struct disk {
 	struct object *objects;
 	uint32_t objects_count;
 	uint32_t objects_capacity;
-	struct tree now;     /* with all that is uncertain */
-	struct tree certain; /* names */
+	struct tree now;     /* The names, including all uncertain changes. */
+	struct tree certain; /* The durable names. */
 	struct naming *names;
 	uint32_t names_count;
 	uint32_t names_capacity;
-	struct syncing syncs[SYNCS_MAX]; /* begun */
+	struct syncing syncs[SYNCS_MAX]; /* The syncs that have begun but not ended. */
 	uint32_t syncs_count;
 };
 
@@ -137,7 +139,7 @@ static void move(struct tree *t, const struct naming *n)
 	set(t, &moved);
 }
 
-/* Does nothing where it is not possible: what it builds on has not happened. */
+/* Applies a name change. It has no effect if a change that it depends on is missing. */
 static void do_naming(struct tree *t, const struct naming *n)
 {
 	if (n->kind == NAME_MADE)
@@ -148,7 +150,7 @@ static void do_naming(struct tree *t, const struct naming *n)
 		move(t, n);
 }
 
-/* The directory that a path leads to, and its last name. */
+/* Returns the parent directory of a path, and copies the last component to `last`. */
 static uint32_t walk(const struct disk *d, const char *path, char last[256])
 {
 	uint32_t dir = ROOT;
@@ -222,7 +224,7 @@ static struct object *object_new(struct disk *d, uint64_t ino, bool is_dir)
 	return o;
 }
 
-/* The latest with that number: numbers are used again. */
+/* Returns the newest object with this inode number, because numbers are reused. */
 static struct object *by_ino(struct disk *d, uint64_t ino)
 {
 	for (uint32_t i = d->objects_count; i-- > 0;)
@@ -269,7 +271,7 @@ static void feed_content(struct disk *d, const struct event *e, uint32_t number)
 				.data = e->kind == RECORD_WRITE ? e->data : NULL};
 }
 
-/* What happened before the sync began is certain. */
+/* Makes the object's changes from before the start of the sync certain. */
 static void settle(struct disk *d, struct object *o, uint32_t begun)
 {
 	uint32_t done = 0, kept = 0, dir = (uint32_t)(o - d->objects);
@@ -294,7 +296,8 @@ static void settle(struct disk *d, struct object *o, uint32_t begun)
 static void feed_sync(struct disk *d, const struct event *e, uint32_t number)
 {
 	if (e->kind == RECORD_SYNC_BEGIN) {
-		if (d->syncs_count == SYNCS_MAX) /* those of a process that was killed */
+		/* A killed process leaves syncs that never end. Drop the oldest. */
+		if (d->syncs_count == SYNCS_MAX)
 			memmove(d->syncs, d->syncs + 1, --d->syncs_count * sizeof(d->syncs[0]));
 		d->syncs[d->syncs_count++] = (struct syncing){e->offset, number};
 		return;
@@ -327,7 +330,8 @@ void disk_feed(struct disk *d, const struct event *e, uint32_t number)
 		break;
 	case RECORD_SYNC_BEGIN:
 	case RECORD_SYNC_END:
-		/* The top directory was made by somebody else, and is known by not being known. */
+		/* The daemon did not create the root directory, so the first unknown inode is the
+		 * root. */
 		if (d->objects[ROOT].ino == 0 && !by_ino(d, e->ino))
 			d->objects[ROOT].ino = e->ino;
 		feed_sync(d, e, number);
@@ -361,7 +365,7 @@ static uint32_t roll(struct dice *dice, uint32_t n)
 	return (uint32_t)((x ^ x >> 31) % n);
 }
 
-/* Is number `i` of `count` things chosen, as far as that is decided whole? */
+/* Returns true if the image includes this change, which is kept or lost as a whole. */
 static bool chosen(enum disk_part part, uint32_t event, uint32_t cut, struct dice *dice,
 		   uint32_t percent)
 {
@@ -379,8 +383,8 @@ static bool chosen(enum disk_part part, uint32_t event, uint32_t cut, struct dic
 	return roll(dice, 100) < percent;
 }
 
-/* Has change number `change` of an object's `count` reached this sector? What reached it is what
- * was written to it up to some moment: a later write is not there without the earlier ones. */
+/* Returns true if change number `change`, of the object's `count` changes, has reached the sector.
+ * A sector receives a prefix of its writes, so a later write implies all earlier writes. */
 static bool reached(const struct disk_choice *c, uint32_t object, uint64_t sector, uint32_t change,
 		    uint32_t count)
 {
@@ -407,7 +411,7 @@ static void do_pieces(struct object *o, const struct object *from, uint32_t numb
 		resize(o, end);
 }
 
-/* The object with what was chosen of its changes; its bytes are a copy. */
+/* Returns a copy of the object with the chosen changes applied. The copy owns its bytes. */
 static struct object developed(const struct object *from, uint32_t number,
 			       const struct disk_choice *choice, uint32_t cut, struct dice *dice)
 {
@@ -475,7 +479,8 @@ static struct tree tree_copy(const struct tree *t)
 	return copy;
 }
 
-/* The number of an uncertain event: what is chosen in order is what came before it. */
+/* Picks an event number in the range of uncertain events. DISK_FIRST keeps the changes before that
+ * event. */
 static uint32_t draw_cut(const struct disk *d, struct dice *dice)
 {
 	uint32_t lowest = UINT32_MAX, highest = 0;
@@ -523,7 +528,7 @@ void disk_image(const struct disk *d, const struct disk_choice *choice, const ch
 	free(t.entries);
 }
 
-/* --- from a directory --- */
+/* --- loading an existing directory --- */
 
 static void load_dir(struct disk *d, uint32_t dir, const char *name)
 {

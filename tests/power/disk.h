@@ -1,10 +1,11 @@
-/* disk.h: the disk under a recorded daemon, as a power cut at any moment may leave it.
+/* disk.h: models the states in which a power cut can leave the disk of a recorded daemon.
  *
- * Events of the journal (record.h) are fed in one after another. What a sync has covered is
- * certain. Of the rest, an image holds none, all, the first so many, or any part: of writes, any
- * sectors of 512 bytes or pages of 4096; of names made, changed and removed in a directory that was
- * not synced since, any that are possible one after another. A file's content and its name are
- * separate things. */
+ * The caller feeds in the events of the journal (record.h) in order. A change that a sync has
+ * covered is certain. An image holds none, all, a prefix or any subset of the uncertain changes.
+ *
+ * A subset of the writes consists of any 512-byte sectors or 4096-byte pages. Names may have been
+ * created, renamed or removed since their directory's last sync. A subset of those changes is any
+ * that can be applied in order. A file's content and its name become durable independently. */
 #ifndef TALLY_TESTS_POWER_DISK_H
 #define TALLY_TESTS_POWER_DISK_H
 
@@ -17,10 +18,10 @@ struct event {
 	enum record_kind kind;
 	uint64_t ino;
 	uint64_t offset;
-	uint64_t size; /* of data, too */
+	uint64_t size; /* For a write, this is the size of `data`. */
 	char name[128];
 	char name2[128];
-	const uint8_t *data; /* in the journal's memory */
+	const uint8_t *data; /* Points into the journal's memory. */
 };
 
 struct journal {
@@ -29,31 +30,33 @@ struct journal {
 	uint32_t count;
 };
 
-/* Reads the whole file. Ends the program if it is not a journal. */
+/* Reads the whole file. Aborts if the file is not a journal. */
 void journal_load(struct journal *j, const char *file);
 void journal_free(struct journal *j);
 
 struct disk;
 
-/* An empty directory, or a copy of the one at `dir` (inode numbers included), all of it certain. */
+/* Creates a disk that is empty if `dir` is NULL. Otherwise it is a copy of `dir`, including inode
+ * numbers. All initial content is certain. */
 struct disk *disk_new(const char *dir);
 void disk_free(struct disk *d);
-/* `number` is the event's in its journal: they rise. Events of the load are ignored. */
+/* Feeds in one event. `number` is its position in the journal, and must increase. Events of the
+ * workload are ignored. */
 void disk_feed(struct disk *d, const struct event *e, uint32_t number);
-/* How many writes and changes of names are uncertain now. */
+/* Returns the number of writes and name changes that are uncertain now. */
 uint32_t disk_uncertain(const struct disk *d);
 
 enum disk_part { DISK_NONE, DISK_ALL, DISK_FIRST, DISK_SECTORS, DISK_PAGES };
 
-/* One of the possible images. */
+/* Selects one of the possible images. */
 struct disk_choice {
 	enum disk_part writes;
-	enum disk_part names; /* with DISK_SECTORS or DISK_PAGES: any */
-	uint32_t percent;     /* how much of what is chosen piece by piece is there */
+	enum disk_part names; /* DISK_SECTORS and DISK_PAGES both select a random subset. */
+	uint32_t percent;     /* The share of the pieces that a random subset keeps. */
 	uint64_t seed;
 };
 
-/* Writes the image into the directory `dir`, which is empty. */
+/* Writes the image into the directory `dir`, which must be empty. */
 void disk_image(const struct disk *d, const struct disk_choice *choice, const char *dir);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements gate.h with a process-shared read-write lock. */
 #include "tests/power/gate.h"
 
 #include <fcntl.h>
@@ -20,7 +21,7 @@ pthread_rwlock_t *gate_new(const char *file)
 	close(fd);
 	if (gate == MAP_FAILED)
 		abort();
-	/* Whoever kills comes before the calls that begin meanwhile. */
+	/* The killer takes priority over calls that start while it waits. */
 	pthread_rwlockattr_init(&attr);
 	pthread_rwlockattr_setpshared(&attr, PTHREAD_PROCESS_SHARED);
 	pthread_rwlockattr_setkind_np(&attr, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);

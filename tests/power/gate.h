@@ -1,17 +1,19 @@
-/* gate.h: a recorded daemon is killed between two calls, never between one and its record: it would
- * have done what no record tells of, and the next start, which finds it on the disk, would be
- * recorded on top of something else.
+/* gate.h: ensures that a recorded daemon is never killed between a call and its journal record.
  *
- * A gate is a lock in a file that both map. The daemon (record.c) holds it for reading in each call
- * that it records; who kills it has it for writing first. One gate for one life of a daemon. */
+ * Otherwise the disk would have a change that the journal lacks. The next start would see that
+ * change, and its records would not fit the modelled disk.
+ *
+ * A gate is a lock in a file that the daemon and the test both map. The daemon (record.c) holds a
+ * read lock during each recorded call. The test takes the write lock before it kills the daemon.
+ * Each run of a daemon needs a new gate. */
 #ifndef TALLY_TESTS_POWER_GATE_H
 #define TALLY_TESTS_POWER_GATE_H
 
 #include <pthread.h>
 
-/* Makes the file, over the gate of an earlier life. Aborts if it cannot. */
+/* Creates a gate in the file, replacing the gate of an earlier run. Aborts on failure. */
 pthread_rwlock_t *gate_new(const char *file);
-/* Waits until no recorded call is under way, and kills the process (SIGKILL). */
+/* Waits until no recorded call is in flight, and kills the process with SIGKILL. */
 void gate_kill(pthread_rwlock_t *gate, int pid);
 void gate_free(pthread_rwlock_t *gate);
 

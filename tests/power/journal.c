@@ -1,3 +1,4 @@
+/* Reads a journal file (record.h) into an array of events. */
 #include "tests/power/disk.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* Plans and runs the workload of load.h. */
 #include "tests/power/load.h"
 #include "tests/power/record.h"
 
@@ -60,7 +61,7 @@ void load_apply(struct load_state *s, const struct load_op *op)
 	}
 }
 
-/* Only what succeeds is planned. */
+/* Plans only operations that will succeed. */
 static void plan(struct load_worker *w, uint32_t ops, uint32_t large_every)
 {
 	struct load_state s = {.dir = false};

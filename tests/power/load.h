@@ -1,10 +1,11 @@
-/* load.h: workers that use a mount, each in a directory of its own, and what must be found of their
- * work after a power cut.
+/* load.h: the workload of the power test, and what must survive of it after a power cut.
  *
- * A worker has one operation under way at a time. Before it and after its success it marks the
- * journal. After a cut, its files are as its operations that were done left them, or as the one
- * that was under way left them then, and nothing else. All workers also append to one file: each
- * line that was done is there exactly once, one that was under way at most once. */
+ * Each worker uses its own directory in the mount, and runs one operation at a time. It writes a
+ * mark to the journal before the operation, and another after its success.
+ *
+ * After a cut, a worker's files must reflect exactly its completed operations, with or without the
+ * operation in flight. All workers also append lines to one shared file. A completed line must
+ * appear exactly once, and a line in flight at most once. */
 #ifndef TALLY_TESTS_POWER_LOAD_H
 #define TALLY_TESTS_POWER_LOAD_H
 
@@ -40,27 +41,27 @@ struct load_op {
 
 struct load_worker {
 	uint32_t number;
-	uint32_t ops_count; /* planned */
+	uint32_t ops_count; /* The number of planned operations. */
 	struct load_op ops[LOAD_OPS_MAX];
 };
 
 struct load {
 	const char *mount;
-	int log_fd;           /* of the journal */
-	uint32_t large_every; /* one operation in so many writes a large file; 0: none */
+	int log_fd;           /* The file descriptor of the journal. */
+	uint32_t large_every; /* Every Nth operation writes a large file. 0 means never. */
 	struct load_worker *workers[LOAD_WORKERS_MAX];
 	uint32_t workers_count;
-	uint32_t kill_after;    /* when so many operations of this run are done, ... */
-	int kill_pid;           /* ... this process is killed, ... 0: none */
-	pthread_rwlock_t *gate; /* ... through its gate */
+	uint32_t kill_after;    /* The kill happens after this many operations of a run. */
+	int kill_pid;           /* The process to kill, or 0 for none. */
+	pthread_rwlock_t *gate; /* The gate of that process. */
 };
 
-/* Runs `count` new workers with `ops` operations each, until they are done or one fails (the daemon
- * is gone). Returns how many of their operations were done. */
+/* Runs `count` new workers with `ops` operations each. A worker stops early if an operation fails
+ * because the daemon is gone. Returns the number of completed operations. */
 uint32_t load_run(struct load *l, uint32_t count, uint32_t ops);
 void load_free(struct load *l);
 
-/* A worker's files, as its operations leave them. */
+/* The expected state of a worker's file. */
 struct load_file {
 	bool there;
 	uint32_t seed;

@@ -1,9 +1,9 @@
-/* Loaded into a daemon before libc (LD_PRELOAD): records what it does to the files below one
- * directory. See record.h.
+/* An LD_PRELOAD library that records a daemon's changes to the files below one directory. See
+ * record.h.
  *
- * What is mapped shared is not seen: LMDB maps its lock file so, whose content does not matter
- * after a crash. Nor is what libc writes within stdio: a file that was opened by fopen is recorded
- * whole when it is synced or closed. */
+ * Writes to shared mappings are not recorded. LMDB maps its lock file that way, but that content
+ * does not matter after a crash. The writes inside stdio are not visible either. So a file opened
+ * by fopen is recorded in full when it is synced or closed. */
 #include "tests/power/record.h"
 
 #include <dlfcn.h>
@@ -36,7 +36,7 @@ static struct tracked fds[FDS_MAX];
 static char root[PATH_MAX];
 static size_t root_size;
 static int log_fd = -1;
-static pthread_rwlock_t *gate; /* see gate.h */
+static pthread_rwlock_t *gate; /* See gate.h. */
 static atomic_uint_fast64_t syncs;
 
 #define REAL(name) ((__typeof__(&name))real(#name))
@@ -100,9 +100,9 @@ static void emit_write(ino_t ino, uint64_t offset, const uint8_t *data, size_t s
 		     NULL, NULL, data);
 }
 
-/* --- which files --- */
+/* --- tracked files --- */
 
-/* The path below root, or NULL if it is not there. */
+/* Returns the path relative to the root, or NULL if it is outside the root. */
 static const char *below_root(int dir_fd, const char *name, char *path)
 {
 	char link[64];
@@ -123,7 +123,7 @@ static const char *below_root(int dir_fd, const char *name, char *path)
 	return strncmp(path, root, root_size) == 0 ? path + root_size : NULL;
 }
 
-/* The root itself has no name below itself, but it is synced. */
+/* The root has no relative path, but its syncs must be recorded. */
 static bool is_root(const struct stat *st)
 {
 	struct stat top;
@@ -131,8 +131,8 @@ static bool is_root(const struct stat *st)
 	       top.st_ino == st->st_ino && top.st_dev == st->st_dev;
 }
 
-/* The descriptor's file, if it is one of ours; numbers are used again without our hearing of each
- * close. */
+/* Returns the descriptor's file if it is tracked, or NULL. The inode is compared because close is
+ * not intercepted, and descriptors are reused. */
 static const struct tracked *tracked(int fd)
 {
 	struct stat st;
@@ -145,7 +145,7 @@ static const struct tracked *tracked(int fd)
 	return same ? &fds[fd] : NULL;
 }
 
-/* While one of our calls is under way nobody kills us. */
+/* Holds the gate during a recorded call, so that the test cannot kill the process. */
 static bool enter(bool ours)
 {
 	if (ours)
@@ -252,7 +252,7 @@ FILE *fopen64(const char *name, const char *mode)
 
 /* --- content --- */
 
-/* One call is one write: its pieces get into a sector together. */
+/* Records one call as one write, because its buffers reach a sector together. */
 static void wrote(int fd, int64_t offset, const struct iovec *iov, int count, ssize_t n)
 {
 	const struct tracked *t = n > 0 ? tracked(fd) : NULL;
@@ -281,7 +281,7 @@ static void wrote(int fd, int64_t offset, const struct iovec *iov, int count, ss
 	}
 }
 
-/* Where a write without an offset begins. */
+/* Returns the file offset, where a write without an explicit offset begins. */
 static int64_t position(int fd)
 {
 	int saved = errno;
@@ -352,7 +352,7 @@ int ftruncate64(int fd, off64_t size)
 	return ftruncate(fd, size);
 }
 
-/* Only what grows a file is known here, or takes room and shows nothing of it. */
+/* Supports only the modes that grow a file or reserve space invisibly. Other modes abort. */
 int fallocate(int fd, int mode, off_t offset, off_t size)
 {
 	struct stat st;

@@ -1,10 +1,12 @@
-/* Power loss: a real daemon is recorded while it works, is killed and starts again; then the power
- * is cut after every event of interest, as often as there are ways in which the disk could have
- * kept what was not synced, and a node must start on what is left with all that was acknowledged.
+/* Tests that a power cut loses nothing that was acknowledged.
  *
- * POWER_CUTS (moments), POWER_IMAGES (of each), POWER_OPS (of each worker) and POWER_SEED make
- * longer runs and other ones; `make power` is one. POWER_KEEP=1 keeps the directory of an image
- * that failed. */
+ * A real daemon is recorded while it works, is killed and restarts. Then a power cut is simulated
+ * after each event of interest. Each cut yields several disk images, which keep different parts of
+ * the unsynced data. A node must start on every image and have all acknowledged changes.
+ *
+ * POWER_CUTS (cut points), POWER_IMAGES (per cut), POWER_OPS (per worker) and POWER_SEED lengthen
+ * or vary the run. `make power` is such a run. POWER_KEEP=1 keeps the directory of a failed
+ * image. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -23,7 +25,7 @@
 
 struct recording {
 	struct cluster *cluster;
-	char root[160]; /* what is recorded: DATA lies in it */
+	char root[160]; /* The recorded directory, which contains DATA. */
 	char log[160];
 	char gate[160];
 	struct load load;
@@ -36,7 +38,7 @@ static uint32_t setting(const char *name, uint32_t normal)
 	return text && *text ? (uint32_t)strtoul(text, NULL, 10) : normal;
 }
 
-/* The daemon's DATA is made by the daemon. */
+/* Prepares a recording. The daemon creates DATA itself. */
 static void recording_new(struct recording *r, const char *name)
 {
 	struct cluster *c = r->cluster;
@@ -98,7 +100,7 @@ static void recording_end(struct recording *r)
 	journal_load(&r->journal, r->log);
 	close(r->load.log_fd);
 	gate_free(r->load.gate);
-	r->load.gate = NULL; /* the load goes on with another recording */
+	r->load.gate = NULL; /* The next recording reuses the workload. */
 }
 
 static void run_trial(const struct trial *t, const char *what)
@@ -119,8 +121,8 @@ static struct recording recorded;
 static const struct progress nothing = {.load = &recorded.load};
 static struct trial whole_life;
 
-/* A first start, a kill in the middle of work, a start, the change of segments, the trim of the
- * first, a clean end, one more start. */
+/* Records a first start, a kill under load and a restart. Then follow a WAL segment switch, the
+ * trim of the first segment, a clean stop and another start. */
 static void record_whole_life(struct recording *r)
 {
 	uint32_t ops = setting("POWER_OPS", 56);
@@ -154,7 +156,7 @@ static void a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(void *
 	run_trial(&whole_life, "a node's life");
 }
 
-/* Its recovery is recorded, too, and cut. */
+/* The recovery from one power cut is recorded, and then cut again. */
 static void a_power_cut_during_the_recovery_from_another_loses_nothing(void **state)
 {
 	(void)state;

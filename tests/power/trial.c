@@ -1,3 +1,4 @@
+/* Implements trial.h: chooses the cut points, and verifies their images in worker processes. */
 #include "base/log.h"
 #include "tests/power/trial.h"
 
@@ -15,20 +16,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define FIRST_EVENTS 120u /* a node's first start */
+#define FIRST_EVENTS 120u /* These events cover a node's first start. */
 #define NEXT_TO 3u
 #define FAILURES_MAX 20u
 #define WORKERS_MAX 4u
-#define SMALL_WRITE 512u /* within one sector, and so never torn */
+#define SMALL_WRITE 512u /* A write of this size fits one sector, so it is never torn. */
 
-/* Shared by the processes. */
+/* The results, in memory that all processes share. */
 struct board {
 	atomic_uint images;
 	atomic_uint partial;
 	atomic_uint failures;
 	atomic_flag taken;
 	char first[1024];
-	char current[WORKERS_MAX][512]; /* what a process tries now */
+	char current[WORKERS_MAX][512]; /* The image that each worker is testing now. */
 };
 
 static const char *const kinds[] = {
@@ -43,7 +44,7 @@ static uint64_t mix(uint64_t x)
 	return x ^ x >> 31;
 }
 
-/* --- which moments --- */
+/* --- choosing the cut points --- */
 
 static bool names_change(const struct event *e)
 {
@@ -64,7 +65,7 @@ static bool is_moment(const struct event *e)
 	return e->kind != RECORD_BEGUN && e->kind != RECORD_ZEROS;
 }
 
-/* Leaves `max` of the `count` moments, spread evenly. */
+/* Reduces the `count` cut points to `max`, spread evenly. */
 static void thin_out(bool *chosen, uint32_t events, uint32_t *count, uint32_t max, uint64_t seed)
 {
 	uint64_t of = *count, turn = seed;
@@ -77,7 +78,8 @@ static void thin_out(bool *chosen, uint32_t events, uint32_t *count, uint32_t ma
 	}
 }
 
-/* The moments right after these events. What is left of cuts_max is spread evenly over the rest. */
+/* Marks the events after which the power is cut. The first events and those near name changes take
+ * priority. The remainder of cuts_max is spread evenly over the other events. */
 static bool *choose_cuts(const struct trial *t, uint32_t *count)
 {
 	const struct journal *j = t->journal;
@@ -105,7 +107,7 @@ static bool *choose_cuts(const struct trial *t, uint32_t *count)
 
 /* --- one image --- */
 
-/* Number 0: nothing of what is uncertain; 1: all; the others: something. */
+/* Image 0 keeps no uncertain change, and image 1 keeps all. The other images keep a random part. */
 static struct disk_choice choice_of(const struct trial *t, uint32_t event, uint32_t number)
 {
 	static const enum disk_part writes[] = {DISK_SECTORS, DISK_FIRST, DISK_PAGES,
@@ -148,7 +150,8 @@ static int remove_one(const char *path, const struct stat *st, int flag, struct 
 	return remove(path);
 }
 
-/* Not by a child: to fork would copy the page tables of all that was recorded. */
+/* Removes the image in this process, because a fork would copy the page tables of the whole
+ * recording. */
 static void remove_image(const char *dir)
 {
 	if (nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS) != 0)
@@ -187,7 +190,7 @@ static void try_image(struct worker *w, const struct disk *d, uint32_t event,
 		abort();
 }
 
-/* Images are dealt out to the workers in turn. */
+/* The images are assigned to the workers round-robin. */
 static void work(struct worker *w, const bool *chosen, uint32_t workers)
 {
 	const struct trial *t = w->trial;
@@ -209,8 +212,8 @@ static void work(struct worker *w, const bool *chosen, uint32_t workers)
 	disk_free(d);
 }
 
-/* Memory holds the images, if there is such a place: a sync costs nothing there, and cuts are our
- * own. */
+/* Puts the images in memory if possible. Syncs cost nothing there, and the power cuts are only
+ * simulated. */
 static void place(struct worker *w)
 {
 	const char *tmp = getenv("TMPDIR");
@@ -234,7 +237,7 @@ static pid_t start_worker(const struct trial *t, struct board *b, const bool *ch
 	w->board = b;
 	w->number = number;
 	log_setup("image", LOG_LEVEL_ERROR, false);
-	/* Segments are read into memory again and again: it is not given back in between. */
+	/* Segments are read into memory repeatedly, so malloc should keep its freed memory. */
 	mallopt(M_MMAP_THRESHOLD, 256 << 20);
 	mallopt(M_TRIM_THRESHOLD, 512 << 20);
 	place(w);

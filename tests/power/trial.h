@@ -1,5 +1,5 @@
-/* trial.h: the power is cut again and again: after every event of a journal, or a sample of them,
- * images of the disk are made and a node is started on each. */
+/* trial.h: simulates a power cut after every event of a journal, or after a sample of the events.
+ * Each cut produces disk images, and a node is started on each image. */
 #ifndef TALLY_TESTS_POWER_TRIAL_H
 #define TALLY_TESTS_POWER_TRIAL_H
 
@@ -7,13 +7,15 @@
 
 struct trial {
 	const struct journal *journal;
-	/* the directory that was recorded, as it was before; NULL: it was empty */
+	/* The recorded directory before the journal began, or NULL if it was empty. */
 	struct disk *base;
-	const char *data;             /* DATA, relative to it */
-	const struct progress *start; /* what was done before the journal */
-	/* moments; those next to changes of names, and the first ones, come first */
+	const char *data;             /* The path of DATA, relative to the recorded directory. */
+	const struct progress *start; /* The workload's progress before the journal began. */
+	/* The maximum number of cuts. The first events and those near name changes take
+	 * priority. */
 	uint32_t cuts_max;
-	/* of each moment, besides the two with none and all of what is uncertain */
+	/* The number of images per cut, besides the two with none and all of the uncertain
+	 * changes. */
 	uint32_t images;
 	uint64_t seed;
 };
@@ -21,16 +23,17 @@ struct trial {
 struct trial_result {
 	uint32_t cuts;
 	uint32_t images;
-	uint32_t partial; /* of them, with a part of what was uncertain */
+	uint32_t partial; /* The number of images with only a part of the uncertain changes. */
 	uint32_t failures;
-	char first[1024]; /* the first failure: which cut, which image, what was wrong */
+	char first[1024]; /* Describes the first failure: the cut, the image and the error. */
 };
 
-/* Runs in child processes, on all processors. */
+/* Runs the trial in parallel child processes. */
 void trial_run(const struct trial *t, struct trial_result *out);
 
-/* Writes one image into the empty directory `dir`: a cut at about `percent` of the journal with
- * torn writes under way. Gives the progress at that moment. For a trial without a base. */
+/* Writes one image with torn writes into the empty directory `dir`. The cut is at about `percent`
+ * of the journal. Stores the workload's progress at the cut in `out`. The trial must have no
+ * base. */
 void trial_image(const struct trial *t, uint32_t percent, const char *dir, struct progress *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* Implements verify.h: compares a recovered store with the workload's expected files. */
 #include "store/store.h"
 #include "tests/power/verify.h"
 
@@ -49,7 +50,8 @@ static int barrier(struct store *s)
 	return w.op.result.error;
 }
 
-/* The whole file, malloc'ed; NULL with *size -ENOENT if there is none, or another error. */
+/* Returns the whole file in malloc'ed memory. On failure, returns NULL with a negative errno in
+ * *size, which is -ENOENT for a missing file. */
 static uint8_t *load_key(struct store *s, const char *key, ssize_t *size)
 {
 	struct record r = {0};
@@ -94,7 +96,8 @@ static bool holds(struct store *s, uint32_t worker, uint32_t slot, const struct 
 	return ok;
 }
 
-/* The first slot that is not as it should be; LOAD_SLOTS: the directory; -1: all is well. */
+/* Returns the first slot that differs from `state`, LOAD_SLOTS if the directory differs, or -1 if
+ * all match. */
 static int differs(struct store *s, uint32_t worker, const struct load_state *state)
 {
 	char key[32];
@@ -127,7 +130,7 @@ static bool check_worker(const struct progress *p, struct store *s, uint32_t wor
 	return slot < 0;
 }
 
-/* What a line of the shared file means; false if no worker could have written it. */
+/* Parses a line of the shared file. Returns false if no worker could have written the line. */
 static bool parse_line(const struct progress *p, const uint8_t *line, uint32_t *worker,
 		       uint32_t *op)
 {

@@ -1,22 +1,22 @@
-/* verify.h: starts a node on an image, in this process, and looks for what must be there. */
+/* verify.h: starts a node on a disk image, in this process, and checks its content. */
 #ifndef TALLY_TESTS_POWER_VERIFY_H
 #define TALLY_TESTS_POWER_VERIFY_H
 
 #include "tests/power/disk.h"
 #include "tests/power/load.h"
 
-/* How far each worker has come at a moment of the journal. */
+/* The progress of each worker at one point of the journal. */
 struct progress {
 	const struct load *load;
 	uint32_t begun[LOAD_WORKERS_MAX];
 	uint32_t done[LOAD_WORKERS_MAX];
-	struct load_state states[LOAD_WORKERS_MAX]; /* after `done` */
+	struct load_state states[LOAD_WORKERS_MAX]; /* The files after the completed operations. */
 };
 
 void progress_feed(struct progress *p, const struct event *e);
 
-/* False with one line in `why` if the node does not start on `data`, lost what was done, or shows
- * what never was. */
+/* Returns false, with one line in `why`, if the node fails to start on `data`. The same applies if
+ * the node has lost a completed operation, or shows data that was never written. */
 bool verify_image(const struct progress *p, const char *data, char *why, size_t why_size);
 
 #endif

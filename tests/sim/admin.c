@@ -1,3 +1,4 @@
+/* Implements admin.h: a simulated administrator that changes members and replaces disks. */
 #include "store/cluster/member_request.h"
 #include "store/cluster/membership.h"
 #include "tests/sim/admin.h"
@@ -12,9 +13,9 @@
 
 #define APART_NS (3 * SECOND)
 
-/* A question to the leader on its way. */
+/* A membership request that is in flight to the leader. */
 struct asked {
-	struct store_op op; /* first: done() casts back */
+	struct store_op op; /* Must be first, because on_done casts the pointer back. */
 	struct member_request request;
 	struct wait_list waiter;
 	bool done;
@@ -23,7 +24,7 @@ struct asked {
 static enum admin_mode mode;
 static int64_t until;
 
-/* --- what is --- */
+/* --- the current membership --- */
 
 static const struct store *leader(void)
 {
@@ -58,7 +59,8 @@ bool admin_is_member(const struct machine *m)
 	return member_of(leaders_table(), m) != NULL;
 }
 
-/* A place counts once it is committed: until then the loss of another disk may be one too many. */
+/* A machine has rejoined only when its membership is committed. Until then, losing another disk
+ * could lose the majority. */
 void admin_look(void)
 {
 	const struct store *s = leader();
@@ -99,7 +101,7 @@ void admin_replace(struct machine *m)
 	m->rejoins = true;
 }
 
-/* --- what is asked for --- */
+/* --- membership requests --- */
 
 static void on_done(struct store_op *op)
 {
@@ -159,7 +161,8 @@ static void add(struct machine *asks, struct machine *m)
 	ask(asks, &q);
 }
 
-/* It is not switched off at once: who was removed must not disturb. */
+/* Switches off a removed machine. This happens after a delay, to test that a removed member does
+ * not disturb the cluster. */
 static void take_away(void *arg, uint64_t boots)
 {
 	struct machine *m = arg;
@@ -196,8 +199,8 @@ static void move_leader(struct machine *asks, struct machine *m)
 	ask(asks, &q);
 }
 
-/* Two changes in one step, through a joint configuration: one member goes and another becomes a
- * learner or a voter. Nobody asks the store for that yet, so it is done between two turns of the
+/* Makes two changes in one step, through a joint configuration: removes one member and promotes
+ * another. The store has no request for that yet, so this calls Raft between two turns of the
  * loop. */
 static void change_two(struct machine *m)
 {
@@ -224,7 +227,7 @@ static void *act(void *arg)
 	struct machine *m = arg;
 	struct machine *idle = any_of(true), *other = any_of(false);
 	uint64_t what = draw_below(10);
-	/* It may have stopped at the same moment, before its turn came. */
+	/* The machine may have stopped before this thread first ran. */
 	if (!m->store || m->stopping)
 		return NULL;
 	if (idle && what < 4)

@@ -1,5 +1,5 @@
-/* admin.h: who belongs to the cluster changes while it runs: machines lose their disks and come
- * back, are added and removed; leadership is moved. */
+/* admin.h: changes the membership of a running cluster. Machines lose their disks and rejoin, or
+ * are added and removed. Leadership is transferred. */
 #ifndef TALLY_TESTS_SIM_ADMIN_H
 #define TALLY_TESTS_SIM_ADMIN_H
 
@@ -7,19 +7,19 @@
 
 enum admin_mode {
 	ADMIN_NOTHING,
-	ADMIN_WIPES,  /* disks are lost, one at a time */
-	ADMIN_CHANGES /* members come and go */
+	ADMIN_WIPES,  /* Machines lose their disks, one at a time. */
+	ADMIN_CHANGES /* Members are added and removed. */
 };
 
 void admin_begin(enum admin_mode mode, int64_t until_ns);
-/* May this machine lose its data now? Never so many that a majority would be lost. */
+/* Returns true if this machine may lose its data now. A majority must always keep its data. */
 bool admin_may_lose(const struct machine *m);
-/* The machine's data is lost, or all of it but DATA/node: it starts without, and asks for a place.
- * Outside all threads. */
+/* Kills the machine and wipes its data, sometimes except for DATA/node. At its next start, the
+ * machine asks to rejoin. Call this outside all simulated threads. */
 void admin_replace(struct machine *m);
-/* Looks which machines have got their place again. */
+/* Notes which wiped machines have become voters again. */
 void admin_look(void);
-/* Is it, as far as the leader knows, a member with the identity that it has now? */
+/* Returns true if the leader lists the machine as a member, with the machine's current id. */
 bool admin_is_member(const struct machine *m);
 
 #endif

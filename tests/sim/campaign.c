@@ -1,3 +1,4 @@
+/* Implements campaign.h: spreads seeds over child processes, and adds up their results. */
 #include "tests/sim/campaign.h"
 #include "tests/sim/simulation.h"
 
@@ -11,9 +12,9 @@
 
 #define JOBS_MAX 64u
 
-/* One process's part, in memory that all share. */
+/* The results of one process, in shared memory. */
 struct part {
-	uint64_t seed; /* at work */
+	uint64_t seed; /* The seed that is running now. */
 	uint64_t runs;
 	uint64_t failed;
 	uint64_t counts[HAPPENINGS_COUNT];
@@ -38,7 +39,7 @@ static void work(struct part *p, uint64_t from, uint64_t runs, uint32_t job, uin
 	signal(SIGSEGV, on_signal);
 	for (uint64_t i = job; i < runs && p->failed == 0; i += jobs) {
 		p->seed = from + i;
-		p->failed = 1; /* unless it ends */
+		p->failed = 1; /* This stays set if the run crashes. */
 		if (simulation_run(p->seed, false))
 			p->failed = 0;
 		p->runs++;

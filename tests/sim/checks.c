@@ -1,4 +1,4 @@
-/* What the checks know, and the last of them: that all come to hold the same. */
+/* Holds the shared state of the checks, and runs the final check that all stores converge. */
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/checks_view.h"
@@ -113,7 +113,7 @@ static int audit_record(void *ctx, const struct record *r)
 static int audit_meta(void *ctx, struct span name, struct span value)
 {
 	struct audit *a = ctx;
-	/* they come in no order */
+	/* The entries come in any order, so their hashes are added. */
 	a->hash += checks_hash(checks_hash(1, name.data, name.size), value.data, value.size);
 	return 0;
 }

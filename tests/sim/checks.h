@@ -1,7 +1,9 @@
-/* checks.h: what must always hold, looked at wherever the production code passes by (the linker
- * sends its calls through __wrap_... here): election safety, log matching, leader completeness,
- * state-machine safety (equal hashes of what each entry put), applied <= committed <= durable on a
- * quorum, and that what was made durable is found again. */
+/* checks.h: the invariants that the simulator checks while the production code runs.
+ *
+ * The linker routes the production code's calls through the __wrap_ functions in checks*.c. They
+ * check election safety, log matching and leader completeness. They check state machine safety by
+ * hashing what each entry writes. An applied entry must be committed, and a committed entry must be
+ * durable on a quorum. Durable data must still be there after a restart. */
 #ifndef TALLY_TESTS_SIM_CHECKS_H
 #define TALLY_TESTS_SIM_CHECKS_H
 
@@ -9,21 +11,23 @@
 
 void checks_begin(void);
 void checks_machine_died(struct machine *m);
-/* Its disk is new. */
+/* Forgets the machine's state, because it has a new disk. */
 void checks_forget(struct machine *m);
-/* The disk of `to` is a copy of the disk of `from`, and has made the same promises. */
+/* Notes that the disk of `to` is now a copy of the disk of `from`, with the same entries and
+ * votes. */
 void checks_copy(struct machine *to, const struct machine *from);
-/* Every machine that runs begins to read all of its store. */
+/* Starts the audit, in which every running machine reads its whole store. */
 void checks_audit(void);
-/* Was an entry committed while they read? Then the results can't be compared. */
+/* Returns true if an entry was committed during the audit. Its results cannot be compared then. */
 bool checks_audit_met_a_commit(void);
-/* Has every member applied all that is committed? */
+/* Returns true if every member has applied all committed entries. */
 bool checks_at_rest(void);
-/* Some time after the audit: every member has applied all entries, and holds the same data. */
+/* Checks that every member has applied all entries and holds the same data. Call it some time after
+ * the audit. */
 void checks_converged(void);
-/* Does it believe that it leads? */
+/* Returns true if the machine believes that it is the leader. */
 bool checks_leads(const struct machine *m);
-/* The highest entry that any machine knew to be committed. */
+/* Returns the highest index that any machine has seen committed. */
 uint64_t checks_committed(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* State machine safety: what each entry puts is the same on all machines, and nothing is applied
- * that is not committed. */
+/* Checks state machine safety: each entry writes the same data on all machines, and only committed
+ * entries are applied. */
 #include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 

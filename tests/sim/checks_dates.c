@@ -1,10 +1,10 @@
-/* One wrong clock: revisions are dated rightly, history stays for as long as retain= says, and the
- * others go on writing. */
+/* Checks runs in which one machine's wall clock is wrong. Revisions must have correct times,
+ * history must last as long as retain= says, and the other machines must stay writable. */
 #include "store/mvcc/internal.h"
 #include "tests/sim/checks_view.h"
 
-/* Clocks that are right differ by up to 4 s, and a machine may stand still for as long between
- * dating a command and logging it. */
+/* Correct clocks differ by up to 4 s. A machine may also pause that long between timestamping a
+ * command and logging it. */
 #define EARLY_NS (10 * SECOND)
 #define LATE_NS (5 * SECOND)
 
@@ -24,7 +24,7 @@ static void dates_note_revision(uint64_t revision, int64_t time_ns, int64_t logg
 static void dates_note_floor(uint64_t floor)
 {
 	int64_t age_ns = floor < checks.logged_capacity ? world_now() - checks.logged[floor] : 0;
-	/* Revision 1 is the empty tree, which was always there. */
+	/* Revision 1 is the empty tree, which exists from the start. */
 	if (floor <= checks.floor || floor == 1)
 		return;
 	checks.floor = floor;

@@ -1,4 +1,5 @@
-/* What was made durable stays so; and the limits within which raft and its log are run here. */
+/* Checks that durable data survives restarts. It also shrinks the limits of Raft and the WAL for
+ * the simulation. */
 #include "raft/wal/internal.h"
 #include "store/server/log_trim.h"
 #include "tests/sim/checks_view.h"
@@ -16,13 +17,13 @@ int __wrap_wal_reset(struct wal *w, uint64_t index, uint64_t term);
 int __wrap_raft_new(const struct raft_config *config, struct raft **out);
 int __wrap_raft_restore(struct raft *r, const struct raft_entry *entry);
 
-/* A save without entries leaves it as it is: the log is opened with one, before what it holds is
- * looked at. */
+/* Notes the first durable entry that this write replaces. A save without entries must not change
+ * the note: wal_open makes such a save before the log's content is checked. */
 static void note_replacing(struct view *v, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);
 	struct wal_record record;
-	/* one write can hold several saves, so this need not be the first */
+	/* One write can hold several saves, so the first entry need not have the lowest index. */
 	uint64_t lowest = UINT64_MAX;
 	while (wal_record_next(&r, &record))
 		if (record.kind == WAL_RECORD_ENTRY && record.entry.index < lowest)
@@ -74,7 +75,7 @@ int __wrap_wal_open(const struct wal_config *config, struct wal **out, char *why
 	if (error || m->damaged)
 		return error;
 	struct raft_hard_state hard = wal_hard_state(*out);
-	/* A save that was under way may have replaced the tail by a shorter one. */
+	/* A save that was in flight may have replaced the tail with a shorter tail. */
 	uint64_t last = wal_last(*out);
 	bool replaced = v->replacing != 0 && last >= v->replacing && last < v->last;
 	if (last < v->last && !replaced)
@@ -93,7 +94,7 @@ int __wrap_wal_open(const struct wal_config *config, struct wal **out, char *why
 	return 0;
 }
 
-/* What was being written when the machine died may be there, or not. */
+/* Entries that were being written when the machine died may or may not have survived. */
 int __wrap_raft_restore(struct raft *r, const struct raft_entry *e)
 {
 	struct machine *m = machine_now();
@@ -117,7 +118,7 @@ int __wrap_raft_restore(struct raft *r, const struct raft_entry *e)
 	return __real_raft_restore(r, e);
 }
 
-/* Little of the log is kept, so that members that were away have to be given snapshots. */
+/* Retains few log entries, so that members that were away need snapshots. */
 uint64_t __wrap_trim_point(const struct trim_facts *facts)
 {
 	struct trim_facts f = *facts;
@@ -127,7 +128,7 @@ uint64_t __wrap_trim_point(const struct trim_facts *facts)
 	return __real_trim_point(&f);
 }
 
-/* Little memory for entries, so that followers that lag have to be served from the log on disk. */
+/* Shrinks the entry cache, so that lagging followers must be served from the log on disk. */
 int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 {
 	struct raft_config c = *config;
@@ -136,7 +137,7 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 	/* Simulated clients are slow. With a slow pace, they count as load. */
 	if (one_in(2))
 		c.pace_ms = (uint32_t)draw_between(20, 80);
-	/* A late answer to a read of an earlier boot must not fit one of this boot. */
+	/* A late answer to a read of an earlier boot must not match a read of this boot. */
 	if (c.read_id_base <= v->read_id_base)
 		violated("read tickets from %llu on, which an earlier boot has given out",
 			 (unsigned long long)c.read_id_base);

@@ -1,9 +1,10 @@
-/* At any moment, a reader under a lease would see all that is committed. */
+/* Checks that a read under a read lease would see all committed entries, at any moment. */
 #include "tests/sim/checks_view.h"
 
 void checks_leases(void)
 {
-	/* With worse clocks this can't hold. The clients have to find that out by themselves. */
+	/* Leases are unsafe with more drift. The clients' own checks must then find the stale
+	 * reads. */
 	if (machine_settings.drift_permille > MACHINE_DRIFT_ALLOWED)
 		return;
 	for (uint32_t i = 0; i < machines_count; i++) {

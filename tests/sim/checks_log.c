@@ -1,4 +1,5 @@
-/* Log matching; and what is committed is durable on a quorum, and the same everywhere. */
+/* Checks log matching. Also checks that each committed entry is durable on a quorum, and identical
+ * on all machines. */
 #include "tests/sim/checks_view.h"
 #include "tests/sim/heap.h"
 
@@ -34,7 +35,8 @@ static uint64_t entry_hash(const struct raft_entry *e)
 	return checks_hash(checks_hash_number(e->index, e->term) ^ e->type, e->data, e->size);
 }
 
-/* Same index and term: same entry, and the same one before it. By induction all before it. */
+/* Entries with the same index and term must be equal, and so must their predecessors' terms. By
+ * induction, all earlier entries are equal. */
 void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint64_t term_before)
 {
 	if (2 * checks.known_count >= checks.known_slots)
@@ -75,9 +77,9 @@ static void note_saved(const struct machine *m, const struct raft *r,
 	}
 }
 
-/* --- committed <= durable on a quorum; the same everywhere --- */
+/* --- committed entries are durable on a quorum, and identical everywhere --- */
 
-/* A member that was rolled back has several views. What it held in any of them counts. */
+/* A member that was rolled back has several views. An entry in any of those views counts. */
 static bool holds_durably(uint64_t member, uint64_t index, uint64_t term)
 {
 	for (uint32_t i = 0; i < checks.views_count; i++) {
@@ -105,9 +107,9 @@ static bool quorum_holds(const struct raft_members *in_force, uint64_t index, ui
 	       majority_holds(in_force->outgoing, in_force->outgoing_count, index, term);
 }
 
-/* Who hears of it first may be behind on the configuration that its leader counted in; what was
- * committed may be listed after that has changed again; and the leader may have died once it had
- * said so. */
+/* Checks against the leader's own configuration. The first member to learn of a commit may still
+ * have an older configuration. The configuration may also have changed again before the entry is
+ * listed. The leader may have died after it announced the commit. */
 static bool leaders_quorum_holds(uint64_t leader_term, uint64_t index, uint64_t term)
 {
 	for (uint32_t i = 0; i < checks.views_count; i++)

@@ -1,4 +1,4 @@
-/* checks_view.h: what the checks know, and what they share. Private to tests/sim/checks*.c. */
+/* checks_view.h: the state and functions that the checks share. Private to tests/sim/checks*.c. */
 #ifndef TALLY_TESTS_SIM_CHECKS_VIEW_H
 #define TALLY_TESTS_SIM_CHECKS_VIEW_H
 
@@ -7,24 +7,24 @@
 #define VIEWS_MAX 256u
 #define VOTES_MAX 64u
 
-/* An entry of any log, known by index and term. */
+/* An entry that was seen in any log, identified by index and term. */
 struct known {
 	uint64_t index;
 	uint64_t term;
 	uint64_t hash;
-	uint64_t term_before; /* of the entry before it; UINT64_MAX: not known */
-	int64_t logged_ns;    /* when it was first seen */
+	uint64_t term_before; /* The previous entry's term, or UINT64_MAX if unknown. */
+	int64_t logged_ns;    /* The time when the entry was first seen. */
 };
 
 struct committed {
 	uint64_t term;
 	uint64_t hash;
-	uint64_t seen_in_term; /* at least the term in which it was committed */
-	uint64_t applied_hash; /* of what it put; 0: nobody has applied it yet */
+	uint64_t seen_in_term; /* The entry was committed in this term or earlier. */
+	uint64_t applied_hash; /* The hash of the entry's writes, or 0 until it is applied. */
 	int64_t logged_ns;
 };
 
-/* A vote that was granted, or asked for on one's own behalf; a promise once the save before it is
+/* A vote that a member granted, or cast for itself. It becomes a promise when the preceding save is
  * durable. */
 struct vote {
 	uint64_t save;
@@ -32,81 +32,83 @@ struct vote {
 	uint64_t candidate;
 };
 
-/* What the log of a member was told to be durable, and what its raft said last. A machine that lost
- * its data is another member afterwards. */
+/* The checks' record of one member: its durable log, and its latest Raft status. A machine that
+ * loses its data becomes a different member. */
 struct view {
 	uint64_t id;
-	uint64_t *terms; /* of durable entries, by index */
+	uint64_t *terms; /* The terms of the durable entries, by index. */
 	size_t terms_capacity;
 	uint64_t base;
 	uint64_t last;
-	/* the first durable entry that the save under way replaces, with all behind it; 0: none */
+	/* The save in flight replaces the durable entries from this index on. 0 means none. */
 	uint64_t replacing;
 	struct raft_hard_state hard;
 	struct vote promised;
-	struct vote votes[VOTES_MAX]; /* not promised yet */
+	struct vote votes[VOTES_MAX]; /* The votes that are not durable yet. */
 	uint32_t votes_count;
-	uint64_t saved; /* the last save that raft asked for, and the last that is durable */
+	uint64_t saved; /* The last save that Raft requested. `stored` is the last durable save. */
 	uint64_t stored;
-	uint64_t listed; /* the last entry that was listed as committed */
+	uint64_t listed; /* The last entry that Raft returned as committed. */
 	uint64_t commit;
 	uint64_t first;
 	uint64_t term;
 	enum raft_role role;
-	uint64_t put_hash;          /* of the command that is being applied */
-	struct raft_members before; /* in force when raft was last asked what there is to do */
-	/* in force when it was last asked as the leader, of term led_term; it may have died
-	 * since */
+	uint64_t put_hash;          /* The hash of the current command's writes. */
+	struct raft_members before; /* The configuration at the last call of raft_ready. */
+	/* The configuration at the member's last raft_ready as leader, in term led_term. The member
+	 * may have died since. */
 	struct raft_members led;
 	uint64_t led_term;
-	uint64_t audited;      /* the hash of all that its store holds; 0: not looked at */
-	uint64_t read_id_base; /* of the last boot */
+	uint64_t audited;      /* The hash of the whole store, or 0 before the audit. */
+	uint64_t read_id_base; /* The first read id of the latest boot. */
 };
 
 struct checks {
 	struct known *known;
 	size_t known_count;
 	size_t known_slots;
-	struct committed *committed; /* by index */
+	struct committed *committed; /* Indexed by log index. */
 	size_t committed_capacity;
 	uint64_t committed_last;
-	/* committed_last when the audit began, and when its last reader ended */
+	/* The values of committed_last when the audit began, and when its last reader ended. */
 	uint64_t audit_began;
 	uint64_t audit_ended;
-	uint64_t *leaders; /* by term */
+	uint64_t *leaders; /* The leader's id, by term. */
 	size_t leaders_capacity;
 	struct view *views[VIEWS_MAX];
 	uint32_t views_count;
 	struct view *of_machine[MACHINES_MAX];
-	struct view nobody; /* of a machine that is no member yet */
-	/* by revision: when its entry was first in a log; 0: nobody has applied it yet */
+	struct view nobody; /* The view of a machine that is not a member yet. */
+	/* For each revision, the time when its entry first appeared in a log. 0 until it is
+	 * applied. */
 	int64_t *logged;
 	size_t logged_capacity;
-	uint64_t floor; /* the highest of any store */
+	uint64_t floor; /* The highest compact revision of any store. */
 };
 extern struct checks checks;
 
-/* The member that a machine is now; one that stands for nobody before it has an identity. */
+/* Returns the view of the machine's current member, or a placeholder if it has no identity yet. */
 struct view *checks_view(const struct machine *m);
 struct view *checks_view_now(void);
-/* NULL: nobody. */
+/* Returns NULL if no member has this id. */
 struct view *checks_view_of_id(uint64_t id);
 void checks_become(const struct machine *m, uint64_t id);
 
 uint64_t checks_hash(uint64_t h, const void *data, size_t size);
 uint64_t checks_hash_number(uint64_t h, uint64_t number);
-/* Memory for places 0 to `place` of an array, zeroed. */
+/* Grows an array so that index `place` is valid. New elements are zeroed. */
 void *checks_reach(void *array, size_t *capacity, size_t place, size_t size);
 
-/* An entry that is in a log. term_before: of the entry before it; UINT64_MAX: not known. */
+/* Checks log matching for an entry in a machine's log. `term_before` is the previous entry's term,
+ * or UINT64_MAX if unknown. */
 void checks_note_entry(const struct machine *m, const struct raft_entry *e, uint64_t term_before);
-/* A machine ends the command that it applies, which gets this time. */
+/* Checks the times when a machine finishes applying a command with the timestamp `time_ns`. */
 void checks_note_dates(const struct machine *machine, const struct mvcc *m, int64_t time_ns);
-/* A file that was written after all clocks had been put right. */
+/* Checks the mtime of a file that was written after all clocks were corrected. */
 void checks_note_late_file(const struct machine *m, const struct record *r);
-/* Compares the leases of all machines with what is committed. */
+/* Compares the read leases of all machines with the commit index. */
 void checks_leases(void);
-/* Votes that are about to be told. */
+/* Notes the votes that are about to be sent. */
 void checks_note_votes(const struct machine *m, const struct raft_ready *ready);
 
 #endif

@@ -1,4 +1,5 @@
-/* Votes, election safety, leader completeness. */
+/* Checks that a member votes only once per term. Also checks election safety and leader
+ * completeness. */
 #include "tests/sim/checks_view.h"
 
 void __real_raft_stored(struct raft *r, uint64_t save);

@@ -1,3 +1,5 @@
+/* Implements clients.h: runs random operations, and records them for the linearizability
+ * checker. */
 #include "store/command/txn.h"
 #include "tests/lib/lincheck.h"
 #include "tests/sim/admin.h"
@@ -12,7 +14,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define CLIENTS_MAX 4u /* of a machine */
+#define CLIENTS_MAX 4u /* The limit is per machine. */
 #define CONTENT_MAX (1u << 20)
 #define PADDED_BYTES 9000u
 #define LARGE_BYTES (470u << 10)
@@ -23,20 +25,20 @@ struct client {
 	struct machine *machine;
 	uint32_t number;
 	bool at_work;
-	uint32_t op;              /* in the history; NO_OP: none is under way */
-	uint64_t serial_revision; /* seen by serial reads of this boot */
-	uint64_t open_hold;       /* the held save whose file it has open; or 0 */
+	uint32_t op;              /* The history index of the operation in flight, or NO_OP. */
+	uint64_t serial_revision; /* The highest revision that the client has seen in this boot. */
+	uint64_t open_hold;       /* The held save whose file the client has open, or 0. */
 };
 
-/* One call of the store by a client, which waits for it. */
+/* A client's blocking call to the store. */
 struct call {
-	struct store_op op; /* first: done() casts back */
+	struct store_op op; /* Must be first, because on_done casts the pointer back. */
 	struct wait_list waiter;
 	bool done;
 	struct fiber *done_by;
 };
 
-/* A version of a key is the same wherever it is read. */
+/* A version of a key that was read. It must have the same content on every machine. */
 struct version_seen {
 	uint64_t key;
 	uint64_t revision;
@@ -200,7 +202,7 @@ static void note_version(struct client *c, uint64_t key, uint64_t revision, cons
 	}
 }
 
-/* The ids of a content; what lies between them is zeros. */
+/* Extracts the value ids from a file's content, skipping the zero padding. Returns their number. */
 static uint32_t parse(const uint64_t *words, size_t count, uint64_t *seen)
 {
 	uint32_t found = 0;
@@ -215,8 +217,8 @@ static struct span key_text(uint64_t key, char *text)
 	return (struct span){text, (size_t)snprintf(text, 16, "k%llu", (unsigned long long)key)};
 }
 
-/* What this machine has of the key now. count LIN_ABSENT: nothing. `seen` is the world's to
- * keep. */
+/* Reads the key from this machine's store. *count is LIN_ABSENT if the key does not exist. *seen is
+ * allocated on the world heap, so it survives a crash. */
 static int look(struct client *c, uint64_t key, uint64_t **seen, uint32_t *count)
 {
 	struct mvcc *m = store_mvcc(c->machine->store);
@@ -244,7 +246,7 @@ static int look(struct client *c, uint64_t key, uint64_t **seen, uint32_t *count
 	return got < 0 ? (int)got : 0;
 }
 
-/* Zeros lie between the ids: the file is longer than they are. */
+/* Returns true if the file has zero padding besides its ids. */
 static bool seen_is_padded(struct client *c, uint64_t key, uint32_t count)
 {
 	struct record r;
@@ -271,7 +273,8 @@ static void read_linearizable(struct client *c, uint64_t key)
 	answered(c, error == 0 ? LIN_OK : LIN_FAILED, error);
 }
 
-/* From this machine's own state: never goes backwards, and includes its own writes. */
+/* Reads this machine's local state. The revision must never decrease, and must include the client's
+ * own writes. */
 static void read_serial(struct client *c, uint64_t key)
 {
 	uint64_t *seen;
@@ -313,7 +316,7 @@ static void run(struct client *c, const struct lin_op *op, struct command *comma
 		command->key2 = key_text(op->other, text2);
 	command->mode = 0644;
 	int error = clients_submit(c->machine, command, &result, NULL);
-	bool held = result.count == 1; /* of a transaction: all its comparisons */
+	bool held = result.count == 1; /* For a transaction, all comparisons were true. */
 	writer_free(&result.reply);
 	if (error != 0 && error != -ENOENT && error != -EEXIST && error != -ETIMEDOUT &&
 	    error != -EINTR && error != -ESHUTDOWN && error != -EIO && error != -ENOSPC)
@@ -326,7 +329,7 @@ static void run(struct client *c, const struct lin_op *op, struct command *comma
 		 error);
 }
 
-/* The id, and zeros behind it. */
+/* Returns content that consists of the id, sometimes followed by zero padding. */
 static uint64_t *content_of(uint64_t id, size_t *size)
 {
 	*size = 8;
@@ -378,7 +381,7 @@ static void move(struct client *c, uint64_t key)
 	run(c, &(struct lin_op){.kind = LIN_RENAME, .key = key, .other = key ^ 1}, &command);
 }
 
-/* The file is replaced if it still holds what this machine has of it. */
+/* Compare-and-swap: replaces the file if it still has the content that this machine sees. */
 static void swap(struct client *c, uint64_t key)
 {
 	uint64_t *seen, id = ++W->values;
@@ -416,7 +419,7 @@ static void answer_holds(void *ctx)
 	store_answer_holds(m->store, open, CLIENTS_MAX);
 }
 
-/* Submits a step of a held save. With an id, the step writes that at the start of the file. */
+/* Submits a step of a held save. If `id` is not 0, the step writes it at the start of the file. */
 static int submit_held(struct client *c, struct command command, uint32_t flags, uint64_t id)
 {
 	struct command_result result;
@@ -432,9 +435,9 @@ static int submit_held(struct client *c, struct command command, uint32_t flags,
 	return error;
 }
 
-/* A script saves a file in two parts, as a mount does. The save counts as done when the second part
- * is held, and its publication comes later or never. No reader may see the first part, unless the
- * cluster has published it because the holder did not answer. */
+/* Imitates a script that saves a file in two parts through a mount. The save counts as done when
+ * the second part is held. Its publication comes later or never. No reader may see the first part,
+ * unless the cluster has published it because the holder did not answer. */
 static void save_held(struct client *c, uint64_t key)
 {
 	char text[16];
@@ -494,9 +497,9 @@ static void change(struct client *c, uint64_t key)
 		move(c, key & 1);
 }
 
-/* --- life --- */
+/* --- the client's main loop --- */
 
-/* The last client of a machine only reads: it is not held up by writes that wait for a majority. */
+/* The last client of a machine only reads, so writes that wait for a majority never block it. */
 static bool only_reads(const struct client *c)
 {
 	return W->habits.per_machine > 1 &&
@@ -516,7 +519,7 @@ static void act(struct client *c)
 		read_linearizable(c, key);
 }
 
-/* The last write of a machine goes to a key of its own. */
+/* Makes the machine's final write, to a key that no other machine uses. */
 static void finish(struct client *c)
 {
 	while (!W->finished[c->machine->number - 1] && !c->machine->stopping) {

@@ -1,5 +1,5 @@
-/* clients.h: callers of the store on every machine: what they do, what they were told, and whether
- * that can be explained. */
+/* clients.h: the simulated clients of every machine's store. Their operations and results form a
+ * history, which must be linearizable. */
 #ifndef TALLY_TESTS_SIM_CLIENTS_H
 #define TALLY_TESTS_SIM_CLIENTS_H
 
@@ -8,29 +8,32 @@
 struct client_habits {
 	uint32_t per_machine;
 	uint32_t keys;
-	int64_t pause_ns_max; /* between operations */
+	int64_t pause_ns_max; /* The longest pause between operations. */
 	uint32_t read_percent;
-	uint32_t large_permille; /* writes that need staging */
-	bool uses_more;          /* transactions, leases, compaction, watching: uses.h */
+	uint32_t large_permille; /* The share of writes that are large enough to need staging. */
+	/* Also use transactions, leases, compaction and watches (uses.h). */
+	bool uses_more;
 };
 
 void clients_begin(const struct client_habits *habits);
-/* The machine's daemon is up: its clients begin. */
+/* Starts the machine's clients, once its daemon is up. */
 void clients_start(struct machine *m);
-/* Within the machine: waits until none is at work. */
+/* Waits until all clients of the machine have ended. Call it on a thread of the machine. */
 void clients_await_end(struct machine *m);
 void clients_machine_died(struct machine *m);
-/* Within the machine: submits a command and waits for its end. result->reply is the caller's to
- * free. *sequence (or NULL): the command's. */
+/* Submits a command and waits for its result. Call it on a thread of the machine. The caller must
+ * free result->reply. If `sequence` is not NULL, it receives the command's sequence number. */
 int clients_submit(struct machine *m, const struct command *command, struct command_result *result,
 		   uint64_t *sequence);
-/* Passes the barrier of a linearizable read, within the machine. Returns 0 or its error. */
+/* Waits for the barrier of a linearizable read. Call it on a thread of the machine. Returns 0 or
+ * the barrier's error. */
 int clients_read(struct machine *m);
-/* They do no more, except that one on each machine writes once, and again until it succeeds. */
+/* Ends the workload. One client on each machine makes a final write, and retries until it
+ * succeeds. */
 void clients_finish(void);
-/* Did the last write on each running machine succeed? */
+/* Checks that the final write succeeded on each running machine. */
 void clients_check_finished(void);
-/* Is the history linearizable? */
+/* Checks that the history is linearizable. */
 void clients_check_history(void);
 
 #endif

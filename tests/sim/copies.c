@@ -1,3 +1,4 @@
+/* Implements copies.h: schedules disk snapshots, rollbacks and clones. */
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/copies.h"
@@ -8,7 +9,7 @@
 /* Faults that began before a rollback end within this time. */
 #define LAST_BEFORE_NS (10 * SECOND)
 
-/* The snapshot lies on the disk of one spare machine, and the clone runs on another. */
+/* One spare machine's disk stores the snapshot, and the clone runs on another spare machine. */
 #define SHELF (&machines[MACHINES_MAX - 2])
 #define CLONE (&machines[MACHINES_MAX - 1])
 
@@ -17,8 +18,8 @@ static struct {
 	struct machine *source; /* The snapshot is of this machine. */
 	bool calm;
 	bool went_back;          /* The source was rolled back, and has not caught up yet. */
-	uint64_t committed;      /* This entry was committed when the source started again. */
-	uint64_t source_boots;   /* The source had started so often when the clone started. */
+	uint64_t committed;      /* The commit index when the source restarted. */
+	uint64_t source_boots;   /* The source's boot count when the clone started. */
 	struct machine *lagging; /* This machine is cut off until the rollback. */
 } copies;
 
@@ -53,7 +54,7 @@ static bool takes_part(const struct machine *m)
 	       atomic_load(&m->store->health.disk_error) == 0;
 }
 
-/* Disarms the faults that wait for their moment. Returns true if no fault is in effect. */
+/* Disarms the pending faults. Returns true if no fault is in effect. */
 static bool make_calm(void)
 {
 	bool calm = network_is_clear();
@@ -96,7 +97,8 @@ static void cut_off(const struct machine *m, bool cut)
 	}
 }
 
-/* If the others start again too, they have forgotten their records. */
+/* Rolls the source back. Sometimes the other machines restart too, and so lose their records of the
+ * source (store/cluster/boots.h). */
 static void roll_back(void *arg, uint64_t tag)
 {
 	bool all = one_in(3);
@@ -172,7 +174,7 @@ static bool all_have_data(void)
 	return true;
 }
 
-/* A snapshot may be used several times, also after its machine has got a new identity. */
+/* A snapshot may be used several times, even after its machine has a new identity. */
 static void next(void *arg, uint64_t tag)
 {
 	struct machine *m = &machines[draw_below(machines_count)];

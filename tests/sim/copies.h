@@ -1,14 +1,14 @@
-/* copies.h: machines that are put back to a snapshot of their disk, and clones made from one.
+/* copies.h: rolls machines back to a snapshot of their disk, and starts clones from such snapshots.
  *
- * A rollback is safe only if the other voters answer the node's first hellos (boots.md).
- * So a rollback waits until the other faults have ended, and no new one begins until the node has
- * caught up. A clone may run during any fault. */
+ * A rollback is safe only if the other voters answer the node's first hellos ("Rollbacks and
+ * clones" in store/cluster/README.md). So a rollback waits until the other faults have ended, and
+ * no new fault begins until the node has caught up. A clone may run during any fault. */
 #ifndef TALLY_TESTS_SIM_COPIES_H
 #define TALLY_TESTS_SIM_COPIES_H
 
 #include "tests/sim/machine.h"
 
-/* Makes snapshots, rollbacks and clones until that time, if `wanted`. */
+/* Schedules snapshots, rollbacks and clones until `until_ns`, if `wanted` is true. */
 void copies_begin(bool wanted, int64_t until_ns);
 /* Returns true while no other fault may begin. */
 bool copies_need_calm(void);

@@ -1,3 +1,4 @@
+/* Implements the parts of disk.h that concern a whole disk: sync delays, faults and replacement. */
 #include "tests/sim/disk.h"
 
 #include <errno.h>

@@ -1,70 +1,72 @@
-/* disk.h: a machine's disk: the files of its log (raft/wal/segment.h) and its store
- * (store/mvcc/backend/backend.h), each as the daemon sees it and as a power cut would leave it. */
+/* disk.h: a machine's simulated disk, with its WAL (raft/wal/segment.h) and its store
+ * (store/mvcc/backend/backend.h). The disk tracks both what the daemon sees and what would survive
+ * a power cut. */
 #ifndef TALLY_TESTS_SIM_DISK_H
 #define TALLY_TESTS_SIM_DISK_H
 
 #include "tests/sim/machine.h"
 
 struct disk_mood {
-	int64_t sync_ns_max; /* an ordinary sync takes up to this */
-	bool full;           /* writes that need room fail */
-	bool hides_full;     /* ... and the file system says that there is room */
-	bool fails;          /* the next sync fails */
-	bool lost; /* what LMDB wrote, in a sync that failed; until somebody has been told */
+	int64_t sync_ns_max; /* The longest duration of an ordinary sync. */
+	bool full;           /* Writes that need more space fail. */
+	bool hides_full;     /* The file system reports free space although it is full. */
+	bool fails;          /* The next sync fails. */
+	bool lost; /* A failed sync has lost LMDB's writes, and fsync has not reported that yet. */
 	int64_t stalled_until_ns;
 };
 
 void disks_begin(void);
 struct disk_mood *disk_mood(struct machine *m);
-/* Of what was not synced only a part survives. */
+/* Cuts the power. Only a part of the unsynced data survives. */
 void disk_power_cut(struct machine *m);
-/* The daemon that used it is gone: nothing is open any more. */
+/* Closes all files, because the daemon has ended. */
 void disk_closed(struct machine *m);
-/* Flips a bit of what is stored. */
+/* Flips one stored bit. */
 void disk_flip_bit(struct machine *m);
-/* The log and the store are gone; DATA/node is there. */
+/* Deletes the log and the store, but keeps DATA/node. */
 void disk_lose(struct machine *m);
-/* A new, empty disk. */
+/* Replaces the disk with an empty disk. */
 void disk_replace(struct machine *m);
 
-/* The disk of `to`, which does not run, becomes a copy of what the daemon of `from` sees now. */
+/* These functions copy what the daemon of `from` sees now to the disk of `to`, which must not be
+ * running. */
 void log_disk_copy(struct machine *to, const struct machine *from);
 void store_disk_copy(struct machine *to, const struct machine *from);
 void node_file_copy(struct machine *to, const struct machine *from);
 
-/* For the two halves: waits as long as a sync takes; the error of the sync. */
+/* Sleeps for the duration of a sync, and returns its error. Both the log and the store use this. */
 int disk_sync_takes(struct machine *m);
 
-/* log_disk.c */
+/* The log's files, in log_files.c. */
 void log_disk_power_cut(struct machine *m);
 void log_disk_closed(struct machine *m);
 bool log_disk_flip_bit(struct machine *m);
 void log_disk_clear(struct machine *m);
 void log_disks_begin(void);
 bool log_disk_exists(const struct machine *m);
-/* lmdb.c */
+/* The store's files, in lmdb_file.c. */
 void store_disk_power_cut(struct machine *m);
 void store_disk_closed(struct machine *m);
 bool store_disk_flip_bit(struct machine *m);
 void store_disk_clear(struct machine *m);
 void store_disks_begin(void);
-/* Folders by path, each of a store. A change of names survives a power cut once it is synced; the
- * last ones go first. */
+/* Each store has a directory, identified by its path. A rename survives a power cut once it is
+ * synced. A power cut undoes the newest renames first. */
 bool store_disk_has(const struct machine *m, const char *path);
-/* Is LMDB's file in it? */
+/* Returns true if the directory contains LMDB's data file. */
 bool store_disk_is_begun(const struct machine *m, const char *path);
 void store_disk_empty(struct machine *m, const char *path);
-/* To "": it is removed. */
+/* Renames a directory, or removes it if `to` is "". */
 void store_disk_rename(struct machine *m, const char *from, const char *to);
 uint32_t store_disk_name_changes(const struct machine *m);
 void store_disk_names_synced(struct machine *m, uint32_t changes);
 
-/* node_file.c */
+/* The node file, in node_file.c. */
 void node_files_begin(void);
 bool node_file_exists(const struct machine *m);
-/* What was written to node.new is on the disk; the error of the sync. */
+/* Makes the content of node.new durable. Returns the error of the sync. */
 int node_file_sync(struct machine *m);
-/* node.new has become node. */
+/* Renames node.new to node. */
 void node_file_renamed(struct machine *m);
 void node_file_removed(struct machine *m);
 void node_file_names_synced(struct machine *m);

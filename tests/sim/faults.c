@@ -1,3 +1,4 @@
+/* Implements faults.h: starts and ends each kind of fault at random times. */
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/copies.h"
@@ -39,7 +40,7 @@ static uint32_t enabled[FAULTS_COUNT];
 static uint32_t enabled_count;
 static bool healed;
 
-/* The one that leads, as often as not. */
+/* Picks a random machine, with a bias towards the leader. */
 static struct machine *any_machine(void)
 {
 	struct machine *m = &machines[draw_below(machines_count)];
@@ -49,7 +50,7 @@ static struct machine *any_machine(void)
 	return m;
 }
 
-/* --- their ends --- */
+/* --- ending faults --- */
 
 static void end_cut(void *arg, uint64_t tag)
 {
@@ -80,8 +81,8 @@ static void end_full(void *arg, uint64_t tag)
 	happened(HAPPENED_disk_freed, m->number, 0, 0);
 }
 
-/* Who looks after the machines starts a daemon anew when it says that it takes no more part. A full
- * disk is no reason for that. */
+/* Acts as the operator, and restarts a daemon that reports a fatal disk error. A full disk must not
+ * cause such an error. */
 static void look_after(void *arg, uint64_t tag)
 {
 	(void)arg, (void)tag;
@@ -111,7 +112,7 @@ static void look_after(void *arg, uint64_t tag)
 	at(world_now() + 500 * MS, look_after, NULL, 0);
 }
 
-/* --- their beginnings --- */
+/* --- starting faults --- */
 
 static void down(struct machine *m, enum death how)
 {
@@ -170,7 +171,8 @@ static void partition(struct machine *m)
 
 static void isolate(struct machine *m)
 {
-	uint64_t way = draw_below(3); /* 0: both, 1: it hears nobody, 2: nobody hears it */
+	/* 0 cuts both directions, 1 only incoming frames, and 2 only outgoing frames. */
+	uint64_t way = draw_below(3);
 	happened(HAPPENED_isolated, m->number, way, 0);
 	for (uint32_t other = 1; other <= machines_count; other++) {
 		if (other == m->number)
@@ -195,8 +197,8 @@ static void keep_company(uint32_t a, uint32_t b)
 	network_cut(b, a, false);
 }
 
-/* The leader is cut off with a clock so slow that others elect another one long before it
- * notices. */
+/* Isolates the leader and slows its clock, so that the others elect a new leader long before the
+ * old leader notices. */
 static void keep_old_leader(struct machine *m)
 {
 	(void)m;
@@ -294,8 +296,8 @@ static void change_rate(struct machine *m)
 		machine_set_rate(m, one_in(2) ? draw_between(800, 1250) : draw_between(300, 3000));
 }
 
-/* It is put right, or minutes to weeks off. Before anything is written there is no time that could
- * go on. */
+/* Corrects the faulty wall clock, or sets it wrong by minutes to weeks. This waits for the first
+ * write, because until then the store has no timestamp to continue from. */
 static void set_date(struct machine *m)
 {
 	int64_t off_ns = draw_between(10, one_in(2) ? 100 : 60000) * 60 * SECOND;
@@ -341,7 +343,8 @@ static void next(void *arg, uint64_t tag)
 	at(world_now() + 1 + (int64_t)draw_below((uint64_t)faults_apart_ns * 2), next, NULL, 0);
 }
 
-/* What is checked where a date is wrong relies on clocks that run evenly. */
+/* The checks for a wrong date rely on steady monotonic clocks, so those faults exclude each
+ * other. */
 static bool is_possible(enum fault_kind kind)
 {
 	switch (kind) {

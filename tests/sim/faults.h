@@ -1,13 +1,13 @@
-/* faults.h: what goes wrong, and when. Each run draws which kinds of faults it has, so that some
- * are seen alone and some together. */
+/* faults.h: the fault schedule. Each run enables a random subset of the fault kinds, so that faults
+ * occur both alone and in combination. */
 #ifndef TALLY_TESTS_SIM_FAULTS_H
 #define TALLY_TESTS_SIM_FAULTS_H
 
 #include <stdint.h>
 
-/* From now until `until_ns`. */
+/* Injects faults from now until `until_ns`. */
 void faults_begin(int64_t until_ns);
-/* Everything is whole from now on, and every machine runs that can. */
+/* Ends all faults for good, and starts every machine that can run. */
 void faults_heal(void);
 
 #endif

@@ -1,5 +1,7 @@
-/* A thread is a stack and a jump buffer. Each has its own copy of the program's thread-local
- * variables, laid over the one place where the program looks for them while it runs. */
+/* Implements fiber.h. A simulated thread is a stack and a jump buffer.
+ *
+ * Each thread has its own copy of the program's thread-local variables. The scheduler copies them
+ * into the real thread-local storage while the thread runs. */
 #include "tests/sim/fiber.h"
 #include "tests/sim/machine.h"
 
@@ -13,7 +15,7 @@
 #define FIBERS_MAX 256u
 #define STACK_BYTES ((size_t)512 << 10)
 #define LOCALS_MAX 512u
-#define STRAY_IN 4 /* every so many turns another than the longest waiting runs */
+#define STRAY_IN 4 /* About one turn in this many skips the thread that has waited longest. */
 
 enum fiber_state { FIBER_UNUSED, FIBER_READY, FIBER_WAITING, FIBER_RUNNING, FIBER_OVER };
 
@@ -29,10 +31,11 @@ struct fiber {
 	ucontext_t start;
 	uint8_t *stack;
 	struct wait_list *waits_in;
-	struct fiber *prev, *next; /* in that list, or in the queue of the ready */
-	int64_t until_ns;          /* NEVER: it waits without an end */
-	int64_t timer_ns; /* when the event that looks at until_ns comes; NEVER: there is none */
-	uint64_t life;    /* events of an earlier one in this place do not count */
+	struct fiber *prev, *next; /* The links in `waits_in`, which may be the ready queue. */
+	int64_t until_ns;          /* The deadline of the wait, or NEVER. */
+	int64_t timer_ns; /* The time of the event that checks until_ns, or NEVER if none is set. */
+	/* A generation number. Events for an earlier fiber in this slot are ignored. */
+	uint64_t life;
 	uint8_t locals[LOCALS_MAX];
 };
 
@@ -98,7 +101,7 @@ static int find_locals(struct dl_phdr_info *info, size_t size, void *arg)
 			locals = info->dlpi_tls_data;
 			locals_size = info->dlpi_phdr[i].p_memsz;
 		}
-	return 1; /* the first is the program itself */
+	return 1; /* The first object is the program itself. */
 }
 
 static void locals_setup(void)
@@ -182,7 +185,7 @@ bool fibers_step(void)
 	return true;
 }
 
-/* --- life --- */
+/* --- starting and ending threads --- */
 
 static struct fiber *unused(void)
 {
@@ -275,7 +278,8 @@ static void set_timer(struct fiber *f)
 	at(f->until_ns, on_timer, f, f->life);
 }
 
-/* The event may be early: who waits again and again for longer sets no new one each time. */
+/* The timer may fire before the deadline, because a wait with a later deadline reuses the pending
+ * timer. */
 static void on_timer(void *arg, uint64_t life)
 {
 	struct fiber *f = arg;

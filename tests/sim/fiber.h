@@ -1,8 +1,8 @@
-/* fiber.h: the threads of the machines, run one at a time, so that a seed decides how they
- * interleave.
+/* fiber.h: the simulated threads of all machines. They run one at a time, so the seed decides how
+ * they interleave.
  *
- * tests/sim/threads.c puts pthreads on top of them: the production code's own threads run, and give
- * way where they lock, wait or do I/O. */
+ * tests/sim/threads.c implements pthreads on top of fibers. So the production code runs its own
+ * threads, which yield where they lock, wait or do I/O. */
 #ifndef TALLY_TESTS_SIM_FIBER_H
 #define TALLY_TESTS_SIM_FIBER_H
 
@@ -16,34 +16,35 @@ struct wait_list {
 	struct fiber *last;
 };
 
-/* NULL outside all threads. */
+/* The running thread, or NULL outside all simulated threads. */
 extern struct fiber *fiber_now;
-/* The machine that runs now; NULL outside all threads. */
+/* Returns the machine of the running thread, or NULL outside all simulated threads. */
 struct machine *machine_now(void);
 
 struct fiber *fiber_start(struct machine *m, void *(*fn)(void *arg), void *arg);
 bool fiber_over(const struct fiber *f);
-/* Another thread may run. */
+/* Lets another thread run. */
 void fiber_yield(void);
-/* Waits in a list, until woken (true) or until that time (false). */
+/* Waits in a list. Returns true if the thread was woken, or false at the deadline. */
 bool fiber_wait(struct wait_list *list, int64_t until_ns);
 void fiber_sleep(int64_t ns);
 void wake_first(struct wait_list *list);
 void wake_all(struct wait_list *list);
-/* Every thread of the machine that waits with a time looks again: its clock jumped. */
+/* Wakes the machine's threads that wait in a list with a deadline, because its clock has
+ * changed. */
 void fibers_wake_timed(struct machine *m);
-/* The machine died: its threads are no more. Outside all threads. */
+/* Discards the threads of a machine that has died. Call it outside all simulated threads. */
 void fibers_end(struct machine *m);
-/* Within a thread whose machine is about to die: never returns. */
+/* Ends the calling thread, whose machine is about to die. Never returns. */
 void fiber_abandon(void) __attribute__((noreturn));
-/* Nobody will join it. */
+/* Marks a thread that will never be joined. */
 void fiber_detach(struct fiber *f);
-/* It was joined. */
+/* Frees a thread that was joined. */
 void fiber_forget(struct fiber *f);
 void fibers_reset(void);
-/* threads.c */
+/* This function is in threads.c. */
 void threads_reset(void);
-/* Runs one thread that can; false if there is none. */
+/* Runs one ready thread until it yields. Returns false if no thread is ready. */
 bool fibers_step(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* The names below a machine's DATA (m1 and so on): folders that each hold one store, the log's, and
- * the node file. */
+/* Simulates the file system calls on a machine's DATA, which is named m1, m2 and so on. DATA
+ * contains a directory for each store, the log's directory and the node file. */
 #include "tests/sim/checks.h"
 #include "tests/sim/disk.h"
 
@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #define FD_DATA 19000
-#define FD_FOLDER 19001 /* one below it */
-#define FD_STORE 19002  /* LMDB's files */
+#define FD_FOLDER 19001 /* Any directory below DATA. */
+#define FD_STORE 19002  /* Any of LMDB's files. */
 #define DISK_PAGES (UINT64_C(1) << 28)
 #define STORE_FILE "/data.mdb"
 #define PATH_BYTES 64
@@ -30,14 +30,14 @@ int __wrap_statvfs(const char *path, struct statvfs *st);
 int __wrap_fstatvfs(int fd, struct statvfs *st);
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t size);
 
-/* What comes after "m1/". */
+/* Returns true if the path below DATA (such as "m1/") equals `name`. */
 static bool is_called(const char *path, const char *name)
 {
 	const char *slash = strchr(path, '/');
 	return slash && strcmp(slash + 1, name) == 0;
 }
 
-/* The folder that data.mdb would be in; false: the path is that of something else. */
+/* Extracts the directory from a path to data.mdb. Returns false for any other path. */
 static bool folder_of(const char *path, char folder[PATH_BYTES])
 {
 	const char *slash = strrchr(path, '/');
@@ -74,7 +74,7 @@ int __wrap_access(const char *path, int mode)
 	return result(exists(path) ? 0 : ENOENT);
 }
 
-/* From here on the machine is one that lost its data. */
+/* From now on, the machine counts as having lost its data. */
 static void set_log_aside(struct machine *m)
 {
 	happened(HAPPENED_set_aside, m->number, 0, 0);
@@ -104,7 +104,7 @@ int __wrap_rename(const char *from, const char *to)
 	return 0;
 }
 
-/* Folders, to be synced, the lock, and LMDB's files. */
+/* The daemon may open only directories (to sync them), the lock file and LMDB's files. */
 int __wrap_open(const char *path, int flags, ...)
 {
 	const char *name = strrchr(path, '/');
@@ -124,7 +124,8 @@ int __wrap_fsync(int fd)
 	}
 	if (fd == FD_FOLDER || fd == FD_STORE)
 		return result(-disk_sync_takes(m));
-	if (fd != FD_DATA) /* of node.new, which has none */
+	/* This is node.new, a memory stream without a descriptor. */
+	if (fd != FD_DATA)
 		return result(-node_file_sync(m));
 	uint32_t changes = store_disk_name_changes(m);
 	int error = disk_sync_takes(m);
@@ -135,7 +136,7 @@ int __wrap_fsync(int fd)
 	return result(-error);
 }
 
-/* A file in a folder: its content goes, the folder stays. */
+/* Unlinking data.mdb empties the store, but keeps its directory. */
 int __wrap_unlink(const char *path)
 {
 	char folder[PATH_BYTES];
@@ -166,10 +167,10 @@ int __wrap_rmdir(const char *path)
 int __wrap_mkdir(const char *path, mode_t mode)
 {
 	(void)path, (void)mode;
-	return result(EEXIST); /* made when a store is opened in it */
+	return result(EEXIST); /* Opening a store creates its directory. */
 }
 
-/* The only file whose length is asked for is a store's, which is as long as it says. */
+/* The daemon needs only the length of a store's file. A huge length never looks truncated. */
 int __wrap_fstat(int fd, struct stat *st)
 {
 	(void)fd;
@@ -193,7 +194,7 @@ int __wrap_statvfs(const char *path, struct statvfs *st)
 	return __wrap_fstatvfs(FD_DATA, st);
 }
 
-/* Of what LMDB has had from the start. */
+/* The daemon preallocates only LMDB's lock file, which needs no space here. */
 int __wrap_fallocate(int fd, int mode, off_t offset, off_t size)
 {
 	(void)fd, (void)mode, (void)offset, (void)size;

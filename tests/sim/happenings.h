@@ -1,5 +1,5 @@
-/* happenings.h: the kinds of things that happen: name, how it is printed (with two numbers),
- * whether the summary counts it. */
+/* happenings.h: the kinds of trace events. Each has a name, a format for up to two numbers, and a
+ * flag that includes it in the summary. */
 HAPPENING(boot, "starts, boot %llu", true)
 HAPPENING(up, "is up, epoch %llu", false)
 HAPPENING(kill, "is killed", true)

@@ -1,5 +1,5 @@
-/* A heap is a stretch of address space, given out from its start; what is freed goes to a list of
- * its size class. There are four classes to each power of two. */
+/* Implements heap.h. Each heap is a range of address space that is allocated from its start. Freed
+ * blocks go to a list for their size class. Each power of two has four classes. */
 #include "tests/sim/heap.h"
 
 #include <stdlib.h>
@@ -8,7 +8,8 @@
 
 #define BASE ((uintptr_t)0x200000000000)
 #define HEAP_SPAN ((size_t)1 << 32)
-#define KEEP_BYTES ((size_t)24 << 20) /* an emptied heap gives the rest back to the system */
+/* An emptied heap returns its memory beyond this size to the system. */
+#define KEEP_BYTES ((size_t)24 << 20)
 #define CLASSES 128u
 #define RUBBISH 0xdd
 #define HEAD_BYTES 16u
@@ -16,7 +17,7 @@
 struct head {
 	uint32_t class;
 	uint32_t pad;
-	void *next; /* while it is free */
+	void *next; /* The link in the free list. */
 };
 _Static_assert(sizeof(struct head) == HEAD_BYTES, "blocks stay aligned");
 
@@ -32,14 +33,14 @@ static struct heap heaps[HEAP_COUNT];
 
 void heaps_setup(void)
 {
-	/* The same addresses in every process, should anything follow from them. */
+	/* Every process uses the same addresses, in case any behavior depends on them. */
 	base = mmap((void *)BASE, HEAP_SPAN * HEAP_COUNT, PROT_READ | PROT_WRITE,
 		    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE, -1, 0);
 	if (base != (void *)BASE)
 		abort();
 }
 
-/* The smallest class that holds `size`, and what it holds. */
+/* Returns the smallest class that holds `size`, and stores its capacity in *room. */
 static uint32_t class_of(size_t size, size_t *room)
 {
 	if (size <= 64) {

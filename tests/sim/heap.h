@@ -1,6 +1,8 @@
-/* heap.h: memory by machine. What a machine's threads allocate comes from its own heap, which a
- * crash empties at a stroke, as the death of a process does. Heap 0 is the world's: disks, frames
- * and histories, which outlive crashes. */
+/* heap.h: a separate heap for each machine.
+ *
+ * A machine's threads allocate from its heap. A crash empties that heap at once, like the death of
+ * a process. Heap 0, the world heap, holds the disks, frames and histories, which outlive
+ * crashes. */
 #ifndef TALLY_TESTS_SIM_HEAP_H
 #define TALLY_TESTS_SIM_HEAP_H
 
@@ -11,21 +13,22 @@
 #define HEAP_COUNT 18u
 #define HEAP_WORLD 0u
 
-/* Reserves the address space; once a process. */
+/* Reserves the address space. Call it once per process. */
 void heaps_setup(void);
 void *heap_alloc(uint32_t heap, size_t size);
-/* Of any heap. */
+/* Frees a block of any heap. */
 void heap_free(void *p);
 void *heap_resize(uint32_t heap, void *p, size_t size);
-/* Does it come from one of the heaps? */
+/* Returns true if the pointer belongs to one of the heaps. */
 bool heap_owns(const void *p);
-/* What is freed, and what is given out, holds rubbish from now on, should anybody look at it. */
+/* Turns poisoning on or off. It fills new and freed blocks with garbage, to expose invalid
+ * reads. */
 void heaps_spoil(bool spoil);
-/* All that it gave is gone. */
+/* Frees all blocks of a heap. */
 void heap_empty(uint32_t heap);
 size_t heap_used(uint32_t heap);
 
-/* Of the world's heap; world_zalloc's is zeroed. */
+/* These functions allocate from the world heap. world_zalloc also zeroes the memory. */
 void *world_alloc(size_t size);
 void *world_zalloc(size_t size);
 

@@ -1,3 +1,4 @@
+/* Implements links.h: cuts single links, and checks the resulting leader changes. */
 #include "tests/sim/checks.h"
 #include "tests/sim/links.h"
 #include "tests/sim/network.h"
@@ -8,7 +9,8 @@
 
 static uint64_t leaders_before;
 
-/* Cuts the link from or to another of the first `count` machines, or both. */
+/* Cuts the link between `m` and another of the first `count` machines, in one or both
+ * directions. */
 static void cut_link(const struct machine *m, uint32_t count)
 {
 	uint32_t other = (m->number + (uint32_t)draw_below(count - 1)) % count + 1;
@@ -55,7 +57,7 @@ static void check_hand_over(const struct machine *leader)
 			 (unsigned long long)hand_overs);
 }
 
-/* Checks what the last cut has led to, and mends it. Then cuts a link of the new leader. */
+/* Checks the outcome of the last cut, and restores the link. Then cuts a link of the new leader. */
 static void next_cut(void *arg, uint64_t cuts_done)
 {
 	const struct machine *leader = find_leader();

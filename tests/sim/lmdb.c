@@ -1,4 +1,4 @@
-/* LMDB's interface (lmdb.h), in place of the library. */
+/* Simulates LMDB's interface (lmdb.h), and replaces the real library. */
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 
@@ -70,7 +70,7 @@ void mdb_env_close(MDB_env *env)
 int mdb_env_get_fd(MDB_env *env, mdb_filehandle_t *fd)
 {
 	(void)env;
-	*fd = -1; /* store/mvcc/backend/open.c looks at its length: see __wrap_fstat */
+	*fd = -1; /* store/mvcc/backend/open.c checks the file's length. See __wrap_fstat. */
 	return 0;
 }
 
@@ -184,8 +184,7 @@ static int commit_fails(struct machine *m)
 	return sync_takes(m);
 }
 
-/* The sync of the pages covers the page that said which commit was the last, too: of the one
- * before. */
+/* The sync of this commit's data pages also makes the previous commit's meta page durable. */
 int mdb_txn_commit(MDB_txn *txn)
 {
 	struct file *f = txn->env->file;
@@ -212,7 +211,8 @@ int mdb_txn_commit(MDB_txn *txn)
 
 /* --- reading and writing --- */
 
-/* LMDB's own two come first: its free pages, of which there are none here, and the names. */
+/* The first two handles are LMDB's own databases: the free list and the database names. Both are
+ * empty here. */
 static struct map *map_of(MDB_txn *txn, MDB_dbi dbi)
 {
 	static struct map empty;
@@ -326,7 +326,8 @@ void mdb_cursor_close(MDB_cursor *c)
 	heap_free(c);
 }
 
-/* The first cell that the transaction sees from place `i` on, upwards or downwards. */
+/* Moves the cursor to the first cell that the transaction sees, searching from index `i` in the
+ * direction of `step`. */
 static int settle(MDB_cursor *c, size_t i, int step, MDB_val *key, MDB_val *data)
 {
 	for (; i < c->map->count; i += (size_t)step) {

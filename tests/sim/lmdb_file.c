@@ -1,5 +1,5 @@
-/* As with MDB_NOMETASYNC, a power cut may undo the last commit unless it was synced, and never the
- * one before. */
+/* Implements the files of the simulated LMDB. As with MDB_NOMETASYNC, a power cut may undo the last
+ * commit unless it was synced. It never undoes an earlier commit. */
 #include "tests/sim/heap.h"
 #include "tests/sim/lmdb_file.h"
 
@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct file *files[MACHINES_MAX][FOLDERS_MAX];     /* with an empty path: removed */
-static struct renamed renames[MACHINES_MAX][RENAMES_MAX]; /* not synced yet */
+static struct file *files[MACHINES_MAX][FOLDERS_MAX];     /* A removed file has an empty path. */
+static struct renamed renames[MACHINES_MAX][RENAMES_MAX]; /* These renames are not synced yet. */
 static uint32_t renames_count[MACHINES_MAX];
 
 void store_disks_begin(void)
@@ -144,7 +144,7 @@ void lmdb_undo(struct file *f, uint64_t txn)
 		f->synced = txn;
 }
 
-/* The folder of that path; NULL: the store's own. */
+/* Finds a directory by its path. A NULL path means the machine's main store. */
 static struct file *find_folder(const struct machine *m, const char *path)
 {
 	char own[PATH_BYTES];
@@ -160,7 +160,7 @@ static struct file *find_folder(const struct machine *m, const char *path)
 	return NULL;
 }
 
-/* --- what happens to the disk --- */
+/* --- disk faults and copies --- */
 
 static void lose_renames(struct machine *m);
 
@@ -306,7 +306,7 @@ static void lose_renames(struct machine *m)
 	uint32_t kept = (uint32_t)draw_below(renames_count[m->number - 1] + 1);
 	struct renamed *r = renames[m->number - 1];
 	for (uint32_t i = renames_count[m->number - 1]; i-- > kept;) {
-		/* A folder that was made later under the same name is lost too. */
+		/* A directory that was created later under the same name is lost too. */
 		if (find_folder(m, r[i].from))
 			*lmdb_file_place(m, r[i].from) = NULL;
 		snprintf(r[i].file->path, sizeof(r[i].file->path), "%s", r[i].from);

@@ -1,5 +1,5 @@
-/* lmdb_file.h: what the simulated LMDB (lmdb.c) keeps on a disk: ordered maps whose keys have
- * versions by transaction. Private to tests/sim/lmdb*.c. */
+/* lmdb_file.h: the disk state of the simulated LMDB (lmdb.c). It consists of ordered maps, whose
+ * keys have one version per transaction. Private to tests/sim/lmdb*.c. */
 #ifndef TALLY_TESTS_SIM_LMDB_FILE_H
 #define TALLY_TESTS_SIM_LMDB_FILE_H
 
@@ -31,24 +31,24 @@ struct cell {
 
 struct map {
 	char name[NAME_MAX_BYTES];
-	uint64_t made_by; /* transaction */
+	uint64_t made_by; /* The transaction that created the map. */
 	struct cell **cells;
 	size_t count;
 	size_t capacity;
 };
 
-/* What is on the disk. */
+/* One LMDB environment on the disk. */
 struct file {
 	char path[PATH_BYTES];
 	struct map maps[MAPS_MAX];
 	uint32_t maps_count;
-	uint64_t last;   /* committed transaction */
-	uint64_t synced; /* it survives a power cut: last or last - 1 */
+	uint64_t last;   /* The last committed transaction. */
+	uint64_t synced; /* The last transaction that survives a power cut: last or last - 1. */
 	uint64_t bytes;
 	struct MDB_txn *readers;
 	bool writing;
 	bool open;
-	bool begun; /* data.mdb is there */
+	bool begun; /* True if data.mdb exists. */
 };
 
 struct MDB_env {
@@ -61,7 +61,7 @@ struct MDB_txn {
 	uint64_t sees;
 	bool writes;
 	bool active;
-	struct MDB_txn *next; /* of the file's readers */
+	struct MDB_txn *next; /* The link in the file's list of readers. */
 	struct touched *touched;
 	size_t touched_count;
 	size_t touched_capacity;
@@ -83,24 +83,24 @@ struct renamed {
 	char from[PATH_BYTES];
 };
 
-/* Below 0, 0 or above, as the cell's key is to the other. */
+/* Compares the cell's key with `key`. The sign of the result is as for memcmp. */
 int lmdb_compare(const struct cell *c, const MDB_val *key);
-/* The first cell that is not below the key. */
+/* Returns the index of the first cell whose key is not less than `key`. */
 size_t lmdb_find_place(const struct map *m, const MDB_val *key);
 struct cell *lmdb_find_cell(const struct map *m, const MDB_val *key);
 struct cell *lmdb_make_cell(struct map *m, const MDB_val *key);
-/* NULL: the transaction sees nothing there. */
+/* Returns the version of the cell that the transaction sees, or NULL if it sees none. */
 const struct version *lmdb_seen(const struct cell *c, const struct MDB_txn *txn);
 void lmdb_free_versions(struct file *f, struct version *v);
-/* Versions that nobody can see any more go: a power cut may bring back the last commit but one, and
- * readers see what they began with. */
+/* Frees the versions that can no longer be seen. Keeps the versions that open readers see, and
+ * those that a power cut could bring back. */
 void lmdb_prune(struct file *f, struct cell *c);
-/* Cells without a version go, and those whose last one says that they are deleted; while nobody
- * looks at them. */
+/* Frees the cells that have no version, or only a durable deletion. Does nothing while a
+ * transaction is open. */
 void lmdb_sweep(struct file *f);
-/* Takes back what transactions after `txn` did. */
+/* Undoes all transactions after `txn`. */
 void lmdb_undo(struct file *f, uint64_t txn);
-/* Where the machine's folder of that path is kept, or is to be. */
+/* Returns the slot of the machine's directory with this path, or a free slot if there is none. */
 struct file **lmdb_file_place(struct machine *m, const char *path);
 
 #endif

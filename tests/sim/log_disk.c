@@ -1,4 +1,4 @@
-/* raft/wal/segment.h on the files of log_files.h. */
+/* Implements raft/wal/segment.h on the simulated files of log_files.h. */
 #include "tests/sim/log_files.h"
 
 #include <errno.h>
@@ -171,7 +171,7 @@ int wal_file_write(int fd, uint64_t offset, struct iovec *iov, int count)
 	return 0;
 }
 
-/* A stretch that was never written is zeros already. */
+/* A range that was never written already reads as zeros. */
 int wal_file_zero(int fd, uint64_t from, uint64_t to)
 {
 	struct file *f = file_of(fd);
@@ -189,7 +189,7 @@ void wal_file_start_writing(int fd, uint64_t from, uint64_t to)
 	(void)fd, (void)from, (void)to;
 }
 
-/* What is written while the sync is under way is not covered by it. */
+/* The sync does not cover writes that happen while it is in flight. */
 int wal_file_sync(int fd)
 {
 	if (fd == FD_DIRECTORY)

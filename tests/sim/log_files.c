@@ -1,6 +1,7 @@
-/* Every sector that was written and not synced keeps what it held before: a power cut brings back
- * any of them. Names change in order, and a power cut undoes the last changes of those that were
- * not synced. */
+/* Implements the simulated WAL files of log_files.h.
+ *
+ * Each unsynced sector remembers its old content, and a power cut can revert any of these sectors.
+ * Name changes reach the disk in order, so a power cut undoes only the newest unsynced changes. */
 #include "tests/sim/heap.h"
 #include "tests/sim/log_files.h"
 
@@ -192,10 +193,9 @@ int log_disk_sync_names(struct log_disk *d)
 	return 0;
 }
 
-/* --- what a power cut does, and worse --- */
+/* --- power cuts and corruption --- */
 
-/* Any subset of the sectors may have reached the disk, or none, or all, or those before some
- * point. */
+/* Keeps none, all, a prefix or a random subset of the unsynced sectors. */
 static void tear(struct machine *m, struct file *f)
 {
 	uint64_t way = draw_below(4), survived = 0;

@@ -13,8 +13,8 @@
 #define FILES_MAX 512u
 #define TEMPORARY "next.tmp"
 
-/* A sector that was written since the last sync, as the disk still has it; NULL: beyond its end, or
- * zeros. */
+/* A sector that was written since the last sync. `before` is the content that the disk still
+ * has. */
 struct unsynced {
 	uint64_t sector;
 	uint8_t *before;
@@ -26,7 +26,7 @@ struct file {
 	uint64_t size_synced;
 	uint64_t capacity;
 	uint8_t *data;
-	uint8_t *dirty; /* by sector */
+	uint8_t *dirty; /* One flag per sector. */
 	struct unsynced *unsynced;
 	size_t unsynced_count;
 	size_t unsynced_capacity;
@@ -42,7 +42,8 @@ struct directory {
 	uint32_t count;
 };
 
-/* `file` gets the name `made`, in place of whatever has it; `gone` is one that goes. */
+/* A directory change: `file` gets the name `made`, replacing any file of that name. The name `gone`
+ * is removed. */
 struct change {
 	char made[WAL_NAME_BYTES];
 	char gone[WAL_NAME_BYTES];
@@ -66,12 +67,12 @@ struct log_disk *log_disk_of(const struct machine *m);
 struct log_disk *log_disk_now(void);
 struct file *log_disk_new_file(struct log_disk *d);
 void log_disk_grow(struct file *f, uint64_t size);
-/* data NULL: zeros. */
+/* Writes zeros if `data` is NULL. */
 void log_disk_write(struct file *f, uint64_t offset, const void *data, size_t size);
-/* All that was written is durable. */
+/* Makes all writes to the file durable. */
 void log_disk_settle(struct file *f);
 struct name *log_disk_find(struct directory *d, const char *text);
-/* `file` gets the name `made`, and `gone` goes; NULL: none. */
+/* Gives `file` the name `made`, and removes the name `gone`. Either name may be NULL. */
 void log_disk_rename(struct log_disk *d, const char *made, const char *gone, struct file *file);
 int log_disk_sync_names(struct log_disk *d);
 

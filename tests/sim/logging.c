@@ -1,4 +1,5 @@
-/* base/log.h: what a daemon would log is printed with the other events when events are printed. */
+/* Implements base/log.h for the simulator. If tracing is on, the daemons' log lines are printed
+ * among the other events. */
 #include "base/log.h"
 #include "tests/sim/machine.h"
 

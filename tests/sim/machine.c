@@ -1,3 +1,4 @@
+/* Implements machine.h: a machine's clocks, and the start, stop and crash of its daemon. */
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/copies.h"
@@ -86,7 +87,7 @@ void machine_set_wall(struct machine *m, int64_t ahead_ns, int64_t gains_permill
 	m->wall_set_ns = world_now();
 }
 
-/* --- life --- */
+/* --- starting and stopping --- */
 
 static void start_again(void *arg, uint64_t boots)
 {
@@ -136,8 +137,8 @@ static void describe(struct machine *m, struct store_config *c)
 		.retain_revisions = machine_settings.retain_revisions,
 		.retain_ns = machine_settings.retain_ns,
 	};
-	/* cluster=: those that were there at the beginning, or when the machine was added, and
-	 * itself. */
+	/* cluster= names this machine and the initial members. For a machine that was added later,
+	 * it names the members at that time. */
 	uint32_t named = m->joins_by ? m->joins_by : (1u << machine_settings.first_members) - 1;
 	for (uint32_t i = 1; i <= MACHINES_MAX; i++) {
 		if (!(named >> (i - 1) & 1) && (i != m->number || m->clone_of))
@@ -148,7 +149,7 @@ static void describe(struct machine *m, struct store_config *c)
 	}
 }
 
-/* A daemon may refuse to start because its disk fails now, or was damaged; for no other reason. */
+/* A daemon may refuse to start only if its disk is failing or was damaged. */
 static void refused(struct machine *m, int error, const char *why)
 {
 	happened(HAPPENED_refused, m->number, (uint64_t)(int64_t)error, 0);
@@ -265,7 +266,8 @@ bool machine_is_paused(const struct machine *m)
 
 static void resume(void *arg, uint64_t tag)
 {
-	(void)arg, (void)tag; /* the world looks for threads that can run after each event */
+	/* The world looks for runnable threads after every event, so an empty event is enough. */
+	(void)arg, (void)tag;
 }
 
 void machine_pause(struct machine *m, int64_t ns)

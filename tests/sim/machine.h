@@ -1,5 +1,5 @@
-/* machine.h: one machine: its clock, its power, the daemon's store that runs on it. Disks and the
- * network are next door. */
+/* machine.h: one simulated machine, with its clocks, its power and the daemon's store. See disk.h
+ * and network.h for its disk and network. */
 #ifndef TALLY_TESTS_SIM_MACHINE_H
 #define TALLY_TESTS_SIM_MACHINE_H
 
@@ -8,7 +8,7 @@
 
 #define MACHINES_MAX 8u
 #define MACHINE_FDS 16u
-/* permille by which a clock may run fast or slow where there are leases */
+/* In runs with read leases, a clock may run fast or slow by this many permille. */
 #define MACHINE_DRIFT_ALLOWED 100
 
 enum death { DEATH_NONE, DEATH_KILL, DEATH_POWER };
@@ -16,44 +16,44 @@ enum death { DEATH_NONE, DEATH_KILL, DEATH_POWER };
 struct machine_fd {
 	bool used;
 	bool is_network;
-	uint64_t count; /* of an eventfd */
+	uint64_t count; /* The counter of an eventfd. */
 };
 
 struct machine {
-	uint32_t number;  /* from 1; its heap, too, and the id of its node */
-	bool running;     /* a daemon runs, or starts */
-	bool stopping;    /* ... and is to end in good order */
-	bool lost;        /* its disk was damaged: it does not come back with that */
-	bool rejoins;     /* it has a new disk, and is no voter again yet */
-	bool idle;        /* it belongs to no cluster now */
-	bool damaged;     /* a bit flipped on its disk */
-	bool log_aside;   /* it has found its data damaged, and lost it: wal.damaged is there */
-	bool disk_faulty; /* since it started a sync failed, or the disk was full */
-	bool disk_failed; /* since it started a sync failed */
-	/* a bit for each machine that its cluster= names, when it comes to a cluster that runs; 0:
-	 * the first members */
+	uint32_t number;  /* Counts from 1. It also selects the heap and the node's name. */
+	bool running;     /* A daemon is running or starting. */
+	bool stopping;    /* The daemon was asked to stop cleanly. */
+	bool lost;        /* The disk is too damaged to start from. */
+	bool rejoins;     /* The machine lost its data, and is not a voter again yet. */
+	bool idle;        /* The machine belongs to no cluster now. */
+	bool damaged;     /* A bit was flipped on the disk. */
+	bool log_aside;   /* The daemon found damage, and set its log aside as wal.damaged. */
+	bool disk_faulty; /* A sync failed or the disk was full during this boot. */
+	bool disk_failed; /* A sync failed during this boot. */
+	/* For a machine that joins a running cluster, a bitmask of the machines in its cluster=
+	 * option. 0 means the initial members. */
 	uint32_t joins_by;
-	uint32_t clone_of;   /* It runs on a copy of this machine's disk; 0: it is no clone. */
-	struct store *store; /* once open */
+	uint32_t clone_of;   /* The machine whose disk this clone has copied, or 0. */
+	struct store *store; /* NULL until the store is open. */
 	uint64_t boots;
 	struct wait_list stop_wanted;
 
-	/* its clock: node time is mono_base + (world time - since_ns) * rate / 1000 */
+	/* The monotonic clock is mono_base_ns + (world time - since_ns) * rate_permille / 1000. */
 	int64_t since_ns;
 	int64_t mono_base_ns;
 	int64_t rate_permille;
 
-	/* and what it takes for the date */
+	/* These fields describe the error of the wall clock. */
 	int64_t wall_ahead_ns;
-	int64_t wall_gains_permille; /* since wall_set_ns */
+	int64_t wall_gains_permille; /* The drift since wall_set_ns. */
 	int64_t wall_set_ns;
 
 	int64_t paused_until_ns;
-	enum death dying;        /* when the thread that runs now gives way */
-	uint64_t effects;        /* crossed in this boot */
-	uint64_t dies_at_effect; /* 0: at none */
-	enum death dies_by;      /* DEATH_NONE: it only stands still for a while */
-	bool dies_in_sync;       /* while several sectors of its log are on their way */
+	enum death dying;        /* The machine dies this way when its running thread yields. */
+	uint64_t effects;        /* The number of crash points (machine_effect) in this boot. */
+	uint64_t dies_at_effect; /* The crash point to die at, or 0 for none. */
+	enum death dies_by;      /* With DEATH_NONE, the machine only pauses there. */
+	bool dies_in_sync;       /* Cut the power during the next log sync of several sectors. */
 
 	struct machine_fd fds[MACHINE_FDS];
 	struct wait_list polls;
@@ -62,46 +62,48 @@ struct machine {
 extern struct machine machines[MACHINES_MAX];
 extern uint32_t machines_count;
 
-/* How the daemons of this run are configured. */
+/* The configuration of the daemons in this run. */
 struct machine_settings {
-	uint32_t first_members; /* machines 1 to this one begin the cluster */
+	uint32_t first_members; /* Machines 1 to this number are the initial members. */
 	uint32_t heartbeat_ms;
 	uint32_t election_ms;
 	int64_t timeout_ns;
 	uint32_t segment_bytes;
 	uint64_t cache_bytes;
-	uint64_t keep_entries;     /* of the log, for members that are away */
-	uint64_t retain_revisions; /* 0: all */
-	int64_t retain_ns;         /* 0: for ever */
-	uint32_t wrong_clock;      /* the machine whose date may be wrong; 0: none */
-	uint32_t leased;           /* a bit for each machine that reads under a lease */
-	uint32_t drift_permille;   /* with leases: how much a clock runs fast or slow at most */
+	uint64_t keep_entries;     /* The number of log entries retained for absent members. */
+	uint64_t retain_revisions; /* 0 retains all revisions. */
+	int64_t retain_ns;         /* 0 means no time limit. */
+	uint32_t wrong_clock;      /* The machine whose wall clock may be wrong, or 0. */
+	uint32_t leased;           /* A bitmask of the machines that use read leases. */
+	uint32_t drift_permille;   /* The maximum clock drift in runs with read leases. */
 };
 extern struct machine_settings machine_settings;
 
 void machines_begin(uint32_t count);
 void machine_start(struct machine *m);
-/* In a while, unless it has been started by then. */
+/* Starts the machine after a random delay, unless it has been started by then. */
 void machine_start_later(struct machine *m);
-/* In good order: hands over, syncs, closes. */
+/* Stops the daemon cleanly: it hands over leadership, syncs and closes the store. */
 void machine_stop(struct machine *m);
-/* Outside all threads, or within the machine's own: then at the thread's next step. */
+/* Kills the machine or cuts its power. Outside all simulated threads, this takes effect at once. On
+ * the machine's own thread, it takes effect when that thread yields. */
 void machine_die(struct machine *m, enum death how);
-/* An effect is about to be carried out: the machine may die before it. */
+/* Marks a crash point before a side effect. The machine may die or pause here. */
 void machine_effect(struct machine *m);
-/* So many sectors of its log are about to be synced. */
+/* Marks a crash point before this many sectors of the log are synced. */
 void machine_log_sync(struct machine *m, size_t sectors);
-/* The thread that ran has given way. */
+/* The scheduler calls this after a thread of the machine has yielded. */
 void machine_after_step(struct machine *m);
 bool machine_is_paused(const struct machine *m);
 void machine_pause(struct machine *m, int64_t ns);
 
 int64_t machine_mono_ns(const struct machine *m);
-/* The world's time when the machine's clock will say so. */
+/* Returns the world time at which the machine's monotonic clock will reach `mono_ns`. */
 int64_t machine_when(const struct machine *m, int64_t mono_ns);
 void machine_set_rate(struct machine *m, int64_t permille);
 void machine_jump(struct machine *m, int64_t ns);
-/* The date at that time of the world, by a clock that is right, and now by the machine's. */
+/* machine_date returns the correct date at a world time. machine_wall_ns returns the current date
+ * on the machine's own clock. */
 int64_t machine_date(int64_t world_ns);
 int64_t machine_wall_ns(const struct machine *m);
 void machine_set_wall(struct machine *m, int64_t ahead_ns, int64_t gains_permille);

@@ -1,3 +1,4 @@
+/* Implements network.h, and the transport interface raft/transport/peer.h on top of it. */
 #include "raft/transport/peer.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/network.h"
@@ -9,12 +10,12 @@
 
 #define DELAY_NS_MIN (MS / 20)
 #define INBOX_MAX 4096u
-#define KEPT 32u /* old frames of each link, for replays */
+#define KEPT 32u /* Each link keeps this many old frames for replays. */
 #define KEEP_BYTES_MAX 4096u
 
 struct packet {
 	struct packet *next;
-	uint32_t from, to; /* machines */
+	uint32_t from, to; /* These are machine numbers. */
 	uint32_t references;
 	uint64_t cluster_id;
 	uint64_t from_id, to_id;
@@ -31,7 +32,7 @@ struct peer_net {
 	uint64_t cluster_id;
 	uint64_t self;
 	uint64_t epoch;
-	uint64_t links[PEER_MEMBERS_MAX]; /* ids, and where they are */
+	uint64_t links[PEER_MEMBERS_MAX]; /* The peers' ids. `places` has their machine numbers. */
 	uint32_t places[PEER_MEMBERS_MAX];
 	uint32_t links_count;
 	struct peer_stats stats;
@@ -123,13 +124,13 @@ static void deliver(void *arg, uint64_t tag)
 	struct machine *m = &machines[p->to - 1];
 	struct inbox *in = &inboxes[p->to - 1];
 	(void)tag;
-	/* what was under way may still arrive */
+	/* A frame that was in flight when the link was cut may still arrive. */
 	bool cut = links[p->from - 1][p->to - 1].cut && one_in(2);
 	if (!m->running || in->count >= INBOX_MAX || cut) {
 		release(p);
 		return;
 	}
-	/* One packet may arrive twice, and lie in the inbox only once. */
+	/* A packet may arrive twice, but can be linked into the inbox only once. So copy it. */
 	struct packet *copy = world_alloc(sizeof(*copy) + p->size);
 	memcpy(copy, p, sizeof(*p) + p->size);
 	copy->references = 1;
@@ -197,7 +198,7 @@ static void transmit(struct packet *p)
 
 /* --- peer.h --- */
 
-/* The machine that an address names: m3:7701. */
+/* Returns the machine number in an address such as m3:7701, or 0 if it is invalid. */
 static uint32_t machine_at(const char *address)
 {
 	uint32_t number = (uint32_t)strtoul(address + 1, NULL, 10);
@@ -312,7 +313,8 @@ int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum 
 	return place == 0 ? -EINVAL : send_to(n, place, to, kind, payload);
 }
 
-/* As in peer.c, but without its window: a frame that is accepted is taken each time it comes. */
+/* Filters frames as raft/transport/peer.c does, but has no replay window. So duplicates are
+ * delivered too. */
 static bool is_for_us(const struct peer_net *n, const struct packet *p)
 {
 	bool ours = p->cluster_id == n->cluster_id && p->to_id == n->self;

@@ -1,6 +1,7 @@
-/* network.h: what lies between the machines: it loses, repeats, reorders and delays, is cut one way
- * or both, and keeps old frames to replay them. network.c implements raft/transport/peer.h on
- * it. */
+/* network.h: the simulated network between the machines.
+ *
+ * It loses, repeats, reorders and delays frames, and replays old frames. A link can be cut in one
+ * or both directions. network.c implements raft/transport/peer.h on this network. */
 #ifndef TALLY_TESTS_SIM_NETWORK_H
 #define TALLY_TESTS_SIM_NETWORK_H
 
@@ -13,19 +14,19 @@ struct network_weather {
 	int64_t delay_ns_max;
 };
 
-/* system.c: the descriptor that becomes readable when there are frames. */
+/* Returns a descriptor that is readable while the machine has frames. It is defined in system.c. */
 int system_network_fd(struct machine *m);
 
 void network_begin(void);
 void network_set_weather(const struct network_weather *w);
-/* Frames from one to the other no longer arrive. */
+/* Cuts or restores the link from `from` to `to`, in that direction only. */
 void network_cut(uint32_t from, uint32_t to, bool cut);
 void network_mend(void);
 bool network_is_cut(uint32_t from, uint32_t to);
-/* Returns true if no link is cut and the weather is good. */
+/* Returns true if no link is cut, and the network adds no loss or extra delay. */
 bool network_is_clear(void);
 bool network_has_frames(const struct machine *m);
-/* What waits for it is gone with it. */
+/* Drops the frames in the machine's inbox. */
 void network_machine_died(struct machine *m);
 
 #endif

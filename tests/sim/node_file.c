@@ -1,5 +1,6 @@
-/* DATA/node, as store/cluster/identity.c reads and writes it through stdio: the file as the daemon
- * sees it, as a power cut would leave it, and the new one that is being written. */
+/* Simulates DATA/node, which store/cluster/identity.c reads and writes through stdio. It tracks the
+ * file that the daemon sees, the file that a power cut would leave, and the new file being
+ * written. */
 #include "tests/sim/disk.h"
 #include "tests/sim/heap.h"
 
@@ -18,15 +19,15 @@ struct dirent *__wrap_readdir(DIR *d);
 int __wrap_closedir(DIR *d);
 
 struct content {
-	char *bytes; /* the world's; NULL: no such file */
+	char *bytes; /* On the world heap. NULL means that the file does not exist. */
 	size_t size;
 };
 
 static struct node_file {
 	struct content now;
 	struct content synced;
-	struct content fresh; /* node.new, synced */
-	char *stream;         /* what is being written to it: libc's memory */
+	struct content fresh; /* The synced content of node.new. */
+	char *stream;         /* The unsynced content of node.new, in libc's memory. */
 	size_t stream_size;
 } files[MACHINES_MAX];
 
@@ -110,7 +111,8 @@ int __wrap_stat(const char *path, struct stat *st)
 	return 0;
 }
 
-/* Folders are listed only to be emptied, after a first start that failed; rmdir does that here. */
+/* The daemon lists directories only to empty them after a failed first start. The simulated rmdir
+ * does that itself, so listings are empty. */
 DIR *__wrap_opendir(const char *path)
 {
 	return (DIR *)path;

@@ -1,11 +1,12 @@
-/* sim: runs the simulator.
+/* sim: runs the simulator. Environment variables select the runs:
  *
- *	SEED=n [TRACE=1]     that run, twice: both must be the same; TRACE=1 prints all that happens
- *	RUNS=n [FROM=s]      n runs with the seeds from s (1) on, on all processors
- *	DRIFT=p              with either: every run has leases, and clocks run up to p % fast or
- *                           slow. Above 10, stale reads are to be found
+ *	SEED=n [TRACE=1]  Runs this seed twice. Both runs must be identical. TRACE=1 prints
+ *	                  every event.
+ *	RUNS=n [FROM=s]   Runs n seeds, starting at s (default 1), on all processors.
+ *	DRIFT=p           In either mode, gives every run read leases, and clocks that drift by
+ *	                  up to p %. Above 10, the simulator should find stale reads.
  *
- * Exit status 0: nothing was violated. */
+ * The exit status is 0 if no invariant was violated. */
 #include "tests/sim/campaign.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/world.h"

@@ -1,3 +1,4 @@
+/* Implements simulation.h: draws a run's settings, and steps through faults, healing and audit. */
 #include "tests/sim/admin.h"
 #include "tests/sim/checks.h"
 #include "tests/sim/clients.h"
@@ -31,7 +32,8 @@ void simulation_use_leases(uint32_t drift_percent)
 	drift_given = 10 * drift_percent;
 }
 
-/* Promises matter most where an election takes less time than they last. */
+/* Enables read leases. Half of these runs use fast elections, because a lease matters most when it
+ * outlasts an election. */
 static void begin_leases(void)
 {
 	machine_settings.leased = one_in(2) ? UINT32_MAX : (uint32_t)draw() | 1;
@@ -58,7 +60,7 @@ static void begin_cluster(void)
 	machine_settings.retain_revisions = one_in(2) ? (uint64_t)draw_between(1, 60) : 0;
 	if (drift_given || one_in(3))
 		begin_leases();
-	/* With two clocks nobody could tell which one is wrong. */
+	/* With only two clocks, the cluster could not tell which is wrong. */
 	if (!machine_settings.leased && machine_settings.first_members > 2 && one_in(3)) {
 		machine_settings.wrong_clock =
 			1 + (uint32_t)draw_below(machine_settings.first_members);
@@ -87,7 +89,8 @@ static void begin_clients(void)
 	trees_begin();
 }
 
-/* The leader still compacts by itself. Stores can be compared only between its entries. */
+/* Runs until all members have applied everything, or for at most 100 ms past `at`. The leader still
+ * proposes compactions, and stores can be compared only between those entries. */
 static bool run_to_rest(int64_t at)
 {
 	for (int64_t late = 0; world_run(at + late); late += MS)

@@ -1,5 +1,5 @@
-/* The rest of what the production code asks of the system: memory, clocks, event descriptors,
- * poll. */
+/* Simulates the remaining system interfaces of the production code: memory, clocks, randomness,
+ * eventfd and poll. */
 #include "tests/sim/heap.h"
 #include "tests/sim/machine.h"
 #include "tests/sim/network.h"
@@ -88,7 +88,7 @@ char *__wrap_strdup(const char *text)
 	return __wrap_strndup(text, strlen(text));
 }
 
-/* --- clocks and chance --- */
+/* --- clocks and randomness --- */
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *ts)
 {

@@ -1,5 +1,5 @@
-/* Schedules of a simulated minute each, SIM_SEEDS of them (20); and the same seed twice. `make sim`
- * runs any number of them. */
+/* Runs SIM_SEEDS simulations (default 20) of one simulated minute each, and tests that a seed
+ * replays exactly. `make sim` runs any number of seeds. */
 #include "tests/sim/campaign.h"
 #include "tests/sim/simulation.h"
 
@@ -35,8 +35,8 @@ static void nothing_is_violated_in_any_schedule(void **state)
 static void a_seed_replays_exactly(void **state)
 {
 	(void)state;
-	/* Seed 1 keeps the checker of histories busy for seconds. Once is enough, in the test
-	 * above. */
+	/* Seed 1 keeps the linearizability checker busy for seconds, so only the test above runs
+	 * it. */
 	for (uint64_t seed = 2; seed <= 4; seed++) {
 		assert_true(simulation_run(seed, false));
 		uint64_t hash = world_hash();

@@ -1,6 +1,8 @@
-/* pthreads, as the production code calls them (the linker sends its calls to __wrap_...). Who
- * locks, unlocks, waits or wakes may have to give way to any other thread of any machine: the seed
- * decides. */
+/* Implements pthreads on fibers. The linker routes the production code's calls to these __wrap_
+ * functions.
+ *
+ * A thread that locks, unlocks, waits or wakes may have to yield to any thread of any machine. The
+ * seed decides. */
 #include "tests/sim/machine.h"
 
 #include <errno.h>
@@ -8,10 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define GIVE_WAY_IN 48 /* calls, on average twice as many */
-#define NAP_IN 64      /* times that a thread gives way it does not come back at once */
+#define GIVE_WAY_IN 48 /* A thread yields after about this many calls, and at most twice as many. */
+#define NAP_IN 64      /* One yield in this many is a short sleep. */
 #define NAP_NS_MAX 3 * MS
-#define SPURIOUS_IN 2000 /* waits end without cause */
+#define SPURIOUS_IN 2000 /* One wait in this many wakes up spuriously. */
 
 struct mutex {
 	struct fiber *owner;
@@ -147,7 +149,8 @@ int __wrap_pthread_mutex_lock(pthread_mutex_t *m)
 	struct mutex *mutex = (struct mutex *)m;
 	maybe_give_way();
 	if (!fiber_now && mutex->owner)
-		abort(); /* a check must not look where threads lock */
+		/* A check outside all threads must not use data that a thread has locked. */
+		abort();
 	if (mutex->owner && mutex->owner == fiber_now)
 		violated("a thread locks a mutex that it holds");
 	lock(mutex);
@@ -171,7 +174,7 @@ int __wrap_pthread_mutex_unlock(pthread_mutex_t *m)
 	return 0;
 }
 
-/* --- conditions --- */
+/* --- condition variables --- */
 
 int __wrap_pthread_cond_init(pthread_cond_t *c, const pthread_condattr_t *attr)
 {
@@ -202,7 +205,7 @@ int __wrap_pthread_cond_wait(pthread_cond_t *c, pthread_mutex_t *m)
 	return 0;
 }
 
-/* All conditions of the program count on the monotonic clock. */
+/* All condition variables of the program use the monotonic clock. */
 int __wrap_pthread_cond_timedwait(pthread_cond_t *c, pthread_mutex_t *m,
 				  const struct timespec *until)
 {
@@ -225,7 +228,7 @@ int __wrap_pthread_cond_broadcast(pthread_cond_t *c)
 	return 0;
 }
 
-/* --- locks of readers and writers; a writer that waits goes before new readers --- */
+/* --- read-write locks, where a waiting writer goes before new readers --- */
 
 int __wrap_pthread_rwlock_init(pthread_rwlock_t *l, const pthread_rwlockattr_t *attr)
 {

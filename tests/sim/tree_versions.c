@@ -1,3 +1,4 @@
+/* Implements tree_versions.h: generates each version of the tree, and compares a store with it. */
 #include "tests/sim/tree_versions.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 /* A file of this size has two blocks. */
 #define LARGE_BYTES (MVCC_BLOCK_BYTES + 64u)
 
-/* A file holds one word over and over. */
+/* A file's content is `word`, repeated. */
 struct tree_key {
 	const char *name;
 	uint32_t mode;
@@ -75,7 +76,7 @@ struct comparison {
 	struct mvcc *mvcc;
 	struct tree_key keys[KEYS_MAX];
 	uint32_t count;
-	uint32_t matched; /* This many keys were as the version has them. */
+	uint32_t matched; /* The number of keys that have matched the version so far. */
 	bool differs;
 	int error;
 };

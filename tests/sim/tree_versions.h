@@ -12,8 +12,8 @@
 
 /* Encodes a version as data for DRAFT_ENTRIES and DRAFT_BLOCKS. Returns the number of entries. */
 uint32_t tree_version_encode(uint32_t version, struct writer *entries, struct writer *blocks);
-/* Reads which version a machine has at a revision. A tree that is no whole version is a violation.
- * Returns 0, or an error of store/mvcc/mvcc.h. Call it within the machine. */
+/* Reads which version a machine has at a revision. A mix of versions is a violation. Returns 0, or
+ * an error of store/mvcc/mvcc.h. Call it on a thread of the machine. */
 int tree_version_read(struct machine *m, uint64_t revision, uint32_t *version);
 
 #endif

@@ -1,3 +1,5 @@
+/* Implements trees.h: a client that publishes and rolls back a tree, and the checks of its
+ * versions. */
 #include "tests/sim/clients.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/tree_versions.h"
@@ -7,10 +9,10 @@
 #include <string.h>
 
 #define SWAPS_MAX 1024u
-/* The leases of drafts lie above those that other clients use. */
+/* The lease ids of drafts start here, above the ids that other clients use. */
 #define FIRST_LEASE 1000000u
 #define CONFIRM_S_MAX 3
-/* No machine has read a revision with this version. Compaction leaves such gaps. */
+/* Marks a revision that no machine has read. Compaction leaves such gaps. */
 #define NOT_SEEN 0u
 
 /* A publish or a rollback. */
@@ -18,10 +20,10 @@ struct swap {
 	uint32_t version; /* The tree is to become this version. */
 	uint32_t confirm_s;
 	uint64_t base; /* The draft refers to this revision. A rollback goes back to it. */
-	/* The cluster has acknowledged a change in this revision, unless it is 0. */
+	/* The revision of the acknowledged change, or 0 if there is none. */
 	uint64_t revision;
 	bool restores;
-	bool uncertain; /* The commit was sent and got no answer that tells its outcome. */
+	bool uncertain; /* The commit was sent, but its outcome is unknown. */
 	bool may_stay;  /* A confirmation was sent. */
 	bool confirmed; /* The cluster has acknowledged the confirmation. */
 };
@@ -49,7 +51,7 @@ static uint32_t version_at(uint64_t revision)
 	return revision < trees.capacity ? trees.versions[revision] : NOT_SEEN;
 }
 
-/* What machines read and what clients are told must all agree. */
+/* Records a revision's version. All reads and all acknowledgements must agree on it. */
 static void note_version(const struct machine *m, uint64_t revision, uint32_t version)
 {
 	if (revision >= trees.capacity) {
@@ -269,7 +271,7 @@ static uint64_t recent_revision(struct machine *m)
 }
 
 /* Some publishes repeat the version of a recent revision. A rollback to that revision then has
- * nothing to change, and must cancel the undo all the same. */
+ * nothing to change, but must still cancel the undo. */
 static void publish(struct machine *m)
 {
 	uint64_t recent = recent_revision(m), now = mvcc_revision(store_mvcc(m->store));
@@ -325,7 +327,7 @@ void trees_audit(struct machine *m)
 
 /* --- the causes of changes --- */
 
-/* No publish can follow an unconfirmed one, so its undo is the next change of the tree. */
+/* No publish can follow an unconfirmed publish, so the undo is the next change of the tree. */
 struct undo {
 	bool allowed;
 	uint32_t version; /* The undo brings this version back. NOT_SEEN stands for any. */
@@ -339,7 +341,8 @@ static const struct swap *acknowledged_at(uint64_t revision)
 	return NULL;
 }
 
-/* Uses up an unanswered commit that can have made this version. Returns false if none is left. */
+/* Consumes an unanswered commit that could have made this version. Returns false if none is
+ * left. */
 static bool take_uncertain(uint32_t version, bool taken[SWAPS_MAX])
 {
 	for (uint32_t i = 0; i < trees.count; i++)
@@ -380,7 +383,7 @@ static void check_causes(void)
 	}
 }
 
-/* Can a confirmation, or a rollback with nothing to change, have cancelled the undo? */
+/* Returns true if a confirmation, or a rollback without changes, may have cancelled the undo. */
 static bool may_stay(const struct swap *published)
 {
 	for (const struct swap *s = trees.swaps; s < trees.swaps + trees.count; s++)

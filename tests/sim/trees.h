@@ -10,12 +10,12 @@
 
 /* Forgets the last run. */
 void trees_begin(void);
-/* Publishes, rolls back or reads the tree once. Call it within the machine. */
+/* Publishes, rolls back or reads the tree once. Call it on a thread of the machine. */
 void trees_act(struct machine *m);
-/* Drops the drafts whose clients have died, so that no lease ends during the audit. Call it within
- * the machine. */
+/* Drops the drafts whose clients have died, so that no lease ends during the audit. Call it on a
+ * thread of the machine. */
 void trees_finish(struct machine *m);
-/* Reads the last revisions. All undos must be over by now. Call it within the machine. */
+/* Reads the last revisions. All undos must be over by now. Call it on a thread of the machine. */
 void trees_audit(struct machine *m);
 /* Checks the causes of all changes, after the audit. */
 void trees_check(void);

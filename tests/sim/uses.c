@@ -1,7 +1,8 @@
-/* A pair of keys is always put by one transaction, with the same value: nobody may ever see two
- * values. All names of a file with hard links must show the same, at every revision. What watchers
- * are told of a revision must be the same for all of them, in order, and nothing may be left
- * out. */
+/* Implements the extra workloads of uses.h, and checks their invariants.
+ *
+ * One transaction always writes the same value to a pair of keys, so no reader may see them differ.
+ * All hard links of a file must show the same content at every revision. All watchers must receive
+ * the same events for a revision, in order and without gaps. */
 #include "store/command/txn.h"
 #include "store/watch/watch.h"
 #include "tests/sim/clients.h"
@@ -17,16 +18,16 @@
 #define LEASES 4u
 #define EXCLUSIVE_MAX 1024u
 #define LINKED_NAMES 6u
-#define LINKED_BYTES 9000u /* blocks, not only records */
-#define SEEN_NOTHING 1u    /* in place of a hash: whoever watched saw that nothing happened */
+#define LINKED_BYTES 9000u /* This size needs blocks, and does not fit a record. */
+#define SEEN_NOTHING 1u    /* Replaces the hash if a watcher saw no event in the revision. */
 
 static struct {
 	uint64_t values;
-	uint64_t *told; /* by revision: the hash of its events */
+	uint64_t *told; /* The hash of each revision's events. */
 	size_t told_capacity;
-	uint64_t exclusive; /* the file that is to be made now */
+	uint64_t exclusive; /* The number of the file that clients now race to create. */
 	uint8_t winners[EXCLUSIVE_MAX];
-	uint64_t next[MACHINES_MAX]; /* where its watcher goes on */
+	uint64_t next[MACHINES_MAX]; /* The next revision that each machine's watcher expects. */
 } uses;
 
 void uses_begin(void)
@@ -66,7 +67,7 @@ static void put_pair(struct machine *m)
 	writer_free(&w);
 }
 
-/* 0: not there. */
+/* Returns the key's value at the revision, or 0 if the key does not exist. */
 static uint64_t value_at(struct mvcc *mvcc, const char *key, uint64_t revision, int *error)
 {
 	struct record r;
@@ -104,7 +105,7 @@ static struct span linked_name(char *room)
 						    (unsigned long long)draw_below(LINKED_NAMES))};
 }
 
-/* A file whose bytes are one value over and over. */
+/* Writes a file whose content is one value, repeated. */
 static void put_linked(struct machine *m)
 {
 	char key[16];
@@ -230,8 +231,8 @@ static void compact(struct machine *m)
 	       NULL);
 }
 
-/* Several try to make the same file, each reserving it first, as O_EXCL does: one of them may
- * succeed. It is never deleted. */
+/* Several clients race to create the same file. Each reserves the name first, as O_EXCL does. The
+ * file is never deleted, so at most one client may succeed. */
 static void make_exclusively(struct machine *m)
 {
 	char key[32];
@@ -255,7 +256,8 @@ static void make_exclusively(struct machine *m)
 			 m->number, key);
 }
 
-/* Some append to a file while others cut it as they know it. */
+/* Appends to a shared file, or sometimes truncates it based on the version that this machine
+ * sees. */
 static void append_or_cut(struct machine *m)
 {
 	static const char line[6000] = "line";

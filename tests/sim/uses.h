@@ -1,14 +1,14 @@
-/* uses.h: what else is done with a store, besides reading and writing files: transactions, hard
- * links, leases, compaction, old revisions, watching. */
+/* uses.h: workloads other than plain reads and writes: transactions, hard links, leases,
+ * compaction, old revisions and watches. */
 #ifndef TALLY_TESTS_SIM_USES_H
 #define TALLY_TESTS_SIM_USES_H
 
 #include "tests/sim/machine.h"
 
 void uses_begin(void);
-/* Within the machine: one of them. */
+/* Runs one random operation. Call it on a thread of the machine. */
 void uses_act(struct machine *m);
-/* Within the machine: watches all keys, until it is to stop. */
+/* The thread function that watches all keys until the machine stops. */
 void *uses_watch(void *machine);
 
 #endif

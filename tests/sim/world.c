@@ -1,3 +1,4 @@
+/* Implements world.h: the random generator, the event queue and the trace. */
 #include "tests/sim/fiber.h"
 #include "tests/sim/heap.h"
 #include "tests/sim/world.h"
@@ -8,7 +9,8 @@
 #include <string.h>
 
 #define LAST_EVENTS 256u
-#define STEPS_AT_ONCE_MAX 2000000u /* threads that run without time passing: something spins */
+/* This many steps without any time passing mean that a thread spins. */
+#define STEPS_AT_ONCE_MAX 2000000u
 
 struct event {
 	int64_t time_ns;
@@ -75,7 +77,7 @@ int64_t world_now(void)
 	return world.now_ns;
 }
 
-/* splitmix64. */
+/* The generator is splitmix64. */
 uint64_t draw(void)
 {
 	uint64_t z = world.random += 0x9e3779b97f4a7c15u;
@@ -160,7 +162,7 @@ bool world_run(int64_t until_ns)
 	return !world.violated;
 }
 
-/* --- what happened --- */
+/* --- the trace --- */
 
 static void print_note(FILE *out, const struct note *n)
 {

@@ -1,7 +1,7 @@
-/* world.h: simulated time, chance, and the record of what happened. One world at a time in a
- * process; all of it follows from its seed.
+/* world.h: simulated time, randomness and the event trace.
  *
- * Time stands still while anything runs, and jumps to the next event when nothing does. */
+ * A process has one world at a time, and the seed determines everything in it. Time stands still
+ * while any thread runs, and jumps to the next event when none can run. */
 #ifndef TALLY_TESTS_SIM_WORLD_H
 #define TALLY_TESTS_SIM_WORLD_H
 
@@ -12,27 +12,27 @@
 #define SECOND 1000000000ll
 #define NEVER INT64_MAX
 
-/* Begins anew, at time 0. */
+/* Starts a new world at time 0. */
 void world_begin(uint64_t seed, bool print);
 uint64_t world_seed(void);
-/* Are all events printed? */
+/* Returns true if every event is printed. */
 bool world_prints(void);
 int64_t world_now(void);
-/* Runs events and threads up to that time; false when a check failed. */
+/* Runs events and threads up to `until_ns`. Returns false if a check has failed. */
 bool world_run(int64_t until_ns);
 
-/* At that time fn(arg, tag) is called, outside all threads. */
+/* Schedules a call of fn(arg, tag) at `time_ns`, outside all simulated threads. */
 void at(int64_t time_ns, void (*fn)(void *arg, uint64_t tag), void *arg, uint64_t tag);
 
 uint64_t draw(void);
-/* 0 to below - 1. */
+/* Returns a random number from 0 to below - 1. */
 uint64_t draw_below(uint64_t below);
-/* from to to, both included. */
+/* Returns a random number between `from` and `to`, inclusive. */
 int64_t draw_between(int64_t from, int64_t to);
-/* True once in `in` times; never when 0. */
+/* Returns true with probability 1 / `in`, and never if `in` is 0. */
 bool one_in(uint64_t in);
 
-/* --- what happened --- */
+/* --- the trace --- */
 
 enum happening {
 #define HAPPENING(name, text, counted) HAPPENED_##name,
@@ -41,15 +41,15 @@ enum happening {
 	HAPPENINGS_COUNT
 };
 
-/* Notes it: counts it, adds it to the hash of the run and to the last events, prints it if events
- * are printed. `machine` is counted from 1; 0: none. */
+/* Records a trace event. Counts it, and adds it to the run's hash and to the recent events. Prints
+ * it if tracing is on. `machine` counts from 1, and 0 means no machine. */
 void happened(enum happening what, uint32_t machine, uint64_t a, uint64_t b);
 uint64_t world_hash(void);
 uint64_t world_count(enum happening what);
-/* The name of a kind that is counted in the summary; NULL if it is not. */
+/* Returns the name of an event kind, or NULL if the summary omits that kind. */
 const char *happening_name(enum happening what);
 
-/* A property does not hold: says what, with the seed and the last events. The run ends. */
+/* Reports a violated invariant, with the seed and the recent events. This ends the run. */
 void violated(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool world_is_violated(void);
 
