@@ -1,12 +1,20 @@
-/* bench: the program behind `make bench`: bench
- * [serial|linearizable|failover|inotify|cache|keys|publish|snapshot|compaction|soak]..., all but
- * the last without an argument.
+/* bench.c: the program that `make bench` runs.
  *
- * For every case one line, `bench NAME ...`, for what the machine allows `limit NAME ...`, and then
- * `floor NAME value=X bound=X met|MISSED`. A floor that is missed is a result, not a failure: the
- * exit status is 0 when everything could be measured. BENCH_SECONDS is the time of each case (2),
- * BENCH_KEYS the number of keys (1000000), BENCH_VERSIONS that of versions (1000000), SOAK_MINUTES
- * the length of the long run (2), BENCH_SNAPSHOT_MIB the size of a snapshot (1024). */
+ * Usage: bench [PART]...
+ *
+ * The parts are serial, linearizable, failover, inotify, cache, keys, publish, snapshot, compaction
+ * and soak. Without an argument, all parts except soak run.
+ *
+ * Each case prints a line `bench NAME ...`. Each baseline of the machine prints `limit NAME ...`.
+ * Each performance target then prints `floor NAME value=X bound=X met|MISSED`. A missed target is a
+ * result, not a failure: the exit status is 0 if everything could be measured.
+ *
+ * Environment variables, with their defaults:
+ *   BENCH_SECONDS       The duration of each case (2).
+ *   BENCH_KEYS          The number of keys (1000000).
+ *   BENCH_VERSIONS      The number of versions (1000000).
+ *   SOAK_MINUTES        The duration of the soak run (2).
+ *   BENCH_SNAPSHOT_MIB  The size of a snapshot (1024). */
 #include "tests/bench/cache.h"
 #include "tests/bench/cases.h"
 #include "tests/bench/compaction.h"
@@ -35,7 +43,7 @@ static double setting(const char *name, double value)
 	return given > 0 ? given : value;
 }
 
-/* emptyfs, beside this program. */
+/* Returns the path of emptyfs, which is in the same directory as this program. */
 static const char *empty_program(void)
 {
 	char out[PATH_MAX + 16];
@@ -129,11 +137,11 @@ static int work_soak(const char *root)
 	return end_part(bench_soak_run(setting("SOAK_MINUTES", 2)));
 }
 
-/* Each part runs in processes of its own: one that cannot be measured leaves the others to be. */
+/* Each part runs in its own processes, so a part that fails does not affect the others. */
 static const struct part {
 	const char *name;
 	int (*work)(const char *root);
-	bool alone; /* only when it is named */
+	bool alone; /* The part runs only if the command line names it. */
 } parts[] = {
 	{"serial", work_serial, false},     {"linearizable", work_linearizable, false},
 	{"failover", work_failover, false}, {"inotify", work_inotify, false},

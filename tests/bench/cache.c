@@ -1,3 +1,4 @@
+/* cache.c: implements the benchmark that cache.h describes. */
 #include "base/codec.h"
 #include "tests/bench/cache.h"
 #include "tests/bench/report.h"
@@ -47,7 +48,7 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Seconds from opendir to closedir; NAN if it has not that many entries. */
+/* Returns the seconds from opendir to closedir, or NAN unless the directory has `count` entries. */
 static double list(const char *name, unsigned count, bool attributes)
 {
 	struct stat st;
@@ -77,7 +78,7 @@ static double list_median(const char *name, unsigned count, bool attributes)
 	return took[LISTINGS / 2];
 }
 
-/* Microseconds an entry. */
+/* Creates and lists a directory of `count` files. Returns the microseconds per entry. */
 static double directory(const struct cluster *c, const char *consistency, unsigned count)
 {
 	char name[24];
@@ -140,8 +141,8 @@ static bool read_it(const char *name)
 	return whole;
 }
 
-/* What one open, read and close comes to. The looking itself is a request or two of a thousand
- * reads, and is rounded away. */
+/* Counts the requests for one open, read and close. Reading @metrics adds one or two requests per
+ * thousand reads, which the rounding removes. */
 static unsigned requests(const char *consistency, bool allow_other)
 {
 	struct cluster *c = cluster_up(

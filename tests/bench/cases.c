@@ -1,3 +1,4 @@
+/* cases.c: implements the benchmark that cases.h describes. */
 #include "tests/bench/cases.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
@@ -9,10 +10,10 @@
 
 #define NODES 3
 #define CASES_MAX 2
-/* Each case is measured in slices, in turn with its limits, so that whatever else the machine does
- * falls on all alike. */
+/* A case and its baselines are measured in alternating time slices. Other load on the machine then
+ * affects them equally. */
 #define SLICES 8
-#define SYNCS 50u /* in a slice */
+#define SYNCS 50u /* The number of syncs per slice. */
 #define ROUND_TRIPS 500u
 
 enum place { ON_LEADER, ON_FOLLOWER };
@@ -22,7 +23,7 @@ struct bench_case {
 	enum place place;
 };
 
-/* Cases of one operation share a limit. */
+/* The cases of one operation, which share a baseline (`limit`). */
 struct group {
 	const char *consistency;
 	enum bench_op op;
@@ -56,7 +57,7 @@ static const struct group groups[] = {
 	 {{"readdir_1000", ON_LEADER}, {"readdir_1000_follower", ON_FOLLOWER}}},
 };
 
-/* One group at one number of clients. */
+/* The results of one group for one number of clients. */
 struct measured {
 	struct bench_result cases[CASES_MAX];
 	int errors[CASES_MAX];
@@ -65,10 +66,10 @@ struct measured {
 	struct bench_result round_trip;
 };
 
-/* Every floor on a rate, as a part of the empty file system's, on the leader's mount. */
+/* The throughput targets, each as a fraction of the throughput of emptyfs. */
 static const struct {
 	const char *name;
-	unsigned clients; /* 0: each */
+	unsigned clients; /* 0 means every number of clients. */
 	double ratio;
 } floors[] = {
 	{"read_serial_leader", 0, 0.6},
@@ -87,7 +88,7 @@ static void note_ratio(const char *name, unsigned clients, double ratio)
 					  floors[i].ratio);
 }
 
-/* The two floors on one client's latency. */
+/* Records the two latency targets for a single client. */
 static void note_latency(const char *name, double p50_us, const struct measured *g)
 {
 	double empty = bench_result_us(&g->empty, 0.5);
@@ -110,7 +111,8 @@ static unsigned report(const struct group *g, unsigned clients, const struct mea
 	}
 	for (unsigned i = 0; i < CASES_MAX && g->cases[i].name; i++) {
 		const char *name = g->cases[i].name;
-		double ratio = NAN, p50_us = NAN; /* what could not be measured misses its floor */
+		/* A case that could not be measured misses its target. */
+		double ratio = NAN, p50_us = NAN;
 		if (r->errors[i]) {
 			failed++;
 			bench_report_line("bench %s clients=%u failed: %s", name, clients,

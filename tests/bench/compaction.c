@@ -1,3 +1,4 @@
+/* compaction.c: implements the benchmark that compaction.h describes. */
 #include "tests/bench/compaction.h"
 
 #include "tests/bench/keys.h"
@@ -25,7 +26,8 @@ static void compact_now(struct cluster *c, uint64_t revision)
 	run_done(&r);
 }
 
-/* Load in pieces until the deleting is over; how long that took. */
+/* Runs the load in short intervals until compaction has deleted the old data. Returns the seconds
+ * that this took. */
 static double load_meanwhile(struct cluster *c, uint64_t revision, struct bench_result *r)
 {
 	double begin = now_seconds();
@@ -66,7 +68,7 @@ unsigned bench_compaction_run(unsigned versions, double seconds)
 	return !over + (cluster_teardown(NULL) != 0);
 }
 
-/* --- the long run --- */
+/* --- the soak run --- */
 
 static void save_by_renaming(struct cluster *c, unsigned turn)
 {

@@ -1,13 +1,17 @@
-/* emptyfs: a FUSE file system that does nothing, as the limit that tallyfs is measured against.
+/* emptyfs.c: a FUSE file system that does nothing. It is the baseline for tallyfs's benchmarks.
  *
- * usage: emptyfs MOUNTPOINT. Stays in front, prints "ready" once the kernel has connected, ends on
- * SIGTERM, SIGINT or an unmount.
+ * Usage: emptyfs MOUNTPOINT
  *
- * It answers the requests that a file of 256 bytes makes, with constants: no table, no lock, no
- * allocation of its own. A name that begins with 'd' is a directory of 1,000 entries, one that
- * begins with "new-" does not exist yet, any other is a file. An inode number is a hash of the
- * parent's number and the name, odd for directories (the root is 1). Nothing is cached: timeouts
- * are 0 and files are direct_io, so every operation reaches this process. */
+ * The program stays in the foreground, and prints "ready" once the kernel has connected. It exits
+ * on SIGTERM, SIGINT or an unmount.
+ *
+ * It answers with constants, as if every file had 256 bytes. It has no tables, locks or allocations
+ * of its own. A name that begins with 'd' is a directory of 1,000 entries. A name that begins with
+ * "new-" does not exist yet. Any other name is a file.
+ *
+ * An inode number is a hash of the parent's number and the name. It is odd for directories, and the
+ * root is 1. Timeouts are 0 and files are direct_io, so the kernel caches nothing and every
+ * operation reaches this process. */
 #include <errno.h>
 #include <fuse3/fuse_lowlevel.h>
 #include <stdbool.h>
@@ -22,8 +26,8 @@
 #define WORKERS 4
 
 static char content[FILE_BYTES];
-/* All entries of any directory, encoded; they have one size, so that a slice of it answers a
- * readdir. */
+/* The encoded entries of every directory. All entries have the same size, so a slice of this buffer
+ * answers a readdir. */
 static char listing[DIR_ENTRIES * 64];
 static size_t listing_bytes;
 static size_t entry_bytes;
@@ -159,7 +163,7 @@ static void on_write(fuse_req_t req, fuse_ino_t ino, const char *bytes, size_t s
 	fuse_reply_write(req, size);
 }
 
-/* flush, release, releasedir */
+/* Handles flush, release and releasedir. */
 static void on_close(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	(void)ino;
@@ -179,7 +183,7 @@ static void on_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 	fuse_reply_open(req, fi);
 }
 
-/* An entry's offset is the number of entries up to and with it. */
+/* An entry's offset is its position in the listing, counted from 1. */
 static void on_readdir(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 		       struct fuse_file_info *fi)
 {
@@ -248,7 +252,7 @@ static int serve(struct fuse_session *session)
 	fuse_loop_cfg_set_max_threads(config, WORKERS);
 	int rc = fuse_session_loop_mt(session, config);
 	fuse_loop_cfg_destroy(config);
-	return rc < 0; /* a signal that ended it is positive */
+	return rc < 0; /* A positive value is the signal that ended the loop. */
 }
 
 int main(int argc, char **argv)

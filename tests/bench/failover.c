@@ -1,3 +1,4 @@
+/* failover.c: implements the benchmark that failover.h describes. */
 #include "tests/bench/failover.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
@@ -20,8 +21,8 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Seconds from the kill to the first write that another mount accepts; NAN when none did in
- * time. */
+/* Returns the seconds from the kill to the first write that another mount accepts, or NAN on
+ * timeout. */
 static double kill_leader(struct cluster *c, unsigned round)
 {
 	int leader = cluster_leader(c);
@@ -36,7 +37,7 @@ static double kill_leader(struct cluster *c, unsigned round)
 		error = file_write(name, "after");
 		took = now_seconds() - start;
 	} while (error && took < FAILOVER_SECONDS_MAX);
-	node_kill(c, leader); /* collects it */
+	node_kill(c, leader); /* Reap the process. */
 	fprintf(stderr, "bench: failover round %u: %.3f s\n", round + 1, took);
 	node_start(c, leader);
 	cluster_leader(c);

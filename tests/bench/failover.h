@@ -1,9 +1,10 @@
-/* failover.h: how long a cluster of three cannot be written after its leader is killed. */
+/* failover.h: measures how long a three-node cluster accepts no writes after its leader is
+ * killed. */
 #ifndef TALLY_TESTS_BENCH_FAILOVER_H
 #define TALLY_TESTS_BENCH_FAILOVER_H
 
-/* Kills the leader a few times, each time from a quiet cluster of three, prints, notes the floor.
- * Returns how many rounds failed. */
+/* Kills the leader of an idle three-node cluster several times. Prints the times and records the
+ * target (see report.h). Returns the number of failed rounds. */
 unsigned bench_failover_run(void);
 
 #endif

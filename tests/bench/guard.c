@@ -1,3 +1,4 @@
+/* guard.c: implements the functions that guard.h describes. */
 #include "base/clock.h"
 #include "tests/bench/guard.h"
 
@@ -26,8 +27,8 @@ static int remove_entry(const char *path, const struct stat *st, int flag, struc
 	return 0;
 }
 
-/* Unmounts the last one found below `root`, so that those on top go first. False when there is
- * none. */
+/* Unmounts the last mount listed below `root`, so that stacked mounts go from the top down. Returns
+ * false if there is none. */
 static bool unmount_one(const char *root)
 {
 	char line[4096], path[4096], found[4096] = "";
@@ -56,7 +57,7 @@ static void kill_children(void)
 	fclose(f);
 }
 
-/* Those whose parent died since the last look are found by the next one. */
+/* Kills all descendants. Each pass finds the processes that the previous pass has orphaned. */
 static void sweep_processes(void)
 {
 	const struct timespec nap = {.tv_nsec = 10000000};
@@ -84,8 +85,8 @@ static _Noreturn void run_child(int (*work)(const char *root), const char *root,
 {
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	sigprocmask(SIG_SETMASK, mask, NULL);
-	/* Mounts then vanish with the processes, even when the parent is killed too. Not allowed
-	 * everywhere, and not needed. */
+	/* In a private namespace, mounts vanish with the processes, even if the parent is killed
+	 * too. Some systems forbid this, and the benchmark works without it. */
 	if (unshare(CLONE_NEWNS) == 0)
 		mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL);
 	setenv("TMPDIR", root, 1);
@@ -94,7 +95,7 @@ static _Noreturn void run_child(int (*work)(const char *root), const char *root,
 	_exit(rc);
 }
 
-/* Waits for `child`, for a signal that asks to stop, or for the end of the time. */
+/* Waits until `child` exits, a termination signal arrives, or `seconds_max` has passed. */
 static int watch(pid_t child, const sigset_t *signals, unsigned seconds_max)
 {
 	int64_t deadline = clock_mono_ns() + (int64_t)seconds_max * 1000000000;

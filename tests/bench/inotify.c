@@ -1,3 +1,4 @@
+/* inotify.c: implements the benchmark that inotify.h describes. */
 #include "tests/bench/inotify.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"

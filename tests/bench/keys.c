@@ -1,3 +1,4 @@
+/* keys.c: implements the benchmark that keys.h describes. */
 #include "base/codec.h"
 #include "store/rpc/protocol.h"
 #include "tests/bench/keys.h"
@@ -29,7 +30,7 @@ static void key_of(unsigned i, char key[KEY_BYTES + 1])
 		abort();
 }
 
-/* Values differ from each other and in all their bytes. */
+/* Fills `value` with pseudorandom bytes that differ for each key. */
 static void value_of(unsigned i, char value[VALUE_BYTES])
 {
 	uint64_t x = UINT64_C(0x9e3779b97f4a7c15) * (i + 1);
@@ -53,7 +54,7 @@ static void encode_batch(struct writer *w, unsigned first, unsigned count)
 	}
 }
 
-/* Waits for the reply to one LOAD. 0 or a negative errno. */
+/* Waits for the reply to one REQUEST_LOAD. Returns 0 or a negative errno. */
 static int take_reply(int socket, unsigned count)
 {
 	void *message = NULL;
@@ -125,7 +126,7 @@ double bench_keys_anonymous_mb(const struct cluster *c)
 	return mb;
 }
 
-/* Seconds from exec to the first read of a key through the mount. */
+/* Starts the node. Returns the seconds from exec to the first read of a key through the mount. */
 static double start_and_read(struct cluster *c, unsigned key)
 {
 	const struct timespec nap = {.tv_nsec = 1000000};

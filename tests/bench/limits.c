@@ -1,3 +1,4 @@
+/* limits.c: implements the functions that limits.h describes. */
 #include "base/clock.h"
 #include "tests/bench/limits.h"
 #include "tests/lib/cluster.h"
@@ -46,7 +47,7 @@ int bench_limit_sync(const char *dir, unsigned count, struct bench_result *r)
 	return error;
 }
 
-/* One side of the pair: a bound PULL and a connected PUSH. */
+/* Opens one side of the connection: a bound PULL socket and a connected PUSH socket. */
 static int join(int port_in, int port_out, int *pull, int *push)
 {
 	char address[64];
@@ -66,7 +67,7 @@ static int join(int port_in, int port_out, int *pull, int *push)
 	return nn_connect(*push, address) < 0 ? -EIO : 0;
 }
 
-/* Waits without end for the next message: it ends with the process that asks. */
+/* Echoes messages without a receive timeout. The process dies with its parent. */
 static _Noreturn void echo_main(int port_in, int port_out)
 {
 	int pull = -1, push = -1, forever = -1;
@@ -167,7 +168,7 @@ int bench_empty_start(const char *program, const char *mount_point, struct bench
 	return error;
 }
 
-/* Unmounting first ends it cleanly, and leaves nothing when it was killed. */
+/* Unmounting first lets emptyfs exit cleanly, and leaves no stale mount if emptyfs was killed. */
 void bench_empty_stop(struct bench_empty *e)
 {
 	if (e->pid <= 0)

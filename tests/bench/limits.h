@@ -1,4 +1,5 @@
-/* limits.h: what the machine itself allows, measured beside the thing that is measured. */
+/* limits.h: measures the machine's baselines: disk sync, network round trip and an empty FUSE file
+ * system. The reports call a baseline a "limit". */
 #ifndef TALLY_TESTS_BENCH_LIMITS_H
 #define TALLY_TESTS_BENCH_LIMITS_H
 
@@ -6,34 +7,35 @@
 
 #include <sys/types.h>
 
-/* fdatasync of one 4 KiB append, `count` times, to a new file in `dir`, removed afterwards. Adds
- * the latency of append and sync to `r`. 0 or a negative errno. */
+/* Appends 4 KiB to a temporary file in `dir` and calls fdatasync, `count` times. Adds the latency
+ * of each append and sync to `r`. Returns 0 or a negative errno. */
 int bench_limit_sync(const char *dir, unsigned count, struct bench_result *r);
 
-/* A process that sends back each message it gets, over a pair of PUSH and PULL sockets on loopback
- * TCP, as two members are joined. */
+/* A process that echoes every message. It uses a pair of PUSH and PULL sockets on loopback TCP,
+ * like the connection between two members. */
 struct bench_echo {
 	pid_t pid;
 	int push;
 	int pull;
 };
 
-/* Forks; call before this process uses nanomsg or starts threads. 0 or a negative errno. */
+/* Forks the echo process. Call this before using nanomsg or starting threads. Returns 0 or a
+ * negative errno. */
 int bench_echo_start(struct bench_echo *e);
-/* `count` round trips of 64 bytes; adds their latency to `r`. 0, or -EIO when the other side is
- * gone. */
+/* Makes `count` round trips of 64 bytes, and adds their latencies to `r`. Returns 0, or -EIO if the
+ * echo process is gone. */
 int bench_limit_round_trip(struct bench_echo *e, unsigned count, struct bench_result *r);
-/* Fine on a zeroed or failed one too. */
+/* Stops the echo process. `e` may also be zeroed, or left by a failed start. */
 void bench_echo_stop(struct bench_echo *e);
 
-/* The empty file system, a process of its own. */
+/* A running emptyfs process. */
 struct bench_empty {
 	pid_t pid;
 	char mount[256];
 };
 
-/* Starts `program` (emptyfs) on `mount`, which is made, and waits until it serves. 0 or a negative
- * errno. */
+/* Creates the directory `mount`, starts `program` (emptyfs) on it, and waits until the mount is
+ * ready. Returns 0 or a negative errno. */
 int bench_empty_start(const char *program, const char *mount, struct bench_empty *e);
 void bench_empty_stop(struct bench_empty *e);
 

@@ -1,3 +1,4 @@
+/* load.c: implements the functions that load.h describes. */
 #include "base/clock.h"
 #include "tests/bench/load.h"
 
@@ -29,17 +30,17 @@ struct load {
 struct client {
 	struct load *load;
 	unsigned number;
-	unsigned serial; /* of the run, so that fresh names stay fresh */
+	unsigned serial; /* The run's number, which keeps new file names unique. */
 	uint64_t count;
-	int root; /* dbench */
-	int dir;  /* dbench/dNN */
+	int root; /* A descriptor of dbench. */
+	int dir;  /* A descriptor of dbench/dNN. */
 	int error;
 	int64_t start_ns;
 	int64_t end_ns;
 	struct bench_result result;
 };
 
-/* Values below 64 have a class each; above, each power of two has 64. */
+/* Each value below 64 has its own bucket. Above that, each power of two has 64 buckets. */
 static unsigned class_of(uint64_t v)
 {
 	if (v < 64)
@@ -173,7 +174,7 @@ static void client_close(struct client *c)
 		close(c->root);
 }
 
-/* The end of one operation is the start of the next, so that the clock is read once for each. */
+/* The end of one operation counts as the start of the next, so each needs only one clock read. */
 static void client_loop(struct client *c)
 {
 	struct load *l = c->load;

@@ -1,26 +1,28 @@
-/* load.h: a load on a mounted file system: client threads that each repeat one operation for a
- * fixed time.
+/* load.h: a load generator for a mounted file system. Each client thread repeats one operation for
+ * a fixed time.
  *
- * The tree below a mount is made once by bench_load_prepare: dbench/dNN/fNNN (each client's own
- * files of 256 bytes) and dbench/dlist (1,000 entries). A client holds its directory open and names
- * files relative to it, so an operation walks a single name: the smallest number of requests that a
- * file system which caches nothing has to answer. */
+ * bench_load_prepare creates the files once. Each client has its own files of 256 bytes,
+ * dbench/dNN/fNNN. The directory dbench/dlist has 1,000 entries.
+ *
+ * A client keeps its directory open and uses relative names, so an operation looks up a single
+ * name. This minimizes the number of requests to a file system that caches nothing. */
 #ifndef TALLY_TESTS_BENCH_LOAD_H
 #define TALLY_TESTS_BENCH_LOAD_H
 
 #include <stdint.h>
 
 #define BENCH_CLIENTS_MAX 64u
-#define BENCH_FILES 100u /* of each client */
+#define BENCH_FILES 100u /* The number of files per client. */
 #define BENCH_FILE_BYTES 256u
 #define BENCH_LIST_ENTRIES 1000u
 
 enum bench_op { BENCH_READ, BENCH_CREATE, BENCH_OVERWRITE, BENCH_STAT, BENCH_READDIR };
 
-/* Latencies in classes that are at most 1/64 wide; 2^35 ns and more are in the last one. */
+/* The number of latency histogram buckets. A bucket spans at most 1/64 of its value. The last
+ * bucket also holds all latencies of 2^35 ns and more. */
 #define BENCH_CLASSES (64u * 30u)
 
-/* What one or several runs measured; zeroed it is empty, and each run adds to it. */
+/* The measurements of one or more runs. A zeroed struct is empty, and each run adds to it. */
 struct bench_result {
 	uint64_t ops;
 	double seconds;
@@ -29,14 +31,15 @@ struct bench_result {
 
 void bench_result_record(struct bench_result *r, int64_t ns);
 double bench_result_rate(const struct bench_result *r);
-/* The latency that `part` (0 to 1) of the operations did not exceed, in microseconds; 0 when there
- * were none. */
+/* Returns the latency quantile `part` (0 to 1) in microseconds, or 0 if there were no
+ * operations. */
 double bench_result_us(const struct bench_result *r, double part);
 
-/* Makes the tree for all clients. 0 or a negative errno. */
+/* Creates the files for all clients. Returns 0 or a negative errno. */
 int bench_load_prepare(const char *mount);
-/* Runs the operation and adds to `r`. A short time at the start is not counted. Stops at the first
- * operation that fails: its negative errno (-EBADMSG: a read or listing of the wrong size). */
+/* Runs the operation and adds the measurements to `r`. A short warm-up is not counted. Stops at the
+ * first failed operation, and returns its negative errno. -EBADMSG means that a read or a listing
+ * had the wrong size. */
 int bench_load_run(const char *mount, enum bench_op op, unsigned clients, double seconds,
 		   struct bench_result *r);
 

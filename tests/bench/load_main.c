@@ -1,5 +1,8 @@
-/* load: the load generator by hand: load DIR, on a directory of any file system. BENCH_SECONDS is
- * the time of each case. */
+/* load_main.c: runs the load generator by hand, on a directory of any file system.
+ *
+ * Usage: load DIR
+ *
+ * BENCH_SECONDS sets the duration of each case. */
 #include "tests/bench/load.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* publish.c: implements the benchmark that publish.h describes. */
 #include "tests/bench/publish.h"
 #include "tests/bench/report.h"
 #include "tests/lib/cluster.h"
@@ -12,8 +13,8 @@
 #define DIRECTORIES 50
 #define COMMAND_MS_MAX 180000
 
-/* Every file differs between the two versions, and a tenth has another name. Every tenth file is
- * too large for its record. */
+/* Every file differs between the two versions, and a tenth of the files have different names. Every
+ * tenth file is too large to be stored inline in its record. */
 static void make_tree(const struct cluster *c, int version)
 {
 	char content[8192];
@@ -39,7 +40,8 @@ static double seconds_of(const char *const argv[])
 	return seconds;
 }
 
-/* Both ways lead to this version. With a revision, tallyctl rolls back. */
+/* Installs this version once with tallyctl and once with rsync, and compares the times. If
+ * `revision` is given, tallyctl rolls back instead of publishing. */
 static void compare(struct cluster *c, const char *name, const char *floor, int version,
 		    const char *revision)
 {

@@ -1,5 +1,5 @@
-/* publish.h: publish and rollback of 5,000 files on three nodes, beside rsync to the mount. Returns
- * how much could not be measured. */
+/* publish.h: compares `tallyctl publish` and `rollback` of 5,000 files on three nodes with rsync to
+ * the mount. bench_publish_run returns the number of failed measurements. */
 #ifndef TALLY_TESTS_BENCH_PUBLISH_H
 #define TALLY_TESTS_BENCH_PUBLISH_H
 

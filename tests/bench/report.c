@@ -1,3 +1,4 @@
+/* report.c: implements the functions that report.h describes. */
 #include "tests/bench/report.h"
 
 #include <assert.h>

@@ -1,3 +1,4 @@
+/* snapshot.c: implements the benchmark that snapshot.h describes. */
 #include "tests/bench/report.h"
 #include "tests/bench/snapshot.h"
 #include "tests/lib/cluster.h"
@@ -19,7 +20,7 @@
 #define LATENCIES_MAX 1000000u
 #define TRANSFER_MS_MAX 300000
 
-/* One writer of small files on the leader, and how long each write took. */
+/* A thread that writes small files on the leader, and the latency of each write. */
 struct writing {
 	const char *mount;
 	pthread_t thread;
@@ -52,7 +53,7 @@ static int compare(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Ends it; the 99th percentile in microseconds. */
+/* Stops the writer thread. Returns the 99th percentile of its latencies in microseconds. */
 static double writing_end(struct writing *w)
 {
 	atomic_store(&w->over, true);
@@ -126,7 +127,8 @@ static double resumed_from_mib(const struct cluster *c, int node)
 	return (double)from / (1 << 20);
 }
 
-/* Seconds until the follower, which was away, has all. With `kill`, it dies halfway. */
+/* Starts the follower `away`, and returns the seconds until it has installed the snapshot. If
+ * `kill` is set, the follower is killed and restarted halfway. */
 static double catch_up(struct cluster *c, int away, unsigned mib, bool kill)
 {
 	struct asked a = {c, away, (off_t)mib << 19};
@@ -144,7 +146,7 @@ static double catch_up(struct cluster *c, int away, unsigned mib, bool kill)
 	return now_seconds() - began;
 }
 
-/* What a follower that is away lacks. */
+/* Kills the follower `away`, and writes `mib` MiB while it is down. */
 static void leave_behind(struct cluster *c, int away, int leader, unsigned mib)
 {
 	cluster_agree(c);

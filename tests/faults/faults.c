@@ -1,8 +1,15 @@
-/* make faults: three hosts under 2,000 writes a second through their mounts take FAULTS random
- * faults (30), one after another, drawn by SEED from those whose names have the words of KIND, each
- * for DURING ms (1000 to 6000 at random, every sixth 18000). Prints what each did; fails if
- * anything acknowledged is lost, a read is stale, a line is there twice, a history is not
- * linearizable, or the nodes are not equal within 10 s. */
+/* faults.c: the program that `make faults` runs. It injects random faults, one after another, into
+ * three hosts that take 2,000 writes per second through their mounts.
+ *
+ * Environment variables:
+ *   FAULTS  The number of faults (30).
+ *   SEED    The seed for choosing the faults.
+ *   KIND    Selects the faults whose names contain this text.
+ *   DURING  The duration of each fault in ms (1000 to 6000 at random, 18000 for every sixth).
+ *
+ * The program prints the effect of each fault. It fails on a lost acknowledged write, a stale read,
+ * a duplicated line, or a history that is not linearizable. It also fails if the nodes do not
+ * converge within 10 s. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 
@@ -17,8 +24,8 @@
 #define THREADS_PER_NODE 8
 #define DURING_MIN_MS 1000
 #define DURING_MAX_MS 6000
-/* Now and then so long that the log does not reach who was away any more, and it needs a
- * snapshot. */
+/* Some faults last so long that the leader trims the entries that the absent node lacks. That node
+ * then needs a snapshot. */
 #define LONG_EVERY 6u
 #define DURING_LONG_MS 18000
 
@@ -28,7 +35,7 @@ static uint32_t setting(const char *name, uint32_t otherwise)
 	return text && *text ? (uint32_t)strtoul(text, NULL, 10) : otherwise;
 }
 
-/* xorshift: the same seed chooses the same faults. */
+/* A xorshift generator. The same seed chooses the same faults. */
 static uint32_t draw(uint32_t *state)
 {
 	*state ^= *state << 13;
@@ -63,7 +70,7 @@ static void nothing_is_lost_by_many_faults(void **state)
 	}
 	assert_true(possible > 0);
 	note("FAULTS=%u SEED=%u", faults, seed);
-	/* Each kind once in every so many, in a random order. */
+	/* Shuffle the kinds, so that each occurs once in every `possible` faults. */
 	for (uint32_t i = 0; i < faults; i++) {
 		uint32_t at = i % possible, pick = at + draw(&random) % (possible - at);
 		enum fault_kind kind = kinds[pick];

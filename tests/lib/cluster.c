@@ -1,3 +1,4 @@
+/* cluster.c: implements the functions that cluster.h describes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -19,7 +20,7 @@
 #define FUSE_MAGIC 0x65735546
 #define ARGV_MAX 16
 
-static struct cluster *live; /* for the signal handler and the teardown */
+static struct cluster *live; /* The current cluster, for the signal handler and teardown. */
 
 static void end_now(int sig)
 {
@@ -27,12 +28,12 @@ static void end_now(int sig)
 		if (live->nodes[i].pid > 0)
 			kill(live->nodes[i].pid, SIGKILL);
 		umount2(live->nodes[i].mount, MNT_DETACH);
-		/* where a test gave it a disk of its own */
+		/* A test may have mounted a separate disk on the data directory. */
 		umount2(live->nodes[i].data, MNT_DETACH);
 	}
 	if (live && live->on_end)
 		live->on_end();
-	/* Only what a signal handler may call: hence no dir_remove. */
+	/* dir_remove is not async-signal-safe, so run rm directly. */
 	if (live && fork() == 0) {
 		execl("/bin/rm", "rm", "-rf", "--one-file-system", live->dir, (char *)NULL);
 		_exit(127);
@@ -141,8 +142,8 @@ void node_argv(const struct cluster *c, int i, const char **argv)
 		at += (size_t)snprintf(options + at, sizeof(options) - at, ",%s", n->options);
 	int k = 0;
 	if (n->netns[0]) {
-		/* Not `ip netns exec`: that would hide the mount from us in a mount namespace of
-		 * its own. */
+		/* `ip netns exec` would create a mount namespace, which hides the mount from the
+		 * test. */
 		argv[k++] = "nsenter";
 		argv[k++] = path("--net=%s", n->netns);
 		argv[k++] = "--";
@@ -224,11 +225,11 @@ void node_kill(struct cluster *c, int i)
 	n->pid = 0;
 	n->stopped = false;
 	if (n->nomount)
-		/* so that node_wait cannot take the dead one's for the next one's */
+		/* Otherwise node_wait would take the stale socket for the next daemon's. */
 		unlink(path("%s/ctl", n->data));
 }
 
-/* True once it has ended by itself; else it is killed. */
+/* Waits for the daemon to exit, and returns true. On timeout, kills it and returns false. */
 static bool node_reap(struct cluster_node *n, int *status)
 {
 	bool ended = run_wait(n->pid, CLUSTER_END_MS, status);
@@ -260,8 +261,8 @@ void node_stop(struct cluster *c, int i)
 {
 	struct cluster_node *n = &c->nodes[i];
 	kill(n->pid, SIGSTOP);
-	/* Its threads stop one after another: until the last one has, it may still answer the
-	 * others. */
+	/* The daemon's threads stop one after another. Until the last has stopped, the daemon may
+	 * still answer its peers. */
 	bool stopped = wait_until(has_stopped, n, CLUSTER_WAIT_MS);
 	n->stopped = true;
 	if (!stopped)
@@ -281,8 +282,7 @@ bool node_field(const struct cluster *c, int i, const char *field, char *out, si
 	size_t length = strlen(field);
 	if (n->pid <= 0 || n->stopped || !mount_answers(n->mount))
 		return false;
-	/* Asked over and over by those who wait: path() would hand out again what the test still
-	 * holds. */
+	/* Wait loops call this function repeatedly, so it uses a local buffer instead of path(). */
 	snprintf(name, sizeof(name), "%s/@status", n->mount);
 	if (file_read(name, text, sizeof(text)) < 0)
 		return false;
@@ -321,8 +321,8 @@ static bool runs(const struct cluster_node *n)
 	return n->pid > 0 && !n->stopped;
 }
 
-/* A node that runs, whom every node that runs and is mounted calls its leader; if it is mounted, it
- * says so itself. */
+/* Returns true if all running, mounted nodes name the same running node as leader. If that node is
+ * mounted, it must also report the role "leader". */
 static bool leader_known(void *ctx)
 {
 	struct leading *l = ctx;
@@ -390,7 +390,7 @@ void cluster_agree(struct cluster *c)
 		cluster_fail("the nodes do not agree in time");
 }
 
-/* Detaches everything mounted below the cluster's folder, the deepest first. */
+/* Detaches every mount below the cluster's directory, the deepest first. */
 static void unmount_below(const char *dir)
 {
 	char line[1024];
@@ -451,7 +451,7 @@ int cluster_teardown(void **state)
 			bad = -1;
 		}
 	}
-	/* One that was refused may still be on its way out after it has said so. */
+	/* A daemon that refused to start may still be exiting after it has reported the error. */
 	if (!wait_until(nothing_left, c->dir, 2000)) {
 		int stray = process_with(c->dir);
 		fprintf(stderr, "a daemon was left running: %d\n", stray);

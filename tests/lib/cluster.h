@@ -1,12 +1,13 @@
-/* cluster.h: real daemons with real mounts on loopback, for tests.
+/* cluster.h: runs real daemons with real mounts on loopback, for tests.
  *
- * Each test makes its cluster with cluster_new, and is registered with cluster_teardown, which ends
- * every daemon that still runs (SIGTERM, and within CLUSTER_END_MS, or the test fails), unmounts
- * and removes everything, and fails the test if a sanitizer complained in a daemon's log. It
- * happens after failures too; a signal that ends the test program cleans up likewise.
+ * Each test creates its cluster with cluster_new, and registers cluster_teardown as its teardown.
+ * The teardown sends SIGTERM to every running daemon, then unmounts and removes everything. It
+ * fails the test if a daemon does not exit within CLUSTER_END_MS, or if a daemon's log contains a
+ * sanitizer report. The teardown also runs after a failure. A signal that ends the test program
+ * triggers a similar cleanup.
  *
- * Functions here fail the running test when a wait passes its limit, so only the main thread may
- * call them, unless it says otherwise. */
+ * These functions fail the running test when a wait times out. So only the main thread may call
+ * them, unless their comment says otherwise. */
 #ifndef TALLY_TESTS_LIB_CLUSTER_H
 #define TALLY_TESTS_LIB_CLUSTER_H
 
@@ -29,80 +30,84 @@ struct cluster_node {
 	char data[128];
 	char mount[128];
 	char log[128];
-	char options[256]; /* of this node, besides the cluster's */
-	char cluster[256]; /* its cluster=; empty: all nodes */
+	char options[256]; /* This node's options, in addition to the cluster's. */
+	char cluster[256]; /* The value of cluster=. Empty means all nodes. */
 	bool nomount;
-	char host[40];   /* its address; 127.0.0.1 unless it lives elsewhere (netns.h) */
-	char netns[64];  /* the file of its network namespace; empty: this one */
-	int port;        /* for peers */
-	int client_port; /* for clients; 0: none */
-	int pid;         /* 0 when it does not run */
-	bool stopped;    /* by node_stop */
+	char host[40];   /* The address: 127.0.0.1, unless netns.h moved the node. */
+	char netns[64];  /* The path of the network namespace. Empty means the test's own. */
+	int port;        /* The port for peers. */
+	int client_port; /* The port for clients, or 0 for none. */
+	int pid;         /* 0 if the daemon is not running. */
+	bool stopped;    /* Set by node_stop. */
 };
 
 struct cluster {
 	char dir[96];
-	char options[256]; /* of every node */
-	char secret[112];  /* cluster_secret */
-	/* loaded into each daemon to set its clock (wall_clock.h); empty: none */
+	char options[256]; /* The options of every node. */
+	char secret[112];  /* The key file that cluster_secret created. */
+	/* A library that each daemon preloads to fake its clock (wall_clock.h). Empty means
+	 * none. */
 	char clock_library[PATH_MAX];
-	/* NULL; or called once all daemons have ended, also from a signal handler */
+	/* An optional callback that runs after all daemons have ended, possibly in a signal
+	 * handler. */
 	void (*on_end)(void);
 	int count;
 	struct cluster_node nodes[CLUSTER_NODES_MAX];
 };
 
-/* Skips the running test, saying why, unless this machine can mount (root and /dev/fuse). */
+/* Skips the running test and prints the reason, unless this machine can mount. Mounting needs root
+ * and /dev/fuse. */
 void cluster_require(void);
-/* Folders and free ports for `count` nodes; starts nothing. One cluster lives at a time. A cluster
- * of one listens on no network. */
+/* Creates directories and reserves ports for `count` nodes, but starts no daemon. Only one cluster
+ * may exist at a time. A single-node cluster does not listen on the network. */
 struct cluster *cluster_new(int count, const char *options);
-/* Before the start: all nodes have secret=, which client_port needs. Returns the key's file, valid
- * as long as the cluster is. */
+/* Gives all nodes the option secret=, which client_port needs. Call this before starting them.
+ * Returns the path of the key file, which is valid as long as the cluster exists. */
 const char *cluster_secret(struct cluster *c);
-/* Starts every node and waits until all are mounted and one leads. */
+/* Starts every node, and waits until all are mounted and a leader is elected. */
 void cluster_start(struct cluster *c);
-/* cluster_require, cluster_new and cluster_start. */
+/* Calls cluster_require, cluster_new and cluster_start. */
 struct cluster *cluster_up(int count, const char *options);
 int cluster_teardown(void **state);
 
-/* Fills `argv`, which has room for 16 pointers, with the command line of a node.
- * The strings stay valid as long as the cluster does. */
+/* Fills `argv`, which must hold 16 pointers, with the command line of a node. The strings stay
+ * valid as long as the cluster exists. */
 void node_argv(const struct cluster *c, int i, const char **argv);
-/* Starts it and does not wait. */
+/* Starts the node's daemon, and does not wait. */
 void node_spawn(struct cluster *c, int i);
-/* Waits until its mount answers (or, with nomount, its endpoint is there). */
+/* Waits until the node's mount answers. With nomount, waits until its local endpoint exists. */
 void node_wait(struct cluster *c, int i);
 void node_start(struct cluster *c, int i);
-/* SIGKILL. Any thread. */
+/* Kills the daemon with SIGKILL. Any thread may call this. */
 void node_kill(struct cluster *c, int i);
-/* SIGTERM; returns its exit status. */
+/* Ends the daemon with SIGTERM, and returns its exit status. */
 int node_end(struct cluster *c, int i);
-void node_stop(struct cluster *c, int i);     /* SIGSTOP; returns once it has stopped */
-void node_continue(struct cluster *c, int i); /* SIGCONT */
+void node_stop(struct cluster *c, int i);     /* Sends SIGSTOP, and waits for the stop. */
+void node_continue(struct cluster *c, int i); /* Sends SIGCONT. */
 
-/* A field of @status. False if it cannot be read now. Any thread. */
+/* Reads a field of @status. Returns false if it cannot be read now. Any thread may call this. */
 bool node_field(const struct cluster *c, int i, const char *field, char *out, size_t size);
-/* A number from @status. */
+/* Returns a numeric field of @status. */
 uint64_t node_number(const struct cluster *c, int i, const char *field);
-/* Is a tallyfs mounted and answering there? Any thread. */
+/* Returns true if a FUSE file system is mounted at `mount` and answers. Any thread may call
+ * this. */
 bool mount_answers(const char *mount);
-/* The node that leads among those that run (and are not stopped); waits for one. */
+/* Waits for a leader among the nodes that run and are not stopped, and returns its index. */
 int cluster_leader(struct cluster *c);
-/* Waits until all running nodes have applied the same index and tell the same revision. */
+/* Waits until all running nodes report the same applied index and the same revision. */
 void cluster_agree(struct cluster *c);
 
-/* Runs tallyctl against node i (its DATA folder), with the arguments after it, NULL-terminated. */
+/* tallyctl() runs tallyctl against the data directory of node i. The arguments end with NULL. */
 struct run_result;
 void tallyctl(const struct cluster *c, int i, struct run_result *r, ...) __attribute__((sentinel));
 const char *tallyfs_binary(void);
 const char *tallyctl_binary(void);
 
-/* `full` rounds, fewer when TEST_SCALE divides them (sanitizers). At least 1. */
+/* Returns `full` divided by TEST_SCALE, but at least 1. Runs with sanitizers set TEST_SCALE. */
 int rounds(int full);
-/* The daemon one of whose arguments begins with `word`; 0: none. */
+/* Returns the pid of a daemon with an argument that begins with `word`, or 0 if there is none. */
 int process_with(const char *word);
-/* Fails the test, with the ends of all daemon logs. */
+/* Prints the last lines of every daemon's log, and fails the test. */
 void cluster_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -1,3 +1,4 @@
+/* fault_run.c: implements the functions that fault_run.h describes. */
 #include "tests/lib/fault_run.h"
 
 #include "store/client/client.h"
@@ -48,10 +49,9 @@ void fault_run_up(struct fault_run *r, int nodes)
 	cluster_start(c);
 }
 
-/* --- are they equal? --- */
+/* --- comparing the nodes --- */
 
-/* Everything in one round's folder, as one node holds it: a hash over keys, revisions and
- * values. */
+/* Hashes the keys, revisions and values that one node stores in the directory of one round. */
 static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *hash,
 			uint64_t *keys)
 {
@@ -101,8 +101,8 @@ static bool hash_folder(const struct cluster *c, int node, int round, uint64_t *
 	return true;
 }
 
-/* What `tallyctl endpoint hash` tells of a node: a hash over all that was ever put, with the
- * revision and the index that it stands for. */
+/* Requests the text that `tallyctl endpoint hash` prints for a node. It has a hash of all writes so
+ * far, with the corresponding revision and log index. */
 static bool ask_hash(const struct cluster *c, int node, char out[128])
 {
 	char why[256];
@@ -128,7 +128,7 @@ static bool hashes_agree(const struct cluster *c)
 {
 	char first[128] = "", now[128], role[32], health[256];
 	for (int i = 0; i < c->count; i++) {
-		/* One that came back with nothing has to be a voter again, too. */
+		/* A node that restarted with an empty disk must also have become a voter again. */
 		if (!node_field(c, i, "role", role, sizeof(role)) || strcmp(role, "learner") == 0)
 			return false;
 		if (!node_field(c, i, "health", health, sizeof(health)) ||
@@ -145,7 +145,7 @@ struct equality {
 	const struct fault_run *run;
 	int round;
 	uint64_t keys;
-	bool contents_differ; /* though the hashes agree: that never mends */
+	bool contents_differ; /* The contents differ although the hashes agree. This never heals. */
 };
 
 static bool nodes_equal(void *ctx)

@@ -1,5 +1,5 @@
-/* fault_run.h: a cluster on hosts of its own, a mixed load, and one fault after another; after each
- * everything is checked. Used by test_faults and by `make faults`. */
+/* fault_run.h: injects one fault after another into a cluster of simulated hosts under a mixed
+ * load. All checks run after each fault. The cluster tests and `make faults` use this module. */
 #ifndef TALLY_TESTS_LIB_FAULT_RUN_H
 #define TALLY_TESTS_LIB_FAULT_RUN_H
 
@@ -11,22 +11,23 @@
 struct fault_run {
 	struct cluster *cluster;
 	struct mixed_config load;
-	uint32_t leased; /* a bit for each node with consistency=leased */
-	int before_ms;   /* load before the fault, under it, and after it was healed */
+	uint32_t leased; /* One bit for each node with consistency=leased. */
+	int before_ms; /* How long the load runs before the fault, during it, and after healing. */
 	int during_ms;
 	int after_ms;
-	int rounds; /* so far */
-	/* of all rounds together */
+	int rounds; /* The number of completed rounds. */
+	/* The totals of all rounds. */
 	uint64_t writes, reads, serial_reads, unknown, lost, stale, duplicated;
 	double load_seconds;
-	double longest_convergence; /* seconds */
+	double longest_convergence; /* In seconds. */
 };
 
-/* Hosts, disks and daemons, with a secret. Skips the test, saying why, if this machine cannot. */
+/* Sets up hosts and disks, and starts the daemons with a secret. If this machine cannot do that,
+ * skips the test and prints the reason. */
 void fault_run_up(struct fault_run *r, int nodes);
-/* One fault under load. Fails the test if anything acknowledged was lost, a read was stale, a line
- * was doubled, the history is not linearizable, or the nodes are not equal within CONVERGE_MS after
- * the healing. */
+/* Injects one fault under load. Fails the test on a lost acknowledged write, a stale read, a
+ * duplicated line, or a history that is not linearizable. Also fails the test if the nodes do not
+ * converge within CONVERGE_MS after healing. */
 void fault_run_round(struct fault_run *r, enum fault_kind kind, uint32_t random);
 
 #endif

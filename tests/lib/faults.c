@@ -1,3 +1,4 @@
+/* faults.c: implements the functions that faults.h describes. */
 #include "tests/lib/faults.h"
 
 #include "tests/lib/files.h"
@@ -128,8 +129,8 @@ static void fill_disk(struct cluster *c, int node)
 	int fd = open(ballast(c, node), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	assert_true(fd >= 0);
 	assert_int_equal(statvfs(c->nodes[node].data, &st), 0);
-	/* Nearly all of it at once, and the rest byte by byte: what is written beside us takes its
-	 * part too. */
+	/* Allocate nearly all free space at once, then fill the rest with ever smaller writes. The
+	 * daemon uses up space at the same time. */
 	off_t size = (off_t)(st.f_bavail * st.f_frsize) - FILL_BYTES;
 	if (size > 0 && posix_fallocate(fd, 0, size) != 0)
 		size = 0;
@@ -154,7 +155,8 @@ static bool is_rollback(enum fault_kind kind)
 	return kind == FAULT_FOLLOWER_ROLLED_BACK || kind == FAULT_LEADER_ROLLED_BACK;
 }
 
-/* The shell stops the node: a program that starts while it is stopped would wait for its mount. */
+/* Copies the node's data directory. The shell itself stops the node, because a program that the
+ * test starts while the node is stopped would block on the node's mount. */
 static void take_snapshot(const struct cluster_node *n)
 {
 	struct run_result r;
@@ -178,7 +180,8 @@ struct filling {
 	const struct fault *f;
 };
 
-/* The ballast grows with what is freed meanwhile. */
+/* Returns true once all filled nodes report a full disk. Each call grows the ballast files by the
+ * space that was freed meanwhile. */
 static bool say_disk_full(void *ctx)
 {
 	const struct filling *w = ctx;
@@ -202,8 +205,8 @@ static uint64_t applied_with_full_disks(const struct cluster *c, const struct fa
 	return sum;
 }
 
-/* Attributes are taken until the log has no room left, either. Then the nodes with full disks stand
- * still; if they are the majority, nothing more is taken. */
+/* Sets large xattrs until the log has no free space either. The nodes with full disks then stop
+ * applying. If they are the majority, the cluster accepts no more writes. */
 static void fill_log(struct cluster *c, const struct fault *f)
 {
 	static char value[ATTRIBUTE_BYTES];
@@ -234,14 +237,14 @@ static void fill_until_they_say_so(struct cluster *c, const struct fault *f)
 
 /* --- clocks --- */
 
-/* From 79 seconds to 30 days, each power of two as often as any other. */
+/* Returns a jump of 79 seconds to 30 days. Each power of two is equally likely. */
 static long draw_jump(uint32_t random)
 {
 	long jump_s = MONTH_S >> (random >> 8) % 16;
 	return random >> 16 & 1 ? jump_s : -jump_s;
 }
 
-/* --- what happens --- */
+/* --- injecting and healing --- */
 
 static int choose(struct cluster *c, enum fault_kind kind, uint32_t random)
 {
@@ -373,8 +376,8 @@ static void roll_back(struct cluster *c, const struct fault *f, struct mixed_loa
 
 void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *load)
 {
-	/* First of all: a program that is started from here closes what our threads have open on
-	 * the mounts, and would wait for a node that is stopped. */
+	/* Resume stopped nodes first. A child process closes the files that this process has open
+	 * on the mounts, and would block on a stopped node. */
 	for (int i = 0; i < c->count; i++)
 		if (c->nodes[i].stopped)
 			node_continue(c, i);
@@ -386,7 +389,7 @@ void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *loa
 			restart(c, i, load);
 	for (int i = 0; i < c->count; i++)
 		node_wait(c, i);
-	/* The daemons go on by themselves. */
+	/* The daemons resume by themselves once space is free. */
 	for (int i = 0; i < c->count; i++)
 		if (is_filled(f, i))
 			unlink(ballast(c, i));

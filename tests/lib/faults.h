@@ -1,60 +1,62 @@
-/* faults.h: what can befall a cluster of hosts (netns.h), done for real and healed again. Main
- * thread only. */
+/* faults.h: injects real faults into a cluster of simulated hosts (netns.h), and heals them. Only
+ * the main thread may call these functions. */
 #ifndef TALLY_TESTS_LIB_FAULTS_H
 #define TALLY_TESTS_LIB_FAULTS_H
 
 #include "tests/lib/cluster.h"
 
 enum fault_kind {
-	FAULT_CUT_FOLLOWER, /* nothing goes to it or comes from it */
+	FAULT_CUT_FOLLOWER, /* All packets to and from a follower are dropped. */
 	FAULT_CUT_LEADER,
-	FAULT_LEADER_DEAF,   /* it sends, and nothing reaches it */
-	FAULT_LEADER_MUTE,   /* it hears, and nothing that it sends arrives */
-	FAULT_LINK_DOWN,     /* the cable of one node is pulled */
-	FAULT_LOSS,          /* every fifth packet to each node is lost */
-	FAULT_DISORDER,      /* packets are late, doubled and out of order (netem) */
-	FAULT_STOP_FOLLOWER, /* SIGSTOP */
+	FAULT_LEADER_DEAF,   /* The leader can send, but receives nothing. */
+	FAULT_LEADER_MUTE,   /* The leader can receive, but its packets are dropped. */
+	FAULT_LINK_DOWN,     /* One node's network interface goes down. */
+	FAULT_LOSS,          /* Every node loses a fifth of its incoming packets. */
+	FAULT_DISORDER,      /* netem delays, duplicates and reorders packets. */
+	FAULT_STOP_FOLLOWER, /* The node gets SIGSTOP. */
 	FAULT_STOP_LEADER,
-	FAULT_KILL_FOLLOWER, /* SIGKILL, started again when healed */
+	FAULT_KILL_FOLLOWER, /* The node gets SIGKILL. Healing restarts it. */
 	FAULT_KILL_LEADER,
 	FAULT_KILL_ALL,
-	FAULT_TWO_LOST,             /* of five: a follower is cut off and the leader killed */
-	FAULT_DISK_LOST,            /* a follower is killed and comes back with nothing */
-	FAULT_FOLLOWER_ROLLED_BACK, /* When healed, it starts from a snapshot of its disk. */
+	FAULT_TWO_LOST,  /* Of five nodes, a follower is cut off and the leader is killed. */
+	FAULT_DISK_LOST, /* A follower is killed, and restarts with an empty disk. */
+	FAULT_FOLLOWER_ROLLED_BACK, /* Healing restarts the node from an older copy of its disk. */
 	FAULT_LEADER_ROLLED_BACK,
-	FAULT_DISK_FULL,  /* of one node: it says so, and goes on by itself when there is room */
-	FAULT_DISKS_FULL, /* of all nodes but one */
-	/* the wall clock of one node jumps by a minute to a month, ahead or behind, and back */
+	/* One node's disk fills up. The node reports this, and resumes when space is free. */
+	FAULT_DISK_FULL,
+	FAULT_DISKS_FULL, /* The disks of all nodes but one fill up. */
+	/* One node's wall clock jumps ahead or back by a minute to a month. Healing resets it. */
 	FAULT_WRONG_CLOCK,
 	FAULT_KINDS
 };
 
 const char *fault_name(enum fault_kind kind);
 
-/* Does reading go on all the time? */
+/* Returns true if reads must keep working during this fault. */
 bool fault_lets_read(enum fault_kind kind);
 
-/* A disk of `megabytes` for each node's DATA, ext4 on a loop device, before the nodes are started.
- * NULL, or why there can be none. */
+/* Mounts an ext4 loop device of `megabytes` on each node's data directory. Call this before
+ * starting the nodes. Returns NULL, or the reason for the failure. */
 const char *faults_disks(struct cluster *c, int megabytes);
-/* NULL, or why this one cannot be done here. After netns_up and faults_disks. */
+/* Returns NULL, or the reason why this fault cannot be injected here. Call this after netns_up and
+ * faults_disks. */
 const char *fault_missing(const struct cluster *c, enum fault_kind kind);
 
 struct mixed_load;
 struct fault {
 	enum fault_kind kind;
-	int victim;     /* -1: all */
-	long ahead_s;   /* FAULT_WRONG_CLOCK */
-	bool fills_log; /* full disks: what the log has set aside is used up as well */
+	int victim;     /* The affected node, or -1 for all nodes. */
+	long ahead_s;   /* The clock offset for FAULT_WRONG_CLOCK. */
+	bool fills_log; /* With full disks, the log's preallocated space is used up too. */
 	bool reboots;   /* The node starts once more between its snapshot and the rollback. */
-	char what[96];  /* in words */
+	char what[96];  /* A description for reports. */
 };
 
-/* Lets it happen; `random` chooses the victim where there is a choice. The cluster must be well.
- * With full disks it returns once the nodes have said so. */
+/* Injects the fault into a healthy cluster. `random` chooses the victim where there is a choice.
+ * For full disks, waits until the nodes report the condition. */
 struct fault fault_begin(struct cluster *c, enum fault_kind kind, uint32_t random);
-/* Undoes it: returns at once when links are well, and when nodes that were killed are mounted
- * again. `load` is told of boots; it may be NULL. */
+/* Undoes the fault. Returns as soon as the links are restored and the killed nodes are mounted
+ * again. Reports each restart to `load`, which may be NULL. */
 void fault_heal(struct cluster *c, const struct fault *f, struct mixed_load *load);
 
 #endif

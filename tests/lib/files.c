@@ -1,3 +1,4 @@
+/* files.c: implements the functions that files.h describes. */
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
 #include "tests/lib/run.h"
@@ -79,7 +80,7 @@ char *file_load(const char *name, size_t *size)
 	struct stat st;
 	if (stat(name, &st) < 0)
 		return NULL;
-	/* A control file may tell no size. */
+	/* A control file may report a size of 0. */
 	size_t room = (size_t)st.st_size + (64u << 10);
 	char *text = malloc(room);
 	if (!text)

@@ -1,5 +1,5 @@
-/* files.h: one file operation a call, with negative errnos, so that threads can use them and tests
- * can compare them. */
+/* files.h: whole file operations in one call each. They return negative errnos instead of failing
+ * the test, so any thread can use them and tests can compare the results. */
 #ifndef TALLY_TESTS_LIB_FILES_H
 #define TALLY_TESTS_LIB_FILES_H
 
@@ -11,26 +11,28 @@
 /* Formats a string shorter than PATH_MAX. It stays valid until the process ends: see intern.h. */
 const char *path(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* open (with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC), write, close. 0, or what the first of them
- * that failed said. */
+/* Opens the file with `flags` and O_WRONLY|O_CREAT|O_CLOEXEC, writes the data, and closes it.
+ * Returns 0, or the negative errno of the first failed call. */
 int file_put(const char *name, int flags, const void *data, size_t size);
-/* file_put with O_TRUNC; with O_APPEND. */
+/* These functions call file_put with O_TRUNC and with O_APPEND, respectively. */
 int file_write(const char *name, const char *text);
 int file_append(const char *name, const char *text);
-/* The whole file, up to size - 1 bytes and a NUL. Returns the count or a negative errno. */
+/* Reads up to size - 1 bytes of the file, and appends a NUL. Returns the count or a negative
+ * errno. */
 ssize_t file_read(const char *name, char *buffer, size_t size);
-/* The whole file in memory of its own, NUL-terminated; NULL with errno set. */
+/* Returns the whole file, NUL-terminated, in memory that the caller frees. On failure, returns NULL
+ * and sets errno. */
 char *file_load(const char *name, size_t *size);
-/* Does the file hold exactly this? */
+/* Returns true if the file contains exactly `text`. */
 bool file_is(const char *name, const char *text);
-/* The names in a directory but "." and "..", sorted, each followed by a blank; "!ERRNO" on
- * failure. */
+/* Lists a directory without "." and "..". The names are sorted, and a space follows each. On
+ * failure, `out` is "!ERRNO". */
 void dir_names(const char *name, char *out, size_t size);
-/* 0 or a negative errno of open(2) with these flags. */
+/* Opens the file with these flags, and closes it. Returns 0 or a negative errno. */
 int try_open(const char *name, int flags);
-/* An integer xattr; -errno on failure. */
+/* Returns the value of an integer xattr, or a negative errno. */
 int64_t xattr_number(const char *name, const char *xattr);
-/* Copies a directory of plain files and folders (a node's DATA), and removes one. */
+/* These functions copy or remove a tree of regular files, such as a node's data directory. */
 void dir_copy(const char *from, const char *to);
 void dir_remove(const char *name);
 

@@ -1,10 +1,11 @@
-/* The history, and how it is cut into components for the search. What is done to it first, and why
- * that loses nothing:
- *   - reads of unknown outcome and what surely failed are left out: they tell nothing;
- *   - an operation of unknown outcome whose id was seen by a read took effect before that read
- *     returned, if no other operation carries the id;
- *   - contents that nobody saw, whole or as the beginning of more, cannot be told from one
- *     another but by their being there. */
+/* lincheck.c: records a history, and splits it into independent components for the search.
+ *
+ * Three simplifications come first. None of them changes the verdict:
+ *   - Failed operations and reads of unknown outcome are dropped, because they reveal nothing.
+ *   - If a read saw the unique id of an operation of unknown outcome, that operation took effect
+ *     before the read returned.
+ *   - Contents that no operation saw, whole or as a prefix, are treated as one content. Only their
+ *     existence can be observed. */
 #include "tests/lib/lincheck_search.h"
 
 #include <inttypes.h>
@@ -13,17 +14,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An id that operations carry. */
+/* What the history shows about one id. `carriers` counts the operations that may have written
+ * it. */
 struct carried {
 	uint32_t carriers;
 	bool in_contents;
-	int64_t seen; /* the earliest return of an operation that saw it; INT64_MAX: none */
+	int64_t seen; /* The earliest return of an operation that saw the id, or INT64_MAX. */
 };
 
 struct recorded {
-	struct lin_op op; /* without `seen` */
-	uint32_t seen;    /* node */
-	uint64_t last;    /* id of what it saw; 0: none */
+	struct lin_op op; /* op.seen is NULL. */
+	uint32_t seen;    /* The node of the observed content. */
+	uint64_t last;    /* The last id of the observed content, or 0. */
 };
 
 struct lin_history {
@@ -31,7 +33,7 @@ struct lin_history {
 	uint32_t count;
 	uint32_t capacity;
 	struct lin_contents contents;
-	struct lin_map ids; /* id to number in `carried` */
+	struct lin_map ids; /* Maps an id to its index in `carried`. */
 	struct carried *carried;
 	uint32_t carried_count;
 	uint32_t carried_capacity;
@@ -90,7 +92,8 @@ static bool has_seen(const struct lin_op *op)
 	return op->kind == LIN_READ || op->kind == LIN_SWAP;
 }
 
-/* The node of a content, made with all that it begins with. */
+/* Returns the node of the content that `op` saw. Creates the nodes of all its prefixes as
+ * needed. */
 static uint32_t node_of(struct lin_history *h, const struct lin_op *op)
 {
 	uint32_t node = LIN_NODE_EMPTY;
@@ -132,11 +135,11 @@ uint32_t lin_count(const struct lin_history *h)
 
 /* --- components --- */
 
-/* The keys, joined by renames: `parent` leads to the one that stands for the component. */
+/* A union-find structure of the keys that renames join. `parent` leads to a component's root. */
 struct keys {
 	struct lin_map numbers;
 	uint32_t *parent;
-	uint32_t *place; /* of the key within its component */
+	uint32_t *place; /* Each key's index within its component. */
 	uint32_t count;
 };
 
@@ -185,7 +188,8 @@ static void join_keys(const struct lin_history *h, struct keys *k)
 	free(sizes);
 }
 
-/* A success of unknown time whose id was seen is a success of bounded time. */
+/* If the id of an operation of unknown outcome was seen, the operation succeeded. The earliest
+ * observer's return then bounds its time. */
 static void bound_by_sight(const struct lin_history *h, const struct lin_op *op, struct lin_step *s)
 {
 	const uint64_t *number =
@@ -210,7 +214,8 @@ static void hash_effect(const struct lin_op *op, struct lin_step *s)
 	s->effect = hash;
 }
 
-/* What an append adds, nobody saw: then nobody can tell what it was added to. */
+/* Returns true if `op` appends an id that no operation saw. The resulting content is then
+ * unobservable, whatever the file contained before. */
 static bool adds_unseen(const struct lin_history *h, const struct lin_op *op)
 {
 	const uint64_t *number = op->kind == LIN_APPEND && op->outcome != LIN_REFUSED
@@ -301,7 +306,8 @@ static int by_return(const void *a, const void *b)
 	return (x->returned > y->returned) - (x->returned < y->returned);
 }
 
-/* What was under way with the culprit, what ended last before it, and who made what it saw. */
+/* Reports the operations that ran concurrently with the culprit, and those that returned just
+ * before it. Also reports the operation that wrote the last id that the culprit saw. */
 static void say_window(struct report *r, const struct lin_history *h, struct lin_component *c,
 		       const struct lin_step *culprit)
 {
@@ -382,7 +388,7 @@ static int by_root(const void *a, const void *b)
 	return (x->number > y->number) - (x->number < y->number);
 }
 
-/* The operations that tell something, those of a component together. */
+/* Returns the operations that the search needs, grouped by component. */
 static struct item *list_items(const struct lin_history *h, const struct keys *k, uint32_t *count)
 {
 	struct item *items = calloc((size_t)h->count + 1, sizeof(*items));

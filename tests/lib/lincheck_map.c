@@ -1,3 +1,4 @@
+/* lincheck_map.c: implements the functions that lincheck_map.h describes. */
 #include "tests/lib/lincheck_map.h"
 
 #include <stdlib.h>

@@ -1,11 +1,14 @@
-/* Just-in-time linearization, depth first: calls and returns are walked in time order, and an
- * operation takes effect only when a return asks for it. A configuration is the state and the set
- * of operations under way that have taken effect; one that was met before at the same place is not
- * tried again. What keeps the search small without losing an answer:
- *   - an operation that changes nothing (a read, a refusal) takes effect at the first moment at
- *     which it fits;
- *   - of operations under way with equal effect, the one that returns first takes effect first;
- *     one of unknown outcome never returns. */
+/* lincheck_search.c: a depth-first search with just-in-time linearization.
+ *
+ * The search walks calls and returns in time order. An operation takes effect only when a return
+ * requires it. A configuration is the state of the files, and the set of in-flight operations that
+ * have taken effect. The search never tries the same configuration twice at the same event.
+ *
+ * Two rules prune the search without changing the verdict:
+ *   - An operation that changes nothing (a read or a refusal) takes effect as soon as it fits the
+ *     state.
+ *   - Among in-flight operations with equal effects, the first to return takes effect first. An
+ *     operation of unknown outcome never returns. */
 #include "tests/lib/lincheck_search.h"
 
 #include <assert.h>
@@ -18,8 +21,9 @@ struct event {
 	bool is_return;
 };
 
-/* Where a return finds its step without effect yet. The steps that may take effect there: those
- * under way, by return, and the open ones that have been called, which are the first of `open`. */
+/* A branch point of the search: a return whose step may not have taken effect yet. The candidates
+ * are the in-flight steps in order of return, then the open steps called so far. Those open steps
+ * are the first `open_count` entries of search.open. */
 struct junction {
 	size_t known;
 	uint32_t known_count;
@@ -30,23 +34,24 @@ struct search {
 	const struct lin_component *c;
 	struct event *events;
 	uint32_t events_count;
-	struct junction *junctions; /* an event each */
-	uint32_t *known;            /* of all junctions, one after another */
+	struct junction *junctions; /* One for each event. */
+	uint32_t *known;            /* The in-flight steps of all junctions, concatenated. */
 	size_t known_size;
 	size_t known_capacity;
-	uint32_t *open; /* by call */
+	uint32_t *open; /* The steps of unknown outcome, in order of call. */
 	uint32_t open_count;
-	uint32_t words;  /* of a set */
-	uint32_t config; /* 64-bit words of a configuration: the place, the set, the state */
+	uint32_t words;  /* The size of a set, in 64-bit words. */
+	uint32_t config; /* The size of a configuration (event index, set, state), in words. */
 
-	/* configurations, the first word of each with the next candidate above the place */
+	/* A stack of configurations. The first word of each has the event index in its lower half,
+	 * and the next candidate in its upper half. */
 	uint64_t *stack;
 	size_t depth;
 	size_t stack_capacity;
-	uint64_t *met; /* the cache's configurations */
+	uint64_t *met; /* The cached configurations. */
 	size_t met_count;
 	size_t met_capacity;
-	uint32_t *table; /* number + 1 of a configuration */
+	uint32_t *table; /* A hash table of indexes into `met`, plus 1. */
 	size_t table_size;
 	uint32_t furthest;
 	struct lin_found found;
@@ -74,7 +79,7 @@ static bool changes_nothing(const struct lin_step *s)
 	return s->kind == LIN_READ || s->refused;
 }
 
-/* Does a refusal or a read fit the state? */
+/* Returns true if a read or a refusal is consistent with the state. */
 static bool fits(const struct lin_step *s, const uint32_t *state)
 {
 	uint32_t now = state[s->key];
@@ -94,8 +99,8 @@ static bool fits(const struct lin_step *s, const uint32_t *state)
 	return now == LIN_NODE_ABSENT;
 }
 
-/* Takes effect on the state; false, with the state unchanged, if it could not have been a success
- * there. */
+/* Applies the step to the state. If the step could not succeed in that state, returns false and
+ * changes nothing. */
 static bool take_effect(const struct lin_contents *c, const struct lin_step *s, uint32_t *state)
 {
 	uint32_t now = state[s->key], next = s->node;
@@ -148,7 +153,7 @@ static void put(uint64_t *set, uint32_t slot, bool on)
 	set[slot / 64] = on ? set[slot / 64] | bit : set[slot / 64] & ~bit;
 }
 
-/* --- the plan of the walk --- */
+/* --- planning the walk --- */
 
 static int by_call(const void *a, const void *b)
 {
@@ -158,7 +163,7 @@ static int by_call(const void *a, const void *b)
 	return (x->number > y->number) - (x->number < y->number);
 }
 
-/* Calls come first in an instant. */
+/* At equal times, calls sort before returns. */
 static int by_time(const void *a, const void *b)
 {
 	const struct event *x = a, *y = b;
@@ -194,7 +199,7 @@ static void list_events(struct search *s)
 	qsort(s->events, s->events_count, sizeof(*s->events), by_time);
 }
 
-/* The steps under way stay ordered by return. */
+/* Inserts a step into the in-flight list, which stays sorted by return time. */
 static void note_call(const struct search *s, uint32_t *under_way, uint32_t *count, uint32_t step)
 {
 	uint32_t at = (*count)++;
@@ -226,7 +231,8 @@ static void note_junction(struct search *s, uint32_t event, const uint32_t *unde
 	s->known_size += count;
 }
 
-/* Gives out the slots, which are used again after a return. */
+/* Builds the events and junctions, and assigns each step a slot. A return frees the slot for
+ * reuse. */
 static void plan(struct search *s)
 {
 	uint32_t *under_way = grown(NULL, s->c->steps_count, sizeof(*under_way));
@@ -290,7 +296,7 @@ static void grow_table(struct search *s)
 		*cache_slot(s, s->met + i * s->config) = (uint32_t)i + 1;
 }
 
-/* False if it was there. */
+/* Adds the configuration to the cache. Returns false if it was already there. */
 static bool remember(struct search *s, const uint64_t *config)
 {
 	if (2 * (s->met_count + 1) > s->table_size)
@@ -315,8 +321,8 @@ static size_t bytes_used(const struct search *s)
 
 /* --- the walk --- */
 
-/* Walks on from the configuration's place to the next return that finds its step without effect.
- * False at the end of the history. */
+/* Advances the configuration to the next return whose step has not taken effect. Returns false at
+ * the end of the history. */
 static bool walk(const struct search *s, uint64_t *config)
 {
 	uint64_t *set = set_of(config);
@@ -346,7 +352,7 @@ static void let_readers_read(const struct search *s, const struct junction *j, u
 	}
 }
 
-/* Is there one of the same effect that goes first? */
+/* Returns true if another step with the same effect must take effect before the candidate. */
 static bool comes_later(const struct search *s, const struct junction *j, const uint64_t *set,
 			uint32_t candidate, uint64_t effect)
 {
@@ -362,7 +368,8 @@ static bool comes_later(const struct search *s, const struct junction *j, const 
 	return before != UINT32_MAX && !is_set(set, s->c->steps[before].slot);
 }
 
-/* Makes `next` from `config` by the candidate's effect; false if there is nothing to try. */
+/* Computes `next` by applying the candidate to `config`. Returns false if the candidate is
+ * impossible or redundant. */
 static bool try_candidate(const struct search *s, const struct junction *j, uint64_t *config,
 			  uint32_t candidate, uint64_t *next)
 {
@@ -394,7 +401,7 @@ static uint64_t *push(struct search *s)
 	return s->stack + s->depth++ * s->config;
 }
 
-/* Tries what the topmost configuration has not tried yet. True at the end of the history. */
+/* Tries the next candidate of the top configuration. Returns true at the end of the history. */
 static bool advance(struct search *s, uint64_t *next)
 {
 	uint64_t *top = s->stack + (s->depth - 1) * s->config;

@@ -1,4 +1,5 @@
-/* lincheck_search.h: the search through one component of a history. Private to lincheck. */
+/* lincheck_search.h: searches for a linearization of one component of a history. Private to
+ * tests/lib/lincheck*.c. */
 #ifndef TALLY_TESTS_LIB_LINCHECK_SEARCH_H
 #define TALLY_TESTS_LIB_LINCHECK_SEARCH_H
 
@@ -7,37 +8,37 @@
 
 #include <stdbool.h>
 
-/* A file's content as the search knows it: nodes of a tree of the sequences that were seen, and of
- * what they begin with. Whatever nobody ever saw is one content: LIN_NODE_OTHER. */
+/* The search represents a file's content as a node in a trie of all observed id sequences.
+ * LIN_NODE_OTHER stands for every content that is not in the trie. */
 #define LIN_NODE_ABSENT 0u
 #define LIN_NODE_OTHER 1u
 #define LIN_NODE_EMPTY 2u
 #define LIN_NODE_FIRST 3u
 
 struct lin_contents {
-	struct lin_map children; /* (node, id) to node */
+	struct lin_map children; /* Maps (node, id) to the child node. */
 	uint32_t count;
 };
 
-/* What follows `node` when `id` is added. */
+/* Returns the node that results from appending `id` to `node`. */
 uint32_t lin_contents_next(const struct lin_contents *c, uint32_t node, uint64_t id);
 
-/* An operation as the search takes it. */
+/* An operation, in the form that the search uses. */
 struct lin_step {
 	enum lin_kind kind;
 	bool refused;
-	bool open;       /* of unknown outcome: it has no return, and need not happen */
-	uint32_t key;    /* among the component's */
-	uint32_t other;  /* LIN_RENAME */
-	uint32_t seen;   /* node */
-	uint64_t value;  /* LIN_APPEND */
-	uint32_t node;   /* what a write, create or swap makes */
-	uint32_t number; /* in the history */
-	/* a hash: steps of equal effect are interchangeable, but for their returns */
+	bool open;       /* The outcome is unknown: the step never returns, and need not happen. */
+	uint32_t key;    /* The key's index within the component. */
+	uint32_t other;  /* The target of LIN_RENAME. */
+	uint32_t seen;   /* The node of the observed content. */
+	uint64_t value;  /* The id that LIN_APPEND adds. */
+	uint32_t node;   /* The content that a write, create or swap produces. */
+	uint32_t number; /* The operation's number in the history. */
+	/* A hash of the effect. Steps with equal effects differ only in their times. */
 	uint64_t effect;
-	/* open: the one of the same effect that was called last before it; UINT32_MAX: none */
+	/* For an open step, the previously called open step with the same effect, or UINT32_MAX. */
 	uint32_t before;
-	uint32_t slot; /* its bit while it is under way */
+	uint32_t slot; /* The step's bit in a configuration's set while the step is in flight. */
 	int64_t called;
 	int64_t returned;
 };
@@ -52,10 +53,10 @@ struct lin_component {
 struct lin_found {
 	enum lin_verdict verdict;
 	uint64_t steps;
-	uint32_t culprit; /* among the steps */
+	uint32_t culprit; /* An index into the component's steps. */
 };
 
-/* Orders the steps by their calls. */
+/* Runs the search. As a side effect, sorts c->steps by call time. */
 void lin_search(struct lin_component *c, uint64_t steps_max, size_t bytes_max,
 		struct lin_found *out);
 

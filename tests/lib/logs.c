@@ -1,3 +1,4 @@
+/* logs.c: implements the functions that logs.h describes. */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -11,7 +12,7 @@
 
 static struct {
 	int pid;
-	char log[512]; /* what it printed, its complaints included */
+	char log[512]; /* The file that receives tail's stdout and stderr. */
 } tail;
 
 void tail_begin(const char *option, const char *lines)
@@ -42,7 +43,7 @@ int tail_teardown(void **state)
 	return 0;
 }
 
-/* Does this descriptor of its stand there, in the log? */
+/* Returns true if this descriptor of tail refers to the log, and is at `offset`. */
 static bool descriptor_is_at(int descriptor, int offset)
 {
 	char target[512] = "", text[256], pos[32];
@@ -57,7 +58,7 @@ static bool descriptor_is_at(int descriptor, int offset)
 	       strstr(text, pos);
 }
 
-/* It inherits some, too. */
+/* tail also inherits descriptors, so the log's descriptor number is unknown. */
 static bool is_at(void *ctx)
 {
 	const int *offset = ctx;

@@ -1,31 +1,33 @@
-/* logs.h: a log on a mount: "log" in the test's directory (shape.h), which is appended to and
- * rotated here, and followed there by tail(1). One tail runs at a time. The functions fail the
- * running test. Main thread. */
+/* logs.h: appends to a log file on a mount, rotates it, and follows it with tail(1).
+ *
+ * The file is "log" in the test's directory (shape.h). Writes go through here(), and tail reads
+ * through there(). Only one tail runs at a time. These functions fail the running test on errors,
+ * so only the main thread may call them. */
 #ifndef TALLY_TESTS_LIB_LOGS_H
 #define TALLY_TESTS_LIB_LOGS_H
 
 #define LOGS_WAIT_MS 20000
 
 void log_append(const char *text);
-/* logrotate(8), with these lines of its configuration, of which the last three are kept. */
+/* Runs logrotate(8) with the configuration lines `how`. The last three logs are retained. */
 void log_rotate(const char *how);
 
-/* `tail option -n lines`. */
+/* Starts `tail option -n lines`. */
 void tail_begin(const char *option, const char *lines);
-/* Waits until it has the log open and stands at this offset. */
+/* Waits until tail has the log open at this offset. */
 void tail_wait_at(int offset);
-/* SIGTERM; its exit status. 0 if none runs. */
+/* Ends tail with SIGTERM, and returns its exit status. Returns 0 if no tail is running. */
 int tail_end(void);
-/* The teardown of tests that follow. */
+/* The teardown for tests that start tail. */
 int tail_teardown(void **state);
-/* Soon it has printed this and no more, its complaints included. */
+/* Waits until tail's output, including its diagnostics, is exactly `text`. */
 void tail_expect(const char *text);
-/* Of its complaints one, between what it printed before and after. */
+/* Builds an expected output: `before`, then tail's diagnostic `what` about the log, then
+ * `after`. */
 const char *tail_said(const char *before, const char *what, const char *after);
-/* The same without its complaints: of what it says about the change of files, the words differ with
- * the moment at which it looks. */
+/* Like tail_expect, but ignores diagnostics. Their wording after a rotation depends on timing. */
 void tail_expect_lines(const char *text);
-/* Among its complaints is this. */
+/* Asserts that tail's output, including its diagnostics, contains `what`. */
 void tail_expect_said(const char *what);
 
 #endif

@@ -1,3 +1,4 @@
+/* mixed_actor.c: implements the functions that mixed_actor.h describes. */
 #include "tests/lib/mixed_actor.h"
 
 #include "base/clock.h"
@@ -58,7 +59,7 @@ static uint64_t new_id(struct actor *a)
 	return (uint64_t)(a->number + 1) << 32 | ++a->last_id;
 }
 
-/* --- what was asked and answered --- */
+/* --- recording operations --- */
 
 static void remember(struct actor *a, const struct lin_op *op)
 {
@@ -76,7 +77,7 @@ static void acknowledge(struct actor *a)
 	int64_t longest = atomic_load(&l->longest_gap_ns);
 
 	atomic_fetch_add(&a->writes, 1);
-	/* When it is over, the ones that still wait are no gap. */
+	/* Writes that finish after the load has stopped do not count toward a gap. */
 	while (gap > longest && !atomic_load(&l->stop) &&
 	       !atomic_compare_exchange_weak(&l->longest_gap_ns, &longest, gap))
 		;
@@ -92,15 +93,15 @@ static void settle(struct actor *a, enum lin_outcome outcome)
 
 /* --- operations on files --- */
 
-/* No room, or a wrong clock: the node has not even proposed the change. */
+/* These errors mean a full disk or a wrong clock. The node has not even proposed the change. */
 static bool is_refusal(int error)
 {
 	return error == -ENOSPC || error == -EDQUOT || error == -EIO;
 }
 
-/* open, write, close. FAILED: surely nothing was published. What was appended, and refused at the
- * close, other threads of this machine may still publish with what they append. All ids are as
- * long: room for one is room for the next. */
+/* Opens, writes and closes a file. Returns LIN_FAILED only if the write certainly had no effect. An
+ * append that close refuses may still be written back with another local thread's append. All ids
+ * have the same length, so any id fits in the space of another. */
 static enum lin_outcome put(struct actor *a, const char *name, int flags, uint64_t id)
 {
 	char text[32];
@@ -162,7 +163,7 @@ int mixed_read(int dir_fd, const char *name, uint64_t *ids)
 	return error ? error : parse_ids(text, at, ids);
 }
 
-/* Reads a file and remembers it; the count of ids, or a negative errno. */
+/* Reads a file and records the operation. Returns the number of ids, or a negative errno. */
 static int read_and_remember(struct actor *a, uint64_t key, const char *name, uint64_t *ids)
 {
 	struct lin_op op = {
@@ -190,7 +191,7 @@ static int read_and_remember(struct actor *a, uint64_t key, const char *name, ui
 	return count;
 }
 
-/* --- the kinds --- */
+/* --- the kinds of files --- */
 
 static void name_of(char name[MIXED_NAME_MAX], char kind, uint32_t number, uint64_t generation)
 {
@@ -200,8 +201,8 @@ static void name_of(char name[MIXED_NAME_MAX], char kind, uint32_t number, uint6
 		snprintf(name, MIXED_NAME_MAX, "%c%u", kind, number);
 }
 
-/* Its own counter goes up. When an outcome is not known a new file is begun, since the old one may
- * yet change. */
+/* Increases the actor's own counter. After an unknown outcome the actor starts a new file, because
+ * the old file may still change. */
 static void count_up(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
@@ -240,7 +241,8 @@ static bool only_reads(const struct actor *a, uint32_t number)
 	return (int)number % a->load->cluster->count == a->node;
 }
 
-/* A shared file that this node writes, or one that it only reads. */
+/* Picks a shared file that this node only reads if `reads` is set, or else a file that it
+ * writes. */
 static uint32_t draw_shared(struct actor *a, bool reads)
 {
 	uint32_t number = draw(a, MIXED_SHARED);
@@ -293,8 +295,8 @@ static void rename_or_delete(struct actor *a, uint32_t number)
 	settle(a, op.outcome);
 }
 
-/* An exclusive creation that is refused tells the checker nothing: the name may be reserved for a
- * file that is not published yet. */
+/* A refused exclusive create tells the checker nothing. The name may be reserved for a file that is
+ * not written back yet. */
 static void use_exclusive(struct actor *a)
 {
 	char name[MIXED_NAME_MAX];
@@ -308,8 +310,8 @@ static void use_exclusive(struct actor *a)
 		rename_or_delete(a, number);
 }
 
-/* What was acknowledged before a read begins, the read has to show. On the writer's machine the
- * file may be empty while it is written. */
+/* A read must show every write that was acknowledged before the read began. On the writer's own
+ * node, the file may be empty during a write. */
 static void read_counter(struct actor *a, uint64_t *ids)
 {
 	char name[MIXED_NAME_MAX];
@@ -369,8 +371,8 @@ static void serial_answered(struct actor *a, const struct client_call *call, uin
 	a->serial_revision = r->revision;
 }
 
-/* Its own counter, through its own node: never older than what it was told, and the store never
- * goes back. */
+/* Reads the actor's own counter through its own node. The value must not be older than the last
+ * acknowledged write, and the store's revision must never decrease. */
 static void read_serially(struct actor *a)
 {
 	char name[MIXED_NAME_MAX], key[64], why[256];
@@ -399,7 +401,7 @@ static void read_serially(struct actor *a)
 
 /* --- the thread --- */
 
-/* True with dir_fd on the round's folder in a living mount. */
+/* Reopens dir_fd if needed. Returns true if it refers to the round's directory on a live mount. */
 static bool has_folder(struct actor *a)
 {
 	struct statfs st;

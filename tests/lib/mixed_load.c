@@ -1,3 +1,4 @@
+/* mixed_load.c: implements the functions that mixed_load.h describes. */
 #include "tests/lib/mixed_load.h"
 
 #include "base/clock.h"
@@ -14,7 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* An empty file is on other machines a moment after its close, unless it is synced. */
+/* Without fsync, an empty file reaches other machines only a moment after its close. */
 static void make_empty(const char *name)
 {
 	int fd = open(name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
@@ -98,7 +99,7 @@ struct check {
 	struct mixed_load *l;
 	struct mixed_result *out;
 	struct lin_history *history;
-	int node; /* through whose mount */
+	int node; /* The node whose mount is being read. */
 	int dir_fd;
 	uint64_t *ids;
 };
@@ -111,7 +112,7 @@ static void complain(struct check *k, uint64_t *counter, const char *what, const
 			 name, k->l->round, k->node + 1);
 }
 
-/* The final content of a file, as one more read of the history. */
+/* Reads the final content of a file, and adds that read to the history. */
 static int read_back(struct check *k, uint64_t key, const char *name)
 {
 	struct lin_op op = {.kind = LIN_READ,
@@ -138,7 +139,7 @@ static int by_value(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Each acknowledged line is there, and no line twice. */
+/* Checks that every acknowledged line is in the log, and that no line is duplicated. */
 static void check_log(struct check *k, int number)
 {
 	char name[MIXED_NAME_MAX];
@@ -205,8 +206,8 @@ static void check_through(struct check *k, int node)
 	}
 	for (int i = 0; i < k->l->count; i++) {
 		check_counter(k, &k->l->actors[i]);
-		/* The store is the same on all nodes: that is compared elsewhere. Each file is
-		 * looked up on one of them. */
+		/* fault_run.c checks that all nodes store the same data. So one node is enough to
+		 * look up each file. */
 		if (i % k->l->cluster->count == node)
 			check_uniques(k, &k->l->actors[i]);
 	}
@@ -226,7 +227,7 @@ static void add_up(struct mixed_result *out, const struct actor *a)
 		snprintf(out->first, sizeof(out->first), "%s", a->first);
 }
 
-/* The shared files were there, and empty, when the load began. */
+/* Records in the history that the shared files existed and were empty when the load began. */
 static void add_beginnings(struct check *k)
 {
 	for (int i = 0; i < MIXED_SHARED; i++)

@@ -1,3 +1,4 @@
+/* netns.c: implements the functions that netns.h describes. */
 #include "tests/lib/netns.h"
 
 #include "tests/lib/cluster.h"
@@ -13,12 +14,13 @@
 
 static struct {
 	int hosts;
-	char remove[512]; /* a script, made beforehand, since a signal handler may have to run it */
+	/* The cleanup script. It is prepared early, because a signal handler may have to run it. */
+	char remove[512];
 	bool down[NETNS_HOSTS_MAX];
 	bool netem[NETNS_HOSTS_MAX];
 } net;
 
-/* The host's namespace; that of the bridge is the one after the last. */
+/* Returns the name of the host's namespace. The bridge uses the number after the last host. */
 const char *netns_name(int host)
 {
 	return path("tally%d-%d", (int)getpid(), host);
@@ -85,7 +87,7 @@ const char *netns_netem_missing(void)
 			    : "the kernel has no netem (CONFIG_NET_SCH_NETEM) or there is no tc";
 }
 
-/* Of a signal handler too: it only starts a program and waits for it. */
+/* A signal handler may call this function, because it only starts a program and waits for it. */
 static void remove_all(void)
 {
 	int pid = net.hosts > 0 ? fork() : -1;

@@ -1,10 +1,11 @@
-/* netns.h: hosts on this machine: network namespaces joined by a bridge, each with an address of
- * its own, whose network can be broken as a real one breaks.
+/* netns.h: simulates hosts with network namespaces that a bridge joins. Each host has its own
+ * address, and a test can break its network in realistic ways.
  *
- * The bridge stands in a namespace of its own, so nothing of this machine's own network is touched.
- * Names carry this process's id. What netns_up made is removed by netns_down, which
- * cluster_teardown calls, and by a signal that ends the test. Main thread only, but for
- * netns_address and netns_name. */
+ * The bridge has its own namespace, so the machine's real network is untouched. Namespace names
+ * contain this process's id. netns_down removes everything that netns_up created. cluster_teardown
+ * calls it, and so does the handler of a signal that ends the test.
+ *
+ * Only the main thread may call these functions, except netns_address and netns_name. */
 #ifndef TALLY_TESTS_LIB_NETNS_H
 #define TALLY_TESTS_LIB_NETNS_H
 
@@ -12,28 +13,29 @@
 
 #define NETNS_HOSTS_MAX 5
 
-/* NULL, or why this machine cannot: what is missing (root, ip, nft, namespaces). */
+/* Returns NULL, or a message that says what this machine lacks (root, ip, nft or namespaces). */
 const char *netns_missing(void);
-/* NULL, or why links cannot be made slow, lossy and disorderly by tc netem. Needs netns_up. */
+/* Returns NULL, or the reason why tc netem is unavailable. Call this after netns_up. */
 const char *netns_netem_missing(void);
 
 struct cluster;
-/* Makes a host for each node of the cluster, and moves the nodes there: call it before they are
- * started. Fails the test if it cannot. */
+/* Creates a host for each node of the cluster, and assigns the node to it. Call this before
+ * starting the nodes. Fails the test on error. */
 void netns_up(struct cluster *c);
 void netns_down(void);
 const char *netns_name(int host);
 const char *netns_address(int host);
 
-/* What `from` sends no longer reaches `to`; TCP sees loss. */
+/* Drops all packets from host `from` to host `to`. TCP sees this as packet loss. */
 void netns_cut(int from, int to);
-/* The cable of a host is pulled, or plugged in. */
+/* Sets the host's network interface down or up, like pulling or plugging in its cable. */
 void netns_link(int host, bool up);
-/* A part of what arrives at a host is lost. */
+/* Drops `percent` of the packets that arrive at the host. */
 void netns_lose(int host, int percent);
-/* What a host sends passes `how`, in the words of tc netem: "delay 50ms 20ms" for example. */
+/* Applies the tc netem parameters `how` to the host's outgoing packets, such as "delay 50ms
+ * 20ms". */
 void netns_netem(int host, const char *how);
-/* All is well again. */
+/* Undoes all network faults. */
 void netns_heal(void);
 
 #endif

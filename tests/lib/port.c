@@ -1,3 +1,4 @@
+/* port.c: implements the functions that port.h describes. */
 #include "tests/lib/port.h"
 
 #include <arpa/inet.h>
@@ -13,13 +14,13 @@
 
 #include <cmocka.h>
 
-/* Below the range of outgoing connections: a peer that redials a dead node must not end up on the
- * port that the node needs again. */
+/* These ports are below the ephemeral range. Otherwise a peer that reconnects to a dead node could
+ * take the port that the node needs again. */
 #define PORT_MIN 20000
 #define PORT_MAX 32000
 
-/* An abstract socket named after the port is the reservation: one process can bind it, and the
- * kernel removes it when that process ends. */
+/* An abstract socket named after the port serves as the reservation. Only one process can bind the
+ * socket, and the kernel removes it when that process ends. */
 static bool port_reserve(int port)
 {
 	struct sockaddr_un name = {.sun_family = AF_UNIX};
@@ -46,7 +47,7 @@ static int port_bind(int port)
 	return -1;
 }
 
-/* Returns a socket that is bound to the port. */
+/* Reserves a free port, and returns a socket that is bound to it. */
 static int port_take(int *port)
 {
 	static int next;
@@ -56,7 +57,7 @@ static int port_take(int *port)
 		*port = next++;
 		if (next == PORT_MAX)
 			next = PORT_MIN;
-		/* Another program of this machine may have the port. */
+		/* An unrelated program may be using the port. */
 		int fd = port_reserve(*port) ? port_bind(*port) : -1;
 		if (fd >= 0)
 			return fd;

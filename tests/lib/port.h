@@ -1,14 +1,15 @@
-/* port.h: TCP ports for test programs that run side by side. The functions fail the running test
- * when no port is free. */
+/* port.h: allocates TCP ports for test programs that run in parallel. The functions fail the
+ * running test when no port is free. */
 #ifndef TALLY_TESTS_LIB_PORT_H
 #define TALLY_TESTS_LIB_PORT_H
 
-/* A free TCP port on loopback. No other test program gets it before this process ends, also while
- * nothing listens on it. */
+/* Returns a free TCP port on loopback. The port stays reserved against other test programs until
+ * this process ends, even while nothing listens on it. */
 int free_port(void);
-/* "127.0.0.1:PORT" of such a port. */
+/* Formats "127.0.0.1:PORT" with a port from free_port. */
 void free_address(char address[64]);
-/* A socket that listens on such a port. The caller closes it; the port stays reserved. */
+/* Returns a socket that listens on a newly reserved port. The caller closes the socket, and the
+ * port stays reserved. */
 int listen_on_free_port(int *port);
 
 #endif

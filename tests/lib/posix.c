@@ -1,3 +1,4 @@
+/* posix.c: implements the functions that posix.h describes. */
 #include "tests/lib/posix.h"
 
 #include "tests/lib/files.h"
@@ -19,9 +20,9 @@
 
 static struct cluster *cluster;
 static bool serial;
-static int home = -1;     /* where the test program started */
-static unsigned checks;   /* of all rules */
-static unsigned failures; /* of this rule */
+static int home = -1;     /* The test program's original working directory. */
+static unsigned checks;   /* The number of checks in all rules. */
+static unsigned failures; /* The number of failed checks in the current rule. */
 static char about[200];
 
 struct cluster *posix_cluster(void)
@@ -156,7 +157,7 @@ mode_t posix_type_mode(enum posix_type type)
 	return types[type].mode;
 }
 
-/* sun_path holds 108 bytes: names here are short and relative. */
+/* sun_path holds only 108 bytes, so the names must be short and relative. */
 static int bind_at(const char *name)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};

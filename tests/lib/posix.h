@@ -1,8 +1,9 @@
-/* posix.h: what POSIX asks of a file system, checked rule by rule on a mount.
+/* posix.h: checks a mount against the POSIX rules for file systems.
  *
- * A rule is a function that runs in an empty directory of its own, as root, and checks what calls
- * say and leave behind. A check that fails is told with its line, and the rule goes on; it fails at
- * its end. All rules of a program run on a linearizable mount, then on a serial one. */
+ * A rule is a function that runs as root in its own empty directory. It checks the results and
+ * effects of system calls. A failed check is reported with its line number, and the rule continues
+ * and fails at its end. All rules of a program run on a linearizable mount, then on a serial
+ * mount. */
 #ifndef TALLY_TESTS_LIB_POSIX_H
 #define TALLY_TESTS_LIB_POSIX_H
 
@@ -21,21 +22,22 @@ struct posix_rule {
 		.name = #function, .check = function                                               \
 	}
 
-/* Runs the rules, each as a test, on one node of each kind; what main returns. */
+/* Runs each rule as a test, on a single node of each consistency. Returns main's exit status. */
 int posix_run(const struct posix_rule *rules, size_t count);
-/* The mount and its cluster, for rules that need more than their directory. */
+/* Returns the cluster, for rules that need more than their directory. */
 struct cluster *posix_cluster(void);
 bool posix_is_serial(void);
 
-/* For a test of its own that makes its checks: begins to count what fails; fails if anything did,
- * as root, with umask 0; and its teardown. */
+/* These functions let an ordinary test use the checks. posix_start resets the failure count and
+ * sets umask 0. posix_finish switches back to root, and fails the test if any check failed.
+ * posix_teardown is the teardown for such a test. */
 void posix_start(void);
 void posix_finish(void);
 int posix_teardown(void **state);
-/* The same teardown for a test whose cluster lives on. */
+/* Like posix_teardown, but leaves the cluster running. */
 int posix_leave(void **state);
 
-/* Types of files, all of them but hard links. */
+/* All file types. A hard link is not a type of its own. */
 enum posix_type {
 	REGULAR,
 	DIRECTORY,
@@ -48,30 +50,33 @@ enum posix_type {
 };
 
 const char *posix_type_name(enum posix_type type);
-mode_t posix_type_mode(enum posix_type type); /* S_IFREG and so on */
-/* Makes one (mode 0644, a directory 0755, a device 1,2; a link to "nowhere"), and removes one. As
- * checks. */
+mode_t posix_type_mode(enum posix_type type); /* Returns S_IFREG, S_IFDIR and so on. */
+/* These functions create or remove a file of this type, and count as checks. The mode is 0644, or
+ * 0755 for a directory. A device has the numbers 1,2, and a symlink points to "nowhere". */
 void posix_make(enum posix_type type, const char *name);
 void posix_remove(enum posix_type type, const char *name);
-/* Makes a regular file with this content. */
+/* Creates a regular file with this content. */
 void posix_fill(const char *name, const void *data, size_t size);
 bool posix_holds(const char *name, const void *data, size_t size);
 
-/* From here on as this user, in these two groups. */
+/* Switches to this effective user and these two groups. */
 void posix_as(uid_t uid, gid_t gid, gid_t also);
 void posix_as_root(void);
-/* Runs `check` in a child process; its failed checks count. */
+/* Runs `check` in a child process. A failed check in the child fails the rule. */
 void posix_in_child(void (*check)(void));
 
-/* lstat, as a check; all zero if it failed. */
+/* Calls lstat as a check. Returns a zeroed struct on failure. */
 struct stat posix_stat(const char *name);
-mode_t posix_mode(const char *name);   /* the lower 12 bits */
-int64_t posix_atime(const char *name); /* nanoseconds */
+mode_t posix_mode(const char *name);   /* Returns the lower 12 bits. */
+int64_t posix_atime(const char *name); /* The times are in nanoseconds. */
 int64_t posix_mtime(const char *name);
 int64_t posix_ctime(const char *name);
 
-/* The call succeeds (its result is not negative, and is given back); it fails with `error`; both
- * numbers are equal; it is so. */
+/* The checks:
+ *   works    The call's result is not negative. The macro returns that result.
+ *   refused  The call fails with `error`.
+ *   equal    The two numbers are equal.
+ *   holds    The condition is true. */
 #define works(call) posix_works((errno = 0, (long)(call)), #call, __FILE__, __LINE__)
 #define refused(error, call)                                                                       \
 	posix_refused((errno = 0, (long)(call)), error, #error, #call, __FILE__, __LINE__)
@@ -83,7 +88,7 @@ void posix_refused(long result, int error, const char *error_name, const char *w
 		   const char *file, int line);
 void posix_equal(long long a, long long b, const char *what, const char *file, int line);
 void posix_true(bool so, const char *what, const char *file, int line);
-/* Is named in what failed from here on, up to the end of the rule; NULL: nothing. */
+/* Sets a context that failure messages include until the end of the rule. NULL clears it. */
 void posix_about(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

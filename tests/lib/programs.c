@@ -1,4 +1,4 @@
-/* programs.c: where the programs under test are, and which of them run. */
+/* programs.c: finds the binaries under test, runs tallyctl, and finds running daemons. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -57,8 +57,8 @@ void tallyctl(const struct cluster *c, int i, struct run_result *r, ...)
 	run_command(r, argv, NULL, 0, TALLYCTL_LIMIT_MS);
 }
 
-/* Asks for the name first: the arguments of a process that waits for a file system in the middle of
- * its start cannot be read. */
+/* Checks the process name before the caller reads the arguments. Reading the arguments would block
+ * if the process is waiting for a file system during exec. */
 static bool is_tallyfs(const char *pid)
 {
 	char comm[32];

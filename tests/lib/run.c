@@ -1,3 +1,4 @@
+/* run.c: implements the functions that run.h describes. */
 #include "base/clock.h"
 #include "tests/lib/run.h"
 
@@ -45,8 +46,8 @@ bool wait_until(bool (*condition)(void *ctx), void *ctx, int limit_ms)
 	return false;
 }
 
-/* In the child: nothing here may allocate, other threads of the parent may have held the
- * allocator's lock. */
+/* Runs in the child after fork. It must not allocate, because another thread of the parent may have
+ * held the allocator's lock. */
 static void become(const char *const argv[], int in, int out, int err)
 {
 	sigset_t none;
@@ -101,7 +102,7 @@ bool run_wait(int pid, int limit_ms, int *status)
 	return ended;
 }
 
-/* All of an anonymous file, NUL-terminated. */
+/* Returns the whole content of a memfd, NUL-terminated, and closes the descriptor. */
 static char *take(int fd, size_t *size)
 {
 	off_t end = lseek(fd, 0, SEEK_END);

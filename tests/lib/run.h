@@ -1,5 +1,5 @@
-/* run.h: running a program as a user would, and looking at what it said. Main thread or any other;
- * nothing here fails a test. */
+/* run.h: runs a program as a user would, and captures its output. Any thread may call these
+ * functions, and none of them fails a test. */
 #ifndef TALLY_TESTS_LIB_RUN_H
 #define TALLY_TESTS_LIB_RUN_H
 
@@ -7,37 +7,37 @@
 #include <stddef.h>
 
 struct run_result {
-	/* exit status; 128 + n if signal n ended it; -1 if it was still running at the limit (it is
-	 * killed then) */
+	/* The exit status, or 128 + n after signal n. It is -1 if the program timed out and was
+	 * killed. */
 	int status;
-	double seconds; /* how long it took */
-	char *out;      /* standard output, NUL-terminated */
+	double seconds; /* The elapsed time. */
+	char *out;      /* Standard output, NUL-terminated. */
 	size_t out_size;
-	char *err; /* standard error, NUL-terminated */
+	char *err; /* Standard error, NUL-terminated. */
 	size_t err_size;
 };
 
-/* Runs argv (NULL-terminated; argv[0] is looked up in PATH) with `input` on stdin, for at most
- * limit_ms. End the result with run_done. */
+/* Runs the NULL-terminated argv with `input` on stdin, for at most limit_ms. argv[0] is looked up
+ * in PATH. Free the result with run_done. */
 void run_command(struct run_result *r, const char *const argv[], const void *input,
 		 size_t input_size, int limit_ms);
-/* The same with `sh -c script`, within 30 s; the script is a printf format. */
+/* Like run_command, but runs `sh -c script` for at most 30 s. The script is a printf format. */
 void run_shell(struct run_result *r, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void run_done(struct run_result *r);
 
-/* Starts a program and does not wait: stdout and stderr go to the end of the file `log`. It dies
- * with the thread that called. Returns its pid or a negative errno. */
+/* Starts a program without waiting, and appends its stdout and stderr to the file `log`. The
+ * program is killed when the calling thread exits. Returns the pid or a negative errno. */
 int run_spawn(const char *const argv[], const char *log);
-/* Waits for a child for at most limit_ms. True with its status (as in struct run_result) once it
- * has ended. */
+/* Waits at most limit_ms for a child. If the child has ended, returns true and sets `status` as in
+ * struct run_result. */
 bool run_wait(int pid, int limit_ms, int *status);
 
-/* Calls condition(ctx) every few milliseconds until it is true or limit_ms is over; returns what it
- * said last. */
+/* Calls condition(ctx) every few milliseconds until it is true or limit_ms has passed. Returns the
+ * last result. */
 bool wait_until(bool (*condition)(void *ctx), void *ctx, int limit_ms);
-/* Seconds of the monotonic clock. */
+/* Returns the monotonic clock in seconds. */
 double now_seconds(void);
-/* A line of the test's report: run.sh shows it. */
+/* Prints a line that the test runner shows in its report. */
 void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -1,3 +1,4 @@
+/* shape.c: implements the functions that shape.h describes. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -154,7 +155,7 @@ void expect_stat(const char *name, const char *format, const char *output)
 	expect_stat_at(there("%s", name), format, output);
 }
 
-/* One more content, unless it is that of the version before. */
+/* Appends `text` to `contents`, unless it equals the previous version's content. */
 static int add_content(const char **contents, int count, char *text)
 {
 	if (count > 0 && strcmp(contents[count - 1], text) == 0) {
@@ -174,7 +175,7 @@ static int by_number(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-/* The numbers in NAME@, in order. */
+/* Lists the revision numbers in NAME@ in ascending order, and returns their count. */
 static int list_versions(const char *name, unsigned long long *out)
 {
 	char names[2048], *at = names;

@@ -1,10 +1,15 @@
-/* shape.h: the clusters on which real programs are tried: one node and three, linearizable and
- * serial. All tests of a program's list run on one cluster of a shape, each in a directory of its
- * own; it is started by the first, and ended (cluster_teardown) behind the last.
+/* shape.h: runs tests of real programs on four shapes of cluster: one or three nodes, linearizable
+ * or serial.
  *
- * A program works here, on the first node, and what it did is looked at there: on the last one,
- * which is the same one if there is one only. A linearizable mount is to show it at once, a serial
- * one soon. The functions fail the running test. Main thread, unless it says otherwise. */
+ * All tests in a list share one cluster per shape, and each test has its own directory. The first
+ * test starts the cluster, and cluster_teardown ends it after the last test.
+ *
+ * A program works "here", on the first node. The test inspects the result "there", on the last
+ * node. With a single node, both are the same. A linearizable mount must show the result at once,
+ * and a serial mount must show it soon.
+ *
+ * These functions fail the running test on errors. Only the main thread may call them, unless their
+ * comment says otherwise. */
 #ifndef TALLY_TESTS_LIB_SHAPE_H
 #define TALLY_TESTS_LIB_SHAPE_H
 
@@ -12,33 +17,34 @@
 
 #define SHAPE_WAIT_MS 10000
 
-/* Runs the tests on each shape (on three nodes only where sanitizers make them slow): how many
- * groups of tests failed. To be the end of main(). */
+/* Runs the tests on each shape, and returns the number of failures for main() to return. If
+ * sanitizers make the tests slow, only the three-node shapes run. */
 int shape_run(const struct CMUnitTest *tests, size_t count);
 
 struct cluster *shape_cluster(void);
-/* A new directory for a test, below the root of the mounts, which here() and there() lead into from
- * now on. */
+/* Creates a directory for a test below the mount's root. here() and there() then refer to it. */
 void shape_enter(const char *name);
-/* Paths below it, in buffers of path() (files.h). Any thread, once it is made. */
+/* These functions return a path below the test's directory, as path() in files.h does. Any thread
+ * may call them after shape_enter. */
 const char *here(const char *format, ...) __attribute__((format(printf, 1, 2)));
 const char *there(const char *format, ...) __attribute__((format(printf, 1, 2)));
 bool shape_serial(void);
 
-/* Runs `sh -c script` in the test's directory here, with HERE and THERE set to its two paths,
- * BESIDE to a directory outside of the mounts, and HOME to one below the mount. Fails unless it
- * exits with `status`, and prints `output` (NULL: anything). */
+/* Runs `sh -c script` in the test's directory on the first node. HERE and THERE are that
+ * directory's paths on the two nodes. BESIDE is a directory outside the mounts, and HOME is a
+ * directory on the mount. Fails the test unless the script exits with `status` and prints `output`.
+ * A NULL `output` matches anything. */
 void shell(int status, const char *output, const char *script);
-/* Both nodes show all that was done on either. On a linearizable mount nothing is waited for. */
+/* Waits until each node shows all changes made on the other. Linearizable mounts need no wait. */
 void shape_settle(void);
-/* The file holds this, here and there. */
+/* Asserts that the file contains `text` on both nodes. */
 void expect_file(const char *name, const char *text);
 void expect_gone(const char *name);
-/* `stat -c format` of it, here and there. */
+/* Asserts that `stat -c format` prints `output` for the file on both nodes. */
 void expect_stat(const char *name, const char *format, const char *output);
-/* What NAME@ shows there, oldest first: these contents and no others, of which each may be there
- * several times in a row (its attributes changed), but all in at most `revisions`.
- * NULL-terminated. */
+/* Asserts that NAME@ on the last node lists exactly these contents, oldest first. The list ends
+ * with NULL. A content may repeat in consecutive versions, because attribute changes make versions
+ * too. There must be at most `revisions` versions in total. */
 void expect_versions(const char *name, int revisions, ...) __attribute__((sentinel));
 
 #endif

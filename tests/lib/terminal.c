@@ -1,3 +1,4 @@
+/* terminal.c: implements the functions that terminal.h describes. */
 #include "base/clock.h"
 #include "tests/lib/run.h"
 #include "tests/lib/terminal.h"
@@ -44,7 +45,7 @@ int terminal_start(struct terminal *t, const char *directory, const char *home,
 	return 0;
 }
 
-/* What has come, waiting a moment for more. False once the program's side is closed. */
+/* Waits briefly for output, and stores it. Returns false once the program's side is closed. */
 static bool take(struct terminal *t)
 {
 	struct pollfd p = {.fd = t->fd, .events = POLLIN};

@@ -1,3 +1,4 @@
+/* wall_clock.c: implements the functions that wall_clock.h describes. */
 #include "tests/lib/wall_clock.h"
 
 #include "tests/lib/files.h"

@@ -1,14 +1,15 @@
-/* wall_clock.h: daemons whose wall clock a test can set, each for itself, while they run. Main
- * thread only. */
+/* wall_clock.h: lets a test set the wall clock of each running daemon separately. Only the main
+ * thread may call these functions. */
 #ifndef TALLY_TESTS_LIB_WALL_CLOCK_H
 #define TALLY_TESTS_LIB_WALL_CLOCK_H
 
 #include "tests/lib/cluster.h"
 
-/* After cluster_new, before the nodes are started. All clocks are right at first. */
+/* Enables the fake clocks, which start at the true time. Call this after cluster_new, and before
+ * starting the nodes. */
 void wall_clocks(struct cluster *c);
-/* The node's clock jumps, and is ahead of the true time by so many seconds from now on; 0: it is
- * right again. */
+/* Makes the node's clock jump to `ahead_s` seconds ahead of the true time. 0 restores the true
+ * time. */
 void wall_clock_set(const struct cluster *c, int node, long ahead_s);
 
 #endif

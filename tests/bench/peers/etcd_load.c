@@ -1,10 +1,11 @@
-/* etcd_load PORT read|overwrite CLIENTS SECONDS: prints how many operations a second the etcd on
- * that loopback port answers.
+/* etcd_load.c: prints the operations per second of an etcd server on a loopback port.
  *
- * It speaks gRPC as etcd's own client does: one connection, and a stream for each request. One
- * thread plays all clients, which leaves the most processor time to etcd. Keys and values are those
- * of tests/bench/load.h. Reads are linearizable; a missing key is an error. With 0 seconds it
- * touches each key once. */
+ * Usage: etcd_load PORT read|overwrite CLIENTS SECONDS
+ *
+ * Like etcd's own client, the program uses one gRPC connection and one stream per request. One
+ * thread simulates all clients, which leaves the most CPU time to etcd. Keys and values match
+ * tests/bench/load.h. Reads are linearizable, and a missing key is an error. If SECONDS is 0, the
+ * program accesses each key once. */
 #include "base/clock.h"
 #include "tests/bench/load.h"
 
@@ -35,7 +36,7 @@ struct client {
 static bool writes, once;
 static uint64_t answers;
 
-/* A RangeRequest or a PutRequest: field 1 is the key, and field 2 of a put is the value. */
+/* Encodes a RangeRequest or a PutRequest. Field 1 is the key, and field 2 of a put is the value. */
 static void encode(struct client *c)
 {
 	uint8_t *at = c->request + GRPC_PREFIX_BYTES;
@@ -131,7 +132,7 @@ static nghttp2_session *session_new(void)
 	return s;
 }
 
-/* Sends all that is due in one write, and takes what has arrived. */
+/* Sends all pending output in one write, and processes the input that has arrived. */
 static void exchange(nghttp2_session *s, FILE *out)
 {
 	static uint8_t in[1 << 16];
@@ -187,7 +188,7 @@ int main(int argc, char **argv)
 	while (once && answers < count * BENCH_FILES)
 		exchange(s, out);
 	if (!once) {
-		rate(s, out, seconds / 10); /* to warm up */
+		rate(s, out, seconds / 10); /* Warm up. */
 		printf("%.0f\n", rate(s, out, seconds));
 	}
 	return 0;

@@ -1,5 +1,8 @@
-/* mount_load DIR OPERATION CLIENTS SECONDS: prints how many operations a second the file system
- * answers. With 0 seconds it makes the files. */
+/* mount_load.c: prints the operations per second of a mounted file system.
+ *
+ * Usage: mount_load DIR OPERATION CLIENTS SECONDS
+ *
+ * If SECONDS is 0, the program only creates the files. */
 #include "tests/bench/load.h"
 
 #include <err.h>

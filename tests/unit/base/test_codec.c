@@ -1,4 +1,4 @@
-/* Writing and reading the project's formats. */
+/* Tests the writer and reader of base/codec.h, which encode the project's binary formats. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* How many connections strangers may have, and what happens when descriptors run out. */
+/* Tests the limit on inbound connections, and what happens when file descriptors run out. */
 #include "base/clock.h"
 #include "base/conn_limit.h"
 #include "base/dir_sync.h"
@@ -25,7 +25,7 @@
 #define MAX 8u
 #define MESSAGE "more than a greeting"
 
-/* A listening socket with connections to it, of which both ends are here. */
+/* A listening socket and its connections. The test owns both ends of each connection. */
 struct scene {
 	int listener;
 	char address[32];
@@ -34,7 +34,7 @@ struct scene {
 	struct conn_limit visitors;
 };
 
-/* The last `others` come from another host. */
+/* The last `others` connections come from a different address. */
 static void open_scene_with(struct scene *s, int others)
 {
 	struct sockaddr_in other = {.sin_family = AF_INET};
@@ -91,7 +91,7 @@ static void those_that_say_nothing_go_first(void **state)
 	struct scene s;
 	(void)state;
 	open_scene(&s);
-	/* The oldest ones speak. */
+	/* The oldest connections send data. */
 	for (int i = 0; i < 6; i++)
 		speak(&s, i);
 	assert_int_equal(conn_limit_enforce(&s.visitors, 1), GUESTS - MAX);
@@ -101,7 +101,7 @@ static void those_that_say_nothing_go_first(void **state)
 		assert_true(i >= 6 || stands(&s, i));
 	}
 	assert_int_equal(left, MAX);
-	/* Those that were closed are not counted again, and not before it is due. */
+	/* A later scan does not count the closed connections again. */
 	assert_int_equal(conn_limit_enforce(&s.visitors, 1 + CONN_LIMIT_PAUSE_NS), 0);
 	close_scene(&s);
 }
@@ -133,7 +133,7 @@ static void other_ports_are_left_alone(void **state)
 }
 
 struct hog {
-	int first; /* the descriptors from here on are taken */
+	int first; /* The last descriptor below the lowered limit. */
 	struct rlimit was;
 };
 

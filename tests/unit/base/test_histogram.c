@@ -1,3 +1,4 @@
+/* Tests the buckets and the sum of a latency histogram. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

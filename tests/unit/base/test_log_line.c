@@ -1,4 +1,4 @@
-/* An event is one line of the daemon's log, whatever the names in it contain. */
+/* Tests that an event is one line of the daemon's log, whatever characters its names contain. */
 #include "base/log.h"
 
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-/* The shared key: its file, the keys derived from it, and what a seal covers. */
+/* Tests the shared secret: its file, the keys derived from it, and what a seal authenticates. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -163,8 +163,8 @@ static void a_newline_at_the_end_of_the_file_does_not_count(void **state)
 	secret_free(with_two);
 }
 
-/* Against the functions of libsodium themselves: another derivation, cipher or order of its
- * arguments would be another protocol. */
+/* Compares with direct calls to libsodium. A different key derivation, cipher or argument order
+ * would change the protocol. */
 static void keys_and_seals_are_those_of_the_table(void **state)
 {
 	(void)state;
@@ -253,7 +253,7 @@ static void two_lines_are_two_keys_and_the_first_one_seals(void **state)
 	secret_free(both);
 }
 
-/* Keys from before there could be two: random bytes, or text of several lines. */
+/* Key files that predate support for two keys may hold random bytes or several lines of text. */
 static void other_content_with_newlines_is_one_key(void **state)
 {
 	static const char *const contents[] = {SIXTEEN "\nshort", "short\n" SIXTEEN,
@@ -284,7 +284,7 @@ static void a_key_is_replaced_while_it_is_in_use(void **state)
 	write_file(OTHER, 0600);
 	assert_int_equal(secret_reload(s, file, why, sizeof(why)), 1);
 	assert_false(opens(s, SECRET_PEER, seal(old, SECRET_PEER)));
-	/* What would cut the node off, or cannot be read, changes nothing. */
+	/* A reload changes nothing if the file would cut the node off, or cannot be used. */
 	write_file(SIXTEEN, 0600);
 	assert_int_equal(secret_reload(s, file, why, sizeof(why)), -EINVAL);
 	assert_non_null(strstr(why, "none of the keys in use"));

@@ -1,3 +1,4 @@
+/* Tests the parsing of the daemon's options, including durations, sizes and addresses. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,7 +15,7 @@
 
 static char why[256];
 
-/* tallyfs /data /mnt -o LIST */
+/* Parses the command line `tallyfs /data /mnt -o LIST`. */
 static int parse_list(const char *list, struct options *o)
 {
 	char text[1024];
@@ -243,10 +244,10 @@ static void an_open_network_needs_a_secret(void **state)
 	(void)state;
 	assert_refused("listen=0.0.0.0:7701", "secret");
 	assert_refused("client=10.0.0.1:7701", "secret");
-	/* Loopback keeps out other machines, not the users of this one. */
+	/* Loopback keeps out other machines, but not other users of this machine. */
 	assert_refused("client=127.0.0.1:7701", "client=127.0.0.1:7701 needs secret=");
 	assert_refused("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701", "secret");
-	/* The others' addresses count as well: frames go there. */
+	/* The peers' addresses count too, because this node sends frames to them. */
 	assert_refused("name=a,cluster=a=127.0.0.1:7701/b=10.0.0.2:7701", "secret");
 	assert_refused("name=a,cluster=a=10.0.0.1:7701/b=10.0.0.2:7701,listen=127.0.0.1:7701",
 		       "secret");

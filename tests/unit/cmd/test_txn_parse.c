@@ -1,3 +1,4 @@
+/* Tests the parser for the input of `tallyctl txn`, which follows the syntax of etcdctl. */
 #include "cmd/tallyctl/txn_parse.h"
 
 #include <setjmp.h>

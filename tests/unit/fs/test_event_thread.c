@@ -1,3 +1,4 @@
+/* Tests the thread that passes the store's events to callbacks. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/clock.h"
@@ -9,17 +10,17 @@
 #include <time.h>
 
 struct followed {
-	struct world w; /* first: setup and teardown of the world */
+	struct world w; /* This field must be first, for the world's setup and teardown. */
 	struct watch_hub *h;
 	struct follow *f;
 	pthread_mutex_t lock;
 	struct writer lines;
-	sem_t seen; /* one for each event */
+	sem_t seen; /* Posted once for each event. */
 	sem_t lost;
 	sem_t idle;
-	atomic_bool held; /* the next event is not over before `go` */
+	atomic_bool held; /* If set, the next event callback blocks until `go` is posted. */
 	sem_t go;
-	atomic_int again_ms; /* what is said to the next call of idle; -1 to all later ones */
+	atomic_int again_ms; /* The result of the next idle callback. Later calls return -1. */
 	uint64_t lost_up_to;
 };
 
@@ -77,7 +78,7 @@ static int follow_setup(void **state)
 	const struct event_callbacks events = {
 		.ctx = x, .event = note, .idle = note_idle, .lost = note_lost};
 	assert_int_equal(event_thread_start(x->h, "follow", &events, &x->f), 0);
-	/* It has looked, and does so again only when it is told. */
+	/* The thread has checked for events once, and checks again only when it is woken. */
 	wait_for(&x->idle, 1);
 	*state = x;
 	return 0;
@@ -123,8 +124,8 @@ static void nothing_is_handed_over_before_those_who_asked_for_it_were_told(void 
 	put(&x->w, "a", "1");
 	watch_hub_applied(x->h);
 	wait_for(&x->seen, 1);
-	/* Applied, but apply has not come to the end of its batch. The follower, which looks for
-	 * more once it is done with the first, finds it. */
+	/* This put is applied, but its batch has not ended. The event thread finds the put when it
+	 * looks for more events after the first. */
 	put(&x->w, "b", "1");
 	sem_post(&x->go);
 	clock_gettime(CLOCK_REALTIME, &until);

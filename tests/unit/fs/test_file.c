@@ -1,4 +1,5 @@
-/* One version of a file, what programs write to it, and how that becomes the next version. */
+/* Tests struct file: one version of a file, the writes to it, and how they become the next
+ * version. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/clock.h"
@@ -8,7 +9,7 @@
 
 #define USER 1000u
 
-/* The file as a key leads to it, open. */
+/* Opens the current version of the file that `key` names. */
 static void file_open(struct world *w, struct file *f, const char *key)
 {
 	struct record r = {0};
@@ -39,7 +40,7 @@ static void assert_shows(struct world *w, const struct file *f, const char *expe
 	assert_int_equal(file_size(f), strlen(expected));
 }
 
-/* What was frozen reaches the cluster. */
+/* Applies the file's frozen writes to the store, as a writeback would. */
 static void send(struct world *w, const struct file *f)
 {
 	struct command c = {
@@ -141,7 +142,7 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 	assert_int_equal(file_write_at(&f, "new", 3, &at, false, USER), 0);
 	file_set_attr(&f, &owner);
 	file_stat(&f, &here);
-	/* Who writes to a program takes its privileges away. */
+	/* A write to an executable clears its set-user-ID bit. */
 	assert_int_equal(here.st_mode, S_IFREG | 0755);
 	assert_int_equal(here.st_uid, USER);
 	publish(w, &f);
@@ -150,7 +151,7 @@ static void attributes_are_what_they_were_when_others_see_them(void **state)
 	file_done(&f);
 }
 
-/* The command names the file by its number, so its name does not matter. */
+/* The command identifies the file by inode number, so a rename does not matter. */
 static void a_truncation_spares_what_others_append_meanwhile(void **state)
 {
 	struct world *w = *state;
@@ -167,8 +168,8 @@ static void a_truncation_spares_what_others_append_meanwhile(void **state)
 	file_done(&f);
 }
 
-/* A new set-user-ID program of `owner`, written by `writer`: the mode that it is shown with, which
- * is the one that it gets. */
+/* Creates a set-user-ID program that `owner` owns and `writer` writes. Asserts that the mode before
+ * writeback equals the stored mode, and returns that mode. */
 static mode_t mode_of_program(struct world *w, const char *key, uint32_t owner, uint32_t writer)
 {
 	const struct record r = {.ino = 77, .mode = S_IFREG | 04755, .uid = owner, .nlink = 1};
@@ -215,7 +216,7 @@ static void a_truncation_to_the_same_size_is_a_change(void **state)
 	file_done(&f);
 }
 
-/* The store has a newer version: does the open file go on to it? */
+/* Offers the store's newest version to the open file. Returns 1 if the file switches to it. */
 static int take_over(struct world *w, struct file *f, const char *key)
 {
 	struct record r = {0};
@@ -286,7 +287,7 @@ static void a_version_that_was_compacted_is_not_opened(void **state)
 	file_done(&f);
 }
 
-/* 100 bytes for all; root holds none of them. */
+/* The budget is 100 bytes for all users together. Root is not limited to a share. */
 static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void **state)
 {
 	struct world *w = *state;
@@ -308,11 +309,11 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	assert_true(budget_allows(&u, 0, 60));
 	assert_false(budget_allows(&u, 0, 61));
 	budget_count(&u, &other, USER + 1, 30);
-	/* Others have taken of the user's share since. Whoever needs no more, as to shorten a file,
-	 * is let. */
+	/* Another user's writes have shrunk this user's share. A request for no more memory, such
+	 * as a truncation, is still allowed. */
 	assert_false(budget_allows(&u, USER, 1));
 	assert_true(budget_allows(&u, USER, 0));
-	/* What is on its way counts, and what has arrived does not. */
+	/* Bytes count while their writeback is in flight, but not after it has completed. */
 	file_freeze(&f);
 	append(&f, "x", 40);
 	assert_int_equal(u.bytes, 71);

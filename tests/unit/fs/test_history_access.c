@@ -1,4 +1,4 @@
-/* What a reader of the past may know, and what it costs to find that out. */
+/* Tests which old versions a user may access, and what that permission check costs. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/virtual/history_access.h"
@@ -24,7 +24,7 @@ static void *ask(void *arg)
 	return NULL;
 }
 
-/* An event of an open @watch would be missing otherwise. */
+/* If compaction hid a name, an open @watch file would miss an event. */
 static void compaction_hides_no_name(void **state)
 {
 	struct world *w = *state;
@@ -76,7 +76,7 @@ static bool may_read(struct world *w, const char *key, uint64_t rev)
 	return reads(&(struct past_reader){.m = w->m, .user.uid = 1000}, key, rev, R_OK);
 }
 
-/* Makes a file, or another one in its place, and returns the revision. */
+/* Creates a file, replacing any file at `key`, and returns the revision. */
 static uint64_t make(struct world *w, const char *key)
 {
 	assert_int_equal(put(w, "new", "text"), 0);
@@ -100,7 +100,7 @@ static void a_directory_that_has_replaced_another_counts(void **state)
 	assert_false(past_names(&p, text("tls/key"), then, R_OK));
 }
 
-/* Each way takes "d/f" to "d/old" or "old/f", and puts a public file in its place. */
+/* Each leave_by function moves "d/f" to "d/old" or "old/f", and puts a public file in its place. */
 static void leave_by_rename(struct world *w)
 {
 	move(w, "d/f", "d/between", 0);
@@ -240,7 +240,7 @@ static void a_check_is_linear_in_the_depth_and_has_a_limit(void **state)
 	put(w, key, "2");
 	assert_true(reads(&p, key, then, R_OK));
 	assert_in_range(p.reads, DEPTH, 6 * DEPTH);
-	/* Now each directory has a last place to be checked. */
+	/* Once the directories are deleted, the check must also visit the last location of each. */
 	key[0] = 'b';
 	for (size_t i = DEPTH + 1; i-- > 0;) {
 		key[2 * i + 1] = '\0';

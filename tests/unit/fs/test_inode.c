@@ -1,4 +1,5 @@
-/* What the kernel's node ids stand for, and how paths come of them. */
+/* Tests the inode table: what the kernel's node ids stand for, and how paths are built from
+ * them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -70,7 +71,7 @@ static void each_version_of_a_file_has_an_inode_of_its_own(void **state)
 		inode_put(t, all[i]);
 	free(all);
 	assert_int_equal(inodes_of(t, 8, &all), 0);
-	/* Looked up twice, and once. */
+	/* `a` was looked up twice, and `b` once. */
 	inode_forget(t, a, 2);
 	assert_int_equal(t->count, 1);
 	inode_hold(t, b);
@@ -89,7 +90,7 @@ static void the_past_is_the_same_inode_until_the_kernel_forgets_it(void **state)
 	struct inode *n = inode_past(t, &t->root, &one, 120);
 	assert_ptr_equal(inode_past(t, &t->root, &one, 120), n);
 	assert_ptr_not_equal(inode_past(t, &t->root, &one, 121), n);
-	/* Two names of one file have different permissions above them. */
+	/* Two names of one file can have parent directories with different permissions. */
 	assert_ptr_not_equal(inode_past(t, &t->root, &other, 120), n);
 	assert_int_equal(t->count, 3);
 	inode_forget(t, n, 2);
@@ -110,7 +111,7 @@ static void a_path_follows_the_directories_above(void **state)
 	assert_ptr_equal(found, b);
 	inode_put(t, found);
 	assert_null(inode_walk(t, "a/b", 3));
-	/* The directories stay as long as what is in them. */
+	/* A directory's inode stays as long as any inode below it does. */
 	inode_forget(t, a, 1);
 	assert_key(t, b, NULL, "c/b", 2);
 	inode_forget(t, b, 1);
@@ -134,7 +135,8 @@ static void a_directory_that_was_replaced_elsewhere_keeps_its_path(void **state)
 	struct inode *old = inode_dir(t, &t->root, "d", 2), *new = inode_dir(t, &t->root, "d", 3);
 	assert_ptr_not_equal(old, new);
 	assert_ptr_equal(inode_dir(t, &t->root, "d", 3), new);
-	/* Commands from within the old one name it, and so make nothing in the new one. */
+	/* Commands in the old directory carry its inode number, so they create nothing in the new
+	 * directory. */
 	assert_key(t, old, "f", "d/f", 2);
 	assert_key(t, new, "f", "d/f", 3);
 }
@@ -168,7 +170,7 @@ static void a_file_has_a_place_until_it_is_published(void **state)
 	writer_free(&names);
 	inode_rename(t, d, "f", &t->root, "g", false);
 	assert_key(t, f, NULL, "g", t->root.ino);
-	/* Published, and with another number than it was to have. */
+	/* The file is written back, and gets a different inode number than was planned. */
 	inode_set_ino(t, f, 10);
 	inode_remove(t, f);
 	inode_clear_changed(t, f);
@@ -177,7 +179,7 @@ static void a_file_has_a_place_until_it_is_published(void **state)
 	assert_ptr_equal(inode_file(t, &r, false), f);
 }
 
-/* Who looks it up while it is published is to share it with who writes to it. */
+/* A lookup during a writeback must return the same inode that the writer uses. */
 static void a_file_that_is_being_published_may_be_the_newest_version(void **state)
 {
 	struct inodes *t = *state;
@@ -219,7 +221,7 @@ static void many_are_found(void **state)
 	free(all);
 }
 
-/* Another machine has deleted the file, so the kernel still knows its name. */
+/* Another machine has deleted the file, so this kernel still has a dentry for it. */
 static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **state)
 {
 	(void)state;
@@ -257,7 +259,7 @@ static void a_node_id_is_never_given_twice(void **state)
 		inode_forget(t, n, 1);
 	}
 	assert_int_equal(t->ids.count, 1);
-	/* The last use of a slot retires it. */
+	/* A slot is retired when its use counter reaches the maximum. */
 	t->ids.slots[0].uses = UINT32_MAX - 1;
 	inode_forget(t, inode_file(t, &r, false), 1);
 	assert_int_equal(inode_id(t, inode_file(t, &r, false)), UINT64_C(1) << 32 | 1);

@@ -1,3 +1,4 @@
+/* Tests how a caller's pending signal decides whether its FUSE request is interrupted. */
 #include "fs/fuse/interrupt.h"
 
 #include <setjmp.h>
@@ -12,8 +13,8 @@
 
 #include <cmocka.h>
 
-/* A child that stands still with a signal pending: stopped before it can take it up. `blocked`, or
- * handled by `handler`. */
+/* Returns what interrupt_of reports for a child with `sig` pending. The child is stopped first, so
+ * the signal is not delivered. The signal has the disposition `handler`, and may be `blocked`. */
 static enum interrupt meaning(int sig, void (*handler)(int), bool blocked)
 {
 	int ready[2];

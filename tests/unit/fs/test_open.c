@@ -1,4 +1,4 @@
-/* What open directories, open files and inodes keep in memory, and what their users are charged. */
+/* Tests how much memory open directories, open files and inodes use, and how users are charged. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "fs/fuse/handle.h"
@@ -39,7 +39,7 @@ static const char *name_of(int number)
 	return name;
 }
 
-/* Makes d/000 to d/299, and opens d. */
+/* Creates d/000 to d/299, and opens d. */
 static struct directory *open_many(struct world *w, struct fs *fs)
 {
 	for (int i = 0; i < NAMES; i++)
@@ -91,11 +91,11 @@ static void a_listing_keeps_its_positions_and_no_names(void **state)
 	assert_reads(fs, d, 300, "298>301 299>302 ");
 	assert_reads(fs, d, 302, "");
 	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
-	/* A new listing passes whole parts that have only deleted names. */
+	/* A new listing skips whole ranges that contain only deleted names. */
 	assert_int_equal(directory_fill(fs, d), 0);
 	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");
 	assert_reads(fs, d, 16777219, "200>16777220 201>16777221 202>16777222 ");
-	/* The offsets of the first listing stay. A rewind without changes keeps the offsets. */
+	/* The first listing's offsets stay valid. A rewind without changes keeps its offsets. */
 	assert_int_equal(directory_fill(fs, d), 0);
 	assert_reads(fs, d, 10, "008>11 009>12 010>13 ");
 	assert_reads(fs, d, 0, ".>16777217 ..>16777218 0000>16777219 ");

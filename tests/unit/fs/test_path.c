@@ -1,3 +1,4 @@
+/* Tests the parsing of special file names: revisions, times, version lists and control files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -108,16 +109,17 @@ static void the_calendar_is_the_gregorian_one(void **state)
 	(void)state;
 	expect_time("a@2024-02-29T23:59:59Z", 1709251199, 0);
 	expect_time("a@2000-02-29T00:00:00Z", 951782400, 0);
-	/* A leap second is the second after it. */
+	/* A leap second maps to the following second. */
 	expect_time("a@2016-12-31T23:59:60Z", 1483228800, 0);
-	/* Every day of four centuries, against the C library. */
+	/* Compare every day of four centuries with the C library. */
 	for (int64_t seconds = -6000000000; seconds < 6622700800; seconds += 86399) {
 		const time_t t = (time_t)seconds;
 		assert_non_null(gmtime_r(&t, &tm));
 		assert_true(strftime(name, sizeof(name), "a@%Y-%m-%dT%H:%M:%SZ", &tm) > 0);
 		expect_time(name, seconds, 0);
 	}
-	/* The shape alone reserves a name; it leads nowhere. */
+	/* A name in the form of a time is reserved even if the date is invalid. It names no
+	 * file. */
 	for (size_t i = 0; i < sizeof(none) / sizeof(*none); i++) {
 		expect(none[i], PATH_TIME, 1, 0);
 		assert_true(path_parse(none[i], false, PATH_MARK).no_date);

@@ -1,4 +1,4 @@
-/* @watch files: to whom a change matters, and how much of the lines a read gets. */
+/* Tests @watch files: which watchers a change matches, and how many lines a read returns. */
 #include "fs/virtual/watch_index.h"
 #include "fs/virtual/watch_stream.h"
 
@@ -62,7 +62,7 @@ static void a_change_matters_to_its_key_and_to_all_directories_above_it(void **s
 	assert_int_equal(times(t, "a/b/c", twin), 1);
 	assert_int_equal(times(t, "a/b/c/d", file), 0);
 	assert_int_equal(times(t, "a/b/c/d", inner), 1);
-	/* Below it, not itself. */
+	/* A directory's watcher matches keys below the directory, but not the directory itself. */
 	assert_int_equal(times(t, "a/b", inner), 0);
 	assert_int_equal(times(t, "a/b", dir), 1);
 	assert_int_equal(everyone(t, "a"), 1);

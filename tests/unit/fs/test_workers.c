@@ -1,4 +1,4 @@
-/* The workers over a real libfuse session. A socket plays the kernel. */
+/* Tests the FUSE worker threads with a real libfuse session. A socket stands in for the kernel. */
 #include "fs/fuse/workers.h"
 
 #include <errno.h>
@@ -25,9 +25,9 @@ struct rig {
 	pthread_t thread;
 	int kernel;
 	int end_fd;
-	int hang_up_error; /* of a read, once the kernel has gone */
+	int hang_up_error; /* The errno of a read after the kernel has disconnected. */
 	int result;
-	sem_t entered; /* a STUCK request */
+	sem_t entered; /* Posted when a worker begins a STUCK request. */
 	sem_t released;
 };
 

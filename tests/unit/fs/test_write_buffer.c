@@ -1,3 +1,4 @@
+/* Tests the write buffer, mostly by comparing it with a file stored as a plain array. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +13,7 @@
 
 #define FILE_MAX 600u
 
-/* A file as a plain array. */
+/* The reference model: a file as a plain array. */
 struct plain {
 	uint8_t bytes[FILE_MAX];
 	size_t size;
@@ -36,7 +37,7 @@ static void plain_truncate(struct plain *p, size_t size)
 	p->size = size;
 }
 
-/* What a COMMAND_WRITE made of `d` does, as command.h tells it. */
+/* Applies `d` as the equivalent COMMAND_WRITE would, following command.h. */
 static void plain_apply(struct plain *p, const struct write_buffer *d)
 {
 	if (d->truncate_to < p->size)
@@ -73,7 +74,7 @@ static void assert_well_formed(const struct write_buffer *d)
 	assert_true(memory <= 2 * write_buffer_cost(d) + 512);
 }
 
-/* Reads [offset, offset + size) of the result through the overlay. */
+/* Reads random ranges through the overlay, and compares them with `result`. */
 static void assert_overlay(const struct write_buffer *d, const struct plain *base,
 			   const struct plain *result)
 {
@@ -99,7 +100,7 @@ static void random_base(struct plain *p)
 		p->bytes[i] = (uint8_t)rand();
 }
 
-/* One random write, append or truncation of both. */
+/* Applies one random write, append or truncation to both the buffer and the model. */
 static void random_step(struct write_buffer *d, const struct plain *base, struct plain *now)
 {
 	uint8_t data[24];
@@ -219,7 +220,7 @@ static void more_ranges_than_a_command_holds_are_refused(void **state)
 	for (uint32_t i = 0; i < COMMAND_RANGES_MAX - 1; i++)
 		assert_int_equal(write_buffer_write(&d, size, (uint64_t)i * 2, "x", 1), 0);
 	assert_true(write_buffer_write(&d, size, size - 1, "x", 1) < 0);
-	/* What is appended is one more, and is not lost with what is refused. */
+	/* The appended data counts as one more range, and survives a refused write. */
 	write_buffer_append(&d, "end", 3);
 	assert_true(write_buffer_write(&d, size, size, "x", 1) < 0);
 	assert_int_equal(write_buffer_size(&d, size), size + 3);

@@ -1,4 +1,4 @@
-/* The strings that path() returns stay valid, whatever the test does afterwards. */
+/* Tests that the strings that path() returns stay valid, whatever a test does afterwards. */
 #include "tests/lib/files.h"
 
 #include <pthread.h>

@@ -1,4 +1,5 @@
-/* The checker of histories: what it must accept, what it must refuse, and that it is quick. */
+/* Tests the linearizability checker: which histories it accepts, which it rejects, and its
+ * speed. */
 #include "tests/lib/lincheck.h"
 #include "tests/lib/run.h"
 
@@ -350,7 +351,7 @@ static void a_rename_that_leaves_the_old_name_is_bad(void **state)
 	expect(LIN_BAD);
 }
 
-/* Each client's own order could be kept, if only time did not matter. */
+/* This history is sequentially consistent, but it violates real-time order. */
 static void sequential_consistency_does_not_suffice(void **state)
 {
 	(void)state;
@@ -385,7 +386,8 @@ static void an_empty_file_is_not_an_absent_one(void **state)
 	expect(LIN_BAD);
 }
 
-/* Twenty writers at once whose writes are read in an order that only the last read refutes. */
+/* Twenty concurrent writes, followed by reads that no order explains. The search exceeds its
+ * limits. */
 static void too_little_room_is_no_success(void **state)
 {
 	(void)state;
@@ -402,7 +404,7 @@ static void too_little_room_is_no_success(void **state)
 	assert_true(result.report[0] != '\0');
 }
 
-/* One key that is bad outweighs another that was too much. */
+/* A key that is not linearizable takes precedence over a key that exceeded the limits. */
 static void what_is_bad_is_said_even_if_something_else_was_too_much(void **state)
 {
 	(void)state;

@@ -1,5 +1,6 @@
-/* Histories made by a real sequential object with random overlaps, whole and spoilt; small ones are
- * also judged by trying every order. */
+/* Tests the linearizability checker with random histories, both valid and corrupted. A sequential
+ * model produces the histories, with random overlaps. Small histories are also checked by brute
+ * force. */
 #include "tests/lib/run.h"
 #include "tests/unit/fixtures/lincheck_object.h"
 
@@ -12,9 +13,9 @@
 
 #define OPS_MAX 6000
 #define CLIENTS_MAX 64
-#define STEPS_FEW 4000000u /* about a second of one core */
+#define STEPS_FEW 4000000u /* About one second on one core. */
 
-/* How a history is made. */
+/* The parameters of a generated history. */
 struct shape {
 	uint32_t ops;
 	uint32_t clients;
@@ -25,7 +26,7 @@ struct shape {
 
 struct made {
 	struct lin_op op;
-	int64_t effect; /* when it takes effect; INT64_MAX: never */
+	int64_t effect; /* The time when the operation takes effect, or INT64_MAX for never. */
 	uint64_t *seen;
 };
 
@@ -85,7 +86,7 @@ static void remember_content(struct made *m, const struct content *c)
 	m->op.seen = m->seen;
 }
 
-/* A file that has grown long is written anew. */
+/* Runs one operation on the model. An append to a file that is too long becomes an overwrite. */
 static void run_one(struct object *o, struct made *m)
 {
 	struct content *c = &o->keys[m->op.key];
@@ -133,7 +134,7 @@ static enum lin_verdict judge(struct lin_result *result)
 	return result->verdict;
 }
 
-/* Makes one operation tell something else than it did. */
+/* Corrupts the recorded result or time of one random operation. */
 static void spoil(void)
 {
 	struct made *m = &made[below(made_count)];
@@ -171,7 +172,7 @@ static void real_histories_are_good(void **state)
 	}
 }
 
-/* The judge that tries every order has the last word, both ways. */
+/* The checker must agree with the brute-force checker, on both good and bad histories. */
 static void small_histories_are_judged_as_by_trying_every_order(void **state)
 {
 	(void)state;
