@@ -1,4 +1,4 @@
-/* Frames between members over real sockets on loopback. */
+/* Tests the exchange of frames between members over real loopback sockets. */
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -25,11 +25,11 @@
 #define WAIT_MS 10000
 #define STEP_MS 20
 
-/* Two members that know each other, 1 and 2. */
+/* Members 1 and 2, which know each other. */
 struct pair {
 	char address[2][64];
 	struct peer_member members[2];
-	struct secret *secret; /* NULL: none */
+	struct secret *secret; /* NULL if there is no secret. */
 	struct peer_net *net[2];
 };
 
@@ -84,7 +84,7 @@ static struct peer_stats stats(const struct peer_net *n)
 	return s;
 }
 
-/* Waits, with a bound, for a frame at `n`. */
+/* Waits up to `wait_ms` for a frame at `n`. */
 static bool receive(struct peer_net *n, struct peer_frame *f, int wait_ms)
 {
 	int64_t until = clock_mono_ns() + wait_ms * INT64_C(1000000);
@@ -97,7 +97,7 @@ static bool receive(struct peer_net *n, struct peer_frame *f, int wait_ms)
 	return false;
 }
 
-/* Sends until the connection stands and it goes through; the frame is `text`. */
+/* Sends a frame with `text`, and retries until the connection is up. */
 static void send_text(struct peer_net *n, uint64_t to, const char *text)
 {
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
@@ -109,7 +109,7 @@ static void send_text(struct peer_net *n, uint64_t to, const char *text)
 	assert_int_equal(rc, 0);
 }
 
-/* A sender with no manners. */
+/* Opens a bare PUSH socket, which can send arbitrary bytes. */
 static int raw_push(const char *address)
 {
 	char url[80];
@@ -157,7 +157,7 @@ static void answer(struct pair *p, int answers)
 	peer_frame_done(&f);
 }
 
-/* Member 2 answers first. Otherwise a slow sender takes the link for dead, and drops its
+/* Member 2 answers first. Otherwise a slow sender would consider the link dead, and drop its
  * backlog. */
 static int send_largest(struct pair *p, int answers, const uint8_t *payload)
 {
@@ -244,7 +244,7 @@ static void the_fd_is_readable_when_a_busy_connection_takes_more(void **state)
 	assert_int_equal(stats(p->net[0]).dropped, dropped_connecting + 1);
 	int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 	while (stats(p->net[1]).received < (uint64_t)sent + 1 && clock_mono_ns() < until) {
-		/* The sender moves only when its fd says so. */
+		/* The sender makes progress only when its file descriptor is readable. */
 		struct pollfd pfd = {.fd = peer_net_fd(p->net[0]), .events = POLLIN};
 		while (poll(&pfd, 1, 0) == 1 && stats(p->net[0]).sent < (uint64_t)sent + 1)
 			assert_int_equal(peer_net_receive(p->net[0], &(struct peer_frame){0}), 0);
@@ -318,14 +318,14 @@ static void malformed_bytes_are_counted_and_dropped(void **state)
 	must_open(p, 0, CLUSTER, 1);
 	int s = raw_push(p->address[0]);
 	uint64_t bad = 0;
-	/* Any flipped bit, in the header or the payload. */
+	/* A flipped bit in any byte of the header or the payload is refused. */
 	for (size_t i = 0; i < sizeof(good.bytes); i++) {
 		struct small_frame broken = good;
 		broken.bytes[i] ^= (uint8_t)(1u << i % 8);
 		push(s, broken.bytes, sizeof(broken.bytes));
 		bad++;
 	}
-	/* Any length but the right one. */
+	/* A frame of the wrong length is refused. */
 	for (size_t size = 0; size < sizeof(good.bytes); size += 5) {
 		push(s, good.bytes, size);
 		bad++;
@@ -395,8 +395,8 @@ static void a_message_too_large_for_the_transport_does_no_harm(void **state)
 	free(huge);
 }
 
-/* The other end of a PUSH socket, by hand: it takes the connection and what is said, and never
- * answers. -1: none came in time. */
+/* Acts as the peer of a PUSH socket that accepts the connection and its data, but never answers.
+ * Returns the connection, or -1 if none came in time. */
 static int take_connection(int listener, int wait_ms)
 {
 	static const uint8_t hello[8] = {0, 'S', 'P', 0, 0, 0x51, 0, 0};
@@ -409,7 +409,7 @@ static int take_connection(int listener, int wait_ms)
 	return fd;
 }
 
-/* Sends for so long; true if a second connection came meanwhile. */
+/* Sends frames for `during_ms`. Returns true if a second connection arrived meanwhile. */
 static bool connects_anew(struct pair *p, int listener, int during_ms, int answers)
 {
 	int64_t until = clock_mono_ns() + during_ms * INT64_C(1000000);
@@ -435,7 +435,8 @@ static void a_link_that_brings_no_answer_is_connected_anew(void **state)
 	must_open(p, 0, CLUSTER, 1);
 	int first = take_connection(listener, WAIT_MS);
 	assert_true(first >= 0);
-	/* Not while the member answers, though over its own connection. */
+	/* The sender does not reconnect while the member answers, although the answers use the
+	 * member's own connection. */
 	int answers = raw_push(p->address[0]);
 	assert_false(connects_anew(p, listener, 3000, answers));
 	nn_close(answers);
@@ -478,7 +479,8 @@ static void a_port_is_free_again_at_once_after_a_close(void **state)
 	must_open(p, 0, CLUSTER, 1);
 	must_open(p, 1, CLUSTER, 1);
 	for (uint64_t epoch = 2; epoch < 5; epoch++) {
-		/* What went into the connection that ended is lost: say it until it is heard. */
+		/* Frames sent into the closed connection are lost, so the test resends until one
+		 * arrives. */
 		int64_t until = clock_mono_ns() + WAIT_MS * INT64_C(1000000);
 		bool heard = false;
 		while (!heard && clock_mono_ns() < until) {
@@ -549,7 +551,7 @@ static void a_host_may_be_a_name(void **state)
 
 /* --- links that change --- */
 
-/* The first members to know their cluster write to those that do not yet. */
+/* The first members to learn their cluster id send frames to members that do not know it yet. */
 static void a_node_without_a_cluster_takes_no_frame_for_foreign(void **state)
 {
 	struct pair *p = *state;
@@ -582,7 +584,8 @@ static void a_member_that_is_added_is_reached_and_one_that_is_left_out_is_not(vo
 	struct peer_frame f;
 	must_open(p, 0, CLUSTER, 1);
 	must_open(p, 1, CLUSTER, 1);
-	assert_int_equal(peer_net_set_members(p->net[0], &p->members[0], 1), 0); /* only itself */
+	/* The only member is the node itself. */
+	assert_int_equal(peer_net_set_members(p->net[0], &p->members[0], 1), 0);
 	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -ENOENT);
 	send_text(p->net[1], 1, "x");
 	wait_counted(p->net[0], offsetof(struct peer_stats, foreign), 1);
@@ -604,7 +607,7 @@ static void a_changed_address_is_connected_to_anew(void **state)
 	must_open(p, 0, CLUSTER, 1);
 	memcpy(old, p->address[1], sizeof(old));
 	free_address(p->address[1]);
-	must_open(p, 1, CLUSTER, 1); /* where nobody expects it */
+	must_open(p, 1, CLUSTER, 1); /* No member knows this address. */
 	assert_int_equal(peer_net_send(p->net[0], 2, PEER_RAFT, (struct span){"x", 1}), -EAGAIN);
 	assert_int_equal(peer_net_set_members(p->net[0], p->members, 2), 0);
 	send_text(p->net[0], 2, "y");
@@ -647,8 +650,8 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 	assert_int_equal(f.from, 99);
 	assert_false(f.known);
 	peer_frame_done(&f);
-	/* The connection may have come between two sends, so that the first to arrive was who
-	 * joins. */
+	/* The connection may have come up between two sends, so the join frame may have been the
+	 * first to arrive. */
 	while (stats(p->net[0]).foreign == 0 && clock_mono_ns() < until) {
 		peer_net_send_to(p->net[1], p->address[0], 5, PEER_RAFT, (struct span){"r", 1});
 		if (receive(p->net[0], &f, STEP_MS)) {
@@ -657,7 +660,7 @@ static void whoever_joins_is_heard_though_it_is_no_member_and_nothing_else_of_it
 		}
 	}
 	assert_true(stats(p->net[0]).foreign >= 1);
-	/* A stranger of the cluster itself may tell who its members are. */
+	/* An unknown node of the same cluster may send the list of members. */
 	peer_net_become(p->net[1], CLUSTER, 99, 1);
 	heard = false;
 	while (!heard && clock_mono_ns() < until) {

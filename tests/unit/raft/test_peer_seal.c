@@ -1,4 +1,5 @@
-/* Sealed frames between members: who takes what, and the window against repetitions. */
+/* Tests sealed frames between members: which frames are accepted, and the window that rejects
+ * replays. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,7 +32,7 @@ static struct secret *made(const char *content)
 	return s;
 }
 
-/* Two secrets, a listening member 1 whose only peer is 2, and a bare socket to it. */
+/* Two secrets, a listening member 1 whose only peer is member 2, and a bare socket to member 1. */
 struct scene {
 	struct secret *ours;
 	struct secret *theirs;
@@ -140,8 +141,8 @@ static void expect_taken(struct scene *s)
 	peer_frame_done(&f);
 }
 
-/* Behind the frames that were not taken comes one that is: the order is kept, so all have been
- * looked at. */
+/* Sends a valid frame after the rejected ones, and returns the counters. Frames stay in order, so
+ * all earlier frames have been checked by then. */
 static struct peer_stats stats_after(struct scene *s, const struct frame *good)
 {
 	struct peer_stats stats;
@@ -178,8 +179,8 @@ static void every_bit_of_a_sealed_frame_is_covered(void **state)
 	}
 }
 
-/* Field by field, and what each is counted as: a header that was touched is a forgery, not a frame
- * of another cluster or boot. */
+/* Checks the verdict for a change to each header field. A changed header counts as a forgery, not
+ * as a frame of another cluster or boot. */
 static void a_touched_header_field_is_a_forgery(void **state)
 {
 	struct scene *s = *state;
@@ -216,7 +217,8 @@ static void a_member_with_a_secret_takes_only_what_is_sealed_with_it(void **stat
 	struct frame bare = frame_of(NULL, 9, 1), wrong = frame_of(s->theirs, 9, 2),
 		     good = frame_of(s->ours, 1, 1);
 	struct frame touched = frame_of(s->ours, 1, 2);
-	/* its epoch: if it were believed, all later frames would be of an older boot */
+	/* Changes the epoch. If the receiver believed it, all later frames would seem to be from an
+	 * older boot. */
 	touched.bytes[40] ^= 0x80;
 	listen_with(s, s->ours);
 	push(s, &bare);
@@ -248,14 +250,14 @@ static void a_sealed_frame_is_taken_once(void **state)
 	listen_with(s, s->ours);
 	push(s, &second);
 	expect_taken(s);
-	/* Late, as after a connection that was made anew, but not seen: taken. */
+	/* A late frame, as after a reconnect, is accepted if it has not been seen before. */
 	push(s, &first);
 	expect_taken(s);
 	push(s, &first);
 	push(s, &second);
 	struct peer_stats stats = stats_after(s, &third);
 	assert_int_equal(stats.replayed, 2);
-	/* A new boot counts from 1 again, and nothing of the old one is taken any more. */
+	/* A new boot counts from 1 again. Frames of the old boot are no longer accepted. */
 	struct frame reborn = frame_of(s->ours, 6, 1), old = frame_of(s->ours, 5, 4),
 		     next = frame_of(s->ours, 6, 2);
 	push(s, &reborn);
@@ -291,7 +293,7 @@ static void without_a_secret_only_loopback_is_used(void **state)
 	assert_int_equal(peer_net_open(&config, &s->net, why, sizeof(why)), 0);
 }
 
-/* Two members that know each other. */
+/* Opens one of two members that know each other. */
 static struct peer_net *open_member(const struct peer_member members[2], uint64_t self,
 				    const struct secret *secret)
 {
@@ -331,7 +333,7 @@ static void a_link_made_anew_is_not_taken_for_a_repetition(void **state)
 		say(other, 1);
 		expect_taken(s);
 	}
-	/* The other one forgets us, and knows us again, in one boot. */
+	/* The other member removes member 1 and adds it again, within one boot. */
 	assert_int_equal(peer_net_set_members(other, &members[1], 1), 0);
 	assert_int_equal(peer_net_set_members(other, members, 2), 0);
 	for (int i = 0; i < 3; i++) {
@@ -343,7 +345,7 @@ static void a_link_made_anew_is_not_taken_for_a_repetition(void **state)
 	peer_net_close(other);
 }
 
-/* --- the window, against a plain memory of all numbers --- */
+/* --- the replay window, compared with a table of all sequence numbers --- */
 
 static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
 {
@@ -354,7 +356,7 @@ static void a_window_takes_each_number_once_and_none_that_left_it(void **state)
 	(void)state;
 	srandom(7);
 	for (int i = 0; i < 200000; i++) {
-		/* Mostly near the top, now and then a leap. */
+		/* Most numbers are near the highest one so far, and a few jump far ahead. */
 		uint64_t behind = PEER_WINDOW_FRAMES * 3 / 2;
 		uint64_t near = top + 8 > behind ? top + 8 - (uint64_t)random() % behind
 						 : (uint64_t)random() % (top + 8) + 1;

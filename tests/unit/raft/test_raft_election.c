@@ -1,5 +1,5 @@
-/* Elections: chapter 3.4 and 3.6 of the dissertation, pre-vote (9.6) and check-quorum (6.2,
- * 4.2.3). */
+/* Tests elections: sections 3.4 and 3.6 of the Raft dissertation, pre-vote (9.6) and check-quorum
+ * (6.2, 4.2.3). */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
@@ -128,7 +128,7 @@ static void a_member_votes_once_a_term(void **unused)
 	net_store(n, 1);
 	assert_false(net_sent(n, 2, RAFT_VOTE_REPLY).reject);
 	assert_true(net_sent(n, 3, RAFT_VOTE_REPLY).reject);
-	/* Neither does it after a crash: the vote was stored first. */
+	/* The member does not vote again after a crash either, because it stored the vote first. */
 	net_crash(n, 1);
 	net_start(n, 1);
 	net_clear(n);
@@ -149,7 +149,8 @@ static void a_vote_is_not_given_before_it_is_stored(void **unused)
 	net_free(n);
 }
 
-/* The term alone was stored before, when another candidate brought it and was refused. */
+/* The term was stored earlier without a vote, when the member refused another candidate of that
+ * term. */
 static void a_vote_given_later_in_a_term_is_stored_too(void **unused)
 {
 	(void)unused;
@@ -250,7 +251,7 @@ static void a_candidate_that_a_majority_refuses_follows_again(void **unused)
 		 (struct raft_message){
 			 .type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = 1, .reject = true});
 	assert_int_equal(net_status(n, 1).role, RAFT_CANDIDATE);
-	/* Said twice is not said by two. */
+	/* A duplicate rejection counts only once. */
 	net_step(n,
 		 (struct raft_message){
 			 .type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = 1, .reject = true});
@@ -403,7 +404,7 @@ static void a_leader_that_hears_no_majority_for_an_election_timeout_steps_down(v
 	struct net *n = net_new(5, 1);
 	net_elect(n, 1);
 	net_isolate(n, 1, true);
-	n->cut[1][2] = n->cut[2][1] = false; /* one friend is too few */
+	n->cut[1][2] = n->cut[2][1] = false; /* One reachable follower is not a majority. */
 	net_run(n, 480);
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_run(n, 100);
@@ -429,12 +430,12 @@ static void a_leader_whose_disk_hangs_steps_down_though_the_others_go_on_committ
 			net_store(n, 3);
 		}
 	}
-	assert_true(net_status(n, 1).commit > commit); /* by the others */
+	assert_true(net_status(n, 1).commit > commit); /* The followers have committed the entry. */
 	assert_int_not_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_free(n);
 }
 
-/* The leader's disk hangs, and that of member 2 once it has stored `x`. */
+/* The leader's disk hangs. The disk of member 2 also hangs, once it has stored `x`. */
 static void a_leader_whose_disk_hangs_goes_on_if_the_others_cannot_commit_either(void **unused)
 {
 	(void)unused;
@@ -561,9 +562,10 @@ static void messages_that_make_no_sense_are_dropped(void **unused)
 	struct net *n = net_new(3, 1);
 	uint64_t term = net_lead_alone(n);
 	const struct raft_message odd[] = {
-		{.type = RAFT_APPEND_REPLY, .from = 9, .to = 1, .term = term + 5}, /* a stranger */
-		{.type = RAFT_HEARTBEAT, .from = 1, .to = 1, .term = term + 5},    /* itself */
-		/* a second leader of one term */
+		/* from a non-member */
+		{.type = RAFT_APPEND_REPLY, .from = 9, .to = 1, .term = term + 5},
+		{.type = RAFT_HEARTBEAT, .from = 1, .to = 1, .term = term + 5}, /* from itself */
+		/* from a second leader of the same term */
 		{.type = RAFT_APPEND, .from = 2, .to = 1, .term = term},
 		{.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = term, .log_index = 999},
 		{.type = RAFT_APPEND_REPLY, .from = 2, .to = 1, .term = term, .reject = true},
@@ -599,8 +601,8 @@ static void say_term(struct net *n, uint64_t to, uint8_t type, uint64_t term)
 					  .transfer = type == RAFT_VOTE});
 }
 
-/* Nothing is higher than the highest term: if one wrong value were believed, there would be no more
- * elections. */
+/* No term can follow the highest one. If a member believed a single corrupt term, there could be no
+ * more elections. */
 static void a_term_absurdly_far_ahead_is_not_believed(void **unused)
 {
 	static const uint64_t terms[] = {UINT64_MAX, UINT64_MAX - 1, UINT64_MAX / 2,
@@ -620,7 +622,8 @@ static void a_term_absurdly_far_ahead_is_not_believed(void **unused)
 	net_free(n);
 }
 
-/* The others have heard nothing of the wrong value, and their limit is that of their own term. */
+/* The other members have not seen the corrupt term, and their limit is relative to their own
+ * term. */
 static void after_the_highest_term_that_is_believed_all_members_go_on(void **unused)
 {
 	(void)unused;

@@ -1,25 +1,25 @@
-/* Golden traces: tests/unit/raft/golden/NAME.txt is a scenario, a command a line, each followed by
- * what it made happen (the lines that begin with two blanks). The test runs the commands and
- * compares the whole. RAFT_GOLDEN=write rewrites the files instead: read the diff before it is
- * kept. Run from the root of the repository.
+/* Tests raft against golden traces. Each tests/unit/raft/golden/NAME.txt is a scenario with one
+ * command per line. The lines below a command start with two spaces and show its effects. The test
+ * runs the commands and compares the whole text. RAFT_GOLDEN=write rewrites the files instead;
+ * review the diff before you commit it. Run the test from the root of the repository.
  *
  *   members N [SEED]     begin with N members
- *   log ID TERMS TERM    (before anything else) give a member a log, an entry a digit, and a
- *                        current term
- *   tick MS [ID]         time passes in steps of 10 ms, for all or one; what is sent waits
- *   wake ID              time passes for one member, until it has something to do, and it does it
+ *   log ID TERMS TERM    (before anything else) give a member a log and a current term;
+ *                        each digit of TERMS is the term of one entry
+ *   tick MS [ID]         time passes in steps of 10 ms, for all or one; messages stay queued
+ *   wake ID              time passes for one member until it has work, which it then does
  *   deliver [COUNT]      deliver the oldest messages, or all that are on the wire now
- *   store ID             its saves become durable
+ *   store ID             the member's saves become durable
  *   settle               deliver and store until nothing moves
  *   drop FROM TO         the link is cut from now on        heal    all links work again
  *   propose ID WORD      read ID      transfer ID TO      crash ID      restart ID
- *   join ID              a member that has no configuration starts; the next number
+ *   join ID              start a member without a configuration; ID is the next unused id
  *   change ID CONFIG     change the configuration to this one (raft_net_members.h says how it is
  *                        written)
- *   trim ID INDEX        entries up to there leave the log
+ *   trim ID INDEX        trim the member's log up to INDEX
  *   install              the oldest snapshot arrives
- *   lose                 it does not, and its sender knows
- *   state                a line a member
+ *   lose                 the oldest snapshot is lost, and its sender is notified
+ *   state                print one line for each member
  *   # comment */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/raft_net_members.h"
@@ -158,7 +158,7 @@ static const char *read_file(const char *path)
 	return intern(text);
 }
 
-/* The scenario with what happens now below each command. */
+/* Runs the scenario. Returns its text with the actual output below each command. */
 static char *run_scenario(const char *text)
 {
 	char *result = NULL, line[256];

@@ -1,7 +1,8 @@
-/* Several voters at a time: joint consensus, section 4.3 of the dissertation. */
+/* Tests changes of several voters at a time: joint consensus, section 4.3 of the Raft
+ * dissertation. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
-/* 1 leads 2 and 3; 4 and 5 wait, and learn if they are told to. */
+/* Member 1 leads 2 and 3. Members 4 and 5 are running, and become learners if `config` says so. */
 static struct net *three_and_two(const char *config)
 {
 	struct net *n = net_new(3, 1);
@@ -13,8 +14,8 @@ static struct net *three_and_two(const char *config)
 	return n;
 }
 
-/* As above, with the joint configuration of "145" in the logs of `side`, which are those that can
- * talk to each other; it is not committed. */
+/* Like three_and_two, with an uncommitted change to "145". Only the members in `side` can reach
+ * each other, and have the joint configuration in their logs. */
 static struct net *joint_on(const char *side)
 {
 	struct net *n = three_and_two("123+45");
@@ -64,7 +65,8 @@ static void all_that_changes_by_one_change_changes_at_once(void **unused)
 	next.context = "names", next.context_size = 5;
 	assert_int_equal(raft_change(net_raft(n, 1), &next), 0);
 	net_pump(n, net_at(n, 1));
-	/* 3 is outgoing and learns: until this is left its vote counts. */
+	/* Member 3 is an outgoing voter and a learner. Its vote counts until the joint
+	 * configuration is left. */
 	assert_string_equal(net_config(n, 1), "124/123+35");
 	assert_true(net_status(n, 1).members[2].voter);
 	net_settle(n);
@@ -85,7 +87,8 @@ static void an_entry_is_committed_by_both_majorities(void **unused)
 	net_store(n, 1);
 	net_acknowledge(n, 2, term, 2);
 	net_acknowledge(n, 3, term, 2);
-	assert_int_equal(net_status(n, 1).commit, 1); /* all of the old, one of the new */
+	/* All old voters have the entry, but only one new voter has. */
+	assert_int_equal(net_status(n, 1).commit, 1);
 	net_acknowledge(n, 4, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 2);
 	net_free(n);
@@ -101,11 +104,12 @@ static void nor_does_the_new_majority_commit_alone(void **unused)
 	assert_int_equal(net_status(n, 1).commit, joint - 1);
 	n->cut[1][2] = n->cut[2][1] = false;
 	net_run(n, 200);
-	assert_int_equal(net_status(n, 1).commit, joint + 1); /* and it is left */
+	assert_int_equal(net_status(n, 1).commit, joint + 1); /* The joint configuration is left. */
 	net_free(n);
 }
 
-/* Member 4 or 5 asks for votes; those who hear it grant them. Returns true if it leads. */
+/* Runs until member `id` (4 or 5) leads, and returns false if it never does. Each member that
+ * receives its vote request grants it. */
 static bool campaigns(struct net *n, uint64_t id)
 {
 	for (int i = 0; i < 600 && net_status(n, id).role != RAFT_LEADER; i++)
@@ -113,21 +117,22 @@ static bool campaigns(struct net *n, uint64_t id)
 	return net_status(n, id).role == RAFT_LEADER;
 }
 
-/* 2 and 3 have never heard of the change, and elect one of them by the old majority; were the new
- * one enough, 1, 4 and 5 would elect another in the same term. */
+/* Members 2 and 3 have not seen the change, and elect a leader by the old majority. If the new
+ * majority were enough, 1, 4 and 5 would elect another leader in the same term. */
 static void one_majority_alone_would_elect_a_second_leader(void **unused)
 {
 	(void)unused;
 	struct net *n = joint_on("145");
 	uint64_t term = net_status(n, 1).term;
 	net_isolate(n, 1, true);
-	net_run(n, 600); /* the old leader has stepped down, and all are out of its lease */
+	/* The old leader has stepped down, and its lease has ended on all members. */
+	net_run(n, 600);
 	n->cut[1][4] = n->cut[4][1] = n->cut[1][5] = n->cut[5][1] = false;
 	assert_false(campaigns(n, 4));
 	assert_true(net_leader(n) == 2 || net_leader(n) == 3);
 	assert_int_equal(net_status(n, net_leader(n)).term, term + 1);
-	/* By hand, the same: two of three of the new majority are not enough, one more of the old
-	 * is. */
+	/* Repeats this with hand-made replies. Two replies from new voters are not enough. One more
+	 * from an old voter is. */
 	net_crash(n, 1);
 	net_crash(n, 5);
 	net_isolate(n, 4, true);
@@ -173,7 +178,7 @@ static void whoever_leads_next_leaves_the_joint_configuration(void **unused)
 	(void)unused;
 	struct net *n = three_and_two("123+45");
 	assert_int_equal(net_change(n, 1, "145"), 0);
-	while (n->wire.count > 0) /* the entry arrives, the acknowledgements do not */
+	while (n->wire.count > 0) /* The entry arrives, but the acknowledgements do not. */
 		net_deliver(n, 0);
 	n->cut[2][1] = n->cut[3][1] = n->cut[4][1] = n->cut[5][1] = true;
 	net_settle(n);
@@ -242,10 +247,11 @@ static void a_new_leader_leaves_it_only_once_it_knows_that_it_is_committed(void 
 				 .type = RAFT_VOTE_REPLY, .from = id, .to = 1, .term = term + 1});
 	net_store(n, 1);
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
-	uint64_t last = net_status(n, 1).log_last; /* configuration, joint one, no-op */
+	/* The log has the first configuration, the joint one and a no-op. */
+	uint64_t last = net_status(n, 1).log_last;
 	assert_int_equal(last, 3);
 	for (uint64_t id = 2; id <= 4; id++)
-		/* all have the joint one, but it is of an older term */
+		/* All members have the joint configuration, but its entry is from an older term. */
 		net_acknowledge(n, id, term + 1, 2);
 	assert_int_equal(net_status(n, 1).log_last, last);
 	for (uint64_t id = 2; id <= 4; id++)
@@ -300,11 +306,11 @@ static void a_leader_that_is_replaced_leads_to_the_end_of_the_change(void **unus
 	struct net *n = three_and_two("123+45");
 	uint64_t term = net_status(n, 1).term, last = net_status(n, 1).log_last;
 	assert_int_equal(net_change(n, 1, "245"), 0);
-	net_settle(n); /* no time passes */
+	net_settle(n); /* No time passes. */
 	assert_true(strchr("245", (int)('0' + net_leader(n))) != NULL);
 	assert_int_equal(net_status(n, net_leader(n)).term, term + 1);
 	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
-	/* it was the old leader that left the joint configuration */
+	/* The old leader appended the entry that leaves the joint configuration. */
 	assert_int_equal(raft_term_at(net_raft(n, 2), last + 2), term);
 	net_free(n);
 }
@@ -338,7 +344,8 @@ static void a_member_that_goes_out_may_yet_be_elected_and_ends_the_change(void *
 					  .to = 2,
 					  .term = net_status(n, 2).term});
 	net_settle(n);
-	/* It led, committed, left, and handed over to one that stays. */
+	/* Member 2 led, committed the change, left the joint configuration, and handed over to a
+	 * remaining member. */
 	assert_int_equal(n->leader_of[net_status(n, 2).term], 2);
 	assert_true(net_leader(n) == 4 || net_leader(n) == 5);
 	assert_string_equal(net_config(n, net_leader(n)), "145");
@@ -362,9 +369,10 @@ static void old_and_new_together_are_no_more_than_a_configuration_holds(void **u
 	struct raft_members next = {0};
 	for (uint64_t id = 101; id <= 114; id++)
 		next.voters[next.voters_count++] = id;
-	assert_int_equal(raft_change(net_raft(n, 1), &next), -EINVAL); /* 14 and 3 */
+	/* 14 new and 3 old voters are too many. */
+	assert_int_equal(raft_change(net_raft(n, 1), &next), -EINVAL);
 	next.voters_count--;
-	/* the leader among none of the new: 16, and itself */
+	/* 13 new and 3 old voters make 16 members. The leader is not among the new voters. */
 	assert_int_equal(raft_change(net_raft(n, 1), &next), 0);
 	assert_int_equal(net_status(n, 1).members_count, 16);
 	net_free(n);

@@ -1,4 +1,4 @@
-/* Leases for reads: a test for each rule of raft/core/read_lease.c. */
+/* Tests read leases, with one test for each rule of raft/core/read_lease.c. */
 #include "base/clock.h"
 #include "store/server/read_lease.h"
 #include "tests/unit/fixtures/raft_net.h"
@@ -10,7 +10,7 @@ static struct net *led_by_1(uint32_t count)
 	return n;
 }
 
-/* Returns when it asked. */
+/* Makes member `id` request a lease. Returns the time of the request. */
 static uint64_t ask(struct net *n, uint64_t id)
 {
 	raft_lease_ask(net_raft(n, id), n->now_ms);
@@ -31,8 +31,8 @@ static uint64_t acquire(struct net *n, uint64_t id)
 	return asked;
 }
 
-/* Nothing commits before the promise for a lease that was asked for then has ended; something does
- * within `slack_ms` after. */
+/* Asserts that nothing commits until the promise for a lease requested at `asked` has ended. An
+ * entry must then commit within `slack_ms`. */
 static void assert_commit_waits(struct net *n, uint64_t before, uint64_t asked, uint64_t slack_ms)
 {
 	net_run(n, asked + RAFT_PROMISE_MS - 10 - n->now_ms);
@@ -180,7 +180,7 @@ static void a_hand_over_outlasts_an_election_timeout_shorter_than_a_promise(void
 	net_free(n);
 }
 
-/* Members 1 and 2 promise, and 3 does not. Then 2 and 3 are on their own. */
+/* Members 1 and 2 make the promise for a lease, and 3 does not. Then member 1 is cut off. */
 static void campaign_without_the_holder(uint64_t candidate, bool restart)
 {
 	struct net *n = led_by_1(3);
@@ -248,7 +248,7 @@ static void no_lease_is_granted_in_the_middle_of_a_joint_change(void **state)
 	n->now_ms += 10;
 	net_tick_one(n, 1);
 	while (n->wire.count > 0)
-		net_deliver(n, 0); /* the promises come before anything is stored */
+		net_deliver(n, 0); /* The promises arrive before anything is stored. */
 	net_settle(n);
 	assert_int_equal(n->committed, before + 2);
 	net_free(n);

@@ -1,3 +1,4 @@
+/* Tests the raft core's view of the log: terms, the window of entries, truncation and trimming. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +10,7 @@
 
 #include "raft/core/log_view.h"
 
-/* A log with one entry for each term named. */
+/* Returns a log with one entry for each digit of `terms`. */
 static struct log_view a_log(uint64_t first, uint64_t base_term, const char *terms)
 {
 	struct log_view l;

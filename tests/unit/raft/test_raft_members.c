@@ -1,4 +1,5 @@
-/* Members that join, learn, vote and leave one at a time: chapter 4 of the dissertation. */
+/* Tests members that join, become learners or voters, and leave, one at a time: chapter 4 of the
+ * Raft dissertation. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static struct net *three_and_a_joiner(void)
@@ -36,7 +37,7 @@ static void a_change_is_in_force_from_when_it_is_in_the_log(void **unused)
 	assert_int_equal(net_change(n, 1, "123"), 0);
 	net_store(n, 1);
 	assert_string_equal(net_config(n, 1), "123");
-	net_acknowledge(n, 2, term, 2); /* two of three */
+	net_acknowledge(n, 2, term, 2); /* Two of three members have the entry. */
 	assert_int_equal(net_status(n, 1).commit, 2);
 	net_free(n);
 }
@@ -107,7 +108,7 @@ static void a_restarted_member_has_what_its_log_holds_above_what_it_applied(void
 	assert_int_equal(net_change(n, 1, "123+4"), 0);
 	net_store(n, 1);
 	net_crash(n, 1);
-	net_start(n, 1); /* with what was applied: 123 */
+	net_start(n, 1); /* The member starts with the applied configuration, "123". */
 	assert_string_equal(net_config(n, 1), "123+4");
 	net_pump(n, net_at(n, 1));
 	net_free(n);
@@ -123,7 +124,7 @@ static void a_restart_prefers_the_applied_configuration_to_older_ones_in_the_log
 	net_start(n, 2);
 	assert_string_equal(net_config(n, 2), "123");
 	net_crash(n, 2);
-	net_at(n, 2)->applied--; /* its store was behind: the last change is above it */
+	net_at(n, 2)->applied--; /* Its store has not applied the last change. */
 	net_start(n, 2);
 	assert_string_equal(net_config(n, 2), "123");
 	net_free(n);
@@ -143,7 +144,7 @@ static void a_learner_receives_the_log_but_does_not_count(void **unused)
 	assert_int_equal(net_status(n, 4).log_last, last + 1);
 	assert_int_equal(net_status(n, 4).stored, last + 1);
 	assert_int_equal(net_status(n, 1).commit, last);
-	/* Nor does it keep a leader in office that hears no voter. */
+	/* A learner does not keep a leader in office that cannot reach a voter. */
 	net_run(n, 600);
 	assert_int_not_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_free(n);
@@ -186,7 +187,7 @@ static void a_learner_never_campaigns_but_notices_that_its_leader_is_gone(void *
 		n->now_ms += 10;
 		net_tick_one(n, 4);
 		assert_int_equal(net_status(n, 4).role, RAFT_FOLLOWER);
-		/* nor does its driver spin */
+		/* The deadline is in the future, so the learner's driver does not spin. */
 		assert_true(raft_deadline_ms(net_raft(n, 4)) > n->now_ms);
 	}
 	assert_int_equal(net_status(n, 4).term, term);
@@ -206,7 +207,7 @@ static void leadership_is_never_handed_to_a_learner(void **unused)
 	net_changed(n, "123+4");
 	assert_int_equal(raft_transfer(net_raft(n, 1), 4), -ENOENT);
 	net_isolate(n, 2, true);
-	n->cut[1][3] = true; /* the learner is ahead of both */
+	n->cut[1][3] = true; /* The learner gets ahead of both followers. */
 	net_propose(n, 1, "x");
 	net_settle(n);
 	net_heal(n);
@@ -232,7 +233,7 @@ static void the_only_voter_waits_for_leases_only_and_its_learners_follow(void **
 	assert_int_equal(net_leader(n), 1);
 	net_run(n, 60);
 	assert_int_equal(net_status(n, 2).leader, 1);
-	assert_true(raft_deadline_ms(net_raft(n, 1)) <= n->now_ms + 50); /* heartbeats are due */
+	assert_true(raft_deadline_ms(net_raft(n, 1)) <= n->now_ms + 50); /* Heartbeats are due. */
 	net_isolate(n, 2, true);
 	net_propose(n, 1, "x");
 	net_settle(n);
@@ -316,7 +317,7 @@ static void a_learner_votes_since_it_may_be_a_voter_without_knowing(void **unuse
 	net_isolate(n, 4, true);
 	net_changed(n, "1234");
 	assert_string_equal(net_config(n, 4), "123+4");
-	/* 1 and 2 are gone: of 3 and 4 alone there is no majority, but with 1 there is, if 4
+	/* Member 2 stays down. Members 1 and 3 have a majority of the four only if member 4
 	 * votes. */
 	net_crash(n, 2);
 	net_crash(n, 3);
@@ -359,7 +360,7 @@ static void one_change_at_a_time(void **unused)
 	net_store(n, 1);
 	assert_int_equal(net_change(n, 1, "12345"), -EBUSY);
 	net_acknowledge(n, 2, term, 2);
-	assert_int_equal(net_change(n, 1, "12345"), -EBUSY); /* two of four */
+	assert_int_equal(net_change(n, 1, "12345"), -EBUSY); /* Two of four are not a majority. */
 	net_acknowledge(n, 3, term, 2);
 	assert_int_equal(net_change(n, 1, "12345"), 0);
 	net_free(n);
@@ -379,9 +380,9 @@ static void a_new_leader_changes_nothing_before_it_has_committed_in_its_own_term
 	net_free(n);
 }
 
-/* The history of raft-dev, 2015. Majorities of "12345" and of "234" need not meet; what saves the
- * day is that 4, which has not got "234", has an entry of the new leader's term all the same, since
- * that leader could not begin a change before a majority of "1234" had it. */
+/* This is the bug reported on raft-dev in 2015. Majorities of "12345" and of "234" need not
+ * overlap. Member 4 lacks "234", but has an entry of the new leader's term, which prevents a second
+ * leader. The new leader could not start a change before a majority of "1234" had that entry. */
 static void two_leaders_that_do_not_know_of_each_others_changes_cannot_both_commit(void **unused)
 {
 	(void)unused;
@@ -414,18 +415,20 @@ static void a_change_that_breaks_a_rule_is_refused(void **unused)
 	struct net *n = three_and_a_joiner();
 	struct raft_members m;
 	assert_int_equal(net_change(n, 2, "1234"), -EAGAIN);
-	assert_int_equal(net_change(n, 1, "123"), -EINVAL);   /* nothing changes */
-	assert_int_equal(net_change(n, 1, "321"), -EINVAL);   /* nor does the order count */
-	assert_int_equal(net_change(n, 1, ""), -EINVAL);      /* nobody */
+	assert_int_equal(net_change(n, 1, "123"), -EINVAL);   /* no change */
+	assert_int_equal(net_change(n, 1, "321"), -EINVAL);   /* only a different order */
+	assert_int_equal(net_change(n, 1, ""), -EINVAL);      /* no member */
 	assert_int_equal(net_change(n, 1, "+123"), -EINVAL);  /* no voter */
-	assert_int_equal(net_change(n, 1, "123+3"), -EINVAL); /* votes and learns */
+	assert_int_equal(net_change(n, 1, "123+3"), -EINVAL); /* both voter and learner */
 	assert_int_equal(net_change(n, 1, "1233"), -EINVAL);
-	assert_int_equal(net_change(n, 1, "12/123"), -EINVAL); /* joint is the leader's business */
+	/* Only the leader builds a joint configuration. */
+	assert_int_equal(net_change(n, 1, "12/123"), -EINVAL);
 	m = net_members("123");
 	m.voters_count = RAFT_MEMBERS_MAX + 1;
 	assert_int_equal(raft_change(net_raft(n, 1), &m), -EINVAL);
 	assert_int_equal(raft_transfer(net_raft(n, 1), 2), 0);
-	assert_int_equal(net_change(n, 1, "1234"), -EAGAIN); /* handing over */
+	/* A leadership transfer is in flight. */
+	assert_int_equal(net_change(n, 1, "1234"), -EAGAIN);
 	net_free(n);
 }
 
@@ -477,7 +480,7 @@ static void a_learner_that_lags_is_not_promoted(void **unused)
 	(void)unused;
 	struct net *n = three_and_a_joiner();
 	net_changed(n, "123+4");
-	n->cut[1][4] = true; /* its answers to what it had are still heard */
+	n->cut[1][4] = true; /* The leader still receives the learner's replies. */
 	for (uint32_t i = 0; i < RAFT_CAUGHT_UP_ENTRIES; i++) {
 		net_propose(n, 1, "x");
 		net_settle(n);
@@ -521,7 +524,7 @@ static void a_leader_that_removes_itself_leads_until_that_is_committed_and_hands
 	uint64_t term = net_status(n, 1).term;
 	assert_int_equal(net_change(n, 1, "23"), 0);
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
-	net_settle(n); /* no time passes: nobody waits for an election timeout */
+	net_settle(n); /* No time passes, so no member waits for an election timeout. */
 	assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
 	assert_true(net_status(n, 1).learner);
 	assert_true(net_leader(n) == 2 || net_leader(n) == 3);
@@ -574,8 +577,8 @@ static void of_two_members_the_leader_may_remove_itself(void **unused)
 	net_free(n);
 }
 
-/* etcd-io/etcd: the other must not need the vote of the one that has gone, even if it never heard
- * that the removal was committed. */
+/* This case is from etcd-io/etcd. The remaining member must not need the vote of the removed one,
+ * even if it never learned that the removal was committed. */
 static void the_last_member_leads_though_the_removed_leader_is_gone_at_once(void **unused)
 {
 	(void)unused;
@@ -597,7 +600,7 @@ static void of_two_members_the_leader_removes_one_that_is_gone(void **unused)
 	struct net *n = net_new(2, 1);
 	net_elect(n, 1);
 	net_crash(n, 2);
-	/* The change itself takes the majority of what comes after it: 1 alone. */
+	/* The change commits with a majority of the new configuration, which is member 1 alone. */
 	assert_int_equal(net_change(n, 1, "1"), 0);
 	net_settle(n);
 	assert_int_equal(net_status(n, 1).commit, net_status(n, 1).log_last);
@@ -606,8 +609,8 @@ static void of_two_members_the_leader_removes_one_that_is_gone(void **unused)
 	net_free(n);
 }
 
-/* Figure 4.6: 2 has "1" from removing itself, uncommitted, and 1 has not got it: its log is behind,
- * so that only 2 can be elected. */
+/* This is figure 4.6. Member 2 has removed itself, and has the uncommitted configuration "1".
+ * Member 1 lacks that entry, so only member 2 can be elected. */
 static void a_leader_that_removed_itself_is_elected_again_if_nobody_else_can_be(void **unused)
 {
 	(void)unused;
@@ -723,14 +726,14 @@ static void a_removed_member_does_not_disturb(void **unused)
 	net_changed(n, "12");
 	net_run(n, 2000);
 	net_heal(n);
-	/* it was away, and nobody tells it any more */
+	/* Member 3 was cut off during its removal, and the leader no longer sends to it. */
 	assert_string_equal(net_config(n, 3), "123");
 	net_run(n, 10000);
 	assert_int_equal(net_leader(n), 1);
 	assert_int_equal(net_status(n, 1).term, term);
 	assert_int_equal(net_status(n, 2).term, term);
-	/* Nor can it be elected when the leader is gone: the others have the entry that removed
-	 * it. */
+	/* Member 3 cannot be elected when the leader is gone, because the others have the entry
+	 * that removed it. */
 	net_crash(n, 1);
 	net_run(n, 5000);
 	assert_int_equal(net_leader(n), 0);
@@ -785,10 +788,10 @@ static void a_removed_member_is_told(void **unused)
 	net_changed(n, "12");
 	assert_string_equal(net_config(n, 3), "12");
 	assert_true(net_status(n, 3).learner);
-	/* it knows that it is committed, too */
+	/* Member 3 also knows that its removal is committed. */
 	assert_int_equal(net_at(n, 3)->applied, net_status(n, 3).log_last);
 	assert_int_equal(n->appends, appends + 2);
-	/* And that was the last that it was told. */
+	/* The leader sends nothing more to member 3. */
 	net_propose(n, 1, "x");
 	net_run(n, 3000);
 	assert_int_equal(net_status(n, 3).log_last + 1, net_status(n, 1).log_last);
@@ -815,7 +818,7 @@ static void a_member_that_is_told_of_its_removal_does_not_count(void **unused)
 					  .term = term + 1,
 					  .reject = true,
 					  .log_index = 1});
-	assert_int_equal(net_status(n, 1).term, term); /* nor can it disturb */
+	assert_int_equal(net_status(n, 1).term, term); /* Its higher term is ignored too. */
 	net_acknowledge(n, 2, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 2);
 	assert_int_equal(net_sent(n, 3, RAFT_HEARTBEAT).commit, 2);
@@ -860,7 +863,7 @@ static void a_round_answers_its_reads_though_the_membership_changed_meanwhile(vo
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
 	uint64_t own = net_read(n, 1), others = net_read(n, 3);
-	net_deliver(n, n->wire.count - 1); /* the question of 3 */
+	net_deliver(n, n->wire.count - 1); /* Delivers the read request of member 3. */
 	assert_int_equal(net_change(n, 1, "13"), 0);
 	net_settle(n);
 	assert_int_equal(net_at(n, 1)->read_ticket, own);
@@ -881,7 +884,8 @@ static void the_status_tells_voters_from_learners(void **unused)
 	}
 	assert_false(s.learner || s.joint);
 	assert_int_equal(net_change(n, 1, "23"), 0);
-	/* without itself, and without 4, which is only told that it has to go */
+	/* The status omits the leader itself, and member 4, which is only being notified of its
+	 * removal. */
 	assert_int_equal(net_status(n, 1).members_count, 2);
 	assert_int_equal(net_status(n, 1).members[0].id, 2);
 	assert_int_equal(net_status(n, 1).members[1].id, 3);

@@ -1,4 +1,4 @@
-/* Configurations: their format and their rules. */
+/* Tests the encoding of configurations, and the rules that make one valid. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,7 @@ static const struct raft_members joint = {.voters = {1, 2, 3},
 					  .context = "names",
 					  .context_size = 5};
 
-/* From a copy of exactly this size, so that a read past its end is seen by a sanitizer. */
+/* Decodes from a copy of exactly `size` bytes, so that a sanitizer sees a read past the end. */
 static int decode(const void *bytes, size_t size)
 {
 	struct raft_members out;
@@ -87,22 +87,23 @@ static void what_breaks_a_rule_is_refused(void **unused)
 	assert_int_equal(rules(m), 0);
 	m = joint, m.voters[1] = 0;
 	assert_int_equal(rules(m), -EBADMSG);
-	m = joint, m.voters[1] = 1; /* twice */
+	m = joint, m.voters[1] = 1; /* A voter is listed twice. */
 	assert_int_equal(rules(m), -EBADMSG);
 	m = joint, m.outgoing[1] = 3;
 	assert_int_equal(rules(m), -EBADMSG);
-	m = joint, m.learners[0] = 2; /* votes and learns */
+	m = joint, m.learners[0] = 2; /* A member is both voter and learner. */
 	assert_int_equal(rules(m), -EBADMSG);
 	m = joint, m.voters_count = 0;
 	assert_int_equal(rules(m), -EBADMSG);
 	m = (struct raft_members){0};
-	assert_int_equal(rules(m), 0); /* nobody at all: not joined yet */
+	assert_int_equal(rules(m), 0); /* A node that has not joined yet has no members. */
 	m = joint, m.voters_count = 1;
 	for (uint32_t i = 0; i < 12; i++)
 		m.learners[i] = 100 + i;
 	m.learners_count = 12;
 	assert_int_equal(rules(m), 0);
-	m.voters_count = 3; /* 3 and 12, and 4: the sixteenth is the last */
+	/* 3 voters, 12 learners and outgoing member 4 make the maximum of 16. */
+	m.voters_count = 3;
 	assert_int_equal(rules(m), 0);
 	m.learners[12] = 200, m.learners_count = 13;
 	assert_int_equal(rules(m), -EBADMSG);

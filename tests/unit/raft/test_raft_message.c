@@ -1,3 +1,4 @@
+/* Tests the encoding of raft messages, and the refusal of malformed ones. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,7 +35,7 @@ static const struct raft_entry three[] = {
 	{.term = 9, .index = 43, .type = RAFT_ENTRY_COMMAND, .size = 0},
 };
 
-/* A copy of exactly this size, so that a read past its end is seen by a sanitizer. */
+/* Decodes from a copy of exactly `size` bytes, so that a sanitizer sees a read past the end. */
 static int decode(const void *bytes, size_t size, struct raft_message *out)
 {
 	uint8_t *copy = malloc(size + 1);
@@ -135,16 +136,16 @@ static void what_breaks_the_format_is_refused(void **unused)
 	const uint32_t many = RAFT_APPEND_ENTRIES_MAX + 1, huge = UINT32_MAX,
 		       long_data = RAFT_ENTRY_BYTES_MAX + 1;
 	refuse_with(0, "\0", 1);        /* type 0 */
-	refuse_with(0, "\x0c", 1);      /* a type of the future */
+	refuse_with(0, "\x0c", 1);      /* an unknown type */
 	refuse_with(0, "\x07", 1);      /* a heartbeat with entries */
 	refuse_with(1, "\x04", 1);      /* an unknown flag */
-	refuse_with(2, &none, 8);       /* from nobody */
-	refuse_with(10, &none, 8);      /* to nobody */
+	refuse_with(2, &none, 8);       /* sender id 0 */
+	refuse_with(10, &none, 8);      /* receiver id 0 */
 	refuse_with(26, &end, 8);       /* entries past the last index */
 	refuse_with(74, &many, 4);      /* too many entries */
 	refuse_with(74, &huge, 4);      /* far more than the bytes that follow */
 	refuse_with(78, &none, 8);      /* an entry of term 0 */
-	refuse_with(86, "\x03", 1);     /* an unknown entry */
+	refuse_with(86, "\x03", 1);     /* an unknown entry type */
 	refuse_with(86, "\0", 1);       /* a no-op with data */
 	refuse_with(87, &long_data, 4); /* an entry too large */
 	refuse_with(87, &huge, 4);

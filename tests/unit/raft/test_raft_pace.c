@@ -1,4 +1,4 @@
-/* What a leader under load sends later (raft/core/pace.c). */
+/* Tests which messages a leader under load delays (raft/core/pace.c). */
 #include "tests/unit/fixtures/raft_net.h"
 
 #define PACE_MS 3
@@ -9,7 +9,7 @@ static void write_one(struct net *n)
 	net_settle(n);
 }
 
-/* Member 1 leads, and 2 answers first. */
+/* Returns a cluster after `count` writes. Member 1 leads, and member 2 answers first. */
 static struct net *after_writes(int count)
 {
 	struct net *n = net_new(3, 1);

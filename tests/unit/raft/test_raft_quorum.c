@@ -1,3 +1,4 @@
+/* Tests the quorum arithmetic for commit indexes and elections. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -27,7 +28,7 @@ static void what_a_majority_has_reached_is_the_middle_value(void **unused)
 	assert_int_equal(quorum_reached((const uint64_t[]){UINT64_MAX, 0, 0}, 3), 0);
 }
 
-/* Against the definition, by brute force: the largest v that at least a majority has reached. */
+/* Compares by brute force with the definition: the largest value that a majority has reached. */
 static void what_a_majority_has_reached_agrees_with_its_definition(void **unused)
 {
 	(void)unused;

@@ -1,9 +1,11 @@
-/* Random histories: messages lost, repeated and reordered, members crashing without what they had
- * not stored, disks that lag; and, in some, members that join, learn, vote and leave, one at a time
- * or several, logs trimmed beyond what others have, and snapshots that are lost, late or come
- * twice. What must hold at every step is asserted by the net itself; here, that reads are never
- * stale and that all ends well once the trouble ends. RAFT_SEEDS=FROM-TO picks seeds; a failure
- * names its seed. */
+/* Tests raft with random histories. Messages are lost, duplicated and reordered, disks lag, and
+ * members crash and lose their unsaved state. In some histories, members also join, become learners
+ * or voters, and leave, one or several at a time. There, logs are trimmed beyond what other members
+ * have, and snapshots are lost, late or duplicated.
+ *
+ * The simulated network asserts the invariants at every step. This file checks that reads are never
+ * stale, and that the cluster recovers once the faults end. RAFT_SEEDS=FROM-TO picks the seeds. A
+ * failure prints its seed. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #define STEPS 6000
@@ -11,7 +13,7 @@
 
 struct pending_read {
 	uint64_t ticket;
-	uint64_t committed; /* known to be committed when the read began */
+	uint64_t committed; /* The highest known commit index when the read began. */
 };
 
 static uint64_t state;
@@ -21,9 +23,10 @@ static struct pending_read reads[NET_MEMBERS_MAX + 1][READS_MAX];
 static uint32_t reads_count[NET_MEMBERS_MAX + 1];
 static uint64_t reads_served;
 static uint64_t commands;
-static bool changing; /* the membership does, and logs are trimmed as they like */
+static bool changing; /* The membership changes, and logs are trimmed at random. */
 static uint64_t leaders, changes, joints, promotions, installs, refused_installs, lost_snapshots;
-/* its clock stands still: it leads on although others have given it up */
+/* The clock of a sleeping member stands still. It keeps leading although the others have given it
+ * up. */
 static bool asleep[NET_MEMBERS_MAX + 1];
 
 static uint64_t below(uint64_t n)
@@ -53,7 +56,7 @@ static void check_read(struct net *n, struct net_node *node, uint64_t ticket, ui
 			r[kept++] = r[i];
 			continue;
 		}
-		assert_true(index >= r[i].committed); /* else the read was stale */
+		assert_true(index >= r[i].committed); /* Otherwise the read was stale. */
 		reads_served++;
 	}
 	reads_count[node->id] = kept;
@@ -111,7 +114,7 @@ static void act_crash(struct net *n, uint64_t id)
 		net_crash(n, id);
 		reads_count[id] = 0;
 	} else {
-		/* What was applied may be behind what was stored. */
+		/* The applied index may be behind the stored log. */
 		struct net_node *node = net_at(n, id);
 		if (node->applied > node->log_last)
 			node->applied = node->log_last;
@@ -138,8 +141,8 @@ static void set_out(uint64_t *ids, uint32_t *count, uint64_t id)
 			ids[i--] = ids[--*count];
 }
 
-/* Makes one member a voter, a learner or none. One that has no configuration yet must learn first,
- * or nobody could vote with it. */
+/* Makes a member a voter or a learner, or removes it. A member without a configuration must become
+ * a learner first, because it cannot vote yet. */
 static void put_member(struct net *n, struct raft_members *m, uint64_t id)
 {
 	bool informed = net_raft(n, id) && raft_members_now(net_raft(n, id))->voters_count > 0;
@@ -180,7 +183,8 @@ static void act_snapshot(struct net *n)
 	if (!s)
 		return;
 	if (below(5) == 0) {
-		/* Lost, or held up: a copy comes when nobody waits for it any more. */
+		/* Queues a delayed copy of the snapshot, which arrives when no member waits for it
+		 * any more. */
 		struct net_snapshot *late = calloc(1, sizeof(*late));
 		*late = *s;
 		late->from = 0;
@@ -197,7 +201,7 @@ static void act_snapshot(struct net *n)
 	refused_installs += rc < 0;
 }
 
-/* Two sides that do not hear each other. */
+/* Partitions the members into two random sides. */
 static void split(struct net *n)
 {
 	uint64_t sides = below(1u << n->count);
@@ -342,7 +346,7 @@ static void histories(uint32_t members)
 	fprintf(stderr, "%u members: %llu leaders, %llu commands proposed, %llu reads served\n",
 		members, (unsigned long long)leaders, (unsigned long long)commands,
 		(unsigned long long)reads_served);
-	/* The histories were not idle. */
+	/* Checks that the histories made progress. */
 	assert_true(commands >= to - from && reads_served >= to - from);
 }
 
@@ -383,7 +387,7 @@ static void random_histories_of_changing_members_keep_every_promise(void **unuse
 		(unsigned long long)joints, (unsigned long long)promotions,
 		(unsigned long long)installs, (unsigned long long)refused_installs,
 		(unsigned long long)lost_snapshots);
-	/* The histories were not idle. */
+	/* Checks that the histories made progress. */
 	uint64_t rounds = to - from;
 	assert_true(commands >= rounds && reads_served >= rounds && changes >= rounds);
 	assert_true(joints >= rounds / 10 && promotions >= rounds / 10 && installs >= rounds / 10);

@@ -1,5 +1,5 @@
-/* Linearizable reads: 6.4 of the dissertation; what acknowledges a round and what does not, etcd
- * #20418. */
+/* Tests linearizable reads: section 6.4 of the Raft dissertation. Also tests which replies
+ * acknowledge a heartbeat round (etcd #20418). */
 #include "tests/unit/fixtures/raft_net.h"
 
 static struct raft_message heartbeat_reply(uint64_t from, uint64_t term, uint64_t round)
@@ -12,7 +12,7 @@ static struct raft_message heartbeat_reply(uint64_t from, uint64_t term, uint64_
 				     .log_index = 1};
 }
 
-/* Member 1 leads and has committed in its term; nothing is on the wire. */
+/* Makes member 1 a leader that has committed an entry in its term. No message is left in flight. */
 static uint64_t lead_committed(struct net *n)
 {
 	uint64_t term = net_lead_alone(n);
@@ -32,7 +32,7 @@ static void a_read_on_the_leader_waits_for_a_majority_to_confirm_that_it_leads(v
 	assert_int_not_equal(round, 0);
 	net_step(n, heartbeat_reply(2, term, round));
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
-	net_step(n, heartbeat_reply(2, term, round)); /* twice by one is not two */
+	net_step(n, heartbeat_reply(2, term, round)); /* A duplicate reply counts only once. */
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
 	net_step(n, heartbeat_reply(3, term, round));
 	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
@@ -198,7 +198,7 @@ static void a_question_needs_no_round_only_if_asker_and_leader_are_a_majority(vo
 						.term = net_lead_alone(n),
 						.round = 7};
 		net_step(n, question);
-		/* nothing of its term is committed */
+		/* The leader has not committed an entry of its term yet. */
 		assert_int_equal(net_sent(n, 2, RAFT_READ_INDEX_REPLY).round, 0);
 		for (uint64_t id = 2; id <= count; id++)
 			net_acknowledge(n, id, question.term, 1);
@@ -264,7 +264,7 @@ static void an_answer_of_an_earlier_run_proves_nothing(void **unused)
 					  .round = old,
 					  .log_index = 1});
 	assert_int_equal(net_at(n, 1)->read_ticket, 0);
-	/* Nor does one for a ticket that was never given out. */
+	/* A reply for a read id that was never issued confirms nothing either. */
 	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					  .from = 2,
 					  .to = 1,
@@ -322,7 +322,7 @@ static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void 
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
 	net_isolate(n, 1, true);
-	/* 1 is stopped: no ticks, no messages */
+	/* Member 1 is paused. It gets no ticks and no messages. */
 	for (uint64_t end = n->now_ms + 2500; n->now_ms < end;) {
 		n->now_ms += 10;
 		net_tick_one(n, 2);
@@ -333,7 +333,8 @@ static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void 
 	assert_int_not_equal(leader, 1);
 	net_propose(n, leader, "newer");
 	net_settle(n);
-	assert_int_equal(net_status(n, 1).role, RAFT_LEADER); /* it still believes so */
+	/* Member 1 still believes that it leads. */
+	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_isolate(n, 1, false);
 	uint64_t ticket = net_read(n, 1);
 	net_settle(n);

@@ -1,4 +1,5 @@
-/* Replication: chapter 3.5 and 3.6 of the dissertation; pipelining and durability (10.2). */
+/* Tests replication: sections 3.5 and 3.6 of the Raft dissertation, and pipelining and durability
+ * (10.2). */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
@@ -79,7 +80,7 @@ static void a_leader_counts_itself_only_up_to_what_it_has_stored(void **unused)
 	struct net *n = net_new(3, 1);
 	uint64_t term = net_lead_alone(n);
 	assert_int_equal(net_propose(n, 1, "x"), 0);
-	/* sent while its own sync runs */
+	/* The leader sends the entry while its own sync is still running. */
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND).type, RAFT_APPEND);
 	net_acknowledge(n, 2, term, 2);
 	assert_int_equal(net_status(n, 1).commit, 1);
@@ -172,7 +173,7 @@ static void an_append_that_does_not_follow_on_is_refused_with_a_hint(void **unus
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_give_log(n, 1, "11133", 3);
-	/* A gap: the log is too short. */
+	/* The follower's log is too short, which would leave a gap. */
 	net_step(n, (struct raft_message){.type = RAFT_APPEND,
 					  .from = 2,
 					  .to = 1,
@@ -184,7 +185,7 @@ static void an_append_that_does_not_follow_on_is_refused_with_a_hint(void **unus
 	assert_int_equal(m.log_index, 9);
 	assert_int_equal(m.hint_index, 5);
 	assert_int_equal(m.hint_term, 3);
-	/* Another term there: nothing of a later term can match. */
+	/* The follower has another term at that index. No entry of a later term can match. */
 	net_step(n, (struct raft_message){.type = RAFT_APPEND,
 					  .from = 2,
 					  .to = 1,
@@ -312,7 +313,7 @@ static void entries_that_do_not_follow_each_other_are_dropped(void **unused)
 static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **unused)
 {
 	(void)unused;
-	/* Figure 3.6: followers that lack entries, have others, or both. */
+	/* These are the followers of figure 3.6. They lack entries, have extra entries, or both. */
 	const char *const leader = "1114455666", *const others[] = {"111445566",   "1114",
 								    "11144556666", "111445566677",
 								    "1114444",     "11122233333"};
@@ -321,7 +322,7 @@ static void logs_that_diverged_agree_after_backing_off_a_term_at_a_time(void **u
 		net_give_log(n, 1, leader, 7);
 		net_give_log(n, 2, leader, 7);
 		net_give_log(n, 3, others[i], 7);
-		/* 1 leads with a majority that agrees. */
+		/* Member 1 leads with a majority whose logs agree. */
 		net_isolate(n, 3, true);
 		net_run(n, 1500);
 		net_elect(n, 1);
@@ -348,12 +349,13 @@ static void a_leader_sends_ahead_of_acknowledgements_up_to_its_limit(void **unus
 	net_clear(n);
 	for (int i = 0; i < 10; i++)
 		assert_int_equal(net_propose(n, 1, "x"), 0);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND).log_index, 4); /* the fourth */
-	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0); /* still probed, one at a time */
+	assert_int_equal(net_sent(n, 2, RAFT_APPEND).log_index, 4); /* This is the fourth append. */
+	/* Member 3 is still being probed, with one append at a time. */
+	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0);
 	net_acknowledge(n, 2, term, 3);
 	struct raft_message m = net_sent(n, 2, RAFT_APPEND);
 	assert_int_equal(m.log_index, 5);
-	assert_int_equal(m.entries_count, 6); /* what had gathered goes as one */
+	assert_int_equal(m.entries_count, 6); /* The waiting entries go in one append. */
 	net_free(n);
 }
 
@@ -446,7 +448,7 @@ static void appends_that_wait_for_a_slow_disk_are_not_sent_again(void **unused)
 	net_elect(n, 1);
 	net_propose(n, 1, "x");
 	uint64_t entries = n->append_entries;
-	for (int i = 0; i < 40; i++) { /* delivered, but nobody's disk answers */
+	for (int i = 0; i < 40; i++) { /* Messages are delivered, but no save completes. */
 		while (n->wire.count > 0)
 			net_deliver(n, 0);
 		n->now_ms += 10;
@@ -484,7 +486,7 @@ static void followers_learn_of_a_commit_without_waiting_for_a_heartbeat(void **u
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
 	net_propose(n, 1, "x");
-	net_settle(n); /* no time passes */
+	net_settle(n); /* No time passes. */
 	net_assert_agreed(n, net_status(n, 1).log_last);
 	net_free(n);
 }
@@ -621,10 +623,11 @@ static void a_restarted_member_lists_what_was_not_applied_and_nothing_twice(void
 		net_propose(n, 1, "x");
 	net_settle(n);
 	net_crash(n, 1);
-	net_at(n, 1)->applied = 3; /* what its store had kept */
+	net_at(n, 1)->applied = 3; /* Its store had persisted this much. */
 	net_start(n, 1);
 	net_run(n, 100);
-	/* two no-ops, five commands; the net checks that each comes once */
+	/* The log has two no-ops and five commands. The simulated network checks that each is
+	 * applied once. */
 	assert_int_equal(net_at(n, 1)->applied, 7);
 	net_free(n);
 }

@@ -1,6 +1,6 @@
-/* Members whose entries have left the log: chapter 5 of the dissertation, as far as it concerns the
- * core. The snapshot itself is the driver's; here it is no more than an index, a term and a
- * configuration. */
+/* Tests the core's handling of members that need entries which were trimmed from the log: chapter 5
+ * of the Raft dissertation. The driver transfers the snapshot itself. Here a snapshot is only an
+ * index, a term and a configuration. */
 #include "tests/unit/fixtures/raft_net_members.h"
 
 static void commit_some(struct net *n, uint64_t leader, int count)
@@ -11,8 +11,8 @@ static void commit_some(struct net *n, uint64_t leader, int count)
 	}
 }
 
-/* 1 leads; 3 was away while ten entries were committed, and they have left the log of both
- * others. */
+/* Member 1 leads. Member 3 was cut off while ten entries were committed, and both other members
+ * have trimmed their logs. */
 static struct net *three_left_behind(void)
 {
 	struct net *n = net_new(3, 1);
@@ -33,7 +33,7 @@ static uint32_t snapshots(const struct net *n)
 	return count;
 }
 
-/* Delivers and stores, but no snapshot. */
+/* Delivers messages and completes saves for `ms`, but delivers no snapshot. */
 static void run_without_snapshots(struct net *n, uint64_t ms)
 {
 	for (uint64_t end = n->now_ms + ms; n->now_ms < end;) {
@@ -48,7 +48,7 @@ static void run_without_snapshots(struct net *n, uint64_t ms)
 	}
 }
 
-/* Until 1 has asked for a snapshot for 3. */
+/* Runs until member 1 has asked its driver to send a snapshot to member 3. */
 static struct net *three_needs_a_snapshot(void)
 {
 	struct net *n = three_left_behind();
@@ -93,7 +93,7 @@ static void a_member_that_needs_a_snapshot_is_sent_heartbeats_but_no_entries(voi
 	net_tick_one(n, 1);
 	assert_int_equal(net_sent(n, 3, RAFT_APPEND).type, 0);
 	assert_int_equal(net_sent(n, 3, RAFT_HEARTBEAT).type, RAFT_HEARTBEAT);
-	/* it may not commit what it has not got */
+	/* Member 3 must not commit entries that it does not have. */
 	assert_true(net_sent(n, 3, RAFT_HEARTBEAT).commit <= last);
 	run_without_snapshots(n, 3000);
 	assert_int_equal(net_status(n, 3).leader, 1);
@@ -105,7 +105,7 @@ static void one_that_is_not_heard_is_not_listed(void **unused)
 {
 	(void)unused;
 	struct net *n = net_new(3, 1);
-	n->inflight_max = 4; /* the rest is not even sent */
+	n->inflight_max = 4; /* Entries beyond this limit are not even sent. */
 	net_elect(n, 1);
 	net_crash(n, 1);
 	net_start(n, 1);
@@ -127,7 +127,7 @@ static void with_its_snapshot_it_catches_up(void **unused)
 {
 	(void)unused;
 	struct net *n = three_needs_a_snapshot();
-	commit_some(n, 1, 5); /* the snapshot travels meanwhile */
+	commit_some(n, 1, 5); /* The snapshot is in flight meanwhile. */
 	net_run(n, 200);
 	net_assert_agreed(n, net_status(n, 1).log_last);
 	assert_false(progress(n, 1, 3).snapshot);
@@ -161,8 +161,8 @@ static void an_attempt_that_is_over_is_probed_from_the_end_of_the_log(void **unu
 	net_free(n);
 }
 
-/* etcd-io/raft #110: with the acknowledgement of the snapshot, not with the driver's word that it
- * is over. */
+/* See etcd-io/raft #110. Replication resumes when the follower acknowledges the snapshot, not when
+ * the driver reports the end of the transfer. */
 static void a_member_whose_log_reaches_the_leaders_gets_entries_during_its_snapshot(void **unused)
 {
 	(void)unused;
@@ -175,7 +175,7 @@ static void a_member_whose_log_reaches_the_leaders_gets_entries_during_its_snaps
 	net_propose(n, 1, "x");
 	run_without_snapshots(n, 100);
 	assert_int_equal(net_status(n, 3).log_last, net_status(n, 1).log_last);
-	assert_true(progress(n, 1, 3).snapshot); /* the driver still has it under way */
+	assert_true(progress(n, 1, 3).snapshot); /* The driver has not ended the transfer yet. */
 	uint64_t appends = n->appends;
 	net_lose_snapshot(n, s);
 	run_without_snapshots(n, 100);
@@ -202,10 +202,10 @@ static void one_that_falls_behind_again_waits_for_the_end_of_the_first_attempt(v
 	assert_true(net_trim(n, 1, net_status(n, 1).log_last - 1));
 	net_heal(n);
 	run_without_snapshots(n, 300);
-	assert_int_equal(snapshots(n), 1); /* the driver knows of one */
+	assert_int_equal(snapshots(n), 1); /* The driver has only the first transfer. */
 	net_lose_snapshot(n, s);
 	run_without_snapshots(n, 300);
-	assert_int_equal(snapshots(n), 1); /* and now of another */
+	assert_int_equal(snapshots(n), 1); /* Now the driver has a second transfer. */
 	net_run(n, 300);
 	net_assert_agreed(n, net_status(n, 1).log_last);
 	net_free(n);
@@ -238,7 +238,7 @@ static void a_new_leader_asks_for_its_own(void **unused)
 	assert_int_equal(net_leader(n), 2);
 	assert_int_equal(snapshots(n), 2);
 	assert_int_equal(n->snapshots->from, 2);
-	raft_snapshot_over(net_raft(n, 1), 3); /* means nothing to a follower */
+	raft_snapshot_over(net_raft(n, 1), 3); /* A follower ignores this. */
 	assert_false(raft_has_ready(net_raft(n, 1)));
 	net_run(n, 300);
 	net_assert_agreed(n, net_status(n, 2).log_last);
@@ -263,7 +263,7 @@ static void entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_need
 	assert_int_equal(snapshots(n), 0);
 	uint64_t lo = net_status(n, 3).log_last + 1;
 	assert_true(net_trim(n, 1, net_status(n, 1).log_last - 1));
-	/* The answer is late, and speaks of entries that the log no longer has. */
+	/* The fetch completes late, with entries that the log no longer has. */
 	const struct raft_entry late = {.term = net_status(n, 1).term, .index = lo};
 	net_clear(n);
 	raft_fetched(net_raft(n, 1), 3, &late, 1);
@@ -277,8 +277,8 @@ static void entries_that_are_trimmed_while_they_are_fetched_make_a_snapshot_need
 
 /* --- the follower --- */
 
-/* Member 1 holds "1122" of terms, of which two are committed, follows 2 in term 3, and has nothing
- * unsaved. */
+/* Member 1 has entries of the terms "1122", of which two are committed. It follows member 2 in term
+ * 3, and has nothing unsaved. */
 static struct net *a_follower(void)
 {
 	struct net *n = net_new(3, 1);
@@ -403,13 +403,13 @@ static void saves_that_were_under_way_say_nothing_about_the_new_log(void **unuse
 				 .log_term = 2,
 				 .entries = e,
 				 .entries_count = 8};
-	net_step(n, m); /* up to 12, in a save that is under way */
+	net_step(n, m); /* The entries up to 12 are in a save that is in flight. */
 	assert_int_equal(net_status(n, 1).log_last, 12);
 	assert_int_equal(install(n, 9, 3, "123"), 0);
 	net_pump(n, net_at(n, 1));
 	net_store_one(n, net_at(n, 1));
 	assert_int_equal(net_status(n, 1).stored, 9);
-	/* What follows the snapshot is stored when its own save is. */
+	/* Entries after the snapshot count as stored when their own save completes. */
 	for (uint64_t i = 0; i < 2; i++)
 		e[i] = (struct raft_entry){.term = 3, .index = 10 + i};
 	m.log_index = 9, m.log_term = 3, m.commit = 11, m.entries_count = 2;
@@ -441,7 +441,8 @@ static void acknowledgements_that_waited_are_withdrawn_with_the_log(void **unuse
 	assert_int_equal(install(n, 3, 3, "123"), 0);
 	net_pump(n, net_at(n, 1));
 	net_store(n, 1);
-	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 3); /* not 5 */
+	/* Index 5 is not acknowledged. */
+	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).log_index, 3);
 	assert_int_equal(net_at(n, 1)->log_last, 3);
 	net_free(n);
 }
@@ -454,7 +455,7 @@ static void a_snapshot_of_a_later_term_brings_its_term(void **unused)
 	net_pump(n, net_at(n, 1));
 	assert_int_equal(net_status(n, 1).term, 6);
 	assert_int_equal(net_status(n, 1).leader, 0);
-	/* An append of the old leader that was on its way comes too late. */
+	/* An append from the old leader was still in flight, and arrives too late. */
 	const struct raft_entry e = {.term = 3, .index = 10};
 	net_step(n, (struct raft_message){.type = RAFT_APPEND,
 					  .from = 2,
@@ -469,7 +470,7 @@ static void a_snapshot_of_a_later_term_brings_its_term(void **unused)
 	assert_int_equal(net_sent(n, 2, RAFT_APPEND_REPLY).type, 0);
 	net_store(n, 1);
 	net_crash(n, 1);
-	net_start(n, 1); /* and the log's first term is not above the hard state's */
+	net_start(n, 1); /* The log's first term must not be above the term of the hard state. */
 	assert_int_equal(net_status(n, 1).term, 6);
 	net_free(n);
 }
@@ -499,12 +500,14 @@ static void a_snapshot_that_is_not_needed_is_refused(void **unused)
 {
 	(void)unused;
 	struct net *n = a_follower();
-	assert_int_equal(install(n, 2, 1, "12"), -EALREADY); /* committed */
-	assert_int_equal(install(n, 1, 9, "12"), -EALREADY); /* stale, whatever it says */
+	assert_int_equal(install(n, 2, 1, "12"), -EALREADY); /* This index is already committed. */
+	/* The snapshot is stale, whatever its term. */
+	assert_int_equal(install(n, 1, 9, "12"), -EALREADY);
 	assert_int_equal(net_status(n, 1).term, 3);
 	assert_int_equal(net_status(n, 1).commit, 2);
 	assert_string_equal(net_config(n, 1), "123");
-	/* The log has this one: then it is committed, too, and nothing is lost. */
+	/* The log has the snapshot's last entry. So that entry is committed, and the log is
+	 * kept. */
 	assert_int_equal(install(n, 4, 2, "12"), -EALREADY);
 	assert_int_equal(net_status(n, 1).commit, 4);
 	assert_int_equal(net_status(n, 1).log_first, 1);
@@ -553,7 +556,7 @@ static void a_candidate_that_takes_one_follows(void **unused)
 		assert_int_equal(install(n, 9, 1, "123"), 0);
 		assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
 		net_pump(n, net_at(n, 1));
-		/* A vote for the log that it had is no vote for this one. */
+		/* A vote that was granted for the old log does not count for the new one. */
 		net_step(n, (struct raft_message){
 				    .type = RAFT_VOTE_REPLY, .from = 2, .to = 1, .term = 1});
 		assert_int_equal(net_status(n, 1).role, RAFT_FOLLOWER);
@@ -630,7 +633,7 @@ static void a_read_that_waited_is_answered_after_it(void **unused)
 	net_free(n);
 }
 
-/* --- together --- */
+/* --- leader and follower together --- */
 
 static void a_joiner_gets_a_snapshot_learns_and_becomes_a_voter(void **unused)
 {
@@ -665,7 +668,7 @@ static void a_member_that_is_being_sent_a_snapshot_may_be_removed(void **unused)
 	run_without_snapshots(n, 1000);
 	assert_int_equal(net_leader(n), 1);
 	assert_int_equal(net_status(n, 1).commit, net_status(n, 1).log_last);
-	net_changed(n, "12+3"); /* and come back */
+	net_changed(n, "12+3"); /* The removed member can also be added again. */
 	net_run(n, 300);
 	net_assert_agreed(n, net_status(n, 1).log_last);
 	net_free(n);

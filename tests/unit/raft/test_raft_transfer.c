@@ -1,4 +1,4 @@
-/* Handing leadership over: 3.10 of the dissertation. */
+/* Tests leadership transfer: section 3.10 of the Raft dissertation. */
 #include "tests/unit/fixtures/raft_net.h"
 
 #include <errno.h>
@@ -10,7 +10,7 @@ static void leadership_moves_to_the_member_named_without_waiting_for_a_timeout(v
 	net_elect(n, 1);
 	uint64_t term = net_status(n, 1).term;
 	assert_int_equal(raft_transfer(net_raft(n, 1), 3), 0);
-	net_settle(n); /* no time passes */
+	net_settle(n); /* No time passes. */
 	assert_int_equal(net_leader(n), 3);
 	assert_int_equal(net_status(n, 3).term, term + 1);
 	assert_int_equal(net_status(n, 1).leader, 3);

@@ -1,4 +1,5 @@
-/* The log as its users see it: what was saved is there after it has been opened again. */
+/* Tests the write-ahead log through its public interface: saved data is still there after the log
+ * is reopened. */
 #include "tests/unit/fixtures/wal.h"
 
 static void a_new_log_is_empty_and_counts_its_first_boot(void **state)
@@ -234,7 +235,7 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	fixture_must_open(f);
 	for (uint64_t i = 1; i <= 50; i++)
 		fixture_save(f, i, 1, 1000);
-	/* The segment in use now replaces entry 30, which lay in an earlier one. */
+	/* The current segment now replaces entry 30, which was in an earlier segment. */
 	for (uint64_t i = 30; i <= 33; i++)
 		fixture_save(f, i, 2, 1000);
 	assert_int_equal(wal_trim(f->wal, 33), 0);
@@ -245,7 +246,8 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	assert_int_equal(wal_first(f->wal), first);
 	assert_int_equal(wal_base_term(f->wal), first == 1 ? 0 : 1);
 	fixture_must_read(f, 30, 34, 2);
-	/* Once later segments hold only what follows, it can go. */
+	/* The replacing segment can be deleted once later segments hold only the entries after
+	 * it. */
 	for (uint64_t i = 34; i <= 90; i++)
 		fixture_save(f, i, 2, 1000);
 	assert_int_equal(wal_trim(f->wal, 80), 0);
@@ -253,7 +255,7 @@ static void trimming_never_loses_the_term_before_a_replaced_tail(void **state)
 	assert_int_equal(wal_base_term(f->wal), 2);
 }
 
-/* A power cut in the middle of a trim, which removes one segment after the other. */
+/* The power is cut in the middle of a trim, which removes segments one by one. */
 static void a_trim_that_was_cut_short_is_ended_at_the_next_start(void **state)
 {
 	struct fixture *f = *state;
@@ -265,8 +267,8 @@ static void a_trim_that_was_cut_short_is_ended_at_the_next_start(void **state)
 		fixture_save(f, i, 2, 1000);
 	int before = fixture_segments(f, names, 64);
 	fixture_close(f);
-	/* What is left begins behind entry 30, which a later segment replaced: those in between
-	 * were to go, too. */
+	/* The remaining log starts after entry 30, which a later segment replaced. The trim would
+	 * also have removed the segments in between. */
 	uint64_t begins = 0;
 	for (int i = 0; begins <= 30; i++) {
 		assert_true(i + 1 < before);

@@ -1,14 +1,15 @@
-/* What a crash may leave behind is cut off; what no crash can have done is damage, and refused. */
+/* Tests recovery of a damaged log. A tail that a crash can leave is truncated. Damage that no crash
+ * can cause is refused. */
 #include "base/crc32c.h"
 #include "tests/unit/fixtures/wal.h"
 
-/* The last segment of a closed log in memory, and where its last frame lies. */
+/* A copy in memory of the last segment of a closed log, and the position of its last frame. */
 struct tail {
 	char path[400];
 	uint8_t *data;
 	size_t size;
-	size_t offset; /* of the last frame */
-	size_t end;    /* behind its end mark */
+	size_t offset; /* The offset of the last frame. */
+	size_t end;    /* The offset after that frame's end mark. */
 };
 
 static uint8_t *load(const char *path, size_t *size)
@@ -40,7 +41,7 @@ static void segment_path(const struct fixture *f, int number, char *path, size_t
 	snprintf(path, path_size, "%s/%s", f->dir, names[number < 0 ? n + number : number]);
 }
 
-/* Saves entries 1, 2, ... of the given sizes, one frame each, and closes. */
+/* Saves entries 1, 2, ... of the given sizes, one frame each, and closes the log. */
 static struct tail write_log(struct fixture *f, const uint32_t *sizes, int count)
 {
 	struct tail t = {.offset = 0};
@@ -88,8 +89,8 @@ static void a_frame_torn_at_any_byte_is_cut_and_what_was_before_survives(void **
 		memcpy(torn, t.data, cut);
 		memset(torn + cut, 0, t.size - cut);
 		store(t.path, torn, t.size);
-		/* Only padding and the end mark are missing: then the entry is there, and may
-		 * stay. */
+		/* If only the padding and the end mark are missing, the entry is complete and may
+		 * be kept. */
 		fixture_must_open(f);
 		assert_in_range(wal_last(f->wal), 2, cut < payload_end ? 2 : 3);
 		fixture_must_read(f, 1, 3, 1);
@@ -153,8 +154,8 @@ static void a_torn_frame_full_of_zeros_is_told_from_a_damaged_one(void **state)
 	free(zeros);
 }
 
-/* Flips one bit every `step` bytes of [from, to), each time in a fresh copy; `survives` tells what
- * may be held if it opens. */
+/* Flips one bit in every `step` bytes of [from, to), one flip at a time. The log must refuse to
+ * open each time. */
 static void flip_bits(struct fixture *f, struct tail *t, size_t from, size_t to, size_t step)
 {
 	for (size_t at = from; at < to; at += step) {
@@ -170,8 +171,8 @@ static void a_flipped_bit_in_an_earlier_frame_is_refused(void **state)
 {
 	struct fixture *f = *state;
 	struct tail t = write_log(f, (const uint32_t[]){104, 700, 900}, 3);
-	/* Entry 1: a head of 40 bytes, a record head of 24, 104 bytes; the frame before it is the
-	 * segment's state. */
+	/* Entry 1 has a frame header of 40 bytes, a record header of 24, and 104 bytes of data. The
+	 * frame before it holds the segment's state. */
 	flip_bits(f, &t, 4096, 4096 + 40 + 48, 3);
 	size_t entry1 = 4096 + 128;
 	assert_memory_equal(t.data + entry1, "wFRM", 4);
@@ -313,8 +314,8 @@ static void a_missing_frame_before_a_whole_one_is_refused(void **state)
 	free(t.data);
 }
 
-/* Two logs that went apart after the first entry: the second frame of one lies in the other, where
- * everything but the chain fits. */
+/* Two logs diverge after the first entry. A frame of one is copied into the other, where everything
+ * but the checksum chain is valid. */
 static void a_frame_of_another_history_in_the_middle_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -432,7 +433,8 @@ static void damage_that_comes_later_is_noticed_when_it_is_read(void **state)
 	assert_in_range(x.count, 1, 10);
 }
 
-/* Wherever a byte is wrong, the entries before it are there, and the log goes on behind them. */
+/* Wherever a byte is corrupt, the entries before it are recovered, and the log accepts new entries
+ * after them. */
 static void what_comes_before_a_damage_can_be_salvaged(void **state)
 {
 	struct fixture *f = *state;

@@ -1,6 +1,6 @@
-/* The log on a disk in memory: a process is killed, or the power cut, before each of its effects,
- * and the power is cut again before each effect of the recovery. Each time the log must open, with
- * all that was promised. */
+/* Tests crash safety of the log on a simulated disk. Before each disk operation in turn, the
+ * process is killed or the power is cut. The power is cut again before each operation of the
+ * recovery. Each time, the log must open with everything that it acknowledged. */
 #include "raft/wal/internal.h"
 #include "tests/unit/fixtures/wal_memory.h"
 
@@ -17,18 +17,18 @@
 struct promise {
 	uint64_t terms[LAST_MAX];
 	uint64_t last;
-	uint64_t trimmed; /* entries below this one may be gone */
+	uint64_t trimmed; /* Entries below this index may be gone. */
 	struct raft_hard_state hard;
 	uint64_t epoch;
 };
 
-static struct promise kept;      /* by saves that returned */
-static struct promise attempted; /* with the one that did not, too */
+static struct promise kept;      /* The state after the saves that returned. */
+static struct promise attempted; /* Also includes the save that did not return. */
 static struct wal *w;
 static char why[512];
 static uint64_t dice;
 
-/* An entry's data tells its index and term. */
+/* Builds an entry whose data is derived from its index and term. */
 static struct raft_entry entry_of(uint64_t index, uint64_t term, uint8_t *room)
 {
 	uint32_t size = (uint32_t)((index * 37 + term * 11) % 1500);
@@ -41,7 +41,7 @@ static struct raft_entry entry_of(uint64_t index, uint64_t term, uint8_t *room)
 				   .data = room};
 }
 
-/* As the writer does it: what the disk had no room for is tried again. */
+/* Appends as the writer thread does: a write that failed with ENOSPC is retried. */
 static int append(const struct raft_hard_state *hard, const struct raft_entry *entries,
 		  uint32_t count)
 {
@@ -104,7 +104,7 @@ static bool holds(struct promise *p)
 	       wal_read(w, wal_first(w), p->last + 1, SIZE_MAX, check_entry, p) == 0;
 }
 
-/* A snapshot takes the place of the log up to `index`. */
+/* Replaces the log up to `index` with a snapshot. */
 static bool reset(uint64_t index, uint64_t term)
 {
 	attempted.last = attempted.trimmed = index;
@@ -118,8 +118,8 @@ static bool reset(uint64_t index, uint64_t term)
 	return true;
 }
 
-/* What is found is what was promised, or that and what was under way; from here on it is
- * promised. */
+/* The log must hold the acknowledged state, with or without the save in flight. What it holds
+ * counts as acknowledged from now on. */
 static void adopt(const char *when, uint64_t first, uint64_t second)
 {
 	if (holds(&attempted))
@@ -154,8 +154,8 @@ static void must_hold(const char *when, uint64_t first, uint64_t second)
 	close_log();
 }
 
-/* Some life of a log: a few segments, tails that are replaced, votes, a trim, a beginning anew. The
- * first call that fails ends it. */
+/* Runs a sample workload: a few segments, replaced tails, votes, a trim and a reset. It stops at
+ * the first call that fails. */
 static void live(void)
 {
 	bool ok = open_log();
@@ -223,8 +223,8 @@ static void a_power_cut_before_any_effect_keeps_what_was_promised(void **state)
 		}
 }
 
-/* What a killed process leaves in the page cache is seen by the next one, and gone after a power
- * cut. */
+/* The next process sees what a killed process left in the page cache. A power cut then loses that
+ * data. */
 static void a_kill_and_a_power_cut_in_the_recovery_keep_what_was_promised(void **state)
 {
 	(void)state;
@@ -242,7 +242,7 @@ static void a_kill_and_a_power_cut_in_the_recovery_keep_what_was_promised(void *
 		}
 }
 
-/* The log goes on as if nothing had been, whatever part of the write had got to the disk. */
+/* The log continues unharmed, whichever part of the failed write had reached the disk. */
 static void a_disk_without_room_for_a_while_loses_nothing(void **state)
 {
 	(void)state;

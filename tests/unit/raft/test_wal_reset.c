@@ -1,10 +1,10 @@
-/* A log that begins anew behind a snapshot: nothing of the old one shows, and a crash in between
- * leaves one of the two. */
+/* Tests resetting the log after a snapshot. Nothing of the old log remains visible, and a crash
+ * during the reset leaves either the old log or the new one. */
 #include "tests/unit/fixtures/wal.h"
 
 #define FILES_MAX 32
 
-/* The segments as they lie in the folder. */
+/* A copy of the segment files in the log's directory. */
 struct image {
 	int count;
 	char names[FILES_MAX][64];
@@ -188,8 +188,8 @@ static void a_crash_after_it_leaves_the_new_log_whatever_is_left_of_the_old(void
 	free_image(&new);
 }
 
-/* A crash can come before the save whose term it is. What opens again must be a log that raft
- * takes. */
+/* A crash can come before the hard state with the snapshot's term is saved. The reopened log must
+ * still be valid for raft. */
 static void it_does_not_begin_in_a_term_that_the_hard_state_has_not_seen(void **state)
 {
 	struct fixture *f = *state;

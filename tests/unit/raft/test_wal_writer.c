@@ -1,4 +1,4 @@
-/* The thread around the log: order, group commit, fetches, failure. */
+/* Tests the log's writer thread: ordering, group commit, fetches and failures. */
 #include "tests/unit/fixtures/wal.h"
 
 #include "base/clock.h"
@@ -10,10 +10,10 @@
 
 #define WAIT_S 10
 
-/* The disk has no room for what would make a file longer. */
+/* If set, a write that would extend a file fails with ENOSPC. */
 static atomic_bool disk_full;
 
-/* In place of libc's. */
+/* Overrides libc's function. */
 ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
 	static ssize_t (*real)(int, const struct iovec *, int, off_t);
@@ -30,7 +30,7 @@ ssize_t pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 	return real(fd, iov, count, offset);
 }
 
-/* What the writer's events told. */
+/* Records what the writer's callbacks reported. */
 struct told {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
@@ -114,7 +114,7 @@ static struct wal_writer *start(struct fixture *f, struct told *t)
 	return w;
 }
 
-/* Waits, with a bound, until *field has reached `value`. */
+/* Waits up to WAIT_S until *field has reached `value`. */
 static void wait_for(struct told *t, const uint64_t *field, uint64_t value)
 {
 	struct timespec until;
@@ -234,7 +234,7 @@ static void a_fetch_sees_the_saves_before_it(void **state)
 	assert_int_equal(t.failed_calls, 0);
 }
 
-/* Members come and go while a disk hangs. The core asks again for what is not answered. */
+/* Members can come and go while a disk hangs. The raft core repeats a fetch that gets no answer. */
 static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 {
 	struct fixture *f = *state;
@@ -242,7 +242,8 @@ static void a_fetch_for_one_member_too_many_is_dropped(void **state)
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	pthread_mutex_lock(&t.lock);
-	queue_entry(w, 1, 1, 1, 500); /* the thread cannot tell that it is stored */
+	/* The held lock blocks the thread's report that this is stored. */
+	queue_entry(w, 1, 1, 1, 500);
 	for (uint64_t to = 1; to <= 2 * RAFT_MEMBERS_MAX; to++)
 		wal_writer_fetch(w, to, 1, 2, 5000);
 	pthread_mutex_unlock(&t.lock);
@@ -276,7 +277,7 @@ static void trimming_shows_in_the_figures(void **state)
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t i = 1; i <= 100; i++) {
 		queue_entry(w, i, i, 1, 1000);
-		/* Saves that are merged would fill one huge segment. */
+		/* Without these waits, merged saves would fill one huge segment. */
 		if (i % 5 == 0)
 			wait_for(&t, &t.stored, i);
 	}
@@ -318,7 +319,7 @@ static void a_failing_disk_is_told_once_and_nothing_is_stored_after(void **state
 	struct told t;
 	char taken[400];
 	fixture_must_open(f);
-	/* The next segment cannot be made: its temporary name is taken by a folder. */
+	/* The next segment cannot be created, because a directory has its temporary name. */
 	snprintf(taken, sizeof(taken), "%s/next.tmp", f->dir);
 	assert_int_equal(mkdir(taken, 0700), 0);
 	struct wal_writer *w = start(f, &t);

@@ -1,5 +1,5 @@
-/* The rules of access control lists, as tables. An ACL is written as its entries: u:: the owner,
- * u:7: the user 7, g::, g:7:, m::, o::. */
+/* Tests the rules of access control lists with tables of cases. An ACL is written as a list of
+ * entries: u:: is the owner, and u:7: is user 7. The other entries are g::, g:7:, m:: and o::. */
 #include "store/command/acl.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -16,7 +16,7 @@ static uint16_t tag_of(char kind, bool named)
 	return kind == 'm' ? ACL_MASK : ACL_OTHER;
 }
 
-/* "u::6 u:7:4 g::4 m::6 o::0" as the kernel passes it. */
+/* Encodes an ACL such as "u::6 u:7:4 g::4 m::6 o::0" in the format that the kernel passes. */
 static void encode(const char *acl, struct writer *w)
 {
 	writer_clear(w);
@@ -55,7 +55,7 @@ static const char *decode(struct span acl, char text_out[ACL_TEXT_SIZE])
 	return text_out;
 }
 
-/* The xattrs have this ACL, or with NULL none. */
+/* Asserts that the xattrs hold the expected ACL, or no ACL if `expected` is NULL. */
 static void assert_acl(struct span xattrs, const char *name, const char *expected)
 {
 	char got[ACL_TEXT_SIZE];
@@ -151,7 +151,7 @@ static void an_acl_that_is_not_valid_is_refused(void **state)
 	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
 			 -EINVAL);
 	acl.data[0] = 2;
-	acl.data[5] = 1; /* a tag that there is not */
+	acl.data[5] = 1; /* This tag does not exist. */
 	assert_int_equal(acl_set((struct span){0}, text(ACL_ACCESS), bytes_of(&acl), &mode, &out),
 			 -EINVAL);
 	assert_int_equal(mode, S_IFDIR | 0750);
@@ -248,7 +248,7 @@ static void a_mode_is_written_into_the_acl(void **state)
 static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void **state)
 {
 	static const struct {
-		const char *dir; /* the directory's default ACL */
+		const char *dir; /* The default ACL of the directory. */
 		uint32_t asked;
 		uint32_t made;
 		const char *access;
@@ -291,7 +291,7 @@ static void what_is_made_inherits_the_default_acl_and_else_the_umask_counts(void
 	writer_free(&dir);
 }
 
-/* --- as commands --- */
+/* --- ACLs in commands --- */
 
 static int set_acl(struct world *w, const char *key, const char *name, const char *acl,
 		   uint32_t flags)
@@ -389,24 +389,25 @@ static void every_way_to_make_something_goes_by_the_default_acl(void **state)
 	assert_key(w, "plain/dir/put", 0644, NULL);
 }
 
-/* The groups of user 7 are 70 and 71; the file belongs to user 1 and group 10. */
+/* The user `uid` is in groups 70 and 71. The file belongs to user 1 and to the group `gid`. */
 static void users_are_let_in_as_the_kernel_does(void **state)
 {
 	static const struct {
-		const char *acl; /* NULL: only the mode */
+		const char *acl; /* NULL if the file has only a mode. */
 		uint32_t mode;
 		uint32_t uid;
 		uint32_t gid;
 		unsigned may;
 	} rules[] = {
 		{NULL, 0640, 1, 10, 6},
-		{NULL, 0047, 1, 10, 0}, /* the owner has no other permissions than the owner's */
-		{NULL, 0645, 7, 70, 4}, /* nor has a member of the group others' */
+		{NULL, 0047, 1, 10, 0}, /* The owner gets only the owner's permissions. */
+		{NULL, 0645, 7, 70, 4}, /* A group member does not get the "other" permissions. */
 		{NULL, 0645, 7, 10, 5},
 		{"u::6 u:7:7 g::0 m::5 o::0", 0650, 7, 10, 5},
 		{"u::6 u:7:0 g::4 m::4 o::4", 0644, 7, 70, 0},
 		{"u::6 g::4 g:71:1 m::5 o::0", 0650, 7, 10, 1},
-		{"u::6 g::4 g:71:1 m::5 o::7", 0657, 7, 70, 5}, /* but see below */
+		/* Two entries add up here: see below. */
+		{"u::6 g::4 g:71:1 m::5 o::7", 0657, 7, 70, 5},
 		{"u::6 g::4 g:72:6 m::6 o::1", 0661, 7, 10, 1},
 		{"u::6 u:7:7 g::0 m::0 o::4", 0604, 7, 10, 4},
 	};
@@ -425,7 +426,7 @@ static void users_are_let_in_as_the_kernel_does(void **state)
 			assert_int_equal(acl_permits(&u, &g, want), (rules[i].may & want) != 0);
 		assert_true(acl_permits(&u, &g, 0));
 	}
-	/* One entry has to grant all. */
+	/* A single entry must grant all requested permissions. */
 	encode(rules[7].acl, &w);
 	const struct acl_guard g = {.uid = 1, .gid = 70, .mode = 0657, .acl = {w.data, w.size}};
 	assert_false(acl_permits(&(struct acl_user){.uid = 7, .groups = groups, .groups_count = 2},

@@ -1,4 +1,4 @@
-/* The applier answers a caller only with the result of the caller's own command. */
+/* Tests that the applier answers a caller only with the result of the caller's own command. */
 #include "store/server/applier.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -39,7 +39,8 @@ static bool on_send(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
-/* A caller waits for sequence 1 of EPOCH, while the log has a command with these values. */
+/* Applies an entry with this epoch, sequence number and clock, while a caller waits for sequence
+ * number 1 of EPOCH. */
 static void apply_beside_a_caller(struct world *w, uint64_t epoch, uint64_t sequence,
 				  int64_t clock_ns)
 {

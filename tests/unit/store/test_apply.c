@@ -1,9 +1,10 @@
-/* What apply does whatever the command: once each, the same everywhere, and across restarts. */
+/* Tests what apply guarantees for every command: it runs once, and has the same result on every
+ * node and across restarts. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
 
-/* Applies an append under this identity; was it fresh? */
+/* Applies an append with this command id. Returns true unless it was dropped as a duplicate. */
 static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence,
 		      uint64_t floor)
 {
@@ -93,7 +94,8 @@ static void an_empty_entry_and_one_that_is_no_command_move_the_applied_index_onl
 	assert_int_equal(w->out.result.revision, before);
 }
 
-/* Spoils each run of 64 times `mark` in the closed store's file; how many there were. */
+/* Corrupts each page of the closed store's file that has a run of 64 `mark` bytes. Returns the
+ * number of such pages. */
 static int spoil(struct world *w, char mark)
 {
 	char path[512];
@@ -171,14 +173,15 @@ static void fill_write(struct dice *d, struct command *c, struct command_range *
 	*range = (struct command_range){
 		roll(d, 2) ? roll(d, 70000) : roll(d, 50),
 		{d->value, roll(d, 2) ? roll(d, 20) : roll(d, sizeof(d->value))}};
-	c->write_flags = roll(d, 8); /* create, exclusive, append in any mixture */
+	c->write_flags = roll(d, 8); /* Any mix of create, exclusive and append. */
 	c->truncate_to = roll(d, 3) ? COMMAND_NO_TRUNCATE : roll(d, 40000);
 	c->extend_to = roll(d, 5) ? 0 : roll(d, 80000);
 	c->ranges = range;
 	c->ranges_count = roll(d, 4) ? 1 : 0;
 }
 
-/* Any command at all, some of them by number, most on a few keys that collide. */
+/* Encodes a random command. Some commands name their file by inode number. Most use a few keys, so
+ * they collide. */
 static void encode_some(struct dice *d, uint64_t sequence, struct writer *out)
 {
 	char keys[2][16];
@@ -264,7 +267,7 @@ static int dump_record(void *ctx, const struct record *r)
 static int dump_meta(void *ctx, struct span name, struct span value)
 {
 	struct writer *sum = ctx;
-	uint8_t *total = sum->data; /* in no order: added up */
+	uint8_t *total = sum->data; /* A sum does not depend on the order. */
 	for (size_t i = 0; i < value.size; i++)
 		total[i % 64] =
 			(uint8_t)(total[i % 64] +
@@ -273,7 +276,8 @@ static int dump_meta(void *ctx, struct span name, struct span value)
 	return 0;
 }
 
-/* Everything that can be seen: all keys at some revisions and now, and what is kept by name. */
+/* Dumps all visible state: every key at the current revision and at some older ones, and the named
+ * metadata. */
 static struct writer dump_of(struct world *w)
 {
 	struct dump d = {.w = w};
@@ -306,7 +310,8 @@ static void assert_same_dump(struct world *a, struct world *b)
 	writer_free(&y);
 }
 
-/* All names of a file have the same record; returns how many there are, `r` being that of one. */
+/* Checks that all hard links of the file in `r` have the same record. Returns the number of
+ * links. */
 static uint32_t check_names(struct world *w, const struct record *r)
 {
 	struct mvcc_list names;
@@ -336,8 +341,8 @@ static uint32_t check_names(struct world *w, const struct record *r)
 	return count;
 }
 
-/* Every key has a living directory above it, every directory counts its subdirectories, every
- * number leads back to its keys. */
+/* Checks that a key has a live parent directory, and that a directory counts its subdirectories.
+ * Also checks that the inode number maps back to its keys. */
 static int check_record(void *ctx, const struct record *r)
 {
 	struct world *w = ctx;
@@ -421,8 +426,8 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 	struct world *w = *state;
 	uint64_t first = mvcc_revision(w->m) + 1, rev;
 	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND);
-	/* Another leader's clock is behind; one jumps ahead for a moment; what fails takes no
-	 * time. */
+	/* A new leader's clock is behind, and then a clock briefly jumps ahead. A failed command
+	 * does not advance the time. */
 	assert_int_equal(put_at(w, 10 * SECOND), 1000 * SECOND + 1);
 	assert_int_equal(put_at(w, 1000 * SECOND), 1000 * SECOND + 2);
 	assert_int_equal(put_at(w, 5000 * SECOND), 5000 * SECOND);
@@ -431,7 +436,7 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 	assert_int_equal(put_at(w, 1001 * SECOND), 5000 * SECOND + 1);
 	world_restart(w);
 	assert_int_equal(put_at(w, 1002 * SECOND), 5000 * SECOND + 2);
-	/* And each is found by its own. */
+	/* Each revision is found by its own timestamp. */
 	const int64_t times[] = {1000 * SECOND, 1000 * SECOND + 1, 1000 * SECOND + 2,
 				 5000 * SECOND, 5000 * SECOND + 1, 5000 * SECOND + 2};
 	for (uint64_t i = 0; i < sizeof(times) / sizeof(*times); i++) {
@@ -442,7 +447,7 @@ static void times_of_revisions_rise_whatever_the_clocks_say(void **state)
 	assert_int_equal(rev, first + 2);
 }
 
-/* By a clock that shows `clock_s`, in a revision of `time_s`. */
+/* Puts a key. The issuer's clock shows `clock_s`, and the revision is dated `time_s`. */
 static struct record put_by(struct world *w, const char *key, int64_t clock_s, int64_t time_s)
 {
 	assert_int_equal(RUN(w, .type = COMMAND_PUT, .key = text(key), .value = text("v"),
@@ -456,11 +461,12 @@ static void a_clock_that_is_ahead_dates_only_what_it_writes(void **state)
 	struct world *w = *state;
 	assert_int_equal(put_by(w, "by-wrong", 9000, 1000).mtime_ns, 9000 * SECOND);
 	assert_int_equal(mvcc_last_time(w->m), 1000 * SECOND);
-	/* Even if a majority was ahead once, and revisions have to go on from there. */
+	/* Files get the issuer's time even if a majority's clocks were once ahead. Revision times
+	 * must continue from that high value. */
 	assert_int_equal(put_by(w, "by-all", 9000, 9000).mtime_ns, 9000 * SECOND);
 	assert_int_equal(put_by(w, "later", 1001, 1001).mtime_ns, 1001 * SECOND);
 	assert_int_equal(mvcc_last_time(w->m), 9000 * SECOND + 1);
-	/* The next change dates the file rightly again, and the directory. */
+	/* The next change gives the file and its directory correct times again. */
 	assert_int_equal(put_by(w, "by-wrong", 1002, 1002).ctime_ns, 1002 * SECOND);
 	assert_int_equal(
 		RUN(w, .type = COMMAND_UNLINK, .key = text("later"), .clock_ns = 1003 * SECOND), 0);

@@ -1,3 +1,4 @@
+/* Tests the commands that change attributes: mode, owner, size, times and extended attributes. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* COMPACT, and what the commands do when history is gone. */
+/* Tests COMMAND_COMPACT, and how other commands behave when history is gone. */
 #include "tests/unit/fixtures/apply_store.h"
 
 static int put_value(struct world *w, const char *key, const char *value)
@@ -56,7 +56,7 @@ static void a_command_without_a_revision_is_malformed(void **state)
 	writer_free(&bytes);
 }
 
-/* What is written after everything before was compacted builds on what stands. */
+/* A write after a compaction of all history builds on the current version of the file. */
 static void files_go_on_from_where_compaction_left_them(void **state)
 {
 	struct world *w = *state;

@@ -1,5 +1,5 @@
-/* Configurations as replicated state: what apply keeps of them, and what it forgets of members that
- * are gone. */
+/* Tests cluster configurations as replicated state: what apply stores of them, and what it forgets
+ * about removed members. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "raft/raft.h"
@@ -15,7 +15,7 @@ static void apply_members_of(struct world *w, const uint64_t *voters, uint32_t c
 	writer_free(&bytes);
 }
 
-/* A put of this origin; was it applied? */
+/* Sends a put from this origin. Returns true if the put was applied. */
 static bool put_as(struct world *w, uint64_t origin, uint64_t sequence, const char *value)
 {
 	struct writer bytes = {0};
@@ -50,7 +50,7 @@ static void the_configuration_is_kept_with_the_applied_index(void **state)
 	size_t size;
 	assert_false(has_meta(w, APPLY_MEMBERS));
 	apply_members_of(w, ids, 3);
-	assert_int_equal(mvcc_revision(w->m), 1); /* it is no change of keys */
+	assert_int_equal(mvcc_revision(w->m), 1); /* A configuration changes no key. */
 	world_restart(w);
 	assert_int_equal(mvcc_get_meta(w->m, text(APPLY_MEMBERS), &value, &size), 0);
 	assert_int_equal(raft_members_decode((struct span){value, size}, &got), 0);
@@ -80,7 +80,7 @@ static void what_a_removed_member_did_is_forgotten_and_late_copies_of_it_do_noth
 	assert_true(put_as(w, 1, 2, "goes on"));
 }
 
-/* Which a node asks about its own operations when a snapshot has come, and others do not. */
+/* Only a node that has installed a snapshot makes this query, about its own operations. */
 static void a_question_about_an_origin_leaves_nothing_that_another_node_would_not_have(void **state)
 {
 	struct world *w = *state;
@@ -99,8 +99,8 @@ static void a_question_about_an_origin_leaves_nothing_that_another_node_would_no
 	assert_int_equal(asked.hash, other.hash);
 }
 
-/* Two go at once when a joint configuration is left. A node that was restarted has read them in
- * another order than others came to know them. */
+/* Leaving a joint configuration removes two members at once. A restarted node has loaded them in a
+ * different order from the one in which other nodes first saw them. */
 static uint64_t hash_after_two_went(void **state, bool restarts)
 {
 	struct world *w = *state;
@@ -124,7 +124,7 @@ static void sessions_that_go_together_go_in_one_order_on_all_nodes(void **state)
 	assert_int_equal(hash_after_two_went(state, true), hash);
 }
 
-/* It would apply again what the sessions that could not be read know of. */
+/* Without its dedup windows, the store would apply duplicate commands again. */
 static void a_store_whose_sessions_cannot_be_read_applies_nothing(void **state)
 {
 	struct world *w = *state;

@@ -1,3 +1,4 @@
+/* Tests the commands that create, remove and rename files and directories. */
 #include "tests/unit/fixtures/apply_store.h"
 
 static int of_key(struct world *w, uint8_t type, const char *key)
@@ -393,7 +394,7 @@ static void a_recursive_deletion_takes_a_key_and_what_is_below_it(void **state)
 	assert_content(w, "nginx2/conf", "1");
 }
 
-/* Every command that makes, takes or moves a name, in or from directory `d`. */
+/* Fills `out` with every command that creates, removes or moves a name in directory `d`. */
 static size_t in_directory(uint64_t d, struct command *out)
 {
 	const struct command all[] = {

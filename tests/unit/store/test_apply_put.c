@@ -1,3 +1,4 @@
+/* Tests COMMAND_PUT, COMMAND_LOAD and staged writes. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -230,7 +231,7 @@ static void a_staged_write_whose_chunks_are_not_all_there_fails(void **state)
 	assert_false(w->out.stopped);
 }
 
-/* Each chunk has a place of its own among the operations under way. */
+/* Each chunk uses its own sequence number in the window of operations in flight. */
 static void a_chunk_with_a_wild_number_is_refused(void **state)
 {
 	struct world *w = *state;

@@ -1,8 +1,9 @@
+/* Tests reservations, which claim a name for an O_EXCL create until the file is written back. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/state/reservation.h"
 
-/* The operations of one boot of one node. */
+/* Issues the operations of one boot of one node. */
 struct node {
 	struct world *w;
 	uint64_t origin;
@@ -40,7 +41,7 @@ static int reserve(struct node *n, const char *key)
 	return reserve_at(n, key, 0);
 }
 
-/* The token of a reservation that must succeed. */
+/* Makes a reservation that must succeed, and returns its token. */
 static uint64_t reserved(struct node *n, const char *key)
 {
 	assert_int_equal(reserve(n, key), 0);
@@ -211,7 +212,7 @@ static void a_reservation_that_is_given_back_is_free_for_all(void **state)
 	uint64_t token = reserved(&a, "f");
 	uint64_t before = mvcc_revision(w->m);
 	b.sequence = 50;
-	assert_int_equal(cancel(&b, token), -ENOENT); /* the same number, of another node */
+	assert_int_equal(cancel(&b, token), -ENOENT); /* The token belongs to another node. */
 	assert_int_equal(cancel(&a, token + 7), -ENOENT);
 	assert_int_equal(reserve(&b, "f"), -EEXIST);
 	assert_int_equal(cancel(&a, token), 0);
@@ -229,12 +230,12 @@ static void a_reservation_lapses_with_time(void **state)
 	assert_int_equal(reserve_at(&a, "f", then), 0);
 	uint64_t token = a.sequence;
 	assert_int_equal(reserve_at(&b, "f", then + RESERVATION_NS - 1), -EEXIST);
-	/* by a clock that is behind */
+	/* The clock of this command is behind. */
 	assert_int_equal(reserve_at(&b, "f", then - RESERVATION_NS), -EEXIST);
 	assert_int_equal(reserve_at(&b, "f", then + RESERVATION_NS), 0);
 	uint64_t second = b.sequence;
 	assert_int_equal(cancel(&a, token), -ENOENT);
-	/* Whoever comes first makes it, the other one writes into it. */
+	/* The first write creates the file, and the second writes into it. */
 	assert_int_equal(publish(&a, "f", token, "first"), 0);
 	assert_int_equal(publish(&b, "f", second, "SE"), 0);
 	assert_content(w, "f", "SErst");
@@ -291,7 +292,7 @@ static void reservations_outlive_a_restart(void **state)
 	assert_int_equal(reserve_at(&a, "ended", 3600 * SECOND), 0);
 }
 
-/* As when a snapshot takes the place of a store in which something was reserved. */
+/* This happens when a snapshot replaces a store that has reservations. */
 static void reservations_are_those_of_the_store_once_it_is_another(void **state)
 {
 	struct world *w = *state;
@@ -384,7 +385,7 @@ static void their_number_is_bounded_and_dead_ones_make_room(void **state)
 	assert_int_equal(cancel(&a, 100), -ENOENT);
 }
 
-/* How many more this user gets. */
+/* Reserves keys as this user until one is refused. Returns the number granted. */
 static unsigned reserve_all(struct node *n, uint32_t uid)
 {
 	char key[32];

@@ -1,4 +1,5 @@
-/* The checks of rights in apply, for commands whose issuer had not seen the newest permissions. */
+/* Tests the permission checks in apply, for commands whose issuer had not seen the latest
+ * permissions. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #define ALICE 1000u
@@ -15,7 +16,8 @@ static void own(struct world *w, const char *key, uint32_t uid, uint32_t gid, ui
 			 0);
 }
 
-/* Alice's kernel has seen the key as it is now. Her groups are not known. */
+/* Returns Alice's rights if her kernel has seen the key's current permissions. Her groups are
+ * unknown. */
 static struct rights seen(struct world *w, const char *key)
 {
 	const struct record r = stat_of(w, key);
@@ -114,11 +116,11 @@ static void setgid_needs_the_group_that_the_file_has_now(void **state)
 static void a_new_file_merges_unless_that_opens_it_to_others(void **state)
 {
 	static const struct {
-		uint32_t dir;       /* the mode of the directory */
-		uint32_t uid, mode; /* of the file that is there */
-		uint32_t made;      /* the mode of Alice's new file */
+		uint32_t dir;       /* The mode of the directory. */
+		uint32_t uid, mode; /* The owner and mode of the existing file. */
+		uint32_t made;      /* The mode of Alice's new file. */
 		bool shared;
-		uint32_t merged; /* the mode afterwards; 0: refused */
+		uint32_t merged; /* The mode afterwards, or 0 if the write is refused. */
 	} cases[] = {
 		{0777, ALICE, 0644, 0644, true, 0644}, {0777, ALICE, 0600, 0644, false, 0600},
 		{0777, ALICE, 0600, 0644, true, 0},    {0777, ALICE, 0644, 0640, false, 0640},
@@ -179,7 +181,7 @@ static void rights_are_decoded_as_they_were_encoded(void **state)
 	rights_decode(&r, &out);
 	assert_true(reader_done(&r));
 	assert_memory_equal(&in, &out, sizeof(in));
-	bytes.data[5]++; /* the count of groups */
+	bytes.data[5]++; /* This byte is in the group count. */
 	r = reader_over(bytes.data, bytes.size);
 	rights_decode(&r, &out);
 	assert_true(r.failed);

@@ -1,4 +1,4 @@
-/* What commands cost, and how apply holds them to their budget. */
+/* Tests what commands cost in space, and how apply enforces their budget. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/state/ledger.h"
@@ -25,7 +25,8 @@ static struct mvcc_stats stats_of(struct world *w)
 	return stats;
 }
 
-/* LMDB's pages in use, once all is committed and deleted. A flush counts them only now and then. */
+/* Returns the size of LMDB's pages in use, after all commits and deletions are done. It restarts
+ * the store, because a flush counts pages only occasionally. */
 static uint64_t used_bytes(struct world *w)
 {
 	for (int i = 0; stats_of(w).compacted < mvcc_compact_revision(w->m); i++) {
@@ -130,7 +131,8 @@ static void plant(struct world *w)
 	set_attribute(w, "d/0", "user.a", bytes_of(20000));
 }
 
-/* The command runs without limits on `twin`. On `w`, one byte less than it took must stop it. */
+/* Runs the command without limits on `twin`. On `w`, a budget of one byte less than it used must
+ * refuse the command. */
 static void assert_exact(struct world *w, struct world *twin, struct command c)
 {
 	uint64_t revision = mvcc_revision(w->m), live = stats_of(w).live_bytes;
@@ -287,7 +289,7 @@ static void time_and_compaction_give_the_room_back(void **state)
 	struct world *w = *state;
 	root_makes_history(w);
 	churn(w, USER, "a", 0);
-	w->index += LEDGER_PERIOD_S / 2; /* the clock of these tests */
+	w->index += LEDGER_PERIOD_S / 2; /* In these tests, the log index is the clock. */
 	assert_in_range(churn(w, USER, "a", 0), 4, 5);
 	compact_all(w);
 	root_makes_history(w);

@@ -1,3 +1,4 @@
+/* Tests COMMAND_WRITE: creation, ranges, appends, truncation and concurrent writers. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <stdint.h>
@@ -209,12 +210,13 @@ static void times_are_those_of_the_change_and_never_stand_still(void **state)
 	assert_int_equal(write_changed(w, "d/f", made + 1), 0);
 	assert_int_equal(stat_of(w, "d/f").ctime_ns, made + 1);
 	assert_int_equal(stat_of(w, "d").ctime_ns, made);
-	/* Another writer was faster: the time of the commit tells that there is something new. */
+	/* Another writer was faster. The file gets the commit time, so the change is still
+	 * noticeable. */
 	assert_int_equal(write_changed(w, "d/f", made), 0);
 	assert_int_equal(stat_of(w, "d/f").ctime_ns, mvcc_last_time(w->m));
 	assert_int_equal(write_changed(w, "d/g", made), 0);
 	assert_int_equal(stat_of(w, "d").ctime_ns, mvcc_last_time(w->m));
-	/* A clock that is wrong. */
+	/* The writer's clock is wrong. */
 	assert_int_equal(write_changed(w, "d/f", INT64_MAX), 0);
 	assert_int_equal(stat_of(w, "d/f").ctime_ns, mvcc_last_time(w->m));
 }
@@ -231,9 +233,9 @@ static void a_file_too_large_for_any_store_is_refused(void **state)
 	assert_content(w, "f", "x");
 }
 
-/* --- truncations by writers who have not seen what others did since --- */
+/* --- truncations by writers that have not seen later changes --- */
 
-/* Cuts the file to nothing, as it was at `base`, and writes "new", and appends "end". */
+/* Truncates the version `base` of the file to zero, writes "new", and appends "end". */
 static int rewrite(struct world *w, const char *key, uint64_t ino, struct record base)
 {
 	const struct command_range ranges[] = {{0, text("new")}, {0, text("end")}};
@@ -337,8 +339,8 @@ static void without_its_base_a_truncation_removes_everything(void **state)
 	assert_content(w, "f", "newend");
 }
 
-/* A mount tells no key, and the names of the file may have changed since it read it; nor need the
- * store remember how the file was then. */
+/* A mount sends no key, and the file may have been renamed since the mount read it. The store may
+ * also have forgotten that version. */
 static void what_was_appended_stays_whatever_the_file_is_called(void **state)
 {
 	struct world *w = *state;
@@ -371,7 +373,7 @@ static void a_new_file_has_no_base(void **state)
 	assert_int_equal(rewrite(w, "f", 0, base), 0);
 	assert_false(w->out.result.merged);
 	assert_content(w, "f", "newend");
-	/* Another file of that name: nothing was appended to it. */
+	/* A different file now has the name, so none of its content counts as appended. */
 	RUN(w, .type = COMMAND_UNLINK, .key = text("f"));
 	put(w, "f", "old and more");
 	assert_int_equal(rewrite(w, "f", 0, base), 0);
@@ -394,13 +396,13 @@ static void more_than_can_be_moved_is_refused(void **state)
 	assert_content(w, "f", "newend");
 }
 
-/* --- a file as an array, edited alongside --- */
+/* --- a model: the file as an array that gets the same edits --- */
 
 #define MODEL_MAX (5u * MVCC_BLOCK_BYTES)
 
 struct model {
 	uint32_t random;
-	/* so much is appended at most, and only while it is short */
+	/* The four extra blocks hold appends, which are made only while the file is short. */
 	uint8_t bytes[MODEL_MAX + 4 * MVCC_BLOCK_BYTES];
 	size_t size;
 };
@@ -411,8 +413,8 @@ static uint32_t next(struct model *m)
 	return m->random >> 8;
 }
 
-/* Mostly sizes at which something changes: around nothing, the inline limit and the edges of
- * blocks. */
+/* Returns a random offset, mostly near a boundary: zero, the inline limit or the edge of a
+ * block. */
 static uint32_t some_offset(struct model *m)
 {
 	static const uint32_t edges[] = {0,
@@ -441,8 +443,8 @@ static void model_write(struct model *m, const struct command_range *range, uint
 	memcpy(m->bytes + offset, range->data.data, range->data.size);
 }
 
-/* Another one appends to the file before the command is applied: its truncation is to leave
- * that. */
+/* Another writer appends to the file before `c` is applied. The truncation in `c` must keep the
+ * appended data. */
 static struct command_range append_before(struct world *w, struct model *m, struct command *c)
 {
 	static uint8_t data[2 * MVCC_BLOCK_BYTES];
@@ -541,7 +543,7 @@ static void a_file_gets_the_number_that_its_maker_was_given(void **state)
 {
 	struct world *w = *state;
 	uint64_t fresh = make_with(w, "before", 0);
-	/* Not given: a fresh one. */
+	/* An inode number that was not allocated to the node is replaced by a fresh one. */
 	assert_int_equal(make_with(w, "guessed", fresh + 100), fresh + 1);
 	uint64_t revision = mvcc_revision(w->m);
 	assert_int_equal(RUN(w, .type = COMMAND_NUMBERS, .numbers = COMMAND_NUMBERS_COUNT), 0);
@@ -550,13 +552,13 @@ static void a_file_gets_the_number_that_its_maker_was_given(void **state)
 	assert_int_equal(mvcc_revision(w->m), revision);
 	assert_int_equal(make_with(w, "a", first + 7), first + 7);
 	assert_int_equal(make_with(w, "b", first), first);
-	/* Others' come after all that were given, and no number is used twice, even if its file is
-	 * gone. */
+	/* Fresh numbers come after the allocated range. No number is used twice, even if its file
+	 * is gone. */
 	assert_int_equal(make_with(w, "c", 0), first + COMMAND_NUMBERS_COUNT);
 	assert_int_equal(make_with(w, "d", first), first + COMMAND_NUMBERS_COUNT + 1);
 	assert_int_equal(RUN(w, .type = COMMAND_UNLINK, .key = text("a")), 0);
 	assert_int_equal(make_with(w, "a", first + 7), first + COMMAND_NUMBERS_COUNT + 2);
-	/* What is there already keeps its own. */
+	/* An existing file keeps its inode number. */
 	assert_int_equal(make_with(w, "b", first + 8), first);
 	assert_int_equal(make_with(w, "e", first + 8), first + 8);
 	world_restart(w);

@@ -1,3 +1,4 @@
+/* Tests how a client picks an endpoint under each policy, and backs off from failed ones. */
 #include "store/client/balance.h"
 
 #include <setjmp.h>
@@ -87,7 +88,8 @@ static void least_connections_stays_away_from_a_slow_one(void **state)
 	unsigned hits[3] = {0};
 	unsigned slow_out = 0;
 
-	/* Two answer at once; the first answers one request for each hundred that the others do. */
+	/* Two endpoints answer at once. Endpoint 0 answers only one request in every hundred
+	 * picks. */
 	balance_init(&b, BALANCE_LEAST_CONNECTIONS, even, 3, 0);
 	for (unsigned i = 0; i < PICKS; i++) {
 		unsigned at = balance_pick(&b, 0, 0);
@@ -211,7 +213,7 @@ static void an_avoided_endpoint_is_picked_only_if_no_other_is_left(void **state)
 	for (unsigned i = 0; i < 10; i++)
 		assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, 0), 1);
 	balance_failed(&b, 1, 0);
-	/* Failed, but not tried by this request yet. */
+	/* Endpoint 1 has failed, but this request has not tried it yet. */
 	assert_int_equal(balance_pick(&b, 1u << 0 | 1u << 2, 0), 1);
 	assert_int_not_equal(balance_pick(&b, 7, 0), 1);
 }

@@ -1,4 +1,4 @@
-/* The handshake of store/cluster/boots.h, between processes that are values. */
+/* Tests the handshake of store/cluster/boots.h between simulated processes. */
 #include "store/cluster/boots.h"
 
 #include <setjmp.h>
@@ -175,7 +175,7 @@ static void a_node_must_keep_its_term_and_what_it_acknowledged_or_applied(void *
 	assert_int_equal(restart_with(2, 9), BOOTS_FORGOTTEN);
 	assert_int_equal(restart_with(1, 10), BOOTS_FORGOTTEN);
 	assert_int_equal(restart_with(3, 4), BOOTS_FORGOTTEN);
-	/* The leader of a later term may have cut entries that were not committed. */
+	/* The leader of a later term may have truncated uncommitted entries. */
 	assert_int_equal(restart_with(3, 5), BOOTS_OK);
 }
 

@@ -1,3 +1,4 @@
+/* Tests the write buffer, which holds changes that are applied but not yet in LMDB. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/mvcc/buffer.h"
@@ -62,7 +63,7 @@ static void the_newest_block_at_or_before_a_revision_is_found(void **state)
 				       &found));
 	assert_false(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 5, .main = 105},
 				       &found));
-	/* the same command may think again */
+	/* A command may overwrite a block that it has already put. */
 	buffer_put_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108}, text("again"));
 	assert_true(buffer_find_block(&b, &(struct block_id){.ino = 7, .block = 3, .main = 108},
 				      &found));

@@ -1,4 +1,4 @@
-/* A client, an endpoint and a store of one node: the whole path of a request. */
+/* Tests the whole path of a request: a client, an endpoint and a single-node store. */
 #include "store/api/endpoint.h"
 #include "store/server/internal.h"
 
@@ -30,7 +30,7 @@ static char data[256];
 static struct store *store;
 static struct endpoint *endpoint;
 static struct client *client;
-static struct secret *secret; /* of the clients over TCP; NULL: there are none */
+static struct secret *secret; /* The secret for TCP clients, or NULL if there are none. */
 static char why[256];
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
@@ -120,7 +120,7 @@ static struct span span_of(const char *text)
 	return (struct span){text, strlen(text)};
 }
 
-/* The answer is in *call. */
+/* Makes a call and returns the error of its response. The response is left in *call. */
 static int ask(struct client_call *call, const struct rpc_request *r)
 {
 	*call = (struct client_call){.endpoint = CLIENT_ANY};
@@ -285,7 +285,7 @@ static void a_prefix_lists_files_and_no_directories(void **state)
 	client_call_done(&call);
 }
 
-/* 300 keys of 8 KiB: several pages. */
+/* Stores 300 keys of 8 KiB, which fill several pages of a range response. */
 static void load_pages(void)
 {
 	static char value[8192];
@@ -338,7 +338,7 @@ static void a_long_listing_comes_in_pages_of_one_revision(void **state)
 		       call.response.next.size);
 		r.from = (struct span){from, call.response.next.size};
 		client_call_done(&call);
-		/* What comes in between is not seen. */
+		/* Writes between two pages do not show in the later pages. */
 		if (pages++ == 0) {
 			put("page/zzz", "new");
 			put("page/299", "changed");
@@ -544,8 +544,8 @@ static void an_endpoint_ends_with_requests_in_hand(void **state)
 	store = NULL;
 	start_store();
 	start_endpoint(NULL);
-	/* Those that never left are applied now, the others are answered or in doubt; none
-	 * hangs. */
+	/* Requests that were never sent are applied now. The others are answered or have an unknown
+	 * outcome. No request hangs. */
 	while (done < 32)
 		done += client_run(client, 5 * SECOND);
 	for (unsigned i = 0; i < 32; i++) {

@@ -1,4 +1,4 @@
-/* A client against endpoints that answer, stall, or die as told. */
+/* Tests a client against fake endpoints that answer, stall or die on demand. */
 #include "base/clock.h"
 #include "store/api/listener.h"
 #include "store/client/client.h"
@@ -37,9 +37,9 @@ struct server {
 	struct listener listener;
 	pthread_t thread;
 	bool running;
-	int64_t delay_ns;       /* of each answer */
-	bool dies_of_a_request; /* closes without an answer */
-	int error;              /* what it answers */
+	int64_t delay_ns;       /* The delay of each answer. */
+	bool dies_of_a_request; /* The server closes without answering. */
+	int error;              /* The error in each answer. */
 	atomic_bool stop;
 	atomic_uint gets;
 	atomic_uint puts;
@@ -174,7 +174,7 @@ static void start_all(void)
 		server_start(i);
 }
 
-/* A client of the first `count` servers; weights 3, 2, 1 if weighted. */
+/* Opens a client of the first `count` servers. The weighted policy uses the weights 3, 2 and 1. */
 static struct client *open_client(unsigned count, enum balance_policy policy, int64_t timeout_ns)
 {
 	char endpoints[512] = "";
@@ -202,7 +202,7 @@ static struct client_call any_call(void)
 	return (struct client_call){.endpoint = CLIENT_ANY};
 }
 
-/* Reads, `at_once` of them out at a time. */
+/* A load of read requests, of which `at_once` are in flight at a time. */
 struct load {
 	struct client *client;
 	unsigned left;
@@ -269,7 +269,7 @@ static void reads_fall_as_each_policy_says(void **state)
 static void a_slowed_endpoint_gets_fewer_under_least_connections(void **state)
 {
 	(void)state;
-	/* So slow that on a busy machine, too, the others are much faster. */
+	/* This server is so slow that the others are much faster even on a busy machine. */
 	servers[1].delay_ns = 300 * MS;
 	start_all();
 	struct client *c = open_client(3, BALANCE_LEAST_CONNECTIONS, 5 * SECOND);
@@ -282,10 +282,10 @@ static void a_slowed_endpoint_gets_fewer_under_least_connections(void **state)
 static void no_read_fails_when_an_endpoint_is_killed(void **state)
 {
 	(void)state;
-	/* Slow enough to have requests in hand when it dies. */
+	/* The servers are slow enough to have requests in flight when one of them dies. */
 	servers[0].delay_ns = 2 * MS;
 	servers[2].delay_ns = 2 * MS;
-	/* This one has not answered yet, however late it is killed. */
+	/* Server 1 will not have answered yet, however late it is killed. */
 	servers[1].delay_ns = 60 * SECOND;
 	start_all();
 	struct client *c = open_client(3, BALANCE_ROUND_ROBIN, 30 * SECOND);
@@ -308,7 +308,7 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 		client_call_done(&calls[i]);
 	}
 	assert_int_equal(run_load(c, 300, 8), 0);
-	/* Seen at once, not waited for. */
+	/* The client notices the dead server at once, not by a timeout. */
 	assert_true(clock_mono_ns() - begin < 8 * SECOND);
 	assert_int_equal(answered(c, 1), 0);
 	client_close(c);
@@ -351,7 +351,7 @@ static void a_read_goes_on_from_an_endpoint_that_stalls(void **state)
 	servers[0].delay_ns = 60 * SECOND;
 	server_start(0);
 	server_start(1);
-	/* Each endpoint has half of that, connecting included. */
+	/* Each endpoint gets half of the timeout, including the time to connect. */
 	struct client *c = open_client(2, BALANCE_ROUND_ROBIN, 4 * SECOND);
 	struct client_call call = any_call();
 
@@ -378,7 +378,7 @@ static void a_write_that_was_sent_is_never_sent_again(void **state)
 	assert_int_equal(atomic_load(&servers[1].puts) + atomic_load(&servers[2].puts), 0);
 	assert_true(clock_mono_ns() - begin < 8 * SECOND);
 	client_call_done(&call);
-	/* Other requests, of this client too, do not make it come up again. */
+	/* Later requests of the same client do not cause the write to be sent again. */
 	assert_int_equal(run_load(c, 30, 4), 0);
 	assert_int_equal(atomic_load(&servers[1].puts) + atomic_load(&servers[2].puts), 0);
 	client_close(c);
@@ -446,7 +446,7 @@ static void a_write_that_timed_out_in_the_cluster_is_not_tried_elsewhere(void **
 	assert_int_equal(call.response.error, -ETIMEDOUT);
 	assert_int_equal(atomic_load(&servers[1].puts), 0);
 	client_call_done(&call);
-	/* A read is. */
+	/* A read that timed out is retried on another endpoint. */
 	call = (struct client_call){.endpoint = 0};
 	assert_int_equal(client_call(c, &call, &a_get), 0);
 	assert_int_equal(call.response.error, 0);
@@ -470,7 +470,7 @@ static void with_nobody_there_a_call_ends_in_time_and_says_why(void **state)
 	client_close(c);
 }
 
-/* One call against the first server's directory: its error, which must come at once. */
+/* Makes one call to the first server's directory. Returns its error, which must come at once. */
 static int call_barred(const char *words)
 {
 	struct client *c = NULL;

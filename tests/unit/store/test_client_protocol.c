@@ -1,3 +1,4 @@
+/* Tests the encoding of client requests and responses, and the refusal of malformed ones. */
 #include "store/rpc/protocol.h"
 
 #include <errno.h>
@@ -109,7 +110,7 @@ static void a_response_comes_back_as_it_was(void **state)
 	writer_free(&w);
 }
 
-/* From a copy of exactly that size, so that a sanitizer sees a read past its end. */
+/* Decodes from a copy of exactly `size` bytes, so that a sanitizer sees a read past the end. */
 static int decode_cut(const struct writer *w, size_t size, bool response)
 {
 	struct rpc_request q;

@@ -1,5 +1,5 @@
-/* Clients over TCP when the cluster has a secret: what a seal covers, who is let in, and that
- * nothing is carried out twice. */
+/* Tests TCP clients of a cluster that has a secret: what a seal covers, which clients are accepted,
+ * and that no request runs twice. */
 #include "store/api/endpoint.h"
 #include "store/api/listener.h"
 #include "store/api/replay_guard.h"
@@ -38,13 +38,13 @@ static struct secret *made(const char *content)
 	return s;
 }
 
-/* --- the gate by itself --- */
+/* --- the replay guard alone --- */
 
 struct scene {
 	struct secret *ours;
 	struct secret *theirs;
 	struct replay_guard *gate;
-	struct writer message; /* of the client */
+	struct writer message; /* The client's message. */
 	struct writer reply;
 	struct sealed_head sent;
 	struct sealed_head asked;
@@ -73,7 +73,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* The gate opens a message where it lies, so it gets a copy. */
+/* The replay guard unseals a message in place, so it gets a copy. */
 static enum replay_guard_verdict pass(struct scene *s, const void *bytes, size_t size)
 {
 	static uint8_t copy[4096];
@@ -86,7 +86,7 @@ static enum replay_guard_verdict pass_message(struct scene *s)
 	return pass(s, s->message.data, s->message.size);
 }
 
-/* A session that was asked for and got. */
+/* Requests a session, and stores its id in `session`. */
 static void greet(struct scene *s, uint8_t session[SEALED_SESSION_BYTES])
 {
 	struct sealed_head got;
@@ -143,7 +143,7 @@ static void an_answer_opens_for_its_own_request_alone(void **state)
 	make_request(s, s->ours, session, 1);
 	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 	replay_guard_seal(s->gate, &s->asked, body, none, &s->reply);
-	/* Recorded, and given as the answer to the next request, or as a request. */
+	/* A recorded reply is replayed as the reply to the next request, and then as a request. */
 	make_request(s, s->ours, session, 2);
 	writer_raw(&copy, s->reply.data, s->reply.size);
 	assert_int_equal(sealed_decode(s->ours, copy.data, copy.size, s->sent.nonce, &got, &text),
@@ -151,7 +151,7 @@ static void an_answer_opens_for_its_own_request_alone(void **state)
 	writer_clear(&copy);
 	writer_raw(&copy, s->reply.data, s->reply.size);
 	assert_int_equal(pass(s, copy.data, copy.size), REPLAY_GUARD_REFUSED);
-	/* A request is no answer either. */
+	/* A request is not accepted as a reply either. */
 	assert_int_equal(sealed_decode(s->ours, s->message.data, s->message.size, s->sent.nonce,
 				       &got, &text),
 			 -EBADMSG);
@@ -208,8 +208,8 @@ static void a_request_passes_once(void **state)
 	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 }
 
-/* Whatever the gate forgets, it does not take again: a name that it no longer knows gets a new
- * session and nothing else. */
+/* The replay guard never accepts a request from a session that it has forgotten. An unknown session
+ * id gets only a new session. */
 static void a_request_of_a_forgotten_session_or_an_earlier_boot_never_passes(void **state)
 {
 	struct scene *s = *state;
@@ -257,7 +257,7 @@ static void a_session_in_use_outlives_those_that_are_not(void **state)
 	}
 }
 
-/* Sends one piece, and expects the answer that lets the next one come. */
+/* Sends one piece of a large request, and expects the reply that allows the next piece. */
 static void pass_part(struct scene *s, const uint8_t session[SEALED_SESSION_BYTES], uint64_t seq,
 		      const char *piece)
 {
@@ -290,7 +290,7 @@ static void the_pieces_of_a_request_wait_in_its_session(void **state)
 	assert_int_equal(parts.size, 8);
 	assert_memory_equal(parts.data, "one two ", 8);
 	writer_free(&parts);
-	/* The next request has none. */
+	/* The next request has no pieces. */
 	make_request(s, s->ours, session, 4);
 	assert_int_equal(pass_message(s), REPLAY_GUARD_PASS);
 	assert_int_equal(replay_guard_take_parts(s->gate, &s->asked).size, 0);
@@ -362,7 +362,8 @@ static int node_teardown(void **state)
 	return nftw(dir, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-/* Asks over these endpoints with this secret; returns the call's error, or that of the response. */
+/* Makes a call over these endpoints with this secret. Returns the error of the call, or else the
+ * error of the response. */
 static int ask(struct node *n, const char *endpoints, const struct secret *secret,
 	       const struct rpc_request *r, struct client_call *call)
 {
@@ -402,7 +403,7 @@ static void a_client_with_the_secret_reads_and_writes(void **state)
 			     &call),
 			 0);
 	client_call_done(&call);
-	/* Over and over in one session, with answers large and small. */
+	/* Makes many calls in one session, with large and small responses. */
 	for (int i = 0; i < 20; i++) {
 		const struct rpc_request r = {.type = REQUEST_GET,
 					      .key = span_of(i % 2 ? "k" : "none")};
@@ -452,7 +453,7 @@ static void assert_written_once(struct node *n, const char *key)
 	client_call_done(&call);
 }
 
-/* A recorded request, sent again by somebody without the secret, over the same connection and over
+/* An attacker without the secret replays a recorded request, over the same connection and over
  * another. */
 static void a_replayed_write_is_not_applied_again(void **state)
 {
@@ -493,7 +494,7 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	assert_int_equal(status.revision, revision);
 	channel_close(c);
 	channel_close(attacker);
-	/* Nor by the next boot of the node. */
+	/* The next boot of the node does not apply the request either. */
 	endpoint_stop(n->endpoint);
 	n->endpoint = NULL;
 	store_close(n->store);
@@ -513,14 +514,14 @@ static void a_replayed_write_is_not_applied_again(void **state)
 	writer_free(&recorded);
 }
 
-/* nanomsg takes in a whole message before its seal is looked at. */
+/* nanomsg buffers a whole message before the endpoint can check its seal. */
 static void a_stranger_cannot_make_an_endpoint_keep_a_large_message(void **state)
 {
 	struct node *n = *state;
 	struct sockaddr_in at = {
 		.sin_family = AF_INET,
 		.sin_port = htons((uint16_t)strtoul(strrchr(n->tcp, ':') + 1, NULL, 10))};
-	/* The greeting of a REQ socket, and the size of a message of 1 MiB. */
+	/* These bytes are the greeting of a REQ socket, and the size field of a 1 MiB message. */
 	static const uint8_t begin[] = {0, 'S', 'P', 0, 0, 0x30, 0, 0, 0, 0, 0, 0, 0, 0x10, 0, 0};
 	uint8_t greeting[8];
 	node_open(n, n->ours);
@@ -550,7 +551,7 @@ static void an_endpoint_over_tcp_needs_a_secret(void **state)
 	assert_non_null(strstr(n->why, "needs secret="));
 }
 
-/* An endpoint behind a slow link: it takes each message of one request after a while. */
+/* An endpoint behind a slow link. It accepts each message of a request after a delay. */
 struct slow {
 	struct scene *scene;
 	struct listener listener;
@@ -588,7 +589,7 @@ static void *answer_slowly(void *arg)
 	return NULL;
 }
 
-/* Its pieces take longer than that altogether. */
+/* All pieces of the request together take longer than the timeout. */
 static void the_timeout_bounds_the_wait_for_a_piece_not_for_a_large_request(void **state)
 {
 	static char value[12 * SEALED_PIECE_MAX];

@@ -1,4 +1,4 @@
-/* WATCH through a client and an endpoint: requests that wait for what comes. */
+/* Tests WATCH through a client and an endpoint. A WATCH request waits for future changes. */
 #include "store/api/endpoint.h"
 #include "store/client/client.h"
 #include "store/server/internal.h"
@@ -102,8 +102,8 @@ static void wait_for(struct client_call *call)
 	assert_int_equal(call->error, 0);
 }
 
-/* An answer may stop where the store's buffer begins: whoever wants more goes on from its
- * revision. */
+/* A response may stop where the store's write buffer begins. The client then continues from the
+ * revision in the response. */
 static void what_has_happened_is_answered_at_once(void **state)
 {
 	(void)state;
@@ -170,12 +170,12 @@ static void what_was_compacted_is_refused_to_who_begins_though_it_is_remembered(
 	(void)state;
 	struct client_call call;
 	uint64_t first = put("k");
-	/* Read once, so that the node remembers it apart from the store. */
+	/* This read makes the node cache the event outside the store. */
 	ask(&call, "k", 0, first, 0);
 	wait_for(&call);
 	assert_int_equal(call.response.kvs_count, 1);
 	client_call_done(&call);
-	/* The store was empty at revision 1: to begin there is to begin with the first change. */
+	/* The store was empty at revision 1, so a watch from there starts with the first change. */
 	ask(&call, "k", 0, 1, 0);
 	wait_for(&call);
 	assert_int_equal(call.response.error, 0);
@@ -214,7 +214,7 @@ static void many_wait_for_one_key_and_all_are_told(void **state)
 	for (int i = 0; i < WATCHES; i++) {
 		wait_for(&calls[i]);
 		assert_int_equal(calls[i].response.kvs_count, i % 2);
-		/* The time of those that wait for what never comes may be over before the put. */
+		/* The watches on the key "never" may time out before the put. */
 		assert_in_range(calls[i].response.revision, i % 2 ? revision + 1 : first + 1,
 				revision + 1);
 		client_call_done(&calls[i]);
@@ -232,7 +232,8 @@ static void an_endpoint_that_stops_ends_who_watches(void **state)
 	endpoint = NULL;
 	while (!call.finished)
 		client_run(client, SECOND);
-	/* Told so; or, if the connection went faster than the answer, nobody answers any more. */
+	/* The client gets -ESHUTDOWN, or times out if the connection closed before the response
+	 * arrived. */
 	assert_true(call.error == -ETIMEDOUT || call.response.error == -ESHUTDOWN);
 	client_call_done(&call);
 }
@@ -244,7 +245,7 @@ static void who_waits_when_the_node_is_found_to_have_diverged_is_told(void **sta
 	ask(&call, "k", 0, 0, 60000);
 	assert_int_equal(client_run(client, SECOND / 20), 0);
 	atomic_store(&store->monitors.hashes.diverged, 7);
-	/* There is no other endpoint to ask, so this is its answer. */
+	/* There is no other endpoint to try, so the client returns this error. */
 	wait_for(&call);
 	assert_int_equal(call.response.error, -EIO);
 	client_call_done(&call);

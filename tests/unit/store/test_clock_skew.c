@@ -1,4 +1,4 @@
-/* Clocks: what a node makes of the others' answers. */
+/* Tests how a node estimates the cluster's time from the clocks that other members report. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 static const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
 static const struct clocks_now now = {.mono_ns = 100 * SECOND, .wall_ns = DATE};
 
-/* A member's clock is so far ahead of DATE. */
+/* Records that the clock of member `id` is `ahead_ns` ahead of DATE. */
 static void hear(struct clocks *c, uint64_t id, int64_t ahead_ns)
 {
 	clocks_record(c, id, &(struct clocks_note){now.mono_ns, DATE + ahead_ns}, now.mono_ns);
@@ -39,7 +39,7 @@ static void half_of_the_round_trip_is_taken_off(void **state)
 	clocks_record(&c, 2, &(struct clocks_note){100 * SECOND, DATE}, 100 * SECOND + 600);
 	assert_true(clocks_of(&c, 2, 100 * SECOND + 600, &wall_ns));
 	assert_int_equal(wall_ns, DATE + 300);
-	/* It goes on by this node's clock. */
+	/* The estimate advances with this node's monotonic clock. */
 	assert_true(clocks_of(&c, 2, 110 * SECOND, &wall_ns));
 	assert_int_equal(wall_ns, DATE + 10 * SECOND - 300);
 }
@@ -63,7 +63,7 @@ static void one_wrong_clock_of_three_decides_nothing(void **state)
 		hear(&c, 2, 5);
 		hear(&c, 3, wrong[i]);
 		assert_agree(&c, &three, now, i ? 0 : 5, i ? 0 : 5);
-		/* This node's own. */
+		/* Now this node's own clock is the wrong one. */
 		hear(&c, 3, 7);
 		const struct clocks_now own = {now.mono_ns, DATE + wrong[i]};
 		assert_agree(&c, &three, own, i ? 5 : 7, i ? 5 : 7);
@@ -77,7 +77,7 @@ static void of_two_clocks_none_is_outvoted(void **state)
 	(void)state;
 	hear(&c, 2, DAY);
 	assert_agree(&c, &two, now, 0, DAY);
-	/* The third has not been heard of. */
+	/* The third member has not reported its clock. */
 	assert_agree(&c, &three, now, 0, DAY);
 	hear(&c, 2, -DAY);
 	assert_agree(&c, &three, now, -DAY, 0);
@@ -112,7 +112,7 @@ static void who_left_is_forgotten(void **state)
 	struct clocks c = {0};
 	int64_t wall_ns;
 	(void)state;
-	/* There is room for as many as a configuration has. */
+	/* The table has as many slots as a configuration has members. */
 	for (uint64_t id = 2; id < 2 + RAFT_MEMBERS_MAX + 3; id++)
 		hear(&c, id, 0);
 	clocks_retain(&c, &three);
@@ -137,7 +137,7 @@ static void notes_are_decoded_as_they_were_encoded(void **state)
 	writer_free(&w);
 }
 
-/* Who looks at a clock after a write finds the write at that time. */
+/* A user may read the clock after a write. The write must be visible as of that time. */
 static void a_clock_that_agrees_with_the_others_is_more_exact_than_what_they_say(void **state)
 {
 	(void)state;

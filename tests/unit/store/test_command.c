@@ -1,3 +1,4 @@
+/* Tests the encoding of commands, and the rules that make a command valid. */
 #include "store/command/command.h"
 
 #include <setjmp.h>
@@ -24,7 +25,7 @@ static void assert_same(struct span a, struct span b)
 
 #define PAIRS "\x03\0\0\0a/b\x02\0\0\0hi\x01\0\0\0c\0\0\0\0"
 
-/* One valid command of every type, with every field that the type has. */
+/* `one_of_each` has a valid command of every type, with all fields of that type. */
 static const struct command_range two_ranges[] = {{5, {"hello", 5}}, {UINT64_C(1) << 33, {"x", 1}}};
 
 #define TEXT(literal)                                                                              \
@@ -147,7 +148,7 @@ static struct writer encoded(struct command c)
 
 static int decode(const struct writer *w, size_t size, struct command *out)
 {
-	uint8_t *exact = malloc(size ? size : 1); /* so that a sanitizer sees a read past the end */
+	uint8_t *exact = malloc(size ? size : 1); /* A sanitizer sees any read past the end. */
 	assert_non_null(exact);
 	memcpy(exact, w->data, size);
 	struct command got = {0};
@@ -382,7 +383,7 @@ static void invalid_fields_are_refused(void **state)
 			 -EBADMSG);
 }
 
-/* As entries were written before there were optional fields. */
+/* Entries had this format before optional fields were added. */
 static void an_entry_without_optional_fields_is_read_as_ever(void **state)
 {
 	static const uint8_t entry[] =

@@ -1,4 +1,5 @@
-/* Compaction: what stays can be read, what can go does, whatever happens in between. */
+/* Tests compaction: retained data stays readable and unreachable data is deleted, whatever
+ * interrupts the work. */
 #include "tests/unit/fixtures/compact.h"
 
 #include <signal.h>
@@ -30,7 +31,8 @@ static void the_floor_can_be_read_and_nothing_below_it(void **state)
 	assert_int_equal(keys, 3);
 	assert_int_equal(mvcc_history(f->m, text("d/a"), &versions, &count), 0);
 	assert_int_equal(count, 2);
-	assert_int_equal(versions[0].rev.main, 5); /* put at 4, and readable as of the floor */
+	/* This version was put at revision 4, and is listed at the compact revision. */
+	assert_int_equal(versions[0].rev.main, 5);
 	assert_int_equal(versions[1].rev.main, 6);
 	free(versions);
 	store_restart(f);
@@ -48,7 +50,7 @@ static void a_history_does_not_show_how_far_deleting_has_come(void **state)
 	delete_key(f, "gone");
 	touch_dir(f, "d", 3);
 	touch_dir(f, "d", 4);
-	/* no flush: LMDB has not seen the floor, so nothing is deleted yet */
+	/* Without a flush, LMDB has not seen the compact revision, so nothing is deleted yet. */
 	raise_floor(f, 6);
 	for (int round = 0; round < 2; round++) {
 		assert_int_equal(mvcc_history(f->m, text("gone"), &versions, &count), -ENOENT);
@@ -124,7 +126,7 @@ static void random_histories_compacted_at_random_show_what_they_did(void **state
 	model_free(&m);
 }
 
-/* Records and blocks in LMDB, as another process sees them. */
+/* Counts the records and blocks in LMDB, as another process sees them. */
 static size_t entries_left(MDB_env *env)
 {
 	static const char *const names_of[] = {"records", "blocks"};
@@ -142,8 +144,8 @@ static size_t entries_left(MDB_env *env)
 	return entries;
 }
 
-/* Another process runs the store, which goes on with compaction, and is killed soon after it has
- * deleted something more. Returns what is left. */
+/* Runs the store in a child process, which resumes compaction. Kills the child soon after it has
+ * deleted more entries. Returns the number of entries left. */
 static size_t run_and_kill(struct model *m)
 {
 	MDB_env *env;
@@ -244,7 +246,8 @@ static void a_record_that_is_being_read_keeps_its_blocks(void **state)
 	expect_bytes(f, &reader, 'a');
 	count_stored(f, &records, &blocks);
 	assert_int_equal(blocks, 40);
-	/* A restart has no readers: what they held goes then. */
+	/* Pinned blocks are deleted when their reader is done, or at a restart, which ends all
+	 * readers. */
 	record_done(&second);
 	int64_t until_ns = clock_mono_ns() + INT64_C(20000000000);
 	while (blocks > 20 && clock_mono_ns() < until_ns) {
@@ -268,7 +271,7 @@ static void a_hole_stays_in_front_of_what_a_reader_keeps(void **state)
 	char byte;
 	write_blocks(f, 900, 'a', 2);
 	assert_int_equal(mvcc_get(f->m, text("large"), 0, &reader), 0);
-	begin(f); /* cut to one block, and grown again with zeros */
+	begin(f); /* The file is truncated to one block, and extended again with zeros. */
 	mvcc_put_block(f->m, 900, 1, (struct span){NULL, 0});
 	struct record r = {.mode = S_IFREG | 0644,
 			   .nlink = 1,
@@ -299,7 +302,7 @@ static void what_readers_held_goes_after_a_restart(void **state)
 	compact_to(f, last);
 	count_stored(f, &records, &blocks);
 	assert_int_equal(blocks, 20);
-	mvcc_close(f->m); /* the reader has not ended: a crash, as far as LMDB is concerned */
+	mvcc_close(f->m); /* The reader is still open, so for LMDB this is a crash. */
 	free(reader.hold);
 	reader.hold = NULL;
 	store_start(f);
@@ -319,7 +322,8 @@ static uint64_t file_bytes(struct fixture *f)
 	return s.db_bytes;
 }
 
-/* Small files, large files, and files that savers make under another name and rename. */
+/* Writes small files, large files, and files that are saved under a temporary name and then
+ * renamed. */
 static uint64_t busy_cycle(struct fixture *f, uint64_t *ino)
 {
 	char key[32], data[256];
@@ -363,7 +367,8 @@ static void a_revision_is_found_by_its_time(void **state)
 	for (int i = 0; i < 20000; i++)
 		put_file(f, "k", "x");
 	assert_int_equal(mvcc_revision_by(f->m, first_ns - 1000), 0);
-	/* The table thins out: what it names is never newer than asked for, and not much older. */
+	/* The time index is sparse. The revision that it returns is never newer than requested, and
+	 * not much older. */
 	for (int64_t ns = 5000; ns <= 20000; ns += 777) {
 		uint64_t rev = mvcc_revision_by(f->m, first_ns + ns);
 		assert_in_range(rev, first + (uint64_t)ns - 16, first + (uint64_t)ns);
@@ -389,8 +394,8 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 	f->now = 1000000;
 	uint64_t first = put_file(f, "k", "x");
 	int64_t first_ns = mvcc_last_time(f->m);
-	/* More than the table of times holds, ten nanoseconds apart, several records each, some in
-	 * LMDB and some in the buffer. */
+	/* Writes more revisions than the time index holds, ten nanoseconds apart, with several
+	 * records each. Some end up in LMDB and some in the write buffer. */
 	for (int i = 1; i <= 9000; i++) {
 		f->now = first_ns + i * 10 - 1;
 		begin(f);
@@ -422,7 +427,7 @@ static void a_time_names_the_newest_revision_that_is_not_later(void **state)
 		assert_int_equal(at(f, INT64_MAX), first + 9000);
 		store_restart(f);
 	}
-	/* All of the past but the present is gone, deletions included. */
+	/* Compacts all history except the current revision, including deletions. */
 	delete_key(f, "l");
 	compact_to(f, mvcc_revision(f->m));
 	assert_int_equal(at(f, mvcc_last_time(f->m) - 1), ENODATA);

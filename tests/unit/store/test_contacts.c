@@ -1,5 +1,5 @@
-/* Members exchange notes over links that a test cuts, and the leader hands over as it is
- * advised. */
+/* Tests leadership transfer after link failures. Members exchange notes over links that the test
+ * cuts, and the leader hands over when it is advised to. */
 #include "store/monitor/contacts.h"
 
 #include <setjmp.h>
@@ -10,7 +10,7 @@
 
 #define NODES 5
 
-/* Arrays are indexed by id. */
+/* The arrays are indexed by member id. */
 struct world {
 	struct contacts contacts[NODES + 1];
 	bool cut[NODES + 1][NODES + 1];
@@ -79,7 +79,7 @@ static void a_member_that_dies_and_returns_moves_nothing(void **state)
 	(void)state;
 	for (int round = 0; round < 4; round++) {
 		run_seconds(&w, 20);
-		/* The leader's link is the first to go, and the last to come back. */
+		/* The leader's link is cut first and restored last. */
 		for (uint64_t i = 1; i <= NODES; i++) {
 			uint64_t other = round % 2 ? NODES + 1 - i : i;
 			w.cut[2][other] = w.cut[other][2] = round % 2 == 0;

@@ -1,3 +1,5 @@
+/* Tests the dedup window, which makes a repeated command harmless and tracks allocated inode
+ * numbers. */
 #include "store/state/dedup.h"
 
 #include <setjmp.h>
@@ -81,15 +83,16 @@ static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
 	(void)state;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
 		assert_true(admit(&s, 1, sequence, 1));
-	/* the same bits of the ring, had they not been cleared */
+	/* These sequence numbers map to the same bits of the ring, so the old bits must be
+	 * cleared. */
 	uint64_t leap = (uint64_t)DEDUP_WORDS * 64 * 3;
 	for (uint64_t sequence = 1; sequence <= 100; sequence++)
 		assert_true(admit(&s, 1, leap + sequence, leap));
 	assert_false(admit(&s, 1, leap + 50, leap));
 }
 
-/* Random operations, the floor following: the same verdicts as a table of all sequences, and the
- * same again after each reload. */
+/* Runs random operations while the low-water mark advances. The verdicts must match a table of all
+ * sequence numbers, also after each reload. */
 static void a_session_that_is_kept_and_read_again_decides_the_same(void **state)
 {
 	static bool applied[40000];
@@ -133,8 +136,8 @@ static void what_was_seen_can_be_asked_for_without_a_change(void **state)
 	assert_true(dedup_has_seen(&s, 3, 12));
 	assert_false(dedup_has_seen(&s, 3, 13));
 	assert_false(dedup_has_seen(&s, 3, 12 + COMMAND_WINDOW));
-	assert_true(dedup_has_seen(&s, 3, 4));  /* given up */
-	assert_true(dedup_has_seen(&s, 2, 11)); /* of a boot that is over */
+	assert_true(dedup_has_seen(&s, 3, 4));  /* The issuer has abandoned this one. */
+	assert_true(dedup_has_seen(&s, 2, 11)); /* This one is from an earlier boot. */
 	assert_false(dedup_has_seen(&s, 4, 10));
 	assert_true(admit(&s, 3, 11, 5));
 }
@@ -150,7 +153,7 @@ static void malformed_sessions_are_refused(void **state)
 	for (size_t size = 0; size < w.size; size++)
 		assert_int_equal(dedup_decode((struct span){w.data, size}, &got),
 				 size == 16 ? 0 : -EBADMSG);
-	w.data[16] |= 1; /* a bit below the floor */
+	w.data[16] |= 1; /* Sets a bit below the low-water mark. */
 	assert_int_equal(dedup_decode((struct span){w.data, w.size}, &got), -EBADMSG);
 	writer_free(&w);
 }
@@ -171,7 +174,7 @@ static void numbers_that_were_given_are_used_once(void **state)
 	assert_false(dedup_ino_available(&s, 100));
 	assert_false(dedup_ino_available(&s, 163));
 	assert_true(dedup_ino_available(&s, 162));
-	/* The last two lots count, and what is kept of them is all of it. */
+	/* The last two allocated ranges are valid, and a reload restores their whole state. */
 	dedup_allocate_inos(&s, 1000);
 	s = reloaded(&s);
 	assert_false(dedup_ino_available(&s, 163));
@@ -180,7 +183,7 @@ static void numbers_that_were_given_are_used_once(void **state)
 	dedup_allocate_inos(&s, 2000);
 	assert_false(dedup_ino_available(&s, 164));
 	assert_true(dedup_ino_available(&s, 1000));
-	/* With the next boot they lapse. */
+	/* The ranges expire with the next boot. */
 	assert_true(admit(&s, 2, 1, 1));
 	assert_false(dedup_ino_available(&s, 2000));
 	s = reloaded(&s);

@@ -1,4 +1,4 @@
-/* How much more data the disks of the members take. */
+/* Tests the estimate of how much more data fits on the members' disks. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,16 +19,16 @@ static void a_part_of_a_disk_is_held_back_for_the_log_and_for_deleting(void **st
 	(void)state;
 	uint64_t left = disk_space_of(&d).left;
 	assert_in_range(left, 60 * MIB, 80 * MIB);
-	/* what the log takes of its share makes no difference */
+	/* Growth of the log within its share makes no difference. */
 	d.free -= 5 * MIB;
 	d.log += 5 * MIB;
 	assert_int_equal(disk_space_of(&d).left, left);
-	/* pages that LMDB will use again count, and so does what it has not written yet */
+	/* Pages that LMDB can reuse count as free. Data that is not yet written counts as used. */
 	d.reusable = 7 * MIB;
 	assert_int_equal(disk_space_of(&d).left, left + 7 * MIB);
 	d.buffered = 7 * MIB;
 	assert_int_equal(disk_space_of(&d).left, left);
-	/* files that are written anew may use a part of what is held back, but not all */
+	/* Rewrites of files may use a part of the reserve, but not all of it. */
 	assert_in_range(disk_space_of(&d).spare - left, 2 * MIB, 6 * MIB);
 	d.free = d.reusable = 0;
 	assert_int_equal(disk_space_of(&d).left, 0);
@@ -94,7 +94,7 @@ static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **
 	assert_int_equal(disk_table_fullest(&r, 3 * SECOND)->id, 3);
 	disk_table_record(&r, 1, (struct room_bytes){.left = 500}, SECOND + DISK_FORGET_NS);
 	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 1);
-	/* Of two that are full, the one with less to spare. */
+	/* Of two full disks, the fullest is the one with less spare space. */
 	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .spare = 9},
 			  2 * SECOND + DISK_FORGET_NS);
 	disk_table_record(&r, 2, (struct room_bytes){.left = 0}, 2 * SECOND + DISK_FORGET_NS);
@@ -149,7 +149,7 @@ static void history_stays_where_it_makes_no_room(void **state)
 	/* Other files fill a large disk. */
 	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .size = 76000 * MIB}, SECOND);
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	/* That does not hide a small disk, which has more room. */
+	/* The full large disk does not hide a small disk that has more free space. */
 	disk_table_record(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
 	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
 	assert_true(disk_table_history_limit(&r, 7 * MIB, 0, SECOND) == UINT64_MAX);

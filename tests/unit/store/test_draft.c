@@ -1,5 +1,5 @@
-/* Drafts as apply sees them: rollbacks of random histories, uploads that are wrong or abandoned,
- * and the undo. */
+/* Tests drafts in apply: rollbacks of random histories, invalid or abandoned uploads, and the
+ * undo. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "base/crc32c.h"
@@ -8,11 +8,11 @@
 #include "store/state/draft.h"
 
 #define LEASE 77u
-#define LARGE (9u << 20) /* more than one command copies */
+#define LARGE (9u << 20) /* This is more than one command copies. */
 
 static char filler[LARGE];
-static struct draft_outcome outcome; /* of the last step */
-static bool other_draft;             /* steps go to a second draft */
+static struct draft_outcome outcome; /* The outcome of the last step. */
+static bool other_draft;             /* Steps go to a second draft. */
 static bool checked;                 /* Steps are commands of MVCC_FORMAT_CHECKS. */
 
 static int step_within(struct world *w, uint64_t quota, uint64_t room, struct draft_step s)

@@ -1,8 +1,9 @@
+/* Tests the change events that the store derives from its history. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include <inttypes.h>
 
-/* Events as lines: REV p KEY, REV d KEY, REV r OLD NEW. */
+/* Collects events as lines: "REV p KEY" (put), "REV d KEY" (delete), "REV r OLD NEW" (rename). */
 struct told {
 	char text[65536];
 	size_t size;
@@ -22,7 +23,7 @@ static void tell(void *ctx, const struct mvcc_event *e)
 					    e->to.size ? (const char *)e->to.data : "");
 }
 
-/* All from revision `from` on, in batches of so many records. */
+/* Asserts all events from revision `from` on, read in batches of `records_max` records. */
 static void assert_events(struct world *w, uint64_t from, uint32_t records_max,
 			  const char *expected)
 {
@@ -76,7 +77,7 @@ static void a_renamed_directory_tells_every_key_below_it(void **state)
 			      "4 r a b\n4 r a/x b/x\n4 r a/x/1 b/x/1\n4 r a/y b/y\n");
 }
 
-/* The same story is in the buffer, in LMDB, and across both. */
+/* The events are the same from the write buffer, from LMDB, and from a mix of both. */
 static void what_is_on_disk_and_what_is_not_yet_are_one_story(void **state)
 {
 	struct world *w = *state;
@@ -108,7 +109,7 @@ static void a_batch_has_whole_revisions(void **state)
 	writer_string(&pairs, "");
 	writer_string(&pairs, "b");
 	writer_string(&pairs, "");
-	/* Three records each: two keys, and the root touched. */
+	/* A load writes three records: two keys, and the updated root directory. */
 	for (int i = 0; i < 3; i++) {
 		assert_int_equal(RUN(w, .type = COMMAND_LOAD, .value = {pairs.data, pairs.size}),
 				 0);
@@ -122,7 +123,7 @@ static void a_batch_has_whole_revisions(void **state)
 	assert_int_equal(at.sub, 0);
 	assert_int_equal(mvcc_events(w->m, &at, 4, tell, &t), 0);
 	assert_int_equal(at.main, 4);
-	/* One that is larger than a batch comes in parts. */
+	/* A revision that is larger than a batch comes in parts. */
 	at = (struct rev){2, 0};
 	assert_int_equal(mvcc_events(w->m, &at, 1, tell, &t), 0);
 	assert_int_equal(at.main, 2);

@@ -1,4 +1,5 @@
-/* A forwarded command expires on the leader's clock, whatever the follower's clock says. */
+/* Tests that a forwarded command expires by the leader's clock, whatever the follower's clock
+ * says. */
 #include "store/server/forward.h"
 
 #include <setjmp.h>

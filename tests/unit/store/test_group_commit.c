@@ -1,3 +1,4 @@
+/* Tests when the loop waits for more callers, so that their writes commit as a group. */
 #include "store/server/group_commit.h"
 
 #include <setjmp.h>

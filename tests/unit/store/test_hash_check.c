@@ -1,4 +1,5 @@
-/* Divergence: whose hash differs from a majority's, and how members tell each other. */
+/* Tests the detection of divergence: how members exchange hashes, and find that their own differs
+ * from a majority's. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +11,7 @@
 
 #include "store/monitor/hash_check.h"
 
-/* This node's own hash of entry i is 1000 + i, for what it has applied. */
+/* This node's hash at entry i is 1000 + i, for the entries that it has applied. */
 static uint64_t applied = 5000;
 
 static int own(void *ctx, uint64_t index, uint64_t *hash)
@@ -49,10 +50,10 @@ static void a_majority_that_agrees_on_another_hash_means_that_this_node_diverged
 	struct divergence d = {0};
 	(void)state;
 	hear(&d, 2, 512, 77);
-	assert_int_equal(find(&d, 3), 0); /* one of three is no majority */
+	assert_int_equal(find(&d, 3), 0); /* One of three is not a majority. */
 	hear(&d, 3, 512, 77);
 	assert_int_equal(find(&d, 3), 512);
-	assert_int_equal(find(&d, 5), 0); /* two of five neither */
+	assert_int_equal(find(&d, 5), 0); /* Two of five is not a majority either. */
 }
 
 static void one_that_differs_is_not_believed(void **state)
@@ -71,7 +72,7 @@ static void those_who_differ_among_themselves_are_no_majority(void **state)
 	hear(&d, 2, 512, 77);
 	hear(&d, 3, 512, 78);
 	assert_int_equal(find(&d, 3), 0);
-	/* nor do different entries make one */
+	/* Equal hashes of different entries do not make a majority either. */
 	hear(&d, 3, 768, 77);
 	assert_int_equal(find(&d, 3), 0);
 }

@@ -1,3 +1,4 @@
+/* Tests the chain of hooks around a request, and the hooks that limit and count requests. */
 #include "store/api/hooks.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* Tests the in-memory index, which maps keys to revisions and inode numbers to keys. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/mvcc/index.h"
@@ -105,7 +106,7 @@ static void a_revision_is_found_at_or_before_the_bound(void **state)
 	assert_false(index_view_at(n, 9, &v));
 	assert_true(index_view_at(n, 10, &v));
 	assert_int_equal(v.mark.main, 10);
-	assert_false(v.known); /* the node tells of inode 6 by now */
+	assert_false(v.known); /* The index node describes inode 6 by now. */
 	assert_true(index_view_at(n, 19, &v));
 	assert_false(index_view_at(n, 20, &v));
 	assert_false(index_view_at(n, 29, &v));
@@ -123,11 +124,11 @@ static void inode_numbers_follow_renames_exchanges_and_deletions(void **state)
 	(void)state;
 	add(&x, "a", 1, 101);
 	add(&x, "b", 2, 102);
-	/* a rename: the new name first, then the tombstone */
+	/* A rename puts the new name first, and then the tombstone. */
 	add(&x, "c", 3, 101);
 	index_put(&x, text("a"), (struct mark){3, MARK_TOMBSTONE | 1}, &(struct index_put){0});
 	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("c")));
-	/* an exchange */
+	/* Two keys are exchanged. */
 	add(&x, "b", 4, 101);
 	add(&x, "c", 4, 102);
 	assert_ptr_equal(ino_index_find(&x.inodes, 101), index_find(&x, text("b")));
@@ -193,7 +194,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 	assert_true(n->many->capacity <= 200);
 	assert_false(index_view_at(n, 900, &v));
 	assert_true(index_view_at(n, 901, &v));
-	/* growing goes on from there */
+	/* The shrunken list of marks can grow again. */
 	for (uint64_t main = 1001; main <= 1200; main++)
 		add(&x, "k", main, 5);
 	assert_true(index_view_at(n, 1100, &v));
@@ -206,7 +207,7 @@ static void marks_are_forgotten_oldest_first_and_the_list_shrinks(void **state)
 	index_free(&x);
 }
 
-/* One key of the plain model: how many marks it has, and whether the last one is a tombstone. */
+/* A key in the reference model: its number of marks, and whether the last mark is a tombstone. */
 struct plain {
 	char key[24];
 	unsigned marks;
@@ -269,8 +270,8 @@ static void keys_come_and_go_at_random_as_in_a_plain_list(void **state)
 		snprintf(plain[k].key, sizeof plain[k].key, "%zu/%zu", k % 97, k);
 	qsort(plain, KEYS, sizeof *plain, plain_order);
 	for (int round = 0; round < ROUNDS; round++) {
-		/* Growing and shrinking take turns, and every third round works on a narrow stretch
-		 * of keys. */
+		/* Rounds alternate between growing and shrinking. Every third round works on a
+		 * narrow range of keys. */
 		size_t from = round % 3 == 2 ? roll() % (KEYS - 600) : 0;
 		size_t span = round % 3 == 2 ? 600 : KEYS;
 		for (int step = 0; step < STEPS; step++)
@@ -292,7 +293,7 @@ static void keys_come_and_go_at_random_as_in_a_plain_list(void **state)
 	free(plain);
 }
 
-/* Puts the keys, forgets them in one of several orders, and expects an empty tree each time. */
+/* Puts the keys, removes them in one of several orders, and expects an empty tree each time. */
 static void keys_that_go_in_order_leave_nothing(void **state)
 {
 	enum { KEYS = 20000 };

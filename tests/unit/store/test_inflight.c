@@ -1,3 +1,4 @@
+/* Tests the table of reads and writes in flight: sequence numbers, resending and timeouts. */
 #include "store/server/inflight.h"
 
 #include <errno.h>
@@ -80,8 +81,8 @@ static bool is_odd(void *ctx, uint64_t sequence)
 	return sequence % 2 == 1;
 }
 
-/* What a snapshot says was applied has an end, but not a known one; a part of a write in stages can
- * only have been stored. */
+/* A write that a snapshot covers ends with an unknown result. A chunk of a staged write ends with
+ * success, because its only possible result is to be stored. */
 static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **state)
 {
 	(void)state;
@@ -97,7 +98,7 @@ static void writes_that_a_snapshot_has_passed_end_and_the_others_wait_on(void **
 		inflight_add_write(p, ops[i], 0);
 	}
 	command_encode(&part->bytes, &chunk);
-	inflight_add_write(p, part, 0); /* 5 */
+	inflight_add_write(p, part, 0); /* This gets sequence number 5. */
 	inflight_send(p, 0, note_sent, &sent);
 	struct store_op *list = inflight_take_passed(p, is_odd, NULL);
 	assert_ptr_equal(list, ops[0]);
@@ -147,7 +148,7 @@ static void a_write_is_sent_once_until_it_is_to_be_sent_again(void **state)
 	inflight_send(p, SECOND, note_sent, &sent);
 	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
-	inflight_resend(p, SECOND); /* only what was sent before that second */
+	inflight_resend(p, SECOND); /* Resends only what was sent before that time. */
 	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	inflight_resend(p, 2 * SECOND);
@@ -186,7 +187,7 @@ static void at_most_a_window_of_sequences_is_open(void **state)
 	assert_int_equal(sent.count, COMMAND_WINDOW);
 	struct store_op *second = inflight_take_write(p, 2);
 	inflight_send(p, 0, note_sent, &sent);
-	/* the first is still open: the window has not moved */
+	/* The first write is still in flight, so the window has not moved. */
 	assert_int_equal(sent.count, COMMAND_WINDOW);
 	struct store_op *first = inflight_take_write(p, 1);
 	inflight_send(p, 0, note_sent, &sent);
@@ -213,7 +214,7 @@ static void reads_are_released_in_order_of_ticket_and_index(void **state)
 	assert_true(inflight_confirm_reads(p, 10, 100));
 	assert_null(inflight_take_reads(p, 99));
 	assert_ptr_equal(inflight_take_reads(p, 100), a);
-	assert_null(inflight_take_reads(p, 1000)); /* b is not confirmed */
+	assert_null(inflight_take_reads(p, 1000)); /* Read b is not confirmed. */
 	assert_true(inflight_confirm_reads(p, 11, 100));
 	assert_ptr_equal(inflight_take_reads(p, 100), b);
 	free(a);
@@ -278,7 +279,7 @@ static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void *
 	inflight_add_write(p, first, 0);
 	inflight_add_write(p, new_write(), 4 * SECOND);
 	inflight_send(p, 0, note_sent, &sent);
-	assert_false(inflight_join(p, heir, second, 0)); /* the first waits itself */
+	assert_false(inflight_join(p, heir, second, 0)); /* The first caller is still waiting. */
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), first);
 	assert_int_equal(first->result.error, -ETIMEDOUT);
 	assert_true(first->inherited);
@@ -329,7 +330,7 @@ static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 
 	inflight_add_held(p, new_op(), 2, &sent, 0);
 	assert_int_equal(admitted, 1);
-	inflight_add_write(p, new_write(), 0); /* 2 and 3 are for the parts */
+	inflight_add_write(p, new_write(), 0); /* Numbers 2 and 3 are reserved for the chunks. */
 	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	assert_int_equal(sent.ids[0].sequence, 4);
@@ -428,7 +429,8 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 	assert_true(inflight_confirm_reads(p, 1, 9));
 	inflight_add_read(p, strict, 0);
 	inflight_add_read(p, allow_stale, 0);
-	/* What this node has not applied yet may never come. */
+	/* The confirmed read is released too, because this node may never receive the entries that
+	 * it waits for. */
 	assert_ptr_equal(inflight_take_stale_reads(p), confirmed);
 	assert_ptr_equal(confirmed->next, allow_stale);
 	assert_null(allow_stale->next);

@@ -1,3 +1,4 @@
+/* Tests leases: attached keys, renewal, expiry and restarts. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/command/txn.h"
@@ -6,7 +7,7 @@
 #include <inttypes.h>
 
 struct leased {
-	struct world w; /* first: setup and teardown of the world */
+	struct world w; /* This must be first, for the world's setup and teardown. */
 	struct leases *l;
 };
 
@@ -49,7 +50,7 @@ static int put_with(struct leased *x, const char *key, uint64_t lease)
 		   .write_flags = lease ? WRITE_LEASED : 0, .lease = lease);
 }
 
-/* The keys of a lease, one after another, each with a blank behind it. */
+/* Returns the keys of a lease, each followed by a space. */
 static const char *keys_of(struct leased *x, uint64_t id)
 {
 	char out[1024];
@@ -117,7 +118,7 @@ static void what_changes_a_key_without_the_lease_takes_it_out(void **state)
 	write_at(w, "written", 0, 0, "x");
 	assert_string_equal(keys_of(x, 7), "again stays ");
 	assert_string_equal(keys_of(x, 8), "other ");
-	/* A slot that became free is taken again. */
+	/* A freed slot is reused. */
 	put_with(x, "new", 7);
 	assert_string_equal(keys_of(x, 7), "again new stays ");
 	assert_int_equal(end_lease(x, 7, 0), 0);
@@ -218,7 +219,7 @@ static void a_lease_runs_out_after_its_time_and_not_before(void **state)
 	assert_int_equal(tick(x, 103, 1, true, due), 1);
 	assert_int_equal(due[0].id, 8);
 	assert_int_equal(due[0].renewals, 1);
-	/* Proposed once, and again only after a while. */
+	/* The expiry is proposed once, and again only after a delay. */
 	assert_int_equal(tick(x, 103.1, 1, true, due), 0);
 	assert_int_equal(tick(x, 105, 1, true, due), 1);
 	assert_int_equal(end_lease(x, 8, due[0].renewals), 0);
@@ -226,7 +227,7 @@ static void a_lease_runs_out_after_its_time_and_not_before(void **state)
 	assert_int_equal(tick(x, 109, 1, true, due), 0);
 	assert_int_equal(tick(x, 118.9, 1, true, due), 0);
 	assert_int_equal(tick(x, 119, 1, true, due), 1);
-	/* Renewed while its end was on its way: it goes on. */
+	/* The lease is renewed while its expiry is in flight, so it survives. */
 	renew(x, 7);
 	assert_int_equal(end_lease(x, 7, due[0].renewals), -ESTALE);
 	assert_int_equal(tick(x, 120, 1, true, due), 0);
@@ -240,7 +241,7 @@ static void another_leader_gives_every_lease_its_whole_time_again(void **state)
 	struct lease_due due[8];
 	grant(x, 7, 10);
 	assert_int_equal(tick(x, 100, 1, false, due), 0);
-	/* Who does not lead lets everything be. */
+	/* A node that is not the leader expires no lease. */
 	assert_int_equal(tick(x, 109, 1, false, due), 0);
 	assert_int_equal(tick(x, 111, 1, false, due), 0);
 	assert_int_equal(tick(x, 112, 2, true, due), 0);

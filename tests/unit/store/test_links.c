@@ -1,4 +1,5 @@
-/* Files with several names: whatever happens to one of them happens to all, in one revision. */
+/* Tests hard links: a change through one name shows under all names of the file, in one
+ * revision. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/command/txn.h"
@@ -17,8 +18,8 @@ static int unlink_of(struct world *w, const char *key)
 	return RUN(w, .type = COMMAND_UNLINK, .key = text(key));
 }
 
-/* All names of the file at `key`, each followed by a blank. They must agree in all that is the
- * file's. */
+/* Returns all names of the file at `key`, each followed by a space. Asserts that they agree on all
+ * attributes of the file. */
 static const char *names_of(struct world *w, const char *key)
 {
 	char out[1024];
@@ -48,8 +49,8 @@ static const char *names_of(struct world *w, const char *key)
 	return intern(out);
 }
 
-/* Events from a revision on: REV p KEY, p+ if the key is new, p= if only attributes changed; REV d
- * KEY; REV r OLD NEW. */
+/* Collects events as text: "p KEY" (put), "d KEY" (delete) and "r OLD NEW" (rename). A put shows as
+ * "p+" if the key is new, and as "p=" if only attributes changed. */
 struct told {
 	char text[4096];
 	size_t size;
@@ -69,7 +70,7 @@ static void tell(void *ctx, const struct mvcc_event *e)
 				    e->to.size ? (const char *)e->to.data : "");
 }
 
-/* Those of the last revision. */
+/* Returns the events of the last revision. */
 static const char *events(struct world *w)
 {
 	struct told t;
@@ -164,7 +165,7 @@ static void whatever_changes_the_file_shows_under_every_name(void **state)
 	assert_string_equal(names_of(w, "a"), "a b ");
 }
 
-/* By `key`, of a writer who began with the file as it was at `base`. */
+/* Rewrites the file at `key`, as a writer that started from the version `base`. */
 static int write_anew(struct world *w, const char *key, const char *data, struct record base)
 {
 	const struct command_range range = {0, text(data)};
@@ -241,7 +242,7 @@ static void a_rename_moves_one_name(void **state)
 	assert_int_equal(rename_flags(w, "a", "z", 0), 0);
 	assert_string_equal(events(w), "r a z, p= b, ");
 	assert_string_equal(names_of(w, "b"), "b z ");
-	/* Over a name of another file with two: that one loses it. */
+	/* The rename replaces one of the two names of another file, which loses that name. */
 	put(w, "m", "y");
 	link_to(w, "m", "n");
 	assert_int_equal(rename_flags(w, "z", "m", 0), 0);
@@ -249,7 +250,7 @@ static void a_rename_moves_one_name(void **state)
 	assert_int_equal(stat_of(w, "n").nlink, 1);
 	assert_content(w, "m", "x");
 	assert_content(w, "n", "y");
-	/* And a file with one name over a name. */
+	/* A file with a single name replaces a name of the linked file. */
 	put(w, "k", "k");
 	assert_int_equal(rename_flags(w, "k", "b", 0), 0);
 	assert_string_equal(events(w), "r k b, p= m, ");
@@ -296,7 +297,7 @@ static void names_below_a_renamed_directory_move_with_it(void **state)
 	assert_string_equal(events(w), "r d e, p= out, r d/1 e/1, r d/2 e/2, r d/in e/in, ");
 	assert_string_equal(names_of(w, "out"), "e/in out ");
 	assert_string_equal(names_of(w, "e/1"), "e/1 e/2 ");
-	/* Two directories trade places, each with a name of the same file. */
+	/* Two directories are exchanged. Each holds a name of the same file. */
 	make_dir(w, "f");
 	link_to(w, "out", "f/in");
 	link_to(w, "out", "f/only");
@@ -335,7 +336,7 @@ static void a_lease_takes_the_name_that_it_was_given(void **state)
 			 0);
 	link_to(w, "a", "b");
 	link_to(w, "k", "l");
-	/* Content that comes without the lease ends it, by whatever name. */
+	/* A put without the lease detaches the file from the lease, through any of its names. */
 	put(w, "l", "y");
 	assert_int_equal(RUN(w, .type = COMMAND_LEASE_REVOKE, .lease = 5), 0);
 	assert_int_equal(w->out.result.count, 1);
@@ -385,7 +386,7 @@ static void a_transaction_sees_the_file_through_all_names_and_writes_it_once(voi
 				       {.type = TXN_PUT, .key = text("c"), .value = text("2")}};
 	assert_int_equal(run_ops(w, twice, 2), -EINVAL);
 	assert_content(w, "c", "new");
-	/* What was looked at before is gone all the same. */
+	/* A key that the transaction has read earlier is still deleted. */
 	const struct txn_op look_and_delete[] = {
 		{.type = TXN_GET, .key = text("a")},
 		{.type = TXN_DELETE, .prefix = true, .key = text("a")}};

@@ -1,4 +1,4 @@
-/* Locks, as apply decides them. */
+/* Tests how apply grants, queues and releases locks. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/state/lock.h"
@@ -8,7 +8,7 @@
 #define SESSIONS 3u
 
 struct locked {
-	struct world w; /* first: setup and teardown of the world */
+	struct world w; /* This must be first, for the world's setup and teardown. */
 	struct locks *l;
 };
 
@@ -74,7 +74,7 @@ static struct lock whole(uint64_t session, bool exclusive)
 
 #define WAITS (-1000)
 
-/* 0: granted; WAITS; or the error. */
+/* Requests a lock. Returns 0 if it is granted, WAITS if the request is queued, or the error. */
 static int get(struct locked *x, struct lock l, uint64_t request)
 {
 	int err = RUN(&x->w, .type = COMMAND_LOCK, .lock = l,
@@ -82,7 +82,7 @@ static int get(struct locked *x, struct lock l, uint64_t request)
 	return err < 0 ? err : x->w.out.result.count ? 0 : WAITS;
 }
 
-/* How many are left, or the error. */
+/* Releases a lock. Returns the number of locks left, or the error. */
 static int give(struct locked *x, struct lock l)
 {
 	int err = RUN(&x->w, .type = COMMAND_UNLOCK, .lock = l);
@@ -95,7 +95,7 @@ static int drop_handle(struct locked *x, struct lock l)
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
-/* 1: it is held all the same; 0: it is not. */
+/* Cancels a lock request. Returns 1 if the lock was already granted, and 0 if not. */
 static int cancel(struct locked *x, struct lock l, uint64_t request)
 {
 	int err = RUN(&x->w, .type = COMMAND_LOCK_CANCEL, .lock = l, .lock_request = request);
@@ -131,7 +131,7 @@ static void one_writer_or_many_readers(void **state)
 	assert_int_equal(give(x, whole(2, false)), 0);
 	assert_int_equal(get(x, whole(3, true), 0), 0);
 	assert_int_equal(get(x, whole(1, false), 0), -EAGAIN);
-	/* Those of fcntl are another kind. */
+	/* fcntl locks do not conflict with flock locks. */
 	assert_int_equal(get(x, posix(1, 1, true, 0, 5), 0), 0);
 	assert_int_equal(mvcc_revision(x->w.m), 1);
 }
@@ -190,7 +190,7 @@ static void ranges_are_split_joined_and_replaced(void **state)
 	assert_int_equal(get(x, posix(1, 1, true, 10, 19), 0), 0);
 	assert_counts(x, 1, 0);
 	assert_true(holds(x, posix(1, 1, true, 0, UINT64_MAX)));
-	/* A part becomes shared. */
+	/* A part of the range is downgraded to shared. */
 	assert_int_equal(get(x, posix(1, 1, false, 100, 199), 0), 0);
 	assert_counts(x, 3, 0);
 	assert_int_equal(get(x, posix(2, 1, false, 100, 199), 0), 0);
@@ -209,14 +209,15 @@ static void a_downgrade_lets_readers_in(void **state)
 	assert_int_equal(get(x, whole(1, false), 0), 0);
 	assert_true(holds(x, whole(1, false)) && holds(x, whole(2, false)));
 	assert_int_equal(give(x, whole(2, false)), 0);
-	/* Whoever waits for it does not keep it from becoming less. */
+	/* A waiter does not prevent the holder from downgrading the lock. */
 	assert_int_equal(get(x, whole(1, true), 0), 0);
 	assert_int_equal(get(x, whole(2, true), 2), WAITS);
 	assert_int_equal(get(x, whole(1, false), 3), 0);
 	assert_true(locks_waits(x->l, 50, 2, 2));
 }
 
-/* Both give up the shared lock to wait for the exclusive one: flock(2) has no deadlock here. */
+/* Both owners drop the shared lock to wait for the exclusive one, so flock(2) has no deadlock
+ * here. */
 static void two_flocks_can_be_upgraded_one_after_the_other(void **state)
 {
 	struct locked *x = *state;
@@ -242,9 +243,9 @@ static void a_circle_of_waiting_is_a_deadlock(void **state)
 	assert_int_equal(get(x, posix(3, 1, true, 0, 0), 0), -EAGAIN);
 	assert_int_equal(get(x, posix(3, 1, true, 0, 0), 2), -EDEADLK);
 	assert_counts(x, 3, 2);
-	/* Another owner of that session closes no circle. */
+	/* Another owner under the same lock lease does not close the cycle. */
 	assert_int_equal(get(x, posix(3, 2, true, 0, 0), 2), WAITS);
-	/* Two readers who both want to write. */
+	/* Two readers both try to upgrade to a write lock. */
 	struct lock a = posix(1, 5, false, 9, 9), b = posix(2, 5, false, 9, 9);
 	assert_int_equal(get(x, a, 0), 0);
 	assert_int_equal(get(x, b, 0), 0);
@@ -253,7 +254,7 @@ static void a_circle_of_waiting_is_a_deadlock(void **state)
 	assert_int_equal(get(x, b, 3), -EDEADLK);
 }
 
-/* Only open file descriptions can be several owners of one process. */
+/* Several owners have the same pid only if they are open file descriptions. */
 static void what_an_open_file_description_waits_for_is_no_deadlock(void **state)
 {
 	struct locked *x = *state;
@@ -282,7 +283,7 @@ static void who_is_interrupted_waits_no_more_or_has_it_already(void **state)
 	assert_true(holds(x, whole(3, false)) && !holds(x, whole(2, true)));
 	assert_int_equal(cancel(x, whole(3, false), 1), 1);
 	assert_int_equal(cancel(x, whole(2, true), 1), 0);
-	/* One that goes lets those behind it pass. */
+	/* A cancelled request unblocks the requests behind it. */
 	assert_int_equal(get(x, whole(1, true), 2), WAITS);
 	assert_int_equal(get(x, whole(2, false), 2), WAITS);
 	assert_int_equal(cancel(x, whole(1, true), 2), 0);
@@ -370,14 +371,14 @@ static void locks_are_bounded(void **state)
 		assert_int_equal(get(x, posix(1, 1, true, 4 * i, 4 * i + 2), 0), 0);
 	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX, UINT32_MAX), 0), -ENOLCK);
 	assert_int_equal(get(x, posix(2, 1, true, UINT32_MAX, UINT32_MAX), 0), 0);
-	/* A hole makes two of one. */
+	/* Unlocking the middle of a range splits one lock into two. */
 	assert_int_equal(give(x, posix(1, 1, true, 1, 1)), LOCKS_PER_LEASE_MAX);
 	assert_int_equal(give(x, posix(1, 1, true, 5, 5)), -ENOLCK);
 	assert_int_equal(give(x, posix(1, 1, true, 0, UINT32_MAX)), 0);
 	assert_int_equal(get(x, posix(1, 1, true, UINT32_MAX - 1, UINT32_MAX - 1), 0), 0);
 }
 
-/* How many more this user gets, of one byte each, until there are too many. */
+/* Takes one-byte locks as this user until one is refused. Returns the number granted. */
 static uint32_t fill(struct locked *x, uint32_t uid)
 {
 	uint32_t count = 0;
@@ -392,7 +393,7 @@ static uint32_t fill(struct locked *x, uint32_t uid)
 	return count;
 }
 
-/* As there is always room for two, a lock or two remain. */
+/* The limit always leaves space for two more locks, so a share may fall short by one or two. */
 static void each_user_has_a_share_of_the_locks(void **state)
 {
 	struct locked *x = *state;
@@ -401,13 +402,13 @@ static void each_user_has_a_share_of_the_locks(void **state)
 	assert_int_equal(fill(x, 1), 0);
 	assert_in_range(fill(x, 2), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4);
 	assert_in_range(fill(x, 0), LOCKS_PER_LEASE_MAX / 4 - 2, LOCKS_PER_LEASE_MAX / 4 + 2);
-	/* What one gives back others can have. */
+	/* Other users can take the locks that one user releases. */
 	x->w.uid = 1;
 	assert_int_equal(give(x, posix(1, 2, true, 0, UINT64_MAX)), 0);
 	assert_true(fill(x, 2) > 0);
 }
 
-/* --- against a model that thinks in bytes --- */
+/* --- comparison with a model that tracks each byte --- */
 
 #define BYTES 8
 #define OWNERS 6
@@ -554,8 +555,8 @@ static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64
 	}
 }
 
-/* A second store is loaded anew now and then: what it comes to must be the same, to the last byte
- * that is kept. */
+/* A second store is reloaded at random times. Its persisted state must end up identical, byte for
+ * byte. */
 static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void **state)
 {
 	struct locked *x = *state;

@@ -1,3 +1,4 @@
+/* Tests that the daemon's logging does not block on the stdio lock of stderr. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +23,8 @@ static void *log_a_line(void *ctx)
 	return NULL;
 }
 
-/* libfuse cancels its threads. One that ends while it prints an error leaves the stream locked. */
+/* libfuse cancels its threads. A thread that is cancelled while it prints an error leaves the
+ * stream locked. */
 static void a_line_is_logged_while_the_stream_of_stderr_is_locked(void **state)
 {
 	(void)state;

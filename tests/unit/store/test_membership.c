@@ -1,5 +1,5 @@
-/* How nodes come to an identity, in a network that loses, repeats and reorders, with nodes that
- * crash at any moment and disks that are lost. */
+/* Tests how nodes obtain their identity. The simulated network loses, duplicates and reorders
+ * messages. Nodes crash at any moment, and disks are lost. */
 #include "store/cluster/membership.h"
 
 #include <errno.h>
@@ -29,12 +29,12 @@ struct node {
 	struct world *world;
 	int number;
 	bool up;
-	bool doomed; /* it crashes before anything more comes of it */
+	bool doomed; /* The node crashes before it has any further effect. */
 	struct identity disk;
 	struct identity memory;
 	struct membership *membership;
 	struct raft *raft;
-	struct writer said; /* the last that was sent to a member */
+	struct writer said; /* The last message that was sent to a member. */
 	uint64_t links[PEER_MEMBERS_MAX];
 	uint32_t links_count;
 	uint32_t links_fewest; /* The node never had fewer links since it first got some. */
@@ -47,9 +47,9 @@ struct world {
 	int count;
 	bool cut[NODES_MAX][NODES_MAX];
 	int loss_percent;
-	int crash_percent; /* of what is made durable */
+	int crash_percent; /* The chance of a crash at each durable write. */
 	int keeps;
-	int crash_at; /* the keep at which a node crashes; -1: none */
+	int crash_at; /* The number of the durable write that crashes, or -1 for none. */
 	bool crash_before;
 	struct node nodes[NODES_MAX];
 	struct frame *frames;
@@ -69,7 +69,7 @@ static bool percent(struct world *w, int p)
 	return (int)(draw(w) % 100) < p;
 }
 
-/* --- ports --- */
+/* --- callbacks --- */
 
 static int port_send_to(void *ctx, const char *address, uint64_t to, struct span payload)
 {
@@ -165,8 +165,7 @@ static struct raft *new_raft(const struct world *w, const struct identity *me,
 	return r;
 }
 
-/* It has its identity: raft is there from then on, though nobody ever leads in these stories unless
- * they say so. */
+/* Starts raft on a node that has its identity. No node becomes leader unless a test says so. */
 static void take_part(struct node *n)
 {
 	struct writer context = {0};
@@ -285,7 +284,7 @@ static int count_first(const struct world *w)
 	return n;
 }
 
-/* --- stories --- */
+/* --- scenarios --- */
 
 static void new_nodes_that_all_answer_begin_at_once(void **state)
 {
@@ -300,7 +299,7 @@ static void new_nodes_that_all_answer_begin_at_once(void **state)
 	free_world(w);
 }
 
-/* The transport keeps only a few connections to addresses that are no links. */
+/* The transport keeps only a few connections to addresses that have no link. */
 static void a_new_node_has_links_to_all_initial_members_until_it_runs_raft(void **state)
 {
 	(void)state;
@@ -325,7 +324,7 @@ static void a_majority_of_new_nodes_begins_once_the_others_had_time_to_answer(vo
 	assert_int_equal(count_first(w), 0);
 	start(w, 1);
 	run_ms(w, 40);
-	assert_int_equal(count_first(w), 2); /* the first one had waited long enough */
+	assert_int_equal(count_first(w), 2); /* The first node had waited long enough. */
 	start(w, 2);
 	run_ms(w, 60);
 	assert_int_equal(count_first(w), 3);
@@ -343,7 +342,7 @@ static void the_last_of_the_first_members_needs_all_that_could_have_known_it(voi
 	stop(w, 1);
 	start(w, 2);
 	run_ms(w, 3000);
-	/* n2 could have begun with an n3 that has lost its data since */
+	/* n2 could have founded the cluster with an earlier n3 that has since lost its data. */
 	assert_false(is_first(w, 2));
 	start(w, 1);
 	run_ms(w, 300);
@@ -351,7 +350,7 @@ static void the_last_of_the_first_members_needs_all_that_could_have_known_it(voi
 	free_world(w);
 }
 
-/* Were n1 and n3 to lose their data, nobody else would know that there was an n3. */
+/* If n1 and n3 lost their data, no other node would know that n3 had existed. */
 static void a_founder_that_only_one_other_knows_of_does_not_act_in_a_cluster_of_five(void **state)
 {
 	(void)state;
@@ -418,9 +417,9 @@ static void a_cluster_begins_whatever_is_lost_and_whoever_crashes(void **state)
 	}
 }
 
-/* The promise behind all of it: who took part under the first id of a name and lost its data never
- * gets that id again, as long as a majority of the first members kept theirs, whoever of them is
- * away. */
+/* This is the main safety property. A node that ran under its initial id and lost its data never
+ * gets that id again. This holds while a majority of the initial members keep their data, whichever
+ * of them are down. */
 static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **state)
 {
 	(void)state;
@@ -455,8 +454,8 @@ static void a_minority_that_lost_its_data_never_gets_its_first_ids_again(void **
 	}
 }
 
-/* All of them know that they took part (identity_forget): nothing begins, and DATA/node stays as it
- * is for the case that the data comes back. */
+/* All nodes know that they have run before (identity_forget). No cluster is founded, and DATA/node
+ * stays unchanged in case the data comes back. */
 static void nodes_that_know_that_they_lost_their_data_begin_no_cluster(void **state)
 {
 	(void)state;
@@ -501,7 +500,7 @@ static void of_two_nodes_of_one_name_at_most_one_begins(void **state)
 	for (uint64_t seed = 0; seed < 100; seed++) {
 		struct world *w = new_world(seed, 3);
 		w->count = 4;
-		set_new_disk(w, 3, 3, 3); /* at another address */
+		set_new_disk(w, 3, 3, 3); /* This is a second n3, at another address. */
 		w->loss_percent = 20;
 		for (int i = 3; i >= 0; i--)
 			start(w, i);
@@ -543,7 +542,7 @@ static struct world *new_leader(void)
 	look_after(w, 0);
 	carry_out(&w->nodes[0]);
 	carry_out(&w->nodes[0]);
-	w->count = 2; /* what goes to the second address is kept */
+	w->count = 2; /* Frames to the second address are now queued. */
 	return w;
 }
 
@@ -581,7 +580,7 @@ static const struct member *named(struct world *w, const char *name)
 	return members_named(membership_now(w->nodes[0].membership), name);
 }
 
-/* What n1 answers to a question. */
+/* Sends n1 a join request from n2, and returns the answer. */
 static struct join_answer question(struct world *w, uint64_t incarnation, uint64_t challenge,
 				   bool needs_slot)
 {
@@ -632,7 +631,7 @@ static void a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its
 	struct join_answer answer = question(w, 1001, 0, true);
 	assert_int_equal(answer.verdict, JOIN_WAIT);
 	assert_int_not_equal(answer.challenge, 0);
-	assert_int_equal(named(w, "n2")->id, 77); /* nothing moved */
+	assert_int_equal(named(w, "n2")->id, 77); /* Nothing has changed. */
 	uint64_t first = answer.challenge;
 	question(w, 1001, first, true);
 	assert_int_equal(named(w, "n2")->id, 1001);
@@ -640,19 +639,19 @@ static void a_place_is_given_to_who_answers_the_challenge_and_each_life_gets_its
 	answer = question(w, 1001, first, true);
 	assert_int_equal(answer.verdict, JOIN_GRANTED);
 	assert_int_equal(answer.cluster_id, 0x123);
-	/* Its data is lost before it ever said a word. */
+	/* The joiner loses its data before it has sent anything as a member. */
 	uint64_t challenge = question(w, 1002, 0, true).challenge;
 	question(w, 1002, challenge, true);
 	assert_int_equal(named(w, "n2")->id, 1002);
-	/* The first life's questions, played again, move nothing: a challenge is of one life, and
-	 * of the configuration that it was given in. */
+	/* Replayed requests of the first incarnation change nothing. A challenge is valid only for
+	 * one incarnation, and for the configuration in which it was issued. */
 	question(w, 1001, challenge, true);
 	question(w, 1001, first, true);
 	assert_int_equal(named(w, "n2")->id, 1002);
 	free_world(w);
 }
 
-/* n2, which began a cluster of one. */
+/* Gives node `i` the disk of an n2 that has founded a single-node cluster. */
 static void set_alone(struct world *w, int i, uint64_t cluster_id)
 {
 	struct identity *d = &w->nodes[i].disk;
@@ -662,7 +661,7 @@ static void set_alone(struct world *w, int i, uint64_t cluster_id)
 	d->cluster_id = cluster_id;
 }
 
-/* It would keep its own files, and both would look well. */
+/* The added node would keep its own files, and both clusters would look healthy. */
 static void who_belongs_to_another_cluster_is_not_added(void **state)
 {
 	(void)state;
@@ -677,7 +676,7 @@ static void who_belongs_to_another_cluster_is_not_added(void **state)
 	assert_non_null(strstr(a.why, "n2 at h:7001 has data of another cluster"));
 	assert_non_null(strstr(a.why, "keep the one whose files are current"));
 	assert_null(named(w, "n2"));
-	/* Its data is moved away. */
+	/* The data of n2 is moved away. */
 	stop(w, 1);
 	set_new_disk(w, 1, 2, 2);
 	start(w, 1);
@@ -688,7 +687,7 @@ static void who_belongs_to_another_cluster_is_not_added(void **state)
 	free_world(w);
 }
 
-/* It has another secret=, say: it could never join. */
+/* The node may have a different secret=, for example. It could never join. */
 static void who_listens_and_does_not_answer_is_not_added(void **state)
 {
 	(void)state;
@@ -712,7 +711,7 @@ static void assert_health(struct world *w, int i, const char *words)
 		fail_msg("\"%s\" does not say \"%s\"", text, words);
 }
 
-/* It did not run yet when it was added, and was then started alone. */
+/* The member was not running when it was added, and was then started as a single-node cluster. */
 static void a_member_with_a_cluster_of_its_own_is_told_on_both_sides(void **state)
 {
 	(void)state;
@@ -729,7 +728,7 @@ static void a_member_with_a_cluster_of_its_own_is_told_on_both_sides(void **stat
 		carry_out(&w->nodes[0]);
 		carry_out(&w->nodes[1]);
 	}
-	/* Either may have the only current files. */
+	/* Either node may have the only current files. */
 	for (int i = 0; i < 2; i++) {
 		assert_health(w, i,
 			      i == 0 ? "this node and n2 at h:7001 belong to different clusters"
@@ -748,8 +747,8 @@ static void run_with_leader(struct world *w, int ms)
 	}
 }
 
-/* n1 was recovered, and the others' cluster= is from before there was an n1. Each is added and then
- * started. */
+/* n1 was recovered, and the cluster= option of the other nodes predates n1. Each of them is added
+ * and then started. */
 static void added_nodes_that_know_only_each_other_begin_no_cluster(void **state)
 {
 	(void)state;
@@ -778,7 +777,8 @@ static void added_nodes_that_know_only_each_other_begin_no_cluster(void **state)
 	free_world(w);
 }
 
-/* Its address was that of a member with another name: nobody waits for this one. */
+/* The new node has the address of a member with another name. So no cluster is waiting for this
+ * node. */
 static void a_new_node_at_the_address_of_a_lost_member_may_begin_a_cluster(void **state)
 {
 	(void)state;
@@ -807,7 +807,7 @@ static void a_member_that_answers_keeps_its_place(void **state)
 	struct world *w = new_leader();
 	struct asked a;
 	struct member_request q = add_n2();
-	q.votes = false; /* or it would be promoted, and n1 would wait for it */
+	q.votes = false; /* Otherwise n2 would be promoted, and n1 would wait for it. */
 	ask(w, &a, &q);
 	struct raft_status status;
 	raft_status(w->nodes[0].raft, &status);
@@ -820,7 +820,7 @@ static void a_member_that_answers_keeps_its_place(void **state)
 	uint64_t challenge = question(w, 1001, 0, true).challenge;
 	assert_int_equal(question(w, 1001, challenge, true).verdict, JOIN_ALIVE);
 	assert_int_equal(named(w, "n2")->id, 77);
-	/* It falls silent. */
+	/* The member falls silent. */
 	w->now_ns += 2 * ELECTION_MS * MS;
 	carry_out(&w->nodes[0]);
 	question(w, 1001, challenge, true);
@@ -828,8 +828,7 @@ static void a_member_that_answers_keeps_its_place(void **state)
 	free_world(w);
 }
 
-/* Member 77 asks n1, the leader, for the removal of n3. Gives the challenge, if that is the
- * answer. */
+/* Member 77 asks n1, the leader, to remove n3. Returns the challenge, if the answer is one. */
 static uint64_t ask_removal(struct world *w, uint64_t number, uint64_t challenge)
 {
 	struct member_request q = {.type = MEMBER_REMOVE, .target = "n3"};
@@ -866,10 +865,10 @@ static void a_repeated_request_does_not_carry_out_its_change_again(void **state)
 	assert_int_equal(a.error, 0);
 	uint64_t challenge = ask_removal(w, 5, 0);
 	assert_int_not_equal(challenge, 0);
-	assert_non_null(named(w, "n3")); /* nothing moved */
+	assert_non_null(named(w, "n3")); /* Nothing has changed. */
 	assert_int_equal(ask_removal(w, 5, challenge), 0);
 	assert_null(named(w, "n3"));
-	/* It is added again, and somebody who recorded the removal plays it again. */
+	/* n3 is added again, and an attacker replays the recorded removal. */
 	n3.id = 78;
 	ask(w, &a, &n3);
 	assert_int_equal(a.error, 0);
@@ -886,8 +885,8 @@ static bool is_linked(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* It led, and its log ends with the removal of n3, which nobody else has. n3 may lead by now, and
- * must be heard: only it can take that back. */
+/* n1 was the leader, and its log ends with the removal of n3, which no other member has. n3 may be
+ * the leader by now. n1 must accept its messages, because only n3 can revert the removal. */
 static void a_member_is_linked_until_its_removal_is_committed(void **state)
 {
 	(void)state;
@@ -920,8 +919,8 @@ static void a_member_is_linked_until_its_removal_is_committed(void **state)
 	free_world(w);
 }
 
-/* n3 was away when the cluster was restored from a snapshot, and tells of the members that there
- * were: n1 had another id, and many changes came after. */
+/* n3 was down when the cluster was restored from a snapshot, and announces the old members. In that
+ * configuration, n1 has another id, and the version is high. */
 static void hear_survivor(struct world *w, int listener)
 {
 	const struct identity *me = &w->nodes[listener].memory;
@@ -978,10 +977,10 @@ static void a_request_that_is_repeated_is_done_once(void **state)
 	struct member_request q = add_n2();
 	ask(w, &a, &q);
 	uint64_t version = membership_now(w->nodes[0].membership)->version;
-	ask(w, &a, &q); /* the same fresh id: a repetition */
+	ask(w, &a, &q); /* The same fresh id marks a retry. */
 	assert_int_equal(a.error, 0);
 	assert_int_equal(membership_now(w->nodes[0].membership)->version, version);
-	q.id = 78; /* another one */
+	q.id = 78; /* Another id makes a new request. */
 	ask(w, &a, &q);
 	assert_int_equal(a.error, -EEXIST);
 	assert_non_null(strstr(a.why, "n2 is a member already"));

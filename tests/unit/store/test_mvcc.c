@@ -1,4 +1,4 @@
-/* What is written can be read: now, at every revision, before and after a commit, and after a
+/* Tests that written data can be read: at every revision, before and after a commit, and after a
  * restart. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
@@ -27,7 +27,7 @@ static void a_new_store_has_a_root_and_nothing_else(void **state)
 	record_done(&root);
 }
 
-/* The same questions from the buffer, from LMDB, and after a restart. */
+/* Runs `check` three times: against the write buffer, against LMDB, and after a restart. */
 static void each_where(struct fixture *f, void (*check)(struct fixture *f))
 {
 	check(f);
@@ -43,10 +43,10 @@ static void check_revisions(struct fixture *f)
 	assert_string_equal(content(f, "k", 1), "ENOENT");
 	assert_string_equal(content(f, "k", 2), "one");
 	assert_string_equal(content(f, "k", 3), "two");
-	assert_string_equal(content(f, "k", 4), "two"); /* another key's revision */
+	assert_string_equal(content(f, "k", 4), "two"); /* Revision 4 changed another key. */
 	assert_string_equal(content(f, "k", 5), "ENOENT");
 	assert_string_equal(content(f, "k", 6), "three");
-	assert_string_equal(content(f, "k", 7), "ENOENT"); /* still to come */
+	assert_string_equal(content(f, "k", 7), "ENOENT"); /* Revision 7 is in the future. */
 	assert_string_equal(content(f, "other", 0), "x");
 }
 
@@ -204,7 +204,7 @@ static void check_old_list(struct fixture *f)
 	assert_string_equal(names(f, "d", 4), "a b ");
 	assert_string_equal(names(f, "d", 5), "b ");
 	assert_string_equal(names(f, "d", 6), "a b ");
-	/* "a" was a file with inode 3, and is a directory with inode 5 */
+	/* "a" was a file with inode 3, and is now a directory with inode 5. */
 	assert_int_equal(mvcc_list(f->m, text("d"), 4, &l), 0);
 	assert_int_equal(l.names[0].ino, 3);
 	assert_true(S_ISREG(l.names[0].mode));
@@ -220,11 +220,11 @@ static void check_old_list(struct fixture *f)
 static void a_list_at_an_old_revision_is_as_it_was_then(void **state)
 {
 	struct fixture *f = *state;
-	put_dir(f, "d");        /* 2, inode 2 */
-	put_file(f, "d/a", ""); /* 3, inode 3 */
-	put_file(f, "d/b", ""); /* 4, inode 4 */
-	delete_key(f, "d/a");   /* 5 */
-	put_dir(f, "d/a");      /* 6, inode 5 */
+	put_dir(f, "d");        /* revision 2, inode 2 */
+	put_file(f, "d/a", ""); /* revision 3, inode 3 */
+	put_file(f, "d/b", ""); /* revision 4, inode 4 */
+	delete_key(f, "d/a");   /* revision 5 */
+	put_dir(f, "d/a");      /* revision 6, inode 5 */
 	each_where(f, check_old_list);
 }
 

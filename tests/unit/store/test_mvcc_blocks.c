@@ -1,4 +1,4 @@
-/* Large files in blocks, and large writes in stages. */
+/* Tests the blocks of large files, and the staging of large writes. */
 #include "tests/lib/intern.h"
 #include "tests/unit/fixtures/mvcc.h"
 
@@ -23,7 +23,7 @@ static void put_block(struct fixture *f, uint64_t ino, uint32_t block, int byte,
 	mvcc_put_block(f->m, ino, block, (struct span){data, size});
 }
 
-/* The byte at an offset of "large" at a revision; -1 past the end. */
+/* Returns the byte at an offset of "large" at a revision, or -1 past the end. */
 static int byte_at(struct fixture *f, uint64_t rev, uint64_t offset)
 {
 	struct record r = {0};
@@ -46,7 +46,8 @@ static void each_where(struct fixture *f, void (*check)(struct fixture *f))
 
 static void check_versions(struct fixture *f)
 {
-	/* 2: aaaa bbbb cccc; 3: the middle one is new; 4: cut to half of it, 5: grown again */
+	/* Revision 2 has the blocks aaaa bbbb cccc. Revision 3 replaces the middle block. Revision
+	 * 4 truncates the file inside that block, and revision 5 extends it again. */
 	assert_int_equal(byte_at(f, 2, 0), 'a');
 	assert_int_equal(byte_at(f, 2, BLOCK), 'b');
 	assert_int_equal(byte_at(f, 2, 3 * BLOCK - 1), 'c');
@@ -134,7 +135,7 @@ static void what_was_never_written_is_zeros(void **state)
 	uint64_t ino = mvcc_next_ino(f->m);
 	put_block(f, ino, 50, 'x', 10);
 	put_large(f, ino, 100 * BLOCK);
-	/* neighbours that must not be taken for it */
+	/* These blocks of adjacent inodes must not be taken for blocks of the file. */
 	put_block(f, ino - 1, 50, 'y', 10);
 	put_block(f, ino + 1, 51, 'y', 10);
 	end(f);
@@ -170,8 +171,8 @@ static bool extends(struct fixture *f, uint64_t older, uint64_t newer)
 
 static void check_extended(struct fixture *f)
 {
-	/* 2: aaaa bb; 3: aaaa bbb; 4: the same with c after it; 5: the b are B; 6: cut to aaaa, 7:
-	 * as in 2 */
+	/* The blocks at each revision are: 2: aaaa bb; 3: aaaa bbb; 4: aaaa bbbb c; 5: aaaa BBBB c;
+	 * 6: aaaa; 7: aaaa bb. */
 	assert_true(extends(f, 2, 2));
 	assert_true(extends(f, 2, 3));
 	assert_true(extends(f, 3, 4));
@@ -183,7 +184,7 @@ static void check_extended(struct fixture *f)
 	assert_true(extends(f, 6, 7));
 	assert_true(extends(f, 2, 7));
 	assert_false(extends(f, 3, 7));
-	/* A block that is whole is not read: it was written anew. */
+	/* A full block is not compared. A rewrite of the block counts as a change. */
 	assert_false(extends(f, 4, 7));
 }
 

@@ -1,5 +1,5 @@
-/* A store as a stream of chunks, and a store made of it: the same, whatever happens on the way; or
- * refused. */
+/* Tests dumping a store as a stream of chunks, and loading a store from the stream. Whatever
+ * happens in between, the copy is either identical or refused. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -11,7 +11,7 @@
 
 #define CHUNKS_MAX 64
 
-/* A dump, taken whole. */
+/* A complete dump in memory. */
 struct stream {
 	struct writer manifest;
 	struct writer chunks[CHUNKS_MAX];
@@ -28,8 +28,8 @@ static void block_put(struct fixture *f, uint64_t ino, uint32_t block, uint8_t b
 	mvcc_put_block(f->m, ino, block, (struct span){data, sizeof data});
 }
 
-/* A file of blocks, changed in its middle, renamed; small files with history; directories; metas;
- * stages. About 2 MB. */
+/* Writes about 2 MB: small files with history, directories, metadata and staged writes. It also
+ * writes a large file, changes its middle and renames it. */
 static void write_much(struct fixture *f)
 {
 	put_dir(f, "d");
@@ -296,7 +296,8 @@ static void a_load_goes_on_from_every_chunk(void **state)
 	free_stream(&s);
 }
 
-/* A process that dies with chunks in memory, and with more of them than one transaction takes. */
+/* The loading process dies with chunks in memory. The dump has more chunks than one transaction
+ * takes. */
 static void a_load_that_dies_goes_on_from_its_last_commit(void **state)
 {
 	struct fixture *f = *state, g;
@@ -423,7 +424,7 @@ static void chunks_out_of_order_twice_or_missing_are_refused(void **state)
 	free_stream(&s);
 }
 
-/* Checks the stream with chunk `which` replaced; true if it is refused somewhere. */
+/* Checks the stream with chunk `which` replaced. Returns true if any check refuses the stream. */
 static bool is_refused(const struct stream *s, size_t which, struct span instead)
 {
 	struct dump_manifest m;
@@ -460,8 +461,8 @@ static void no_byte_of_a_stream_changes_unseen(void **state)
 		assert_true(is_refused(&s, 0, (struct span){s.chunks[0].data, size}));
 	for (size_t i = 0; i < s.manifest.size; i++) {
 		s.manifest.data[i] ^= 0x10;
-		/* Neither the estimate of the bytes nor the counts are under its checksum; the
-		 * counts are those of the stream. */
+		/* The manifest's checksum covers neither the size estimate nor the counts. The
+		 * counts are checked against the stream. */
 		bool estimate = i >= s.manifest.size - 8;
 		assert_true(estimate || dump_manifest_decode(manifest_of(&s), &m) ||
 			    is_refused(&s, 0, chunk_of(&s, 0)));
@@ -470,7 +471,7 @@ static void no_byte_of_a_stream_changes_unseen(void **state)
 	free_stream(&s);
 }
 
-/* An entry made by hand, in a stream that expects it. */
+/* Returns true if a hand-made entry is accepted in a stream whose manifest expects it. */
 static bool entry_is_taken(const struct stream *s, uint8_t database, const void *key,
 			   size_t key_size, const void *value, size_t value_size)
 {
@@ -491,7 +492,7 @@ static bool entry_is_taken(const struct stream *s, uint8_t database, const void 
 	return error == 0;
 }
 
-/* With the checksum that such entries have. */
+/* Like entry_is_taken, but appends the checksum that these entries carry. */
 static bool checked_is_taken(const struct stream *s, uint8_t database, const void *key,
 			     size_t key_size, const void *value, size_t value_size)
 {

@@ -1,4 +1,4 @@
-/* The store on a disk without room: it goes on in memory, and catches up by itself. */
+/* Tests the store on a full disk. The store continues in memory, and catches up by itself. */
 #include "tests/unit/fixtures/compact.h"
 
 #include <dlfcn.h>
@@ -6,10 +6,10 @@
 #include <stdatomic.h>
 
 static atomic_bool disk_full;
-static atomic_bool half_full; /* every second transaction finds no room */
-static atomic_bool sync_lost; /* what was written before got lost */
+static atomic_bool half_full; /* Every second transaction fails with ENOSPC. */
+static atomic_bool sync_lost; /* Earlier writes were lost. */
 
-/* In place of the library's: the test program comes first for the linker. */
+/* Overrides LMDB's function. The linker finds the test program's definition first. */
 int mdb_txn_commit(MDB_txn *txn)
 {
 	static int (*real)(MDB_txn *);
@@ -63,7 +63,7 @@ static void a_full_disk_delays_commits_and_stops_nothing(void **state)
 	assert_string_equal(content(f, "first", 0), "3");
 }
 
-/* Pages of the commit before may be on no disk any more. */
+/* After a failed sync, pages of the previous commit may be lost. */
 static void a_sync_that_failed_stops_the_store_whatever_the_disk_has_room_for(void **state)
 {
 	struct fixture *f = *state;
@@ -127,7 +127,8 @@ static void a_writer_that_waits_for_room_is_let_go_when_the_store_closes(void **
 	assert_int_equal(mvcc_applied(f->m), f->index);
 }
 
-/* What was committed by the others may still be applied then, and the disk may be full only now. */
+/* Entries that other members committed may still be applied during the close. The disk may fill up
+ * only then. */
 static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **state)
 {
 	struct fixture *f = *state;
@@ -139,7 +140,7 @@ static void so_is_one_that_meets_the_full_disk_while_the_store_closes(void **sta
 	clock_gettime(CLOCK_REALTIME, &until);
 	until.tv_sec += 20;
 	int rc = pthread_timedjoin_np(writer, NULL, &until);
-	disk_full = false; /* else it would wait for ever */
+	disk_full = false; /* Otherwise the writer would wait forever. */
 	if (rc != 0)
 		pthread_join(writer, NULL);
 	assert_int_equal(rc, 0);

@@ -1,5 +1,5 @@
-/* The hash of all that was put: equal for equal histories, whatever each store has compacted;
- * different for all others. */
+/* Tests the hash of all changes to a store. It is equal for equal histories, whatever each store
+ * has compacted, and different otherwise. */
 #include "tests/unit/fixtures/mvcc.h"
 
 struct pair {
@@ -73,13 +73,13 @@ static void equal_histories_have_equal_hashes_and_others_not(void **state)
 	put_file(&p->a, "x", "1");
 	put_file(&p->b, "x", "2");
 	assert_true(hash_now(&p->a) != hash_now(&p->b));
-	/* and never again, though they now hold the same */
+	/* The hashes stay different, although both stores now have the same content. */
 	put_file(&p->a, "x", "3");
 	put_file(&p->b, "x", "3");
 	assert_true(hash_now(&p->a) != hash_now(&p->b));
 }
 
-/* Each of these changes it, and each to something else. */
+/* Each kind of change gives a hash that differs from all earlier ones. */
 static void every_kind_of_change_counts(void **state)
 {
 	struct pair *p = *state;
@@ -119,7 +119,7 @@ static void every_kind_of_change_counts(void **state)
 	for (size_t i = 0; i < count; i++)
 		for (size_t j = 0; j < i; j++)
 			assert_true(seen[i] != seen[j]);
-	/* an entry that puts nothing does not */
+	/* An entry that changes nothing leaves the hash unchanged. */
 	begin(f);
 	end(f);
 	assert_true(hash_now(f) == seen[count - 1]);
@@ -136,7 +136,8 @@ static void a_restart_and_compaction_of_one_of_them_change_nothing(void **state)
 		mvcc_compact(f->m, 4);
 		end(f);
 	}
-	/* which commits, and so lets it compact; the other one keeps all in its buffer */
+	/* The restart commits store a, which lets it compact. Store b keeps everything in its write
+	 * buffer. */
 	store_restart(&p->a);
 	p->a.now = p->b.now;
 	put_all(&p->a);

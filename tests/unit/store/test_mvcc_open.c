@@ -1,5 +1,5 @@
-/* Restarting gives the same store; a file that is not ours is refused with one clear line, and left
- * as it was. */
+/* Tests opening a store. A restart gives the same store. A foreign file is refused with a clear
+ * one-line message, and is left unchanged. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -33,7 +33,7 @@ static int sum_record(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* A fingerprint of all that can be read. */
+/* Returns a checksum of everything that can be read. */
 static uint32_t sum_store(struct fixture *f)
 {
 	uint32_t sum = 0;
@@ -96,7 +96,7 @@ static void the_applied_index_is_durable_after_a_flush_and_never_ahead(void **st
 	}
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), 50);
-	begin(f); /* nothing changes but the applied index */
+	begin(f); /* Only the applied index changes. */
 	end(f);
 	assert_int_equal(mvcc_flush(f->m), 0);
 	assert_int_equal(mvcc_durable(f->m), 51);
@@ -144,7 +144,8 @@ static uint32_t sum_file(const struct fixture *f)
 	return crc32c((uint32_t)n, bytes, n > 0 ? (size_t)n : 0);
 }
 
-/* Opening fails like this, says this, and does not change the file. */
+/* Asserts that opening fails with `error` and a message with `words`, and leaves the file
+ * unchanged. */
 static void expect_refusal(struct fixture *f, uint64_t cluster, int error, const char *words)
 {
 	char why[512] = "";
@@ -171,7 +172,7 @@ static void a_store_of_another_cluster_is_refused(void **state)
 	assert_string_equal(content(f, "k", 0), "v");
 }
 
-/* Writes a value over the state, as another program would. */
+/* Overwrites the store's state record, as another program might. */
 static void overwrite_state(struct fixture *f, const void *bytes, size_t size)
 {
 	MDB_env *env;
@@ -237,7 +238,7 @@ static void a_file_of_another_lmdb_version_is_refused(void **state)
 	struct fixture *f = *state;
 	uint32_t version = 99;
 	mvcc_close(f->m);
-	/* mm_version, after the page header and mm_magic */
+	/* This is the offset of mm_version, after the page header and mm_magic. */
 	overwrite_file(f, 16 + 4, &version, sizeof version);
 	expect_refusal(f, CLUSTER, -EPROTONOSUPPORT, "another version of LMDB");
 }
@@ -284,7 +285,8 @@ static void a_file_that_was_cut_off_is_refused(void **state)
 	expect_refusal(f, CLUSTER, -EBADMSG, "cut off");
 }
 
-/* Closes the store and changes `words`, as they are there first, to others of the same length. */
+/* Closes the store, and replaces the first occurrence of `words` in its file with `others`, of the
+ * same length. */
 static void damage(struct fixture *f, const char *words, const char *others)
 {
 	char path[300];
@@ -446,7 +448,8 @@ static void a_full_map_stops_commits_but_not_reads(void **state)
 	record_done(&r);
 	assert_string_equal(content(f, "first", 0), "1");
 	assert_int_equal(mvcc_durable(f->m), 1);
-	/* a larger map finds what was committed, and nothing of what was not */
+	/* A restart with a larger map finds the committed data, and none of the uncommitted
+	 * data. */
 	store_restart(f);
 	assert_int_equal(mvcc_applied(f->m), 1);
 	assert_string_equal(content(f, "needle00001", 0), "ENOENT");

@@ -1,5 +1,5 @@
-/* A store that is replaced by a later state of itself while it is read: everybody sees the one or
- * the other, and nobody a mixture. */
+/* Tests replacing a store with a later state of itself while it is being read. Each reader sees the
+ * old state or the new one, never a mixture. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/mvcc/dump.h"
@@ -10,7 +10,7 @@
 #define BLOCKS 40u
 #define READERS 4
 
-/* What is ahead: the same history, further on. Both are driven by the same commands. */
+/* Two stores that run the same commands. `ahead` has got further in the same history. */
 struct pair {
 	struct fixture *behind;
 	struct fixture ahead;
@@ -42,7 +42,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* A large file all of whose blocks hold `byte`. */
+/* Puts a large file whose blocks are all filled with `byte`. */
 static void put_large(struct fixture *f, const char *key, uint8_t byte)
 {
 	static uint8_t data[MVCC_BLOCK_BYTES];
@@ -84,7 +84,7 @@ static void wait_for_compaction(struct fixture *f)
 	assert_true(is_compacted(f));
 }
 
-/* `ahead` as a store of its own, open. */
+/* Copies `ahead` through a dump, and returns the open copy. */
 static struct mvcc *snapshot_of_ahead(struct pair *p)
 {
 	struct mvcc_dump *d;
@@ -164,7 +164,7 @@ static void after_it_everything_is_as_in_the_snapshot_and_goes_on(void **state)
 	assert_int_equal(stats.keys, 4);
 	assert_int_equal(stats.error, 0);
 	assert_int_equal(mvcc_durable(f->m), f->index);
-	/* It was the loaded store that went on. */
+	/* The later writes went to the directory of the loaded store. */
 	mvcc_close(f->m);
 	snprintf(f->dir + strlen(f->dir), sizeof f->dir - strlen(f->dir), ".new");
 	store_start(f);
@@ -236,7 +236,7 @@ static void an_open_file_is_read_on_if_the_snapshot_has_its_version_and_else_is_
 	record_done(&changed);
 }
 
-/* Two large files of one command. */
+/* Puts two large files in one command. */
 static void put_two(struct fixture *f, const char *keys[2])
 {
 	static uint8_t data[MVCC_BLOCK_BYTES];
@@ -276,8 +276,8 @@ static void exchange_keys(struct fixture *f, const char *keys[2])
 		record_done(&r[i]);
 }
 
-/* What stood at the floor under the key that it has now is of the same revision, but of the other
- * file. */
+/* After the exchange, the open file has its partner's key. At the compact revision, that key holds
+ * a record of the same revision, but of the other file. */
 static void an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_partner(void **state)
 {
 	struct pair *p = *state;
@@ -297,7 +297,7 @@ static void an_open_file_whose_version_is_gone_is_not_taken_for_its_exchange_par
 	record_done(&open);
 }
 
-/* The file gets one more name, which comes first in order. */
+/* Adds a hard link to the file. The new name sorts first. */
 static void link_key(struct fixture *f, const char *key, const char *name)
 {
 	const char *const keys[] = {key, name};
@@ -347,7 +347,8 @@ struct reading {
 	atomic_int torn;
 };
 
-/* A file's blocks are all alike; how many there are of its versions only rises. */
+/* Reads the large file in a loop. All bytes of one version are equal, and their value rises with
+ * each version. */
 static void *keep_reading(void *arg)
 {
 	struct reading *x = arg;
@@ -395,7 +396,7 @@ static void readers_never_see_a_mixture(void **state)
 			compact_to(&p->ahead, floor);
 		wait_for_compaction(&p->ahead);
 		replace(p);
-		/* What is open stays so without its name. */
+		/* The open store stays usable after its files are unlinked. */
 		mvcc_load_remove(p->loaded);
 		while (atomic_load(&x.reads) < before + READERS && !atomic_load(&x.torn))
 			nanosleep(&nap, NULL);

@@ -1,4 +1,4 @@
-/* One writer, many readers, and commits under way all the time. */
+/* Tests the store with one writer and many readers, while commits run all the time. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include <pthread.h>
@@ -25,7 +25,8 @@ static void fail_race(struct race *race, const char *what, uint64_t a, uint64_t 
 		print_error("%s: %llu, %llu\n", what, (unsigned long long)a, (unsigned long long)b);
 }
 
-/* The number in a key's content, and the revision that wrote it. 0: no such key. */
+/* Returns the number stored in a key, or 0 if the key does not exist. Sets *written to the revision
+ * that wrote it. */
 static uint64_t number_in(struct race *race, const char *key, uint64_t rev, uint64_t *written)
 {
 	struct record r = {0};
@@ -108,7 +109,8 @@ static void write_pair(struct fixture *f, uint64_t number)
 	end(f);
 }
 
-/* All threads may be slow to begin, and the writer quick to end. */
+/* Waits for this many reads and commits. The threads may be slow to start, and the writer quick to
+ * finish. */
 static void wait_until(struct race *race, uint64_t reads, uint64_t commits)
 {
 	const struct timespec pause = {.tv_nsec = 1000000};
@@ -188,8 +190,7 @@ static void write_large(struct fixture *f, uint64_t ino)
 	end(f);
 }
 
-/* More than the buffer may hold passes through it here, so the writer has to wait for the disk now
- * and then. */
+/* The test writes more than the write buffer holds, so the writer sometimes waits for the disk. */
 static void a_large_file_is_never_torn_while_its_versions_are_committed(void **state)
 {
 	struct race race = {.f = *state};

@@ -1,4 +1,4 @@
-/* When a node may say that it hears no majority. */
+/* Tests when a node may report that it cannot reach a majority. */
 #include "store/monitor/quorum_check.h"
 
 #include <setjmp.h>
@@ -9,12 +9,13 @@
 
 #define MS INT64_C(1000000)
 #define ELECTION_MS 500
-/* Silence for longer than this is noticed. */
+/* The check notices a silence that is longer than this. */
 #define SILENCE_MS 1500
 
 static const struct raft_members three = {.voters = {1, 2, 3}, .voters_count = 3};
 
-/* Turns of 50 ms, in each of which these members are heard; 0: nobody. */
+/* Runs for `ms` in steps of 50 ms. In each step, members `one` and `other` send a message. An id of
+ * 0 means no member. */
 static void turns(struct quorum_check *r, int ms, uint64_t one, uint64_t other)
 {
 	for (; ms > 0; ms -= 50) {
@@ -61,7 +62,7 @@ static void a_pause_of_this_node_is_no_silence_of_the_others(void **state)
 	assert_false(lost(&r, &three));
 	turns(&r, 5000, 0, 0);
 	assert_true(lost(&r, &three));
-	/* All may be well again by now. */
+	/* The node itself was paused for a minute. The majority may be reachable again by now. */
 	quorum_check_tick(&r, r.now_ns + 60000 * MS);
 	assert_false(lost(&r, &three));
 	turns(&r, SILENCE_MS, 0, 0);
@@ -111,7 +112,7 @@ static void the_timeout_counts_from_the_last_majority_or_the_start_or_a_pause(vo
 	turns(&r, 50, 4, 0);
 	assert_true(timed_out(&r, &three));
 	turns(&r, 50, 2, 0);
-	/* An idle loop sleeps for a second, and that is no pause. */
+	/* An idle loop sleeps for a second, which does not count as a pause. */
 	for (int i = 0; i < 5; i++) {
 		assert_false(timed_out(&r, &three));
 		quorum_check_tick(&r, r.now_ns + 1000 * MS);

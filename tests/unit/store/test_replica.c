@@ -1,5 +1,5 @@
-/* Three replicas in one process, with a network that loses, repeats and delays, logs that become
- * durable late, and nodes that crash: what callers were promised must hold. Everything is drawn
+/* Tests that three replicas in one process keep their promises to callers. The network loses,
+ * duplicates and delays messages. Logs become durable late, and nodes crash. All randomness comes
  * from a seed, which a failure prints. */
 #include "store/server/replica.h"
 
@@ -52,14 +52,14 @@ struct node {
 	struct raft *raft;
 	struct inflight *pending;
 	struct replica *replica;
-	struct save *saves;          /* asked for, not durable */
-	struct raft_hard_state hard; /* durable from here on */
+	struct save *saves;          /* The saves that are not durable yet. */
+	struct raft_hard_state hard; /* The fields from here on are durable. */
 	struct saved_entry *log;
 	uint64_t log_count;
 	uint64_t applied;
-	uint64_t *ids; /* what was applied, duplicates left out */
+	uint64_t *ids; /* The applied operations, without duplicates. */
 	uint64_t ids_count;
-	uint64_t dated; /* commands that it was to date */
+	uint64_t dated; /* The number of commands that the node was asked to timestamp. */
 };
 
 struct test_op {
@@ -68,7 +68,7 @@ struct test_op {
 	uint64_t id;
 	bool is_read, finished;
 	int node;
-	uint64_t acknowledged_before; /* writes acknowledged when the read began */
+	uint64_t acknowledged_before; /* The writes acknowledged when the read began. */
 };
 
 struct world {
@@ -94,7 +94,7 @@ static uint64_t draw(struct world *w)
 	return w->random;
 }
 
-static struct world *the_world; /* ports know their node only */
+static struct world *the_world; /* The callbacks get only their node as an argument. */
 
 static void port_send(void *ctx, uint64_t to, enum peer_kind kind, struct span payload)
 {
@@ -150,8 +150,8 @@ static bool known(const struct node *n, uint64_t id)
 	return false;
 }
 
-/* Stands for the state machine: the command's key is the operation's number in the test, applied
- * once. */
+/* Stands in for the state machine. The key of a command is the operation's number in the test. Each
+ * operation is applied once. */
 static void port_apply(void *ctx, const struct raft_entry *entries, uint32_t count)
 {
 	struct node *n = ctx;
@@ -208,7 +208,7 @@ static void op_done(struct store_op *op)
 				 (unsigned long long)w->acknowledged[i]);
 }
 
-/* Now and then the time is not known. */
+/* Every eighth command gets no timestamp, as if the time were unknown. */
 static bool port_date(void *ctx, struct span command)
 {
 	struct node *n = ctx;

@@ -1,4 +1,4 @@
-/* What a replica tells of the members when it takes a snapshot. */
+/* Tests which configurations a replica reports when it installs a snapshot. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "store/server/replica.h"
 
 struct told {
-	uint32_t in_force; /* how many voters */
+	uint32_t in_force; /* Both fields are numbers of voters. */
 	uint32_t committed;
 	uint64_t reset;
 };

@@ -1,5 +1,5 @@
-/* A snapshot on its way through the replica: in its place in the order of saves, and in use only
- * once it is durable. */
+/* Tests how a snapshot passes through the replica. It keeps its place in the order of saves, and is
+ * used only once it is durable. */
 #include "store/server/log_trim.h"
 #include "store/server/replica.h"
 
@@ -19,7 +19,7 @@ struct world {
 	struct raft *raft;
 	struct inflight *pending;
 	struct replica *replica;
-	char told[512]; /* what the ports were told, in order */
+	char told[512]; /* A trace of the callbacks, in order. */
 	uint64_t saves;
 	int sent;
 };
@@ -128,7 +128,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Entries from..to of term 4, and the news that `commit` is committed, from leader 2. */
+/* Leader 2 sends the entries from..to of term 4, with the commit index `commit`. */
 static void leader_appends(struct world *w, uint64_t from, uint64_t to, uint64_t before_term,
 			   uint64_t commit)
 {
@@ -165,7 +165,7 @@ static void it_begins_a_save_and_is_in_use_once_that_is_durable(void **state)
 	replica_run(w->replica);
 	assert_string_equal(w->told, "reset 100,4 save 0 ");
 	assert_int_equal(replica_install(w->replica, 200, 4, &three), -EBUSY);
-	/* Entries behind it come before it is durable: they are applied after it, all the same. */
+	/* Later entries arrive before the snapshot is durable. They are still applied after it. */
 	leader_appends(w, 101, 102, 4, 102);
 	assert_string_equal(w->told, "reset 100,4 save 0 save 2 ");
 	int before = w->sent;
@@ -212,18 +212,19 @@ static void the_log_is_trimmed_to_what_somebody_may_yet_need(void **state)
 			       .held = UINT64_MAX,
 			       .bytes = 1 << 20};
 	assert_int_equal(trim_point(&f), 48000);
-	/* A member is away: ten thousand entries are kept for it ... */
+	/* A member is down, so ten thousand entries are retained for it. */
 	f.everywhere = 7;
 	assert_int_equal(trim_point(&f), 40000);
-	/* ... if they are no more than 64 MiB. */
+	/* They are retained only up to 64 MiB. */
 	f.recent = 47000;
 	assert_int_equal(trim_point(&f), 47000);
-	/* A snapshot on its way holds what is behind it, unless the log is very large by now. */
+	/* A snapshot in flight retains the entries after it, unless the log has grown very
+	 * large. */
 	f.held = 20000;
 	assert_int_equal(trim_point(&f), 20000);
 	f.bytes = TRIM_HELD_BYTES_MAX + 1;
 	assert_int_equal(trim_point(&f), 47000);
-	/* What the store would lose in a power cut is kept in any case. */
+	/* Entries that the store would lose in a power cut are always retained. */
 	f.durable = 1000;
 	assert_int_equal(trim_point(&f), 1000);
 	f = (struct trim_facts){

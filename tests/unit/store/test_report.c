@@ -1,4 +1,4 @@
-/* What `tallyctl status` makes of the reports of the members. */
+/* Tests what `tallyctl status` derives from the members' reports. */
 #include "store/monitor/disk_space.h"
 #include "store/monitor/report.h"
 
@@ -7,7 +7,8 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
-/* 1 leads. 2 has an old report. 3 sends no reports. 4 was never heard. */
+/* Member 1 leads. Member 2 has an old report. Member 3 sends no reports. Member 4 has never sent a
+ * message. */
 static const struct survey cluster = {
 	.node = "n2",
 	.leader = 1,

@@ -1,4 +1,4 @@
-/* Retention: how much history goes, and when. */
+/* Tests the retention rules: how much history is compacted, and when. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -60,7 +60,7 @@ static void by_age_what_is_older_goes(void **state)
 	struct retention r = {0};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
-	/* Revision 1 made the root directory: nothing is older. */
+	/* Revision 1 created the root directory, so nothing is older. */
 	v.by_age = 1;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 	v.by_age = 4000;
@@ -81,7 +81,7 @@ static void near_the_quota_the_oldest_history_yields_step_by_step(void **state)
 	v.used_bytes = 7001;
 	assert_true(retention_is_tight(&rules, &v));
 	assert_int_equal(retention_due(&r, &rules, &v), 2000);
-	/* until that is deleted there is nothing to tell by */
+	/* Until that history is deleted, the size in use is no basis for another decision. */
 	v.floor = 2000;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 	v.compacted = 2000;
@@ -100,7 +100,7 @@ static void when_no_history_is_left_there_is_nothing_to_do(void **state)
 	struct retention r = {0};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
-	v.revision = 9003; /* few are still some */
+	v.revision = 9003; /* Even a short history is compacted. */
 	assert_int_equal(retention_due(&r, &rules, &v), 9001);
 }
 

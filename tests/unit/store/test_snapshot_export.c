@@ -1,5 +1,5 @@
-/* Pictures of the store for clients: page by page, a page again if its answer was lost, and no
- * longer than anybody asks. */
+/* Tests the export of snapshots to clients. A snapshot is read page by page, and a page can be
+ * repeated if its response was lost. An idle export expires. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "base/crc32c.h"
@@ -90,7 +90,7 @@ static void there_are_few_and_the_forgotten_ones_make_room(void **state)
 	assert_int_equal(
 		export_page(d, 60 * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum), 0);
 	assert_true(begin_dump(d, 60 * SECOND) > ids[EXPORT_MAX - 1]);
-	/* Asked for or not, none lives for more than an hour. */
+	/* No export lives for more than an hour, even if it is in use. */
 	for (int64_t s = 90; s < 3600; s += 30)
 		assert_int_equal(
 			export_page(d, s * SECOND, ids[1], 0, &(struct dump_position){0}, &w, &sum),

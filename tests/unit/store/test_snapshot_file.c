@@ -1,4 +1,4 @@
-/* A snapshot in a file: it appears whole or not at all, and no byte of it changes unseen. */
+/* Tests snapshot files. A file appears complete or not at all, and any changed byte is detected. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/snapshot/file.h"
@@ -30,7 +30,8 @@ static struct snapshot_file *create(struct fixture *f, struct span manifest)
 	return file;
 }
 
-/* Writes the store as it is to the file; `chunks` at most. Returns what finishing gives. */
+/* Writes at most `chunks` chunks of the current store to the file. Returns the result of finishing
+ * the file. */
 static int save(struct fixture *f, int chunks)
 {
 	struct mvcc_dump *d;
@@ -51,7 +52,7 @@ static int save(struct fixture *f, int chunks)
 	return snapshot_file_finish(file, why, sizeof why);
 }
 
-/* Reads all of it: 0, or the error at which it stopped, which comes with a line. */
+/* Reads the whole file. Returns 0, or the first error, which must come with a one-line message. */
 static int read_all(struct fixture *f, struct load_progress *out)
 {
 	struct snapshot_file *file;
@@ -67,7 +68,7 @@ static int read_all(struct fixture *f, struct load_progress *out)
 		snapshot_file_close(file);
 	}
 	assert_true(rc == 0 || (why[0] && !strchr(why, '\n')));
-	assert_null(strstr(why, "use the version")); /* this version wrote it */
+	assert_null(strstr(why, "use the version")); /* This version wrote the file. */
 	return rc;
 }
 
@@ -119,7 +120,7 @@ static void an_attempt_that_broke_off_leaves_the_last_file_as_it_was(void **stat
 	mvcc_dump_close(d);
 	assert_int_equal(access(temporary_path(f), F_OK), -1);
 	assert_int_equal(read_all(f, NULL), 0);
-	/* What a process that died left is overwritten. */
+	/* A temporary file left by a dead process is overwritten. */
 	int fd = open(temporary_path(f), O_WRONLY | O_CREAT, 0600);
 	assert_int_equal(write(fd, "rubbish", 7), 7);
 	close(fd);

@@ -1,5 +1,6 @@
-/* One member gives another a snapshot, over a network that loses, repeats and reorders, with ends
- * that go away and come back. Both ends are state machines: time is a number here. */
+/* Tests the transfer of a snapshot between two members. The network loses, duplicates and reorders
+ * frames, and either end may go away and return. Both ends are state machines that run in simulated
+ * time. */
 #include "tests/unit/fixtures/mvcc.h"
 
 #include "store/datadir.h"
@@ -21,17 +22,17 @@ struct frame {
 };
 
 struct world {
-	struct fixture a; /* the store that is sent */
-	char data[256];   /* of the sink */
+	struct fixture a; /* The store that is sent. */
+	char data[256];   /* The receiver's data directory. */
 	int64_t now_ns;
 	uint64_t random;
 	int loss_percent;
-	int64_t delay_ns; /* at most */
+	int64_t delay_ns; /* The maximum delay of a frame. */
 	struct frame frames[FRAMES_MAX];
 	int frames_count;
 	struct sender *source;
 	struct receiver *sink;
-	uint64_t applied; /* at the sink */
+	uint64_t applied; /* The receiver's applied index. */
 	struct mvcc *ready;
 	uint64_t ready_index;
 	int over;
@@ -39,10 +40,11 @@ struct world {
 	int readies;
 	int pulls, chunks;
 	uint64_t chunk_bytes;
-	int outcome; /* of the last OVER that the sink sent; -1: none */
+	int outcome; /* The outcome in the receiver's last TRANSFER_OVER, or -1 for none. */
 	uint64_t seed;
 	char said[700];
-	void (*meddle)(struct world *w, struct transfer_frame *f); /* with what the source sends */
+	/* Tampers with the sender's frames. */
+	void (*meddle)(struct world *w, struct transfer_frame *f);
 };
 
 static struct world *world_of(void **state)
@@ -155,7 +157,7 @@ static void stop_sink(struct world *w)
 	w->ready = NULL;
 }
 
-/* About 4 MB: some sixteen chunks. */
+/* Creates a store of about 4 MB, which makes about sixteen chunks. */
 static int setup(void **state)
 {
 	static char content_of[MVCC_INLINE_MAX];
@@ -265,7 +267,7 @@ static void settle(struct world *w)
 	mvcc_close(w->ready);
 	w->ready = NULL;
 	w->applied = w->ready_index;
-	/* there is no store to be replaced here */
+	/* This test has no old store to replace. */
 	assert_int_equal(datadir_switch(w->data), -ENOENT);
 	receiver_settled(w->sink, true);
 }
@@ -284,7 +286,7 @@ static void a_snapshot_is_offered_pulled_and_taken(void **state)
 		step(w);
 	assert_int_equal(w->over, 1);
 	assert_int_equal(w->outcome, TRANSFER_TAKEN);
-	/* Nothing was sent twice, and the log is held back for a while yet. */
+	/* No chunk was sent twice, and the sender retains the log for a while longer. */
 	assert_in_range(w->chunks, 12, 20);
 	assert_int_equal(sender_retain_index(w->source), w->a.index);
 	w->now_ns += SENDER_IDLE_NS;
@@ -299,7 +301,8 @@ static void the_log_is_held_back_no_longer_than_the_member_needs_it(void **state
 	sender_want(w->source, SINK);
 	while (w->chunks < 3)
 		step(w);
-	sender_caught_up(w->source, SINK); /* with the log that it had: the snapshot goes on */
+	/* The member caught up from its old log. The transfer continues. */
+	sender_caught_up(w->source, SINK);
 	run_ms(w, 3000);
 	must_be_ready(w);
 	settle(w);
@@ -322,7 +325,8 @@ static void it_keeps_to_its_pace_and_is_never_far_ahead(void **state)
 		step(w);
 		assert_in_range(w->frames_count, 0, RECEIVER_AHEAD + 2);
 		int64_t due = (int64_t)(w->chunk_bytes * 1000000000u / SENDER_BYTES_PER_S);
-		/* The last chunk is just out, and time goes in steps. */
+		/* The margin allows for the last chunk, which was just sent, and for the size of a
+		 * time step. */
 		assert_true(w->now_ns - began + 10 * MS >= due);
 		assert_true(w->now_ns - began < 3000 * MS);
 	}
@@ -507,8 +511,8 @@ static void only_so_many_are_sent_at_once(void **state)
 	for (int i = 0; i < 1000; i++)
 		step(w);
 	assert_int_equal(sender_retain_index(w->source), first);
-	/* The first two are given up after a minute; then it is the turn of the others, with what
-	 * there is then. */
+	/* The first two transfers are abandoned after a minute. The other members then get a
+	 * snapshot of the newer state. */
 	for (int i = 0; i < 61000; i++)
 		step(w);
 	assert_int_equal(w->over, 2);
@@ -532,8 +536,8 @@ static void when_leadership_goes_what_nobody_pulls_goes_and_the_rest_goes_on(voi
 	assert_int_equal(w->over, 1);
 }
 
-/* A later picture holds what others have committed since, in terms that the member may not have
- * heard of; it is for whoever leads to give it. */
+/* A later snapshot holds entries that other leaders have committed, in terms that the receiver may
+ * not know. Only the current leader may send it. */
 static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 {
 	struct world *w = world_of(state);
@@ -548,14 +552,14 @@ static void who_does_not_lead_any_more_takes_no_new_picture(void **state)
 	run_ms(w, 5000);
 	assert_null(w->ready);
 	assert_int_equal(sender_retain_index(w->source), UINT64_MAX);
-	/* As a leader again it does. */
+	/* Once the sender leads again, it takes a new snapshot. */
 	sender_want(w->source, SINK);
 	run_ms(w, 5000);
 	must_be_ready(w);
 }
 
-/* Members come and go: those whose log is only held back make room, or one more would wait for a
- * snapshot for ever. */
+/* Members come and go. A member for which only the log is retained gives up its slot. Otherwise a
+ * new member would wait forever for a snapshot. */
 static void members_that_took_one_are_in_nobody_s_way(void **state)
 {
 	struct world *w = world_of(state);
@@ -620,7 +624,7 @@ static void a_damaged_one_is_refused_removed_and_had_anew(void **state)
 	}
 }
 
-/* A bit of the last record flips on the source's disk. */
+/* Flips a bit of the last record on the sender's disk. */
 static void flip_a_bit(struct mvcc *m)
 {
 	MDB_txn *txn;
@@ -647,7 +651,7 @@ static void what_is_damaged_at_its_source_is_not_sent_and_told_each_time(void **
 	run_ms(w, 4000);
 	assert_int_equal(w->damaged, 1);
 	assert_null(w->ready);
-	assert_int_equal(w->outcome, -1); /* nothing was refused */
+	assert_int_equal(w->outcome, -1); /* The receiver has refused nothing. */
 	run_ms(w, 5000);
 	assert_int_equal(w->damaged, 2);
 	assert_null(w->ready);

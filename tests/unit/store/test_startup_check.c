@@ -1,5 +1,6 @@
-/* A start after a crash at each step of taking a snapshot: log and store belong together
- * afterwards, without a hand being lifted; and what does not belong together is refused as ever. */
+/* Tests startup after a crash at each step of installing a snapshot. The log and the store must
+ * match afterwards, without manual repair. A log and a store that do not belong together are still
+ * refused. */
 #include "store/datadir.h"
 #include "store/mvcc/dump.h"
 #include "store/recovery/startup_check.h"
@@ -110,7 +111,8 @@ static void open_log(struct fixture *f)
 		fail_msg("%s", f->why);
 }
 
-/* A node whose log holds 1 to `last` of term 2 and whose store has applied up to `applied`. */
+/* Creates a node whose log holds the entries 1 to `last` of term 2. Its store has applied the
+ * entries up to `applied`. */
 static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 {
 	struct raft_hard_state hard = {.term = 4, .vote = 9};
@@ -129,7 +131,7 @@ static void make_node(struct fixture *f, uint64_t last, uint64_t applied)
 	stop(f);
 }
 
-/* store.new: a snapshot as of entry (index, term), whole or half. */
+/* Creates store.new with a complete or partial snapshot as of the entry (index, term). */
 static void receive(struct fixture *f, uint64_t index, uint64_t term, bool whole)
 {
 	struct mvcc *from = open_store(f, "from");
@@ -296,8 +298,8 @@ static void so_is_a_snapshot_that_has_gone_on_without_its_log(void **state)
 	assert_int_equal(start(f), -EBADMSG);
 }
 
-/* Another copy of the folder was put back: what the log has promised meanwhile would be
- * forgotten. */
+/* Another copy of the store's directory was put back. Accepting it would lose what the log has
+ * acknowledged since. */
 static void so_is_a_snapshot_that_its_log_has_left_behind(void **state)
 {
 	struct fixture *f = *state;

@@ -1,4 +1,4 @@
-/* One node, whole: log, store and threads, without a file system. */
+/* Tests a whole node with its log, store and threads, but without a mounted file system. */
 #include "store/cluster/identity.h"
 
 #include "raft/wal/wal.h"
@@ -44,12 +44,12 @@ struct waiting {
 };
 
 static char base[120];
-static char data[128]; /* the same, or a directory in it */
+static char data[128]; /* Equal to `base`, or a directory in it. */
 static char why[512];
 
-static uint64_t disk_bytes; /* the disk is free, and as large as this; 0: as it is */
+static uint64_t disk_bytes; /* If not 0, the disk appears empty and has this size. */
 
-/* In place of the library's: the test program comes first for the linker. */
+/* Overrides libc's function. The linker finds the test program's definition first. */
 int statvfs(const char *path, struct statvfs *out)
 {
 	static int (*real)(const char *, struct statvfs *);
@@ -62,7 +62,7 @@ int statvfs(const char *path, struct statvfs *out)
 	return rc;
 }
 
-static atomic_uint loop_reads; /* of LMDB, by the thread that sends heartbeats */
+static atomic_uint loop_reads; /* Counts LMDB reads by the thread that sends heartbeats. */
 
 int mdb_get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value)
 {
@@ -131,7 +131,7 @@ static struct store_config one_node(void)
 {
 	return (struct store_config){.data = data,
 				     .name = "n1",
-				     /* a slow disk is no matter of these stories */
+				     /* A slow disk must not fail these tests. */
 				     .timeout_ns = 30000000000,
 				     .heartbeat_ms = 50,
 				     .election_ms = 500,
@@ -221,8 +221,8 @@ static void a_value_larger_than_an_entry_is_staged_and_one_revision(void **state
 	free(back);
 }
 
-/* The large write takes a place in the window of sequences at its start; 300 small ones at a time
- * would fill it many times meanwhile. */
+/* The large write takes a slot in the window of sequence numbers when it starts. Meanwhile, batches
+ * of 300 small writes would fill the window many times. */
 static void small_writes_go_on_beside_a_large_one(void **state)
 {
 	size_t size = 48 << 20;
@@ -274,7 +274,7 @@ static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 {
 	struct store *s = NULL;
 	struct store_config config = one_node();
-	static const char value[16368]; /* four pages */
+	static const char value[16368]; /* This fills four pages. */
 	(void)state;
 
 	config.quota = 19800;
@@ -287,7 +287,7 @@ static void the_last_twentieth_of_the_quota_is_for_root(void **state)
 	store_close(s);
 }
 
-/* It goes in many pieces, and is one write all the same. */
+/* The write is sent in many chunks, but is charged as one write. */
 static void a_large_write_of_a_user_needs_room_for_no_more_than_itself(void **state)
 {
 	size_t size = 48 << 20;
@@ -330,7 +330,7 @@ static void a_second_daemon_on_the_same_data_is_refused(void **state)
 	store_close(s);
 }
 
-/* The last name in DATA of which `watch` has told. */
+/* Returns the last name in DATA that the inotify descriptor `watch` has reported. */
 static const char *last_event(int watch)
 {
 	union {
@@ -359,10 +359,11 @@ static void a_start_that_fails_on_new_data_leaves_it_new(void **state)
 	assert_true(inotify_add_watch(watch, data, IN_DELETE | IN_CLOSE_WRITE) >= 0);
 	assert_true(store_open(&config, &s, why, sizeof(why)) < 0);
 	assert_true(strlen(why) > 0);
-	/* Another start may be waiting for it, and must not find what is about to go. */
+	/* The lock file goes last. Another start may be waiting for the lock, and must not find
+	 * files that are about to be removed. */
 	assert_string_equal(last_event(watch), "lock");
 	close(watch);
-	store_close(start()); /* as a cluster of one now */
+	store_close(start()); /* The node now starts as a single-node cluster. */
 }
 
 static void a_name_that_is_not_a_member_is_refused(void **state)
@@ -378,7 +379,7 @@ static void a_name_that_is_not_a_member_is_refused(void **state)
 	assert_non_null(strstr(why, "name=n9"));
 }
 
-/* Takes a part of DATA away, or puts it back in place of whatever is there. */
+/* Moves a part of DATA away, or moves it back and replaces whatever is there. */
 static void move_part(const char *part, bool away)
 {
 	char here[256], there[256];
@@ -399,8 +400,8 @@ static void expect_refusal(int error, const char *words)
 		fail_msg("\"%s\" does not say \"%s\" in one line", why, words);
 }
 
-/* What is there would hide the loss, so nothing begins; and all is as it was once the data is
- * back. */
+/* An empty store would hide the loss, so the node refuses to start. It runs as before once the data
+ * is back. */
 static void a_node_alone_whose_data_is_gone_does_not_begin_with_nothing(void **state)
 {
 	struct store *s = start();
@@ -453,8 +454,8 @@ static struct identity identity_now(void)
 	return i;
 }
 
-/* Two members join and are lost again. One of them has sent an entry, and nobody here knows whether
- * it is committed. */
+/* Two members join and are then lost. One of them has sent an entry, and this node does not know
+ * whether the entry is committed. */
 static void lose_the_majority(const struct identity *me)
 {
 	char dir[256];
@@ -495,7 +496,7 @@ static void lose_the_majority(const struct identity *me)
 	writer_free(&put_bytes);
 }
 
-/* Changes the first place that holds these words, in the first file below DATA that matches the
+/* Corrupts the first occurrence of `words` in the first file below DATA that matches the
  * pattern. */
 static void damage(const char *pattern, const char *words)
 {
@@ -617,7 +618,7 @@ static void state_that_cannot_be_decoded_stays_in_place(void **state)
 	}
 }
 
-/* The member has moved its data aside, and nobody is left to give it a copy. */
+/* The member has moved its data aside, and no other member is left to send it a copy. */
 static void a_survivor_gets_back_what_its_node_has_set_aside(void **state)
 {
 	struct losses lost = {""};
@@ -696,8 +697,8 @@ static void a_file_that_cannot_be_read_shows_in_health(void **state)
 	store_close(s);
 }
 
-/* All pages of a snapshot, or up to the one that is refused: its error. The text of the last answer
- * is in `why`. */
+/* Fetches all pages of a snapshot. Returns 0, or the error of the page that is refused. The text of
+ * the last answer is left in `why`. */
 static int fetch_snapshot(struct store *s)
 {
 	static char from[PROTOCOL_KEY_MAX];
@@ -761,8 +762,8 @@ static void shell(const char *script)
 	run_done(&r);
 }
 
-/* In each of these states a crash may leave DATA. `old` is as it was before, `new` as it is when
- * all is done. */
+/* A crash may leave DATA in each of these states. The directory `old` is DATA before the recovery,
+ * and `new` is DATA after it. */
 static void a_recovery_that_was_interrupted_is_done_again(const struct identity *was,
 							  struct identity now)
 {
@@ -825,7 +826,8 @@ static void a_survivor_becomes_a_cluster_of_its_own_with_all_that_its_log_has(vo
 	a_recovery_that_was_interrupted_is_done_again(&was, now);
 	s = start();
 	assert_int_equal(barrier(s), 0);
-	/* A joining node believes the highest version, and each old entry could have raised it. */
+	/* A joining node trusts the configuration with the highest version. Each old entry could
+	 * have raised the version. */
 	assert_true(members_version(s) > old_entries);
 	assert_value(s, "a", "3");
 	store_close(s);

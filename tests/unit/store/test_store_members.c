@@ -1,4 +1,4 @@
-/* The table of members, and the changes that may be made to it. */
+/* Tests the table of members, and the changes that are allowed to it. */
 #include "store/monitor/liveness.h"
 
 #include <errno.h>
@@ -29,7 +29,7 @@ static uint64_t id_of(const struct members *m, const char *name)
 	return one->id;
 }
 
-/* Through raft and back. */
+/* Returns a copy of the table that was encoded as a raft configuration and decoded again. */
 static struct members copied(const struct members *m)
 {
 	struct writer context = {0}, bytes = {0};
@@ -88,7 +88,7 @@ static void malformed_contexts_are_refused(void **state)
 		assert_int_equal(members_decode(&cut, &out), -EBADMSG);
 	}
 	struct raft_members stranger = raft;
-	stranger.learners[stranger.learners_count++] = 99; /* not in the table */
+	stranger.learners[stranger.learners_count++] = 99; /* This id is not in the table. */
 	assert_int_equal(members_decode(&stranger, &out), -EBADMSG);
 	writer_u8(&w, 0);
 	raft.context = w.data;
@@ -134,7 +134,7 @@ static void there_is_an_end_to_members(void **state)
 	}
 	assert_int_equal(members_add(&m, 1, &(struct store_member){"z", "h:9"}, true, &next),
 			 -ENOSPC);
-	copied(&m); /* it still fits */
+	copied(&m); /* The full table can still be encoded. */
 }
 
 static void the_last_voter_stays(void **state)
@@ -237,8 +237,8 @@ static void a_voter_may_go_only_if_those_that_answer_are_a_majority_without_it(v
 	assert_true(members_quorum_without(&m, a, &s));
 	for (uint32_t i = 0; i < s.members_count; i++)
 		s.members[i].recent = s.members[i].id != b;
-	assert_true(members_quorum_without(&m, b, &s));  /* the dead one */
-	assert_false(members_quorum_without(&m, a, &s)); /* one of the living */
+	assert_true(members_quorum_without(&m, b, &s));  /* Member b is down. */
+	assert_false(members_quorum_without(&m, a, &s)); /* Member a is up. */
 }
 
 static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **state)
@@ -256,7 +256,7 @@ static void a_member_is_silent_once_nothing_came_from_it_for_a_while(void **stat
 	liveness_record(&heard, 4711, 2 * SECOND);
 	liveness_silent(&heard, &m, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));
 	assert_string_equal(silent, "c");
-	/* Those that are removed are not missed. */
+	/* A removed member is not reported as silent. */
 	assert_int_equal(members_remove(&m, id_of(&m, "c"), &next), 0);
 	liveness_set_members(&heard, &next, id_of(&m, "a"), 3 * SECOND);
 	liveness_silent(&heard, &next, SECOND + LIVENESS_SILENT_NS, silent, sizeof(silent));

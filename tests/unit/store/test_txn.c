@@ -1,3 +1,4 @@
+/* Tests transactions: comparisons, branches, atomicity and limits. */
 #include "tests/unit/fixtures/apply_store.h"
 
 #include "store/command/txn.h"
@@ -64,7 +65,7 @@ static int txn(struct world *w, struct txn_compare *compares, size_t compares_co
 	return apply_it(w, &t);
 }
 
-/* The n-th result of the last transaction. */
+/* Returns the n-th result of the last transaction. */
 static struct txn_result result(const struct world *w, int n)
 {
 	struct reader in = reader_over(w->out.result.reply.data, w->out.result.reply.size);
@@ -160,7 +161,7 @@ static void values_are_compared_byte_by_byte(void **state)
 	big[99999] = 'a';
 	assert_true(decided(w, (struct txn_compare)VALUE("big", TXN_GREATER, big)));
 	assert_true(decided(w, (struct txn_compare)VALUE("big", TXN_GREATER, "bb")));
-	/* What has no value holds no comparison, not even "is different". */
+	/* Every comparison fails for a key without a value, even TXN_NOT_EQUAL. */
 	assert_false(decided(w, (struct txn_compare)VALUE("nosuch", TXN_NOT_EQUAL, "x")));
 	assert_false(decided(w, (struct txn_compare)VALUE("d", TXN_NOT_EQUAL, "x")));
 	free(big);
@@ -247,7 +248,7 @@ static void a_key_is_written_at_most_once(void **state)
 	assert_int_equal(
 		txn(w, NOTHING, OPS(PUT("a/b/c", "1"), PUT("a-", "1"), DEL_ALL("a")), NOTHING),
 		-EINVAL);
-	/* The branch that is not taken counts too. */
+	/* The rule also applies to the branch that is not taken. */
 	assert_int_equal(txn(w, NOTHING, OPS(PUT("k", "1")), OPS(PUT("k", "1"), PUT("k", "1"))),
 			 -EINVAL);
 	assert_int_equal(

@@ -1,3 +1,4 @@
+/* Tests the watch hub: filters, batches, and watchers that start late or fall behind. */
 #include "base/escape.h"
 #include "tests/unit/fixtures/apply_store.h"
 
@@ -8,7 +9,7 @@
 #include <stdatomic.h>
 
 struct watched {
-	struct world w; /* first: setup and teardown of the world */
+	struct world w; /* This must be first, for the world's setup and teardown. */
 	struct watch_hub *h;
 };
 
@@ -91,8 +92,8 @@ static void a_watcher_goes_on_from_any_revision(void **state)
 	struct watch early, late;
 	for (int i = 0; i < 10; i++)
 		put(&x->w, "k", "x");
-	/* Older than the hub, so from the store; then with the ring; then before it has come to
-	 * pass. */
+	/* The early watch starts before the hub was created, so it reads from the store and later
+	 * from the ring. The late watch starts at a future revision. */
 	struct watch_hub *newer = watch_hub_new(x->w.m);
 	struct watched y = {.w = x->w, .h = newer};
 	watch_begin(newer, &early, text("k"), false, 9);
@@ -129,14 +130,15 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	assert_int_equal(b.events, 16);
 	assert_int_equal(w.next.main, 4);
 	assert_int_equal(w.next.sub, 0);
-	/* One that is larger than it likes comes alone, and whole. */
+	/* A revision that exceeds the soft limit comes alone, and whole. */
 	writer_clear(&b.out);
 	b.events = 0;
 	b.bytes_soft = 10;
 	assert_int_equal(watch_read(x->h, &w, &b), 0);
 	assert_int_equal(b.events, 8);
 	assert_int_equal(w.next.main, 5);
-	/* Only one that is larger than it can be is cut, and then goes on where it was. */
+	/* Only a revision that exceeds the hard limit is split. The next batch continues at the
+	 * split. */
 	writer_clear(&b.out);
 	b.events = 0;
 	b.bytes_hard = 17;
@@ -150,7 +152,8 @@ static void a_batch_is_made_of_whole_revisions(void **state)
 	watch_end(&w);
 }
 
-/* More than the ring holds, and more than it follows. */
+/* The test makes more events than the hub's ring holds. Each revision has more events than the hub
+ * copies into the ring in one step. */
 static void who_comes_late_misses_nothing(void **state)
 {
 	struct watched *x = *state;
