@@ -1,5 +1,5 @@
-/* Loaded into a daemon before libc (LD_PRELOAD): its date is ahead by as many seconds as the file
- * WRONG_CLOCK says at that time. */
+/* An LD_PRELOAD library that gives a daemon a wrong clock. The date is ahead by the number of
+ * seconds that the file WRONG_CLOCK holds at the time of the call. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/syscall.h>

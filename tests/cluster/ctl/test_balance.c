@@ -1,4 +1,5 @@
-/* Reads over three endpoints fall as the policy says, and none fails when an endpoint does. */
+/* Tests the client's load balancing. Reads spread over three endpoints as the policy says, and no
+ * read fails when an endpoint does. */
 #include "store/client/client.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -63,7 +64,7 @@ static struct client *client_of(const struct cluster *c, enum balance_policy pol
 	return client;
 }
 
-/* What the calls of one test share: each that ends makes room for the next. */
+/* The state that all reads of one test share. Each completed call submits the next read. */
 static struct {
 	struct client *client;
 	struct rpc_request request;
@@ -100,7 +101,7 @@ static void read_done(struct client_call *call)
 		submit_next(call);
 }
 
-/* READS reads with `outstanding` at a time; calls at_third(ctx) after a third of them. */
+/* Does READS reads, `outstanding` at a time. Calls at_third(ctx) after a third of them. */
 static void read_all(struct client *client, int flags, int outstanding, void (*at_third)(void *ctx),
 		     void *ctx)
 {
@@ -185,7 +186,7 @@ struct slowing {
 	atomic_bool over;
 };
 
-/* Lets the process work for a few milliseconds out of fifty. */
+/* Slows a process down with SIGSTOP and SIGCONT, so that it runs for 5 ms out of every 50. */
 static void *slow_down(void *arg)
 {
 	struct slowing *s = arg;
@@ -234,8 +235,8 @@ static void no_read_fails_when_an_endpoint_is_killed(void **state)
 	(void)state;
 	struct cluster *c = serving_cluster();
 	for (int policy = BALANCE_ROUND_ROBIN; policy <= BALANCE_WEIGHTED; policy++) {
-		/* The leader too: then the others must elect before a linearizable read can be
-		 * answered. */
+		/* One round kills the leader. The other nodes must then elect a new leader before
+		 * they can answer a linearizable read. */
 		struct killing k = {c, policy == BALANCE_ROUND_ROBIN
 					       ? cluster_leader(c)
 					       : (cluster_leader(c) + 1) % NODES};

@@ -1,4 +1,4 @@
-/* tallyctl as a user or a script meets it: what it prints, and its exit status. */
+/* Tests tallyctl as a user or a script sees it: its output and its exit status. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -12,8 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Runs tallyctl against the first node's DATA and expects its exit status and, unless `out` is
- * NULL, exactly this on stdout. A status other than 0 must come with one line on stderr. */
+/* Runs tallyctl against the first node's DATA and checks the exit status. Unless `out_wanted` is
+ * NULL, stdout must match it exactly. A nonzero status must come with one line on stderr. */
 #define expect(c, status_wanted, out_wanted, ...)                                                  \
 	do {                                                                                       \
 		struct run_result r_;                                                              \
@@ -235,7 +235,7 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	expect(c, 0, "v", "get", "k", "--consistency", "serial");
 	expect(c, 3, "", "get", "k");
 	expect(c, 3, "", "put", "k", "w");
-	/* It says why, and does not wait for a majority. */
+	/* The health check reports the reason, and does not wait for a quorum. */
 	if (!wait_until(misses_its_leader, c, CLUSTER_WAIT_MS))
 		cluster_fail("n1 does not miss its leader");
 	tallyctl(c, 0, &r, "endpoint", "health", NULL);
@@ -246,7 +246,8 @@ static void status_and_health_answer_without_a_quorum(void **state)
 	run_done(&r);
 }
 
-/* How fast this machine is now says nothing: only what is said, and that nothing is left behind. */
+/* The speed of this machine does not matter. The test checks only the output, and that no keys are
+ * left behind. */
 static void a_check_of_the_speed_tells_its_figures_and_cleans_up(void **state)
 {
 	(void)state;

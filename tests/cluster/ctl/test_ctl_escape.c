@@ -1,4 +1,5 @@
-/* A terminal gets no control character that a user chose. A pipe gets the exact bytes. */
+/* Tests that tallyctl sends a terminal no control character that a user chose. A pipe gets the
+ * exact bytes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -18,7 +19,7 @@ static const char *command(const struct cluster *c, const char *arguments)
 	return path("%s --endpoints %s %s", tallyctl_binary(), c->nodes[0].data, arguments);
 }
 
-/* The terminal must show `text`. Colours are off, so it must get no escape sequence at all. */
+/* The terminal must show `text`. Colours are off, so the output must have no escape sequence. */
 static void expect_shown(const struct cluster *c, const char *arguments, const char *text)
 {
 	const char *script = path("NO_COLOR=1 %s; echo THE-END", command(c, arguments));

@@ -1,5 +1,5 @@
-/* Leases, locks and elections through tallyctl: they end in time and not before, whoever leads, and
- * hold one at a time. */
+/* Tests leases, locks and elections through tallyctl. They expire on time and never early,
+ * whichever node leads, and they have one holder at a time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -86,7 +86,7 @@ static void a_new_leader_gives_a_lease_its_whole_time(void **state)
 	const char *key = path("%s/k", c->nodes[other].mount);
 	const char *lease = grant(c, other, "3");
 	put_with(c, other, "k", lease);
-	/* Most of its time passes before the leader dies. */
+	/* Most of the lease's TTL passes before the leader dies. */
 	assert_false(wait_until(is_gone, (void *)key, 2000));
 	node_kill(c, leader);
 	double killed = now_seconds();
@@ -99,7 +99,7 @@ static void a_new_leader_gives_a_lease_its_whole_time(void **state)
 
 #define CONTENDERS 20
 
-/* Nobody but who holds the lock may read and write the counter in between. */
+/* Each contender increments a counter under the lock. Two holders at once would lose an update. */
 static void twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time(void **state)
 {
 	(void)state;
@@ -126,7 +126,7 @@ static void twenty_contenders_on_three_nodes_hold_a_lock_one_at_a_time(void **st
 	}
 	assert_true(
 		file_is(path("%s/counter", c->nodes[1].mount), path("%d\n", CONTENDERS * each)));
-	/* All of them have given it back. */
+	/* All contenders have released the lock. */
 	char names[256];
 	dir_names(path("%s/locks/one", c->nodes[2].mount), names, sizeof(names));
 	assert_string_equal(names, "");

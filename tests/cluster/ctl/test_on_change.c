@@ -1,4 +1,4 @@
-/* tallyctl on-change: for which revisions it runs its command, and what it says. */
+/* Tests tallyctl on-change: for which revisions it runs its command, and what it prints. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A script that says "held", and waits until the test lets it go. */
+/* A script that prints "held", and then waits until the test removes the file "hold". */
 #define HOLD "echo held; while [ -e hold ]; do sleep 0.02; done"
 
 static struct cluster *c;
@@ -34,7 +34,7 @@ static bool has_said(void *text)
 	       strstr(said + seen, text);
 }
 
-/* Waits for the text. No run may be reported before it. */
+/* Waits until on-change prints `text`. No run may be reported before that text. */
 static void await(const char *text)
 {
 	char wanted[200];
@@ -58,7 +58,8 @@ static void await_run(int rev, const char *event, int status)
 	await(path("{\"revision\":%d,\"event\":\"%s\",\"status\":%d}\n", rev, event, status));
 }
 
-/* Its commands run in the cluster's directory, where "conf" is the watched directory. */
+/* Starts a node and on-change. `test` and `script` run in the cluster's directory, where "conf" is
+ * a link to the watched directory. */
 static void start(const char *timeout, const char *settle, const char *test, const char *script)
 {
 	c = cluster_up(1, "publish_idle=0");
@@ -98,7 +99,7 @@ static void end(void)
 	assert_false(has_said("\"status\":0"));
 }
 
-/* Returns while the command or the test for one change is held. */
+/* Makes one change and returns its revision, while the command or --test for it waits in HOLD. */
 static int change_and_hold(void)
 {
 	shell("echo 1 > etc/conf/first");
@@ -131,7 +132,7 @@ static void an_rsync_during_the_command_gives_one_more_run_with_the_whole_tree(v
 	end();
 }
 
-/* A slow machine only makes the run later. */
+/* A slow machine only delays the run, so it cannot fail this test. */
 static void each_change_begins_the_settling_anew(void **state)
 {
 	(void)state;
@@ -217,7 +218,8 @@ static void a_run_that_loses_the_mount_is_repeated_when_it_is_back(void **state)
 	(void)state;
 	start("3s", "0", NULL, HOLD "; test -e conf/first");
 	int first = change_and_hold();
-	/* The daemon lives on, and its endpoint answers. */
+	/* This descriptor keeps the daemon alive after the unmount, so its endpoint still
+	 * answers. */
 	int keeper = open(c->nodes[0].mount, O_PATH | O_CLOEXEC);
 	assert_true(keeper >= 0);
 	assert_int_equal(umount2(c->nodes[0].mount, MNT_DETACH), 0);

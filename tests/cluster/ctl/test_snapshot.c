@@ -1,4 +1,5 @@
-/* tallyctl snapshot: a running store into a file, the file checked, and a node made of it. */
+/* Tests tallyctl snapshot: saving a running store to a file, checking the file, and restoring a
+ * node from it. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -20,7 +21,7 @@
 struct writing {
 	const char *mount;
 	atomic_bool over;
-	atomic_int done; /* files 0 to done - 1 are there, each with its number as content */
+	atomic_int done; /* Files 0 to done - 1 exist. Each contains its number. */
 };
 
 static void *keep_writing(void *arg)
@@ -40,8 +41,8 @@ static bool wrote_fifty(void *ctx)
 	return atomic_load(&w->done) >= 50;
 }
 
-/* Runs tallyctl without a node; gives stdout, or fails the test unless the status is as
- * expected. */
+/* Runs tallyctl without a node, and fails the test unless it exits with `status`. Returns stdout,
+ * or stderr if `status` is not 0. */
 static const char *ctl(int status, const char *arguments)
 {
 	struct run_result r;
@@ -72,7 +73,7 @@ static void save(struct cluster *c, int node, const char *file)
 	run_done(&r);
 }
 
-/* Stops the node and starts it again on other data. */
+/* Stops the node and restarts it on another data directory. */
 static void start_on(struct cluster *c, int node, const char *data)
 {
 	node_end(c, node);
@@ -91,7 +92,7 @@ static void write_history(const char *mount, const char *large, size_t large_siz
 	assert_int_equal(symlink("dir/a", path("%s/link", mount)), 0);
 }
 
-/* At once, or the test fails. */
+/* Locks the file with flock(2). The test fails if the lock is not free. */
 static int lock_file(const char *name)
 {
 	int fd = open(name, O_RDONLY | O_CLOEXEC);
@@ -122,7 +123,8 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	assert_non_null(strstr(said, "checksum: ok\n"));
 	unsigned long long old_cluster = node_number(c, 0, "applied_index");
 	assert_int_equal(file_write(path("%s/dir/a", m), "after the snapshot"), 0);
-	/* An empty directory may be there, for its owner's or its place's sake. */
+	/* The target may be an empty directory, which a user creates to choose its owner or
+	 * location. */
 	assert_int_equal(mkdir(data, 0700), 0);
 	assert_int_equal(number_in(ctl(0, path("snapshot restore %s %s", file, data)), "revision"),
 			 revision);
@@ -149,8 +151,8 @@ static void a_saved_store_is_restored_with_all_keys_and_history(void **state)
 	free((char *)data);
 }
 
-/* The restored node has the name of the one that wrote, whose operations counted higher: none of
- * its own may be taken for old. */
+/* The restored node has the name of a node whose commands had higher sequence numbers. Its new
+ * commands must not be mistaken for duplicates. */
 static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(void **state)
 {
 	(void)state;
@@ -177,7 +179,7 @@ static void a_snapshot_under_writes_is_one_moment_and_its_node_goes_on_writing(v
 	int there = 0;
 	while (file_is(path("%s/w/%d", m, there), path("%d", there)))
 		there++;
-	/* The one under way may be in, published or not yet. */
+	/* The snapshot may include the write in flight, which the writer has not counted yet. */
 	if (there < before || there > after + 1)
 		cluster_fail("%d files are in the snapshot; %d were there before it, %d after it",
 			     there, before, after);

@@ -1,4 +1,4 @@
-/* tallyctl status: what one node knows about all members, while they fail one after the other. */
+/* Tests tallyctl status: what one node knows about all members, while they fail one by one. */
 #include "store/store.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -87,7 +87,8 @@ static void one_node_shows_all_members_also_without_a_majority(void **state)
 	await(&table, "^n2 +down +voter .*\nn3 +down +voter +[1-9][0-9] .*\n\r\nn1: no leader");
 	assert_int_equal(node_number(c, 0, "frames_malformed"), 0);
 
-	/* A node that has just started takes nobody for up that it has not heard. */
+	/* A node that has just started reports a member as up only after a message from that
+	 * member. */
 	assert_int_equal(node_end(c, 0), 0);
 	node_start(c, 0);
 	await(&table, "^n2 +down +voter( +-){7}\r$");

@@ -1,4 +1,4 @@
-/* tallyctl log, diff, rollback and publish, on real mounts. */
+/* Tests tallyctl log, diff, rollback and publish on real mounts. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -20,8 +20,8 @@
 
 static struct cluster *c;
 
-/* A script runs in the cluster's directory. It has the mounts $m1 to $m3, and tallyctl as ctl1 to
- * ctl3. */
+/* Runs a script in the cluster's directory. The script has the mounts as $m1 to $m3, and tallyctl
+ * for each node as ctl1 to ctl3. */
 static void script_run(struct run_result *r, const char *script)
 {
 	char text[8192];
@@ -36,7 +36,7 @@ static void script_run(struct run_result *r, const char *script)
 	run_command(r, (const char *[]){"sh", "-c", text, NULL}, NULL, 0, 4 * CLUSTER_WAIT_MS);
 }
 
-/* It succeeds, and prints exactly this, unless that is NULL. */
+/* The script must succeed. Unless `out` is NULL, it must print exactly `out`. */
 static void says(const char *script, const char *out)
 {
 	struct run_result r;
@@ -138,7 +138,7 @@ static void a_published_tree_is_like_its_source_and_can_be_rolled_back(void **st
 	says("ls -i $m1/etc/t/medium > inode; ctl1 publish b etc/t --exclude '.g*' --output json; "
 	     "rmdir b/.git",
 	     "{\"revision\":3,\"added\":0,\"changed\":7,\"deleted\":2,\"confirm_seconds\":0}\n");
-	eventually("test -f $m1/etc/t/dir"); /* the kernel knew it as a directory */
+	eventually("test -f $m1/etc/t/dir"); /* The kernel had cached it as a directory. */
 	says(DIFFERENCES "b/ $m1/etc/t; ls -i $m1/etc/t/medium | cmp inode", "");
 	says("ctl1 diff 2 --keys-only", changes);
 	says("ctl1 diff 2 3 etc/t/conf",
@@ -237,8 +237,8 @@ static void an_undo_that_cannot_be_done_is_reported(void **state)
 	refuses("ctl1 lease revoke $(ctl1 lease list | tail -1)", 1, "revision 3 cannot be undone");
 }
 
-/* A cluster without a write is still in the older format. After a restart, a member that is down
- * could have any version. */
+/* A cluster that has had no write is still in the older format. After a restart, the nodes do not
+ * know the version of a member that is down. */
 static void new_commands_wait_until_all_members_can_apply_them(void **state)
 {
 	(void)state;
@@ -282,21 +282,22 @@ static void a_replaced_inode_raises_inotify_events(void **state)
 	assert_string_equal(seen, "-g ~f -l +l ");
 }
 
-/* --- no mixture --- */
+/* --- readers never see a mix of two trees --- */
 
-/* While the tree goes from `old` to `fresh`, it reads files in a scattered order, and lists the
- * directory. */
+/* A thread that reads files in a scattered order and lists the directory, while the tree changes
+ * from `old` to `fresh`. */
 struct looker {
 	pthread_t thread;
 	const char *mount;
 	const char *old;
 	const char *fresh;
 	atomic_int reads;
-	atomic_bool changed; /* every node has the new tree */
+	atomic_bool changed; /* Every node has the new tree. */
 	char wrong[128];
 };
 
-/* Each tree has two names that the other lacks, one at either end: "-a" and "~a", say. */
+/* Each tree has two names that the other lacks, one at each end of the listing, such as "-a" and
+ * "~a". Both must come from the same tree. */
 static bool listing_is_whole(const char *dir)
 {
 	char ends[2] = {0};

@@ -1,5 +1,4 @@
-/* tallyctl txn, as a script uses it, and what it is for: several nodes that change the same keys
- * and lose nothing. */
+/* Tests tallyctl txn as a script uses it. Several nodes change the same keys and lose no update. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,7 +21,8 @@ static void run_txn(const struct cluster *c, int node, const char *output, const
 	run_command(r, argv, text, strlen(text), CLUSTER_WAIT_MS);
 }
 
-/* On success nothing is on stderr; else one line, which begins so. */
+/* Runs a transaction. On success stderr must be empty. Otherwise it must have one line, which
+ * begins with `err`. */
 static void expect(const struct cluster *c, int line, const char *text, int status, const char *out,
 		   const char *err)
 {
@@ -102,7 +102,7 @@ struct counting {
 	char why[300];
 };
 
-/* Adds one to a counter by comparing and swapping until it succeeds. */
+/* Increments a counter, repeating a compare-and-swap until it succeeds. */
 static bool count_once(struct counting *g)
 {
 	char text[256];

@@ -1,4 +1,5 @@
-/* tallyctl watch: every change once and in order, whatever happens to the node that told it. */
+/* Tests that tallyctl watch reports every change once and in order, whatever happens to the node
+ * that serves the watch. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -126,7 +127,8 @@ static void who_fell_behind_compaction_is_told(void **state)
 					"compacted: the oldest are those of %lu\n",
 					first + 1, first + 3));
 	run_done(&r);
-	/* What is left is told, and what a watcher has seen before it is compacted is no loss. */
+	/* The remaining changes are reported. Compacting what a watcher has already seen does not
+	 * disturb that watcher. */
 	const char *log = path("%s/watched", c->dir);
 	int pid = start_watch(c, c->nodes[0].data, log, "k", path("%lu", first + 3));
 	wait_for_lines(log, path("%lu\tput\tk\n", first + 3));

@@ -1,4 +1,5 @@
-/* What is wrong is refused with one clear line and a non-zero exit, and nothing is lost by it. */
+/* Tests bad arguments and damaged data. tallyfs refuses them with one clear line and a nonzero exit
+ * status, and loses no data. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,8 +17,8 @@
 
 #define REFUSAL_MS 15000
 
-/* tallyfs with these arguments must end by itself, not 0, with one line on stderr that names
- * `about` and nothing on stdout. */
+/* Runs tallyfs with these arguments. It must exit with a nonzero status, print one line that
+ * contains `about` on stderr, and print nothing on stdout. */
 static void expect_refusal(const char *data, const char *mount, const char *options,
 			   const char *about)
 {
@@ -156,7 +157,7 @@ static void a_malformed_cluster_is_refused(void **state)
 			       path("name=n1,cluster=%s", malformed[i]), "cluster=");
 	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
 		       "name=n3,cluster=n1=127.0.0.1:7701/n2=127.0.0.1:7702", "n3");
-	/* The same DATA then starts as if nothing had happened. */
+	/* The refusals left no trace: a node starts on the same DATA. */
 	node_start(c, 0);
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "one"), 0);
 }
@@ -202,7 +203,8 @@ static void unknown_and_malformed_options_are_refused_by_name(void **state)
 		expect_refusal(c->nodes[0].data, c->nodes[0].mount, options[i][0], options[i][1]);
 	for (size_t i = 0; i < sizeof(later) / sizeof(later[0]); i++)
 		expect_refusal(c->nodes[0].data, c->nodes[0].mount, later[i], "not supported yet");
-	/* Without secret= nothing is sealed: no clients, and no nodes but on loopback. */
+	/* Without secret=, messages are not protected. So client= is refused, and peers must be on
+	 * loopback. */
 	expect_refusal(c->nodes[0].data, c->nodes[0].mount, "client=127.0.0.1:7799",
 		       "client=127.0.0.1:7799 needs secret=");
 	expect_refusal(c->nodes[0].data, c->nodes[0].mount,
@@ -228,7 +230,7 @@ static void expect_filled(struct cluster *c)
 			cluster_fail("f%d is lost", i);
 }
 
-/* The newest log segment, and how many bytes of it are in use. */
+/* Finds the newest log segment, and how many of its bytes are in use. */
 static void segment(const struct cluster *c, char *file, size_t file_size, off_t *used)
 {
 	char names[8192];
@@ -248,7 +250,7 @@ static void segment(const struct cluster *c, char *file, size_t file_size, off_t
 	*used = (off_t)size;
 }
 
-/* A node with data on it, ended by a kill or cleanly, and a copy of its DATA. */
+/* Fills a node with files, kills or stops it, and copies its DATA to "copy". */
 static struct cluster *filled(bool killed)
 {
 	struct cluster *c = cluster_up(1, NULL);
@@ -307,7 +309,8 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 		for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
 			flip(file, places[i]);
 			expect_refusal(c->nodes[0].data, c->nodes[0].mount, "name=n1", "wal");
-			/* It changed nothing: with the byte put back, all is there. */
+			/* The refused start changed nothing. Once the byte is restored, all files
+			 * are there. */
 			flip(file, places[i]);
 		}
 		node_start(c, 0);
@@ -318,8 +321,8 @@ static void a_changed_byte_inside_the_log_is_refused(void **state)
 	}
 }
 
-/* The log is shorter than what the store has applied from it, or has lost entries: refused; or
- * nothing was lost: all must be there. */
+/* Starts a node whose log may have lost entries, or may end before the store's applied index. The
+ * node must either refuse to start or have all files. */
 static void refused_or_complete(struct cluster *c)
 {
 	const char *argv[16];
@@ -366,8 +369,8 @@ static void a_torn_tail_of_the_log_is_cut_off(void **state)
 	assert_int_equal(
 		file_put(path("%s/large", c->nodes[0].mount), O_TRUNC, large, sizeof(large)), 0);
 	node_kill(c, 0);
-	/* A power cut before the last write was synced: its last sector did not reach the disk, and
-	 * the store never heard of it. */
+	/* Simulate a power cut before the last write was synced. Its last sector did not reach the
+	 * disk, and the store never applied the write. */
 	segment(c, file, sizeof(file), &used);
 	static const char zeros[512];
 	off_t sector = (used - 1) / 512 * 512;
@@ -388,8 +391,8 @@ static void a_store_of_another_version_is_refused(void **state)
 	struct cluster *c = filled(false);
 	char file[256];
 	snprintf(file, sizeof(file), "%s/store/data.mdb", c->nodes[0].data);
-	/* LMDB's two meta pages: a header of 16 bytes, the magic, and the version of the data
-	 * format. */
+	/* Each of LMDB's two meta pages begins with a header of 16 bytes, the magic number, and the
+	 * version of the data format. */
 	static const uint32_t version = 99;
 	int fd = open(file, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
@@ -404,7 +407,8 @@ static void a_store_of_another_version_is_refused(void **state)
 	restore_and_expect_filled(c);
 }
 
-/* The node file is lost, or DATA names a directory of something else that has a folder "store". */
+/* Two cases: the node file is lost, or DATA is an unrelated directory that has a subdirectory
+ * "store". */
 static void data_without_its_node_file_is_refused_and_kept(void **state)
 {
 	(void)state;
@@ -426,7 +430,8 @@ static void data_without_its_node_file_is_refused_and_kept(void **state)
 	expect_filled(c);
 }
 
-/* A home that was named by mistake. A new disk has a folder of its own. */
+/* A home directory that was named by mistake is refused. The lost+found of a new disk is
+ * accepted. */
 static void data_that_holds_other_files_is_refused(void **state)
 {
 	(void)state;
@@ -440,7 +445,7 @@ static void data_that_holds_other_files_is_refused(void **state)
 	node_start(c, 0);
 }
 
-/* tallyfs MOUNTPOINT DATA */
+/* The user runs `tallyfs MOUNTPOINT DATA`. */
 static void swapped_arguments_are_refused_and_data_is_kept(void **state)
 {
 	(void)state;

@@ -1,5 +1,5 @@
-/* The daemon's own life: starting, staying in the background, ending, and keeping everything across
- * both kinds of end. */
+/* Tests how the daemon starts, runs in the background and exits. It keeps all data across a clean
+ * exit and a kill. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -91,7 +91,7 @@ static bool nothing_runs(void *ctx)
 	return process_with(ctx) == 0;
 }
 
-/* The versions that are held for them are let go of before the store is. */
+/* The daemon must unpin the versions of open files before it closes the store. */
 static void it_ends_well_while_large_files_are_open(void **state)
 {
 	(void)state;
@@ -164,7 +164,7 @@ static void closed_standard_streams_are_not_taken_for_the_stores_files(void **st
 	assert_true(file_is(path("%s/f", mount), "x"));
 	assert_int_equal(shell(path("fusermount3 -u %s", mount)), 0);
 	assert_true(wait_until(nothing_runs, data, CLUSTER_END_MS));
-	/* It holds a line about the daemon, and nothing that was printed. */
+	/* The lock file holds one line about the daemon, and none of the daemon's output. */
 	assert_true(file_read(path("%s/lock", data), lock, sizeof(lock)) > 0);
 	assert_int_equal(sscanf(lock, "%d %u:%u\n%n", &pid, &high, &low, &size), 3);
 	assert_int_equal(size, strlen(lock));
@@ -210,7 +210,7 @@ static void a_node_without_a_mount_stores_and_answers(void **state)
 	assert_int_equal(r.status, 0);
 	assert_non_null(strstr(r.out, "kept"));
 	run_done(&r);
-	/* It votes: with it, one of the other two may go. */
+	/* The third node votes, so the cluster survives the loss of one of the other two. */
 	node_kill(c, 1);
 	cluster_leader(c);
 	assert_int_equal(file_write(path("%s/config", c->nodes[0].mount), "still\n"), 0);

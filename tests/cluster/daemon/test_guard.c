@@ -1,5 +1,5 @@
-/* SIGKILL at the worst moment: a thread of the daemon waits in the kernel for whoever waits for the
- * daemon. It ends all the same, and nobody hangs. */
+/* Tests SIGKILL at the worst moment: a thread of the daemon is blocked in the kernel by a process
+ * that waits for the daemon. The daemon must still exit, and no process may hang. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -18,7 +18,7 @@
 #define KILLS 3
 #define NAMES 20
 #define PROMPT_MS 3000
-/* longer than a thread takes to stop, unless it waits for one that has stopped */
+/* A thread stops within this time, unless it waits for a thread that has already stopped. */
 #define STOP_MS 100
 
 struct load {
@@ -27,7 +27,7 @@ struct load {
 	atomic_bool over;
 };
 
-/* Another node changes what is in a directory... */
+/* Changes the entries of a directory from another node. */
 static void *change_there(void *arg)
 {
 	struct load *l = arg;
@@ -41,8 +41,8 @@ static void *change_there(void *arg)
 	return NULL;
 }
 
-/* ... which is looked at here, and locked by whoever makes a name in it. Each fails while nobody
- * serves. */
+/* Looks up names in the same directory on this node, and takes the directory's lock by creating a
+ * name. The calls fail while no daemon serves the mount. */
 static void *change_here(void *arg)
 {
 	struct load *l = arg;
@@ -82,7 +82,8 @@ static bool all_have_stopped(void *ctx)
 	return all;
 }
 
-/* Stops it again and again, until a thread does not stop: it waits for another one of them. */
+/* Stops and continues the daemon until one of its threads fails to stop. That thread is waiting for
+ * another thread of the daemon. */
 static bool stop_while_it_waits_for_itself(int pid)
 {
 	for (int i = 0; i < 2000; i++) {
@@ -94,7 +95,7 @@ static bool stop_while_it_waits_for_itself(int pid)
 	return false;
 }
 
-/* NULL, or what went wrong. */
+/* Returns NULL, or a description of the failure. */
 static const char *kill_at_the_worst_moment(struct cluster *c)
 {
 	struct cluster_node *n = &c->nodes[0];
@@ -107,7 +108,7 @@ static const char *kill_at_the_worst_moment(struct cluster *c)
 		n->pid = 0;
 		return NULL;
 	}
-	umount2(n->mount, MNT_FORCE); /* frees it, so that this test can end */
+	umount2(n->mount, MNT_FORCE); /* Free the daemon, so that this test can end. */
 	return "killed, it did not end";
 }
 

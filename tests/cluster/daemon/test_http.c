@@ -1,4 +1,4 @@
-/* The port of metrics=, and the alert rules and the dashboard that are made for it. */
+/* Tests the HTTP port of metrics=, and the alert rules and the dashboard that use it. */
 #include "cmd/tallyfs/http.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -24,7 +24,7 @@ static struct cluster *prepared(int count)
 	return c;
 }
 
-/* A connection from 127.0.0.HOST; -1 if nobody listens. */
+/* Connects to the node from 127.0.0.`host`. Returns the socket, or -1 if nothing listens. */
 static int connect_from(unsigned host, int node)
 {
 	struct sockaddr_in from = {.sin_family = AF_INET,

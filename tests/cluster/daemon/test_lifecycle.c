@@ -1,6 +1,5 @@
-/* The end of a mount while it is in use: by signals, by unmounting, by the kernel cutting it off,
- * by its death. Nobody hangs, nobody stays behind, and what a close has promised is there
- * afterwards. */
+/* Tests the end of a mount that is in use: by a signal, an unmount, an aborted connection or a
+ * crash. No process hangs or is left behind, and the data of every successful close(2) survives. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -19,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define PROMPT_MS 3000 /* for what waits for nothing */
+#define PROMPT_MS 3000 /* the limit for a step that should not block */
 #define UNMOUNT_ROUNDS 60
 #define UNMOUNT_FILES 200
 
@@ -27,7 +26,7 @@ static const char *const modes[] = {"consistency=linearizable,timeout=2s",
 				    "consistency=serial,timeout=2s,inotify"};
 #define MODES (sizeof(modes) / sizeof(modes[0]))
 
-/* A daemon that is to end by itself: with 0, in time. */
+/* Waits for the daemon to exit by itself. It must exit with 0 within `limit_ms`. */
 static void expect_end(struct cluster *c, int i, int limit_ms)
 {
 	int status = -1;
@@ -55,7 +54,7 @@ static int error_of(int result)
 	return result < 0 ? errno : 0;
 }
 
-/* What a call on a file says once nobody is behind it. */
+/* True for the errors that a call gets once no daemon serves the mount. */
 static bool is_cut_off(int error)
 {
 	return error == ENOTCONN || error == ECONNABORTED || error == EIO;
@@ -72,7 +71,7 @@ static bool is_there(void *ctx)
 	return file_is(want->name, want->text);
 }
 
-/* On another node, which may be a little behind. */
+/* Waits until the file holds `text`. The file is on another node, which may lag a little. */
 static void expect_soon(const char *name, const char *text)
 {
 	struct content want = {name, text};
@@ -110,8 +109,8 @@ static void unmounting_a_busy_mount_is_refused_and_everything_goes_on(void **sta
 	}
 }
 
-/* The kernel may cut the connection while a request is being read, and then calls it by another
- * name: an unmount all the same. */
+/* The kernel may abort the connection while the daemon reads a request. The read then fails with
+ * ECONNABORTED, which must count as a normal unmount. */
 static void unmounted_while_closes_are_on_their_way_it_ends_cleanly(void **state)
 {
 	(void)state;
@@ -146,7 +145,7 @@ static void a_lazily_unmounted_mount_lives_until_its_last_file_is_closed(void **
 		assert_true(write_whole(fd, "two\n"));
 		assert_int_equal(close(fd), 0);
 		expect_soon(path("%s/d/f", c->nodes[1].mount), "one\ntwo\n");
-		/* Through the directory that is still open all goes on as ever. */
+		/* The mount still works through the open directory. */
 		fd = openat(dir, "g", O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 		assert_true(fd >= 0 && write_whole(fd, "three\n"));
 		assert_true(still_runs(c, 0));
@@ -180,7 +179,8 @@ static bool exists(void *ctx)
 	return access(ctx, F_OK) == 0;
 }
 
-/* Starts another daemon on the first node's DATA, which is refused: what it says. */
+/* Starts a second daemon on the first node's DATA. It must be refused, with a message that contains
+ * `about` and the first daemon's process ID. */
 static void expect_in_use(struct cluster *c, const char *about)
 {
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, c->nodes[0].mount, NULL};
@@ -208,7 +208,7 @@ static void a_daemon_that_another_mount_namespace_keeps_alive_is_named(void **st
 	assert_true(run_wait(holder, PROMPT_MS, &status));
 	expect_end(c, 0, PROMPT_MS);
 	node_start(c, 0);
-	/* One that is mounted here: elsewhere, DATA is taken all the same. */
+	/* DATA is also refused for another mount point while its daemon is mounted here. */
 	c->nodes[0].mount[strlen(m) - 1] = 'x';
 	assert_int_equal(mkdir(m, 0755), 0);
 	expect_in_use(c, "stop that one");
@@ -236,14 +236,14 @@ static void a_mount_inside_a_mount_goes_with_it(void **state)
 struct closer {
 	const char *mount;
 	int id;
-	int closed;  /* so many of its closes returned 0 */
-	int error;   /* of the first call that failed */
-	double last; /* when it did */
+	int closed;  /* the number of closes that returned 0 */
+	int error;   /* the error of the first call that failed */
+	double last; /* the time of that failure */
 	atomic_bool under_way;
 };
 
-/* Makes one file after another until something fails, or until nothing is mounted: then the name
- * leads to the directory below. */
+/* Creates files until a call fails or the mount is gone. After an unmount, the path would lead into
+ * the underlying directory. */
 static void *keep_closing(void *ctx)
 {
 	struct closer *w = ctx;
@@ -340,7 +340,7 @@ static void what_was_never_closed_is_not_published_by_a_signal_and_its_close_say
 	}
 }
 
-/* A child writes to a file that its parent holds open, and closes it: that close was promised,
+/* A child writes to a file that its parent holds open, and closes it. That close(2) must be durable
  * too. */
 static void what_a_child_closed_is_not_lost_though_its_parent_has_the_file_open(void **state)
 {
@@ -414,7 +414,7 @@ static void a_hangup_that_is_ignored_does_not_end_it(void **state)
 	assert_int_equal(node_end(c, 0), 0);
 }
 
-/* --- without the others --- */
+/* --- without a quorum --- */
 
 struct opener {
 	const char *name;
@@ -430,8 +430,8 @@ static void *open_one(void *ctx)
 	return NULL;
 }
 
-/* The kernel's view of a mount: a folder of its connection. The daemon is asked for its number, so
- * it must answer. */
+/* Returns the fusectl directory of the mount's connection. The daemon must be responsive, because
+ * stat(2) asks it for the device number. */
 static const char *connection(const struct cluster *c, int i)
 {
 	struct stat st;
@@ -447,7 +447,7 @@ static bool has_waiting(void *ctx)
 	return !file_is(ctx, "0\n");
 }
 
-/* Node 0 alone, with a request that waits for the others. */
+/* Starts three nodes and stops all but node 0, where one request then waits for the quorum. */
 static struct cluster *alone(struct opener *o, pthread_t *thread, const char *options)
 {
 	struct cluster *c = cluster_up(3, options);
@@ -468,7 +468,7 @@ static void without_a_majority_a_signal_ends_it_in_bounded_time(void **state)
 	struct cluster *c = alone(&o, &thread, modes[0]);
 	double begin = now_seconds();
 	assert_int_equal(kill(c->nodes[0].pid, SIGTERM), 0);
-	/* timeout=, a second for that, and one to hand over */
+	/* The limit covers timeout=, one second of slack, and one second to transfer leadership. */
 	expect_end(c, 0, 6000);
 	pthread_join(thread, NULL);
 	assert_true(o.error == -ETIMEDOUT || is_cut_off(-o.error));
@@ -489,7 +489,7 @@ static void whoever_waits_when_it_is_killed_is_told_at_once(void **state)
 	assert_true(o.over - begin < 2.0);
 }
 
-/* --- the kernel cuts it off --- */
+/* --- the kernel aborts the connection --- */
 
 static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void **state)
 {
@@ -507,7 +507,8 @@ static void an_aborted_connection_ends_it_cleanly_and_leaves_no_dead_mount(void 
 		expect_end(c, on, PROMPT_MS);
 		assert_int_equal(error_of(stat(m, &st)), 0);
 		assert_false(mount_answers(m));
-		/* It handed over: nobody waits for an election. */
+		/* The daemon transferred its leadership, so this write does not wait for an
+		 * election. */
 		double begin = now_seconds();
 		assert_int_equal(file_write(path("%s/g", c->nodes[other].mount), "two"), 0);
 		assert_true(now_seconds() - begin < 2.0);
@@ -533,8 +534,8 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 		int dir = open(m, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		assert_true(fd >= 0 && dir >= 0);
 		for (int round = 0; round < 3; round++) {
-			/* Not waited for: DATA's lock may be gone only while the next one
-			 * starts. */
+			/* Do not wait for the killed daemon. It may still hold the lock on DATA
+			 * while the next daemon starts. */
 			int killed = c->nodes[0].pid, status;
 			assert_int_equal(kill(killed, SIGKILL), 0);
 			node_spawn(c, 0);
@@ -547,13 +548,13 @@ static void it_is_mounted_again_over_a_dead_mount_that_is_still_in_use(void **st
 		close(fd);
 		close(dir);
 		assert_int_equal(node_end(c, 0), 0);
-		assert_int_equal(error_of(umount2(m, 0)), EINVAL); /* nothing is left below */
+		assert_int_equal(error_of(umount2(m, 0)), EINVAL); /* no dead mount is left */
 		assert_int_equal(cluster_teardown(NULL), 0);
 	}
 }
 
-/* A look-up of a missing name holds the lock of its directory. Each notification about a name there
- * waits for this lock. */
+/* A lookup of a missing name holds the lock of its directory. Each notification about a name in
+ * that directory waits for this lock. */
 static void end_amid_notifications(struct cluster *c)
 {
 	const struct cluster_node *n = &c->nodes[0];

@@ -1,4 +1,5 @@
-/* Options, help, man pages, completion and docs agree. tests/system/manuals.py does the work. */
+/* Tests that options, help, man pages, completion and docs agree. tests/system/manuals.py does the
+ * work. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/run.h"
 

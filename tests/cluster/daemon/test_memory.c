@@ -1,4 +1,4 @@
-/* The memory of the daemon stays bounded, whatever a reader keeps open or looks up. */
+/* Tests that the daemon's memory stays bounded, whatever a reader keeps open or looks up. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -21,7 +21,7 @@
 
 static int descriptors[DESCRIPTORS];
 
-/* Sanitizers keep freed memory. */
+/* Starts one node. Skips the test under a sanitizer, because sanitizers retain freed memory. */
 static struct cluster *measured_cluster(void)
 {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)

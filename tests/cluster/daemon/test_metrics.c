@@ -1,4 +1,5 @@
-/* @metrics: a text that Prometheus takes, and figures that move by what was done. */
+/* Tests @metrics: Prometheus accepts its text, and each metric changes by the work that was
+ * done. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -28,7 +29,7 @@ static char *load(const struct cluster *c, int node)
 	return text;
 }
 
-/* A sample by its whole name, labels included; -1: it is not there. */
+/* Returns the sample with this full name, labels included, or -1 if there is none. */
 static double sample(const char *text, const char *name)
 {
 	size_t size = strlen(name);
@@ -50,7 +51,7 @@ static double figure(const struct cluster *c, int node, const char *name)
 	return value;
 }
 
-/* --- the text --- */
+/* --- the text format --- */
 
 static bool is_metric_name(const char *s, size_t size)
 {
@@ -66,10 +67,10 @@ static bool is_metric_name(const char *s, size_t size)
 struct reading {
 	char family[128];
 	char type[16];
-	char families[4096]; /* those that were, each between blanks */
-	char series[128];    /* of a histogram: its labels without le */
-	double last;         /* of its buckets */
-	bool ended;          /* its +Inf was there */
+	char families[4096]; /* the families seen so far, each between blanks */
+	char series[128];    /* the labels of the current histogram, without le */
+	double last;         /* the value of its latest bucket */
+	bool ended;          /* its +Inf bucket was seen */
 	int samples;
 };
 
@@ -94,7 +95,7 @@ static void take_type(struct reading *r, const char *line)
 	assert_true(strcmp(type, "histogram") != 0 || strstr(family, "_seconds"));
 }
 
-/* Buckets of a histogram rise, and the last is its count. */
+/* The buckets of a histogram must never decrease, and the last must equal the count. */
 static void take_bucket(struct reading *r, const char *suffix, const char *labels, double value)
 {
 	if (strcmp(suffix, "_bucket") == 0) {
@@ -173,7 +174,7 @@ static void the_text_is_as_prometheus_has_it(void **state)
 		assert_true(check_text(text) > 100);
 		free(text);
 	}
-	/* One of them leads, and knows the others. */
+	/* The leader reports its role and knows the other members. */
 	int leader = cluster_leader(c);
 	assert_true(figure(c, leader, "tallyfs_raft_role{role=\"leader\"}") == 1);
 	assert_true(figure(c, leader, "tallyfs_raft_peer_heard{peer=\"n1\"}") == 1);
@@ -181,20 +182,21 @@ static void the_text_is_as_prometheus_has_it(void **state)
 	assert_true(figure(c, leader, "tallyfs_healthy") == 1);
 	assert_true(figure(c, (leader + 1) % 3, "tallyfs_raft_role{role=\"follower\"}") == 1);
 	assert_true(figure(c, (leader + 1) % 3, "tallyfs_peer_frames_sent_total") > 0);
-	/* Hidden, and read-only. */
+	/* @metrics is hidden and read-only. */
 	char names[256];
 	dir_names(c->nodes[0].mount, names, sizeof(names));
 	assert_string_equal(names, "f ");
 	assert_int_equal(try_open(path("%s/@metrics", c->nodes[0].mount), O_WRONLY), -EROFS);
 }
 
-/* --- the figures --- */
+/* --- the values --- */
 
-/* What a script or a function does to some figures of one node. */
+/* Measures how a script or a function changes the metrics of one node. */
 struct account {
 	const struct cluster *c;
 	int node;
-	/* from here to `before` nothing was done: what reading @metrics costs by itself */
+	/* Nothing happens between `first` and `before`. Their difference is the cost of reading
+	 * @metrics itself. */
 	char *first;
 	char *before;
 	char *after;
@@ -238,8 +240,8 @@ static void moved(const struct account *a, const char *name, double by)
 		cluster_fail("%s moved by %.0f, not %.0f", name, did(a, name), by);
 }
 
-/* The kernel asks once more for the attributes of a directory in which a file was made, at a time
- * of its own. */
+/* Allows one GETATTR. After a file is created, the kernel requests the attributes of its directory
+ * once more, at an unpredictable time. */
 static void only_the_directory_was_asked_for(const struct account *a)
 {
 	double asked = did(a, "tallyfs_fuse_requests_total{op=\"getattr\"}");
@@ -247,7 +249,7 @@ static void only_the_directory_was_asked_for(const struct account *a)
 		cluster_fail("%.0f GETATTRs, not one at most", asked);
 }
 
-/* On the leader's mount. */
+/* Measures reads on the leader's mount. */
 static void the_cost_of_a_read_is_one_round(struct cluster *c)
 {
 	struct account a;
@@ -283,7 +285,8 @@ static void a_read_costs_one_round_among_three(void **state)
 	(void)state;
 	struct cluster *c = cluster_up(3, NULL);
 	the_cost_of_a_read_is_one_round(c);
-	/* On another's: as many barriers, each of which has asked the leader. */
+	/* A follower's mount needs as many barriers, and each of them sends a request to the
+	 * leader. */
 	struct account a;
 	int other = (cluster_leader(c) + 1) % 3;
 	const char *name = path("%s/known", c->nodes[other].mount);
@@ -301,8 +304,8 @@ static void a_read_costs_one_round_among_three(void **state)
 	end_account(&a);
 }
 
-/* Where the kernel checks permissions, it has the attributes of each directory on the way, and asks
- * for the file alone. */
+/* When the kernel checks permissions, it has cached the attributes of each directory in the path.
+ * It sends requests only for the file. */
 static void a_long_way_costs_one_round_too(void **state)
 {
 	(void)state;
@@ -367,7 +370,7 @@ static void errors_are_counted(struct cluster *c)
 	assert_int_equal(link(path("%s/file", m), path("%s/y@12345678", m)), -1);
 	assert_int_equal(try_open(path("%s/file@-0", m), O_WRONLY), -EROFS);
 	close_account(&a);
-	/* missing, x@12345678 and y@12345678 are looked up in vain. */
+	/* The lookups of missing, x@12345678 and y@12345678 fail. */
 	moved(&a, "tallyfs_fuse_errors_total{op=\"lookup\"}", 3);
 	moved(&a, "tallyfs_fuse_errors_total{op=\"mkdir\"}", 1);
 	moved(&a, "tallyfs_fuse_errors_total{op=\"link\"}", 1);
@@ -429,8 +432,8 @@ static void read_without_a_quorum(const char *options)
 	int leader = cluster_leader(c), other = (leader + 1) % 3;
 	node_kill(c, leader);
 	node_kill(c, (leader + 2) % 3);
-	/* Somebody makes a file there, and waits for the cluster with the directory locked. The
-	 * control files are known, as after a start in the background. */
+	/* A child creates a file, and waits for the cluster with the directory locked. The kernel
+	 * has already cached the control files, as it has after a start in the background. */
 	free(load(c, other));
 	assert_int_equal(try_open(path("%s/@status", c->nodes[other].mount), O_RDONLY), 0);
 	const char *made = path("%s/new", c->nodes[other].mount);
@@ -461,11 +464,11 @@ static void they_are_read_without_a_quorum(void **state)
 {
 	(void)state;
 	read_without_a_quorum("timeout=30s");
-	/* The kernel asks about the root on the way. */
+	/* With allow_other, the kernel also sends requests for the root during the path walk. */
 	read_without_a_quorum("timeout=30s,allow_other");
 }
 
-/* --- what the kernel keeps of the past --- */
+/* --- what the kernel caches of old revisions --- */
 
 static int list(const char *name)
 {
@@ -513,7 +516,7 @@ static void the_kernel_keeps_the_past_but_not_its_names(void **state)
 		open_account(&a, c, 0);
 		read_the_past(m, then);
 		close_account(&a);
-		/* Each name of the past is looked up for its caller. */
+		/* Each name in an old revision is looked up again for every caller. */
 		moved(&a, "tallyfs_fuse_requests_total{op=\"lookup\"}", 36);
 		moved(&a, "tallyfs_fuse_requests_total{op=\"getattr\"}", 0);
 		moved(&a, "tallyfs_fuse_requests_total{op=\"readdir\"}", 0);

@@ -1,5 +1,5 @@
-/* How it is mounted: by mount(8) and fstab, on places with odd names, by users; and which places
- * are refused. */
+/* Tests the ways to mount: by mount(8) and fstab, on paths with odd names, and as an ordinary user.
+ * It also tests which mount points are refused. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -40,8 +40,8 @@ static const char *expect_shell(const char *script)
 	return out;
 }
 
-/* A daemon in the background becomes this process's child when the one that started it ends: so its
- * end can be seen. */
+/* Makes this process a subreaper. A background daemon then becomes its child when the daemon's
+ * parent exits, so the test can see the daemon exit. */
 static void adopt(bool on)
 {
 	assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, on ? 1 : 0), 0);
@@ -56,7 +56,7 @@ static bool no_child_is_left(void *ctx)
 	return pid < 0 && errno == ECHILD;
 }
 
-/* Every daemon that was adopted ended by itself, with 0, and nobody else was left behind. */
+/* Every adopted daemon must exit by itself with 0, and no other child may remain. */
 static void expect_ended(void)
 {
 	int bad = 0;
@@ -64,9 +64,9 @@ static void expect_ended(void)
 	assert_int_equal(bad, 0);
 }
 
-/* mount(8) forgets PATH, so the program is found where `make install` puts it. All of this happens
- * in a mount namespace of this process's own: there the program under test is installed, there is
- * an fstab of ours, and everybody may open /dev/fuse, as a Debian with udev has it. */
+/* Moves this process into its own mount namespace. mount(8) ignores PATH, so the program under test
+ * appears there where `make install` would put it. The namespace has its own fstab. All users may
+ * open /dev/fuse, as on Debian with udev. */
 static int enter_own_namespace(void **state)
 {
 	struct stat st;
@@ -111,7 +111,7 @@ static void mount_8_mounts_it_by_its_type(void **state)
 		strstr(expect_shell("cat /proc/mounts"), path("%s %s fuse.tallyfs rw,", data, m)));
 	expect_shell(path("umount %s", m));
 	expect_ended();
-	/* Every word that mount(8) knows for all file systems. */
+	/* Pass every option that mount(8) knows for all file systems. */
 	expect_shell(path("mount -t fuse.tallyfs %s %s -o "
 			  "defaults,rw,nosuid,nodev,noexec,noatime,_netdev,noauto,nofail,nouser,x-"
 			  "systemd.automount,"
@@ -162,14 +162,14 @@ static void a_line_of_fstab_mounts_it(void **state)
 		write_fstab(c, path("name=n1,consistency=%s,_netdev,nofail", modes[mode]));
 		expect_shell(path("mount %s", m));
 		assert_int_equal(file_write(path("%s/f", m), modes[mode]), 0);
-		/* Once more with all that is there already: nothing happens. */
+		/* mount -a does nothing when everything is already mounted. */
 		expect_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
 		expect_shell(path("umount %s", m));
 		expect_ended();
 		expect_shell("mount -a");
 		assert_true(file_is(path("%s/f", m), modes[mode]));
-		/* After a crash, by the same line. */
+		/* The same fstab line mounts it again after a crash. */
 		int status, pid = process_with(data);
 		assert_int_equal(kill(pid, SIGKILL), 0);
 		assert_true(run_wait(pid, PROMPT_MS, &status));
@@ -191,7 +191,7 @@ static void what_is_mounted_can_be_made_read_only_and_writable_again(void **stat
 	expect_shell(path("mount %s", m));
 	assert_int_equal(file_write(path("%s/f", m), "one"), 0);
 	for (int round = 0; round < 2; round++) {
-		/* By its line in fstab, and by what is mounted there. */
+		/* Remount first with the fstab line, and then without it. */
 		if (round == 1)
 			assert_int_equal(file_write("/etc/fstab", ""), 0);
 		expect_shell(path("mount -o remount,ro %s", m));
@@ -284,8 +284,8 @@ static void it_starts_from_anywhere_and_outlives_where_it_started(void **state)
 	(void)state;
 	struct cluster *c = folders();
 	adopt(true);
-	/* Relative paths, from a folder that is gone afterwards; the shell that started it is gone,
-	 * too. */
+	/* Start with relative paths. The working directory and the starting shell are both gone
+	 * afterwards. */
 	assert_int_equal(mkdir(path("%s/cwd", c->dir), 0755), 0);
 	expect_shell(path("cd %s/cwd && %s ../data1 ../mnt1 -o name=n1 && cd .. && rmdir cwd",
 			  c->dir, tallyfs_binary()));
@@ -296,10 +296,11 @@ static void it_starts_from_anywhere_and_outlives_where_it_started(void **state)
 	adopt(false);
 }
 
-/* Up, written, killed, up again over the dead mount, read, unmounted. */
+/* Mounts on `name`, writes a file and kills the daemon. Then mounts again over the dead mount,
+ * reads the file and unmounts. */
 static void expect_usable(struct cluster *c, const char *name, const char *shown)
 {
-	char as[PATH_MAX], real[PATH_MAX]; /* looking for a process uses up what path() returned */
+	char as[PATH_MAX], real[PATH_MAX]; /* copies of `name` and `shown` */
 	snprintf(as, sizeof(as), "%s", name);
 	snprintf(real, sizeof(real), "%s", shown);
 	const char *const argv[] = {tallyfs_binary(), c->nodes[0].data, as, "-o", "name=n1", NULL};
@@ -320,7 +321,7 @@ static void expect_usable(struct cluster *c, const char *name, const char *shown
 		assert_int_equal(status, round == 0 ? 128 + SIGKILL : 0);
 	}
 	assert_false(mount_answers(real));
-	/* no dead mount is left below */
+	/* No dead mount is left underneath. */
 	assert_int_equal(umount2(real, 0) < 0 ? errno : 0, EINVAL);
 }
 
@@ -347,7 +348,8 @@ static void any_name_will_do_for_a_mount_point(void **state)
 	}
 	assert_int_equal(symlink(c->nodes[0].mount, path("%s/link", c->dir)), 0);
 	expect_usable(c, path("%s/link", c->dir), c->nodes[0].mount);
-	/* Not empty, as fuse(8) allows: what is below shows again afterwards. */
+	/* The mount point is not empty, which fuse(8) allows. Its files are visible again after the
+	 * unmount. */
 	assert_int_equal(file_write(path("%s/below", c->nodes[0].mount), "x"), 0);
 	expect_usable(c, path("%s/", c->nodes[0].mount), c->nodes[0].mount);
 	assert_true(file_is(path("%s/below", c->nodes[0].mount), "x"));
@@ -368,7 +370,7 @@ static void what_fuse_8_offers_besides_works(void **state)
 	assert_true(file_is(path("%s/f", m), "one"));
 	assert_string_equal(expect_shell(path("findmnt -n -o SOURCE,FSTYPE -r %s", m)),
 			    "ours fuse.tallyfs\n");
-	/* Killed, it leaves no dead mount. */
+	/* A killed daemon leaves no dead mount. */
 	int pid = process_with(c->nodes[0].data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));
@@ -384,8 +386,8 @@ static void what_fuse_8_offers_besides_works(void **state)
 	adopt(false);
 }
 
-/* fusermount3 gets the daemon's processor as soon as it wakes, and no guard cuts the connection
- * before. */
+/* fusermount3 gets the daemon's processor as soon as it wakes. The guard process is killed, so it
+ * cannot abort the connection first. */
 static void auto_unmount_works_when_fusermount_is_fastest(void **state)
 {
 	(void)state;
@@ -451,18 +453,19 @@ static void places_where_it_would_stand_in_its_own_way_are_refused(void **state)
 	expect_refused(path("%s/deep/data", c->nodes[0].mount), c->nodes[0].mount, "DATA");
 	assert_int_equal(symlink(path("%s/deep", c->nodes[0].mount), path("%s/link", c->dir)), 0);
 	expect_refused(path("%s/link/data", c->dir), c->nodes[0].mount, "DATA");
-	/* The daemon's own folders are not to be covered, whether they are there yet or not. */
+	/* The mount must not cover the daemon's own directories, whether or not they exist yet. */
 	assert_int_equal(mkdir(path("%s/wal", data), 0700), 0);
 	expect_refused(data, path("%s/wal", data), "DATA");
 	assert_int_equal(rmdir(path("%s/wal", data)), 0);
-	/* Elsewhere in DATA it is in nobody's way. */
+	/* Any other mount point inside DATA is allowed. */
 	assert_int_equal(mkdir(path("%s/mnt", data), 0700), 0);
 	adopt(true);
 	expect_usable(c, path("%s/mnt", data), path("%s/mnt", data));
 	adopt(false);
 }
 
-/* The setting is the whole machine's, so only this mount namespace is shown another one. */
+/* The sysctl applies to the whole machine, so a bind mount fakes its value in this mount namespace
+ * only. */
 static void a_time_limit_for_requests_is_refused(void **state)
 {
 	static const char *const names[] = {"default_request_timeout", "max_request_timeout"};
@@ -493,7 +496,8 @@ static const char *as_nobody(const struct cluster *c, const char *script)
 		    c->dir, c->dir, c->dir, file);
 }
 
-/* With a copy of the program: where it was built may be closed to others. */
+/* Prepares directories for the user nobody. It gets a copy of the program, because the build
+ * directory may be closed to other users. */
 static struct cluster *folders_of_nobody(void)
 {
 	struct cluster *c = folders();
@@ -517,7 +521,7 @@ static void a_user_mounts_and_unmounts_it(void **state)
 			     "stat -c %u $MNT/f $MNT; fusermount3 -u $MNT; test ! -e $MNT/f\n"
 			     "tallyfs $DATA $MNT; cat $MNT/f\n"));
 	assert_string_equal(out, "one\n65534\n65534\none\n");
-	/* After a crash the same user mounts it again. */
+	/* After a crash, the same user can mount again. */
 	int pid = process_with(data);
 	assert_int_equal(kill(pid, SIGKILL), 0);
 	assert_true(run_wait(pid, PROMPT_MS, &status));

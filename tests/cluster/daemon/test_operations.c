@@ -1,4 +1,4 @@
-/* The procedures of docs/operations.md. tests/system/operations.py does the work. */
+/* Tests the procedures of docs/operations.md. tests/system/operations.py does the work. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Ends before tests/scripts/run.sh kills this program, so that the output tells how far the
- * procedures got. */
+/* This limit ends before tests/scripts/run.sh kills the program, so that the output shows how far
+ * the procedures got. */
 static int limit_ms(void)
 {
 	const char *seconds = getenv("TEST_TIMEOUT");

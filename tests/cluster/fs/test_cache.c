@@ -1,5 +1,5 @@
-/* What the kernel keeps of a serial mount's files, what that saves, and that it lets go of it in
- * time. */
+/* Tests the kernel's cache on a serial mount: what is cached, which requests that saves, and that
+ * it is invalidated in time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -23,7 +23,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
-/* --- what is asked of the daemon --- */
+/* --- requests that reach the daemon --- */
 
 static const char *const kinds[] = {"lookup",  "getattr",     "read", "flush", "opendir",
 				    "readdir", "readdirplus", "open", "forget"};
@@ -40,7 +40,7 @@ static long figure(const char *text, const char *name)
 	return found ? strtol(found + strlen(name), NULL, 10) : 0;
 }
 
-/* Looking costs requests itself: a few, and always the same. */
+/* Reads the request counters. That itself costs a small, constant number of requests. */
 static struct asked look(const struct cluster *c, int node)
 {
 	static char text[256 << 10];
@@ -52,7 +52,7 @@ static struct asked look(const struct cluster *c, int node)
 	return a;
 }
 
-/* What `work` asked for. */
+/* Returns the requests that `work` caused. */
 static struct asked asked_by(const struct cluster *c, int node,
 			     void (*work)(const struct cluster *c, int node))
 {
@@ -104,7 +104,8 @@ static void unchanged_files_are_read_without_a_request(struct cluster *c, int no
 {
 	make_files(c);
 	cluster_agree(c);
-	/* On the mount that wrote them, until the kernel was told what has changed. */
+	/* On the mount that wrote the files, requests go on until the kernel has been notified of
+	 * the changes. */
 	struct asked a = asked_by(c, node, read_and_stat);
 	for (int i = 0; i < 100 && of(&a, "read") + of(&a, "lookup") + of(&a, "getattr") > 0; i++)
 		a = asked_by(c, node, read_and_stat);
@@ -134,7 +135,7 @@ static void stat_it(const struct cluster *c, int node)
 static void list_it(const struct cluster *c, int node)
 {
 	char entries[4096];
-	/* Not opendir(3), which asks for attributes as well. */
+	/* Avoid opendir(3), which also requests attributes. */
 	int fd = open(at(c, node, "d"), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	assert_true(fd >= 0);
 	assert_true(getdents64(fd, entries, sizeof(entries)) > 0);
@@ -164,7 +165,7 @@ static void a_linearizable_open_stat_or_opendir_is_one_request_with_one_round(vo
 
 struct expected {
 	const char *name;
-	const char *text; /* NULL: it is not there */
+	const char *text; /* NULL if the file must not exist */
 };
 
 static bool shows(void *ctx)
@@ -177,7 +178,7 @@ static bool shows(void *ctx)
 	return there == 0 && st.st_size == (off_t)strlen(e->text) && file_is(e->name, e->text);
 }
 
-/* Milliseconds until the mount shows it. */
+/* Returns the milliseconds until the mount shows `text` in the file. */
 static double shown_after(const struct cluster *c, int node, const char *name, const char *text)
 {
 	struct expected e = {at(c, node, name), text};
@@ -189,7 +190,7 @@ static double shown_after(const struct cluster *c, int node, const char *name, c
 	return (now_seconds() - began) * 1e3;
 }
 
-/* The kernel of that mount has all of it. */
+/* Reads the file until the kernel has cached all of it for that mount. */
 static void warm(const struct cluster *c, int node, const char *name, const char *text)
 {
 	shown_after(c, node, name, text);
@@ -207,7 +208,8 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	snprintf(old, sizeof(old), "0");
 	for (int i = 1; i <= rounds(40); i++) {
 		warm(c, 2, "f", old);
-		/* Of the same length, longer, shorter; in place and by another file. */
+		/* The new content is as long as the old, longer or shorter. It is written in place,
+		 * or renamed over the file. */
 		snprintf(new, sizeof(new), "%0*d", i % 4 + 1, i);
 		if (i % 2) {
 			assert_int_equal(file_write(at(c, 1, "f"), new), 0);
@@ -224,8 +226,8 @@ static void a_remote_change_shows_within_100_ms(void **state)
 	ms = shown_after(c, 2, "f", NULL);
 	most = ms > most ? ms : most;
 	note("a change on another node shows after at most %.1f ms", most);
-	/* The machine may be busy with other tests: the bound that is promised is that of an idle
-	 * cluster. */
+	/* The promised bound holds for an idle cluster. Allow more, because other tests may keep
+	 * the machine busy. */
 	assert_true(most < 20 * SHOWN_MS);
 }
 
@@ -245,7 +247,7 @@ static void remote_attributes_and_directories_show(void **state)
 	assert_int_equal(chmod(at(c, 0, "d/f"), 0600), 0);
 	assert_true(wait_until(mode_is, (void *)at(c, 2, "d/f"), 5000));
 	assert_true(file_is(at(c, 2, "d/f"), "in d"));
-	/* The directory's name leads elsewhere, and a name in the new one to another file. */
+	/* The directory is renamed. A new directory takes its name, with another file in it. */
 	assert_int_equal(rename(at(c, 0, "d"), at(c, 0, "e")), 0);
 	shown_after(c, 2, "d/f", NULL);
 	shown_after(c, 2, "e/f", "in d");
@@ -304,7 +306,7 @@ static bool has_no_name(void *fd)
 	return fstat(*(int *)fd, &st) == 0 && st.st_nlink == 0;
 }
 
-/* What a handle that has it open reads, and how large it says the file is. */
+/* The descriptor must read `text`, and fstat(2) must report the size of that text. */
 static void assert_reads(int fd, const char *text)
 {
 	char got[64] = "";
@@ -333,8 +335,8 @@ static void a_handle_goes_on_reading_what_it_opened(void **state)
 	assert_int_equal(file_write(at(c, 0, "f"), "2nd"), 0);
 	shown_after(c, 2, "f", "2nd");
 	assert_reads(first, "the first");
-	/* A writer on this mount is seen at once by those who have the same version open, and by
-	 * nobody else. */
+	/* A write on this mount shows at once through descriptors of the same version, and through
+	 * no other descriptor. */
 	int second = open_warm(c, 2, "f", "2nd");
 	assert_int_equal(file_write(at(c, 2, "f"), "the third version"), 0);
 	assert_true(file_is(at(c, 2, "f"), "the third version"));
@@ -405,7 +407,7 @@ static void a_file_can_be_mapped_shared_for_reading(void **state)
 	munmap(map, 4096);
 }
 
-/* The kernel sends who opens a file back once, and not twice. */
+/* The kernel retries an open(2) after ESTALE only once. */
 static void writers_get_past_readers(void **state)
 {
 	(void)state;

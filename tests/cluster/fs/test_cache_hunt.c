@@ -1,12 +1,16 @@
-/* Mounts under fire: three of them write and read the same files, and no reader sees a mix, a wrong
- * size, or something older than it may.
+/* Stress test for the caches. Three mounts write and read the same files, and no reader may see
+ * mixed versions, a wrong size, or stale data.
  *
- * Version v of a file is the line with v, as often as makes a length that no version near it has.
- * Each file has one writer at a time, so versions rise. Node i only reads file i: there each read
- * is judged, as it is on the other nodes while nobody writes the file. While somebody does, readers
- * on the same machine may see it half-written, but no byte that nobody wrote. What completed before
- * a read began is its floor: on a linearizable mount what completed anywhere, on a serial one what
- * this mount has shown or written itself. */
+ * Version v of a file repeats a line that contains v. No nearby version has the same length. Each
+ * file has one writer at a time, so versions rise.
+ *
+ * Node i never writes file i, so every read of that file is checked there. On other nodes, reads
+ * are checked while the file is not being written. During a write, readers on the same machine may
+ * see a half-written file, but no byte that was never written.
+ *
+ * The floor of a read is the oldest version that it may return. On a linearizable mount, that is
+ * the last write completed on any node before the read began. On a serial mount, it is the newest
+ * version that this mount has shown or written. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -30,7 +34,7 @@
 #define READERS 2 /* on each mount */
 #define LINE 16
 #define LINES_MAX 1500
-#define PART (LINE * 312) /* of a write */
+#define PART (LINE * 312) /* bytes per write */
 #define BYTES_MAX ((size_t)LINE * (LINES_MAX + 1))
 
 struct hunt {
@@ -39,10 +43,10 @@ struct hunt {
 	double until;
 	_Atomic long begun[FILES];
 	_Atomic long done[FILES];
-	/* the last one: by the other name of the first file */
+	/* The last column is for the second name of the first file. */
 	_Atomic long shown[NODES][FILES + 1];
-	atomic_uint reads; /* that were judged */
-	/* that were not, since the file was written on the same machine meanwhile */
+	atomic_uint reads; /* reads that were checked */
+	/* Reads that were not fully checked, because the same machine wrote the file meanwhile. */
 	atomic_uint halves;
 	atomic_uint mapped;
 	atomic_flag told;
@@ -54,16 +58,16 @@ struct actor {
 	struct hunt *h;
 	int node;
 	int file;
-	int name_of; /* FILES for the other name of the first file */
+	int name_of; /* FILES for the second name of the first file */
 	unsigned seed;
 	char name[192];
 	char text[BYTES_MAX + LINE];
 };
 
-/* What a reader knows when it begins. */
+/* What a reader knows when its read begins. */
 struct look {
 	long floor;
-	long begun; /* the newest version, if that is written; else -1 */
+	long begun; /* the newest version if it is complete, or else -1 */
 };
 
 static size_t length_of(long version)
@@ -81,7 +85,7 @@ static void blame(struct actor *a, const char *what, long value, long other)
 
 static bool goes_on(const struct hunt *h)
 {
-	/* A slow machine gets more time to see enough. */
+	/* A slow machine gets more time to do enough reads. */
 	bool enough = h->reads > 100 && h->mapped > 0;
 	return !h->failed && now_seconds() < h->until + (enough ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
@@ -103,7 +107,7 @@ static void raise_to(_Atomic long *at, long value)
 		;
 }
 
-/* Is this what a file holds, by its size as well as by its bytes? */
+/* True if both the size and the bytes of the file match `text`. */
 static bool holds(const char *name, const char *text, size_t size)
 {
 	static char there[BYTES_MAX + LINE];
@@ -116,7 +120,7 @@ static bool holds(const char *name, const char *text, size_t size)
 	return well && memcmp(there, text, size) == 0;
 }
 
-/* Each byte is written before the file is cut to its size, so it never has a hole. */
+/* Writes all bytes before it truncates the file to its size, so the file never has a hole. */
 static int write_whole(int fd, const char *text, size_t size)
 {
 	for (size_t at = 0; at < size; at += PART) {
@@ -127,7 +131,7 @@ static int write_whole(int fd, const char *text, size_t size)
 	return ftruncate(fd, (off_t)size) == 0 ? 0 : -errno;
 }
 
-/* What a program has written, others on its machine see before it closes the file. */
+/* Overwrites the file. Other programs on the same machine must see the data before the close. */
 static int put_in_place(struct actor *a, int flags, size_t size)
 {
 	int fd = open(a->name, O_WRONLY | O_CLOEXEC | flags);
@@ -151,8 +155,8 @@ static int put(struct actor *a, size_t size)
 	case 1:
 		return put_in_place(a, 0, size);
 	default:
-		/* A serial mount may still have a name that was renamed on another machine, so
-		 * nobody uses one twice. */
+		/* A serial mount may still cache a name that another machine has renamed. So no
+		 * temporary name is used twice. */
 		snprintf(temporary, sizeof(temporary), "%s.%ld", a->name, a->h->begun[a->file]);
 		int error = file_put(temporary, O_TRUNC, a->text, size);
 		return error ? error : rename(temporary, a->name) == 0 ? 0 : -errno;
@@ -171,7 +175,7 @@ static void write_on(struct actor *a)
 {
 	struct hunt *h = a->h;
 	while (goes_on(h)) {
-		/* Whose turn it is: all nodes but one write the file by and by. */
+		/* Pick the writing node: any node except the one that only reads this file. */
 		int node = (a->file + 1 + (int)(rand_r(&a->seed) % (NODES - 1))) % NODES;
 		long version = ++h->begun[a->file];
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 8000000};
@@ -203,13 +207,14 @@ static struct look look(const struct actor *a)
 	return (struct look){floor, begun == done ? begun : -1};
 }
 
-/* Nobody on this machine has written to the file since. */
+/* True if this machine cannot have written the file since the read began. */
 static bool undisturbed(const struct actor *a, const struct look *l)
 {
 	return a->file % NODES == a->node || l->begun == a->h->begun[a->file];
 }
 
-/* The version that a whole text is of; -1, and a failure, if it is none. */
+/* Returns the version of a complete text. If it matches no version, records a failure and returns
+ * -1. */
 static long version_of(struct actor *a, const char *text, size_t size, const char *how)
 {
 	char line[LINE + 1];
@@ -262,7 +267,7 @@ static bool is_written(const char *text, size_t at)
 	return at % LINE == LINE - 1 ? text[at] == '\n' : text[at] >= '0' && text[at] <= '9';
 }
 
-/* Up to where the text has bytes that somebody wrote. */
+/* Returns the length of the prefix that has only bytes that a writer wrote. */
 static size_t written_up_to(const char *text, size_t size)
 {
 	size_t at = 0;
@@ -271,10 +276,11 @@ static size_t written_up_to(const char *text, size_t size)
 	return at;
 }
 
-/* A file that is being written on the same machine has no other bytes than those that somebody
- * wrote. While it is cut, the kernel may take it to be as long as before for a moment, and show
- * zeros behind the cut. Old bytes can follow them, as on ext4. The zeros must be gone when it is
- * looked at again. */
+/* Checks a read of a file that the same machine is writing. It may have only bytes that a writer
+ * wrote.
+ *
+ * During a truncation, the kernel may briefly use the old size and show zeros after the new end.
+ * Old bytes can follow them, as on ext4. The zeros must be gone when the file is read again. */
 static void judge_half(struct actor *a, size_t size, const char *how)
 {
 	size_t good = written_up_to(a->text, size), at = good;
@@ -293,7 +299,7 @@ static void judge_half(struct actor *a, size_t size, const char *how)
 	a->h->halves++;
 }
 
-/* What was read from the start to the end. Returns its version; 0: it is written to meanwhile. */
+/* Checks a read of the whole file. Returns its version, or 0 if the file was written meanwhile. */
 static long judge(struct actor *a, const struct look *l, ssize_t size, const char *how)
 {
 	if (size < 0) {
@@ -338,8 +344,7 @@ static void read_by_path(struct actor *a)
 	close(fd);
 }
 
-/* As programs read that make room for a file first: what fstat(2) said is how much they read, and
- * no more. */
+/* Reads like a program that allocates its buffer first: only as many bytes as fstat(2) reported. */
 static void read_by_size(struct actor *a)
 {
 	struct look l = look(a);
@@ -353,7 +358,7 @@ static void read_by_size(struct actor *a)
 	close(fd);
 }
 
-/* The first version from this one on that has the size; 0: none. */
+/* Returns the first version from `version` on that has this size, or 0 if there is none. */
 static long version_of_size(const struct actor *a, off_t size, long version)
 {
 	long last = a->h->begun[a->file];
@@ -362,7 +367,7 @@ static long version_of_size(const struct actor *a, off_t size, long version)
 	return version <= last ? version : 0;
 }
 
-/* The version that has this size: near enough to the floor there is one. */
+/* Checks the size from stat(2). Near the floor, a size identifies one version. */
 static void stat_by_path(struct actor *a)
 {
 	struct stat st;
@@ -380,7 +385,7 @@ static void stat_by_path(struct actor *a)
 		accept(a, version, l.floor, "old, by size");
 }
 
-/* A handle goes on reading what it was opened on, whatever is written on other machines. */
+/* A descriptor keeps reading the version that it opened, whatever other machines write. */
 static void read_afresh(struct actor *a)
 {
 	struct look l = look(a);
@@ -399,7 +404,7 @@ static void read_afresh(struct actor *a)
 	close(fd);
 }
 
-/* A mapping's bytes, without a signal where there are none. */
+/* Copies from a mapping through a pipe, so that a missing page gives an error instead of SIGBUS. */
 static bool copy_mapped(const char *from, size_t size, char *to)
 {
 	int pipes[2];
@@ -443,7 +448,7 @@ static void read_on(struct actor *a)
 {
 	while (goes_on(a->h)) {
 		const struct timespec pause = {.tv_nsec = rand_r(&a->seed) % 1000000};
-		/* Most of the time the one that is always judged. */
+		/* Mostly pick the file whose reads are always checked on this node. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
 		name_it(a, a->node);
 		switch (rand_r(&a->seed) % 8) {
@@ -467,7 +472,7 @@ static void read_on(struct actor *a)
 	}
 }
 
-/* --- the hunt --- */
+/* --- running the test --- */
 
 static void make_files(struct hunt *h)
 {
@@ -484,7 +489,7 @@ static void make_files(struct hunt *h)
 	cluster_agree(h->c);
 }
 
-/* One of the writers is in a container, with mounts and process numbers of its own. */
+/* Puts a writer into a container, with its own mount and PID namespaces. */
 static int enter_container(void)
 {
 	int status;
@@ -497,7 +502,7 @@ static int enter_container(void)
 	_exit(pid < 0 || waitpid(pid, &status, 0) != pid || status != 0);
 }
 
-/* A process of its own. */
+/* Starts an actor in its own process. */
 static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct actor *a))
 {
 	static struct actor actor;

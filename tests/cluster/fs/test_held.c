@@ -1,4 +1,5 @@
-/* Held saves: what other machines, readers and crashes can do to a file between its closes. */
+/* Tests held saves: what other machines, readers and crashes can do to a file between its
+ * closes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -93,7 +94,8 @@ static void a_slow_program_shows_nothing_before_its_end(void **state)
 	assert_int_equal(file_write(at(0, "f"), "old\n"), 0);
 	int fd = begin_save(0, "f", "a\n"),
 	    made = open(at(0, "new"), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-	/* The idle timer has looked at both files when it has published a later one. */
+	/* Once the idle timer has written back this later file, it has also examined both earlier
+	 * files. */
 	int log = open(at(0, "log"), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
 	shell("until test -e $b/log; do sleep 0.02; done; test ! -e $b/new; test $($ctl get f) = "
 	      "old");
@@ -312,7 +314,8 @@ static void a_held_save_keeps_its_room(void **state)
 	assert_true(has_large(at(1, "f"), part));
 }
 
-/* Each hold needs no room when it is stored. Then another machine empties its file. */
+/* Each held save needs no additional space when it is stored. Then another machine truncates its
+ * file. */
 static void held_saves_do_not_take_a_user_beyond_the_share(void **state)
 {
 	(void)state;

@@ -1,5 +1,5 @@
-/* The past as files: every shape of a revision path, and programs that know nothing of it. On
- * mounts of both kinds, on one node and on three. */
+/* Tests access to old revisions: every form of a revision path, and programs that are unaware of
+ * them. It runs on linearizable and serial mounts, with one node and with three. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -19,7 +19,8 @@ static const char *at(const struct cluster *c, int node, const char *name)
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
-/* The present moment as a path has it. Each call is later than the last. */
+/* Returns the current time plus `ahead_seconds`, as a revision path spells it. Each call returns a
+ * later time than the call before. */
 static const char *moment(int64_t ahead_seconds)
 {
 	struct timespec ts;
@@ -70,7 +71,7 @@ static void times_lead(struct cluster *c)
 	uint64_t revs[3];
 	char words[3][8];
 
-	/* Copies: paths are kept for as long as 32 others, and many are made here. */
+	/* Record a time before the first change. */
 	snprintf(before, sizeof(before), "%s", moment(0));
 	assert_int_equal(mkdir(at(c, 0, "d"), 0755), 0);
 	for (int i = 0; i < 3; i++) {
@@ -92,7 +93,8 @@ static void times_lead(struct cluster *c)
 					 revs[i]);
 		}
 		a_past_directory_stays_where_it_was_found(m, times[0]);
-		/* Nothing was there yet; nothing is there any more; nobody can know. */
+		/* These paths name times before the file existed, after its deletion, or in the
+		 * future, and a date that is invalid. */
 		assert_int_equal(try_open(path("%s/d/key@%s", m, before), O_RDONLY), -ENOENT);
 		assert_int_equal(try_open(path("%s/d/key@2001-02-03T04:05:06Z", m), O_RDONLY),
 				 -ENOENT);
@@ -102,7 +104,8 @@ static void times_lead(struct cluster *c)
 		assert_int_equal(try_open(path("%s/@%s", m, moment(3600)), O_RDONLY), -ENOENT);
 		assert_int_equal(try_open(path("%s/@2026-02-30T00:00:00Z", m), O_RDONLY), -ENOENT);
 	}
-	/* What was the newest for a while is not kept for a time that more could happen at. */
+	/* A time at which more changes could still happen must not be cached as the newest
+	 * revision. */
 	uint64_t now = node_number(c, 0, "revision");
 	assert_int_equal(try_open(at(c, 0, path("@%s", moment(2))), O_RDONLY), -ENOENT);
 	write_and_tell(c, 0, "d/key", "later");
@@ -110,8 +113,8 @@ static void times_lead(struct cluster *c)
 	assert_true(file_is(at(c, 0, path("d/key@%s", moment(0))), "later"));
 }
 
-/* A serial mount that is a moment behind: what it says of a time that is not settled for it yet is
- * not to stay. */
+/* A serial mount may lag. Its answer for a time that is not yet settled on that node must not stay
+ * cached. */
 static void a_time_is_settled_once_something_later_is_known(struct cluster *c)
 {
 	char text[16], now[16], when[40];
@@ -158,7 +161,7 @@ static void a_compacted_time_is_no_data(struct cluster *c)
 	}
 }
 
-/* What the kernel knows of a tree that is compacted does not open it. */
+/* The kernel's cached dentries must not make a compacted tree accessible. */
 static void a_compacted_tree_cannot_be_opened(struct cluster *c)
 {
 	struct run_result r;
@@ -209,7 +212,7 @@ static void names_of_the_shapes_cannot_be_made(struct cluster *c)
 		assert_int_equal(says(rename(at(c, 0, "plain"), name)), -EINVAL);
 	}
 	assert_int_equal(says(link(at(c, 0, "plain"), at(c, 0, "x@12345678"))), -EINVAL);
-	/* Ordinary names, by their last mark. */
+	/* Only the last "@" of a name counts, so these are ordinary names. */
 	static const char *const ordinary[] = {"bob@example.com", "getty@tty1.service",
 					       "x@2001-11-22T10:00:00", "x@12@y", "x@+1"};
 	for (size_t i = 0; i < sizeof(ordinary) / sizeof(*ordinary); i++) {
@@ -232,7 +235,7 @@ static void the_past_cannot_be_written(struct cluster *c)
 	const char *dirs[] = {path("w/@%d", (int)rev), path("@%d/w", (int)rev),
 			      path("w@%d", (int)rev), "w/f@"};
 
-	/* The newest is not the present: so that NAME@-1 is there. */
+	/* Write a newer version, so that NAME@-1 exists. */
 	assert_int_equal(file_write(at(c, 0, "w/f"), "newer"), 0);
 	for (size_t i = 0; i < sizeof(files) / sizeof(*files); i++) {
 		const char *f = at(c, 0, files[i]);
@@ -273,7 +276,7 @@ static void what_is_to_come_and_what_makes_no_sense_is_not_there(struct cluster 
 	assert_int_equal(try_open(at(c, 0, "n@0"), O_RDONLY), -ENOENT);
 	assert_true(file_is(at(c, 0, "n@-0"), "1"));
 	assert_int_equal(try_open(at(c, 0, "n@99999999999999999999999"), O_RDONLY), -ENOENT);
-	/* A revision path leads out of the present, once: below it names are what they were. */
+	/* A path selects a revision only once. Below that point, "@" has no special meaning. */
 	assert_int_equal(try_open(at(c, 0, path("@%d/n@%d", rev, rev)), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(at(c, 0, path("@%d/@%d/n", rev, rev)), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(at(c, 0, path("n@%d@", rev)), O_RDONLY), -ENOENT);
@@ -285,7 +288,7 @@ static void what_is_to_come_and_what_makes_no_sense_is_not_there(struct cluster 
 
 /* --- programs --- */
 
-/* A tree of two generations: `then` is the revision of the first. */
+/* Makes a tree in two generations. Returns the revision of the first generation. */
 static uint64_t make_tree(struct cluster *c)
 {
 	shell(0, "",
@@ -322,7 +325,7 @@ static void programs_read_the_past(struct cluster *c)
 	shell(0, "",
 	      path("cd %s && diff -r --no-dereference -x fifo @%llu/conf conf@%llu", m, then,
 		   then));
-	/* Brought back, it is what it was, to the times and modes. */
+	/* A copy of the old tree equals the original, including times and modes. */
 	shell(0, "",
 	      path("cd %s && cp -a @%llu/conf back && diff -r --no-dereference -x fifo @%llu/conf "
 		   "back && "
@@ -368,7 +371,7 @@ static void links_stay_in_the_past(struct cluster *c)
 		assert_true(file_is(path("%s/@%llu/conf/sub/link", m, then), "one\ntwo\n"));
 		assert_true(file_is(path("%s/conf/@%llu/sub/link", m, then), "one\ntwo\n"));
 		assert_true(file_is(path("%s/conf/sub/link", m), "one\nTWO\n"));
-		/* A link by itself lies in its live directory. */
+		/* An old version of a link alone is resolved in the live directory. */
 		assert_true(file_is(path("%s/conf/sub/link@%llu", m, then), "one\nTWO\n"));
 		ssize_t size = readlink(path("%s/@%llu/conf/absolute", m, then), target,
 					sizeof(target) - 1);
@@ -418,7 +421,7 @@ static void the_revisions_of_a_key_are_listed(struct cluster *c)
 	int last = c->count - 1;
 
 	cluster_agree(c);
-	/* Oldest first. */
+	/* The oldest version is listed first. */
 	shell(0, path("%llu\n%llu\n%llu\n", one, two, three),
 	      path("ls -U %s/listed@", c->nodes[last].mount));
 	shell(0, path("%llu 1\n%llu 2\n%llu 3\n", one, two, three),
@@ -428,7 +431,7 @@ static void the_revisions_of_a_key_are_listed(struct cluster *c)
 	assert_true(file_is(at(c, last, "listed@-2"), "1"));
 	assert_int_equal(try_open(at(c, last, path("listed@/%llu", one + 1)), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(at(c, last, "listed@/x"), O_RDONLY), -ENOENT);
-	/* Never found by listing. */
+	/* A listing never shows revision paths. */
 	dir_names(c->nodes[last].mount, names, sizeof(names));
 	assert_null(strchr(names, '@'));
 }
@@ -525,7 +528,7 @@ static void the_settled_past_needs_no_quorum(void **state)
 	assert_true(file_is(at(c, left, path("@%s/f", when)), "one"));
 	assert_int_equal(try_open(at(c, left, "@2001-01-01T00:00:00Z"), O_RDONLY), -ENOENT);
 	assert_true(now_seconds() - began < 0.9);
-	/* What the newest is, one cannot know alone. */
+	/* A node without a quorum cannot know the newest revision. */
 	assert_int_equal(try_open(at(c, left, "f@-1"), O_RDONLY), -ETIMEDOUT);
 	assert_int_equal(try_open(at(c, left, path("f@%s", moment(0))), O_RDONLY), -ETIMEDOUT);
 	assert_int_equal(try_open(at(c, left, path("f@%llu", rev + 100)), O_RDONLY), -ETIMEDOUT);

@@ -1,5 +1,5 @@
-/* -o inotify: what another node changes raises the events that a local file system raises, and what
- * is changed here raises them once. */
+/* Tests -o inotify. A change on another node raises the same events as on a local file system. A
+ * change on this node raises them only once. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -31,14 +31,14 @@ static const struct {
 	     {IN_MOVED_TO, "moved_to"},       {IN_MOVE_SELF, "move_self"},
 	     {IN_Q_OVERFLOW, "overflow"}};
 
-/* A watcher, and what it has seen, a word an event: KIND:NAME, and a / behind those of
- * directories. */
+/* An inotify descriptor and the events that it has seen. Each event is one word, KIND:NAME, with a
+ * trailing slash for a directory. */
 struct watcher {
 	int fd;
-	int watches[4]; /* their events begin with their number, but those of the first */
+	int watches[4]; /* Events begin with the index of their watch, unless it is 0. */
 	char seen[1 << 17];
 	size_t size;
-	uint32_t cookie; /* of the last moved_from */
+	uint32_t cookie; /* the cookie of the last moved_from */
 };
 
 static void watcher_open(struct watcher *w)
@@ -65,8 +65,8 @@ static void put_down(struct watcher *w, const struct inotify_event *e)
 {
 	char number[8] = "";
 
-	/* Whoever reads a directory opens it, and anybody may: a search through /tmp is no
-	 * change. */
+	/* Ignore opens of directories. Any process may cause them, for example by searching
+	 * /tmp. */
 	if (e->mask & IN_IGNORED || (e->mask & IN_OPEN && e->mask & IN_ISDIR))
 		return;
 	for (int i = 1; i < 4; i++)
@@ -74,7 +74,8 @@ static void put_down(struct watcher *w, const struct inotify_event *e)
 			snprintf(number, sizeof(number), "%d.", i);
 	if (e->mask & IN_MOVED_FROM)
 		w->cookie = e->cookie;
-	/* Of a pair, not of what came from elsewhere. */
+	/* Check the cookie only for a pair of events, and not for a move from an unwatched
+	 * directory. */
 	if (e->mask & IN_MOVED_TO && w->cookie) {
 		assert_int_equal(e->cookie, w->cookie);
 		w->cookie = 0;
@@ -125,7 +126,7 @@ static void wait_until_events(struct watcher *w,
 	}
 }
 
-/* Until the events end with these words. */
+/* Waits until the recorded events end with `end`. */
 static void wait_for(struct watcher *w, const char *end)
 {
 	wait_until_events(w, ends_with, end);
@@ -139,7 +140,7 @@ struct world {
 	int marks;
 };
 
-/* Two nodes, and a watch on d on the first. */
+/* Starts two nodes, and watches the directory d on the first. */
 static void world_make(struct world *x, const char *options)
 {
 	*x = (struct world){.c = cluster_up(2, options)};
@@ -151,8 +152,8 @@ static void world_make(struct world *x, const char *options)
 	watcher_add(&x->w, 0, path("%s/d", x->here));
 }
 
-/* Exactly these were raised since the last time: another node's mark ends them, as events come in
- * order. */
+/* Exactly these events must have been raised since the last call. Events come in order, so a marker
+ * directory made on the other node shows where they end. */
 static void expect(struct world *x, const char *expected)
 {
 	char mark[64], whole[8192];
@@ -184,7 +185,7 @@ static void world_end(struct world *x)
 	close(x->w.fd);
 }
 
-/* Every kind of change, on the mount `by`: the same events whoever makes it. */
+/* Makes every kind of change on the mount `by`. The events must be the same for either mount. */
 static void go_through_changes(struct world *x, const char *by)
 {
 	shell(by, "echo one > d/f");
@@ -223,10 +224,10 @@ static void every_kind_of_change(const char *options)
 	struct world x;
 
 	world_make(&x, options);
-	/* The mount's own changes first: they say what a local file system raises. */
+	/* Run the mount's own changes first. They show which events a local file system raises. */
 	go_through_changes(&x, x.here);
 	go_through_changes(&x, x.there);
-	/* And the kernel believes nothing wrong afterwards. */
+	/* The kernel's cache must still be correct afterwards. */
 	shell(x.there, "echo last > d/f");
 	expect(&x, "create:f open:f modify:f close_write:f");
 	assert_true(file_is(path("%s/d/f", x.here), "last\n"));
@@ -245,7 +246,7 @@ static void on_a_serial_mount_too(void **state)
 	every_kind_of_change("inotify,consistency=serial");
 }
 
-/* Watches on files themselves, while `by` changes them. */
+/* Watches the files themselves while the mount `by` changes them. */
 static void go_through_ends(struct world *x, const char *by)
 {
 	shell(by, "echo 1 > d/f && echo 1 > d/old");
@@ -255,7 +256,7 @@ static void go_through_ends(struct world *x, const char *by)
 	watcher_add(&x->w, 2, path("%s/d/old", x->here));
 	shell(by, "echo 2 >> d/f");
 	expect(x, "open:f 1.open modify:f 1.modify close_write:f 1.close_write");
-	/* An atomic save: another file comes in its place. */
+	/* An atomic save renames another file over the watched file. */
 	shell(by, "echo 3 > d/.new && mv d/.new d/old");
 	expect(x, "create:.new open:.new modify:.new close_write:.new moved_from:.new moved_to:old "
 		  "2.attrib 2.delete_self");
@@ -307,7 +308,7 @@ static void a_directory_moves_with_all_that_is_in_it(void **state)
 	expect(&x, "");
 	shell(x.there, "mv d/a d/z");
 	expect(&x, "moved_from:a/ moved_to:z/");
-	/* The watch is on the same directory, wherever it is. */
+	/* The watch follows the directory when it moves. */
 	shell(x.there, "echo 3 > d/z/b/f");
 	expect(&x, "1.open:f 1.modify:f 1.close_write:f");
 	assert_true(file_is(path("%s/d/z/b/f", x.here), "3\n"));
@@ -328,7 +329,7 @@ static void ctl(struct world *x, int node, const char *verb, const char *key, co
 	run_done(&r);
 }
 
-/* The kernel of this node did not see it either, whatever node was asked. */
+/* A change by tallyctl bypasses this node's kernel, whichever node receives the request. */
 static void what_tallyctl_changes_counts_as_made_elsewhere(void **state)
 {
 	struct world x;
@@ -346,13 +347,14 @@ static void what_tallyctl_changes_counts_as_made_elsewhere(void **state)
 	expect(&x, "1.delete:k");
 	ctl(&x, 0, "put", "d/t/u/k", "1");
 	expect(&x, "1.create:u/");
-	/* A tree goes in one revision: from its leaves up. */
+	/* A tree is deleted in one revision. Its events come from the leaves up. */
 	ctl(&x, 1, "del", "d/t", "--recursive");
 	expect(&x, "1.delete:u/ 1.delete_self delete:t/");
 	world_end(&x);
 }
 
-/* A link to the outside, or another file system in the way: what lies there is never touched. */
+/* A symbolic link or a bind mount leads out of the mount. The daemon must never touch its
+ * target. */
 static void nothing_outside_of_the_mount_is_touched(void **state)
 {
 	struct world x;
@@ -427,7 +429,7 @@ static int count(const char *in, const char *word)
 	return n;
 }
 
-/* Local and remote files at once: each is told of once, with all seven events. */
+/* Local and remote writers run at once. Each file must raise all seven events exactly once. */
 static void under_load_no_event_is_missing_or_doubled(void **state)
 {
 	struct world x;
@@ -460,7 +462,7 @@ static void under_load_no_event_is_missing_or_doubled(void **state)
 	world_end(&x);
 }
 
-/* --- the programs that it is for --- */
+/* --- programs that use inotify --- */
 
 static void inotifywait_reacts_to_an_edit_on_another_node(void **state)
 {
@@ -472,8 +474,7 @@ static void inotifywait_reacts_to_an_edit_on_another_node(void **state)
 	(void)state;
 	assert_int_equal(file_write(path("%s/app.conf", c->nodes[1].mount), "one\n"), 0);
 	assert_true(file_is(file, "one\n"));
-	/* It goes by itself when it has seen one event, so both kinds of a race would end it; hence
-	 * it is started before the edit is. */
+	/* inotifywait exits after one event. Its watch must be in place before the edit begins. */
 	const char *const argv[] = {"inotifywait", "-e", "close_write", "-t", "20",
 				    "--format",    "%e", file,          NULL};
 	int pid = run_spawn(argv, log);
@@ -496,8 +497,8 @@ static int by_size(const void *a, const void *b)
 	return x < y ? -1 : x > y;
 }
 
-/* From before the write on one node to after the event on another. A note, not a limit: the bench
- * has that. */
+/* Measures the time from a write on one node to the event on another. It only prints the result:
+ * the benchmark checks the limit. */
 static void how_long_an_event_takes(void **state)
 {
 	struct world x;
@@ -523,7 +524,7 @@ static void how_long_an_event_takes(void **state)
 	world_end(&x);
 }
 
-/* --- the end --- */
+/* --- shutdown --- */
 
 static void it_ends_while_changes_pour_in(void **state)
 {

@@ -1,5 +1,5 @@
-/* Signals that come while a call is under way: programs that catch them notice nothing as long as
- * the cluster answers, and are let go when it does not. */
+/* Tests signals that arrive during a call. A program that catches them notices nothing while the
+ * cluster answers. Its call is interrupted when the cluster does not answer. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -25,7 +25,7 @@ static void count(int sig)
 	alarms++;
 }
 
-/* As git shows its progress: a timer whose handler restarts calls. */
+/* Starts a timer whose handler restarts calls, as git does to show its progress. */
 static void set_timer(int first_us, int every_us)
 {
 	struct sigaction action = {.sa_handler = count, .sa_flags = SA_RESTART};
@@ -35,7 +35,8 @@ static void set_timer(int first_us, int every_us)
 	setitimer(ITIMER_REAL, &timer, NULL);
 }
 
-/* What a child can do in a loop of its own, as its exit status: 0, or the line that failed. */
+/* An assertion for a child process. On failure, the child exits with the line number as its
+ * status. */
 #define MUST(call)                                                                                 \
 	do {                                                                                       \
 		if (!(call))                                                                       \
@@ -92,7 +93,7 @@ static void without_a_majority_a_signal_ends_the_wait(void **state)
 	assert_true(run_wait(pid, PROMPT_MS, &status));
 	assert_int_equal(status, 0);
 	assert_true(now_seconds() - begin > 1.0);
-	/* One that it does not survive lets it go at once. */
+	/* A fatal signal ends the call at once. */
 	begin = now_seconds();
 	pid = fork();
 	if (pid == 0) {

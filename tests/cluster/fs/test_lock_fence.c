@@ -1,4 +1,5 @@
-/* A lost lock fences its file on the machine that held it. A read lock ends with its process. */
+/* Tests that a lost lock fences its file on the machine that held it, and that a read lock ends
+ * with its process. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -39,7 +40,7 @@ static int lock_all(int fd, int command, short type)
 	return outcome(fcntl(fd, command, &(struct flock){.l_type = type}));
 }
 
-/* Revokes the only lease of the cluster, which is the session of the locks. */
+/* Revokes the only lease of the cluster, which is the lease of the locks. */
 static void lose_locks(const struct cluster *c)
 {
 	struct run_result list, r;
@@ -172,7 +173,8 @@ static void writes_after_an_unlock_do_not_depend_on_the_lock(void **state)
 	struct cluster *c = cluster_up(2, OPTIONS);
 	assert_int_equal(file_write(at(c, 0, "f"), "old"), 0);
 	int locked = open_ok(at(c, 0, "f"), O_RDONLY);
-	/* The writer gets another inode than the lock, so a read lock's end publishes nothing. */
+	/* The writer gets a different inode from the lock, so releasing a read lock writes nothing
+	 * back. */
 	assert_int_equal(file_write(at(c, 1, "f"), "new"), 0);
 	int writer = open_ok(at(c, 0, "f"), O_WRONLY);
 	assert_int_equal(flock(locked, LOCK_SH), 0);
@@ -251,7 +253,7 @@ static void a_read_lock_ends_with_its_process(void **state)
 	waitpid(read_lock_and_exit(reader, F_SETLKW), NULL, 0);
 	assert_true(wait_until(can_be_write_locked, &there, CLUSTER_WAIT_MS));
 	assert_int_equal(lock_all(there, F_SETLK, F_UNLCK), 0);
-	/* The lock of an open file description stays as long as any process has that open. */
+	/* An OFD lock stays as long as any process has the open file description open. */
 	waitpid(read_lock_and_exit(reader, F_OFD_SETLK), NULL, 0);
 	assert_int_equal(lock_all(here, F_SETLK, F_WRLCK), -EAGAIN);
 	close(reader);

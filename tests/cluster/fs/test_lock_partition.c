@@ -1,5 +1,5 @@
-/* Three hosts, cut off from each other in turn, that count up one number under a lock: two sides of
- * a partition never both hold it. */
+/* Tests that two sides of a partition never hold the same lock. Three hosts increment one number
+ * under the lock, and are cut off in turn. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -35,14 +35,15 @@ static bool range(int fd, int command, short type)
 	return fcntl(fd, command, &l) == 0;
 }
 
-/* Shared with the children: who is between reading and writing, 1 to 3, and how often somebody
- * began that. */
+/* Shared with the children. `holder` is the host (1 to 3) that is between its read and its write.
+ * `turns` counts the increments that have begun. */
 static struct {
 	atomic_int holder;
 	atomic_uint turns;
 } * shown;
 
-/* Reads, adds one, writes, syncs; 0 if any of it failed. What it returns was acknowledged. */
+/* Reads the number, adds one, writes and syncs. Returns the acknowledged number, or 0 if a step
+ * failed. */
 static uint64_t count_up(int fd, int host)
 {
 	char text[32];
@@ -58,8 +59,8 @@ static uint64_t count_up(int fd, int host)
 	return pwrite(fd, text, (size_t)size, 0) == size && fsync(fd) == 0 ? next : 0;
 }
 
-/* Until it is killed. A line for each number that was acknowledged; a descriptor that fails is
- * closed, as after a lost lock nothing else helps. */
+/* Increments the number until the process is killed, and logs each acknowledged number. After a
+ * failure it reopens the file, because a descriptor that lost its lock stays unusable. */
 static void counter(const char *file, const char *acknowledged, int host)
 {
 	FILE *log = fopen(acknowledged, "ae");
@@ -81,7 +82,8 @@ static void counter(const char *file, const char *acknowledged, int host)
 	}
 }
 
-/* Marks the numbers of one host; how many. Each was acknowledged once, whoever did it. */
+/* Marks the acknowledged numbers of one host in `seen`, and returns their count. No number may be
+ * acknowledged twice, on any host. */
 static uint32_t gather(const struct cluster *c, int host, uint8_t *seen)
 {
 	uint64_t number;
@@ -113,7 +115,7 @@ static uint32_t lines_of(const struct cluster *c, int host)
 
 struct progress {
 	const struct cluster *c;
-	int cut; /* a host that is not asked; -1: none */
+	int cut; /* a host to ignore, or -1 */
 	uint32_t from[3];
 };
 
@@ -140,7 +142,7 @@ static bool turned(void *ctx)
 	return shown->turns != *(unsigned *)ctx;
 }
 
-/* Who has just begun: it will be cut off before it has written. */
+/* Returns the host that has just begun an increment. It will be cut off before its write. */
 static int holder_now(void)
 {
 	unsigned turns = shown->turns;
@@ -188,7 +190,8 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	for (int i = 0; i < cuts; i++) {
 		int host = holder_now();
 		netns_link(host, false);
-		/* The others go on, if not before the lock of the one that is away has run out. */
+		/* The other hosts go on, at the latest when the lock of the isolated host has
+		 * expired. */
 		expect_progress(c, host);
 		pass_time(TTL_S * 1000);
 		netns_link(host, true);
@@ -206,8 +209,8 @@ static void two_sides_of_a_partition_never_both_hold_a_lock(void **state)
 	char text[32];
 	assert_true(file_read(path("%s/n", c->nodes[1].mount), text, sizeof(text)) > 0);
 	uint64_t end = strtoull(text, NULL, 10);
-	/* Some may have landed without an answer: one for each cut and each of the three at the
-	 * end. */
+	/* Some increments may have committed without an acknowledgement: up to one per host at each
+	 * cut, and one per host at the end. */
 	if (end < total || end > total + 3u * (uint32_t)cuts + 3)
 		cluster_fail("%u were acknowledged, and it came to %" PRIu64, total, end);
 	note("%d cuts, %u numbers acknowledged by three hosts, none twice; it came to %" PRIu64,

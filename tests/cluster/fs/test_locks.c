@@ -1,5 +1,5 @@
-/* flock(2) and fcntl(2) locks across nodes: one holder at a time, in order, and nothing lands that
- * was written by one who has lost it. */
+/* Tests flock(2) and fcntl(2) locks across nodes. A lock has one holder at a time, and is granted
+ * in order. A write by a holder that has lost its lock never commits. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -25,7 +25,7 @@ static int open_on(const struct cluster *c, int node, const char *name, int flag
 	return fd;
 }
 
-/* 0 or a negative errno. */
+/* Locks or unlocks a byte range. Returns 0 or a negative errno. */
 static int range(int fd, int command, short type, off_t start, off_t size)
 {
 	struct flock l = {.l_type = type, .l_whence = SEEK_SET, .l_start = start, .l_len = size};
@@ -37,7 +37,7 @@ static int whole(int fd, int operation)
 	return flock(fd, operation) == 0 ? 0 : -errno;
 }
 
-/* A descriptor each on three nodes, of a file that holds "0". */
+/* Creates a file that holds "0", and opens it on each of three nodes. */
 static void open_everywhere(struct cluster *c, const char *name, int fds[3])
 {
 	assert_int_equal(file_write(path("%s/%s", c->nodes[0].mount, name), "0"), 0);
@@ -57,11 +57,11 @@ static void close_all(int fds[3])
 struct waiter {
 	pthread_t thread;
 	int fd;
-	int command; /* of fcntl(2); 0: flock(2) */
+	int command; /* the fcntl(2) command, or 0 for flock(2) */
 	off_t start;
 	off_t size;
 	int result;
-	double at; /* when it was granted */
+	double at; /* when the lock was granted */
 	_Atomic int order;
 };
 
@@ -98,8 +98,8 @@ static void waiter_join(struct waiter *w)
 		cluster_fail("a lock was not granted within %d ms", CLUSTER_WAIT_MS);
 }
 
-/* While an exclusive waiter is queued behind a shared lock, another shared one is refused: nobody
- * overtakes. */
+/* True once an exclusive waiter is queued behind a shared lock. Another shared lock is then
+ * refused, because requests never overtake each other. */
 static bool is_queued(void *ctx)
 {
 	int fd = *(int *)ctx;
@@ -124,7 +124,8 @@ static void one_writer_or_many_readers_on_all_nodes(void **state)
 	assert_int_equal(whole(fds[1], LOCK_UN), 0);
 	assert_int_equal(whole(fds[0], LOCK_EX | LOCK_NB), 0);
 	assert_int_equal(whole(fds[1], LOCK_SH | LOCK_NB), -EWOULDBLOCK);
-	/* Another open of the same process is another holder; those of fcntl are another kind. */
+	/* A second open by the same process is a different holder. fcntl(2) locks are independent
+	 * of flock(2) locks. */
 	int again = open_on(c, 0, "f", O_RDWR);
 	assert_int_equal(whole(again, LOCK_SH | LOCK_NB), -EWOULDBLOCK);
 	assert_int_equal(range(fds[1], F_SETLK, F_WRLCK, 0, 0), 0);
@@ -155,7 +156,7 @@ static void ranges_belong_to_one_owner_each(void **state)
 	assert_int_equal(l.l_type, F_WRLCK);
 	assert_int_equal(l.l_start, 40);
 	assert_int_equal(l.l_len, 20);
-	/* A close of any descriptor of the file takes the process's locks on that mount with it. */
+	/* Closing any descriptor of the file releases the process's locks on that mount. */
 	close(open_on(c, 2, "f", O_RDWR));
 	assert_int_equal(range(fds[0], F_SETLK, F_WRLCK, 40, 60), 0);
 	close_all(fds);
@@ -184,7 +185,7 @@ static void who_would_wait_for_himself_is_told(void **state)
 	waiter_start(&w[0], b[0], true);
 	waiter_start(&w[1], a[1], true);
 	assert_true(wait_until(one_is_over, NULL, CLUSTER_WAIT_MS));
-	/* Whoever asked later closes the circle, and gives up what it holds. */
+	/* The later request completes the cycle and fails. Its owner then releases its lock. */
 	int told = w[0].order == 1 ? 0 : 1;
 	waiter_join(&w[told]);
 	assert_int_equal(w[told].result, -EDEADLK);
@@ -200,7 +201,7 @@ struct byte {
 	off_t at;
 };
 
-/* Is it locked, or does somebody wait for it? */
+/* True if the byte is locked, or if a request waits for it. */
 static bool is_wanted(void *ctx)
 {
 	const struct byte *b = ctx;
@@ -210,14 +211,15 @@ static bool is_wanted(void *ctx)
 	return rc == -EAGAIN;
 }
 
-/* Any thread may give back what an open file description holds. */
+/* This is no deadlock, because any thread may release the lock of an open file description. */
 static void open_file_descriptions_that_wait_for_each_other_are_no_deadlock(void **state)
 {
 	(void)state;
 	struct cluster *c = cluster_up(1, NULL);
 	struct waiter w[2];
 	for (int posix = 0; posix < 2; posix++) {
-		/* The locks of the round before go some time after its close. */
+		/* Use a new file, because the locks of the previous round are released some time
+		 * after close(2). */
 		const char *f = posix ? "posix" : "ofd";
 		int a = open_on(c, 0, f, O_RDWR | O_CREAT), b = open_on(c, 0, f, O_RDWR),
 		    other = open_on(c, 0, f, O_RDWR);
@@ -252,7 +254,7 @@ static void waiters_get_it_in_the_order_of_asking(void **state)
 	waiter_start(&w[0], fds[2], false);
 	assert_true(wait_until(is_queued, &probe, CLUSTER_WAIT_MS));
 	waiter_start(&w[1], fds[1], false);
-	/* Longer than timeout=: a wait for a lock has no end of its own. */
+	/* Wait for longer than timeout=, which does not limit the wait for a lock. */
 	struct timespec pause = {.tv_sec = 1, .tv_nsec = 500000000};
 	nanosleep(&pause, NULL);
 	assert_int_equal(granted_so_far, 0);
@@ -295,10 +297,10 @@ static void a_waiter_can_be_interrupted(void **state)
 	alarm_soon();
 	assert_int_equal(range(fds[2], F_SETLK, F_WRLCK, 0, 0), 0);
 	assert_int_equal(range(fds[1], F_SETLKW, F_WRLCK, 0, 0), -EINTR);
-	/* It waits no more: who asks next has it at once. */
+	/* The interrupted request has left the queue, so the next request is granted at once. */
 	assert_int_equal(whole(fds[0], LOCK_UN), 0);
 	assert_int_equal(whole(fds[2], LOCK_EX | LOCK_NB), 0);
-	/* Killed while it waits. */
+	/* This child is killed while it waits. */
 	int pid = fork();
 	if (pid == 0) {
 		whole(fds[1], LOCK_EX);
@@ -313,7 +315,7 @@ static void a_waiter_can_be_interrupted(void **state)
 	close_all(fds);
 }
 
-/* flock(1), as scripts use it; the lock file is made by whoever comes first. */
+/* Uses flock(1) as scripts do. The first contender creates the lock file. */
 static void mutex(struct cluster *c, const char *counter)
 {
 	int pids[6], each = rounds(15);
@@ -345,7 +347,8 @@ static void flock_1_is_a_mutex_on_all_nodes(void **state)
 	mutex(cluster_up(3, NULL), "counter");
 }
 
-/* Through one descriptor, opened before all of it: a child for each node. */
+/* Increments a counter under a lock, through one descriptor that stays open throughout. One child
+ * per node runs this function. */
 static int count_up(const char *file, int times)
 {
 	char text[32];
@@ -370,7 +373,8 @@ static void flock_1_is_a_mutex_on_serial_mounts(void **state)
 	mutex(cluster_up(3, "consistency=serial"), "counter");
 }
 
-/* Many at once make the same lock file: whoever finds it made meanwhile opens it. */
+/* Many processes create the same lock file at once. A process that loses the race opens the
+ * existing file. */
 static void whoever_comes_second_opens_the_lock_file_that_the_first_one_made(void **state)
 {
 	(void)state;
@@ -434,8 +438,8 @@ static unsigned long term_at(const struct cluster *c, int node)
 	return number;
 }
 
-/* The holder's last renewal is at most a third of the time old. Each new leader gives it all of its
- * time again, once it leads. */
+/* Kills a lock holder and checks when the next waiter gets the lock. The holder's last renewal is
+ * at most a third of the TTL old. Each new leader restarts the full TTL. */
 static double killed_holder(struct cluster *c, int round, double ttl)
 {
 	int leader = cluster_leader(c), holder = (leader + round) % 3;
@@ -485,8 +489,8 @@ static bool is_lost(void *ctx)
 	return pwrite(*(int *)ctx, "9", 1, 0) < 0;
 }
 
-/* Stopped for longer than its time, it holds nothing when it goes on, though it knows of
- * nothing. */
+/* The holder's daemon is stopped for longer than lock_ttl=. When it continues, it has lost its
+ * locks without knowing it. */
 static void what_a_holder_writes_that_was_away_never_lands(void **state)
 {
 	(void)state;
@@ -506,7 +510,8 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_int_equal(pwrite(other, "2", 1, 0), 1);
 	assert_int_equal(fsync(other), 0);
 	node_continue(c, holder);
-	/* Not even what was written in time, but published too late. */
+	/* Even data that was written under the lock is refused, because its writeback comes too
+	 * late. */
 	assert_int_equal(fsync(held) == 0 ? 0 : -errno, -EIO);
 	assert_true(wait_until(is_lost, &held, 0));
 	assert_int_equal(errno, EIO);
@@ -515,10 +520,10 @@ static void what_a_holder_writes_that_was_away_never_lands(void **state)
 	assert_int_equal(range(held, F_SETLK, F_RDLCK, 0, 0), -EIO);
 	assert_int_equal(close(held) == 0 ? 0 : -errno, -EIO);
 	assert_true(file_is(path("%s/f", c->nodes[holder].mount), "2"));
-	/* It is told so as well where it has written nothing. */
+	/* A descriptor that has written nothing reports the loss too. */
 	assert_int_equal(fsync(idle) == 0 ? 0 : -errno, -EIO);
 	assert_int_equal(close(idle) == 0 ? 0 : -errno, -EIO);
-	/* The next open is as good as new. */
+	/* A new descriptor works normally. */
 	held = open_on(c, holder, "f", O_RDWR);
 	assert_int_equal(whole(held, LOCK_EX | LOCK_NB), -EWOULDBLOCK);
 	assert_int_equal(whole(other, LOCK_UN), 0);
@@ -539,8 +544,8 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 	run_done(&r);
 }
 
-/* In the cluster, the locks of the only mount that has some are over. The mount hears of it when it
- * asks for something. */
+/* Revokes the lock lease of the only mount that holds locks. The mount learns of the loss by its
+ * next request. */
 static void end_session(const struct cluster *c)
 {
 	struct run_result r;
@@ -552,7 +557,7 @@ static void end_session(const struct cluster *c)
 	run_done(&r);
 }
 
-/* As a shell does that opens the file with "9>" and then asks for the lock. */
+/* A shell does this when it opens the file with "9>" and then requests the lock. */
 static void what_is_cut_off_before_a_lock_goes_before_others_write(void **state)
 {
 	(void)state;
@@ -618,7 +623,8 @@ static void a_file_that_cannot_be_published_holds_up_no_other(void **state)
 	close(fd);
 }
 
-/* Writes once it is told to, and is the last to close the file. */
+/* Forks a child that writes once a byte arrives on `told`. The child is the last to close the
+ * file. */
 static int last_writer(int fd, int told, const void *data, size_t size)
 {
 	char go;
@@ -628,8 +634,8 @@ static int last_writer(int fd, int told, const void *data, size_t size)
 	return pid;
 }
 
-/* Neither the child that writes nor its parent, which has opened and locked the file, publishes
- * anything by its close. */
+/* The parent opens and locks the file, and the child writes to it. Neither of their closes triggers
+ * a writeback. */
 static void who_gets_a_lock_finds_what_was_written_before_the_last_close(void **state)
 {
 	(void)state;
@@ -663,7 +669,7 @@ static bool holds_old(void *name)
 	return file_is(name, "old");
 }
 
-/* The mount does not know yet that it has lost the lock, and tries again and again. */
+/* The mount does not know yet that it has lost the lock, and retries the writeback. */
 static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 {
 	(void)state;
@@ -678,11 +684,11 @@ static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 		for (int i = 0; i < 2; i++)
 			assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -EIO);
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
-		/* This mount shows what was written until RELEASE says that no duplicate is
-		 * left. */
+		/* This mount shows the refused data until RELEASE says that no duplicate descriptor
+		 * is left. */
 		assert_true(wait_until(holds_old, (void *)f, CLUSTER_WAIT_MS));
 		assert_int_equal(xattr_number(f, "user.tallyfs.version"), 1);
-		/* Now it hears of it. */
+		/* Now the mount learns that the lock lease is gone. */
 		fd = open_on(c, 0, "f", O_RDWR);
 		assert_int_equal(whole(fd, LOCK_EX), -EIO);
 		close(fd);

@@ -1,5 +1,5 @@
-/* The past needs the permissions of today as well: whoever was shut out since, by any means, finds
- * no way to what was there. */
+/* Tests that reading an old revision also needs today's permissions. A user who has since lost
+ * access, in whatever way, cannot reach the old content. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -22,7 +22,8 @@
 
 enum way { READ, LIST, LOOK, FOLLOW, VALUE, WATCH };
 
-/* Only root gets to a mount by its path, so the working directory is there. */
+/* Switches the file system user. Only root can reach a mount by its path, so callers first make the
+ * mount their working directory. */
 static void become(uid_t uid)
 {
 	const gid_t team = TEAM;
@@ -78,7 +79,7 @@ static int go(enum way way, const char *name)
 	return EINVAL;
 }
 
-/* What comes of it, on each node. */
+/* Accesses a path as `uid` on each node. The result must be `error`. */
 static void expect(struct cluster *c, int line, int error, uid_t uid, enum way way,
 		   const char *format, ...)
 {
@@ -104,7 +105,7 @@ static void expect(struct cluster *c, int line, int error, uid_t uid, enum way w
 #define MAY(...) expect(c, __LINE__, 0, __VA_ARGS__)
 #define MAY_NOT(...) expect(c, __LINE__, EACCES, __VA_ARGS__)
 
-/* A script of root's on the first node; returns the revision after it. */
+/* Runs a script as root on the first node. Returns the revision after the script. */
 static int run(struct cluster *c, const char *script)
 {
 	struct run_result r;
@@ -141,7 +142,8 @@ static void a_closed_file(struct cluster *c)
 	run(c, "rm k");
 	for (size_t i = 0; i < 4; i++)
 		MAY_NOT(BOB, READ, names[i], then);
-	/* A new file in its place does not open it to those that it was closed to in the end. */
+	/* A new file of the same name does not open the old file to users whom its last permissions
+	 * shut out. */
 	run(c, "echo PUBLIC >k");
 	MAY(BOB, READ, "k@%d", then);
 	MAY_NOT(ALICE, READ, "k@%d", then);
@@ -160,7 +162,7 @@ static void a_closed_directory(struct cluster *c)
 	MAY_NOT(BOB, LIST, "@%d/closed", then);
 	MAY_NOT(BOB, LOOK, "@%d/closed/s", then);
 	MAY_NOT(BOB, LOOK, "@%d/closed/nothing", then);
-	/* Open again, but not for what was there while it was closed. */
+	/* The directory is open again, but the revisions from its closed period stay closed. */
 	run(c, "chmod 755 closed");
 	MAY(BOB, READ, "@%d/closed/s", then);
 	MAY_NOT(BOB, READ, "closed/s@%d", closed);
@@ -181,7 +183,7 @@ static void deleted_files(struct cluster *c)
 	MAY(ALICE, FOLLOW, "@%d/d/l", then);
 	MAY_NOT(BOB, READ, "@%d/d/f", then);
 	MAY_NOT(BOB, FOLLOW, "@%d/d/l", then);
-	/* A file of Bob's own in that place gives him nothing. */
+	/* Bob owns a new file of that name, which gives him no access to the old file. */
 	run(c, "echo b >d/f; chown 1002 d/f");
 	MAY_NOT(BOB, READ, "@%d/d/f", then);
 	MAY(ALICE, READ, "@%d/d/f", then);
@@ -194,18 +196,18 @@ static void deleted_files(struct cluster *c)
 static void replaced_and_moved_files(struct cluster *c)
 {
 	run(c, "echo 1 >app; mkdir -m 700 private");
-	/* As editors save. */
+	/* Save by rename, as editors do. */
 	int then = run(c, "echo 2 >new; mv new app");
 	MAY(BOB, READ, "app@-1");
 	MAY(BOB, READ, "app@%d", then);
-	/* The old file is where Bob can't get at it. */
+	/* The old file moves to a directory that Bob cannot enter. */
 	run(c, "mv app private/app; echo 3 >app");
 	MAY_NOT(BOB, READ, "app@%d", then);
 	run(c, "chmod 755 private");
 	MAY(BOB, READ, "app@%d", then);
 	run(c, "chmod 600 private/app");
 	MAY_NOT(BOB, READ, "app@%d", then);
-	/* All of a directory moves. */
+	/* A whole directory moves. */
 	then = run(c, "mkdir one; echo x >one/f");
 	run(c, "mv one two; chmod 700 two; mkdir one; echo y >one/f");
 	MAY_NOT(BOB, READ, "@%d/one/f", then);
@@ -221,7 +223,8 @@ static void nobody_reads_the_past_of_what_is_closed_today(void **state)
 	replaced_and_moved_files(c);
 }
 
-/* Whatever is there to be read, up to the line that ends all. */
+/* Reads a watch up to the line for the key "end". Without their revisions, the lines must equal
+ * `expected`. */
 static void told(int fd, const char *expected)
 {
 	char text[1024];
@@ -258,7 +261,7 @@ static void a_watch_tells_no_names_that_its_reader_may_not_list(void **state)
 	run(c, changes);
 	told(fd, "put\topen/o\nput\topen/s\ndelete\topen/s\ndelete\topen/o\nput\tend\n");
 	close(fd);
-	/* What happened before is told by the same rule. */
+	/* Past events are filtered by the same rule. */
 	run(c, "chmod 700 open; chmod 755 closed");
 	become(BOB);
 	fd = open(path("@%d/@watch", then), O_RDONLY | O_CLOEXEC);
@@ -266,7 +269,7 @@ static void a_watch_tells_no_names_that_its_reader_may_not_list(void **state)
 	assert_true(fd >= 0);
 	told(fd, "put\tend\nput\topen\nput\tclosed\n");
 	close(fd);
-	/* What was renamed is closed to those who can't get at it where it is now. */
+	/* Events of a renamed file are hidden from users who cannot reach its new location. */
 	then = run(c, "mkdir -p -m 700 private");
 	run(c, "mkdir moved; echo >moved/m; mv moved private/moved; mkdir moved; echo >end");
 	become(BOB);
@@ -338,7 +341,7 @@ static void a_descriptor_in_the_past_does_not_spare_the_barrier(void **state)
 	assert_int_equal(error, ETIMEDOUT);
 }
 
-/* The checks take many turns, and no line is lost between them. */
+/* The permission checks take many passes, and no line may be lost between them. */
 static void a_watch_goes_on_after_long_checks(void **state)
 {
 	(void)state;

@@ -1,11 +1,13 @@
-/* Files that are replaced by rename, over and over, on this mount and on another: whoever opens,
- * stats or follows such a name gets what it led to during that call, whole, and never ESTALE: the
- * kernel walks a path again after that, but once only.
+/* Tests names that are replaced by rename again and again, on this mount and on another. An open,
+ * stat or readlink must get a whole version that the name had during the call. It must never get
+ * ESTALE, although the kernel retries a path walk only once.
  *
- * Version v of a file is its number and filling up to a length that says v, too; a link's target is
- * the number. Each name has one writer, so versions rise. Each actor is a process. What was in
- * place before a call began, by whatever node, is its floor; on a serial mount what this mount has
- * shown, or done itself. */
+ * Version v of a file is the number v, padded to a length that also encodes v. The target of a link
+ * is the number. Each name has one writer, so versions rise. Each actor is a process.
+ *
+ * The floor of a call is the oldest version that it may return: the version that any node had put
+ * in place before the call. On a serial mount, it is the newest version that this mount has shown
+ * or written. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -24,7 +26,8 @@
 #include <unistd.h>
 
 #define NODES 3
-/* the last one is a link; name i is written on node i, but the last, which is written on node 0 */
+/* The last name is a symbolic link, and node 0 writes it. Every other name i is written on node
+ * i. */
 #define NAMES 3
 #define LINK (NAMES - 1)
 #define READERS 3 /* on each of the first two nodes */
@@ -64,7 +67,7 @@ static void blame(struct actor *a, const char *what, long value, long other)
 
 static bool goes_on(const struct shared *s)
 {
-	/* A slow machine gets more time to see enough. */
+	/* A slow machine gets more time to make enough calls. */
 	return !s->failed &&
 	       now_seconds() < s->until + (s->calls > 100 ? 0 : CLUSTER_WAIT_MS / 1e3);
 }
@@ -162,7 +165,8 @@ static void read_it(struct actor *a, int flags)
 	accept(a, version, floor, "old, by open");
 }
 
-/* Of the versions with this size, the one next to the floor. */
+/* Checks the size from stat(2). Of all versions with that size, it assumes the one nearest to the
+ * floor. */
 static void stat_it(struct actor *a)
 {
 	struct stat st;
@@ -230,7 +234,7 @@ static void read_on(struct actor *a)
 	}
 }
 
-/* --- the whole --- */
+/* --- running the test --- */
 
 static pid_t start(struct shared *s, int i, unsigned seed)
 {

@@ -1,7 +1,7 @@
-/* Calls by path whose kernel still has names that another machine has just replaced.
+/* Tests calls by path while the kernel still caches names that another machine has just replaced.
  *
- * Each call has a directory of its own. The daemon of the calling machine is stopped while the
- * names are replaced and the calls begin, so no notification can correct the kernel in time. */
+ * Each call has its own directory. The daemon of the calling machine is stopped while the names are
+ * replaced and the calls begin. So no notification can correct the kernel in time. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -24,8 +24,8 @@
 /* All functions get the directory of one call. */
 struct call {
 	const char *name;
-	int (*make)(const char *dir);      /* It returns 0, an errno or WRONG. */
-	bool (*has_acted)(const char *in); /* It looks at one version. NULL: the call only reads. */
+	int (*make)(const char *dir);      /* Returns 0, an errno or WRONG. */
+	bool (*has_acted)(const char *in); /* Checks one version. NULL if the call only reads. */
 };
 
 struct replacement {
@@ -302,7 +302,7 @@ static void exchange_with_file(const char *dir)
 	move(dir, "next/sub/f", "d", RENAME_EXCHANGE);
 }
 
-/* --- running them --- */
+/* --- running the calls --- */
 
 static void make_version(const char *dir, const char *text)
 {
@@ -324,7 +324,7 @@ static void make_versions(const struct scene *s, const char *dir)
 		assert_int_equal(chown(path("%s/%s", dir, owned[i]), s->uid, 0), 0);
 }
 
-/* The kernel gets all names of the path, and attributes that it keeps. */
+/* Makes the kernel cache the dentries and attributes of the whole path. */
 static void cache_path(const char *dir)
 {
 	static const char *const parts[] = {"..", ".", "d", "d/sub", "d/sub/f"};
@@ -503,8 +503,8 @@ static int read_during_exchanges(const char *dir)
 	return 0;
 }
 
-/* One exchange is over when a call begins, and the next one can come while the kernel walks the
- * path again. */
+/* One exchange is complete when a call begins. The next can happen while the kernel retries the
+ * path walk. */
 static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(void **state)
 {
 	struct scene s = scene_up("linearizable");
@@ -514,7 +514,8 @@ static void a_directory_that_is_exchanged_over_and_over_is_never_missing_or_old(
 	make_versions(&s, there);
 	assert_int_equal(symlink("next", path("%s/link", there)), 0);
 	for (int i = 0; i < rounds(200); i++) {
-		/* stat(2) of a directory ends a walk without a request that tells the daemon so. */
+		/* stat(2) of a directory ends a path walk without any request that shows this to
+		 * the daemon. */
 		stat_of(path("%s/d/sub", here));
 		move(there, "link", "d", RENAME_EXCHANGE);
 		wrong += (i % 4 < 2 ? call_list(here) : call_read(here)) != (i % 2 ? WRONG : 0);

@@ -1,5 +1,5 @@
-/* Files that grow while they are open: tail -f and tail -F, what that costs, and that nobody sees a
- * mix. */
+/* Tests files that grow while they are open: tail -f and tail -F, their cost, and that no reader
+ * sees mixed versions. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -50,7 +50,7 @@ static void assert_tells(struct tail *t)
 	cluster_fail("tail does not say what was expected, but \"%s\"", text);
 }
 
-/* `how` is -f or -F. What is there at the start is told by the time of the return. */
+/* Starts tail, where `how` is -f or -F. Returns once tail has printed the existing `text`. */
 static void tail_start(struct tail *t, const char *dir, const char *how, const char *name,
 		       const char *text)
 {
@@ -91,7 +91,8 @@ static void append(struct tail *t, const char *name, const char *text)
 	assert_goes_on(t, text);
 }
 
-/* Lines of 4,000 bytes, so that a file grows out of its record and from block to block. */
+/* Returns a line of 4,000 bytes. Such lines make a file outgrow its record and cross block
+ * boundaries. */
 static const char *long_line(int i)
 {
 	char line[4002] = "";
@@ -112,7 +113,7 @@ static void a_file_that_grows_is_followed(struct cluster *c, int reader, int wri
 	append(t, at(c, reader, "log"), "on the reader's own mount\n");
 	for (int i = 0; i < 12; i++)
 		append(t, at(c, i % 2 ? reader : writer, "log"), long_line(i));
-	/* One handle that is open all the time. */
+	/* Append through one descriptor that stays open. */
 	int fd = open(at(c, writer, "log"), O_WRONLY | O_APPEND | O_CLOEXEC);
 	assert_true(fd >= 0);
 	for (int i = 0; i < 3; i++) {
@@ -121,7 +122,7 @@ static void a_file_that_grows_is_followed(struct cluster *c, int reader, int wri
 		assert_goes_on(t, "synced\n");
 	}
 	close(fd);
-	/* It keeps its name in the end, or gets another. */
+	/* tail follows the file through a rename and a chmod. */
 	assert_int_equal(rename(at(c, writer, "log"), at(c, writer, "log.1")), 0);
 	append(t, at(c, writer, "log.1"), "by another name\n");
 	assert_int_equal(chmod(at(c, reader, "log.1"), 0600), 0);
@@ -139,7 +140,7 @@ static void a_name_is_followed(struct cluster *c, int reader, int writer)
 	assert_int_equal(rename(at(c, writer, "name"), at(c, writer, "name.1")), 0);
 	append(t, at(c, writer, "name"), "the second file\n");
 	append(t, at(c, writer, "name"), "and more of it\n");
-	/* Savers write a new file and rename it over the old one. */
+	/* Programs save by writing a new file and renaming it over the old one. */
 	assert_int_equal(file_write(at(c, writer, "name.new"), "the third file\n"), 0);
 	assert_int_equal(rename(at(c, writer, "name.new"), at(c, writer, "name")), 0);
 	assert_goes_on(t, "the third file\n");
@@ -209,7 +210,7 @@ static int open_at(const struct cluster *c, int node, const char *name)
 	return fd;
 }
 
-/* Reads until all of this was read: what other machines have added shows soon. */
+/* Reads until all of `text` has arrived. Appends by other machines show after a short delay. */
 static void assert_reads_on(int fd, const char *text)
 {
 	char got[256];
@@ -224,8 +225,8 @@ static void assert_reads_on(int fd, const char *text)
 	assert_memory_equal(got, text, wanted);
 }
 
-/* open(2) is a LOOKUP and an OPEN. O_PATH takes them apart. Changes are followed in order, so the
- * second file tells when the first one was. */
+/* open(2) sends a LOOKUP and an OPEN, and O_PATH separates the two. The mount follows changes in
+ * order, so the second file shows when the first is up to date. */
 static void what_is_added_between_lookup_and_open_is_read(void **state)
 {
 	(void)state;
@@ -271,7 +272,7 @@ static void a_descriptor_keeps_what_was_written_anew_elsewhere(void **state)
 	assert_int_equal(file_write(at(c, 0, "f"), "The old text is another one"), 0);
 	cluster_agree(c);
 	assert_next(fd, "");
-	/* Nor does it grow with the new text. */
+	/* The old descriptor does not see appends to the new text either. */
 	assert_int_equal(file_append(at(c, 0, "f"), ", and longer"), 0);
 	cluster_agree(c);
 	assert_next(fd, "");
@@ -314,7 +315,7 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 	assert_true(wait_until(has_size, &(struct sized){fd, 17}, SHOWN_MS));
 	assert_string_equal(map, "opened+added+here");
 	assert_next(fd, "+here");
-	/* No addition: all stays. */
+	/* This write is not an append, so the descriptor and the mapping keep their content. */
 	assert_int_equal(file_write(at(c, 0, "f"), "written anew, and longer than before"), 0);
 	cluster_agree(c);
 	assert_true(wait_until(has_size, &(struct sized){open_at(c, 1, "f"), 36}, SHOWN_MS));
@@ -324,7 +325,7 @@ static void handles_and_mappings_of_a_serial_mount_grow_together(void **state)
 	close(fd);
 }
 
-/* --- what it costs --- */
+/* --- the cost --- */
 
 static long figure(const struct cluster *c, int node, const char *name)
 {
@@ -384,7 +385,7 @@ static void the_end_that_lseek_tells_is_that_of_what_is_read(void **state)
 	assert_int_equal(lseek(old, 0, SEEK_SET), 0);
 	assert_next(old, "text");
 	assert_int_equal(lseek(new, 0, SEEK_END), 6);
-	/* It goes on to what was added, and what is written there is added to that. */
+	/* The descriptor advances to the other node's append, and its own write goes after that. */
 	assert_int_equal(file_append(at(c, 1, "f"), "!"), 0);
 	assert_true(wait_until(ends_at, &(struct end){new, 7}, SHOWN_MS));
 	assert_int_equal(write(new, "?", 1), 1);

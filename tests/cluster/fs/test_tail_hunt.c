@@ -1,12 +1,15 @@
-/* Files that grow, under fire: handles that are held and asked for more again and again, while
- * others append and write the whole file anew.
+/* Stress test for growing files. Readers keep descriptors open and read on, while writers append to
+ * the files and rewrite them.
  *
- * Generation g of a file is lines that say g and count up from 0; it grows by appends, and the next
- * one takes its place, written in place or renamed over it. Whatever a handle reads, by read, by
- * pread or by a mapping, is of one generation, without a gap and of whole lines. It begins with all
- * that was there when it was opened (on a linearizable mount), and comes to the end at last, if it
- * is of the last generation. Node i only reads file i. On the other nodes that is so until the next
- * generation begins: written in place, it is seen at once on the same machine. */
+ * Generation g of a file consists of lines that hold g and a counter from 0. It grows by appends.
+ * The next generation replaces it, either in place or by a rename.
+ *
+ * Whatever a descriptor returns by read, pread or a mapping must be whole lines of one generation,
+ * without gaps. On a linearizable mount, it includes all that was there at the open. A descriptor
+ * of the last generation must eventually reach the end.
+ *
+ * Node i never writes file i. On the other nodes these rules hold only until the next generation
+ * begins. A write in place is visible at once on the same machine. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -27,22 +30,22 @@
 #define FILES NODES
 #define READERS 2 /* on each mount */
 #define LINE 16
-#define PART 6000 /* lines at a time, at most */
+#define PART 6000 /* the most lines in one call */
 #define LAST_MS 10000
 
 struct hunt {
 	struct cluster *c;
 	bool linearizable;
 	double until;
-	_Atomic long done[FILES];  /* generation and lines, as published */
-	_Atomic long begun[FILES]; /* the newest generation, which may not be */
-	atomic_int writing;        /* that many writers */
+	_Atomic long done[FILES];  /* generation and line count, as written back */
+	_Atomic long begun[FILES]; /* the newest generation, written back or not */
+	atomic_int writing;        /* the number of running writers */
 	/* This counter rises before and after each append, so it is odd during one. */
 	atomic_uint appends[NODES][FILES];
 	atomic_uint grown;
 	atomic_uint mapped;
 	atomic_uint replaced;
-	atomic_uint ends; /* that were read to */
+	atomic_uint ends; /* how often a reader reached the end */
 	atomic_flag told;
 	atomic_bool failed;
 	char why[512];
@@ -52,20 +55,21 @@ struct actor {
 	struct hunt *h;
 	int node;
 	int file;
-	/* one on each mount: mappings of handles that were open before share their pages */
+	/* True for one reader per mount, because mappings of descriptors that were opened earlier
+	 * share their pages. */
 	bool maps;
 	unsigned seed;
 	char name[192];
 	char text[(size_t)LINE * PART + LINE];
 };
 
-/* A handle that is held. */
+/* A descriptor that a reader keeps open. */
 struct held {
 	int fd;
-	long generation; /* -1: not known yet */
-	long lines;      /* read so far, one after the other */
-	long floor;      /* what was published when it was opened: generation and lines */
-	bool over;       /* the next generation was written in its place */
+	long generation; /* -1 if not known yet */
+	long lines;      /* the lines read in sequence so far */
+	long floor;      /* generation and line count, as written back at the open */
+	bool over;       /* The next generation was written in place. */
 };
 
 static const long lines_per_generation = 10000000;
@@ -121,7 +125,7 @@ static void write_on(struct actor *a)
 	struct hunt *h = a->h;
 	long generation = h->done[a->file] / lines_per_generation,
 	     lines = h->done[a->file] % lines_per_generation;
-	/* However slow the machine is: not before there was another generation. */
+	/* Go on until at least one generation was replaced, however slow the machine is. */
 	for (int writes = 0; !h->failed && (now_seconds() < h->until || h->replaced == 0);
 	     writes++) {
 		int error;
@@ -151,8 +155,8 @@ static void write_on(struct actor *a)
 
 /* --- readers --- */
 
-/* May the next generation have been written in place on this machine? Then only bytes that nobody
- * wrote are a fault. */
+/* True if this machine may have written the next generation in place. Then only bytes that were
+ * never written are an error. */
 static bool is_over(struct actor *a, struct held *d)
 {
 	if (a->file != a->node && a->h->begun[a->file] != d->generation)
@@ -160,8 +164,8 @@ static bool is_over(struct actor *a, struct held *d)
 	return d->over;
 }
 
-/* What is behind the end of a file that is being cut may show as zeros, as in a mapping's last
- * page. */
+/* Checks only that the bytes are plausible. During a truncation, bytes after the new end may read
+ * as zeros, as in the last page of a mapping. */
 static void judge_half(struct actor *a, const char *text, size_t size, const char *how)
 {
 	while (size > 0 && !text[size - 1])
@@ -174,7 +178,7 @@ static void judge_half(struct actor *a, const char *text, size_t size, const cha
 	}
 }
 
-/* Is the text of the held handle's generation, from this line on? */
+/* True if `text` matches the descriptor's generation from `line` on. */
 static bool fits(struct actor *a, struct held *d, const char *text, size_t size, long line,
 		 const char *how)
 {
@@ -197,7 +201,7 @@ static bool fits(struct actor *a, struct held *d, const char *text, size_t size,
 	return size % LINE == 0;
 }
 
-/* Reads on, to what is the end now. */
+/* Reads on to the current end of the file. */
 static void read_on(struct actor *a, struct held *d)
 {
 	struct hunt *h = a->h;
@@ -221,7 +225,7 @@ static void read_on(struct actor *a, struct held *d)
 		      d->floor % lines_per_generation);
 }
 
-/* What was read before is still there. */
+/* Checks that lines which were read earlier are still there. */
 static void read_back(struct actor *a, struct held *d)
 {
 	if (!d->lines)
@@ -234,7 +238,7 @@ static void read_back(struct actor *a, struct held *d)
 		blame(a, "what was read is there no more", got, count * LINE);
 }
 
-/* A mapping's bytes, without a signal where there are none. */
+/* Copies from a mapping through a pipe, so that a missing page gives an error instead of SIGBUS. */
 static bool copy_mapped(const char *from, size_t size, char *to)
 {
 	int pipes[2];
@@ -251,7 +255,7 @@ static bool copy_mapped(const char *from, size_t size, char *to)
 	return whole;
 }
 
-/* A mapping of all that the handle has by now. */
+/* Maps the file at its current size, and checks the content. */
 static void map_it(struct actor *a, struct held *d)
 {
 	struct stat st;
@@ -260,7 +264,7 @@ static void map_it(struct actor *a, struct held *d)
 		blame(a, "has no attributes", errno, d->lines);
 		return;
 	}
-	/* During a write(2) on the same mount, Linux reports a size that it does not go by yet
+	/* During a write(2) on the same mount, Linux reports a size that mappings do not have yet
 	 * (findings/fuse-fstat-runs-ahead-of-mappings.sh). */
 	if (appends % 2 || appends != a->h->appends[a->node][a->file])
 		return;
@@ -305,7 +309,7 @@ static struct held hold(struct actor *a)
 	return d;
 }
 
-/* Nothing is written any more: what is held comes to the end. */
+/* The writers have finished, so a descriptor of the last generation must reach the end. */
 static void read_to_the_last(struct actor *a, struct held *d)
 {
 	long done = a->h->done[a->file];
@@ -324,7 +328,7 @@ static void follow_on(struct actor *a)
 {
 	struct hunt *h = a->h;
 	while (!h->failed && h->writing) {
-		/* Most of the time the one that is only read here. */
+		/* Mostly pick the file that this node never writes. */
 		a->file = rand_r(&a->seed) % 2 ? a->node : (int)(rand_r(&a->seed) % FILES);
 		name_on(a, a->node);
 		struct held d = hold(a);
@@ -340,9 +344,9 @@ static void follow_on(struct actor *a)
 	}
 }
 
-/* --- the hunt --- */
+/* --- running the test --- */
 
-/* A process of its own. */
+/* Starts an actor in its own process. */
 static pid_t start(struct hunt *h, int i, unsigned seed, void (*work)(struct actor *a))
 {
 	static struct actor actor;

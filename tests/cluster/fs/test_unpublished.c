@@ -1,4 +1,5 @@
-/* What was written and is not published yet: during an outage, and behind a refusal. */
+/* Tests data that is written but not yet written back: during an outage, and after a refused
+ * write. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -50,7 +51,7 @@ static struct cluster *up(const char *options)
 	return c;
 }
 
-/* A node that does not lead, so that what it proposes alone is in no log, and never takes
+/* Returns a follower. What a follower proposes while it is alone reaches no log, and never takes
  * effect. */
 static int follower(struct cluster *c)
 {
@@ -64,7 +65,7 @@ static void kill_others(struct cluster *c, int node)
 			node_kill(c, i);
 }
 
-/* Returns one of them. */
+/* Starts all nodes except `node`, and returns one of them. */
 static int start_others(struct cluster *c, int node)
 {
 	for (int i = 0; i < c->count; i++)
@@ -101,7 +102,7 @@ static void what_was_left_alone_during_an_outage_is_published_after_it(void **st
 	assert_true(fd >= 0);
 	kill_others(c, node);
 	assert_int_equal(write(fd, "new", 3), 3);
-	/* longer than publish_idle= and timeout= together */
+	/* The outage is longer than publish_idle= and timeout= together. */
 	const struct timespec outage = {.tv_sec = 3};
 	nanosleep(&outage, NULL);
 	int other = start_others(c, node);
@@ -116,7 +117,7 @@ static void stop_others(struct cluster *c, int node)
 			node_stop(c, i);
 }
 
-/* Returns one of them. */
+/* Continues all nodes except `node`, and returns one of them. */
 static int continue_others(struct cluster *c, int node)
 {
 	for (int i = 0; i < c->count; i++)
@@ -163,8 +164,8 @@ static void a_truncation_that_timed_out_takes_effect_once(void **state)
 	assert_true(file_is(there, expected));
 }
 
-/* The close only waits for what the fsync before it has sent. It does not send it again, over what
- * others have written since. */
+/* close(2) only waits for the command that fsync(2) has sent. Sending it again would overwrite what
+ * other nodes have written since. */
 static void a_write_that_timed_out_takes_effect_once(void **state)
 {
 	(void)state;
@@ -198,13 +199,14 @@ static void a_refused_write_fails_the_close_also_of_who_holds_a_lock(void **stat
 	assert_int_equal(close(fd), -1);
 	assert_int_equal(errno, EFBIG);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "old"));
-	/* The lock is gone all the same. */
+	/* The failed close(2) still released the lock. */
 	fd = open(path("%s/f", c->nodes[1].mount), O_WRONLY | O_CLOEXEC);
 	assert_int_equal(fcntl(fd, F_SETLK, &lock), 0);
 	assert_int_equal(close(fd), 0);
 }
 
-/* A file that was written to later is published while the refused one stays open. */
+/* A later file is written back while the refused file stays open, which shows that the idle timer
+ * ran. */
 static void nothing_is_published_between_a_refused_write_and_the_close(void **state)
 {
 	(void)state;
@@ -232,7 +234,7 @@ static void a_save_over_the_quota_leaves_no_empty_file(void **state)
 		  c->nodes[0].mount);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	/* Its end publishes whatever it still means to. */
+	/* At shutdown, the daemon writes back whatever is still pending. */
 	assert_int_equal(node_end(c, 0), 0);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "old"));
 	assert_int_equal(try_open(path("%s/new", c->nodes[1].mount), O_RDONLY), -ENOENT);
@@ -277,7 +279,8 @@ static void a_new_file_takes_the_name_of_a_directory_that_was_removed_elsewhere(
 	}
 }
 
-/* truncate -s 0. The duplicate holds back the RELEASE, for which close(2) does not wait. */
+/* This is what truncate -s 0 does. The duplicate delays the RELEASE, for which close(2) does not
+ * wait. */
 static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 {
 	(void)state;
@@ -289,7 +292,7 @@ static void a_close_after_ftruncate_publishes_the_empty_file(void **state)
 	assert_int_equal(close(duplicate), 0);
 }
 
-/* As above, the duplicate stands for a RELEASE that is late. */
+/* As above, the duplicate simulates a late RELEASE. */
 static void a_writer_that_has_closed_the_file_holds_nothing_back(void **state)
 {
 	(void)state;
@@ -347,7 +350,7 @@ static void a_lock_whose_holder_timed_out_is_free_once_the_data_are_there(void *
 	assert_int_equal(close(fd), 0);
 }
 
-/* Opens the file, writes too far into it, and is told so. */
+/* Opens the file and writes beyond max_file=. Both the write and the close must fail. */
 static void write_in_vain(const char *name, int flags)
 {
 	int fd = open(name, O_WRONLY | O_CLOEXEC | flags);
@@ -357,8 +360,8 @@ static void write_in_vain(const char *name, int flags)
 	assert_int_equal(errno, EFBIG);
 }
 
-/* A mapping keeps a file open behind its close. When it ends, it publishes what was written to it,
- * and not what others were refused. */
+/* A mapping keeps a file open after close(2). When it is unmapped, its own changes are written
+ * back, but not the refused writes of other descriptors. */
 static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 {
 	(void)state;
@@ -380,7 +383,7 @@ static void a_refused_write_does_not_touch_what_others_wrote(void **state)
 		write_in_vain(f, written ? 0 : O_TRUNC);
 		assert_int_equal(munmap(map, 3), 0);
 		assert_int_equal(close(other), 0);
-		/* What the end of the mapping publishes is there before what is written now. */
+		/* The writeback for the unmapping comes before this write. */
 		assert_int_equal(file_write(path("%s/after", c->nodes[0].mount), "x"), 0);
 		expect_soon(there, written ? "two" : "one");
 	}
@@ -415,7 +418,7 @@ static bool sends(void *ctx)
 	return found;
 }
 
-/* "new" is on its way already when the write is refused. */
+/* The writeback of "new" is already in flight when the next write is refused. */
 static void a_refused_close_drops_what_was_written_during_a_publication(void **state)
 {
 	(void)state;
@@ -437,7 +440,7 @@ static void a_refused_close_drops_what_was_written_during_a_publication(void **s
 	assert_true(file_is(there, "New"));
 }
 
-/* Nodes whose network can be broken. */
+/* Starts nodes in network namespaces, so that their links can be cut. */
 static struct cluster *hosts_up(const char *options)
 {
 	cluster_require();
@@ -456,7 +459,7 @@ static struct cluster *hosts_up(const char *options)
 	return c;
 }
 
-/* Another program, which has written to the file, and does nothing more until it is killed. */
+/* Forks a child that writes to the file, and then keeps it open until the child is killed. */
 static int keep_open(const char *f)
 {
 	int said[2];
@@ -514,15 +517,15 @@ static void all_who_close_a_file_without_a_quorum_wait_for_one_timeout(void **st
 		assert_int_equal(closings[i].error, ETIMEDOUT);
 		assert_true(closings[i].seconds < 2);
 	}
-	/* Who still has it open was told nothing, and so loses nothing. */
+	/* The child still has the file open and got no error, so its write must not be lost. */
 	settle(c, node);
 	kill(pid, SIGKILL);
 	assert_true(run_wait(pid, CLUSTER_WAIT_MS, &status));
 	expect_soon(path("%s/f", c->nodes[other].mount), "nnnnew!");
 }
 
-/* Whether ftruncate(2) waits until it is known what it cuts, or fails: what others append after it
- * stays. */
+/* ftruncate(2) may wait for the outcome of the writeback, or fail. Either way, a later append by
+ * another node must survive. */
 static void a_truncation_during_a_publication_spares_what_others_append_after_it(void **state)
 {
 	(void)state;
@@ -565,7 +568,7 @@ static void *close_late(void *arg)
 	return NULL;
 }
 
-/* Whatever comes first, the close or the rename: what was written goes with the file that it was
+/* The close and the rename race. In either order, the data must stay with the file that it was
  * written to. */
 static void a_file_that_replaces_one_that_is_being_published_stays_whole(void **state)
 {

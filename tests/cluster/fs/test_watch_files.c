@@ -1,5 +1,5 @@
-/* @watch: each change below a directory is told once and in order, to however many read, by
- * whatever means they wait. */
+/* Tests @watch. Each change below a directory is reported once and in order, to any number of
+ * readers, however they wait. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -34,7 +34,7 @@ static bool readable(int fd, int limit_ms)
 	return poll(&p, 1, limit_ms) == 1;
 }
 
-/* Reads just these lines, and nothing is there behind them. */
+/* The watch must deliver exactly these lines, and nothing after them. */
 static void told(int fd, const char *expected)
 {
 	char got[8192];
@@ -146,10 +146,10 @@ static void it_is_a_hidden_file_that_can_only_be_read(void **state)
 	int fd = open_watch(path("%s/k@watch", m), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_CUR), -1);
 	assert_int_equal(errno, ESPIPE);
-	/* Its name may be remembered, but what it stands for has gone. */
+	/* The kernel may still cache the name of the watch, but the watched file is gone. */
 	assert_int_equal(unlink(path("%s/k", m)), 0);
 	assert_int_equal(try_open(path("%s/k@watch", m), O_RDONLY), -ENOENT);
-	/* A watch is of a path: who comes back to it is told of. */
+	/* A watch belongs to a path, so it also reports a new file at that path. */
 	int rev = revision(c);
 	must_write(path("%s/k", m), "again");
 	told(fd, path("%d\tdelete\tk\n%d\tput\tk\n", rev, rev + 1));
@@ -190,7 +190,7 @@ static void *write_later(void *ctx)
 	return (void *)(intptr_t)file_write(l->name, "later");
 }
 
-/* Writes the file while the caller waits. */
+/* Starts a thread that writes the file while the caller waits. */
 static pthread_t start_writer(struct later *l, const char *name)
 {
 	pthread_t thread;
@@ -240,7 +240,7 @@ static void whoever_waits_by_read_poll_select_or_epoll_is_woken(void **state)
 	int epoll = epoll_create1(EPOLL_CLOEXEC);
 	struct epoll_event e = {.events = EPOLLIN | EPOLLET};
 	assert_int_equal(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &e), 0);
-	/* By edges: each change once more, though nothing was read. */
+	/* Edge-triggered epoll reports each new change, although nothing was read. */
 	for (int i = 4; i < 7; i++) {
 		writer = start_writer(&l, name);
 		assert_int_equal(epoll_wait(epoll, &e, 1, CLUSTER_WAIT_MS), 1);
@@ -267,7 +267,7 @@ static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
 	sigaction(SIGALRM, &action, &before);
 	setitimer(ITIMER_REAL, &soon, NULL);
 	fails_with(fd, EINTR);
-	/* One that is ignored does not: what comes is read. */
+	/* An ignored signal does not interrupt the read. */
 	struct later l;
 	action.sa_handler = SIG_IGN;
 	sigaction(SIGALRM, &action, NULL);
@@ -283,7 +283,7 @@ static void a_signal_ends_the_wait_unless_it_is_ignored(void **state)
 	close(fd);
 }
 
-/* Reads what is said until `marker` is in it. */
+/* Reads from the watch until `marker` appears. */
 static char *read_until(int fd, const char *marker, char *got, size_t room)
 {
 	size_t size = 0;
@@ -425,7 +425,7 @@ static void a_revision_path_says_where_to_begin(void **state)
 	told(key, path("%d\tput\td/k\n%d\tput\td/k\n", rev + 2, rev + 4));
 	assert_int_equal(try_open(path("%s/@%d/d/l@watch", m, rev), O_RDONLY), -ENOENT);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev + 5), O_RDONLY), -ENOENT);
-	/* Of the compaction revision itself all that came after it is still there. */
+	/* A watch can start at the compact revision, because all later changes are still there. */
 	compact(c, rev + 2);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev), O_RDONLY), -ENODATA);
 	assert_int_equal(try_open(path("%s/@%d/@watch", m, rev + 1), O_RDONLY), -ENODATA);
@@ -437,8 +437,8 @@ static void a_revision_path_says_where_to_begin(void **state)
 	close(key);
 }
 
-/* More than the node keeps of recent events in memory: many keys of almost 4,095 bytes, a hundred a
- * revision. */
+/* Makes more events than the node keeps in memory. Each revision has a hundred keys of almost 4,095
+ * bytes. */
 static void change_much(const struct cluster *c)
 {
 	char *text = malloc(1 << 20), dirs[4000];
@@ -462,8 +462,8 @@ static void change_much(const struct cluster *c)
 	free(text);
 }
 
-/* Only the thread that looks out for all watches wakes epoll. So it has seen every change up to
- * this one. */
+/* Writes a file and waits for epoll to report it. Only the thread that serves all watches wakes
+ * epoll, so that thread has then seen every earlier change. */
 static void write_and_await_watchers(const char *name, const char *text)
 {
 	struct epoll_event event = {.events = EPOLLIN};
@@ -492,19 +492,19 @@ static void a_reader_that_compaction_has_passed_is_told_and_nobody_else(void **s
 	write_and_await_watchers(path("%s/k", m), "z");
 	int last = revision(c);
 	compact(c, last);
-	/* Compaction passed what it did not read; and that stays so. */
+	/* Compaction removed events that this watch had not read. The error is permanent. */
 	fails_with(slow, ENODATA);
 	must_write(path("%s/k", m), "more");
 	fails_with(slow, ENODATA);
 	struct pollfd p = {.fd = slow, .events = POLLIN};
 	assert_int_equal(poll(&p, 1, 0), 1);
 	assert_int_equal(p.revents, POLLIN | POLLERR);
-	/* What it had been shown to be there is given out; then it is told, too. */
+	/* This watch delivers what it had already reported as readable, and then fails too. */
 	char got[64];
 	ssize_t n = read(begun, got, sizeof(got));
 	assert_int_equal(n, strlen(path("%d\tput\tk\n", rev)));
 	fails_with(begun, ENODATA);
-	/* Nothing was there to read for this one, so it missed nothing. */
+	/* This watch had no pending events, so it missed nothing. */
 	must_write(path("%s/quiet", m), "y");
 	told(quiet, path("%d\tput\tquiet\n", last + 2));
 	close(slow);
@@ -590,7 +590,7 @@ static void twelve_hundred_readers_are_all_told_at_once(void **state)
 	close(epoll);
 }
 
-/* Opens as many as this user gets; returns how many. */
+/* Opens the file as `uid` until ENFILE. Returns the number of descriptors. */
 static int open_all(const char *name, uid_t uid, int *fd)
 {
 	int count = 0;
@@ -616,7 +616,7 @@ static void of_4096_that_can_be_open_each_user_has_a_share(void **state)
 	assert_int_equal(open_all(name, 0, fd + 3072), 1024);
 	for (int i = 0; i < 4096; i++)
 		close(fd[i]);
-	/* The kernel tells of the closes behind their backs. */
+	/* The kernel sends RELEASE asynchronously, after close(2) has returned. */
 	double until = now_seconds() + CLUSTER_WAIT_MS / 1000.0;
 	while (try_open(name, O_RDONLY) != 0)
 		assert_true(now_seconds() < until);
@@ -645,7 +645,7 @@ static void the_end_of_the_daemon_ends_those_who_wait(void **state)
 	close(polled);
 }
 
-/* What a program says of three changes while it reads @watch. */
+/* Runs a program that reads three changes from @watch, and checks its output. */
 static void a_program(const struct cluster *c, const char *program, const char *expected)
 {
 	struct run_result r;
@@ -667,7 +667,7 @@ static void real_programs_read_it(void **state)
 	a_program(c, "timeout 1 cat <&3", three);
 	a_program(c, "head -n 3 <&3", three);
 	a_program(c, "timeout 1 grep --line-buffered k2 <&3", "put\td/k2\n");
-	/* Byte by byte, and none is lost between two who read by turns. */
+	/* bash reads byte by byte. No byte may be lost between two readers that take turns. */
 	a_program(c, "bash -c 'for i in 1 2 3; do read -r rev line <&3; echo \"$line\"; done'",
 		  three);
 	a_program(c, "bash -c 'read -r rev line <&3; echo \"$line\"; head -n 2 <&3'", three);

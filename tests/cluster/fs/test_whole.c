@@ -1,5 +1,5 @@
-/* The ordinary ways to save a file. Each makes one revision, which other machines see as soon as
- * the program has ended. The table names the ways that make more. */
+/* Tests the ordinary ways to save a file. Each makes one revision, which other machines see as soon
+ * as the program has ended. The table names the ways that make more revisions. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -17,7 +17,7 @@
 
 struct way {
 	const char *needs;  /* a program that may be missing, or NULL */
-	const char *script; /* It writes WHOLE to $f. $g is a script that prints WHOLE. */
+	const char *script; /* writes WHOLE to $f. $g is a script that prints WHOLE. */
 	enum { ALWAYS, WITH_PIDS, NEVER } whole;
 };
 
@@ -56,13 +56,12 @@ static const struct way ways[] = {
 		"b\"], stdin=-1, stdout=o);"
 		"o.close(); p.communicate(b\"\\n\")' $f",
 	 ALWAYS},
-	/* Without the numbers of processes, the child's close counts as the first one of the
-	 * opener. */
+	/* Without process IDs, the child's close counts as the opener's first close. */
 	{"python3",
 	 PYTHON "o = open(f, \"wb\", 0); o.write(b\"a\\n\"); s.run(\"true\"); o.write(b\"b\\n\"); "
 		"o.close()' $f",
 	 WITH_PIDS},
-	/* The first close comes after a write, as that of a plain open, write and close does. */
+	/* The first close comes after a write, so it looks like a plain open, write and close. */
 	{NULL, "exec 3> $f; echo a >&3; echo b >&3; exec 3>&-", NEVER},
 	{"python3",
 	 PYTHON "o = os.open(f, 577); os.write(o, b\"a\\n\"); os.close(os.dup(o)); os.write(o, "
@@ -161,7 +160,7 @@ static void on_serial_mounts(void **state)
 	try_ways(cluster_up(2, "timeout=20s,consistency=serial"), 0, true, true);
 }
 
-/* The kernel reports the number 0 for all callers outside of the daemon's PID namespace. */
+/* The kernel reports process ID 0 for all callers outside the daemon's PID namespace. */
 static void with_the_daemon_in_a_container(void **state)
 {
 	(void)state;

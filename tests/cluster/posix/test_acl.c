@@ -1,5 +1,5 @@
-/* POSIX ACLs: setfacl, cp -a, rsync -A and their like do on a mount what they do on a local disk,
- * and ACLs that one node sets hold on the others. */
+/* Tests POSIX ACLs. setfacl, cp -a, rsync -A and similar tools behave as on a local disk. An ACL
+ * that one node sets is enforced on the others. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -16,13 +16,13 @@
 #define LOCAL_TEMPLATE "/dev/shm/tally-acl-XXXXXX"
 
 #define AS "setpriv --reuid 1000 --regid 1000 "
-/* All there is, with modes and ACLs. */
+/* A script suffix that lists all files with their modes and ACLs. */
 #define LOOK                                                                                       \
 	"; find . | LC_ALL=C sort | xargs -d '\\n' stat -c '%a %u %g %F %n'; find . ! -type l | "  \
 	"LC_ALL=C sort | xargs -d '\\n' getfacl "                                                  \
 	"-np"
 
-/* A tree with ACLs of all kinds. */
+/* A script that makes a tree with ACLs of all kinds. */
 #define TREE                                                                                       \
 	"mkdir -p t/d; echo a >t/a; echo b >t/d/b; mkfifo t/p; ln -s a t/l; setfacl -m u:7:rw "    \
 	"t/a; chmod 4750 t/d/b;"                                                                   \
@@ -61,7 +61,8 @@ static const char *const scripts[] = {
 	"exec 3>f; setfacl -m u:7:rw f; chmod 600 f; getfacl f; echo y >&3; exec 3>&-",
 };
 
-/* What a script says in a new directory, and what it leaves there. */
+/* Runs a script in a new directory. `r` gets its output, and a listing of the files that it
+ * leaves. */
 static void run_in(const char *dir, const char *script, struct run_result *r)
 {
 	run_shell(r, "umask 022; rm -rf '%s/x'; mkdir '%s/x' && cd '%s/x' && { %s; } 2>&1%s", dir,
@@ -174,7 +175,8 @@ static void all_nodes_show_what_one_has_set(void **state)
 	}
 }
 
-/* d/f of a mount. Only root gets to the mount by its path. */
+/* True if the user can read d/f. Only root can reach the mount by its path, so the shell enters the
+ * mount first. */
 static bool user_reads(const char *mount)
 {
 	struct run_result r;
@@ -205,8 +207,8 @@ static void shell(const char *script, const char *name)
 	run_done(&r);
 }
 
-/* On a linearizable mount a file's ACL holds from the moment that setfacl has returned elsewhere; a
- * directory's, and all on a serial one, soon after. */
+/* On a linearizable mount, a file's ACL is enforced as soon as setfacl has returned on another
+ * node. A directory's ACL, and any ACL on a serial mount, is enforced soon after. */
 static void user_comes_and_goes(const char *options)
 {
 	struct cluster *c = cluster_up(3, options);

@@ -1,5 +1,5 @@
-/* Of all changes of an attribute the last one counts, whoever has the file open, and whatever is
- * being published. */
+/* Tests that the last change of an attribute wins, regardless of open descriptors and of writebacks
+ * in flight. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -30,7 +30,8 @@ static int64_t ctime_ns(const struct stat *st)
 	return st->st_ctim.tv_sec * INT64_C(1000000000) + st->st_ctim.tv_nsec;
 }
 
-/* The writer has set mode and owner before, and closes the file after the others. */
+/* The writer sets mode and owner first. Other processes then change them, and the writer closes the
+ * file last. */
 static void what_others_set_is_not_undone_by_the_writers_close(void **state)
 {
 	(void)state;
@@ -80,8 +81,8 @@ static void a_close_does_not_bring_back_set_user_id(void **state)
 	assert_int_equal(stat_of(there).st_mode & 07777, 0600);
 }
 
-/* One file is in the store and is given to root. The other is new, and root makes one of its name
- * meanwhile. */
+/* One file is already stored, and is given to root. The other is new, and root creates a file of
+ * the same name meanwhile. */
 static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 {
 	(void)state;
@@ -104,7 +105,7 @@ static void a_users_set_user_id_does_not_land_on_a_file_of_root(void **state)
 	assert_int_equal(stat_of(path("%s/made", there)).st_mode & S_ISUID, 0);
 }
 
-/* Says what is wrong first; NULL: nothing is. */
+/* Creates a file and sets its attributes. Returns NULL, or a description of the first failure. */
 static const char *make_and_set(const char *name)
 {
 	char wrong[128];
@@ -124,7 +125,8 @@ static const char *make_and_set(const char *name)
 	return intern(wrong);
 }
 
-/* In the mount itself, for short paths: what is set then comes soonest. */
+/* Forks a child that repeats make_and_set. It works inside the mount, because short paths bring the
+ * attribute changes closest to the close. */
 static pid_t start_maker(const char *mount, const char *name)
 {
 	pid_t pid = fork();
@@ -142,8 +144,8 @@ static pid_t start_maker(const char *mount, const char *name)
 	_exit(0);
 }
 
-/* An empty new file is published behind its close, so what is set right after that meets the
- * publication. */
+/* An empty new file is written back after close(2) returns. So attribute changes right after the
+ * close race with the writeback. */
 static void what_is_set_right_after_a_file_was_made_keeps_its_order(void **state)
 {
 	(void)state;

@@ -1,4 +1,4 @@
-/* One node, used as any file system is used: what each call does, and how many revisions it
+/* Tests ordinary file system calls on one node: what each call does, and how many revisions it
  * makes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -14,7 +14,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* Nothing is published while it stays open, however slow this machine is. */
+/* With this option no file is written back while it is open, however slow this machine is. */
 #define CLOSED "publish_idle=0"
 #define SOON_MS 5000
 
@@ -39,7 +39,7 @@ static bool is_reached(void *ctx)
 	return revision(r->cluster) >= r->revision;
 }
 
-/* close(2) does not wait for the publication of a file that was only made or emptied. */
+/* close(2) does not wait for the writeback of a file that was only created or truncated. */
 static void wait_for_revision(const struct cluster *c, uint64_t expected)
 {
 	struct reached r = {c, expected};
@@ -47,7 +47,7 @@ static void wait_for_revision(const struct cluster *c, uint64_t expected)
 	assert_int_equal(revision(c), expected);
 }
 
-/* What happens on another machine: without this mount's kernel. */
+/* Simulates a write on another machine: tallyctl bypasses this mount's kernel. */
 static void put_elsewhere(const struct cluster *c, const char *key, const char *text)
 {
 	struct run_result r;
@@ -124,7 +124,7 @@ static int open_exclusively(const char *name)
 	return fd < 0 ? -errno : fd;
 }
 
-/* What another process on this mount sees. */
+/* Runs a script as another process on this mount, and returns its exit status. */
 static int shell_status(const char *script, const char *name)
 {
 	struct run_result r;
@@ -144,7 +144,7 @@ static void an_exclusive_creation_is_decided_at_open_and_published_at_close(void
 	int fd = open_exclusively(f);
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, "one", 3), 3);
-	/* On this machine it is there, as on a local disk. */
+	/* On this machine the file already exists, as on a local disk. */
 	assert_int_equal(open_exclusively(f), -EEXIST);
 	assert_int_equal(shell_status("test \"$(cat %s)\" = one", f), 0);
 	assert_int_not_equal(shell_status("set -C; : > %s", f), 0);
@@ -202,7 +202,7 @@ static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the
 	dir_names(mnt(c), names, sizeof(names));
 	assert_string_equal(names, "");
 	assert_int_equal(revision(c), before);
-	/* Published by fsync, it is a file that unlink removes. */
+	/* Once fsync(2) has written the file back, unlink(2) has a stored file to remove. */
 	int fd = open_exclusively(f);
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, "one", 3), 3);
@@ -214,7 +214,8 @@ static void an_exclusive_file_unlinked_before_close_leaves_nothing_and_frees_the
 	assert_int_equal(revision(c), before + 2);
 }
 
-/* execve(2) closes descriptors with its /proc locked, and waits for what FLUSH says. */
+/* execve(2) closes descriptors while its /proc entry is locked, and waits for the reply to
+ * FLUSH. */
 static void a_process_with_an_unpublished_file_can_start_another(void **state)
 {
 	(void)state;
@@ -443,7 +444,7 @@ static void a_file_over_max_file_is_refused_and_nothing_changes(void **state)
 	struct stat st;
 	assert_int_equal(stat(f, &st), 0);
 	assert_int_equal(st.st_size, 64 << 10);
-	/* g may be there with what fitted; f is as it was */
+	/* g may exist with the bytes that fitted. f is unchanged. */
 	assert_true(revision(c) <= before + 1);
 }
 
@@ -516,7 +517,7 @@ static void an_open_file_shows_what_is_written_to_it_on_this_machine(void **stat
 	assert_memory_equal(buffer, "bb", 2);
 	assert_int_equal(fstat(fd, &st), 0);
 	assert_int_equal(st.st_size, 2);
-	/* What takes its name is another file. */
+	/* A file that is renamed over it is a different file, which the descriptor does not see. */
 	assert_int_equal(file_write(path("%s/g", mnt(c)), "ccc"), 0);
 	assert_int_equal(rename(path("%s/g", mnt(c)), f), 0);
 	assert_int_equal(pread(fd, buffer, sizeof(buffer), 0), 2);
@@ -556,7 +557,7 @@ static void of_two_machines_that_make_a_file_the_last_to_close_stands_whole(void
 	assert_true(file_is(f, "short\n"));
 }
 
-/* On one machine it is the last to truncate. */
+/* On one machine, the last truncation wins. */
 static void o_trunc_empties_a_file_that_another_has_just_made(void **state)
 {
 	(void)state;
@@ -619,7 +620,7 @@ static void access_tells_what_is_there_and_what_can_be_executed(void **state)
 	assert_int_equal(errno, EACCES);
 	assert_int_equal(chmod(f, 0755), 0);
 	assert_int_equal(access(f, X_OK), 0);
-	/* Its own writer is told what it made of it, published or not. */
+	/* access(2) uses the mode that the writer has set, even before the writeback. */
 	const char *g = path("%s/g", c->nodes[0].mount);
 	int fd = open(g, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	assert_int_equal(access(g, X_OK) < 0 ? errno : 0, EACCES);
@@ -642,7 +643,7 @@ static void a_file_whose_directory_went_elsewhere_before_its_close_is_reported_l
 	assert_int_equal(mkdir(path("%s/d", mnt(c)), 0755), 0);
 	int fd = open(path("%s/d/f", mnt(c)), O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
 	assert_int_equal(write(fd, "x", 1), 1);
-	/* This machine knows of the file. */
+	/* This machine knows of the new file, although it is not written back yet. */
 	assert_int_equal(rmdir(path("%s/d", mnt(c))) < 0 ? errno : 0, ENOTEMPTY);
 	tallyctl(c, 0, &r, "del", "d", NULL);
 	assert_int_equal(r.status, 0);

@@ -1,4 +1,5 @@
-/* Inode numbers: the same from open(2) on, on all nodes, and for one file each. */
+/* Tests inode numbers. A file has the same number from open(2) on and on all nodes, and no two
+ * files share a number. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -11,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define MANY 600 /* more than a mount is given at a time, twice */
+#define MANY 600 /* more than two of the batches of numbers that a mount gets */
 
 static ino_t number_of(int fd)
 {
@@ -33,7 +34,8 @@ static int by_value(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* From its first fstat on to what the other nodes say. */
+/* Creates a file and returns its inode number. The number must be the same from the first fstat(2)
+ * on, and on all nodes. */
 static ino_t a_file_keeps_its_number(struct cluster *c, int node, const char *name, int flags)
 {
 	const char *m = c->nodes[node].mount;
@@ -72,7 +74,7 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 		assert_int_equal(close(fd), 0);
 		assert_int_equal(number_at(name), all[count++]);
 	}
-	/* What is deleted takes its number along. */
+	/* The number of a deleted file is not reused. */
 	assert_int_equal(unlink(path("%s/plain", c->nodes[0].mount)), 0);
 	all[count++] = a_file_keeps_its_number(c, 0, "plain", 0);
 	qsort(all, count, sizeof(*all), by_value);
@@ -81,8 +83,8 @@ static void numbers_are_kept_and_never_shared(struct cluster *c)
 	assert_true(all[count - 1] < 1 << 20);
 }
 
-/* tar makes links that lead out of its tree last, in place of files that it knows by their
- * numbers. */
+/* tar creates links that lead out of its tree last. They replace placeholder files, which tar
+ * recognizes by their inode numbers. */
 static void tar_brings_back_links(struct cluster *c)
 {
 	struct run_result r;
@@ -103,7 +105,7 @@ static void on_one_node(void **state)
 	struct cluster *c = cluster_up(1, NULL);
 	numbers_are_kept_and_never_shared(c);
 	tar_brings_back_links(c);
-	/* A new boot is given new ones. */
+	/* A restarted node gets new numbers. */
 	assert_int_equal(node_end(c, 0), 0);
 	node_start(c, 0);
 	ino_t number = a_file_keeps_its_number(c, 0, "later", 0);

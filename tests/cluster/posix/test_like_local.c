@@ -1,9 +1,9 @@
-/* The same random calls on a mount and on a local file system have the same results. SEED=N makes
- * others, and TRACE=1 tells each.
+/* Tests that the same random calls have the same results on a mount and on a local file system.
+ * SEED=N selects other calls, and TRACE=1 prints each call.
  *
- * On one node two files are open at a time, or one file twice, and other processes read what is
- * written before it is closed. On several nodes one file is open at a time, and what is written to
- * it is fsync'ed at once, since the others see it then and not before. */
+ * On one node, two files are open at a time, or one file twice. Other processes read the data
+ * before the file is closed. On several nodes, one file is open at a time. Each write is synced at
+ * once, because other nodes see it only then. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -29,7 +29,7 @@
 enum kind {
 	MKDIR, RMDIR, UNLINK, RENAME, EXCHANGE, SYMLINK, READLINK, CHMOD, CHOWN, TRUNCATE, STAT,
 	LSTAT, TIMES, LIST, ACCESS, MKFIFO, SET_XATTR, GET_XATTR,
-	REMOVE_XATTR, LINK, READ, PUT, OPEN, /* by a path; the rest by a descriptor */
+	REMOVE_XATTR, LINK, READ, PUT, OPEN, /* by path; the rest by descriptor */
 	CLOSE, PWRITE, PREAD, FTRUNCATE, FALLOCATE, FSTAT, FCHMOD, FCHOWN, FTIMES, MAP_READ,
 	MAP_WRITE, KINDS
 };
@@ -43,14 +43,14 @@ static const char *const kind_names[KINDS] = {
 
 /* clang-format on */
 
-/* One call, and who makes it. */
+/* One call, and the user that makes it. */
 struct step {
 	enum kind kind;
-	unsigned which; /* descriptor */
+	unsigned which; /* the index of the descriptor */
 	uid_t uid;
 	gid_t gid;
 	char name[16];
-	char other[16]; /* RENAME: to; SYMLINK: the target; xattrs: the name */
+	char other[16]; /* the new name, the link's target, or the name of the xattr */
 	int flags;
 	mode_t mode;
 	unsigned size;
@@ -60,8 +60,8 @@ struct step {
 /* One side of the comparison, in memory that child processes share. */
 struct side {
 	const char *root;
-	int fds[OPEN_MAX]; /* -1: not open */
-	bool synced;       /* at once */
+	int fds[OPEN_MAX]; /* -1 if not open */
+	bool synced;       /* Each write is synced at once. */
 	char said[SAID];
 };
 
@@ -123,7 +123,8 @@ static void say_stat(struct side *x, const struct stat *st)
 	int size = snprintf(x->said, SAID, "type %o links %u size %lld", st->st_mode & S_IFMT,
 			    (unsigned)st->st_nlink, sized ? (long long)st->st_size : 0);
 
-	/* Of what has no name any more others may have changed the rest. */
+	/* Skip the other attributes of an unlinked file, because other nodes may have changed
+	 * them. */
 	if (st->st_nlink > 0)
 		snprintf(x->said + size, SAID - (size_t)size, " mode %o owner %u group %u",
 			 st->st_mode & 07777, st->st_uid, st->st_gid);
@@ -163,7 +164,7 @@ static int open_file(struct side *x, const struct step *s, const char *name)
 	return 0;
 }
 
-/* All of a file at once. */
+/* Reads or writes a whole file at once. */
 static int whole_file(struct side *x, const struct step *s, const char *name)
 {
 	int fd = open(name,
@@ -181,7 +182,7 @@ static int whole_file(struct side *x, const struct step *s, const char *name)
 	return rc;
 }
 
-/* As another process finds it, which then closes what it has inherited. */
+/* Reads the file in a child process, which then closes its inherited descriptors. */
 static int read_in_child(struct side *x, const struct step *s, const char *name)
 {
 	int status = 0;
@@ -211,7 +212,8 @@ static int look(struct side *x, const struct step *s, const char *name)
 	return 0;
 }
 
-/* 0 or -1, as calls do; said is what besides tells the sides apart. */
+/* Makes a call that takes a path, and returns 0 or -1. Any further result to compare goes into
+ * `said`. */
 static int by_path(struct side *x, const struct step *s, const char *name)
 {
 	switch (s->kind) {
@@ -268,7 +270,7 @@ static int by_path(struct side *x, const struct step *s, const char *name)
 	}
 }
 
-/* The beginning of the file, by a shared mapping. */
+/* Reads or writes the beginning of the file through a shared mapping. */
 static int map(struct side *x, const struct step *s, int fd)
 {
 	struct stat st;
@@ -348,9 +350,9 @@ struct retry {
 	const struct step *step;
 };
 
-/* What another node made of a name that was a directory, or none, the kernel of this one may take
- * for what it was, and refuse by itself, for a moment. It also learns of a directory's new
- * attributes a moment later. */
+/* True if the result may be briefly out of date. Another node may have replaced a directory or
+ * created a missing name. This kernel then refuses calls by its cache for a moment. It also learns
+ * a directory's new attributes a moment later. */
 static bool may_lag(const struct side *here)
 {
 	return strncmp(here->said, "error: ", 7) == 0 || strncmp(here->said, "type 40000", 10) == 0;
@@ -404,7 +406,7 @@ static void close_both(struct side *here, struct side *local, unsigned which)
 	local->fds[which] = here->fds[which] = -1;
 }
 
-/* Whatever was called, what is open shows the same on both sides. */
+/* After any call, fstat(2) of each open descriptor must agree on both sides. */
 static void compare_open(struct side *here, struct side *local, int number)
 {
 	for (unsigned i = 0; i < OPEN_MAX; i++) {
@@ -427,7 +429,7 @@ static void random_calls(struct cluster *c, bool users)
 	struct side *here = side_new(others), *local = side_new(others);
 	int calls = rounds(6000);
 
-	/* Links lead out of it by a few steps at most. */
+	/* The root is nested, because symbolic links can lead a few levels out of it. */
 	local->root = strdup(path("%s/local/x/y/z", c->dir));
 	for (int i = 0; i < c->count + 1; i++) {
 		struct run_result r;
@@ -440,7 +442,7 @@ static void random_calls(struct cluster *c, bool users)
 	for (int i = 0; i < calls; i++) {
 		unsigned which = others ? 0 : below(state, OPEN_MAX);
 		struct step s = pick(state, users, which, local->fds[which] >= 0);
-		/* An open file goes on in its revision when other nodes change it. */
+		/* An open file keeps its revision when other nodes change it, so close it first. */
 		if (s.kind == OPEN || (others && (s.kind == PUT || s.kind == TRUNCATE)))
 			close_both(here, local, which);
 		here->root = path("%s/x/y/z", c->nodes[below(state, (unsigned)c->count)].mount);

@@ -1,5 +1,5 @@
-/* Mappings: they are of one revision, that of the handle, whatever others do with the file, and
- * none shows another's. */
+/* Tests mmap(2). A mapping shows the revision of its descriptor and no other, whatever other
+ * machines do to the file. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/intern.h"
@@ -16,7 +16,7 @@
 
 #define SERIAL "consistency=serial"
 #define SHOWN_MS 10000
-/* Three pages and a bit. */
+/* A little more than three pages. */
 #define SIZE 13001
 
 static const char *at(const struct cluster *c, int node, const char *name)
@@ -59,7 +59,7 @@ static void unmap(const char *text)
 	munmap((void *)text, SIZE);
 }
 
-/* The kernel has to ask for them again. */
+/* Drops the cached pages, so that the kernel must read them again. */
 static void forget_pages(int fd, const char *text)
 {
 	assert_int_equal(madvise((void *)text, SIZE, MADV_DONTNEED), 0);
@@ -89,7 +89,8 @@ static bool has_content(void *ctx)
 	return has;
 }
 
-/* Both are of the version that was opened, whatever another machine writes. */
+/* The mapping and the descriptor show the version that was opened, whatever another machine
+ * writes. */
 static void a_mapping_is_of_what_its_handle_reads(void **state)
 {
 	(void)state;
@@ -106,7 +107,7 @@ static void a_mapping_is_of_what_its_handle_reads(void **state)
 	assert_reads(fd, 1, 'a');
 	unmap(text);
 	close(fd);
-	/* Nor is it a first look at the start. */
+	/* A first read at offset 0 does not move the descriptor to a newer version either. */
 	fd = open_at(c, 1, "f");
 	text = map(fd);
 	assert_true(shows(text, SIZE, 'b'));
@@ -120,7 +121,7 @@ static void a_mapping_is_of_what_its_handle_reads(void **state)
 	close(fd);
 }
 
-/* A descriptor leads to the node that it is of, and to no other. */
+/* A /proc/self/fd link leads to the node id of its descriptor, and so to the same version. */
 static void a_mapped_file_can_be_opened_by_a_descriptor(void **state)
 {
 	(void)state;
@@ -162,7 +163,7 @@ static bool has_grown(void *ctx)
 	return pread(g->fd, &byte, 1, g->size - 1) == 1;
 }
 
-/* A handle that goes on in what was added, and is mapped again. */
+/* The descriptor advances to the appended data, and is then mapped again. */
 static void a_file_that_grows_is_mapped_again(void **state)
 {
 	(void)state;
@@ -183,7 +184,7 @@ static void a_file_that_grows_is_mapped_again(void **state)
 	close(fd);
 }
 
-/* Versions from another machine stay what they are. What is written on this one, its mappings show
+/* A mapping keeps its version when another machine writes the file. It shows writes on this machine
  * at once, as on a local disk. */
 static void revisions_are_mapped_side_by_side(const char *options, int writer)
 {
@@ -203,7 +204,7 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 		assert_true(shows(maps[i], SIZE, letters[i]));
 		assert_reads(fd, 0, letters[i]);
 		close(fd);
-		/* Pages that a process has looked at may be asked for again. */
+		/* The kernel may request pages again that a process has already read. */
 		for (int k = 0; k <= i; k++) {
 			assert_int_equal(madvise((void *)maps[k], SIZE, MADV_DONTNEED), 0);
 			assert_true(shows(maps[k], SIZE, letters[local ? i : k]));
@@ -214,7 +215,7 @@ static void revisions_are_mapped_side_by_side(const char *options, int writer)
 		assert_int_equal(stat(at(c, 1, "f"), &st), 0);
 		assert_int_equal(st.st_ino, first.st_ino);
 	}
-	/* It goes on being one file. */
+	/* All the versions are still one file. */
 	assert_int_equal(rename(at(c, 1, "f"), at(c, 1, "g")), 0);
 	assert_true(has_content(&(struct content){at(c, 1, "g"), 'd'}));
 	assert_int_equal(access(at(c, 1, "f"), F_OK), -1);
@@ -289,8 +290,9 @@ static void assert_runs(const struct cluster *c)
 		cluster_fail("the program does not go on");
 }
 
-/* Another node puts a new version over a program that runs here, which it may, as it does not know.
- * (A shorter one would be the end of it: what is cut from a file is cut from its mappings.) */
+/* Another node overwrites a program that runs here. It may do so, because it does not know that the
+ * program runs. A shorter version would kill the program, because a truncation also cuts the file's
+ * mappings. */
 static void a_program_runs_on_while_its_file_is_written_over(void **state)
 {
 	int status;
@@ -305,7 +307,7 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 	assert_true(pid > 0);
 	assert_runs(c);
 	install_program(c, "/bin/bash");
-	/* Many at once, none of which has looked the name up again. */
+	/* Start many processes at once, before any of them has looked the name up again. */
 	run_ok(path(
 		"test $(for i in 1 2 3 4 5 6 7 8; do %s -c 'echo new' & done | grep -c new) = 8",
 		at(c, 1, "program")));
@@ -314,7 +316,7 @@ static void a_program_runs_on_while_its_file_is_written_over(void **state)
 		run_ok(path("test \"$(%s -c 'echo new')\" = new", at(c, 1, "program")));
 		assert_runs(c);
 	}
-	/* It starts itself anew. */
+	/* On SIGTERM, the old program executes itself again. */
 	assert_int_equal(kill(pid, SIGTERM), 0);
 	assert_true(run_wait(pid, SHOWN_MS, &status));
 	assert_int_equal(status, 7);
@@ -329,7 +331,7 @@ static void write_to_mapping(const char *name, double until)
 	volatile char *text = mmap(NULL, SIZE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	if (text == MAP_FAILED)
 		_exit(1);
-	/* The first page is never cut off. */
+	/* The first page is never truncated away. */
 	while (now_seconds() < until)
 		text[0] = text[0] == 'a' ? 'b' : 'a';
 	_exit(0);
@@ -352,7 +354,7 @@ static void cut_on(const char *name, double until)
 	_exit(0);
 }
 
-/* The kernel writes no page of the mapping back while a truncation is under way. */
+/* The kernel writes back no page of the mapping during a truncation. */
 static void a_file_is_cut_while_a_mapping_of_it_is_written_and_others_append(void **state)
 {
 	(void)state;

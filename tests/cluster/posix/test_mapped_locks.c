@@ -1,4 +1,4 @@
-/* Files that programs on several machines map and lock, or read with O_DIRECT. */
+/* Tests files that programs on several machines map and lock, or read with O_DIRECT. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -83,7 +83,7 @@ static void machines_take_turns_on_a_mapping(void **state)
 		assert_int_equal(own->bytes[0]++, turn);
 		assert_true(lock_byte(own->fd, F_UNLCK, 0));
 	}
-	/* The lock may be that of another descriptor, and end with its close. */
+	/* The lock may belong to another descriptor, and end when that descriptor is closed. */
 	for (int turn = 4; turn < 8; turn++) {
 		int fd = open_on(c, turn % 2, O_RDONLY);
 		assert_int_equal(flock(fd, LOCK_EX), 0);
@@ -139,7 +139,7 @@ static void machines_change_different_bytes_of_one_page_at_once(void **state)
 	unmap(m[1]);
 }
 
-/* The page is dirty whenever the first node moves on to a version of the second. */
+/* The page is dirty whenever the first node advances to a version that the second node wrote. */
 static void a_page_that_is_dirty_all_the_time_undoes_no_other_write(void **state)
 {
 	(void)state;
@@ -166,7 +166,7 @@ static void a_page_that_is_dirty_all_the_time_undoes_no_other_write(void **state
 	unmap(m[1]);
 }
 
-/* Each changed byte would be a range of its own, and one command takes 65,536. */
+/* Each changed byte would be a separate range, and one command holds at most 65,536 ranges. */
 static void a_mapping_takes_more_changes_than_a_command_has_ranges(void **state)
 {
 	(void)state;
@@ -252,7 +252,7 @@ static void direct_reads_are_fresh(const char *options)
 	assert_memory_equal(buffer, text, sizeof(text));
 	assert_int_equal(file_write(at(c, 1, "f"), "c"), 0);
 	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), 1);
-	/* Own writes that are not published lie on top. */
+	/* This descriptor's writes that are not yet written back overlay the newest version. */
 	assert_int_equal(pwrite(direct, text, PAGE, PAGE), PAGE);
 	assert_int_equal(file_write(at(c, 1, "f"), "d"), 0);
 	assert_int_equal(pread(direct, buffer, sizeof(buffer), 0), sizeof(buffer));

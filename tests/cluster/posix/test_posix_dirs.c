@@ -1,4 +1,4 @@
-/* Directories as they are read while entries come and go. */
+/* Tests reading a directory while entries are added and removed. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -18,8 +18,8 @@ static void make_many(int count)
 		works(mknod(path("n%04d", i), S_IFREG | 0644, 0));
 }
 
-/* Counts how often each of the names n0000 to n0999 comes, from where `d` stands; returns how many
- * other names came. */
+/* Reads `d` from its current position, and counts each of the names n0000 to n0999 in `seen`.
+ * Returns the number of other names. */
 static int count_names(DIR *d, int seen[1000])
 {
 	int others = 0;
@@ -108,7 +108,8 @@ static void what_stays_comes_once_whatever_comes_and_goes(void)
 
 	make_many(MANY);
 	DIR *d = opendir(".");
-	/* While it is read, every third name goes, others come, some change places. */
+	/* During the listing, every third name is removed, new names appear, and some are
+	 * renamed. */
 	for (struct dirent *e = readdir(d); e; e = readdir(d)) {
 		int i = reads++;
 		if (e->d_name[0] == 'n')
@@ -125,7 +126,7 @@ static void what_stays_comes_once_whatever_comes_and_goes(void)
 		bool stayed = i % 3 == 2 || (i % 3 == 1 && (i < MANY / 2 || i >= MANY / 2 + 20));
 		holds(stayed ? seen[i] == 1 : seen[i] <= 1);
 	}
-	/* And from the start it is as it is now. */
+	/* After a rewind, the listing shows the current entries. */
 	rewinddir(d);
 	int again[1000] = {0};
 	count_names(d, again);
@@ -153,7 +154,8 @@ static void places_told_by_telldir_stay_while_entries_go(void)
 	equal(count, MANY + 2);
 	for (int i = 0; i < MANY; i += 2)
 		works(unlink(path("n%04d", i)));
-	/* What was removed may come or not; what stayed comes from its place on. */
+	/* A removed name may or may not appear. A remaining name must appear at its saved
+	 * position. */
 	for (int i = count - 1; i >= 0; i -= 7) {
 		posix_about("%s", names[i]);
 		seekdir(d, places[i]);
@@ -183,7 +185,8 @@ static void tell_places(DIR *d, struct places *p)
 		snprintf(p->names[p->count], sizeof(p->names[0]), "%.15s", e->d_name);
 }
 
-/* The first place is the start of the directory, where a seek is a rewind. */
+/* Each saved position must lead to its name. The first position is exempt, because a seek to the
+ * start is a rewind. */
 static void places_lead_to_their_names(DIR *d, const struct places *p)
 {
 	for (int i = 0; i < p->count; i++) {
@@ -264,8 +267,8 @@ struct linux_dirent64 {
 	char name[];
 };
 
-/* As small a buffer as there may be: one entry a call, and each goes on where the one before
- * said. */
+/* With the smallest buffer, each call returns one entry. Each call continues at the offset that the
+ * previous call returned. */
 static void any_buffer_will_do(void)
 {
 	_Alignas(8) char buffer[64];

@@ -1,4 +1,4 @@
-/* What is in files: open flags, sizes, holes, files without a name, mappings. */
+/* Tests file contents: open flags, sizes, holes, unlinked files and mappings. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -33,7 +33,7 @@ static void open_creates_only_what_it_is_asked_to(void)
 	refused(EEXIST, open("link", O_WRONLY | O_CREAT | O_EXCL, 0644));
 	refused(ELOOP, open("link", O_WRONLY | O_CREAT | O_NOFOLLOW, 0644));
 	refused(ENOENT, open("target", O_RDONLY));
-	/* With no permission at all, its maker writes it all the same. */
+	/* The creator of a file can write to it even if its mode is 0. */
 	int fd = (int)works(open("none", O_WRONLY | O_CREAT, 0));
 	equal(write(fd, "x", 1), 1);
 	works(close(fd));
@@ -129,7 +129,7 @@ static void fifos_and_sockets_are_the_kernels(void)
 	equal(posix_stat("socket").st_mode & S_IFMT, S_IFSOCK);
 }
 
-/* `size` bytes, from `data` on, then zeros. */
+/* True if the file has `size` bytes: the first `count` from `data`, and then zeros. */
 static bool is_padded(const char *name, const char *data, size_t count, size_t size)
 {
 	size_t got;
@@ -191,7 +191,7 @@ static void sizes_have_limits(void)
 	holds(posix_holds("f", "text", 4));
 }
 
-/* Whoever loses a write is told by the close as well, and half of a change is none. */
+/* After a refused write, close(2) fails too, and no part of the change is stored. */
 static void after_a_refused_write_the_close_fails_and_nothing_changes(void)
 {
 	posix_fill("f", "text", 4);
@@ -274,7 +274,7 @@ static void data_is_found_and_the_hole_behind_it(void)
 	equal(lseek(fd, 2, SEEK_SET), 2);
 	equal(lseek(fd, 3, SEEK_CUR), 5);
 	equal(lseek(fd, 1000, SEEK_END), 1009);
-	/* What this descriptor wrote counts before it is published. */
+	/* This descriptor's writes count even before their writeback. */
 	equal(pwrite(fd, "x", 1, 20), 1);
 	equal(lseek(fd, 10, SEEK_DATA), 10);
 	equal(lseek(fd, 0, SEEK_HOLE), 21);
@@ -329,7 +329,7 @@ static void o_append_writes_at_the_end_and_o_trunc_empties(void)
 	equal(lseek(fd, 0, SEEK_CUR), 12);
 	works(close(fd));
 	holds(posix_holds("f", "onetwothree!", 12));
-	/* Appending may begin and end later. */
+	/* O_APPEND can also be changed after the open. */
 	fd = (int)works(open("f", O_RDWR));
 	works(fcntl(fd, F_SETFL, O_APPEND));
 	equal(write(fd, "A", 1), 1);
@@ -398,7 +398,7 @@ static void a_file_lives_on_without_its_name(void)
 	works(fstat(reader, &st));
 	equal(st.st_size, 3);
 	equal(st.st_nlink, 0);
-	/* Another one of that name is another file. */
+	/* A new file of that name is a different file. */
 	posix_fill("f", "new", 3);
 	equal(pread(fd, buffer, sizeof(buffer), 0), 3);
 	holds(memcmp(buffer, "Hel", 3) == 0);
@@ -667,7 +667,7 @@ static void a_program_that_runs_is_etxtbsy(void)
 		execl("./cat", "cat", (char *)NULL);
 		_exit(127);
 	}
-	/* It answers, so it runs. */
+	/* The echoed byte shows that the program runs. */
 	equal(write(hold[1], "x", 1), 1);
 	equal(read(ready[0], &byte, 1), 1);
 	refused(ETXTBSY, open("cat", O_WRONLY));

@@ -1,4 +1,4 @@
-/* Modes, owners and groups, and who may do what. */
+/* Tests modes, owners and groups, and the permissions that follow from them. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -14,7 +14,7 @@
 #define STAFF 65530
 #define GUESTS 65529
 
-/* Makes `name` as root and gives it away. */
+/* Creates `name` as root, and sets its owner, group and mode. */
 static void give(enum posix_type type, const char *name, uid_t uid, gid_t gid, mode_t mode)
 {
 	posix_make(type, name);
@@ -163,12 +163,13 @@ static void chown_takes_suid_and_sgid_from_all_but_directories(void)
 		posix_as(ALICE, STAFF, GUESTS);
 		works(chown("f", (uid_t)-1, STAFF));
 		equal(posix_mode("f"), then);
-		/* Root is treated like others, as on Linux's own file systems. */
+		/* Root's chown clears the same bits, as on Linux's own file systems. */
 		posix_as_root();
 		works(chmod("f", 06555));
 		works(chown("f", BOB, GUESTS));
 		equal(posix_mode("f"), then);
-		/* Without an x for the group the bit means something else. */
+		/* Without group execute permission, the set-group-ID bit has another meaning and
+		 * stays. */
 		works(chmod("f", 02644));
 		works(chown("f", ALICE, GUESTS));
 		equal(posix_mode("f"), 02644);
@@ -324,7 +325,7 @@ static void what_is_made_in_a_setgid_directory_is_its_groups(void)
 		holds(!(posix_mode("d/f") & S_ISGID) == (type != DIRECTORY));
 		posix_remove(type, "d/f");
 	}
-	/* A program that would run with a group which its maker is not in. */
+	/* A new program loses set-group-ID if its creator is not in the file's group. */
 	int fd = (int)works(open("d/f", O_WRONLY | O_CREAT | O_CLOEXEC, 02755));
 	works(close(fd));
 	equal(posix_mode("d/f"), 0755);
@@ -334,7 +335,7 @@ static void what_is_made_in_a_setgid_directory_is_its_groups(void)
 	equal(posix_mode("d/a/b"), 02700);
 }
 
-/* For each class of users and each permission that is missing. */
+/* Tries every combination of permission bits for the owner, the group and others. */
 static void the_owner_the_group_and_others_have_their_own_bits(void)
 {
 	const struct {
@@ -348,7 +349,8 @@ static void the_owner_the_group_and_others_have_their_own_bits(void)
 		for (mode_t bits = 0; bits < 8; bits++) {
 			posix_about("user %u with %o", who[w].uid, bits);
 			posix_as_root();
-			/* All others may do what he may not. */
+			/* The other two classes get all permissions, which must not help this
+			 * user. */
 			works(chmod("f", (0777 & ~(7u << who[w].shift)) | bits << who[w].shift));
 			posix_as(who[w].uid, who[w].gid, who[w].gid);
 			equal(try_open("f", O_RDONLY), bits & 4 ? 0 : -EACCES);
@@ -426,7 +428,6 @@ static void a_path_is_refused_where_a_directory_of_it_may_not_be_passed(void)
 	refused(EACCES, getxattr("d/f", "user.a", target, sizeof(target)));
 }
 
-/* In a directory with the sticky bit, which names may be removed by whom. */
 static void a_file_has_the_group_of_its_directory_from_its_making_on(void)
 {
 	struct stat st;
@@ -454,8 +455,8 @@ static void what_is_made_by_another_keeps_setuid(void)
 	equal(posix_mode("f"), 04755);
 }
 
-/* What he changes, even if it stays as long as it was, is not to run in another's name; what he
- * leaves alone is. */
+/* Another user's change clears the set-ID bits, even if the size stays the same. The bits stay if
+ * that user changes nothing. */
 static void a_change_by_another_takes_setuid_away_and_nothing_else_does(void)
 {
 	posix_fill("f", "text", 4);
@@ -507,6 +508,7 @@ static void nobody_executes_what_has_no_bit_for_it(void)
 	works(access("fifo", X_OK));
 }
 
+/* Checks which users may remove which names in a directory with the sticky bit. */
 static void a_sticky_directory_protects_the_names_of_others(void)
 {
 	static const struct {
@@ -555,7 +557,7 @@ static void a_sticky_directory_protects_the_names_of_others(void)
 
 static void moving_a_directory_of_others_needs_write_permission_in_it(void)
 {
-	/* Its ".." changes. */
+	/* Moving a directory changes its ".." entry. */
 	works(mkdir("a", 0777));
 	works(mkdir("b", 0777));
 	give(DIRECTORY, "a/d", BOB, STAFF, 0755);

@@ -1,4 +1,4 @@
-/* Names: what makes, moves and removes them, and what each call refuses. */
+/* Tests the calls that create, move and remove names, and the errors of each call. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -11,7 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* A call on one path, with whatever else it needs. */
+/* Each call_ function makes one call on a path, and supplies the other arguments itself. */
 static int call_open(const char *name)
 {
 	return try_open(name, O_RDONLY) == 0 ? 0 : -1;
@@ -119,7 +119,8 @@ static int call_chdir(const char *name)
 
 enum { MAKES = 1, FOLLOWS = 2 };
 
-/* `flags`: it makes the name; it follows a link that the name is. */
+/* MAKES means that the call creates the name. FOLLOWS means that it follows a symbolic link in the
+ * last component. */
 static const struct path_call {
 	const char *name;
 	int (*call)(const char *name);
@@ -212,8 +213,8 @@ static void a_name_has_255_bytes_at_most(void)
 	equal(pathconf(".", _PC_NAME_MAX), 255);
 }
 
-/* The longest key there may be, as a path below the mount's root: its directories are made on the
- * way. */
+/* Returns the longest possible key, as a path below the mount's root. Creates its parent
+ * directories. */
 static char *longest_path(void)
 {
 	char *name = malloc(PATH_MAX + 1);
@@ -268,7 +269,7 @@ static void a_path_has_4095_bytes_at_most(void)
 	free(name);
 }
 
-/* A key cannot be longer than a path either, however one gets there. */
+/* A key cannot be longer than a path, even if relative paths reach it. */
 static void a_key_has_4095_bytes_at_most(void)
 {
 	int depth = 0;
@@ -276,7 +277,7 @@ static void a_key_has_4095_bytes_at_most(void)
 	works(mkdir("top", 0755));
 	works(mkdir("deep", 0755));
 	works(chdir("deep"));
-	/* Above are the mount's root, this rule's directory and "deep". */
+	/* The key so far consists of this test's directory and "deep". */
 	size_t used = strlen(__func__) + strlen("/deep");
 	while (used + 101 <= 4095) {
 		const char *name = path("%0100d", ++depth);
@@ -297,7 +298,8 @@ static void a_key_has_4095_bytes_at_most(void)
 		works(chdir(".."));
 		if (depth > 1)
 			continue;
-		/* All of it at once to where it would be too long, and not. */
+		/* Renaming the whole tree fails if its keys would become too long, and works
+		 * otherwise. */
 		refused(ENAMETOOLONG, rename(path("%0100d", 1), path("%0200d", 1)));
 		works(rename(path("%0100d", 1), "1"));
 		works(rename("1", path("%0100d", 1)));
@@ -589,7 +591,7 @@ static void links_are_followed_where_they_should_be(void)
 	holds(posix_holds("file", "text", 4));
 	holds(posix_holds("dir/f", "text", 4));
 	equal(posix_stat("file").st_mode & S_IFMT, S_IFLNK);
-	/* Creating through a dangling one makes its target; with O_EXCL it does not. */
+	/* O_CREAT through a dangling link creates its target, except with O_EXCL. */
 	refused(EEXIST, open("new", O_WRONLY | O_CREAT | O_EXCL, 0644));
 	works(call_create("new"));
 	works(lstat("made", &(struct stat){0}));
@@ -647,7 +649,7 @@ static void a_hard_link_is_another_name_of_the_file(void)
 		equal(posix_stat("g").st_nlink, 2);
 		equal(posix_stat("g").st_ino, posix_stat("f").st_ino);
 		equal(posix_stat("g").st_mode & S_IFMT, posix_type_mode(type));
-		/* One file under both names: there is nothing to do. */
+		/* rename(2) does nothing if both names belong to the same file. */
 		works(rename("f", "g"));
 		works(lstat("f", &(struct stat){0}));
 		posix_remove(type, "f");

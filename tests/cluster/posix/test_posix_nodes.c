@@ -1,4 +1,4 @@
-/* POSIX's rules among three nodes: what one changes holds for users of the others. */
+/* Tests POSIX rules across three nodes: a change on one node binds the users of the others. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 #include "tests/lib/run.h"
@@ -49,8 +49,9 @@ static bool shows(void *ctx)
 	return memcmp(&st, &as, sizeof(st)) == 0;
 }
 
-/* A linearizable mount's kernel asks about files. What it knows of directories, and serial mounts
- * of anything, changes soon. */
+/* All nodes must show the same attributes as `node`. On a linearizable mount, the kernel requests a
+ * file's attributes each time. Those of directories, and all on a serial mount, are updated
+ * soon. */
 static void same_on_all(struct cluster *c, int node, const char *name, bool serial)
 {
 	go(c, node);
@@ -85,7 +86,7 @@ static bool is_gone(void *name)
 	return lstat(name, &(struct stat){0}) < 0 && errno == ENOENT;
 }
 
-/* On serial mounts, once the others have it. */
+/* Becomes root. On serial mounts, also waits until all nodes have applied the last change. */
 static void settle(struct cluster *c, bool serial)
 {
 	posix_as_root();
@@ -102,7 +103,7 @@ static void every_type_is_the_same_on_all_nodes(struct cluster *c, bool serial)
 		posix_about("%s made on node %d", posix_type_name(type), node);
 		go(c, node);
 		posix_make(type, f);
-		/* close(2) does not wait until an empty file is there for all. */
+		/* close(2) does not wait for the writeback of an empty file. */
 		go(c, (node + 1) % c->count);
 		holds(type == REGULAR ? wait_until(is_there, f, SOON_MS) : serial || is_there(f));
 		settle(c, serial);
@@ -141,8 +142,8 @@ static bool opens_so(void *ctx)
 	return try_open(a->name, a->flags) == a->result;
 }
 
-/* A linearizable mount's kernel asks about a file. What a directory allows, and on serial mounts a
- * file as well, it is told `soon`. */
+/* Opens the file and expects `result`. On a linearizable mount, a file's permissions apply at once.
+ * Those of directories, and all on a serial mount, apply a moment later: `soon` waits for that. */
 static void opens(const char *name, bool soon, int flags, int result)
 {
 	struct attempt a = {name, flags, result};
@@ -152,7 +153,7 @@ static void opens(const char *name, bool soon, int flags, int result)
 	equal(try_open(name, flags), result);
 }
 
-/* A file and a directory that all nodes know well, before another changes who may do what. */
+/* All nodes have cached a file and a directory before another node changes their permissions. */
 static void permissions_changed_elsewhere_hold(struct cluster *c, bool serial)
 {
 	go(c, 0);
@@ -208,8 +209,8 @@ static bool is_alices(void *fd)
 	return fstat(*(int *)fd, &st) == 0 && st.st_uid == ALICE;
 }
 
-/* What one who owned a file on a node that knows him as its owner can do with it after another node
- * has given it away: nothing. */
+/* Bob's node has cached him as the owner of a file. After another node gives the file away, he has
+ * no owner's rights to it. */
 static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bool serial)
 {
 	go(c, 0);
@@ -234,7 +235,7 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	settle(c, serial);
 	go(c, 1);
 	posix_as(BOB, STAFF, STAFF);
-	/* Without a look at the name, which would tell the kernel: it is told soon. */
+	/* Avoid the name, because a lookup would update the kernel. A notification does so soon. */
 	holds(wait_until(is_alices, &known, SOON_MS));
 	refused(EPERM, fchmod(known, 0600));
 	refused(EPERM, fchown(known, (uid_t)-1, STAFF));
@@ -259,8 +260,8 @@ static void an_owner_unmade_elsewhere_may_not_act_any_more(struct cluster *c, bo
 	refused(ENOENT, lstat(other, &(struct stat){0}));
 }
 
-/* At once: the kernel of the other node does not know of it yet, and allows what is then refused
- * all the same. */
+/* The other node's kernel does not know of the chown yet and allows the calls. tallyfs must still
+ * refuse them at once. */
 static void an_owner_is_none_from_the_very_moment_on(struct cluster *c)
 {
 	posix_as_root();
@@ -290,7 +291,8 @@ static void an_owner_is_none_from_the_very_moment_on(struct cluster *c)
 	works(close(other));
 }
 
-/* The kernel refuses by what it was told last, without a request: it is told soon. */
+/* The kernel refuses by its cached attributes, without a request. A notification corrects them
+ * soon. */
 static void an_owner_made_elsewhere_may_act_soon(struct cluster *c, bool serial)
 {
 	char mine[] = "mine", sticky[] = "sticky/new";
@@ -337,7 +339,8 @@ static bool may_be_removed(void *name)
 	return rmdir(name) == 0;
 }
 
-/* The kernel refuses by the type that it knows, without a request: it is told soon. */
+/* The kernel refuses by the cached file type, without a request. A notification corrects it
+ * soon. */
 static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool serial)
 {
 	char name[] = "turns";
@@ -370,8 +373,8 @@ static void what_took_a_name_elsewhere_is_that_soon(struct cluster *c, bool seri
 	}
 }
 
-/* Another directory has taken its name: the kernel asks about a name in the one that it knew, and
- * is to find the new one by itself. */
+/* Another directory has taken the name. The kernel sends a request for the old directory, and must
+ * then find the new one by itself. */
 static void a_directory_that_took_anothers_name_takes_names_at_once(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
@@ -392,7 +395,7 @@ static void a_directory_that_took_anothers_name_takes_names_at_once(int there)
 	}
 }
 
-/* The kernel opens a fifo without a request, and whoever opens one waits for its other end. */
+/* The kernel opens a FIFO without a request, and such an open would wait for the other end. */
 static void a_fifo_that_is_a_file_now_is_opened_as_one(int there)
 {
 	for (int i = 0; i < TAKEN; i++) {
@@ -409,8 +412,8 @@ static void a_fifo_that_is_a_file_now_is_opened_as_one(int there)
 	}
 }
 
-/* Where the kernel checks no permissions, and so asks about no directory on the way. The leader is
- * the first to know what happens. */
+/* Here the kernel checks no permissions, so it sends no requests for the directories of a path. The
+ * changes are made on the leader, which learns of them first. */
 static void what_has_changed_elsewhere_is_new_at_once(void **state)
 {
 	(void)state;
@@ -426,7 +429,7 @@ static void what_has_changed_elsewhere_is_new_at_once(void **state)
 	posix_finish();
 }
 
-/* Each time another way. A file is closed and open from the very moment on, a directory soon. */
+/* Each round uses a new path. A file's new mode applies at once, and a directory's soon. */
 static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
@@ -448,7 +451,8 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 		posix_as(BOB, STAFF, STAFF);
 		equal(try_open(f, O_RDONLY), 0);
 		posix_as_root();
-		/* The kernel is to look the file's name up again: one more question on the way. */
+		/* Make the kernel look up the file's name again, which adds a request to the path
+		 * walk. */
 		if (i % 2)
 			works(fchmodat(there, f, 0744, 0));
 		works(fchmodat(there, closed, 0700, 0));
@@ -466,8 +470,8 @@ static void a_way_that_is_closed_elsewhere_is_closed(struct cluster *c)
 	works(close(there));
 }
 
-/* She who may pass asks all the time, and is told soon; what she is told is not to decide for him,
- * who is in the directory's group. */
+/* Alice owns the directory and opens its file all the time. The answers to her must not decide the
+ * access of Bob, who is in the directory's group. */
 static void one_users_way_is_not_anothers(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
@@ -511,9 +515,8 @@ static void one_users_way_is_not_anothers(struct cluster *c)
 	munmap(now, sizeof(*now));
 }
 
-/* The kernel takes no attributes that it asked for before a write to the same file: as long as
- * somebody writes all the time it would go by old ones, were it not given another node for who
- * comes by the name. */
+/* The kernel discards attributes that it requested before a write to the same file. Under constant
+ * writes it would keep the old attributes. So a lookup by name must return another node id. */
 static void a_busy_writer_lets_nobody_in(struct cluster *c)
 {
 	int leader = cluster_leader(c), other = (leader + 1) % c->count;
@@ -560,7 +563,7 @@ static void attributes_set_elsewhere_are_there(struct cluster *c, bool serial)
 	}
 }
 
-/* fstat(2) asks nobody: the kernel is told of the change. */
+/* fstat(2) sends no request, so the kernel must be notified of the change. */
 static bool has_no_name(void *fd)
 {
 	struct stat st;
@@ -628,7 +631,7 @@ static void on_three_serial_nodes(void **state)
 	on_three(true);
 }
 
-/* A directory d with a file in it, on a mount that is read-only now. */
+/* Creates a directory with a file in it, and then mounts again read-only. */
 static void nothing_changes_on_a_read_only_mount(void **state)
 {
 	(void)state;
@@ -670,7 +673,7 @@ static void nothing_changes_on_a_read_only_mount(void **state)
 	posix_finish();
 }
 
-/* With max_file= to allow it, a hole costs nothing. */
+/* max_file= allows the size, and the hole takes no space. */
 static void a_file_may_be_larger_than_2_gib(void **state)
 {
 	(void)state;

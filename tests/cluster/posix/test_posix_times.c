@@ -1,4 +1,5 @@
-/* Access, modification and change times: what sets them, who may, and what leaves them alone. */
+/* Tests access, modification and change times: which calls set them, which do not, and who may set
+ * them. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -110,7 +111,8 @@ static void utime_now_and_utime_omit(void)
 	}
 }
 
-/* Given times are for the owner; now is for whoever may write as well. */
+/* Only the owner may set explicit times. Any user with write permission may set the current
+ * time. */
 static void who_may_set_times(void)
 {
 	static const struct {
@@ -157,8 +159,8 @@ static void who_may_set_times(void)
 	}
 }
 
-/* What a call changes of the directory "d" and of "d/f": 'm' its mtime and ctime, 'c' its ctime
- * alone, '-' nothing. */
+/* The effect of a call on the directory "d" and on "d/f". 'm' changes mtime and ctime, 'c' changes
+ * only ctime, and '-' changes nothing. */
 struct effect {
 	const char *what;
 	int (*act)(void);
@@ -393,13 +395,13 @@ static void every_call_sets_the_times_that_it_should(void)
 	}
 }
 
-/* What `> stamp` is used for. */
+/* `> stamp` relies on this. */
 static void a_truncation_that_leaves_the_size_sets_the_times(void)
 {
 	int (*const acts[])(void) = {act_open_truncating, act_truncate_again, act_ftruncate_again};
 
 	works(mkdir("d", 0755));
-	/* is published at once, unlike an empty file of open(2) */
+	/* mknod(2) commits at once, unlike open(2) of a new empty file. */
 	works(mknod("d/f", S_IFREG | 0644, 0));
 	for (size_t i = 0; i < sizeof(acts) / sizeof(*acts); i++) {
 		posix_about("%zu", i);
@@ -409,7 +411,7 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 		check_effect('-', &d, &d2);
 		check_effect('m', &f, &f2);
 	}
-	/* What is written after it has the later time. */
+	/* A truncation after futimens(2) sets the mtime again. */
 	int fd = (int)works(open("d/f", O_WRONLY | O_TRUNC | O_CLOEXEC));
 	int64_t before = posix_mtime("d/f");
 	works(futimens(fd, (struct timespec[]){{1, 2}, {3, 4}}));
@@ -418,7 +420,7 @@ static void a_truncation_that_leaves_the_size_sets_the_times(void)
 	holds(posix_mtime("d/f") > before);
 }
 
-/* Each is refused to Bob, for one reason or another. */
+/* Each of these calls fails, for various reasons. */
 static void a_call_that_fails_changes_no_time(void)
 {
 	const struct timespec given = {1, 2};
@@ -480,7 +482,8 @@ static void a_new_file_has_the_time_of_its_making(void)
 	}
 }
 
-/* The others get to know of a change later than this machine does; that is no change. */
+/* Other nodes learn of a change later than this machine does. That writeback must not change any
+ * time. */
 static void no_time_moves_when_a_change_is_published(void)
 {
 	int fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
@@ -498,7 +501,7 @@ static void no_time_moves_when_a_change_is_published(void)
 	f2 = posix_stat("f");
 	check_effect('-', &d, &d2);
 	check_effect('-', &f, &f2);
-	/* One that is gone before anybody else has heard of it. */
+	/* This file is deleted before any other node has learned of it. */
 	works(unlink("f"));
 	d = posix_stat(".");
 	fd = (int)works(open("f", O_RDWR | O_CREAT | O_CLOEXEC, 0644));
@@ -512,8 +515,8 @@ static void no_time_moves_when_a_change_is_published(void)
 	check_effect('-', &d, &d2);
 }
 
-/* Of a file being written, fstat tells the times of now. Times that were set are kept by what comes
- * later only if it changes no content. */
+/* fstat(2) shows the current times of a file that is being written. Explicit times survive later
+ * calls only if those calls change no content. */
 static void an_open_file_shows_its_times_before_and_after_its_close(void)
 {
 	struct stat st;

@@ -1,4 +1,4 @@
-/* User attributes (xattr(7)): values, lists, limits, and the names that are not for users. */
+/* Tests user attributes (xattr(7)): values, lists, limits, and the names that users may not set. */
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
 
@@ -49,7 +49,7 @@ static void attributes_are_set_read_listed_and_removed(void)
 		works(removexattr("f", "user.with some.dots and \xc3\xa4"));
 		refused(ENODATA, removexattr("f", "user.a"));
 		equal(listxattr("f", list, sizeof(list)), sizeof("user.b"));
-		/* They go with the file, through a rename and another close. */
+		/* The attributes stay with the file through a rename and a rewrite. */
 		works(rename("f", "g"));
 		if (type == REGULAR)
 			works(file_write("g", "content"));
@@ -160,7 +160,7 @@ static void attributes_follow_the_permissions_of_the_file(void)
 	works(setxattr("f", "user.a", "z", 1, 0));
 	equal(listxattr("f", NULL, 0), sizeof("user.a"));
 	posix_as_root();
-	/* In a sticky directory its owner alone sets them on it. */
+	/* Only the owner of a sticky directory may set attributes on it. */
 	works(mkdir("d", 0777));
 	works(chown("d", ALICE, ALICE));
 	works(chmod("d", 01777));

@@ -1,8 +1,8 @@
-/* What people and programs do with files on any day. Each test is a fault that users once met: a
- * mount that hung, data that were lost, a tool of /etc that failed.
+/* Tests everyday use of files. Each test is a bug that users once met: a hung mount, lost data, or
+ * a failing tool for /etc.
  *
- * The program also is what some of the tests run: `test_everyday save NAME TEXT` and `test_everyday
- * busy DIR SAVES` write as a Go program does. */
+ * Some tests run this program itself. `test_everyday save NAME TEXT` and `test_everyday busy DIR
+ * SAVES` write as a Go program does. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -27,8 +27,7 @@
 
 static char self[512];
 
-/* --- a program like those that Go makes: any thread goes on with a file, and an epoll descriptor
- * watches each one --- */
+/* --- a Go-like program: any thread may use a file, and epoll watches every file --- */
 
 struct save {
 	int epoll;
@@ -37,7 +36,7 @@ struct save {
 	int fd;
 };
 
-/* The caller lives on meanwhile. */
+/* Runs `step` in a new thread. The calling thread stays alive and waits for it. */
 static void in_another_thread(void *(*step)(void *), void *ctx)
 {
 	pthread_t thread;
@@ -67,7 +66,7 @@ static void *save_write(void *ctx)
 	return NULL;
 }
 
-/* os.WriteFile(name, text, 0600) */
+/* Saves a file as Go's os.WriteFile(name, text, 0600) does. */
 static void save(int epoll, const char *name, const char *text)
 {
 	struct epoll_event event = {.events = EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET};
@@ -124,7 +123,8 @@ static void busy(int epoll, const char *dir, int saves)
 	_exit(0);
 }
 
-/* Saves a file and reads it back, in a process that can be given up. */
+/* Saves a file and reads it back. A child process does the work, so that a hang cannot block the
+ * test. */
 static void expect_served(void)
 {
 	const char *const argv[] = {"sh", "-c", "echo x > \"$0\" && read x < \"$0\"", here("other"),
@@ -140,7 +140,8 @@ static void expect_served(void)
 
 static int busy_pid;
 
-/* Its calls may wait for each other: then the mount answers nobody until it is gone. */
+/* Kills the busy program. Its calls may wait for each other, and then the mount hangs until the
+ * program is gone. */
 static int busy_teardown(void **state)
 {
 	int status;
@@ -193,14 +194,16 @@ static void what_is_appended_to_an_emptied_file_that_is_still_open_stays(void **
 	shape_enter("emptied");
 	shell(0, "", "echo old >h; sh -c 'echo E1 >>h; echo E2 >>h' >h");
 	expect_file("h", "E1\nE2\n");
-	/* From another machine, to an old file and to a new one. */
+	/* The append comes from another machine, first to an existing file and then to a new
+	 * one. */
 	shell(0, "", "echo old >f");
 	shape_settle();
 	for (int i = 0; i < 2; i++) {
 		const char *name = i ? "new" : "f";
 		shell(0, "",
 		      path("exec 3>%s; (cd $THERE && echo hello >>%s); exec 3>&-", name, name));
-		/* This machine is told of what it only emptied itself after the close. */
+		/* This machine only truncated the file, and learns of the append after the
+		 * close. */
 		expect_soon(here("%s", name), "hello\n");
 		expect_file(name, "hello\n");
 	}
@@ -234,11 +237,11 @@ static void what_one_descriptor_cuts_off_another_does_not_read(void **state)
 	expect_file("f", "fifty-four");
 }
 
-#define BLOCK 4128 /* of gocryptfs: 4 KiB, a nonce and a checksum */
+#define BLOCK 4128 /* as in gocryptfs: 4 KiB, a nonce and a checksum */
 #define BLOCKS 12
 #define DESCRIPTORS 4
 
-/* The file as it has to be. */
+/* The expected content of the file. */
 struct model {
 	char data[BLOCK * BLOCKS];
 	size_t size;
@@ -303,7 +306,7 @@ static void an_encrypting_file_system_keeps_its_files_here(void **state)
 
 /* --- a save is one revision, wherever its program runs --- */
 
-/* Each runs $SAVE in the directory. */
+/* Each command runs $SAVE in the test's directory, in different namespaces. */
 static const char *const worlds[] = {
 	"sh -c \"$SAVE\"",
 	"unshare -m sh -c \"$SAVE\"",
@@ -318,14 +321,14 @@ static const char *const savers[] = {
 	"cat $BESIDE/saved > f",
 };
 
-/* Somebody who reads the file on the other machine all the time. */
+/* A thread that keeps reading the file on the other machine. */
 static struct reader {
 	bool runs;
 	pthread_t thread;
 	char name[512];
 	atomic_bool stop;
 	unsigned reads;
-	char odd[64]; /* what was never saved */
+	char odd[64]; /* content that was read but never saved */
 } reader;
 
 static void *reader_run(void *ctx)
@@ -344,8 +347,8 @@ static void *reader_run(void *ctx)
 	return NULL;
 }
 
-/* On the machine where it is written a file is seen at every stage: there is nobody to read if
- * there is only one. */
+/* Starts the reader, unless the cluster has only one node. The writing machine sees every
+ * intermediate state of a file. */
 static void reader_begin(const char *name)
 {
 	reader = (struct reader){.runs = shape_cluster()->count > 1};
@@ -396,7 +399,7 @@ static void a_file_that_is_mounted_elsewhere_can_be_read_for_ever(void **state)
 {
 	(void)state;
 	shape_enter("bound");
-	/* Whoever replaces the file leaves the old one to the mount, as on a local disk. */
+	/* When the file is replaced, the bind mount keeps the old file, as on a local disk. */
 	for (int i = 0; i < 2; i++)
 		shell(0, "old\nnew\nold\n",
 		      path("echo old > c && touch $BESIDE/t && unshare -m sh -c 'mount --bind c "
@@ -406,7 +409,7 @@ static void a_file_that_is_mounted_elsewhere_can_be_read_for_ever(void **state)
 			   "done && "
 			   "cat $BESIDE/t'",
 			   i ? "$THERE" : "$HERE"));
-	/* Whoever writes into the file itself writes into the mount's, too, sooner or later. */
+	/* A write in place eventually shows through the bind mount too. */
 	shell(0, "here\nthere\n",
 	      "unshare -m sh -c 'mount --bind c $BESIDE/t && echo here > c && cat $BESIDE/t && "
 	      "echo there > $THERE/c && "
@@ -421,7 +424,7 @@ static void useradd_makes_a_user(void **state)
 {
 	(void)state;
 	shape_enter("useradd");
-	/* A lock is had by who sees two names on his file. */
+	/* A process holds the lock if its file has a link count of 2. */
 	shell(0, "2\n", "echo 17 > a && ln a b && stat -c %h a && rm a b");
 	shell(0, "",
 	      "mkdir etc && echo root:x:0:0:root:/root:/bin/sh > etc/passwd && echo root:*:1:::::: "
@@ -476,7 +479,8 @@ static void dotlockfile_and_lockfile_create_exclude_others(void **state)
 {
 	(void)state;
 	shape_enter("dotlockfile");
-	/* A copy, since it is set-group-ID: FUSE lets such a program in under allow_other alone. */
+	/* Use a copy, because dotlockfile is set-group-ID. FUSE admits such a program only with
+	 * allow_other. */
 	shell(0, "", "cp $(command -v dotlockfile) $BESIDE/lock && $BESIDE/lock -r 0 f.lock");
 	shell(4, "", "cd $THERE && $BESIDE/lock -r 0 f.lock");
 	shell(4, "", "$BESIDE/lock -r 0 f.lock");
@@ -520,8 +524,8 @@ static void a_database_is_read_and_written_through_mappings(void **state)
 
 /* --- what a running program writes --- */
 
-/* A service writes its number and some lines, and runs on: nothing is closed. It waits each time
- * until it is told to go on. */
+/* A service that writes its process ID and some lines, and keeps both files open. After each step
+ * it waits until the test lets it continue. */
 #define SERVICE                                                                                    \
 	"import os, sys\n"                                                                         \
 	"def pause():\n"                                                                           \
@@ -544,8 +548,8 @@ static void the_output_of_a_running_service_can_be_read(void **state)
 	shell(0, "",
 	      "mkfifo $BESIDE/go $BESIDE/said && (timeout 60 python3 $BESIDE/service.py $BESIDE >> "
 	      "log 2>&1 &) && cat $BESIDE/said");
-	/* At once on its machine, and on others once it pauses. After O_TRUNC that takes a minute,
-	 * or fsync(2). */
+	/* The output shows at once on the service's machine, and on others once the service pauses.
+	 * After O_TRUNC, that takes a minute or an fsync(2). */
 	shell(0, "17\nstarted\n", "cat pid log");
 	expect_soon(there("log"), "started\n");
 	expect_soon(there("pid"), "17\n");

@@ -1,5 +1,5 @@
-/* What people run all day: git, make, rsync, tar, cp, find, grep, sed, sqlite3, flock, each as
- * Debian has it. It works on one node, and what it did is looked at on another. */
+/* Tests common programs as Debian ships them: git, make, rsync, tar, cp, find, grep, sed, sqlite3
+ * and flock. Each runs on one node, and its results are checked on another. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -10,12 +10,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Names, types, modes, owners, sizes, times and targets of all below a directory, for
+/* A script that lists the names, types, modes, owners, sizes, times and link targets of a tree, for
  * comparison. */
 #define LIST                                                                                       \
 	"find . -mindepth 1 \\( -type d -printf '%P %y %m %U:%G %T@\\n' -o -printf '%P %y %m "     \
 	"%U:%G %s %T@ %l\\n' \\) | sort"
-/* A tree with all that a copy has to keep: in $1. */
+/* A script that makes the directory "tree", with everything that a copy must preserve. */
 #define TREE                                                                                       \
 	"mkdir -p tree/dir/empty && cd tree && printf 'text\\n' > file && head -c 200000 "         \
 	"/dev/urandom > dir/large && : > dir/none && "                                             \
@@ -41,7 +41,8 @@ static void sed_edits_in_place(void **state)
 	expect_file("f", "1\nII\n");
 	expect_file("f.old", "1\n2\n");
 	expect_stat("f", "%A %u %g", "-rw-r----- 12 34");
-	/* sed sets owner and mode while its new file has no name yet: a save is one revision. */
+	/* sed sets owner and mode before its new file gets the final name, so a save is one
+	 * revision. */
 	expect_versions("f", 3 + 3, "one\ntwo\n", "one\n2\n", "1\n2\n", "1\nII\n", NULL);
 	shell(0, "f\nf.old\nhome\n", "ls");
 }
@@ -61,7 +62,8 @@ static void git_keeps_a_repository(void **state)
 	      "chmod 755 sub/b && git status --short");
 	shell(0, "", "cd repo && git add . && git commit -qm first && git status --short");
 	shape_settle();
-	/* On the other node the index is right as it is: same inode numbers, times and modes. */
+	/* Git's index is valid on the other node too, because inode numbers, times and modes are
+	 * the same. */
 	shell(0, "first\n",
 	      "cd $THERE/repo && git diff-files --quiet && git status --short && git fsck "
 	      "--no-progress && git log --format=%s");
@@ -81,7 +83,7 @@ static void git_keeps_a_repository(void **state)
 	shell(0, "merged\n",
 	      "cd $THERE/repo && git fsck --no-progress && git log -1 --format=%s && git cat-file "
 	      "-p HEAD:sub/c >/dev/null");
-	/* A clone by path links the objects. */
+	/* A clone by path makes hard links to the objects. */
 	shell(0, "one\nthree\n",
 	      "git clone -q repo clone && cd clone && git fsck --no-progress && git status --short "
 	      "&& cat a");
@@ -103,7 +105,8 @@ static void git_keeps_a_repository(void **state)
 static void make_builds_what_has_changed(void **state)
 {
 	(void)state;
-	/* Itself run by make, it would say where it goes, and share its jobs. */
+	/* Under an outer make, the inner make would print its directories and share the job
+	 * server. */
 	assert_int_equal(unsetenv("MAKELEVEL") | unsetenv("MAKEFLAGS") | unsetenv("MFLAGS"), 0);
 	shape_enter("make");
 	shell(0, "",
@@ -117,13 +120,14 @@ static void make_builds_what_has_changed(void **state)
 	shell(0, NULL, "make -s && make -q && ./a > $BESIDE/out");
 	assert_true(file_is(path("%s/make/out", shape_cluster()->dir), "old\n"));
 	shape_settle();
-	/* Nothing to do on the other node either, where the program runs from its mount. */
+	/* The build is up to date on the other node too, where the program runs from that node's
+	 * mount. */
 	shell(0, "old\n", "cd $THERE && make -q && ./a");
 	shell(1, NULL, "cd $THERE && sed -i s/old/new/ b.c && make -q");
 	shell(0, "gcc -c -o b.o b.c\ngcc -o a a.o b.o\nnew\n", "cd $THERE && make && ./a");
 	shape_settle();
 	shell(0, "new\n", "make -q && ./a");
-	/* Times of what is written one after the other are in order. */
+	/* Files that are written one after the other have increasing times. */
 	shell(0, "",
 	      "for i in 1 2 3 4 5 6 7 8 9; do echo $i > older && echo $i > newer && test newer -nt "
 	      "older || echo not newer; done");
@@ -167,7 +171,7 @@ static void tar_packs_and_unpacks_everything(void **state)
 	(void)state;
 	shape_enter("tar");
 	shell(0, "", TREE "cd tree && " LIST " > $BESIDE/list");
-	/* Read while it does not change: tar says so otherwise. */
+	/* The tree must not change while tar reads it, or tar would complain. */
 	shell(0, "", "tar --format=posix -cf all.tar tree && tar -df all.tar");
 	shape_settle();
 	shell(0, "",
@@ -180,7 +184,7 @@ static void tar_packs_and_unpacks_everything(void **state)
 	shell(0, "",
 	      "tar --format=posix -C tree -czf - . | (mkdir piped && cd piped && tar -xpzf -) && "
 	      "cd piped && " LIST " | diff $BESIDE/list -");
-	/* Over what is there: each file anew. */
+	/* Extracting over an existing tree creates each file anew. */
 	shell(0, "",
 	      "echo changed > out/tree/dir/none && tar -xpf all.tar -C out && cd out/tree && " LIST
 	      " | diff $BESIDE/list -");
@@ -202,8 +206,8 @@ static void rsync_copies_what_differs(void **state)
 	      "cd $THERE && echo more > $BESIDE/tree/dir/none && rsync -ai --omit-dir-times "
 	      "$BESIDE/tree/ copy/");
 	expect_file("copy/dir/none", "more\n");
-	/* It writes beside and renames: nobody ever saw it half, and what it sets besides is there
-	 * with the name. */
+	/* rsync writes a temporary file and renames it. So no revision is partial, and the
+	 * attributes appear together with the name. */
 	expect_versions("copy/dir/none", 2, "", "more\n", NULL);
 	shell(0, "",
 	      "rm $BESIDE/tree/file && rsync -a --delete $BESIDE/tree/ copy/ && rsync -a copy/ "
@@ -214,7 +218,8 @@ static void rsync_copies_what_differs(void **state)
 	shell(0, "",
 	      "cd $BESIDE/tree && " LIST " > ../list && cd $THERE/copy2 && " LIST
 	      " | diff $BESIDE/list -");
-	/* Only what differs is written into the file itself. (Times are compared by the second.) */
+	/* With --inplace, rsync writes only the differences into the file. It compares times in
+	 * whole seconds. */
 	shell(0, "",
 	      "printf changed | dd status=none of=$BESIDE/tree/dir/large bs=1 seek=1000 "
 	      "conv=notrunc && touch -d 2003-01-01 "
@@ -227,7 +232,7 @@ static void rsync_copies_what_differs(void **state)
 	      "cmp $BESIDE/tree/dir/large $THERE/copy/dir/large && ls -A $THERE/copy/dir");
 }
 
-/* --- looking for things --- */
+/* --- find and grep --- */
 
 static void find_and_grep_see_what_there_is_and_nothing_hidden(void **state)
 {
@@ -265,8 +270,7 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	(void)state;
 	shape_enter("sqlite");
 	shell(0, "delete\n", "sqlite3 db 'pragma journal_mode; create table t(who, n)'");
-	/* One connection stays open while others write: it sees what they wrote, and they see
-	 * its. */
+	/* One connection stays open while others write. Each side sees the writes of the other. */
 	shell(0, "1\n2\n4\nok\n",
 	      "sqlite3 db \"insert into t values ('a', 1); select count(*) from t;\" '.system "
 	      "sqlite3 db \"insert into t values (2, 2)\"' "
@@ -286,8 +290,8 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	shape_settle();
 	shell(0, "ok\n22\n",
 	      "cd $THERE && sqlite3 db 'pragma integrity_check; select count(*) from t'");
-	/* A transaction that is taken back, and one whose process dies in the middle of it: the
-	 * journal is played back. */
+	/* One transaction is rolled back. The process of another dies halfway, so its journal is
+	 * replayed. */
 	shell(0, "22\n", "sqlite3 db 'begin; delete from t; rollback; select count(*) from t'");
 	shell(137, NULL,
 	      "sqlite3 db 'pragma cache_size = 1; begin immediate' 'create table big as with "
@@ -303,7 +307,7 @@ static void sqlite_keeps_a_database_that_several_processes_write(void **state)
 	      "refused > refused\" "
 	      "'.exit 5'");
 	expect_file("refused", "refused\n");
-	/* It left without a word, and a journal that is not valid yet. */
+	/* That process exited without cleaning up, and left a journal that is not valid yet. */
 	shell(0, "22\n23\n",
 	      "test -e db-journal && sqlite3 db 'select count(*) from t; insert into t values (10, "
 	      "10); select count(*) from t'");
@@ -342,7 +346,7 @@ static void flock_n_lets_one_job_run(void **state)
 	char script[1200] = "mkfifo $BESIDE/over && ";
 	(void)state;
 	shape_enter("cron");
-	/* The first one runs until all others have been turned away. */
+	/* The first job runs until all others have been refused. */
 	shell(0, "",
 	      "mkfifo $BESIDE/over $BESIDE/holds && (flock -n $HERE/lock sh -c 'echo ran >> "
 	      "$HERE/log; echo > $BESIDE/holds; cat "

@@ -1,5 +1,5 @@
-/* Editors save: vim, emacs and nano on a terminal, with keys that are pressed. Each save is there
- * whole on the other node, with the file's mode and owner, and is one version of it. */
+/* Tests saving in vim, emacs and nano, driven by keystrokes on a terminal. Each save is one
+ * version, and appears whole on the other node with the file's mode and owner. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -15,8 +15,8 @@
 
 #define BEFORE "first line\nsecond line\n"
 #define LIMIT_MS 20000
-/* Below /tmp they would save without backups, as they do nowhere else. (And emacs compiles nothing
- * on the side.) */
+/* These arguments turn on backups, which both editors skip only below /tmp. They also keep emacs
+ * from compiling in the background. */
 #define VIM_KEEPS "--cmd", "set backupskip="
 #define EMACS_KEEPS                                                                                \
 	"--eval", "(setq backup-enable-predicate (lambda (name) t) "                               \
@@ -31,7 +31,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* --- an editor at work --- */
+/* --- driving an editor --- */
 
 struct content {
 	const char *name;
@@ -57,7 +57,8 @@ static void press(const char *keys)
 	assert_true(terminal_type(&terminal, keys));
 }
 
-/* Until the editor has saved this. On its own node a save shows at once. */
+/* Presses the keys, and waits until the editor has saved `text`. A save shows at once on the
+ * editor's own node. */
 static void press_until(const char *keys, const char *name, const char *text)
 {
 	struct content c = {here("%s", name), text};
@@ -81,8 +82,7 @@ static void end_edit(const char *keys)
 		cluster_fail("the editor ended with %d", status);
 }
 
-/* --- somebody who reads there all the time, on another machine: on its own a file is seen at every
- * stage --- */
+/* --- a reader on another machine (the editor's machine sees every intermediate state) --- */
 
 struct reader {
 	pthread_t thread;
@@ -90,14 +90,14 @@ struct reader {
 	const char *allowed[4];
 	atomic_bool stop;
 	unsigned reads;
-	char odd[64]; /* a content that was never saved */
+	char odd[64]; /* content that was read but never saved */
 };
 
 static void look(struct reader *r)
 {
 	char text[64];
 	ssize_t got = file_read(r->name, text, sizeof(text));
-	bool known = got < 0; /* the moment between two renames */
+	bool known = got < 0; /* The name is missing between two renames. */
 
 	for (size_t i = 0;
 	     !known && i < sizeof(r->allowed) / sizeof(r->allowed[0]) && r->allowed[i]; i++)
@@ -152,7 +152,8 @@ static void expect_kept(const char *name)
 
 /* --- vim --- */
 
-/* As it comes: the old file is renamed, a new one written in its place, the old one deleted. */
+/* By default, vim renames the old file, writes a new file in its place, and deletes the old
+ * file. */
 static void vim_saves_twice_and_each_save_is_a_version(void **state)
 {
 	const char *const argv[] = {"vim", VIM_KEEPS, "f", NULL};
@@ -169,7 +170,7 @@ static void vim_saves_twice_and_each_save_is_a_version(void **state)
 	reader_end(&reader);
 	expect_file("f", "two\nsecond line\n");
 	expect_kept("f");
-	/* A save is its content, and then owner, group and mode, one after another. */
+	/* Each save makes up to four revisions: content, owner, group and mode. */
 	expect_versions("f", 3 + 2 * 4, BEFORE, "one\nsecond line\n", "two\nsecond line\n", NULL);
 	expect_gone(".f.swp");
 	expect_gone("f~");
@@ -226,8 +227,8 @@ static bool is_locked(void *ctx)
 	return readlink(there(".#f"), link, sizeof(link)) > 0;
 }
 
-/* The first save of a session renames the old file to be the backup, the second one truncates and
- * writes. Meanwhile a symlink says who edits. */
+/* The first save of a session renames the old file to the backup. The second save truncates and
+ * writes. Meanwhile a symbolic link names the editing user. */
 static void emacs_saves_twice_with_a_backup_and_a_lock(void **state)
 {
 	const char *const argv[] = {"emacs", "-nw", "-Q", EMACS_KEEPS, "f", NULL};

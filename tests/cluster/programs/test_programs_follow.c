@@ -1,5 +1,5 @@
-/* tail(1) follows a file that another node appends to by its descriptor: on as it grows, is
- * truncated, renamed and deleted. What fstat(2) shows meanwhile. */
+/* Tests tail -f on a file that another node appends to, truncates, renames and deletes. It also
+ * tests what fstat(2) shows meanwhile. */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -35,8 +35,8 @@ static void tail_f_prints_what_is_appended(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* On another machine it keeps what it has open, also while the new content grows; whoever opens the
- * file now reads that. */
+/* On another machine, tail keeps the version that it has open, even while the new content grows. A
+ * new open reads the new content. Returns false, and checks nothing, on a cluster of one. */
 static bool another_machine_keeps_what_is_open(void)
 {
 	if (shape_cluster()->count == 1)
@@ -48,7 +48,7 @@ static bool another_machine_keeps_what_is_open(void)
 	assert_int_equal(file_write(here("log"), "new\n"), 0);
 	log_append("newer\n");
 	expect_file("log", "new\nnewer\n");
-	/* Some rounds of its polling later. */
+	/* Let the first tail poll a few more times. */
 	struct run_result r;
 	run_shell(&r, "timeout 0.2 tail -s 0.02 -f %s", there("log"));
 	assert_string_equal(r.out, "new\nnewer\n");
@@ -74,7 +74,7 @@ static void tail_f_says_that_the_file_was_truncated(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* It has read nothing at all when the file grows, and nothing of what there is before it
+/* tail has read nothing when the file grows. It never reads the old content before the file
  * shrinks. */
 static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void **state)
 {
@@ -95,7 +95,7 @@ static void tail_f_that_began_at_the_end_says_that_the_file_was_truncated(void *
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* The last lines of a file of which it reads only the end, and which is cut before it has grown. */
+/* tail reads only the last line of a large file, which is then truncated before any append. */
 static void tail_f_of_a_large_file_that_is_truncated_at_once(void **state)
 {
 	static char large[100000];
@@ -118,7 +118,7 @@ static void tail_f_of_a_large_file_that_is_truncated_at_once(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* By descriptor it goes with the file, wherever that is, and after its deletion it stays quiet. */
+/* tail -f follows the file through a rename, and prints nothing after the file is deleted. */
 static void tail_f_goes_with_a_file_that_is_renamed_and_deleted(void **state)
 {
 	(void)state;
@@ -136,7 +136,7 @@ static void tail_f_goes_with_a_file_that_is_renamed_and_deleted(void **state)
 	assert_int_equal(unlink(here("log.1")), 0);
 	shape_settle();
 	log_append("of another file\n");
-	/* Some rounds of its polling later. */
+	/* Let the first tail poll a few more times. */
 	struct run_result r;
 	run_shell(&r, "timeout 0.2 tail -s 0.02 -f %s", there("log"));
 	assert_int_equal(r.status, 124);
@@ -163,7 +163,8 @@ static bool is_shown(void *ctx)
 		st.st_mode == want->st.st_mode && st.st_nlink == want->st.st_nlink);
 }
 
-/* At once on the machine where it was done, soon on others. No call may fail meanwhile. */
+/* fstat(2) must show these attributes: at once on the machine that changed them, and soon on
+ * others. No call may fail meanwhile. */
 static void expect_shown(int fd, ino_t ino, off_t size, mode_t mode, nlink_t links)
 {
 	struct shown want = {
@@ -218,7 +219,7 @@ fstat_goes_on_when_the_file_is_changed_renamed_replaced_or_deleted_elsewhere(voi
 	assert_int_not_equal(named.st_ino, ino);
 	assert_int_equal(rename(here("log"), here("log.1")), 0);
 	shape_settle();
-	/* A deleted one is shown as it was opened. */
+	/* A deleted file is shown as it was opened. */
 	assert_true(shape_cluster()->count > 1 ? wait_until(has_no_name, &fd, LOGS_WAIT_MS)
 					       : has_no_name(&fd));
 	assert_int_equal(fstat(fd, &st), 0);

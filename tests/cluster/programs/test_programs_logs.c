@@ -1,5 +1,5 @@
-/* Logs are rotated: tail(1) follows the name; logrotate renames, and truncates what it has copied,
- * while others append and follow. */
+/* Tests log rotation. tail -F follows the name, and logrotate renames or copies and truncates,
+ * while other processes append and follow. */
 #include "tests/lib/files.h"
 #include "tests/lib/logs.h"
 #include "tests/lib/run.h"
@@ -78,7 +78,7 @@ static void logrotate_copies_and_truncates_and_tail_f_goes_on(void **state)
 	log_append("one\ntwo\n");
 	assert_int_equal(chmod(here("log"), 0640), 0);
 	shape_settle();
-	/* On another machine tail keeps what it has open. */
+	/* On another machine, tail keeps the version that it has open. */
 	bool follows = shape_cluster()->count == 1;
 	if (follows) {
 		tail_begin("-f", "10");
@@ -98,7 +98,7 @@ static void logrotate_copies_and_truncates_and_tail_f_goes_on(void **state)
 	assert_int_equal(tail_end(), 128 + SIGTERM);
 }
 
-/* --- copytruncate under somebody who goes on appending through one descriptor --- */
+/* --- copytruncate while a writer keeps appending through one descriptor --- */
 
 struct writer_there {
 	pthread_t thread;
@@ -131,7 +131,7 @@ struct lines {
 	unsigned last;
 };
 
-/* All lines are whole, and follow one another. */
+/* Checks that all lines are whole and consecutive. Returns the first and last line numbers. */
 static struct lines whole_lines(const char *name)
 {
 	struct lines found = {0};
@@ -175,15 +175,15 @@ static bool has_written_more(void *ctx)
 	return more;
 }
 
-/* What is written between the copy and the truncation is lost, as logrotate(8) says: a run of whole
- * lines, and nothing else. */
+/* Writes between the copy and the truncation are lost, as logrotate(8) says. Only a run of whole
+ * lines may be missing. */
 static void logrotate_truncates_under_a_writer_that_appends(void **state)
 {
 	struct writer_there w = {0};
 	(void)state;
 	shape_enter("truncated-log");
 	log_append("");
-	/* close(2) does not wait for the publication of an empty file. */
+	/* close(2) does not wait for the writeback of an empty file. */
 	assert_true(wait_until(exists, (void *)(uintptr_t)there("log"), LOGS_WAIT_MS));
 	assert_int_equal(pthread_create(&w.thread, NULL, writer_run, &w), 0);
 	assert_true(wait_until(has_written, &w, LOGS_WAIT_MS));

@@ -1,5 +1,5 @@
-/* Programs that save by mkstemp(3) and rename(2), again and again, and programs that read meanwhile
- * on another node: what they find is whole, in order, and never missing. */
+/* Tests programs that save again and again by mkstemp(3) and rename(2). Readers on another node
+ * must find whole versions in order, and never a missing file. */
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
 #include "tests/lib/shape.h"
@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #define SAVES 100
-#define SIZE 12 /* of "version 001\n" */
+#define SIZE 12 /* the length of "version 001\n" */
 
-/* --- who reads there all the time --- */
+/* --- the reader on the other node --- */
 
 struct watcher {
 	pthread_t thread;
@@ -25,11 +25,11 @@ struct watcher {
 	atomic_bool stop;
 	int last;
 	unsigned looks;
-	char odd[120]; /* what it should not have met */
+	char odd[120]; /* the first wrong result */
 };
 
-/* The first thing that is wrong. On a serial mount a name that is replaced twice within a call may
- * still be ESTALE. */
+/* Records the first wrong result. On a serial mount, a name that is replaced twice during a call
+ * may still give ESTALE. */
 static void complain(struct watcher *w, const char *what, long result, const char *text)
 {
 	if (!w->odd[0] && !(result == ESTALE && shape_serial()))
@@ -37,7 +37,7 @@ static void complain(struct watcher *w, const char *what, long result, const cha
 			 result, text);
 }
 
-/* A number, or -1. */
+/* Returns the version number in `text`, or -1. */
 static int number_in(const char *text)
 {
 	int number = -1;
@@ -75,7 +75,7 @@ static void look_at_names(struct watcher *w)
 
 	if (stat(w->name, &st) != 0)
 		complain(w, "stat", errno, "");
-	/* (It may be a file that was replaced since the walk, of no name.) */
+	/* The file may have been replaced since the path walk, so it may have no name. */
 	else if (st.st_size != SIZE || (st.st_mode & 07777) != 0644)
 		complain(w, "what stat shows", st.st_size, "");
 	if (readlink(w->link, text, sizeof(text) - 1) < 0)
@@ -111,7 +111,7 @@ static void watcher_end(struct watcher *w)
 	assert_true(w->looks > 0);
 }
 
-/* --- who saves --- */
+/* --- the saving program --- */
 
 #define PROGRAM                                                                                    \
 	"import os, sys, tempfile\n"                                                               \

@@ -1,5 +1,5 @@
-/* A few seconds of what `make stress` does for minutes: programs that were written to find what is
- * wrong with a file system. */
+/* Runs file system stress tools for a few seconds. `make stress` runs the same tools for
+ * minutes. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -19,7 +19,7 @@ static void expect_clean(const struct run_result *r)
 		cluster_fail("status %d, said: %s%s", r->status, r->out, r->err);
 }
 
-/* Nothing of it is left, and all nodes hold the same. */
+/* The work directory must be empty, and all nodes must agree and be healthy. */
 static void expect_well(struct cluster *c)
 {
 	char names[256], health[64];
@@ -32,7 +32,7 @@ static void expect_well(struct cluster *c)
 	}
 }
 
-/* These programs end by themselves after seconds, on a busy machine after half a minute. */
+/* These programs exit by themselves after seconds, or after half a minute on a busy machine. */
 static void run_program(struct run_result *r, const char *script)
 {
 	const char *const argv[] = {"sh", "-c", script, NULL};
@@ -53,8 +53,8 @@ static void run_stress_ng(const char *work)
 	run_done(&r);
 }
 
-/* dbench takes the semaphore number 0, which is the first after a boot, for a failure: that one is
- * not to be its own. */
+/* dbench mistakes semaphore ID 0, the first after a boot, for a failure. So this function takes a
+ * semaphore first. */
 static void run_dbench(const char *work)
 {
 	struct run_result r;

@@ -1,5 +1,5 @@
-/* A node that was away for so long that the log does not reach back to it: it gets a snapshot while
- * the others go on, whatever dies meanwhile. */
+/* Tests a node that was down for so long that the log no longer has the entries it needs. It gets a
+ * snapshot while the other nodes go on, whichever node dies meanwhile. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -15,10 +15,10 @@
 #include <unistd.h>
 
 #define LARGE_BYTES (4u << 20)
-#define LARGE_FILES 30 /* 120 MiB: the log keeps 64 */
+#define LARGE_FILES 30 /* 120 MiB in all, while the log retains 64 MiB */
 #define WAIT_MS 60000
 
-/* Content that differs from file to file and from place to place. */
+/* Returns content that differs from file to file and from offset to offset. */
 static char *large_content(unsigned number)
 {
 	uint32_t *content = malloc(LARGE_BYTES);
@@ -91,7 +91,7 @@ static bool log_is_short(void *ctx)
 	return node_number(a->c, a->node, "wal_bytes") <= 112u << 20;
 }
 
-/* Writes so much that the log does not reach back to who is away now. */
+/* Writes so much that the log is trimmed beyond the position of any node that is down now. */
 static void outgrow_log(struct cluster *c, int writer)
 {
 	write_large(c, writer, 0, LARGE_FILES);
@@ -100,7 +100,7 @@ static void outgrow_log(struct cluster *c, int writer)
 		cluster_fail("the log was not trimmed");
 }
 
-/* Stops node `away` with kill -9, and leaves it behind. */
+/* Kills node `away`, and then writes until it needs a snapshot. */
 static void leave_behind(struct cluster *c, int away, int writer)
 {
 	cluster_agree(c);
@@ -116,7 +116,7 @@ static bool has_part(void *ctx)
 	       st.st_size > 24 << 20;
 }
 
-/* Waits until a fifth or so of the snapshot is there. */
+/* Waits until the node has received about a fifth of the snapshot. */
 static void wait_for_part(struct cluster *c, int node)
 {
 	struct asked a = {c, node, NULL};
@@ -125,7 +125,7 @@ static void wait_for_part(struct cluster *c, int node)
 	assert_false(log_says(c, node, "a snapshot is in place"));
 }
 
-/* What the log says last about where a snapshot goes on. */
+/* Returns the offset at which the last snapshot transfer resumed, according to the daemon's log. */
 static unsigned long long resumed_from(const struct cluster *c, int node)
 {
 	size_t size;
@@ -198,7 +198,7 @@ static void a_receiver_killed_in_the_middle_goes_on_from_there(void **state)
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), away = (leader + 1) % 3;
 	leave_behind(c, away, leader);
-	node_spawn(c, away); /* its mount may appear only with the files */
+	node_spawn(c, away); /* Its mount may appear only once it has the files. */
 	wait_for_part(c, away);
 	node_kill(c, away);
 	node_start(c, away);
@@ -233,8 +233,8 @@ static bool is_private(void *ctx)
 	return stat(ctx, &st) == 0 && (st.st_mode & 07777) == 0700;
 }
 
-/* Its kernel keeps attributes, never looks up the root, and the changes that it was to be told of
- * are compacted. */
+/* The node's kernel caches attributes and never looks up the root. The changes that it should be
+ * notified of are compacted. */
 static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 {
 	(void)state;
@@ -251,7 +251,7 @@ static void a_mount_that_missed_changes_shows_its_root_as_it_is(void **state)
 		 path("%llu", (unsigned long long)node_number(c, leader, "revision")), NULL);
 	assert_int_equal(r.status, 0);
 	run_done(&r);
-	/* No name comes or goes in the root, of which it would be told. */
+	/* Add and remove no name in the root, because that would cause a notification. */
 	outgrow_log(c, leader);
 	node_continue(c, away);
 	wait_for_log(c, away, "a snapshot is in place");

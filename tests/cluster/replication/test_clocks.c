@@ -1,4 +1,4 @@
-/* A leader with a wrong clock: what it, and what the others can do meanwhile. */
+/* Tests what a leader with a wrong clock can do, and what the other nodes can do meanwhile. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -18,7 +18,7 @@ static const char *at(const struct cluster *c, int node, const char *name)
 	return path("%s/%s", c->nodes[node].mount, name);
 }
 
-/* Each daemon has a clock that can be set. */
+/* Starts three nodes, each with a clock that the test can set. */
 static struct cluster *up(void)
 {
 	cluster_require();
@@ -72,7 +72,7 @@ static void a_leader_with_a_wrong_clock_refuses_writes_and_stops_nobody(void **s
 	assert_int_equal(errno, EIO);
 	assert_true(file_is(at(c, leader, "f"), "before"));
 
-	/* The others write by way of this leader. */
+	/* The other nodes can still write through this leader. */
 	assert_int_equal(file_write(at(c, other, "f"), "after"), 0);
 	assert_true(is_dated_now(at(c, other, "f")));
 	assert_true(file_is(at(c, leader, "f"), "after"));

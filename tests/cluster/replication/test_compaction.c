@@ -1,5 +1,5 @@
-/* History that goes: by hand, by retain=, near quota=; and nodes that hold what the others do
- * not. */
+/* Tests compaction: manual, by retain=, and near quota=. It also tests nodes whose store has
+ * diverged from the others. */
 #include "base/crc32c.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -69,13 +69,14 @@ static void the_floor_is_the_same_on_every_node_and_path(void **state)
 		assert_string_equal(names, path("%s %s ", number(last - 1), number(last)));
 		assert_true(file_is(path("%s/d/f@/%s", mount, number(last - 1)), "4"));
 		assert_true(file_is(path("%s/d/f@-1", mount), "4"));
-		/* There was one before that; but none of a file that is newer. */
+		/* This version existed and was compacted. The newer file below never had an earlier
+		 * version. */
 		assert_int_equal(try_open(path("%s/d/f@-2", mount), O_RDONLY), -ENODATA);
 	}
 	assert_int_equal(file_write(path("%s/d/new", m), "1"), 0);
 	assert_int_equal(try_open(path("%s/d/new@-1", m), O_RDONLY), -ENOENT);
-	/* Each has applied the same, and has deleted as much of it as it has: one hash, and the
-	 * same one after a restart. */
+	/* All nodes have applied the same entries, but may have deleted different amounts of
+	 * history. Their hashes must agree, also after a restart. */
 	node_end(c, 2);
 	node_start(c, 2);
 	assert_int_equal(file_write(path("%s/d/f", m), "6"), 0);
@@ -159,8 +160,8 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	const char *m = c->nodes[0].mount;
 	char *data = malloc(1 << 20);
 	uint64_t most = 0;
-	/* Ten times the quota in versions of one file: never refused. A megabyte takes a while, so
-	 * what is freed keeps up. */
+	/* Versions of one file add up to ten times the quota, and no write is refused. Each
+	 * megabyte takes a while, so compaction keeps up. */
 	for (int i = 0; i < 80; i++) {
 		memset(data, 'a' + i % 26, 1 << 20);
 		assert_int_equal(file_put(path("%s/f", m), O_TRUNC, data, 1 << 20), 0);
@@ -175,7 +176,7 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	note("quota=8M, 80M of versions: the store's file is %llu bytes at most",
 	     (unsigned long long)most);
 	assert_true(most < 32u << 20);
-	/* Live data: refused when it is over, and only then. */
+	/* Live data is refused when it exceeds the quota, and only then. */
 	int error = 0, files = 0;
 	for (; !error && files < 20; files++)
 		error = file_put(path("%s/live%d", m, files), O_TRUNC, data, 1 << 20);
@@ -189,7 +190,7 @@ static void at_the_quota_history_yields_and_deleting_makes_room(void **state)
 	free(data);
 }
 
-/* --- a node that holds something else --- */
+/* --- a node whose store has diverged --- */
 
 static bool is_record_of(const MDB_val *record, const char *key)
 {
@@ -199,8 +200,8 @@ static bool is_record_of(const MDB_val *record, const char *key)
 	       memcmp(bytes + 112, key, size) == 0;
 }
 
-/* The owner of the newest version of `key` becomes another one in this node's store, its checksum
- * fixed up: a change that only the others can see. */
+/* Changes the owner of the newest version of `key` in one node's store, and fixes the checksum.
+ * Only a comparison with other nodes can detect this. */
 static void falsify(const char *dir, const char *key)
 {
 	MDB_env *env;
@@ -257,7 +258,7 @@ static int fill_as(uid_t uid, const char *mount, const char *name)
 	return count;
 }
 
-/* Users share 7.97 MB. */
+/* Ordinary users share 7.97 MB of the quota. */
 static void no_user_takes_the_whole_quota(void **state)
 {
 	(void)state;
@@ -309,7 +310,8 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	const char *m = c->nodes[0].mount, *f = path("%s/f", m);
 	size_t size = 5u << 20;
 	char *data = malloc(size);
-	/* Written again it takes what it took; by a file, over its bytes, or by a key. */
+	/* Rewriting the file needs no more space, whether with O_TRUNC, in place, or by tallyctl
+	 * put. */
 	for (int i = 0; i < 3; i++) {
 		memset(data, 'a' + i, size);
 		assert_int_equal(file_put(f, i == 2 ? 0 : O_TRUNC, data, size), 0);
@@ -322,8 +324,8 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 			cluster_fail("put: %s", r.err);
 		run_done(&r);
 	}
-	/* Of writers who opened it empty, each at a place of its own, none counts what the others
-	 * wrote. */
+	/* Four writers open the empty file and write separate parts. None is charged for the parts
+	 * of the others. */
 	int parts[4];
 	assert_int_equal(file_put(f, O_TRUNC, data, 0), 0);
 	for (int i = 0; i < 4; i++)
@@ -333,7 +335,7 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 		assert_int_equal(pwrite(parts[i], data, part, (off_t)(part * (size_t)i)), part);
 		assert_int_equal(close(parts[i]), 0);
 	}
-	/* Made larger, by whatever call, it is refused, and stays what it was. */
+	/* Every call that would enlarge the file is refused, and leaves it unchanged. */
 	assert_int_equal(truncate(f, 60 << 20), -1);
 	assert_int_equal(errno, ENOSPC);
 	int fd = open(f, O_RDWR | O_CLOEXEC);
@@ -349,9 +351,9 @@ static void what_a_file_takes_of_the_quota_is_its_size(void **state)
 	struct stat st;
 	assert_int_equal(stat(f, &st), 0);
 	assert_int_equal(st.st_size, size);
-	/* That one was far too large says nothing of the others. */
+	/* One request that was far too large does not make the node unhealthy. */
 	assert_true(health_says(c, 0, "ok"));
-	/* 1.2 MB are left, of which 0.4 are for root alone. */
+	/* 1.2 MB are left, of which 0.4 MB are reserved for root. */
 	assert_int_equal(chmod(c->dir, 0755), 0);
 	assert_int_equal(mkdir(path("%s/all", m), 0777), 0);
 	assert_int_equal(chmod(path("%s/all", m), 0777), 0);
@@ -373,14 +375,14 @@ static void a_node_that_holds_something_else_stops_and_says_so(void **state)
 	assert_int_equal(node_end(c, 2), 0);
 	falsify(path("%s/store", c->nodes[2].data), "f");
 	node_start(c, 2);
-	/* What it holds is wrong, and it has put nothing since: nothing can tell. With the next
-	 * change of the file it puts something else. */
+	/* The wrong record goes unnoticed until the node stores something. The next change of the
+	 * file makes it store a different record than the other nodes. */
 	assert_int_equal(file_append(path("%s/f", m), "two"), 0);
 	assert_true(wait_until(has_diverged, c, CLUSTER_WAIT_MS));
 	assert_int_equal(file_read(path("%s/other", c->nodes[2].mount), text, sizeof(text)), -EIO);
 	assert_int_equal(file_write(path("%s/other", c->nodes[2].mount), "y"), -EIO);
 	expect(c, 2, 1, "diverged at index", "get", "other", NULL);
-	/* The others go on, and one that led has given up. */
+	/* The other nodes go on. If the diverged node was the leader, it has stepped down. */
 	assert_int_equal(file_append(path("%s/f", m), "three"), 0);
 	assert_true(file_is(path("%s/f", m), "onetwothree"));
 	assert_true(health_says(c, 0, "ok"));

@@ -1,5 +1,5 @@
-/* Real faults: hosts in network namespaces, a load through their mounts, and a history that is
- * checked after each fault. `make faults` does more of the same. */
+/* Tests real faults. Hosts in network namespaces run a load through their mounts, and the history
+ * is checked after each fault. `make faults` runs more of the same. */
 #include "tests/lib/fault_run.h"
 #include "tests/lib/run.h"
 

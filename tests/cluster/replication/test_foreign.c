@@ -1,4 +1,5 @@
-/* Frames that are none of a cluster's business are counted and ignored; the cluster goes on. */
+/* Tests that frames from outside the cluster are counted and ignored, and that the cluster goes
+ * on. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -59,7 +60,7 @@ static void frames_of_another_cluster_are_counted_and_ignored(void **state)
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "ours"), 0);
 	char term[32];
 	assert_true(node_field(c, 0, "term", term, sizeof(term)));
-	/* A node of a cluster of two that takes our first node for its other member. */
+	/* Start a node of another cluster, which lists our first node as its second member. */
 	const char *data = path("%s/stranger", c->dir);
 	const char *options = path("nomount,name=x,cluster=x=127.0.0.1:%d/"
 				   "n1=127.0.0.1:%d,election=100ms,heartbeat=20ms",

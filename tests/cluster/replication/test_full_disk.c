@@ -1,5 +1,5 @@
-/* Nodes on small disks that fill up, by what users write to the mounts, and by what others write
- * beside them. Nothing may need a restart. */
+/* Tests nodes on small disks that fill up, by writes to the mounts or by other files on the disk.
+ * No case may need a restart. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -33,7 +33,7 @@ static struct cluster *up(const char *disk, const char *options)
 
 struct health_wait {
 	struct cluster *c;
-	int node; /* -1: all */
+	int node; /* -1 for all nodes */
 	const char *words;
 };
 
@@ -61,8 +61,8 @@ static void await_health(struct cluster *c, int node, const char *words)
 	cluster_fail("health is not '%s' but '%s'", words, health);
 }
 
-/* Files are written anew, too, which takes room for their history. A user who writes until he has
- * been refused often. Exit status 0 if nothing but ENOSPC was in the way. */
+/* Forks a user who writes until REFUSALS writes were refused. It also rewrites files, which takes
+ * space for their history. The exit status is 0 if the only error was ENOSPC. */
 static pid_t start_user(const struct cluster *c, int node)
 {
 	const char *mount = c->nodes[node].mount;
@@ -132,7 +132,7 @@ static void users_who_fill_the_disks_stop_neither_readers_nor_root(void **state)
 	same_daemons(c, pids);
 }
 
-/* The rest of the node's disk, to the last byte. */
+/* Fills the rest of the node's disk, to the last byte. */
 static void fill_beside(struct cluster *c, int node)
 {
 	static const char zeros[65536];
@@ -151,8 +151,8 @@ struct lag {
 	int tries;
 };
 
-/* Attributes that root sets are not refused for lack of room, so the log grows until the full disk
- * has none for it. */
+/* Root's xattr changes are not refused for lack of space. So they make the log grow until it no
+ * longer fits on the full disk. */
 static bool falls_behind(void *ctx)
 {
 	static char value[60000];
@@ -199,7 +199,8 @@ static void a_disk_that_others_fill_costs_no_restart(void **state)
 	same_daemons(c, pids);
 }
 
-/* It travels in 80 chunks. What is left of it is compared with the free room before each. */
+/* The file is sent in 80 chunks. Before each chunk, only the remaining size is compared with the
+ * free space. */
 static void a_large_file_is_admitted_for_its_own_size(void **state)
 {
 	(void)state;
@@ -231,8 +232,8 @@ static bool is_admitted(void *ctx)
 	return p->error != ENOSPC;
 }
 
-/* A user writes one file anew, until its versions are larger than what the small disk takes.
- * Returns an errno. */
+/* Rewrites one file as a user, until its versions exceed what the small disk can hold. Returns 0 or
+ * an errno. */
 static int write_often(const char *mount)
 {
 	static char data[1 << 20];

@@ -1,5 +1,5 @@
-/* SIGKILL of any node under load: nothing whose close() returned 0 is ever lost, and the others go
- * on. */
+/* Tests SIGKILL of any node under load. No data whose close(2) returned 0 is ever lost, and the
+ * other nodes go on. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -15,27 +15,28 @@
 #include <unistd.h>
 
 #define NODES 3
-#define FILES_MAX 2000     /* of one writer in one round */
-#define BEFORE_KILL 15     /* acknowledged writes of each writer before the kill ... */
-#define AFTER_KILL 15      /* ... and of a survivor after it */
-#define SURVIVE_SECONDS 20 /* how long a survivor may take for them */
+#define FILES_MAX 2000     /* per writer and round */
+#define BEFORE_KILL 15     /* acknowledged writes per writer before the kill */
+#define AFTER_KILL 15      /* acknowledged writes per survivor after the kill */
+#define SURVIVE_SECONDS 20 /* the time limit for those writes */
 
-/* Writes a file of its own each time, and one file over and over. */
+/* A writer thread. Each pass creates a new file and overwrites one "hot" file. */
 struct writer_state {
 	struct cluster *c;
 	int node;
 	int round;
-	/* files whose close() said 0; they are numbered, and failed ones leave gaps in `done` */
+	/* The number of files whose close(2) returned 0. Files are numbered, and failed ones leave
+	 * gaps in `done`. */
 	atomic_int acked;
 	atomic_int after_kill;
 	atomic_bool *killed;
 	atomic_bool *over;
-	/* when the first write that began after the kill was acknowledged */
+	/* The time at which the first write that began after the kill was acknowledged. */
 	_Atomic double first_after_kill;
 	bool done[FILES_MAX];
 	int written;
-	/* the last value of the hot file that was acknowledged; writing it ends at the first
-	 * failure */
+	/* The last acknowledged value of the hot file. The first failure ends the writes to that
+	 * file. */
 	int hot_acked;
 	int hot_tried;
 	bool hot_ended;
@@ -80,7 +81,7 @@ static void *keep_writing(void *arg)
 }
 
 struct progress {
-	int victim; /* -1: before the kill */
+	int victim; /* -1 before the kill */
 };
 
 static bool enough_written(void *ctx)
@@ -96,7 +97,7 @@ static bool enough_written(void *ctx)
 	return true;
 }
 
-/* All that was acknowledged in this round, as seen through one mount. */
+/* Checks through one mount that every acknowledged write of this round is there. */
 static void verify_through(const struct cluster *c, int node)
 {
 	for (int i = 0; i < NODES; i++) {
@@ -121,7 +122,7 @@ static void verify_through(const struct cluster *c, int node)
 	}
 }
 
-/* One round; returns the seconds from the kill to the first write acknowledged after it. */
+/* Runs one round. Returns the seconds from the kill to the first acknowledged write after it. */
 static double kill_under_load(struct cluster *c, int round, int victim)
 {
 	pthread_t threads[NODES];

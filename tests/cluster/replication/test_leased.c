@@ -1,4 +1,4 @@
-/* consistency=leased: reads ask nobody, and are never old. */
+/* Tests consistency=leased: reads need no round trip, and are never stale. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"

@@ -1,5 +1,5 @@
-/* Clusters that grow, shrink, lose machines for good, and get back machines that have forgotten
- * everything. */
+/* Tests membership changes. Clusters grow, shrink, lose machines for good, and take back machines
+ * that have lost all their data. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* The nodes from the first on, `count` of them, as node i's cluster=. */
+/* Sets node i's cluster= to the first `count` nodes. */
 static void list_for(struct cluster *c, int i, int count)
 {
 	char *list = c->nodes[i].cluster;
@@ -31,8 +31,8 @@ static const char *address(const struct cluster *c, int i)
 	return path("127.0.0.1:%d", c->nodes[i].port);
 }
 
-/* tallyctl against node i, with an expected exit status; a refusal must name `word` on its one
- * line. */
+/* Runs tallyctl against node i and checks the exit status. A refusal must be one line that contains
+ * `word`. */
 #define expect(c, i, status_wanted, word, ...)                                                     \
 	do {                                                                                       \
 		struct run_result r_;                                                              \
@@ -59,7 +59,7 @@ struct sight {
 	const char *what;
 };
 
-/* The words of `name`'s line in the viewer's @members; false if there is none. */
+/* Gets the id and role of `name` from the viewer's @members. Returns false if it is not listed. */
 static bool member_line(const struct cluster *c, int viewer, const char *name, char id[32],
 			char role[16])
 {
@@ -113,7 +113,7 @@ static void wipe(struct cluster *c, int i)
 	assert_int_equal(mkdir(c->nodes[i].data, 0700), 0);
 }
 
-/* --- a load that must never notice --- */
+/* --- a write load that must never fail --- */
 
 struct load {
 	struct cluster *c;
@@ -156,7 +156,7 @@ static void check_load(const struct load *l, int node)
 				     l->written);
 }
 
-/* Node i is asked for as a member, and started; the cluster is then one of i + 1. */
+/* Adds node i as a member and starts it. The cluster then has i + 1 voters. */
 static void grow(struct cluster *c, int i)
 {
 	list_for(c, i, i + 1);
@@ -201,7 +201,7 @@ static bool is_silent(void *ctx)
 	       strcmp(text, s->what) == 0;
 }
 
-/* It is missed by all, and healthy is who still answers. */
+/* The viewer must report the member `dead` as silent, and itself as healthy. */
 static void expect_silent(const struct cluster *c, int viewer, const char *dead)
 {
 	struct sight s = {.c = c, .viewer = viewer, .what = dead};
@@ -235,25 +235,27 @@ static void a_dead_member_is_replaced_with_one_command_each(void **state)
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "kept"), 0);
 	cluster_agree(c);
 	node_kill(c, dead);
-	/* It gives the daemon 5 seconds to end: those that the silence takes anyway. */
+	/* tallyctl recover waits 5 seconds for the daemon to exit. The dead member needs that long
+	 * anyway to count as silent. */
 	expect(c, leader, 1, "in use by the tallyfs daemon with process ID", "recover",
 	       c->nodes[leader].data);
 	expect_silent(c, leader, c->nodes[dead].name);
 	expect_silent(c, other, c->nodes[dead].name);
 	expect(c, other, 0, "", "member", "remove", c->nodes[dead].name);
 	expect(c, other, 0, "", "member", "add", "n4", address(c, 3));
-	/* Started with a list of its own: the members that it knows of, and itself. */
+	/* The new node starts with its own cluster=, which names one existing member and itself. */
 	snprintf(c->nodes[3].cluster, sizeof(c->nodes[3].cluster), "%s=%s/n4=%s",
 		 c->nodes[other].name, address(c, other), address(c, 3));
 	node_start(c, 3);
 	await_role(c, other, "n4", "voter");
 	assert_true(file_is(path("%s/f", c->nodes[3].mount), "kept"));
-	/* It counts: with it alone the other one goes on. */
+	/* The new node votes: with the one remaining member, it forms a quorum. */
 	node_kill(c, leader);
 	cluster_leader(c);
 	assert_int_equal(file_write(path("%s/g", c->nodes[3].mount), "goes on"), 0);
 	assert_true(file_is(path("%s/g", c->nodes[other].mount), "goes on"));
-	/* Asked before the node knows of the loss, it waits, but not until tallyctl gives up. */
+	/* The health check comes before the node knows of the loss. It waits, but answers before
+	 * tallyctl times out. */
 	struct run_result r;
 	node_kill(c, 3);
 	tallyctl(c, other, &r, "endpoint", "health", NULL);
@@ -272,8 +274,8 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 		assert_int_equal(file_write(path("%s/f%d", c->nodes[0].mount, i), path("%d", i)),
 				 0);
 	assert_true(member_line(c, other, c->nodes[lost].name, before, role));
-	/* Three times: the second life is no more to be believed than the first, nor the third,
-	 * which finds its node file. */
+	/* The node loses its data three times, and must not be trusted after any of them. The third
+	 * time, its node file survives. */
 	for (int round = 0; round < 3; round++) {
 		node_kill(c, lost);
 		if (round < 2) {
@@ -293,7 +295,8 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 				file_is(path("%s/f%d", c->nodes[lost].mount, i), path("%d", i)));
 	}
 	await_health(c, lost, "ok");
-	/* It is a member like any other: it survives a restart, and one of the others. */
+	/* The node is now an ordinary member. It survives a restart, and the loss of another
+	 * member. */
 	assert_int_equal(node_end(c, lost), 0);
 	node_start(c, lost);
 	node_kill(c, other);
@@ -301,7 +304,8 @@ static void a_follower_that_lost_its_data_comes_back_by_itself(void **state)
 	assert_int_equal(file_write(path("%s/again", c->nodes[lost].mount), "yes"), 0);
 }
 
-/* LMDB may have old copies of a page, so each place is changed. */
+/* Replaces `from` by `to` in the node's files. LMDB may have old copies of a page, so every
+ * occurrence is changed. */
 static void damage(const struct cluster *c, int node, const char *files, const char *from,
 		   const char *to)
 {
@@ -346,11 +350,11 @@ static void a_node_that_finds_its_data_damaged_gets_a_copy_by_itself(void **stat
 struct lost {
 	const struct cluster *c;
 	int lost, keeper;
-	bool known; /* to the one that answers */
+	bool known; /* The member that answers knows the lost node. */
 };
 
-/* Who began with a first id was noted by a majority, so by one of the others at least. If that is
- * only the one that is away, its word is waited for. */
+/* A majority has recorded each node that started with its initial id, so at least one other member
+ * knows it. If only the absent member does, the node waits for that member's answer. */
 static bool waits_without_its_data(void *ctx)
 {
 	struct lost *l = ctx;
@@ -362,8 +366,8 @@ static bool waits_without_its_data(void *ctx)
 					     l->c->nodes[l->keeper].name)) == 0;
 }
 
-/* The entry is on n1 and n3 alone. n3 forgets it, and n1 is away: n2 and n3 are two of three, and
- * must not go on without it. */
+/* The entry is only on `keeper` and `lost`. Then `lost` is wiped and `keeper` is down. The two
+ * running nodes are a majority, but must not go on without the entry. */
 static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 {
 	(void)state;
@@ -386,7 +390,7 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 	char leader[32];
 	assert_true(node_field(c, behind, "leader", leader, sizeof(leader)));
 	assert_string_equal(leader, "none");
-	/* With the keeper back everything is there, on all three. */
+	/* Once `keeper` is back, all three nodes have the file. */
 	node_start(c, keeper);
 	await_role(c, keeper, c->nodes[lost].name, "voter");
 	for (int i = 0; i < 3; i++)
@@ -399,8 +403,8 @@ static void a_removed_node_learns_it_and_disturbs_nobody(void **state)
 	struct cluster *c = cluster_up(3, NULL);
 	int leader = cluster_leader(c), gone = (leader + 1) % 3, other = (leader + 2) % 3;
 	assert_int_equal(file_write(path("%s/f", c->nodes[gone].mount), "before"), 0);
-	/* Removed while it is down, so that only others can tell it. (It ends well: what it had
-	 * applied it will still have.) */
+	/* The node is removed while it is down, so only other members can tell it. It exits
+	 * cleanly, so it keeps what it has applied. */
 	assert_int_equal(node_end(c, gone), 0);
 	expect(c, other, 0, "", "member", "remove", c->nodes[gone].name);
 	uint64_t term = node_number(c, leader, "term");
@@ -454,7 +458,7 @@ static void what_cannot_be_done_is_refused_with_the_reason(void **state)
 	expect(c, a, 0, "", "member", "add", "n4", address(c, 3), "--learner");
 	expect(c, a, 1, "has not caught up", "member", "promote", "n4");
 	expect(c, a, 1, "learner", "move-leader", "n4");
-	/* It learns, and does not count. */
+	/* The learner receives the log, but does not count for the quorum. */
 	list_for(c, 3, 4);
 	node_start(c, 3);
 	assert_int_equal(file_write(path("%s/f", c->nodes[a].mount), "x"), 0);
@@ -462,7 +466,7 @@ static void what_cannot_be_done_is_refused_with_the_reason(void **state)
 	await_role(c, 3, "n4", "learner");
 	assert_true(node_field(c, 3, "role", (char[16]){0}, 16));
 	node_kill(c, b);
-	/* The leader takes it for alive for an election timeout. */
+	/* The leader considers the killed node alive for an election timeout. */
 	const struct timespec timeout = {.tv_sec = 1};
 	nanosleep(&timeout, NULL);
 	expect(c, a, 1, "no majority", "member", "remove", c->nodes[a].name);
@@ -474,7 +478,7 @@ static void what_cannot_be_done_is_refused_with_the_reason(void **state)
 	await_role(c, a, "n4", "voter");
 }
 
-/* n1 and n2 are lost with their disks. n3 has been on its own for a while, and is killed. */
+/* n1 and n2 are lost with their disks. n3 runs alone for a while, and is then killed. */
 static void the_only_survivor_begins_a_new_cluster(void **state)
 {
 	(void)state;
@@ -491,7 +495,7 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	cluster_agree(c);
 	node_kill(c, 0);
 	node_kill(c, 1);
-	/* The daemon is still ending when the unmount is over. */
+	/* The daemon is still shutting down when the unmount returns. */
 	assert_int_equal(umount2(m, 0), 0);
 	tallyctl(c, 2, &r, "recover", c->nodes[2].data, NULL);
 	if (r.status != 0 || !strstr(r.out, "keys: 10\n") ||
@@ -500,7 +504,7 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 		cluster_fail("recover: status %d: %s%s", r.status, r.out, r.err);
 	run_done(&r);
 	node_kill(c, 2);
-	/* Its cluster= still names all three. */
+	/* The node's cluster= still names all three old members. */
 	node_start(c, 2);
 	for (int i = 0; i < 10; i++) {
 		assert_true(file_is(path("%s/f%d", m, i), path("%d", 2 * i + 1)));
@@ -508,8 +512,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	}
 	wipe(c, 0);
 	expect(c, 2, 0, "", "member", "add", "n1", address(c, 0));
-	/* An old member that comes back all the same leads nobody astray, though it knows of more
-	 * changes of members. */
+	/* An old member that comes back anyway must not disturb the new cluster, although it has
+	 * seen more membership changes. */
 	node_start(c, 1);
 	node_start(c, 0);
 	await_role(c, 2, "n1", "voter");
@@ -519,8 +523,8 @@ static void the_only_survivor_begins_a_new_cluster(void **state)
 	await_role(c, 2, "n2", "none");
 }
 
-/* As after a recovery, with the old lines in fstab: n2 and n3 alone would be a majority of what
- * their cluster= names. */
+/* This happens after a recovery, with the old lines in fstab. n2 and n3 alone would be a majority
+ * of the members in their cluster=. */
 static void added_machines_that_name_only_each_other_join_all_the_same(void **state)
 {
 	(void)state;
@@ -538,15 +542,16 @@ static void added_machines_that_name_only_each_other_join_all_the_same(void **st
 	}
 }
 
-/* On a serial mount too: its own state would be an empty tree at first, and whoever makes a copy
- * equal to that has lost it. */
+/* True once the second node has applied some keys. A joining node must not serve reads, even on a
+ * serial mount. Its tree is empty at first, and a program that mirrors it would delete its own
+ * copy. */
 static bool has_applied_some(void *ctx)
 {
 	char text[32];
 	return node_field(ctx, 1, "keys", text, sizeof(text)) && strtoull(text, NULL, 10) > 0;
 }
 
-/* Its small disk stops the copy halfway. */
+/* The joining node's small disk stops it halfway through catching up. */
 static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(void **state)
 {
 	static const char data[200000];
@@ -573,7 +578,7 @@ static void a_node_that_was_stopped_while_it_joined_shows_no_part_of_the_files(v
 	node_start(c, 0);
 	await_health(c, 1, "ok");
 	assert_int_equal(try_open(path("%s/59", c->nodes[1].mount), 0), 0);
-	/* From now on it needs nobody. */
+	/* Having caught up once, the node serves reads without any other member. */
 	node_kill(c, 0);
 	assert_int_equal(node_end(c, 1), 0);
 	node_start(c, 1);
@@ -593,7 +598,7 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	expect(c, 0, 0, "", "member", "add", "n2", address(c, 1), "--learner");
 	node_start(c, 1);
 	assert_true(file_is(path("%s/f", c->nodes[1].mount), "there"));
-	/* It has lost its data, and nobody is there: it gives up and says so. */
+	/* The node has lost its data, and no member answers. It exits and says why. */
 	assert_int_equal(node_end(c, 1), 0);
 	node_kill(c, 0);
 	dir_remove(path("%s/wal", c->nodes[1].data));
@@ -602,7 +607,7 @@ static void a_node_that_joins_is_mounted_once_it_has_the_files(void **state)
 	struct run_result r;
 	node_argv(c, 1, argv);
 	options = argv[5];
-	argv[3] = "-o"; /* not -f */
+	argv[3] = "-o"; /* replaces -f, so the daemon starts in the background */
 	argv[4] = options;
 	argv[5] = NULL;
 	run_command(&r, argv, NULL, 0, CLUSTER_WAIT_MS);

@@ -1,4 +1,4 @@
-/* Networks that fail in part: no majority, late frames, slow lines and single broken links. */
+/* Tests partial network failures: no quorum, late frames, slow links and single broken links. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* So many calls take far longer than CLUSTER_WAIT_MS if each waits for timeout=. */
+/* This many calls take far longer than CLUSTER_WAIT_MS if each waits for timeout=. */
 #define CALLS 60
 
 static const char *file_on(const struct cluster *c, int node)
@@ -26,7 +26,7 @@ static bool can_write(void *name)
 	return file_write(name, "again") == 0;
 }
 
-/* Reads and changes fail on the first node, and do not wait one after the other. */
+/* Reads and changes on the first node must fail without each waiting for its own timeout. */
 static void expect_calls_to_fail_at_once(const struct cluster *c, int read_error)
 {
 	double begin = now_seconds();
@@ -48,8 +48,8 @@ static void calls_fail_at_once_when_the_majority_was_silent_for_the_timeout(void
 	node_kill(c, 2);
 	expect_calls_to_fail_at_once(c, -ETIMEDOUT);
 
-	/* A node that starts alone counts from its start. With degraded=serial it goes on
-	 * reading. */
+	/* A node that starts alone measures the outage from its start. With degraded=serial it
+	 * still serves reads. */
 	assert_int_equal(node_end(c, 0), 0);
 	snprintf(c->nodes[0].options, sizeof(c->nodes[0].options), "degraded=serial");
 	node_start(c, 0);
@@ -94,7 +94,8 @@ static bool has_come(void *seconds)
 	return now_seconds() >= *(double *)seconds;
 }
 
-/* The promise under test is about time: it holds from twice timeout= on. */
+/* Waits for twice timeout=. Only after that time is a failed change guaranteed not to take
+ * effect. */
 static void let_changes_expire(void)
 {
 	double at = now_seconds() + 2;
@@ -128,7 +129,7 @@ static bool can_write_newer(void *name)
 	return file_write(name, "newer") == 0;
 }
 
-/* With `idle`, the timer has begun to publish a part of the save before the close. */
+/* With `idle`, the idle timer has begun to write back a part of the save before the close. */
 static void fail_a_save_and_overwrite_it(bool idle)
 {
 	struct cluster *c = cluster_up(3, LATE_OPTIONS);
@@ -150,7 +151,7 @@ static void fail_a_save_and_overwrite_it(bool idle)
 	node_continue(c, late);
 	assert_true(wait_until(is_settled, &c->nodes[late], CLUSTER_WAIT_MS));
 	assert_true(file_is(file_on(c, late), "newer"));
-	/* The end of the daemon publishes whatever it still means to publish. */
+	/* At shutdown, the daemon writes back whatever is still pending. */
 	assert_int_equal(node_end(c, late), 0);
 	cluster_leader(c);
 	assert_true(file_is(file_on(c, b), "newer"));
@@ -207,7 +208,7 @@ static void a_forwarded_change_that_arrives_late_is_dropped(void **state)
 	assert_true(file_is(file_on(c, 1), "again"));
 }
 
-/* Starts three nodes on hosts of their own. */
+/* Starts three nodes, each in its own network namespace. */
 static struct cluster *hosts_up(const char *options)
 {
 	cluster_require();
@@ -256,7 +257,7 @@ static void a_save_crosses_a_slow_line_once(void **state)
 		skip();
 	}
 	assert_int_equal(file_put(file_on(c, slow), 0, content, sizeof(content)), 0);
-	/* This write waits behind all copies of the first one. */
+	/* This write queues behind every copy of the first write that was sent. */
 	assert_int_equal(file_write(file_on(c, slow), "x"), 0);
 	assert_in_range(bytes_sent(slow), sizeof(content), sizeof(content) * 3 / 2);
 }
@@ -285,7 +286,8 @@ static bool first_node_is_well(void *c)
 	return node_field(c, 0, "health", health, sizeof(health)) && strcmp(health, "ok") == 0;
 }
 
-/* Nothing may fail the test while the disk is frozen, because the daemon could not be ended. */
+/* Nothing may fail the test while the disk is frozen, because the daemon could not be stopped
+ * then. */
 static void a_node_whose_disk_has_stalled_says_so(void **state)
 {
 	(void)state;

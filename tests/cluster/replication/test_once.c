@@ -1,5 +1,5 @@
-/* A write that is on its way when its leader dies is carried out once, and nobody hears of it: no
- * error, nothing lost, nothing twice. */
+/* Tests that a write in flight when the leader dies is applied exactly once. The writer gets no
+ * error. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -15,14 +15,14 @@
 #define WRITERS 6
 #define LINE_BYTES 16
 
-/* Appends lines through a mount, or puts keys with tallyctl, each with its number. */
+/* A thread that appends numbered lines through a mount, or puts numbered keys with tallyctl. */
 struct writer {
 	const struct cluster *cluster;
 	int node;
 	int id;
 	bool by_mount;
 	atomic_bool *stop;
-	atomic_int done; /* acknowledged: 0 to done - 1 */
+	atomic_int done; /* Writes 0 to done - 1 are acknowledged. */
 	char error[300];
 };
 
@@ -98,7 +98,7 @@ static void check_keys(const struct cluster *c, int node, const struct writer *w
 			if (occurrences(r.out, path("\"keys/w%d-%d\"", i, n)) != 1)
 				cluster_fail("put %d of writer %d is lost", n, i);
 	}
-	/* One version each: nothing was applied twice. */
+	/* Each key has one version, so nothing was applied twice. */
 	assert_int_equal(occurrences(r.out, "\"version\":1,"), keys);
 	assert_int_equal(occurrences(r.out, "\"version\":"), keys);
 	run_done(&r);

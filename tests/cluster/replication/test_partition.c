@@ -1,5 +1,5 @@
-/* Nodes that are cut off (stopped, not dead): they answer late or not at all, never with what has
- * been overwritten since. */
+/* Tests nodes that are cut off (stopped, but not dead). They answer late or not at all, and never
+ * with data that has since been overwritten. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/netns.h"
@@ -19,7 +19,7 @@
 #define NODES 3
 #define READERS 4
 #define STATUS_SIZE 400
-/* What an operation may take beyond timeout= until the caller has its answer, on a busy machine. */
+/* The time beyond timeout= that a call may take on a busy machine. */
 #define SLACK_S 1.0
 
 struct pending_read {
@@ -35,8 +35,8 @@ static void *read_now(void *arg)
 	return NULL;
 }
 
-/* Stops the leader, lets the others overwrite f, asks the old leader's mount while it is still
- * stopped, and continues it. */
+/* Stops the leader and lets the other nodes overwrite f. Then starts reads on the old leader's
+ * mount, and continues the old leader. */
 static int depose_and_ask(struct cluster *c, int round)
 {
 	pthread_t threads[READERS];
@@ -54,8 +54,8 @@ static int depose_and_ask(struct cluster *c, int round)
 		snprintf(reads[i].name, sizeof(reads[i].name), "%s/f", c->nodes[old].mount);
 		assert_int_equal(pthread_create(&threads[i], NULL, read_now, &reads[i]), 0);
 	}
-	/* The requests must be waiting in the old leader's queue when it goes on; opening takes far
-	 * less than this. */
+	/* The requests must be in the old leader's queue when it continues. An open takes far less
+	 * than this pause. */
 	const struct timespec moment = {.tv_nsec = 20000000};
 	nanosleep(&moment, NULL);
 	node_continue(c, old);
@@ -127,8 +127,8 @@ static void a_write_that_outlives_its_leader_takes_effect_exactly_once(void **st
 		int old = cluster_leader(c);
 		int writer = (old + 1) % NODES;
 		node_stop(c, old);
-		/* Forwarded to a leader that does not answer: the next one must take it over,
-		 * once. */
+		/* The append is forwarded to a leader that does not answer. The next leader must
+		 * apply it exactly once. */
 		acked += file_append(path("%s/log", c->nodes[writer].mount),
 				     path("line %d\n", round)) == 0;
 		node_continue(c, old);
@@ -280,7 +280,7 @@ static struct cluster *hosts_up(void)
 	return c;
 }
 
-/* Only the first read may have to find out that nobody else is there. */
+/* Only the first read may have to wait to find out that no other node is reachable. */
 static void a_host_whose_cable_is_pulled_goes_on_reading_with_degraded_serial(void **state)
 {
 	(void)state;
@@ -365,11 +365,11 @@ static void control_files_never_wait_for_the_cluster(void **state)
 	cluster_agree(c);
 	stop_all_but(c, 1);
 	expect_control_files(c, 1);
-	/* And when it is known that nobody leads. */
+	/* The control files also answer once the node knows that there is no leader. */
 	struct no_leader w = {c, 1};
 	assert_true(wait_until(knows_no_leader, &w, CLUSTER_WAIT_MS));
 	expect_control_files(c, 1);
-	/* Nor does the root, but what is in it is another matter. */
+	/* stat(2) of the root needs no quorum either, but its listing and its files do. */
 	double begin = now_seconds();
 	assert_int_equal(stat(m, &st), 0);
 	assert_true(now_seconds() - begin < 0.5);
@@ -406,8 +406,9 @@ static bool is_gone(void *ctx)
 	return stat(ctx, &st) != 0;
 }
 
-/* The kernel looks a directory's name up again after ten seconds. If the answer were an error, it
- * would unmount what is below. And a path of several such names is one call, which waits once. */
+/* The kernel looks a directory's name up again after ten seconds. An error would make it unmount
+ * whatever is mounted below. A path with several such names is one call, and must wait only
+ * once. */
 static void a_directory_stays_known_without_a_quorum(void **state)
 {
 	(void)state;
@@ -429,7 +430,7 @@ static void a_directory_stays_known_without_a_quorum(void **state)
 	double begin = now_seconds();
 	int error = try_open(deep, O_RDONLY);
 	expect_timeout("open at the end of a long path", error, now_seconds() - begin);
-	/* Other names are other calls. */
+	/* A lookup of another name is a separate call, with its own timeout. */
 	for (int i = 0; i < 2; i++) {
 		begin = now_seconds();
 		error = try_open(path("%s/none%d", c->nodes[0].mount, i), O_RDONLY);

@@ -1,5 +1,5 @@
-/* Nothing takes more room than it was admitted for: through the mount, with real quotas and
- * disks. */
+/* Tests that no change takes more space than it was admitted for. It works through the mount, with
+ * real quotas and disks. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -21,7 +21,7 @@
 
 static char bytes[2 * MIB];
 
-/* One node, whose mount is the working directory, and is open to all. */
+/* Starts one node. Its mount becomes the working directory, and is writable for all users. */
 static struct cluster *up(const char *options, const char *disk)
 {
 	cluster_require();
@@ -58,7 +58,7 @@ static int put_as(uid_t uid, const char *name, size_t size)
 	return error;
 }
 
-/* Returns the first error, or 0 if the user could write the file so often. */
+/* Writes the file `times` times as the user. Returns the first error, or 0. */
 static int rewrite_as(uid_t uid, const char *name, size_t size, int times)
 {
 	int error = 0;

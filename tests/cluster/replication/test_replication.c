@@ -1,5 +1,5 @@
-/* Three nodes and nobody fails: what one mount writes the others read, races have one winner, and
- * nothing is torn or lost. */
+/* Tests three nodes without failures. Each mount reads what the others write, races have one
+ * winner, and no write is torn or lost. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -23,7 +23,7 @@ struct racer {
 	int rounds;
 	pthread_barrier_t *gate;
 	int *results; /* one for each round */
-	int error;    /* the first unexpected one */
+	int error;    /* the first unexpected error */
 };
 
 static void race(struct cluster *c, int count, void *(*work)(void *), struct racer *racers)
@@ -48,7 +48,7 @@ static void race_done(struct racer *racers)
 		free(racers[i].results);
 }
 
-/* In each round exactly one got 0, and all others got `lost`. */
+/* In each round, exactly one racer must have got 0, and all others `lost`. */
 static void expect_one_winner(struct racer *racers, int count, int lost)
 {
 	for (int round = 0; round < count; round++) {
@@ -220,7 +220,8 @@ static void a_directory_that_was_replaced_elsewhere_is_not_taken_for_the_new_one
 	assert_int_equal(rmdir(path("%s/d", c->nodes[0].mount)), 0);
 	assert_int_equal(mkdir(path("%s/d", c->nodes[0].mount), 0755), 0);
 	assert_int_equal(file_write(path("%s/d/f", c->nodes[0].mount), "new"), 0);
-	/* Whoever sits in the old one may look into the new one, but changes nothing there. */
+	/* A descriptor of the old directory may look into the new one, but can change nothing
+	 * there. */
 	assert_int_equal(unlinkat(dir, "f", 0), -1);
 	assert_int_equal(mkdirat(dir, "made", 0755), -1);
 	assert_int_equal(openat(dir, "made", O_WRONLY | O_CREAT | O_CLOEXEC, 0644), -1);
@@ -288,7 +289,7 @@ struct watcher {
 	char bad[64];
 };
 
-/* Every read must find one letter throughout, and never nothing. */
+/* Every read must return one letter throughout, and never an empty file. */
 static void *watch_for_torn_content(void *arg)
 {
 	struct watcher *w = arg;
@@ -352,12 +353,12 @@ static void readers_never_see_torn_or_empty_content(void **state)
 
 struct expecter {
 	const char *mount;
-	atomic_int *round; /* -1: over */
+	atomic_int *round; /* -1 when the test is over */
 	int seen;
 	char bad[64];
 };
 
-/* Each new file is read as long as it is the newest: it is not there, or it is whole. */
+/* Keeps reading the newest file, which must be either absent or whole. */
 static void *expect_whole_or_absent(void *arg)
 {
 	struct expecter *e = arg;
@@ -445,7 +446,8 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	assert_int_equal(try_open(there, O_WRONLY | O_CREAT | O_EXCL), 0);
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(unlink(there), 0);
-	/* Whoever does not insist may write, and the file that was made with O_EXCL is refused. */
+	/* A writer without O_EXCL may take the name. The file that was created with O_EXCL is then
+	 * refused. */
 	fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, "HERE", 4), 4);
@@ -453,7 +455,7 @@ static void a_name_reserved_on_one_node_is_refused_on_the_others(void **state)
 	assert_int_equal(close(fd) < 0 ? errno : 0, EEXIST);
 	assert_true(file_is(there, "from there"));
 	assert_int_equal(unlink(there), 0);
-	/* The boot of a node that dies ends what it had reserved, as soon as it is back. */
+	/* The reservations of a killed node end as soon as that node has restarted. */
 	fd = open(here, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
 	assert_true(fd >= 0);
 	node_kill(c, 0);

@@ -1,4 +1,4 @@
-/* Machines that are put back to a snapshot of their disk, and clones of machines. */
+/* Tests machines that are rolled back to a snapshot of their disk, and clones of machines. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 #include "tests/lib/run.h"
@@ -59,7 +59,7 @@ static bool log_says(void *ctx)
 	return says;
 }
 
-/* The text is the id that the node must no longer have. */
+/* True once the node is a healthy voter with a new id. `text` is the old id. */
 static bool is_new_voter(void *ctx)
 {
 	const struct sight *s = ctx;
@@ -128,7 +128,7 @@ static bool put_succeeds(void *ctx)
 	return status == 0;
 }
 
-/* The node starts once after its snapshot, so its count of boots repeats after the rollback. */
+/* The node starts once after its snapshot, so its boot count repeats after the rollback. */
 static struct cluster *work_after_a_snapshot(int victim, const char **old_id)
 {
 	cluster_require();
@@ -165,8 +165,8 @@ static bool save_succeeds(void *ctx)
 	return file_write(in(s->c, s->node, s->text), "off") == 0;
 }
 
-/* The others have started again and remember nothing, so the log has to tell. The node is mounted
- * by then, and the save must not end in the bare mount point while it heals. */
+/* The other nodes have restarted and remember nothing, so only the log can reveal the rollback. The
+ * node is mounted by then. While it heals, the save must not land in the bare mount point. */
 static void a_node_that_starts_before_the_others_heals_while_it_is_mounted(void **state)
 {
 	(void)state;
@@ -186,7 +186,7 @@ static void a_node_that_starts_before_the_others_heals_while_it_is_mounted(void 
 	assert_true(file_is(in(c, 2, "f9"), "new"));
 }
 
-/* Node 3 of four is the clone of node 2. */
+/* Runs node 3 as a clone of node 2. The cluster must refuse the clone. */
 static void run_clone(struct cluster *c, const char *host)
 {
 	struct run_result r;

@@ -1,5 +1,6 @@
-/* Users on small disks do at random whatever stores more than they write: hard links, attributes,
- * renames of directories, long paths, and deleted files that stay open. Root writes all the while.
+/* Tests space accounting on small disks, with random operations that store more than they write.
+ * Users make hard links, xattrs and long paths, rename directories, and keep deleted files open.
+ * Root writes all the while.
  *
  * ROOM_SECONDS is the length of both runs together, and ROOM_SEED repeats the users' choices. */
 #include "tests/lib/cluster.h"
@@ -29,7 +30,7 @@
 /* The sum of the table in store/server/README.md, with an index of 8 MiB. */
 #define MEMORY_BYTES_MAX (316 * MIB)
 
-/* In memory that the users share with the test. */
+/* Counters in memory that the user processes share with the test. */
 struct tally {
 	_Atomic bool stop;
 	_Atomic uint64_t done;
@@ -86,7 +87,7 @@ static int user_touches(struct user *u)
 					: chmod(u->file, 0600 + draw(u, 64)));
 }
 
-/* The directory changes places with another, or with one at the end of a long path. */
+/* Exchanges the directory with another, which is sometimes at the end of a long path. */
 static int user_exchanges(struct user *u)
 {
 	char other[4000];
@@ -118,7 +119,7 @@ static int user_symlinks(struct user *u)
 	return errno_of(symlink(target, name));
 }
 
-/* Another process, or root, can have moved or deleted anything. */
+/* Another process, or root, may have moved or deleted anything. */
 static bool is_expected(int error)
 {
 	static const int expected[] = {0,      ENOSPC, ENOENT, ESTALE,
@@ -129,7 +130,8 @@ static bool is_expected(int error)
 	return false;
 }
 
-/* Returns the first errno that has nothing to do with room or with the others. */
+/* Runs random steps as the user. Returns the first errno that neither a lack of space nor another
+ * process explains. */
 static int user_runs(const char *mount, unsigned uid, unsigned seed, struct tally *t)
 {
 	static int (*const steps[])(struct user * u) = {
@@ -186,8 +188,8 @@ static uint64_t memory_of(int pid)
 	return line ? strtoull(line + strlen("RssAnon:"), NULL, 10) << 10 : 0;
 }
 
-/* Without history the users may make more of it, so they never wait for long. Now and then root
- * also deletes one of their directories. */
+/* Root compacts, which frees space for new history, so the users never wait for long. Now and then
+ * root also deletes one of their directories. */
 static void root_tidies(struct cluster *c, unsigned round)
 {
 	struct run_result r;
@@ -257,7 +259,7 @@ static void users_do_their_worst(uint64_t quota)
 	     (double)node_number(c, 0, "db_bytes") / MIB, (double)most.memory / MIB);
 	assert_true(t->done > 0);
 	assert_in_range(most.used, 1, quota + quota / 4);
-	/* Sanitizers keep freed memory. */
+	/* Sanitizers retain freed memory. */
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
 	assert_in_range(most.memory, 1, MEMORY_BYTES_MAX);
 #endif

@@ -1,4 +1,5 @@
-/* A cluster with a secret: who has it is in, who has not stays out, and the counters tell. */
+/* Tests secret=. Nodes and clients with the secret are admitted, others are refused, and the
+ * counters show it. */
 #include "base/fd_limit.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -21,7 +22,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A secret's file in the cluster's folder. */
+/* Writes a secret to a file in the cluster's directory, and returns the path. */
 static const char *write_secret(struct cluster *c, const char *name, const char *content)
 {
 	const char *file = path("%s/%s", c->dir, name);
@@ -93,8 +94,8 @@ static bool is_said(void *ctx)
 	return node_field(s->c, s->node, "health", text, sizeof(text)) && strstr(text, s->what);
 }
 
-/* Starts the third one of three with other options, and expects that it has no part in the cluster
- * and that both sides count its frames under `field`. */
+/* Starts the third of three nodes with other options. It must stay outside the cluster, and both
+ * sides must count the refused frames under `field`. */
 static struct cluster *expect_outsider(const char *options, const char *content, const char *field,
 				       const char *health)
 {
@@ -122,7 +123,7 @@ static struct cluster *expect_outsider(const char *options, const char *content,
 		cluster_fail("the health of n3 does not say: %s", health);
 	expect_working(c, 0, 1, "without it");
 	assert_int_equal(try_open(path("%s/f", c->nodes[2].mount), O_RDONLY), -ETIMEDOUT);
-	/* Once it is given the secret, it is one of them. */
+	/* With the right secret, the node joins the cluster. */
 	assert_int_equal(node_end(c, 2), 0);
 	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options), "secret=%s", ours);
 	node_start(c, 2);
@@ -137,7 +138,8 @@ static void a_node_with_another_secret_cannot_join(void **state)
 	struct cluster *c =
 		expect_outsider("timeout=1s", "what only one of us knows", "frames_forged",
 				"other nodes refuse this node's messages: their secret= differs");
-	/* With the wrong one again it is cut off. It can show what it has, and says so. */
+	/* With the wrong secret, the node is cut off again. It serves its own state, and reports
+	 * that. */
 	assert_int_equal(node_end(c, 2), 0);
 	snprintf(c->nodes[2].options, sizeof(c->nodes[2].options),
 		 "secret=%s/other,degraded=serial", c->dir);
@@ -186,7 +188,8 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	expect_ctl(tcp, other, 1, "", "did not accept the secret");
 	assert_int_equal(node_number(c, 0, "requests_refused"), 2);
 	expect_ctl(c->nodes[0].data, NULL, 0, "value", "");
-	/* From the environment, and refused by name when others can read it. */
+	/* The secret's path can come from the environment. A file that other users can read is
+	 * refused, and the message names it. */
 	setenv("TALLYCTL_SECRET", ours, 1);
 	expect_ctl(tcp, NULL, 0, "value", "");
 	assert_int_equal(chmod(ours, 0640), 0);
@@ -194,7 +197,7 @@ static void tallyctl_needs_the_secret_over_tcp(void **state)
 	unsetenv("TALLYCTL_SECRET");
 }
 
-/* --- a key is changed --- */
+/* --- key rotation --- */
 
 struct load {
 	const struct cluster *c;
@@ -236,8 +239,7 @@ static bool has_read_again(void *ctx)
 	return times == a->times && atomic_load(&a->load->written) >= a->written;
 }
 
-/* Each node reads the file by itself, and the others still have the keys of the step before. */
-/* The name leads to another file from now on, as where keys are handed out with symbolic links. */
+/* Points the secret's path at a new file, as systems do that distribute keys by symbolic links. */
 static void write_key(const struct cluster *c, int step, const char *content)
 {
 	char file[128], link[128];
@@ -249,6 +251,7 @@ static void write_key(const struct cluster *c, int step, const char *content)
 	assert_int_equal(rename(link, c->secret), 0);
 }
 
+/* Makes each node reread the secret in turn, while the later nodes still have the previous keys. */
 static void change_key(struct cluster *c, struct load *l, int step, const char *content)
 {
 	write_key(c, step, content);
@@ -287,7 +290,8 @@ static void a_key_is_changed_while_all_go_on(void **state)
 
 /* --- host names --- */
 
-/* Other resolvers than /etc/hosts are not asked: none listens there. */
+/* Replaces /etc/hosts in a private mount namespace. DNS gives no answers, because nothing listens
+ * at the configured name server. */
 static void use_hosts(struct cluster *c, const char *hosts)
 {
 	const char *file = path("%s/hosts", c->dir), *resolver = path("%s/resolv.conf", c->dir);
@@ -325,7 +329,7 @@ static void members_are_found_by_names_and_one_without_address_is_reported(void 
 	struct said why = {c, 0, "does not resolve"};
 	if (!wait_until(is_said, &why, CLUSTER_WAIT_MS))
 		cluster_fail("the health of n1 does not tell of the name without an address");
-	/* It gets one, and the others notice. */
+	/* The third name gets an address, and the other nodes notice. */
 	use_hosts(c, "127.0.0.1 localhost app_n1_1 app_n2_1 app_n3_1\n");
 	node_start(c, 2);
 	cluster_leader(c);
@@ -337,8 +341,8 @@ static void members_are_found_by_names_and_one_without_address_is_reported(void 
 #define CROWD 1200
 #define FEW_DESCRIPTORS 1024
 
-/* Connects as nanomsg does, and says nothing more. Fewer may get in, since the node has no more
- * descriptors than that. */
+/* Opens up to CROWD connections that send nanomsg's greeting and nothing more. Returns their
+ * number, which is smaller if the node runs out of descriptors. */
 static int crowd_in(int port, int *fds)
 {
 	struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
@@ -355,7 +359,7 @@ static int crowd_in(int port, int *fds)
 	return CROWD;
 }
 
-/* Both nodes are needed, and need new files for their logs. */
+/* Both nodes are needed for the quorum, and both must open new log segments. */
 static void a_crowd_of_strangers_does_not_stop_the_cluster(void **state)
 {
 	(void)state;

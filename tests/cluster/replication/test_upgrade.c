@@ -1,4 +1,5 @@
-/* Today's programs read a data directory and a snapshot of version 0.2.0, and write on.
+/* Tests that today's programs read a data directory and a snapshot of version 0.2.0, and can write
+ * on.
  *
  * tests/fixtures/make.sh made both. It did the same work in two directories. In the data directory,
  * "stored" is in the store, and "logged" is only in the log. */

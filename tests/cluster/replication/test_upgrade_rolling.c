@@ -1,9 +1,10 @@
-/* Three nodes go from version 0.2.0 to today's programs, one at a time, while clients write.
+/* Tests a rolling upgrade of three nodes from version 0.2.0 to today's programs, while clients
+ * write.
  *
- * `make previous` builds the old programs, or TALLYFS_PREVIOUS names their folder. Without them
- * the tests are skipped.
+ * `make previous` builds the old programs, or TALLYFS_PREVIOUS names their folder. Without them the
+ * tests are skipped.
  *
- * Each node has one client, which rests only while its own node restarts. A majority is always up,
+ * Each node has one client, which pauses only while its own node restarts. A majority is always up,
  * so every operation must succeed, and the test knows exactly what the files must hold. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
@@ -36,8 +37,8 @@ struct client {
 	pthread_t thread;
 	bool running;
 	atomic_bool stop;
-	atomic_int passes;           /* So many passes are complete. */
-	const char *_Atomic failure; /* This is NULL, or says why the client gave up. */
+	atomic_int passes;           /* the number of complete passes */
+	const char *_Atomic failure; /* NULL, or why the client gave up */
 };
 
 static struct client clients[NODES];

@@ -1,5 +1,5 @@
-/* A daemon in a PID namespace of its own, as in a container. The kernel reports the number 0 for
- * every caller outside of that namespace. */
+/* Tests a daemon in its own PID namespace, as in a container. The kernel reports process ID 0 for
+ * every caller outside that namespace. */
 #include "tests/lib/cluster.h"
 #include "tests/lib/files.h"
 

@@ -1,8 +1,8 @@
-/* No user gets what a local disk would refuse, whatever other machines do meanwhile.
+/* Tests that no user gets access that a local disk would refuse, whatever other machines do
+ * meanwhile.
  *
- * Each test has a directory of its own on a cluster of two. Root acts on the first machine,
- * "there", and a user on the second, "here". Nothing waits for the change to arrive, unless the
- * test says so. */
+ * Each test has its own directory on a cluster of two. Root acts on the first machine, "there", and
+ * a user on the second, "here". Nothing waits for the change to arrive, unless the test says so. */
 #include "fs/cache/permission.h"
 #include "tests/lib/files.h"
 #include "tests/lib/posix.h"
@@ -26,7 +26,7 @@
 #define FDS_MAX 256
 
 static struct cluster *cluster;
-static int number; /* of the running test, which names its directory */
+static int number; /* the number of the running test, which names its directory */
 static bool was_open[FDS_MAX];
 
 static const char *there(const char *name)
@@ -44,7 +44,7 @@ static const char *through(int fd)
 	return path("/proc/self/fd/%d", fd);
 }
 
-/* The mode that the daemon shows, whatever the kernel has cached. */
+/* Returns the mode that the daemon reports, whatever the kernel has cached. */
 static mode_t mode_of(int fd)
 {
 	struct statx st;
@@ -206,7 +206,8 @@ static void a_deleted_file_gets_no_setgid_for_another_group(void)
 	equal(st.st_mode & S_ISGID, 0);
 }
 
-/* The kernel would keep the group of a chgrp that is discarded, and allow set-group-ID by it. */
+/* If the chgrp were discarded, the kernel would still cache the new group, and allow set-group-ID
+ * for it. */
 static void a_writers_chgrp_is_not_discarded_with_its_content(void)
 {
 	put_there("f", "1", ALICE, 0755);
@@ -254,7 +255,7 @@ static bool is_empty(void *ctx)
 	return st.stx_size == 0;
 }
 
-/* The kernel's pages have what the user wrote, and O_PATH can run them. */
+/* The kernel's pages still hold what the user wrote, and an O_PATH descriptor can execute them. */
 static void a_deleted_file_gets_no_setuid_back_at_its_last_close(void)
 {
 	put_there("f", "", 0, 04777);
@@ -288,7 +289,7 @@ static void a_deleted_file_stays_closed_after_its_last_close(void)
 	equal(mode_of(held_program), 0755);
 }
 
-/* Puts sleep(1) there, with `last` as one more byte. */
+/* Copies sleep(1) to the other machine, with `last` as one more byte. */
 static void put_program_there(const char *name, char last, uid_t owner, mode_t mode)
 {
 	size_t size;
@@ -309,7 +310,8 @@ static bool runs_from_here(void *ctx)
 	       strstr(name, here("sleep"));
 }
 
-/* The daemon can't tell a program that runs from an execve(2) that has yet to read the mode. */
+/* The daemon cannot distinguish a running program from an execve(2) that has yet to read the
+ * mode. */
 static void a_program_that_runs_gets_no_setuid_of_later_content(void)
 {
 	int status;
@@ -352,7 +354,7 @@ static void chmod_and_chown(void)
 	works(chown(here("owner"), BOB, BOB));
 }
 
-/* cp -p sets the mode by way of an ACL. In a shell, another process than the writer sets it. */
+/* cp -p sets the mode through an ACL. In a shell, a process other than the writer sets the mode. */
 static void wider_permissions_do_not_open_what_was_overwritten(void)
 {
 	const char *const names[] = {"acl", "mode", "owner"};
@@ -402,14 +404,15 @@ static void the_owner_of_discarded_content_gets_no_older_content(void)
 	works(ftruncate(fd, 0));
 	works(fchown(fd, ALICE, ALICE));
 	works(close(fd));
-	/* A write gives the RELEASE time. A look at the file would tell the kernel its owner. */
+	/* This write gives the RELEASE time to arrive. A stat of the file would tell the kernel its
+	 * owner. */
 	equal(file_write(here("g"), "1"), 0);
 	as_alice();
 	chmod(through(held), 0644);
 	holds(!file_is(through(held), "secret"));
 }
 
-/* The kernel copies a write into its pages first. A refused one takes no set-ID bit away. */
+/* The kernel copies a write into its pages first. A refused write clears no set-ID bit. */
 static void a_refused_write_is_not_read(void)
 {
 	static char page[4096], got[sizeof(page)];
@@ -420,7 +423,7 @@ static void a_refused_write_is_not_read(void)
 	int reader = (int)works(open(here("f"), O_RDONLY)),
 	    other = (int)works(open(here("f"), O_WRONLY));
 	int fd = (int)works(open(here("f"), O_WRONLY));
-	/* One publication holds only so many separate ranges. */
+	/* One writeback holds a limited number of separate ranges. */
 	for (off_t at = 2 * sizeof(page); at < 1 << 20 && pwrite(fd, "", 1, at) == 1;)
 		at += 2;
 	memset(page, 'a', sizeof(page));
@@ -454,8 +457,8 @@ static void a_held_directory_gives_no_rights_after_root_took_it_over(void)
 	equal(posix_mode(there("moved")), 0755);
 }
 
-/* The kernel's checks for owners use what it has cached, also after it was told to ask again. So
- * this test lets the time pass during which the daemon checks every call. */
+/* The kernel's owner checks use cached attributes, even after an invalidation. So this test waits
+ * out the period in which the daemon checks every call. */
 static void old_owners_have_no_rights_later_either(void)
 {
 	put_there("f", "1", ALICE, 0644);
@@ -789,7 +792,8 @@ static void a_working_directory_shows_nothing_of_the_tree_in_its_place(void)
 	refused(ESTALE, getxattr(".", DEFAULT, NULL, 0));
 }
 
-/* The daemon tells the kernel of changes by path, and the path leads to another inode by then. */
+/* The daemon notifies the kernel of changes by path, and the path leads to another inode by
+ * then. */
 static void a_directory_that_was_moved_away_and_back_can_be_closed(void)
 {
 	works(mkdir(there("d"), 0755));
@@ -827,7 +831,7 @@ static void a_path_leads_into_a_directory_that_was_just_replaced(void)
 	}
 }
 
-/* --- publish --- */
+/* --- tallyctl publish --- */
 
 static void publish(const char *text, mode_t dir_mode, mode_t mode)
 {

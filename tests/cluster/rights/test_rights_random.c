@@ -1,10 +1,11 @@
-/* Root and two users make random calls on three mounts, and hold descriptors of files and
- * directories across each other's changes. The same calls run on a local directory.
+/* Tests permissions against a local directory. Root and two users make random calls on three
+ * mounts, and hold descriptors of files and directories across each other's changes. The same calls
+ * run on the local directory.
  *
  * tallyfs must never allow what the local disk refuses. It may refuse more through a descriptor
  * whose file has changed elsewhere, and the local disk is then left alone. A call by path that the
- * local disk allows must succeed once the kernel has been told of the last change. In the end, and
- * now and then before, both trees have the same names, modes, owners and ACLs.
+ * local disk allows must succeed once the kernel has been notified of the last change. Periodically
+ * and at the end, both trees must have the same names, modes, owners and ACLs.
  *
  * RIGHTS_CALLS=n sets the number of calls, and SEED=n repeats a run. */
 #include "tests/lib/files.h"
@@ -72,10 +73,10 @@ struct call {
 	enum kind kind;
 	int user;
 	int node;
-	bool dir;           /* it acts on a directory */
-	struct held *from;  /* the directory that the names begin at; NULL: the top */
-	struct held *by;    /* the descriptor that it acts on; NULL: it acts on `name` */
-	struct held *keeps; /* takes the descriptor that it opens */
+	bool dir;           /* The call acts on a directory. */
+	struct held *from;  /* the base directory of the names, or NULL for the top */
+	struct held *by;    /* the descriptor to act on, or NULL to act on `name` */
+	struct held *keeps; /* receives the descriptor that the call opens */
 	char name[16];
 	char name2[16];
 	int flags;
@@ -291,7 +292,8 @@ static bool succeeds(void *ctx)
 	return call_on(ctx, TALLY) == 0;
 }
 
-/* Does the call change nothing, and send no request that passes a barrier? It may lag then. */
+/* True if the call changes nothing and sends no request that passes a barrier. Its result may then
+ * be out of date. */
 static bool may_lag(const struct call *c)
 {
 	struct stat st;
