@@ -75,8 +75,8 @@ static bool should_claim_root(struct fs *fs)
 {
 	struct record r = {0};
 
-	/* A node that has not finished copying the cluster's data cannot tell whether the store is
-	 * new. */
+	/* Only the root directory of a new store is given to the mounting user. A node that is
+	 * still copying the cluster's data cannot tell whether the store is new. */
 	if (geteuid() == 0 || fs->config.read_only || !store_complete(fs->store) ||
 	    mvcc_get(fs->mvcc, (struct span){"", 0}, 0, &r) != 0)
 		return false;
@@ -108,8 +108,9 @@ static void op_init(void *userdata, struct fuse_conn_info *conn)
 	fs->skips_flush = conn->proto_minor >= 35;
 	fs->prunes = conn->proto_minor >= 45;
 	conn->max_write = MAX_WRITE;
-	/* Beyond max_background the kernel delays RELEASE requests, and held_save.c relies on their
-	 * order in the queue. */
+	/* The limit is as high as possible, because the kernel delays RELEASE requests beyond
+	 * max_background. held_save.c needs each RELEASE to be queued before its close(2)
+	 * returns. */
 	conn->max_background = UINT16_MAX;
 	conn->max_read = fs->config.max_read;
 	/* An inode represents one version of a file, so the kernel may cache pages and symlink
@@ -425,12 +426,14 @@ void fs_free(struct fs *fs)
 	if (!fs)
 		return;
 	offload_end(fs);
-	/* A read on the offload thread may have queued its watch stream again. The stream's poll
-	 * handle needs the FUSE session. */
+	/* The @watch streams are ended again, because a read on the offload thread may have queued
+	 * one since. This must happen while the FUSE session exists, which a stream's poll handle
+	 * needs. */
 	streams_end(fs->streams);
 	event_thread_end(fs->changes);
 	dentry_inval_end(fs);
-	/* Stopping page invalidation answers the requests that waited for it. */
+	/* Stopping the page invalidation thread also answers the requests that were waiting for an
+	 * invalidation. */
 	page_inval_end(fs);
 	assert(fs->under_way == 0);
 	if (fs->session)

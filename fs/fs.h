@@ -20,15 +20,16 @@ struct fs_config {
 	const char *fsname; /* The device name that df(1) and mount(8) show. */
 	/* Further options for mount(8), separated by commas. The string may be empty. */
 	const char *mount_options;
-	/* True if lookups pass a read barrier. It is also true with consistency=leased, where the
-	 * store passes barriers locally. */
+	/* True if lookups pass a read barrier. It is also true with consistency=leased, where a
+	 * read lease lets the barrier pass without a round trip. */
 	bool linearizable;
 	bool read_only;
 	bool allow_other;
 	/* True if the kernel checks POSIX ACLs. Otherwise ACLs can be neither read nor set. */
 	bool acl;
 	bool inotify; /* True if changes by other nodes raise inotify events on this mount. */
-	/* The character that begins revision paths and control files (path_mark_valid). */
+	/* The character that marks special names: the @ in NAME@120 and in @status
+	 * (path_mark_valid). */
 	char rev_mark;
 	bool debug; /* True if libfuse prints each request. */
 	uint32_t max_threads;
@@ -52,8 +53,8 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	     size_t why_size);
 /* Returns the device number of the mount, or 0 if it is unknown. */
 dev_t fs_device(const struct fs *fs);
-/* Makes @metrics include the client requests of this endpoint, which must outlive fs_unmount. Call
- * it before fs_serve. */
+/* Makes the file @metrics also count the requests that network clients send to this endpoint. The
+ * endpoint must outlive fs_unmount. Call this before fs_serve. */
 struct endpoint;
 void fs_show_clients(struct fs *fs, const struct endpoint *clients);
 /* Writes the text of @metrics to `out`. `fs` is NULL on a node without a mount, and `clients` may

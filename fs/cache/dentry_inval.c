@@ -8,13 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* This limits the queue, since one revision can change a whole tree. A dentry that does not fit is
- * left to time out. */
+/* The memory limit of the queue of stale dentries. One revision can change a whole tree, and so
+ * make very many dentries stale. A dentry that does not fit stays cached until its timeout. */
 #define QUEUE_BYTES_MAX (64u << 20)
 
 struct expiry {
 	struct expiry *next;
-	struct inode *parent; /* The entry holds a reference to this directory. */
+	/* The parent directory of the stale dentry. This struct holds a reference to it. */
+	struct inode *parent;
 	char name[];
 };
 
@@ -76,8 +77,9 @@ static void expiry_enqueue(struct names *q, struct inode *parent, const char *na
 		expiry_free(q->fs, x);
 }
 
-/* Returns whether the kernel has inodes of the file, and none is older than this revision. In that
- * case the change was local, and the kernel already knows it. */
+/* Returns whether the kernel has inodes for versions of the file `ino`, and none of these versions
+ * is older than `revision`. The change was then made through this mount, so the kernel already
+ * knows it. */
 static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 {
 	struct inode **found;
@@ -92,8 +94,8 @@ static bool is_current(struct fs *fs, uint64_t ino, uint64_t revision)
 	return current;
 }
 
-/* Returns whether the event makes the dentry stale. Linearizable mounts cache only the dentries of
- * directories. */
+/* Returns whether the store's change event `e` makes the kernel's dentry for `name` stale. On a
+ * linearizable mount, the kernel caches only the dentries of directories. */
 static bool dentry_is_stale(struct fs *fs, struct inode *parent, const char *name,
 			    const struct mvcc_event *e)
 {

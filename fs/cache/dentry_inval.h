@@ -8,14 +8,14 @@
 
 #include "fs/fuse/mount.h"
 
-/* Starts the thread. Returns 0 or a negative errno. */
+/* Starts the thread that expires stale dentries. Returns 0 or a negative errno. */
 int dentry_inval_start(struct fs *fs);
-/* Stops and joins the thread, if it was started. The kernel may block the thread until the
- * connection is closed. */
+/* Stops and joins the thread that expires stale dentries, if it was started. That thread may be
+ * blocked in the kernel until the FUSE connection is closed. */
 void dentry_inval_end(struct fs *fs);
 
-/* Queues the dentry of `key` for expiry, if the event has made it stale. `key` is e->key or
- * e->to. */
+/* Queues the dentry of `key` for expiry, if the store's change event `e` has made it stale. `key`
+ * is e->key or e->to. */
 void dentry_inval_queue(struct fs *fs, struct span key, const struct mvcc_event *e);
 
 #endif

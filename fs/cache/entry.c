@@ -1,4 +1,5 @@
-/* entry.c: builds entry replies, and chooses their cache timeouts. */
+/* entry.c: builds the replies that give the kernel a dentry (fuse_reply_entry), and chooses their
+ * cache timeouts. */
 #include "fs/cache/entry.h"
 
 #include "base/clock.h"
@@ -79,7 +80,9 @@ void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st)
 	n->mode = r->mode;
 	n->uid = r->uid;
 	n->gid = r->gid;
-	/* A local timestamp in the future is ignored, because the clock has since been set back. */
+	/* names_ns is when a file that is not in the store yet last entered or left this directory.
+	 * If that time is in the future, the clock has since been set back, so the time is
+	 * ignored. */
 	if (names_ns > r->ctime_ns && names_ns <= clock_wall_ns())
 		st->st_mtim = st->st_ctim = attr_time(names_ns);
 }
@@ -96,14 +99,16 @@ struct inode *entry_live(struct request *rq, const char *name, const struct reco
 		return n;
 	}
 	attr_from_record(r, 0, st);
-	/* After a confirmed read barrier, the outcome of all earlier local writebacks is known.
-	 * Otherwise the record may be the result of a writeback that still counts as in flight. */
+	/* After a read barrier that a quorum has confirmed, this mount knows the outcome of all its
+	 * earlier writebacks. Without such a barrier, `r` may be the result of a writeback that
+	 * still counts as in flight. */
 	bool settled = rq->fs->config.linearizable && !rq->op.unconfirmed;
 	return inode_file(t, r, !settled);
 }
 
-/* A dentry below a stale directory is not cached. Any process that holds the stale directory could
- * use that dentry. */
+/* Replies with an inode of the current tree. The kernel must not cache the dentry if another
+ * machine has moved or replaced the parent directory (rq->by_path). Any process that still uses the
+ * old directory could otherwise use that dentry. */
 static void reply_live(struct request *rq, struct inode *n)
 {
 	entry_reply(rq, n, &rq->attr, rq->by_path ? 0 : entry_name_seconds(rq->fs, n),

@@ -8,15 +8,17 @@
 /* The kernel may cache a dentry for this long. A notification normally expires a stale dentry at
  * once (dentry_inval.h), but it can race with a reply. */
 #define ENTRY_NAME_SECONDS 10.0
-/* The kernel may cache a directory's attributes from a LOOKUP for this short time. It drops
- * notifications for an inode that it has not created yet. The GETATTR that follows has no such
- * race. */
+/* The kernel may cache a directory's attributes from a LOOKUP for this short time. The time is
+ * short because the kernel drops invalidations for an inode that it has not created yet. The
+ * GETATTR that the kernel sends after this time has no such race. */
 #define ENTRY_DIR_ATTR_SECONDS 0.02
 
-/* Classifies a name in a live directory, with this mount's rev_mark=. */
+/* Tells an ordinary name from a special name such as NAME@120 or @watch, in a directory of the
+ * current tree. The option rev_mark= can replace the character @. */
 struct path_name entry_parse(const struct fs *fs, const struct inode *parent, const char *name);
-/* Checks whether `name` may be created in `parent`. Returns -EROFS below a revision path, -EINVAL
- * if the name looks like a revision path or control file, or -ENAMETOOLONG. */
+/* Checks whether `name` may be created in `parent`. Returns -EROFS inside an old revision, such as
+ * @120/. Returns -EINVAL if the name looks like NAME@120 or a control file such as @status. It can
+ * also return -ENAMETOOLONG. */
 int entry_admissible(const struct fs *fs, const struct inode *parent, const char *name);
 
 struct fuse_entry_param entry_param(struct fs *fs, struct inode *n, const struct stat *st,
@@ -30,18 +32,19 @@ void entry_reply(struct request *rq, struct inode *n, const struct stat *st, dou
  * count. *st receives its attributes. */
 struct inode *entry_live(struct request *rq, const char *name, const struct record *r,
 			 struct stat *st);
-/* Returns how long the kernel may cache the dentry of a live inode. */
+/* Returns how long the kernel may cache the dentry of an inode of the current tree, as opposed to
+ * an old revision. */
 double entry_name_seconds(const struct fs *fs, const struct inode *n);
 /* Returns how long the kernel may cache the attributes in an entry reply. */
 double entry_attr_seconds(const struct inode *n);
 /* Returns whether the kernel got a dentry for the inode recently, and will cache it for a while
  * yet. */
 bool entry_is_kept(const struct inode *n);
-/* Replies with the inode from entry_live. It first waits until the kernel has dropped stale
- * pages. */
+/* Replies to the kernel with an inode that entry_live has returned. It first waits until the kernel
+ * has dropped the file's stale pages. */
 void entry_reply_live(struct request *rq, struct inode *n);
-/* Fills `st` for the directory with record `r`. The times reflect new local files that are not in
- * the store yet. */
+/* Fills `st` for the directory with record `r`. Its mtime and ctime also reflect files that were
+ * created in it on this mount, but are not in the store yet. */
 void entry_stat_dir(struct inode *n, const struct record *r, struct stat *st);
 
 #endif

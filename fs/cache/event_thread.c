@@ -1,4 +1,5 @@
-/* event_thread.c: reads events from the watch hub in batches, and runs the callbacks. */
+/* event_thread.c: a thread that reads the store's change events in batches, and passes them to
+ * callbacks. */
 #include "fs/cache/event_thread.h"
 
 #include "base/clock.h"
@@ -23,7 +24,7 @@ struct follow {
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t moved;
-	bool woken; /* `lock` guards this flag. */
+	bool woken; /* True if the thread has been asked to wake up. `lock` guards this flag. */
 	atomic_bool stop;
 };
 
@@ -41,7 +42,7 @@ static void on_moved(struct watch_listener *l)
 }
 
 /* Copies an event into the batch: first the struct, then its keys. The original is valid only while
- * the hub is locked. */
+ * the store's watch hub is locked. */
 static void event_encode(struct writer *out, const struct mvcc_event *e)
 {
 	writer_raw(out, e, sizeof(*e));
@@ -62,8 +63,8 @@ static struct mvcc_event event_decode(struct reader *in)
 	return e;
 }
 
-/* Waits until the hub has announced this revision to its listeners. Returns false if the thread
- * must stop. */
+/* Waits until the store's watch hub has announced this revision to its listeners. Returns false if
+ * the thread must stop. */
 static bool wait_announced(struct follow *f, uint64_t revision)
 {
 	pthread_mutex_lock(&f->lock);
@@ -88,7 +89,8 @@ static void deliver_batch(struct follow *f)
 	}
 }
 
-/* Skips to the newest revision, because compaction has removed the next events. */
+/* Skips to the newest revision, because compaction has removed the events that the thread would
+ * have delivered next. */
 static void skip_lost_events(struct follow *f)
 {
 	uint64_t revision = watch_notified_revision(f->hub);

@@ -24,7 +24,8 @@ struct event_callbacks {
 	/* This optional callback reports that all events up to `revision` were delivered. Changes
 	 * of the root directory produce no events. */
 	void (*passed)(void *ctx, uint64_t revision);
-	/* This callback reports lost events. Any key may have changed up to `revision`. */
+	/* This callback reports that compaction has removed events before they were delivered. Any
+	 * key may have changed up to `revision`. */
 	void (*lost)(void *ctx, uint64_t revision);
 };
 

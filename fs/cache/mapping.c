@@ -10,8 +10,9 @@
 /* The kernel's page size is a multiple of this. */
 #define PAGE_BYTES 4096u
 #define COMPARE_BYTES (16 * PAGE_BYTES)
-/* Once a write buffer has this many ranges, whole pages are written, so that ranges merge. This is
- * a quarter of what one command can hold. */
+/* Normally only the changed bytes of a mapped page are buffered. Once a write buffer has this many
+ * byte ranges, whole pages are buffered instead, so that ranges merge. The limit is a quarter of
+ * the ranges that one command can hold. */
 #define EXACT_RANGES_MAX (COMMAND_RANGES_MAX / 4)
 
 bool mapping_possible(const struct inode *n)
@@ -57,8 +58,8 @@ static void mapping_grow(struct mapping *m, size_t count)
 	m->bases_count = count;
 }
 
-/* Saves a copy of an old page. An earlier copy is retained, because the kernel has not reread the
- * page since. */
+/* Saves a copy of a page that the kernel may still cache from the file's old version. If the page
+ * already has a copy, that copy stays, because the kernel has not reread the page since. */
 static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *page)
 {
 	struct mapping *m = &n->mapping;
@@ -82,8 +83,9 @@ void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *new
 	int error = 0;
 
 	n->mapping.grown = n->mapping.grown || newer->size > size;
-	/* No copies are needed before the mount's first lock or first page writeback. Dirty pages
-	 * are flushed before a lock is taken. */
+	/* Old pages need no copies unless this mount has locked the file, or the kernel has written
+	 * back a mapped page of it. Pages that were dirty before a lock are flushed when the lock
+	 * is requested. */
 	if (!mapping_possible(n) || !(n->mapping.writebacks || locked))
 		return;
 	uint8_t *old = malloc(2 * COMPARE_BYTES);
@@ -130,7 +132,8 @@ void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t s
 	}
 }
 
-/* Writes each run of bytes in which `data` differs from `base`. */
+/* Adds to the file's write buffer each run of bytes in which the page `data` differs from its
+ * earlier content `base`. */
 static int mapping_write_runs(struct file *f, uint64_t offset, const uint8_t *data,
 			      const uint8_t *base, size_t size)
 {

@@ -16,16 +16,19 @@
 
 /* Returns whether a handle of `n` allows a writable shared mapping. */
 bool mapping_possible(const struct inode *n);
-/* Saves the old pages that differ in `newer`. Call it before `n` switches to that version, and call
- * page_inval afterwards. It reads both versions in full if a program may be changing pages.
- * `locked` says whether this mount holds a lock on the file. */
+/* Saves a copy of each page of `n` whose content differs in the version `newer`. Call it before `n`
+ * switches to that version, and call page_inval afterwards. It reads both versions in full if a
+ * program may be changing pages. `locked` says whether this mount holds a lock on the file. */
 void mapping_save_bases(struct fs *fs, struct inode *n, const struct record *newer, bool locked);
-/* Frees the saved old pages. Call it once the kernel has dropped all pages of the old version. */
+/* Frees the page copies that mapping_save_bases has made. Call it once the kernel has dropped all
+ * pages of the old version. */
 void mapping_drop_bases(struct inode *n);
-/* Updates the saved old pages with bytes that enter the page cache, by a read or by write(2). */
+/* Updates the page copies of mapping_save_bases with bytes that enter the page cache, by a read or
+ * by write(2). */
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size);
-/* Buffers the bytes that programs have changed in these mapped pages. Returns an error of
- * file_read_at or file_write_at, or -ENOSPC if an old page could not be saved. */
+/* Handles mapped pages that the kernel writes back: only the bytes that programs have changed enter
+ * the write buffer. Returns an error of file_read_at or file_write_at, or -ENOSPC if
+ * mapping_save_bases could not copy a page. */
 int mapping_write(struct fs *fs, struct inode *n, uint64_t offset, const void *data, size_t size);
 
 #endif

@@ -26,7 +26,8 @@ void page_inval(struct fs *fs, struct inode *n)
 {
 	struct page_inval *p = fs->page_inval;
 
-	/* The thread is gone when leftover handles are closed after the unmount. */
+	/* The invalidation thread no longer exists when the daemon closes leftover handles after
+	 * the unmount. */
 	if (!p)
 		return;
 	n->dropping = true;
@@ -51,8 +52,8 @@ void page_inval_await(struct request *rq, struct inode *n, request_step *next)
 		rq->queued = n->answers;
 		n->answers = rq;
 	} else {
-		/* If the inode changes after this point, its invalidation makes the kernel discard
-		 * these attributes. */
+		/* These attributes cannot become stale in the kernel: a later change of the inode
+		 * sends an invalidation, which makes the kernel discard them. */
 		file_stat(&n->file, &rq->attr);
 	}
 	pthread_mutex_unlock(&n->file.lock);
@@ -79,8 +80,8 @@ static struct inode *page_inval_dequeue(struct page_inval *p)
 
 /* Pushes the new file size to the kernel, by storing the last byte in the page cache. The kernel
  * discards attributes that it requested before the invalidation. Without the push, fstat(2) would
- * report more bytes than can be read or mapped. Local writers determine the kernel's size
- * themselves. */
+ * report more bytes than can be read or mapped. The push is skipped if the file is open for writing
+ * on this mount, because those writes set the kernel's size. */
 static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint8_t last,
 		      bool grown)
 {
@@ -88,8 +89,9 @@ static void push_size(struct page_inval *p, struct inode *n, uint64_t size, uint
 	uint64_t id = inode_id(&p->fs->inodes, n);
 
 	pthread_mutex_lock(&n->file.lock);
-	/* A mapped file gets the size even with local writers. Otherwise access to bytes that
-	 * another machine appended would raise SIGBUS. Those bytes are not dirty. */
+	/* The size of a file that may be mapped is pushed even if the file is open for writing
+	 * here. Otherwise access to bytes that another machine appended would raise SIGBUS. The
+	 * push overwrites no local change, because the appended bytes are not dirty. */
 	bool holds = size > 0 && (!n->writers || (grown && mapping_possible(n))) &&
 		     file_size(&n->file) >= size;
 	pthread_mutex_unlock(&n->file.lock);
@@ -115,8 +117,9 @@ static void drop_pages(struct page_inval *p, struct inode *n)
 	fuse_lowlevel_notify_inval_inode(p->fs->session, inode_id(&p->fs->inodes, n), 0, 0);
 	push_size(p, n, size, last, grown);
 	pthread_mutex_lock(&n->file.lock);
-	/* execve(2) reads a program first and its set-ID bits later, and a user can stall it in
-	 * between. So the set-ID bits are hidden, and later lookups get a new inode. */
+	/* The content has changed while the file is being executed. execve(2) reads the content
+	 * first and the set-ID bits later, and a user can stall it in between. So this inode stops
+	 * showing set-ID bits, and later lookups get a new inode. */
 	if (n->executors)
 		n->apart = n->file.changed_while_run = true;
 	pthread_mutex_lock(&p->lock);

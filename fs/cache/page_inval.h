@@ -1,8 +1,9 @@
 /* page_inval.h: a thread that invalidates a file's page cache after its content has changed.
  *
  * The invalidation waits for reads in flight, so neither a worker nor a store thread may do it.
- * Until it is done, replies with the inode's attributes are delayed. A new size with an old page
- * would show zeros after the old end. An inode is queued at most once. */
+ * Until it is done, replies with the inode's attributes are delayed. Otherwise the kernel could
+ * combine the new size with an old page, and show zeros after the old end. An inode is queued at
+ * most once. */
 #ifndef TALLY_FS_CACHE_PAGE_INVAL_H
 #define TALLY_FS_CACHE_PAGE_INVAL_H
 
@@ -10,10 +11,10 @@
 
 struct page_inval;
 
-/* Starts the thread. Returns 0 or a negative errno. */
+/* Starts the thread that invalidates stale pages. Returns 0 or a negative errno. */
 int page_inval_start(struct fs *fs);
-/* Stops and joins the thread, if it was started. The kernel may block the thread until the
- * connection is closed. */
+/* Stops and joins the thread that invalidates stale pages, if it was started. That thread may be
+ * blocked in the kernel until the FUSE connection is closed. */
 void page_inval_end(struct fs *fs);
 
 /* Queues the invalidation of all pages of `n`. The caller holds n->file.lock. */

@@ -18,7 +18,8 @@ static bool permission_is_recent(int64_t changed_ns, int64_t at_ns)
 	return changed_ns != 0 && at_ns - changed_ns < PERMISSION_SETTLE_NS;
 }
 
-/* Records the permissions of `r` as the kernel's. Returns whether they have changed. */
+/* Records that the kernel now caches the permissions of the record `r` for `n`. Returns whether
+ * they differ from the permissions that it cached before. */
 static bool permission_note(struct fs *fs, struct inode *n, const struct record *r)
 {
 	const struct permissions p = permissions_of(r);
@@ -30,8 +31,9 @@ static bool permission_note(struct fs *fs, struct inode *n, const struct record 
 	struct cached_permissions cached = {p, first ? 0 : clock_mono_ns()};
 	if (n->kind == INODE_DIR && !first)
 		fs->directories_changed_ns = cached.changed_ns;
-	/* The kernel sees a user's pending attributes, which the state machine may still refuse. So
-	 * the cached permissions count as unknown. */
+	/* The kernel also sees attributes that a user has set but that are not committed yet. The
+	 * state machine may still refuse them, so the kernel's cached permissions count as
+	 * unknown. */
 	if (n->kind == INODE_FILE && n->file.attr.setter)
 		cached.permissions = (struct permissions){0};
 	inode_set_permissions(&fs->inodes, n, &cached);
@@ -114,8 +116,9 @@ int permission_check(const struct request *rq, struct inode *n, const struct rec
 	return permission_decide(rq, &caller, r, want);
 }
 
-/* Reads the newest record of a file, for a second check. Returns -ENOENT if no check is needed. A
- * check is always needed if the permissions have changed since `since_ns`. */
+/* Reads the newest record of a file, so that the daemon can repeat the kernel's permission check.
+ * Returns -ENOENT if the kernel's check suffices. It never suffices if the permissions have changed
+ * since `since_ns`. */
 static int permission_newest(const struct request *rq, struct inode *n, int64_t since_ns,
 			     struct record *r)
 {
@@ -136,15 +139,16 @@ static int permission_newest(const struct request *rq, struct inode *n, int64_t 
 	int error = file_newest_record(rq->fs->mvcc, n->ino, r);
 	if (error != -ENOENT)
 		return error;
-	/* The file is deleted. The inode knows the file's final permissions only if it has the
-	 * final version. */
+	/* The file is deleted. If this inode stands for an earlier version than the last one, the
+	 * file's final permissions are unknown. */
 	if (n->superseded)
 		return -ESTALE;
 	return settled ? -ENOENT : file_record(&n->file, rq->fs->mvcc, r);
 }
 
-/* Checks access against the inode's own version. The kernel may pair new permissions with old
- * content, but the old permissions still protect that content. */
+/* Checks access against the permissions of the file version that `n` stands for, which may not be
+ * the newest. The kernel may combine newer permissions with this old content, but the old
+ * permissions still protect the content. */
 static int permission_check_version(const struct request *rq, struct inode *n, unsigned want)
 {
 	struct record r = {0};
@@ -210,7 +214,8 @@ static struct span permission_parent_key(struct span key)
 	return (struct span){key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
 }
 
-/* Checks one directory. The record is read only if the directory may have changed. */
+/* Checks that one directory is still at its path, and that the caller has the access `want` to it.
+ * The directory's record is read only if it may have changed. */
 static int permission_check_at(const struct request *rq, struct inode *n, struct span key,
 			       uint64_t revision, unsigned want)
 {
@@ -228,7 +233,8 @@ static int permission_check_at(const struct request *rq, struct inode *n, struct
 	int error = mvcc_get(fs->mvcc, key, 0, &r);
 	if (!error)
 		permission_follow(fs, n, &r);
-	/* A directory that was moved away and back has a new `created`. */
+	/* A directory that was moved away and back is stale too. The move has given its record a
+	 * newer `created` revision. */
 	if (error == -ENOENT || (!error && (r.ino != n->ino || r.created.main > revision)))
 		error = -ESTALE;
 	if (!error)
@@ -281,7 +287,8 @@ int permission_check_found(const struct request *rq, struct inode *n, uint64_t r
 	struct fs *fs = rq->fs;
 	uint64_t followed = fs->followed, directories = mvcc_directories_revision(fs->mvcc);
 
-	/* Adding 1 keeps a new inode, whose `checked` is 0, from matching in a store without
+	/* n->checked caches a successful check, as the revision of the last directory change plus
+	 * 1. Without the 1, a new inode (`checked` is 0) would count as checked in a store without
 	 * directories. */
 	if (n->checked == directories + 1)
 		return 0;
@@ -297,7 +304,8 @@ static int permission_recheck(const struct request *rq, struct inode *n)
 {
 	int error = n ? permission_check_dir(rq, n, UINT64_MAX, 0) : 0;
 
-	/* The state machine refuses the command if the directory has been removed. */
+	/* A removed directory is no error here, because the state machine will refuse the command
+	 * that follows. */
 	return error == -ENOENT || (error == -ESTALE && permission_has_rewalked(rq, n)) ? 0 : error;
 }
 
@@ -351,7 +359,7 @@ void permission_end_walk(const struct request *rq)
 	rewalk_end(&rq->fs->rewalks, rq->pid);
 }
 
-/* --- Rights that are attached to commands --- */
+/* --- Data for the state machine's permission check, which commands carry --- */
 
 static void permission_attach_since(const struct request *rq, struct inode *n, int64_t since_ns,
 				    struct command *c)
@@ -378,8 +386,8 @@ void permission_attach(const struct request *rq, struct inode *n, struct command
 void permission_attach_target(const struct request *rq, struct inode *n, struct command *c)
 {
 	permission_attach_since(rq, n, PERMISSION_EVER_NS, c);
-	/* The groups are read now, because the kernel does not retry a call on a descriptor after
-	 * ESTALE. */
+	/* The caller's supplementary groups are read in advance. Asking for them later would need
+	 * an ESTALE, after which the kernel does not retry a call on a file descriptor. */
 	if (rq->uid && inode_permissions(&rq->fs->inodes, n).permissions.uid != rq->uid)
 		caller_complete(&c->rights.caller, rq->pid);
 }
@@ -393,14 +401,15 @@ void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_c
 		return;
 	file_stat(&n->file, &st);
 	bool outsider = st.st_mode & S_ISGID && !caller_in_group(caller, st.st_gid);
-	/* The write will apply to the file's newest version, so that version's group counts too. */
+	/* The write will be applied to the file's newest version. So it also clears set-group-ID if
+	 * the caller is not in the group of that version. */
 	if (n->superseded && file_newest_record(fs->mvcc, n->ino, &r) == 0)
 		outsider = outsider || (r.mode & S_ISGID && !caller_in_group(caller, r.gid));
 	record_done(&r);
 	if (outsider)
 		file_drop_setgid(&n->file);
-	/* After a write the kernel refreshes only size and times, so a changed mode must be
-	 * invalidated. */
+	/* After a write the kernel refreshes only size and times. So if the write clears set-ID
+	 * bits, the kernel's cached attributes must be invalidated. */
 	if (outsider || st.st_mode != mode_without_privileges(st.st_mode))
 		page_inval_attr(fs, n);
 }

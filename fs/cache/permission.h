@@ -14,12 +14,14 @@
 
 #include "fs/fuse/request.h"
 
-/* The kernel may have checked a call by old permissions if its request arrives within this time
- * after the kernel was told of new ones. */
+/* The kernel may have checked a call against old permissions if the call's request arrives within
+ * this time after a permission change. The time counts from when the kernel was told of the
+ * change. */
 #define PERMISSION_SETTLE_NS INT64_C(1000000000)
 
-/* As `since_ns`, this value means the whole life of the inode. Ownership checks need it, because
- * the kernel does not refresh attributes before it checks who owns a file. */
+/* As the argument `since_ns` of permission_cached, this value means the whole life of the inode.
+ * Ownership checks need it, because the kernel does not refresh attributes before it checks who
+ * owns a file. */
 #define PERMISSION_EVER_NS 0
 
 /* Records that a reply or notification gives the kernel the permissions of `r` for `n`. For a file,
@@ -35,8 +37,9 @@ void permission_forget(struct fs *fs, struct inode *n);
  * `r`. `r` is the newest record at the directory's path. */
 void permission_follow(struct fs *fs, struct inode *n, const struct record *r);
 
-/* Applies the rules of Linux to the record `r`, for a caller other than root. It reads the caller's
- * groups into `c` once, and only if the answer needs them. It fails as permission_check does. */
+/* Decides by the permission rules of Linux whether a caller other than root has the access `want`
+ * to the record `r`. It reads the caller's groups into `c` once, and only if the answer needs them.
+ * It fails as permission_check does. */
 int permission_decide(const struct request *rq, struct credentials *c, const struct record *r,
 		      unsigned want);
 /* Checks the access `want` (bits as for access(2)) to `n`, whose newest record is `r`. Returns 0,
@@ -53,23 +56,26 @@ int permission_check_setattr(const struct request *rq, struct inode *n,
 /* Returns whether all users can read the file, and it has neither an ACL nor a set-ID bit. */
 bool permission_is_public(const struct record *r);
 
-/* Checks the live directory `n`, after the caller has read from it. `revision` is what
- * mvcc_revision returned before that read. The directory must have been at its path all the time,
- * and the caller needs `want` on it. For a while after the permissions of a directory above it
- * have changed, the caller must be able to search that directory too.
- * Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
+/* Checks the caller's access to `n`, a directory of the current tree, after the request has read
+ * from it. `revision` is what mvcc_revision returned before that read. The directory must have been
+ * at its path all the time, and the caller needs the access `want` to it. For a while after the
+ * permissions of a directory above it have changed, the caller must be able to search that
+ * directory too. Returns 0, -EACCES, or -ESTALE if the kernel has to walk the path again. */
 int permission_check_dir(const struct request *rq, struct inode *n, uint64_t revision,
 			 unsigned want);
 /* Like permission_check_dir with X_OK, for a LOOKUP that has found a name in `n`. If the
- * permissions are settled, a success is cached until any directory changes. */
+ * permissions have not changed for PERMISSION_SETTLE_NS, a success is cached until any directory
+ * changes. */
 int permission_check_found(const struct request *rq, struct inode *n, uint64_t revision);
-/* Revalidates the directories rq->inode and rq->inode2 (which may be NULL) before a change, then
- * calls `next`. The kernel caches dentries of directories, so the call may have sent no LOOKUP.
- * This passes a read barrier, also on a serial mount. It overwrites rq->after. */
+/* Checks before a change that the directories rq->inode and rq->inode2 (which may be NULL) are
+ * still at their paths. It then calls `next`. The check is needed because the kernel caches
+ * dentries of directories, so the call may have sent no LOOKUP. This passes a read barrier, also on
+ * a serial mount. It overwrites rq->after. */
 void permission_revalidate(struct request *rq, request_step *next);
 
 /* Returns whether the kernel has just repeated this caller's path walk after ESTALE, and found the
- * stale directory `n`. The kernel retries only once, so a second ESTALE would reach the program. */
+ * directory `n`, which is stale by now. The kernel retries only once, so a second ESTALE would
+ * reach the program. */
 bool permission_has_rewalked(const struct request *rq, const struct inode *n);
 /* Records that a LOOKUP has found the directory `n`, in case the kernel is repeating a path walk
  * after ESTALE. */
@@ -90,8 +96,9 @@ void permission_attach_target(const struct request *rq, struct inode *n, struct 
  * They are zeroed if another machine has changed them meanwhile. */
 struct permissions permission_cached(struct fs *fs, struct inode *n, int64_t since_ns);
 
-/* Handles the loss of set-ID bits before the caller changes a file's content. The caller holds
- * n->file.lock. */
+/* Call this before a program changes a file's content, which can clear set-ID bits. It clears
+ * set-group-ID if the program is not in the file's group, and invalidates the kernel's cached mode
+ * if needed. Hold n->file.lock. */
 void permission_before_write(struct fs *fs, struct inode *n, const struct fuse_ctx *caller);
 
 #endif

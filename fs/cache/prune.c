@@ -8,12 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* This many inodes are pruned for each new inode, because sizes differ and some inodes are in
- * use. */
+/* For each new inode, the kernel is asked to forget this many old inodes. One would not suffice,
+ * because inodes differ in size, and the kernel keeps those that are in use. */
 #define PRUNE_PER_INODE 8u
 #define PRUNE_BATCH 256u
-/* malloc_trim(3) runs each time this many inodes were pruned. Threads can't reuse memory that was
- * freed in another thread's arena. */
+/* malloc_trim(3) runs each time this many inodes were pruned. It is needed because threads can't
+ * reuse memory that was freed in another thread's arena. */
 #define PRUNE_TRIM 2048u
 
 static bool kernel_knows(struct inodes *t, uint64_t ino)
@@ -27,9 +27,10 @@ static bool kernel_knows(struct inodes *t, uint64_t ino)
 	return count > 0;
 }
 
-/* The kernel drops a directory with its last child (findings/fuse-prune-takes-ancestors.sh). So one
- * file of each directory is spared. That file may have moved away. Events would then be lost with
- * the directory, so nothing is pruned with -o inotify. */
+/* When the kernel prunes the last cached child of a directory, it forgets the directory too
+ * (findings/fuse-prune-takes-ancestors.sh). So one file of each directory is never pruned. That
+ * protection fails if the file has moved to another directory. A forgotten directory would get no
+ * inotify events, so nothing is pruned with -o inotify. */
 void prune_superseded(struct fs *fs, struct inode *n, struct span key)
 {
 	if (fs->config.inotify)

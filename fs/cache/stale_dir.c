@@ -1,4 +1,5 @@
-/* stale_dir.c: resolves the path of a stale directory in the store, as the kernel would. */
+/* stale_dir.c: resolves a directory's path in the store, as the kernel would, after another machine
+ * has moved or replaced the directory. */
 #include "fs/cache/stale_dir.h"
 
 #include "fs/cache/permission.h"
@@ -8,7 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A walk reads at most this many records. The longest path without links has half as many. */
+/* One path walk in the store reads at most this many records. The longest path without symbolic
+ * links needs half as many. */
 #define STEPS_MAX 4096
 #define LINKS_MAX 8
 /* The lookup of a directory by inode number is tried this often, because a rename can race with
@@ -56,7 +58,7 @@ static int walk_path(struct walk *w, struct span path);
 
 /* Follows the symbolic link that the walk has reached. The key of its directory has `dir_size`
  * bytes. Links that are absolute or contain ".." give -ESTALE, because bind mounts can change their
- * meaning. So do links to revision paths. */
+ * meaning. So do links to old revisions, such as NAME@120. */
 static int walk_link(struct walk *w, size_t dir_size)
 {
 	struct record link = w->at;
@@ -104,8 +106,9 @@ static int walk_to_dir(struct walk *w, const struct request *rq)
 	return error ? error : walk_path(w, (struct span){path, (size_t)size});
 }
 
-/* Moves the walk to the directory rq->inode, wherever it was renamed to. A caller that has just
- * found the directory may use it there, as on a local disk. */
+/* Continues the path walk at the current path of the directory rq->inode, which may have been
+ * renamed. As on a local disk, a process that has just looked a directory up may still use it after
+ * a rename. */
 static int walk_to_moved(struct walk *w)
 {
 	struct mvcc *m = w->rq->fs->mvcc;
@@ -123,7 +126,8 @@ static int walk_to_moved(struct walk *w)
 	return -ESTALE;
 }
 
-/* Hands the record that the walk has reached to the caller, unless there is an error. */
+/* Ends a path walk, and returns `error`. On success *out receives the record that the walk has
+ * reached. Otherwise that record is freed. */
 static int walk_end(struct walk *w, int error, struct record *out)
 {
 	if (error)
@@ -133,8 +137,8 @@ static int walk_end(struct walk *w, int error, struct record *out)
 	return error;
 }
 
-/* The daemon follows a link only to learn that a name is missing. What lies behind a link is never
- * shown, because the kernel has rules of its own for following one. */
+/* The daemon follows a symbolic link here only to learn that a name is missing. It never returns a
+ * file that it found through a link, because the kernel has its own rules for following links. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out)
 {
 	struct walk w;

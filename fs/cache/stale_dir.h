@@ -1,23 +1,26 @@
-/* stale_dir.h: answers for a directory that another machine has moved or replaced.
+/* stale_dir.h: answers requests on a "stale" directory, which another machine has moved or
+ * replaced.
  *
  * The kernel caches the names of directories, so a path can lead it into a stale one. The usual
- * answer is ESTALE, after which the kernel walks the path again. It does not do that twice in one
- * call, nor for the last name of mkdir(2) and its like. These functions find what to answer there.
- * Any thread may call them. docs/design/rights.md gives the reasons. */
+ * answer is ESTALE, after which the kernel walks the path again. The kernel does not do that twice
+ * in one system call, nor for the last path component of calls such as mkdir(2). These functions
+ * find the answer for those cases. Any thread may call them. docs/design/rights.md gives the
+ * reasons. */
 #ifndef TALLY_FS_CACHE_STALE_DIR_H
 #define TALLY_FS_CACHE_STALE_DIR_H
 
 #include "fs/fuse/request.h"
 
-/* Looks up rq->name for the stale directory rq->inode. `rewalked` is what permission_has_rewalked
- * has returned; only then can the result be 0, with the record in *out.
- * -ENOENT, -ENOTDIR: a new walk of the path would end so. -ESTALE: the kernel has to walk again. */
+/* Looks up rq->name in rq->inode, a directory that another machine has moved or replaced.
+ * `rewalked` says whether the kernel has already repeated its path walk (permission_has_rewalked).
+ * Only then can the result be 0, with the record in *out. Returns -ENOENT or -ENOTDIR if a new path
+ * walk would fail with that error, and -ESTALE if the kernel must walk the path again. */
 int stale_dir_lookup(const struct request *rq, bool rewalked, struct record *out);
-/* Reads the record whose attributes the stale directory rq->inode shows to a caller that has walked
- * its path again. Returns 0 or -ESTALE. */
+/* Reads the record to report for rq->inode, a directory that another machine has moved or replaced.
+ * Use it after the kernel has repeated its path walk. Returns 0 or -ESTALE. */
 int stale_dir_record(const struct request *rq, struct record *out);
-/* Do only directories that the caller may search lie on the path of the stale directory rq->inode?
- * The path may end early at a missing name. */
+/* Returns whether the path of the stale directory rq->inode now consists only of directories that
+ * the caller may search. The path may end early at a missing name. */
 bool stale_dir_has_plain_path(const struct request *rq);
 
 #endif

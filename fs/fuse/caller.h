@@ -1,15 +1,15 @@
 /* caller.h: the credentials of the process that sent a request.
  *
  * FUSE reports the user and one group. The supplementary groups come from /proc/PID/status. They
- * stay unknown for a process of another PID namespace, and for a thread that acts for another user,
- * as in an NFS server. Any thread may call these functions. */
+ * stay unknown for a process of another PID namespace. They also stay unknown for a thread that
+ * acts for a user other than its own, as in an NFS server. Any thread may call these functions. */
 #ifndef TALLY_FS_FUSE_CALLER_H
 #define TALLY_FS_FUSE_CALLER_H
 
 #include "fs/fuse/mount.h"
 #include "store/command/rights.h"
 
-/* Sets the user and the primary group. The supplementary groups are still missing afterwards. */
+/* Sets the uid and the primary group in `c`. caller_complete adds the supplementary groups. */
 void caller_init(struct credentials *c, const struct fs *fs, uint32_t uid, uint32_t gid);
 /* Adds the thread's supplementary groups, unless `c` already has them or /proc can't be read. */
 void caller_complete(struct credentials *c, pid_t thread);

@@ -14,8 +14,9 @@
 
 #define CLOSED (1u << 31) /* This bit of fs->writers forbids further writes to the kernel. */
 #define CLOSE_NS INT64_C(5000000000)
-/* The FUSE descriptor moves up by this much. The margin covers descriptors that other threads open
- * and close during the mount. */
+/* The descriptor of /dev/fuse is duplicated to a number at least this much higher
+ * (connection_open). The margin covers descriptors that other threads open and close during the
+ * mount. */
 #define RAISE_DESCRIPTORS 32
 
 /* FUSE_NOTIFY_PRUNE belongs to protocol 7.45, which the headers of Debian 12 lack. */
@@ -90,10 +91,10 @@ static ssize_t connection_write(int fd, struct iovec *iov, int count, void *user
 	return size;
 }
 
-/* With auto_unmount, fusermount3 waits for the end of a socket. It unmounts only if the connection
- * has ended before (findings/fusermount-auto-unmount-order.sh). Linux releases the files of a dead
- * process from the highest descriptor down. So the connection moves above that socket, if a number
- * is free. */
+/* With auto_unmount, fusermount3 waits until the daemon's socket to it closes. It then unmounts
+ * only if the FUSE connection is already closed (findings/fusermount-auto-unmount-order.sh). Linux
+ * closes the descriptors of a dead process from the highest number down. So the /dev/fuse
+ * descriptor gets a higher number than that socket, if one is free. */
 int connection_open(struct fs *fs)
 {
 	const struct fuse_custom_io io = {.read = connection_read, .writev = connection_write};
@@ -104,7 +105,8 @@ int connection_open(struct fs *fs)
 	int high = fcntl(fd, F_DUPFD_CLOEXEC, fd + RAISE_DESCRIPTORS);
 	int error = fuse_session_custom_io(fs->session, &io, high >= 0 ? high : fd);
 	if (high >= 0)
-		close(error ? high : fd); /* libfuse owns the descriptor that stays open. */
+		/* The unused duplicate is closed. libfuse owns the other descriptor. */
+		close(error ? high : fd);
 	return error;
 }
 

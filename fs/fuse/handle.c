@@ -9,7 +9,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* handle_opened_by compares at most this many threads with the caller. */
+/* handle_opened_by compares at most this many threads that opened a file with the calling
+ * thread. */
 #define OPENERS_MAX 256u
 
 struct handle *handle_new(struct fs *fs, struct inode *n, pid_t opener)
@@ -97,7 +98,8 @@ int handle_charge(struct fs *fs, struct handle *h, uint32_t uid)
 	return -ENFILE;
 }
 
-/* Chooses the user who is charged for the pinned version. The caller holds n->file.lock. */
+/* An open file keeps its version from being compacted. This chooses the user whose quota is charged
+ * for that version. The caller holds n->file.lock. */
 static void charge_holder(struct inode *n)
 {
 	const struct handle *user = LIST_FIRST(&n->of_users);
@@ -128,7 +130,8 @@ static void end_hold(struct handle *h)
 		LIST_REMOVE(h, of_users);
 	else
 		h->inode->of_root--;
-	/* Closing the last handle unpins the version, so no other user needs to be charged. */
+	/* Another user who has the file open is now charged for keeping its version from
+	 * compaction. After the last handle, the version is released and needs no charge. */
 	if (h->inode->handles > 1)
 		charge_holder(h->inode);
 }
@@ -151,8 +154,9 @@ void handle_close(struct fs *fs, struct handle *h)
 		n->direct_handles -= h->direct;
 		if (!n->writing)
 			n->mapping.shared_memory = false;
-		/* All writers have closed the file, so close(2) has reported the lost data to each
-		 * of them. */
+		/* n->lost is the error for written data that was dropped. It is cleared once all
+		 * writers have closed the file, because close(2) has returned it to each of
+		 * them. */
 		if (!n->writers)
 			n->lost = 0;
 		if (--n->handles == 0)
@@ -187,7 +191,9 @@ static bool same_process(pid_t thread, pid_t other)
 
 bool handle_writes(const struct inode *n, pid_t thread, uint32_t uid)
 {
-	pid_t other = -1; /* The last opener that turned out to be another process. */
+	/* The last opening thread that was found not to belong to the process of `thread`. It is
+	 * not compared again. */
+	pid_t other = -1;
 
 	for (const struct handle *h = n->writing; h; h = h->writing_next) {
 		/* FUSE reports pid 0 for all processes of another PID namespace, so the uid must

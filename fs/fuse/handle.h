@@ -30,10 +30,14 @@ struct handle {
 	/* handle_close calls this function to end `stream`. */
 	void (*close_stream)(struct stream *s);
 
-	struct budget_part part; /* The handle's charge to fs->open_budget. */
+	/* The memory that this handle counts against the budget for open files
+	 * (fs->open_budget). */
+	struct budget_part part;
 
 	/* The inode's file.lock guards the fields from here on. */
-	bool holds; /* True after handle_hold has registered the handle with its inode. */
+	/* True after handle_hold has registered the handle with its inode, as belonging to root or
+	 * to another user. */
+	bool holds;
 	LIST_ENTRY(handle) of_users;
 	struct handle *writing_next;
 	/* The handle's link in inode->writing, or NULL for a handle that only reads. */
@@ -41,11 +45,11 @@ struct handle {
 
 	/* True until RELEASE if the handle is writable, or was opened with O_CREAT or O_TRUNC. */
 	bool writes;
-	/* The writeback generation (inode->generation) that includes this handle's last change. It
-	 * is 0 if the handle has changed nothing. */
+	/* The sequence number (inode->generation) of the writeback that includes this handle's last
+	 * change. It is 0 if the handle has changed nothing. */
 	uint64_t wrote;
-	/* True after a duplicate was closed, or ftruncate(2) was called. The next close then starts
-	 * a writeback even if the file is empty. */
+	/* True after a duplicate of the descriptor was closed, or ftruncate(2) was called. The next
+	 * close then starts a writeback even if the file is empty. */
 	bool may_end_empty;
 	/* True if the handle's last close or fsync(2) timed out, and no write has followed. */
 	bool timed_out;
@@ -55,22 +59,24 @@ struct handle {
 	int refused;
 	/* The handle's id in lock commands, or 0 if it never requested a lock. */
 	uint64_t lock_number;
-	uint64_t lock_lease; /* The lock lease under which the handle may hold locks, or 0. */
-	uint32_t lock_asks;  /* The number of this handle's lock requests in flight. */
+	/* The id of the lease to which this handle's file locks belong (lock_lease.h), or 0. */
+	uint64_t lock_lease;
+	uint32_t lock_asks; /* The number of this handle's lock requests in flight. */
 
 	bool writable; /* True if the access mode allows writes. This is constant. */
 	bool direct;   /* True if the file was opened with O_DIRECT. This is constant. */
 	/* True if the handle bypasses the page cache, which rules out shared mappings. */
 	bool uncached;
 	bool mappable; /* True if the handle allows a writable shared mapping. */
-	/* True if a lost lock discarded the handle's writes. Later writes fail. */
+	/* True if the handle's writes were discarded because the mount lost a file lock. Later
+	 * writes fail. */
 	bool fenced;
-	/* The lock lease under which the handle has the right to map the file (mapping_claim.h), or
-	 * 0. */
+	/* The id of the lock lease under which this handle has claimed the file as shared memory,
+	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */
 	uint64_t claim_session;
 
-	/* The fencing state of the handle's file locks, or NULL if it holds none. The mutex in
-	 * fence.c guards this field. */
+	/* The entry that blocks changes to the file if this handle's locks are lost (fence.h), or
+	 * NULL if the handle has no locks. The mutex in fence.c guards this field. */
 	struct fence *fence;
 };
 
@@ -87,8 +93,9 @@ int handle_open(struct fs *fs, struct inode *n, pid_t opener, int flags, struct 
 /* Assigns the handle to `uid`, and charges that user for the handle and its `text`. If the user has
  * too many open files, it closes the handle and returns -ENFILE. */
 int handle_charge(struct fs *fs, struct handle *h, uint32_t uid);
-/* Updates who is charged for the version that this open file pins in the store. Root is charged
- * while root has the file open. Otherwise one of the users who have it open is charged. */
+/* An open file keeps its version from being compacted. This function updates whose quota is charged
+ * for that version. Root is charged while root has the file open. Otherwise one of the users who
+ * have it open is charged. */
 void handle_hold(struct handle *h);
 /* Frees the handle. Call it when the kernel has sent RELEASE. */
 void handle_close(struct fs *fs, struct handle *h);

@@ -1,8 +1,8 @@
 /* ino_alloc.h: allocates inode numbers for new files.
  *
- * A new file needs its final number at open(2), before the cluster knows the file. Programs compare
- * an early fstat(2) with a later stat(2). So the mount reserves numbers from the cluster in
- * batches. The request that finds the batch empty fetches the next one. */
+ * A new file needs its final number at open(2), before the cluster knows the file. The reason is
+ * that programs compare an early fstat(2) with a later stat(2). So the mount reserves numbers from
+ * the cluster in batches. The request that finds the batch empty fetches the next one. */
 #ifndef TALLY_FS_FUSE_INO_ALLOC_H
 #define TALLY_FS_FUSE_INO_ALLOC_H
 

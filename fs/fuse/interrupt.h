@@ -16,7 +16,8 @@
 
 enum interrupt {
 	INTERRUPT_IGNORED, /* The thread blocks or ignores all its pending signals. */
-	/* A signal handler is due. The request ends within INTERRUPT_GRACE_NS. */
+	/* The thread has a handler for a pending signal. The request ends within
+	 * INTERRUPT_GRACE_NS. */
 	INTERRUPT_CAUGHT,
 	INTERRUPT_FATAL /* The signal kills the process. The request ends at once. */
 };

@@ -71,7 +71,8 @@ struct metrics_call {
  * the operation has called metrics_take. */
 void metrics_begin(struct metrics *m, enum metrics_operation operation);
 void metrics_end(void);
-/* Detaches the measurement from the current worker, for a request that is answered later. */
+/* Takes the measurement of the current request away from this worker thread, because another thread
+ * may answer the request later. */
 struct metrics_call metrics_take(void);
 /* Notes that the current worker's operation replies directly with this error. */
 void metrics_refuse(int error);

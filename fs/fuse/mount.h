@@ -14,8 +14,10 @@
 /* The record of a LOOKUP that got no answer from the cluster within timeout=. */
 struct timed_out {
 	_Atomic int64_t at_ns;
-	_Atomic uint64_t name; /* A hash of the name, if the LOOKUP failed with ETIMEDOUT. */
-	/* The directory that the LOOKUP returned in spite of the timeout, or 0. */
+	/* A hash of the name that was looked up, if the LOOKUP failed with ETIMEDOUT. */
+	_Atomic uint64_t name;
+	/* The `number` (struct inode) of the directory that the LOOKUP returned from local state
+	 * after the timeout, or 0. */
 	_Atomic uint64_t dir;
 };
 
@@ -24,14 +26,19 @@ struct fs {
 	struct mvcc *mvcc;
 	struct fs_config config;
 	const struct store_config *settings;
-	/* The FUSE operations without their counting wrappers. */
+	/* The handlers of the FUSE operations, without the wrappers that count requests for
+	 * @metrics. */
 	const struct fuse_lowlevel_ops *operations;
 	struct metrics *metrics;
 	struct page_inval *page_inval;
-	struct follow *changes; /* The event thread of fs/sync/revalidate.c. */
-	/* True if the event thread is due to check for idle dirty files. */
+	/* The thread that applies the store's change events to this mount
+	 * (fs/sync/revalidate.c). */
+	struct follow *changes;
+	/* True if the idle timer is armed. That timer writes back dirty files that have had no
+	 * recent write. */
 	atomic_bool publish_timer;
-	/* The time of that check for idle files, or 0 if it is not chosen yet. */
+	/* The time at which the idle timer next checks the dirty files, or 0 if it is not chosen
+	 * yet. */
 	int64_t publish_timer_ns;
 	struct names *names;
 	struct offload *offload;
@@ -47,13 +54,18 @@ struct fs {
 	struct lock_waits *lock_waits;
 	struct lock_owners *lock_owners;
 	struct fences *fences;
-	/* The client endpoint whose metrics @metrics includes, or NULL. */
+	/* The endpoint for network clients, whose requests the file @metrics also counts, or
+	 * NULL. */
 	const struct endpoint *clients;
 	struct inodes inodes;
-	_Atomic uint64_t hold_numbers; /* The id that was given to the most recent held save. */
-	/* The monotonic time of the last RELEASE of a file with a held save. */
+	/* The id of the newest held save: content that the cluster stores at a close, but does not
+	 * show yet (held_save.h). */
+	_Atomic uint64_t hold_numbers;
+	/* The monotonic time of the last RELEASE of a file that had a held save (held_save.h). */
 	_Atomic int64_t released_ns;
-	atomic_uint holds; /* The number of files that have a held save. */
+	/* The number of files whose content the cluster stores but does not show yet
+	 * (held_save.h). */
+	atomic_uint holds;
 	/* This lock guards the range of free inode numbers below (ino_alloc.h). */
 	pthread_mutex_t numbers_lock;
 	uint64_t numbers_next;
@@ -62,31 +74,36 @@ struct fs {
 	struct directory *directories;
 	struct handle *handles;
 
-	/* The memory for open files and directories of users other than root. */
+	/* The memory budget for the files and directories that users other than root have open. */
 	struct budget open_budget;
 
-	atomic_bool skips_flush; /* The kernel knows FOPEN_NOFLUSH. */
-	atomic_bool prunes;      /* The kernel supports FUSE_NOTIFY_PRUNE. */
+	/* True if the kernel supports FOPEN_NOFLUSH, with which close(2) sends no FLUSH. */
+	atomic_bool skips_flush;
+	atomic_bool prunes; /* The kernel supports FUSE_NOTIFY_PRUNE. */
 	/* The number of inodes that the kernel was asked to forget to save memory. */
 	atomic_size_t pruned;
 	/* True if the kernel sends a second LOOKUP after the revalidation of a dentry fails. */
 	atomic_bool lookup_repeats;
 	/* The LOOKUPs that timed out recently, indexed by thread (fs/ops/lookup.c). */
 	struct timed_out timeouts[TIMEOUTS];
-	/* The threads that got ESTALE for the stale dentry of a file (stale_name.h). */
+	/* The threads that got ESTALE because they reached a file through an outdated dentry
+	 * (stale_name.h). */
 	struct rewalks walks;
 	/* fs/cache/permission.c uses the next three fields. */
 	/* The kernel has been notified of all changes up to this revision. */
 	_Atomic uint64_t followed;
 	/* The monotonic time when the kernel was last notified of a directory's new permissions. */
 	_Atomic int64_t directories_changed_ns;
-	struct rewalks rewalks; /* The threads that got ESTALE for a stale directory. */
+	/* The threads that got ESTALE because another machine had moved or replaced a directory on
+	 * their path. */
+	struct rewalks rewalks;
 	/* handle_close calls this function, unless it is NULL, with the file's lock held. */
 	void (*file_closed)(struct fs *fs, struct inode *n);
 	struct fuse_session *session;
 	dev_t device; /* The device number of the mount, or 0 if it is unknown. */
 	bool mounted;
-	bool keeps_mountpoint; /* True after fs_keep_mountpoint was called. */
+	/* True if fs_unmount must leave a dead mount behind (fs_keep_mountpoint). */
+	bool keeps_mountpoint;
 	atomic_bool ready_told;
 	atomic_bool answered; /* True once the kernel's INIT request has been answered. */
 	int init_error;       /* The error in the reply to INIT, or 0. */

@@ -146,9 +146,9 @@ static int check_waits(char *why, size_t why_size)
 
 enum state { ALIVE, DEAD, SILENT };
 
-/* Probes whether a daemon answers for the mount at `path`. A killed daemon stays connected until
- * its memory is freed. The probe is statfs(2), which uses neither a cache nor the cluster. It runs
- * in a child process, because it may block for ever. */
+/* Probes whether a daemon answers for the mount at `path`. Being connected is not enough, because a
+ * killed daemon stays connected until its memory is freed. The probe is statfs(2), which uses
+ * neither a cache nor the cluster. It runs in a child process, because it may block for ever. */
 static enum state probe_mount(const char *path)
 {
 	struct statfs st;
@@ -163,8 +163,8 @@ static enum state probe_mount(const char *path)
 	bool silent = ended.fd >= 0 && poll(&ended, 1, SILENCE_MS) == 0;
 	if (ended.fd >= 0)
 		close(ended.fd);
-	/* The killed child is not reaped. If a daemon has read its request, it can't exit before
-	 * the reply. */
+	/* The killed child is not waited for. If a FUSE daemon has read the child's STATFS request,
+	 * the child can't exit until that daemon replies. */
 	if (silent)
 		kill(child, SIGKILL);
 	else if (child > 0)

@@ -1,4 +1,4 @@
-/* offload.c: the offload thread and its queues, which are served round-robin. */
+/* offload.c: a thread that runs users' expensive requests, and serves their queues round-robin. */
 #include "fs/fuse/offload.h"
 
 #include "base/thread.h"

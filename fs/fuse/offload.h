@@ -17,7 +17,7 @@ void offload_end(struct fs *fs);
 /* Calls `next` on the offload thread, or directly if the caller is root. It overwrites
  * rq->after. */
 void offload(struct request *rq, request_step *next);
-/* Like offload, but does request_read first. */
+/* Like offload, but it first waits until this node may serve a read (request_read). */
 void offload_read(struct request *rq, request_step *next);
 
 #endif

@@ -4,12 +4,14 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-/* The ring holds this many revisions that the reader has not reached yet. */
+/* The ring buffer holds at most this many revisions that the inotify thread has not processed
+ * yet. */
 #define OWN_MAX 65536u
 
 struct own_revisions {
 	pthread_mutex_t lock;
-	/* The ring overflowed at this revision. All revisions up to it count as local. */
+	/* The ring buffer overflowed at this revision. All revisions up to it count as created by
+	 * this mount. */
 	uint64_t missed;
 	size_t first;
 	size_t count;

@@ -14,7 +14,8 @@ void own_revisions_free(struct own_revisions *o);
 /* Records a revision. Any thread may call it, but revisions must be added in ascending order. */
 void own_revisions_add(struct own_revisions *o, uint64_t revision);
 /* Returns whether this mount created the revision, and forgets all earlier revisions. Call it in
- * ascending order. After an overflow, it returns true for all revisions up to the overflow. */
+ * ascending order. If the ring buffer of revisions has overflowed, it returns true for all
+ * revisions up to the overflow. */
 bool own_revisions_has(struct own_revisions *o, uint64_t revision);
 
 #endif

@@ -97,9 +97,10 @@ static void request_op_done(struct store_op *op)
 	rq->next(rq, op->result.error);
 }
 
-/* Tells the store which file or key the request reads, so that it waits only for that file's held
- * save. Returns false for requests that must wait for all held saves, such as listings and revision
- * paths. */
+/* A read must wait for held saves: content that the cluster has stored at a close, but does not
+ * show yet. This callback tells the store which file or key the request reads, so that only that
+ * file's save delays it. Returns false for requests that must wait for all held saves, such as
+ * listings and paths like NAME@120. */
 static bool request_scope(struct store_op *op, struct store_scope *out)
 {
 	struct request *rq = (struct request *)((char *)op - offsetof(struct request, op));
@@ -117,9 +118,9 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 	return size >= 0;
 }
 
-/* Starts a store operation: it submits `c`, or joins `heir`, or calls `wait`. The operation may
- * complete on another thread before this function returns. The extra reference keeps `rq` alive,
- * and `stage` detects that case. */
+/* Starts a store operation. It submits the command `c`, or waits for the command of the background
+ * request `heir`, or calls `wait`. The operation may complete on another thread before this
+ * function returns. The extra reference keeps `rq` alive, and `stage` detects that case. */
 static bool request_start_op(struct request *rq, struct request *heir, const struct command *c,
 			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
@@ -256,7 +257,8 @@ void request_data(struct request *rq, const void *data, size_t size)
 
 void request_end(struct request *rq)
 {
-	/* The reply may be sent already, and the caller may have started another system call. */
+	/* This records the request's metrics only if request_record_reply has not. By now the reply
+	 * may be sent, and the program may have started another system call. */
 	metrics_answer(&rq->call, 0);
 	request_unref(rq);
 }

@@ -23,16 +23,20 @@ struct request {
 	/* The fields from here to `call` carry an operation's state from step to step. */
 	struct inode *inode; /* The kernel keeps `inode` and `inode2` alive until the reply. */
 	struct inode *inode2;
-	struct inode *held;  /* The request drops this reference when it ends. */
-	struct inode *held2; /* The request drops this reference when it ends. */
+	/* A reference to an inode, or NULL. The request drops it when it ends. */
+	struct inode *held;
+	/* A second inode reference, or NULL. The request drops it when it ends. */
+	struct inode *held2;
 	struct handle *handle;
 	struct directory *directory;
 	struct fuse_pollhandle *poll;
 	/* True if a READDIRPLUS must return names without creating more inodes. */
 	bool names_only;
 
-	char *name;  /* The request frees this name when it ends. */
-	char *name2; /* The request frees this second name when it ends. */
+	/* The file name that the operation acts on. The request frees it when it ends. */
+	char *name;
+	/* A second name, such as the target of a rename. The request frees it when it ends. */
+	char *name2;
 	struct writer value;
 	struct stat attr;
 	struct fuse_file_info file;
@@ -42,35 +46,42 @@ struct request {
 	unsigned flags;
 	size_t size;
 	off_t offset;
-	/* True if the request releases a lock. Even a killed caller then waits for
-	 * INTERRUPT_GRACE_NS. */
+	/* True if the request releases a file lock. Even a fatal signal then ends the request's
+	 * wait only after INTERRUPT_GRACE_NS. */
 	bool patient;
-	/* True if the request waits for other programs. A caught signal then interrupts it at
-	 * once. */
+	/* True if the request waits for other programs, as for a file lock. A caught signal then
+	 * interrupts it at once. */
 	bool impatient;
 	pid_t pid; /* The id of the calling thread. */
 	uint32_t uid;
 	uint32_t gid;
 	int64_t arrived_ns; /* The monotonic time at which the request arrived. */
-	bool by_path;       /* The directory of this LOOKUP is stale (stale_dir.h). */
-	uint64_t number;    /* The inode number that ino_alloc_take has allocated. */
+	/* True if another machine has moved or replaced the directory of this LOOKUP
+	 * (stale_dir.h). */
+	bool by_path;
+	uint64_t number; /* The inode number that ino_alloc_take has allocated. */
 	request_step *number_taken;
 	/* The arguments of a lock request. The request frees them when it ends. */
 	struct lock_ask *ask;
 	/* The step to run after a wait, such as for a writeback or a page invalidation. */
 	request_step *after;
-	request_step *then;     /* The step to run after writeback_quietly. */
-	request_step *resumes;  /* The step to run after held_save_await_closed. */
+	/* The step to run when the writeback that writeback_quietly started has ended. */
+	request_step *then;
+	/* The step to run once the cluster has committed the held saves of closed files
+	 * (held_save_await_closed). */
+	request_step *resumes;
 	struct request *queued; /* The next request in the same wait queue. */
 	/* True if the request waits for a writeback in flight, but starts none itself. */
 	bool only_waits;
-	/* True if this close(2) may send a held save instead of a writeback. */
+	/* True if this close(2) may only store the changes in the cluster, without making them
+	 * visible yet (held_save.h). */
 	bool holds;
-	/* This flag is copied to `deferred` of the request's struct store_op. */
+	/* True if the request's command may wait briefly, to share a log commit with the next
+	 * command (struct store_op). */
 	bool deferred;
 	/* True if the request has joined a writeback that another request started. */
 	bool joined;
-	/* The generation of the writeback that the request waits for. */
+	/* The sequence number (inode->generation) of the writeback that the request waits for. */
 	uint64_t generation;
 	struct metrics_call call;
 	/* The remaining fields are private to request.c. */
@@ -94,9 +105,9 @@ void request_read(struct request *rq, request_step *next);
 /* Returns whether each LOOKUP on this mount passes a read barrier with a quorum. The rest of the
  * same system call then needs no other barrier. */
 bool request_has_looked(const struct request *rq);
-/* Returns whether a call that changes the file rq->inode needs its own read barrier, because no
- * LOOKUP may have passed one. A user can reach an open file without a LOOKUP, through
- * /proc/self/fd. */
+/* Returns whether a call that changes the file rq->inode needs its own read barrier, because the
+ * call may have sent no LOOKUP. For example, a user can reach an open file without a LOOKUP,
+ * through /proc/self/fd. */
 bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);

@@ -18,10 +18,12 @@ struct rewalk {
 	_Atomic pid_t thread;
 	/* The monotonic time when the thread got ESTALE, or 0 if the slot is free. */
 	_Atomic int64_t sent_ns;
-	_Atomic uint64_t number; /* The `number` (struct inode) of the inode that was stale. */
+	/* The serial number (`number` in struct inode) of the inode for which the thread got
+	 * ESTALE. */
+	_Atomic uint64_t number;
 };
 
-/* A zeroed table is empty. */
+/* The table of threads that recently got ESTALE. A zeroed table is empty. */
 struct rewalks {
 	struct rewalk slots[REWALK_SLOTS];
 };
@@ -31,7 +33,7 @@ void rewalk_begin(struct rewalks *t, pid_t thread, uint64_t number);
 /* Returns when the thread got ESTALE, or 0 if that was not within the last `limit_ns`. Unless
  * `number` is NULL, it gets the number of the stale inode. */
 int64_t rewalk_since(struct rewalks *t, pid_t thread, int64_t limit_ns, uint64_t *number);
-/* Frees the thread's slot. Call it when the thread's system call is complete. */
+/* Forgets that the thread got ESTALE. Call it when the thread's system call is complete. */
 void rewalk_end(struct rewalks *t, pid_t thread);
 
 #endif

@@ -1,4 +1,5 @@
-/* workers.c: the FUSE worker pool and its supervisor. */
+/* workers.c: the pool of FUSE worker threads, and the supervisor thread that wakes another worker
+ * if all stay busy. */
 #include "fs/fuse/workers.h"
 
 #include "base/clock.h"
@@ -19,18 +20,20 @@
 
 /* A worker wakes another worker after serving this many requests without a pause. */
 #define BACKLOG_REQUESTS 8
-/* The supervisor checks at this interval. It wakes a worker if all were busy since the last
- * check. */
+/* The supervisor thread checks the workers at this interval. It wakes a sleeping worker if all
+ * others were busy since the last check. */
 #define CHECK_NS 2000000
-/* After a reply, the listening worker busy-polls for this long before it sleeps. */
+/* After a reply, the worker that waits on /dev/fuse (the listener) busy-polls for this long before
+ * it sleeps. */
 #define SPIN_NS 50000
-/* After unsuccessful busy-polls, the listener skips the next 1, 3, 7, ... of them, up to this
- * limit. */
+/* If busy-polling /dev/fuse finds no request, the worker skips the next 1, 3, 7, ... busy-polls, up
+ * to this limit. */
 #define BACKOFF_MAX 255
 /* A worker that waits for another worker yields this many times before it sleeps. */
 #define YIELDS_MAX 256
 
-/* The count is odd while its worker reads a request, or serves a RELEASE. */
+/* A counter for one worker. It is odd while the worker reads a request or serves a RELEASE, so that
+ * other workers can wait for that RELEASE. */
 struct progress {
 	_Alignas(64) atomic_uint count;
 };
@@ -48,11 +51,13 @@ struct workers {
 	atomic_uint on_duty;
 	atomic_bool listening;
 	atomic_bool check_due;
-	/* True if a listener has received a request since the supervisor's last check. */
+	/* True if a worker that waited on /dev/fuse has received a request since the supervisor
+	 * thread's last check. */
 	atomic_bool listened;
 	atomic_bool stopped;
 	atomic_int error;
-	/* Only the listener uses `backoff` and `skips`, which limit its busy-polling. */
+	/* `backoff` and `skips` limit busy-polling. Only the worker that waits on /dev/fuse uses
+	 * them. */
 	uint32_t backoff;
 	uint32_t skips;
 };
@@ -75,7 +80,8 @@ static void workers_stop(struct workers *w, int error)
 		sem_post(&w->calls);
 }
 
-/* Wakes a sleeping worker, unless a worker is listening or `limit` workers are already awake. */
+/* Wakes a sleeping worker, unless a worker is waiting on /dev/fuse, or `limit` workers are already
+ * awake. */
 static void workers_call(struct workers *w, uint32_t limit)
 {
 	unsigned on_duty = w->on_duty;
@@ -92,8 +98,9 @@ static void workers_plan_check(struct workers *w)
 				NULL);
 }
 
-/* Runs the supervisor's check. A listener arms the timer when it receives a request, so an idle
- * mount needs no timer. */
+/* Runs the supervisor's periodic check, which wakes a sleeping worker if all others stay busy. The
+ * worker that waits on /dev/fuse arms the timer when it receives a request, so an idle mount needs
+ * no timer. */
 static void workers_check(struct workers *w)
 {
 	uint64_t expirations;
@@ -139,8 +146,8 @@ static int worker_receive(struct workers *w, struct fuse_buf *request)
 	return size == -EINTR ? -EAGAIN : size;
 }
 
-/* Busy-polls for a request. This finds none if the callers are slow, or are waiting for this
- * CPU. */
+/* Busy-polls /dev/fuse for a request. This finds none if the calling programs are slow, or are
+ * waiting for this CPU. */
 static int worker_spin(struct workers *w, struct fuse_buf *request)
 {
 	int size = -EAGAIN;
@@ -174,8 +181,8 @@ static int worker_listen(struct workers *w, struct fuse_buf *request)
 	return size;
 }
 
-/* Serves requests until the pool stops, or until the queue is empty and another worker is
- * listening. */
+/* Serves requests until the pool stops, or until the kernel's queue is empty and another worker
+ * waits on /dev/fuse. */
 static void worker_serve(struct workers *w, struct fuse_buf *request)
 {
 	for (uint32_t in_a_row = 1;; in_a_row++) {

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* The kernel may cache attributes for these times. Notifications correct the attributes of live
- * files, and those of old revisions never change. */
+/* The kernel may cache attributes for these times. Notifications correct the attributes of current
+ * files when they change, and the attributes of old revisions never change. */
 #define ATTR_DAY_SECONDS 86400.0
 #define ATTR_FOREVER_SECONDS 1.0e9
 
@@ -37,15 +37,17 @@ struct attr_change {
 	/* The first user other than root who set one of these attributes, or 0. The state machine
 	 * checks this user's rights when it applies the change. */
 	uint32_t setter;
-	/* The permissions against which the kernel checked `setter`. They are zeroed if unknown. */
+	/* The file's permissions against which the kernel checked the user `setter`. They are
+	 * zeroed if unknown. */
 	struct permissions cached;
-	/* This value is copied to the field `before` of struct command. */
+	/* The file's permissions in the store when this change was requested. They are copied to
+	 * the field `before` of struct command. */
 	struct permissions before;
 };
 
 /* Builds a change from a SETATTR request. `to_set` holds FUSE_SET_ATTR_* bits. */
 struct attr_change attr_change_from(const struct stat *attr, int to_set);
-/* Merges a later change of a file into an earlier one. A later change of the owner clears
+/* Merges a later attribute change of a file into an earlier one. A later change of the owner clears
  * set-user-ID in the earlier mode. Do not use this for directories. */
 void attr_change_merge(struct attr_change *into, const struct attr_change *later);
 /* Replaces each request for the current time (UTIME_NOW) by `now_ns`. */

@@ -40,8 +40,8 @@ bool budget_allows(struct budget *b, uint32_t uid, uint64_t more)
 {
 	uint64_t used = b->bytes;
 
-	/* Fast path: assume that this user holds all used memory. If the share allows that, skip
-	 * the lock. */
+	/* Fast path: assume that all used memory is charged to this user. If the user's share of
+	 * the budget allows even that, the lock is not needed. */
 	if (user_share_allows(uid, used, used, b->bytes_max, more))
 		return true;
 	pthread_mutex_lock(&b->lock);

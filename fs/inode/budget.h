@@ -32,10 +32,12 @@ void budget_init(struct budget *b, uint64_t bytes_max);
 void budget_done(struct budget *b);
 /* Returns whether the user may allocate `more` additional bytes. */
 bool budget_allows(struct budget *b, uint32_t uid, uint64_t more);
-/* Replaces the charge recorded in `part` by a charge of `bytes` to `uid`. A part starts zeroed. */
+/* Sets the memory that one object counts against the budget to `bytes`, charged to `uid`. `part`
+ * records the object's current charge, and starts zeroed. */
 void budget_count(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes);
-/* Does budget_allows and budget_count atomically, for a part whose user never changes. Returns
- * false if the user's share is too small. Root is neither charged nor refused. */
+/* Checks and charges in one atomic step (budget_allows, then budget_count), for an object whose
+ * user never changes. Returns false if the user's share of the budget is too small. Root is neither
+ * charged nor refused. */
 bool budget_take(struct budget *b, struct budget_part *part, uint32_t uid, uint64_t bytes);
 
 #endif

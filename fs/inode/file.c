@@ -21,7 +21,8 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
 		writer_raw(&f->inherited, r->xattrs.data, r->xattrs.size);
 }
 
-/* Updates the file's charge for dirty data. Call it after each change to a write buffer. */
+/* Updates how much the file counts against the memory budget for dirty data. Call it after each
+ * change to a write buffer. */
 static void charge_dirty_bytes(struct file *f)
 {
 	if (f->unpublished)
@@ -301,13 +302,15 @@ void file_override_attr(struct file *f, const struct attr_change *a)
 		return;
 	file_set_attr(f, a);
 	f->attr.setter = setter;
-	/* The state machine may refuse the new permissions. They must not stay pending, or a later
-	 * writeback would set them with another user's rights. */
+	/* The new permissions go in their own command, which the state machine may refuse. So they
+	 * must not also stay pending, or a later writeback would set them with the rights of a
+	 * different user. */
 	pending &= ~(a->mask & SET_PERMISSIONS);
-	/* A user's pending chmod is dropped when the file gets another owner. */
+	/* A user's uncommitted chmod is dropped when the file is given to a different user. */
 	if (a->mask & SET_UID && setter && a->uid != setter)
 		pending &= ~(uint32_t)SET_MODE;
-	/* A writeback of content also sets the mtime, so the new mtime must be part of it. */
+	/* A writeback of content also sets the mtime. So an mtime that `a` sets stays pending, or
+	 * that writeback would overwrite it. */
 	if (!write_buffer_empty(&f->written))
 		pending |= SET_MTIME;
 	f->attr.mask &= pending;
@@ -349,9 +352,9 @@ static void keep_privileges(const struct file *f, struct attr_change *attr)
 	attr->mask |= SET_MODE;
 }
 
-/* Returns whether `sent` only truncates a file that was already empty. Such a truncation is
- * omitted, so that it can't erase later writes of other nodes. A stored set-ID file still needs it,
- * to lose those bits. */
+/* Returns whether the writeback in flight (`sent`) only truncates a file that was already empty.
+ * The command omits such a truncation, so that it can't erase later writes of other nodes. A set-ID
+ * file in the store still needs the truncation, which clears those bits. */
 static bool empties_nothing(const struct file *f)
 {
 	const struct write_buffer *sent = &f->sent;
@@ -426,8 +429,8 @@ void file_thaw(struct file *f)
 {
 	struct attr_change *attr = &f->sent_attr;
 
-	/* The caller that changed the owner or mode has received an error. A retry must not apply
-	 * that change. */
+	/* The failed writeback may have carried a chown or chmod, whose caller has received the
+	 * error. A retry of the writeback must not apply that change. */
 	if (f->version)
 		attr->mask &= ~(uint32_t)(attr->before.ino ? SET_UID | SET_GID : SET_PERMISSIONS);
 	file_thaw_held(f);
@@ -476,7 +479,8 @@ void file_show_attr(struct file *f, const struct record *r)
 	struct stat now;
 
 	attr_from_record(r, 0, &now);
-	/* The newer record's set-ID bits were granted to other content, so they are hidden. */
+	/* The set-ID bits of the newer record were granted to its content, not to the old content
+	 * of this inode. So the inode does not show them. */
 	now.st_mode = mode_without_privileges(now.st_mode);
 	now.st_size = f->st.st_size;
 	now.st_blocks = f->st.st_blocks;

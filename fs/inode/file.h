@@ -17,8 +17,8 @@
 
 #include <pthread.h>
 
-/* A mount's dirty data is limited to this many files of the maximum size, but the limit is at least
- * this many bytes. A file's dirty data is charged to the user who wrote last. */
+/* A mount's dirty data is limited to UNPUBLISHED_FILES times the maximum file size, but the limit
+ * is at least UNPUBLISHED_BYTES_MIN. A file's dirty data is charged to the user who wrote last. */
 #define UNPUBLISHED_FILES 16u
 #define UNPUBLISHED_BYTES_MIN (UINT64_C(1) << 30)
 
@@ -39,12 +39,14 @@ struct file {
 	bool unlinked;
 	struct write_buffer sent;
 	struct write_buffer written;
-	/* The budget that is charged for both write buffers, or NULL. */
+	/* The memory budget for dirty data, against which both write buffers count, or NULL. */
 	struct budget *unpublished;
-	struct budget_part part; /* The file's current charge to that budget. */
+	/* The memory that this file currently counts against the budget for dirty data. */
+	struct budget_part part;
 	struct attr_change sent_attr;
 	struct attr_change attr;
-	/* The user whose quota is charged for pinning the open version (record_pin_for). */
+	/* The user whose quota is charged for keeping this version from compaction while the file
+	 * is open (record_pin_for). */
 	uint32_t holder;
 	uint32_t sent_writer;
 	/* A user other than root who has changed the content, or 0. Such a write clears
@@ -53,10 +55,11 @@ struct file {
 	/* True if an unprivileged writer is not in the file's group. That always clears
 	 * set-group-ID. */
 	bool outsider;
-	/* True if the content changed while the file was being executed. Set-ID bits are then
-	 * hidden. */
+	/* True if the content changed while the file was being executed. stat(2) then shows no
+	 * set-ID bits. */
 	bool changed_while_run;
-	/* No byte before this offset has changed since a held save was last sent (held_save.h). */
+	/* No byte before this offset has changed since the content was last sent to the cluster as
+	 * a held save (held_save.h). */
 	uint64_t changed_from;
 	int64_t sent_written_ns;
 	/* The wall-clock time of the last local change to the content. */
@@ -80,8 +83,8 @@ int file_load_record(struct file *f, struct mvcc *m);
  * that is not in the store yet, only owner, mode and xattrs are set. The caller must not hold
  * f->lock. Returns -ESTALE if the version was compacted. */
 int file_record(struct file *f, struct mvcc *m, struct record *out);
-/* Charges the pinned version to `uid`, who has the file open. The charge applies if the version
- * outlives its name. */
+/* Names `uid`, who has the file open, as the user who keeps this version from compaction. The
+ * version counts against that user's quota if it is replaced or deleted while open. */
 void file_hold_for(struct file *f, uint32_t uid);
 /* Frees the loaded record. Call it after the last handle is closed. */
 void file_unload(struct file *f);
@@ -117,26 +120,28 @@ int file_truncate(struct file *f, uint64_t size, uint32_t uid);
 /* Clears set-group-ID. Call it before a user outside the file's group changes the content. */
 void file_drop_setgid(struct file *f);
 void file_set_attr(struct file *f, const struct attr_change *a);
-/* Call this when the change `a` is sent to the store directly, ahead of the pending changes. It
- * adjusts the pending attributes so that their writeback will not undo `a`. */
+/* Call this when the attribute change `a` is sent to the store directly, ahead of the pending
+ * changes. It adjusts the pending attributes so that their writeback will not undo `a`. */
 void file_override_attr(struct file *f, const struct attr_change *a);
 
 /* Moves the ctime of pending changes past `ctime_ns`, which the store has just given the file. The
  * ctime then stays the same at writeback. The caller must not hold f->lock. */
 void file_keep_ctime(struct file *f, int64_t ctime_ns);
 
-/* Starts a writeback: moves all pending changes to `sent`, which must be empty. */
+/* Starts a writeback: moves all pending changes to the write buffer `sent`, which must be empty. */
 void file_freeze(struct file *f);
-/* Returns -ENOSPC if the growth in `sent` now exceeds the writer's quota. This second check is
- * needed because file_admit ignores the dirty data of other open files. */
+/* Returns -ENOSPC if the file's growth by the writeback in flight now exceeds the writer's quota.
+ * This second check is needed because file_admit ignores the dirty data of other open files. */
 int file_admit_sent(const struct file *f, struct store *s);
-/* Fills a write command from `sent`. The caller frees c->ranges. The ranges point into f->sent,
- * which stays valid until file_thaw or file_writeback_done. */
+/* Fills a write command with the changes of the writeback in flight (`sent`). The caller frees
+ * c->ranges. The ranges point into f->sent, which stays valid until file_thaw or
+ * file_writeback_done. */
 void file_command(const struct file *f, struct command *c);
-/* Ends a failed writeback: `sent` becomes pending again, with later writes on top of it. */
+/* Ends a failed writeback: its changes (`sent`) become pending again, with later writes on top of
+ * them. */
 void file_thaw(struct file *f);
-/* Like file_thaw, but after the cluster has stored a held save. It retains all attribute
- * changes. */
+/* Makes the changes in `sent` pending again, after the cluster has stored them without showing them
+ * yet (a held save). Unlike file_thaw, it retains all attribute changes. */
 void file_thaw_held(struct file *f);
 /* Discards the pending changes. */
 void file_discard(struct file *f);

@@ -329,8 +329,9 @@ uint64_t inode_lookups(struct inodes *t, const struct inode *n)
 	return lookups;
 }
 
-/* Returns a surcharge for a long hash chain. All versions of a file share one chain, and each
- * change of the file visits them all. The surcharge limits a user to about 1,000 versions. */
+/* Returns the extra memory charge for an inode in a long hash chain. The in-memory inodes for all
+ * versions of a file share one chain, and each change of the file visits them all. The extra charge
+ * limits a user to about 1,000 versions of one file in use. */
 static uint64_t chain_cost(const struct inodes *t, const struct inode *n)
 {
 	uint64_t length = 0;
@@ -387,7 +388,8 @@ struct inode *inode_dir(struct inodes *t, struct inode *parent, const char *name
 	if (n && n->ino == ino) {
 		n->lookups++;
 	} else {
-		/* A process that holds the old directory gets ESTALE from now on. */
+		/* The path now belongs to a different directory. A process that still uses the old
+		 * directory gets ESTALE from now on. */
 		if (n)
 			dir_hide(t, n);
 		n = inode_allocate(t, INODE_DIR, S_IFDIR);

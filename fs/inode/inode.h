@@ -22,10 +22,12 @@
 #define INODES_BYTES_MAX (UINT64_C(320) << 20)
 
 enum inode_kind {
-	/* A live directory, found by path. It is stale once its path has another inode number. */
+	/* A directory of the current tree (not of an old revision), found by its path. The inode is
+	 * stale once a directory with another inode number has that path. */
 	INODE_DIR,
-	/* One version of a live non-directory, with its local changes (file.h). A remote version
-	 * gets a new inode, so the kernel's cached size, pages and attributes always match. */
+	/* One version of a non-directory in the current tree, with its local changes (file.h). A
+	 * version that another machine made gets a new inode, so the kernel's cached size, pages
+	 * and attributes always match. */
 	INODE_FILE,
 	INODE_PAST,     /* A file or directory as it was at an old revision. */
 	INODE_VERSIONS, /* The directory NAME@, which lists the versions of a file. */
@@ -46,14 +48,19 @@ struct cached_permissions {
 /* The state of the shared mappings of a file (mapping.h, mapping_claim.h). */
 struct mapping {
 	uint64_t writebacks; /* This counts the kernel's writes of mapped pages. */
-	/* For each page, a malloc'ed copy of the old content that the kernel caches (its base), or
-	 * NULL. */
+	/* For each page, a malloc'ed copy of the content that the kernel still caches from an older
+	 * version of the file, or NULL. Comparing a written page with this copy shows which bytes a
+	 * program has changed. */
 	uint8_t **bases;
 	size_t bases_count;
-	struct budget_part part; /* The saved copies of old pages are charged as dirty data. */
-	/* If an old page could not be saved, writes of mapped pages fail with this error. */
+	/* The memory of the page copies in `bases`, which counts as dirty data. */
+	struct budget_part part;
+	/* If a page could not be copied to `bases`, the kernel's writes of mapped pages fail with
+	 * this error. */
 	int error;
-	bool grown; /* Another machine made the file longer since pages were dropped. */
+	/* True if another machine has made the file longer since the kernel's pages were last
+	 * invalidated. */
+	bool grown;
 	/* True if programs change mapped pages without holding a write lock. */
 	bool shared_memory;
 	bool refusal_logged;
@@ -62,18 +69,24 @@ struct mapping {
 /* The state of a file's held save: content that the cluster has stored, but not yet made visible
  * (fs/sync/held_save.h). */
 struct held {
-	uint64_t number; /* The id of the held save, or 0 if the file has none. */
-	/* The handle whose close(2) calls made the held save. It is NULL after that handle's
-	 * RELEASE. */
+	/* The id of the file's held save (content that is stored but not visible yet), or 0 if the
+	 * file has none. */
+	uint64_t number;
+	/* The handle whose close(2) calls sent the held save to the cluster. It is NULL after that
+	 * handle's RELEASE. */
 	const struct handle *by;
-	/* The number of parts of the held save that the cluster has stored. */
+	/* Successive closes can send a held save in several parts. This counts the parts that the
+	 * cluster has stored. */
 	uint32_t parts;
-	bool changed;   /* True if the pending changes differ from the held save. */
+	/* True if the file's pending changes differ from the held save that the cluster stores. */
+	bool changed;
 	uint32_t flags; /* The command_hold_flag bits of the command in flight. */
-	/* The request for the next held save, if it was sent during the previous save's
-	 * writeback. */
+	/* The request that carries the file's next held save, if that save was sent while the
+	 * previous one was still being committed. */
 	struct request *next;
-	uint64_t from; /* The command in flight omits the bytes before this offset. */
+	/* The write command in flight omits the bytes before this offset, because the cluster
+	 * already stores them. */
+	uint64_t from;
 };
 
 struct inode {
@@ -88,7 +101,7 @@ struct inode {
 	/* The inode number in the store. A new file has a preallocated number. */
 	_Atomic uint64_t ino;
 
-	/* --- Table. The table's lock guards all but reads of atomics. --- */
+	/* --- Links and counts in the inode table. Its lock guards all but reads of atomics. --- */
 	/* The number of lookups that the kernel has not forgotten. */
 	uint64_t lookups;
 	/* The number of references that the daemon holds. */
@@ -116,11 +129,13 @@ struct inode {
 	size_t key_size;
 	/* The revision that the inode shows, or 0 for the present. */
 	uint64_t rev;
-	/* For an old directory, the `number` of the parent in which it was looked up. */
+	/* For a directory of an old revision, the serial `number` of the parent inode in which it
+	 * was looked up. */
 	uint64_t via;
 	/* This says which control file the inode is. */
 	enum path_shape shape;
-	/* True for DIR/@watch, and false for NAME@watch. */
+	/* True for DIR/@watch, which reports changes below a directory. False for NAME@watch, which
+	 * reports changes of one name. */
 	bool below;
 
 	/* --- Open files. file.lock guards all but reads of atomics. --- */
@@ -141,7 +156,8 @@ struct inode {
 	struct handle *writing;
 
 	/* --- New files that are not in the store yet. file.lock guards these fields. --- */
-	/* The id under which O_EXCL has reserved the file's name, or 0. */
+	/* The id under which an open with O_EXCL has reserved the file's name in the cluster, or
+	 * 0. */
 	uint64_t reservation;
 	/* The parent directory's permissions when the file was created. */
 	struct permissions made_in;
@@ -154,13 +170,15 @@ struct inode {
 	bool shared;
 
 	/* --- Writeback (fs/sync/writeback.h). file.lock guards all but reads of atomics. --- */
-	/* The lock lease of the pending writes, or 0. They commit only while it lasts. */
+	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
+	 * cluster commits them only while that lease lasts. */
 	uint64_t session;
-	/* The lock lease of the writeback in flight, or 0. */
+	/* Like `session`, but for the writes that the writeback in flight carries: the id of their
+	 * file lock's lease, or 0. */
 	uint64_t sent_session;
 	/* This counter numbers the file's writebacks. */
 	uint64_t generation;
-	/* The generation of the last writeback that succeeded. */
+	/* The sequence number (`generation`) of the last writeback that succeeded. */
 	uint64_t published;
 	/* True while a writeback is in flight. */
 	atomic_bool publishing;
@@ -168,12 +186,14 @@ struct inode {
 	bool failed;
 	/* True if a background writeback failed. The timer retries it. */
 	bool owed;
-	/* True if a writer has gone, so that a failed writeback can't be reported to it. */
+	/* True if a program has closed the file with uncommitted changes, so that a failed
+	 * writeback can't be reported to it. */
 	bool unreported;
-	/* True if all writers of the writeback in flight have been given an error. */
+	/* True if all programs whose changes are in the writeback in flight have already been given
+	 * an error. */
 	bool abandoned;
-	/* The error for data that was dropped with an unknown outcome, or 0.
-	 * fsync(2) and close(2) return it while the file has writers. */
+	/* The error to report if written data was dropped without knowing whether the cluster
+	 * committed it, or 0. fsync(2) and close(2) return it while the file has writers. */
 	int lost;
 	/* The requests that wait for the end of the writeback. */
 	struct request *waiting;
@@ -185,7 +205,8 @@ struct inode {
 	int64_t emptied_ns;
 	/* True if the file is on the dirty list. */
 	bool marked;
-	/* True if a close deferred the writeback, and no write has followed. */
+	/* True if a close(2) has left the pending changes uncommitted, and no write has
+	 * followed. */
 	bool put_off;
 	/* The monotonic time of the last write. */
 	int64_t written_ns;
@@ -210,7 +231,7 @@ struct inode {
 	bool drop_queued;
 
 	/* --- Cached dentries and attributes. These fields need no lock. --- */
-	/* The monotonic time when the kernel last got a cacheable dentry. */
+	/* The monotonic time when the kernel last got a cacheable dentry for this inode. */
 	_Atomic int64_t named_ns;
 	/* The kernel's newest dentry of the file was valid at this revision. */
 	_Atomic uint64_t named_revision;
@@ -220,12 +241,14 @@ struct inode {
 	_Atomic int64_t names_ns;
 	/* A directory's last known attributes, shown after its removal. */
 	_Atomic uint32_t mode, uid, gid;
-	/* The revision at which permission.c last found the inode unchanged. */
+	/* The revision at which permission.c last found the file or directory unchanged in the
+	 * store. It saves repeated permission checks. */
 	_Atomic uint64_t checked;
 	/* The time when a path walk, repeated after ESTALE, found this directory. */
 	_Atomic int64_t rewalked_ns;
-	/* The file in this directory that is exempt from pruning, or 0.
-	 * Only the thread that calls prune_superseded uses this field. */
+	/* The inode number of one file in this directory that is never pruned, or 0. The kernel
+	 * would forget the directory with its last child. Only the thread that calls
+	 * prune_superseded uses this field. */
 	uint64_t spared_ino;
 };
 
@@ -237,7 +260,9 @@ struct inodes {
 	struct inode *changed;
 	uint64_t numbered;
 	struct node_ids ids;
-	uint32_t sweep_slot; /* The node id slot at which inodes_sweep continues. */
+	/* The slot of the node id table at which inodes_sweep continues its search for inodes to
+	 * prune. */
+	uint32_t sweep_slot;
 	/* The memory of all inodes counted by inode_charge. Reading it needs no lock. */
 	_Atomic uint64_t bytes;
 	/* The memory of inodes that is charged to users other than root. */
@@ -264,9 +289,10 @@ void inode_remember(struct inodes *t, struct inode *n);
 uint64_t inode_lookups(struct inodes *t, const struct inode *n);
 /* Charges the inode's memory to `uid`. Only the first call for an inode has an effect. */
 void inode_charge(struct inodes *t, struct inode *n, uint32_t uid);
-/* Selects up to `count` charged inodes for pruning, round-robin, and writes their node ids to
- * `ids`. Unless `uid` is 0, it selects only that user's inodes. It scans at most 64 * `count`
- * slots. Returns the number of ids. */
+/* Selects up to `count` inodes that the kernel should forget, and writes their node ids to `ids`.
+ * It goes round-robin through the inodes that inode_charge has counted. Unless `uid` is 0, it
+ * selects only that user's inodes. It scans at most 64 * `count` slots. Returns the number of
+ * ids. */
 size_t inodes_sweep(struct inodes *t, uint32_t uid, uint64_t *ids, size_t count);
 /* Decrements the lookup count, as for a FORGET request. This may free the inode. */
 void inode_forget(struct inodes *t, struct inode *n, uint64_t lookups);
@@ -303,8 +329,9 @@ struct inode *inode_created_at(struct inodes *t, struct inode *parent, const cha
 /* Returns a reference to the directory at `path` ("" is the root), or NULL if the kernel does not
  * know that directory. */
 struct inode *inode_walk(struct inodes *t, const char *path, size_t size);
-/* Returns whether this directory, or an ancestor, has lost its path to another inode. The kernel
- * then gets no more notifications for the directory, even if it moves back. */
+/* Returns whether this directory, or an ancestor, was replaced at its path by a different
+ * directory. The kernel then gets no more notifications for the directory, even if it moves
+ * back. */
 bool inode_is_replaced(struct inodes *t, const struct inode *n);
 /* Returns a reference to the parent directory, or NULL if the inode has none. */
 struct inode *inode_parent(struct inodes *t, struct inode *n);
@@ -332,12 +359,13 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 int inode_key(struct inodes *t, struct inode *n, const char *name, char key[INODE_KEY_SIZE],
 	      uint64_t *dir);
 
-/* Collects references to all inodes of the file `ino`, in a malloc'ed array *out. Returns their
- * count. A count of 0 allocates nothing. */
+/* Collects references to all in-memory inodes that stand for versions of the file `ino`, in a
+ * malloc'ed array *out. Returns their count. A count of 0 allocates nothing. */
 size_t inodes_of(struct inodes *t, uint64_t ino, struct inode ***out);
-/* Like inodes_of, but collects all dirty files. */
+/* Collects references to the inodes of all dirty files. The result is as for inodes_of. */
 size_t inodes_changed(struct inodes *t, struct inode ***out);
-/* Like inodes_of, but collects all directories and files of the live tree. */
+/* Collects references to the inodes of all directories and files of the current tree, without old
+ * revisions and control files. The result is as for inodes_of. */
 size_t inodes_live(struct inodes *t, struct inode ***out);
 /* Returns whether the directory contains a new file that is not in the store yet. */
 bool inode_has_created(struct inodes *t, const struct inode *dir);
@@ -345,8 +373,8 @@ bool inode_has_created(struct inodes *t, const struct inode *dir);
  * `out`. */
 void inode_created_name(struct inodes *t, const struct inode *n, const struct inode *dir,
 			struct writer *out);
-/* These add a file to the dirty list, and remove it. The list holds a reference. inode_mark_changed
- * returns whether the list was empty before. */
+/* These add a file to the mount's list of dirty files, and remove it. The list holds a reference.
+ * inode_mark_changed returns whether the list was empty before. */
 bool inode_mark_changed(struct inodes *t, struct inode *n);
 void inode_clear_changed(struct inodes *t, struct inode *n);
 

@@ -60,7 +60,8 @@ void node_ids_remove(struct node_ids *t, uint64_t id)
 	struct node_slot *slot = node_ids_slot(t, id);
 
 	slot->inode = NULL;
-	/* A slot whose use counter would wrap is retired, so that no node id repeats. */
+	/* A node id consists of a slot and the count of that slot's uses. A slot whose count would
+	 * wrap is never used again, so that no node id repeats. */
 	if (slot->uses == UINT32_MAX)
 		return;
 	slot->next_free = t->first_free;

@@ -4,7 +4,7 @@
  * So a mount never gives an id twice. The low half of an id is a slot of a table, and the high half
  * counts the uses of that slot. The generation is random, and tells this mount from earlier ones.
  *
- * The caller locks. The process ends if memory runs out. */
+ * The caller does the locking. The process ends if memory runs out. */
 #ifndef TALLY_FS_INODE_NODE_IDS_H
 #define TALLY_FS_INODE_NODE_IDS_H
 
@@ -31,9 +31,9 @@ struct node_ids {
 
 void node_ids_init(struct node_ids *t);
 void node_ids_done(struct node_ids *t);
-/* Returns a new id for the inode. It is never 0 or FUSE_ROOT_ID. */
+/* Returns a new FUSE node id for the inode. It is never 0 or FUSE_ROOT_ID. */
 uint64_t node_ids_add(struct node_ids *t, struct inode *n);
-/* These two functions require an id that is in use. */
+/* These two functions require a node id that is in use. */
 struct inode *node_ids_find(const struct node_ids *t, uint64_t id);
 void node_ids_remove(struct node_ids *t, uint64_t id);
 

@@ -1,4 +1,5 @@
-/* path.c: parses the suffix of revision paths and control files. */
+/* path.c: parses the suffix of special file names, such as NAME@120 (an old revision) and @status
+ * (a control file). */
 #include "fs/inode/path.h"
 
 #include <string.h>

@@ -7,7 +7,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define PATH_MARK '@' /* The default mark. The option rev_mark= overrides it. */
+/* The default character that marks special names, as in NAME@120. The option rev_mark= overrides
+ * it. */
+#define PATH_MARK '@'
 
 enum path_shape {
 	PATH_PLAIN,    /* The name has no special meaning. */
@@ -23,16 +25,19 @@ enum path_shape {
 
 struct path_name {
 	enum path_shape shape;
-	/* The length of the name before the last mark, or the whole length of a plain name. */
+	/* The length of the name before its last @ (or the rev_mark= character), or the whole
+	 * length of a plain name. */
 	size_t base_len;
-	uint64_t number; /* The number after the mark, clamped to UINT64_MAX. */
+	/* The number after the @, as in NAME@120 or NAME@-2, clamped to UINT64_MAX. */
+	uint64_t number;
 	/* True if a PATH_TIME names an impossible date, such as February 30. */
 	bool no_date;
 	/* The time of a PATH_TIME since 1970, clamped to the range of int64_t. */
 	int64_t time_ns;
 };
 
-/* Classifies a name in a directory of the live tree, by the text after its last `mark`. */
+/* Classifies a name in a directory of the current tree (not of an old revision), by the text after
+ * its last `mark` character. */
 struct path_name path_parse(const char *name, bool in_root, char mark);
 
 /* Returns whether rev_mark= may be this character. It must be ASCII punctuation, but neither a

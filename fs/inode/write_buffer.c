@@ -76,7 +76,8 @@ static uint32_t range_find(const struct write_buffer *d, uint64_t offset)
 
 static int range_insert(struct write_buffer *d, uint32_t at, uint64_t offset)
 {
-	/* One range of the command is reserved for the appended tail. */
+	/* A write command holds a limited number of byte ranges. One of them is reserved for the
+	 * O_APPEND data (the tail). */
 	if (d->count == COMMAND_RANGES_MAX - 1)
 		return -EFBIG;
 	if (d->count == d->capacity) {
@@ -150,7 +151,7 @@ static int write_range(struct write_buffer *d, uint64_t offset, const void *data
 	return 0;
 }
 
-/* Returns the size of the file without the appended tail. */
+/* Returns the size of the file without the buffered O_APPEND data (the tail). */
 static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size)
 {
 	uint64_t end = base_size < d->truncate_to ? base_size : d->truncate_to;
@@ -160,7 +161,8 @@ static uint64_t end_before_tail(const struct write_buffer *d, uint64_t base_size
 	return d->extend_to > end ? d->extend_to : end;
 }
 
-/* Converts the appended tail into an ordinary range at the current end of the file. */
+/* Converts the buffered O_APPEND data (the tail) into an ordinary range at the current end of the
+ * file. */
 static int fix_tail(struct write_buffer *d, uint64_t base_size)
 {
 	if (!d->tail.size)
@@ -177,7 +179,8 @@ static int fix_tail(struct write_buffer *d, uint64_t base_size)
 int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offset,
 		       const void *data, size_t size)
 {
-	/* A write that reaches the appended tail pins the tail to its current offset. */
+	/* O_APPEND data normally goes to wherever the file ends at commit time. A write that
+	 * reaches this data fixes it at its current offset. */
 	int error = offset + size > end_before_tail(d, base_size) ? fix_tail(d, base_size) : 0;
 	return error ? error : write_range(d, offset, data, size);
 }

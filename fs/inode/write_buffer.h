@@ -1,8 +1,8 @@
 /* write_buffer.h: the dirty data of a file, which becomes the content of a COMMAND_WRITE.
  *
  * A buffer is applied in four steps: truncate to `truncate_to`, write the ranges, extend with zeros
- * to `extend_to`, and append the tail. Any sequence of writes and truncations reduces to these
- * steps. `base_size` is always the size of the underlying file.
+ * to `extend_to`, and append the O_APPEND data (the tail). Any sequence of writes and truncations
+ * reduces to these steps. `base_size` is always the size of the underlying file.
  *
  * The caller does the locking. The process aborts if memory runs out. */
 #ifndef TALLY_FS_INODE_WRITE_BUFFER_H
@@ -30,7 +30,7 @@ struct write_buffer {
 	uint32_t capacity;
 	/* The O_APPEND data. It goes to wherever the file ends at commit time. */
 	struct written_range tail;
-	uint64_t bytes; /* The total size of the ranges and the tail. */
+	uint64_t bytes; /* The total size of the buffered byte ranges and of the O_APPEND data. */
 };
 
 void write_buffer_init(struct write_buffer *d);
@@ -40,8 +40,9 @@ int write_buffer_write(struct write_buffer *d, uint64_t base_size, uint64_t offs
 		       const void *data, size_t size);
 void write_buffer_append(struct write_buffer *d, const void *data, size_t size);
 int write_buffer_truncate(struct write_buffer *d, uint64_t base_size, uint64_t size);
-/* Returns the memory charge: the bytes, plus WRITE_BUFFER_RANGE_COST for each range but the first.
- * The real memory use is at most twice the charge, plus 512 bytes. */
+/* Returns how much the buffer counts against the memory budget: its bytes, plus
+ * WRITE_BUFFER_RANGE_COST for each range but the first. The real memory use is at most twice the
+ * charge, plus 512 bytes. */
 uint64_t write_buffer_cost(const struct write_buffer *d);
 /* Returns whether the buffer holds no write and no truncation. */
 bool write_buffer_empty(const struct write_buffer *d);

@@ -15,7 +15,7 @@
 struct calls_target {
 	const char *mountpoint;
 	dev_t device;
-	/* The parent directory, relative to the mount point. "" is the root. */
+	/* The parent directory of the changed file, relative to the mount point. "" is the root. */
 	const char *directory;
 	const char *name; /* The name of the file within `directory`. */
 };

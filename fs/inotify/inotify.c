@@ -1,4 +1,5 @@
-/* inotify.c: the replay thread, which turns the store's events into system calls on the mount. */
+/* inotify.c: the thread that replays remote changes as system calls on this mount, so that the
+ * kernel raises inotify events. */
 #include "fs/inotify/internal.h"
 
 #include "base/log.h"
@@ -26,7 +27,8 @@ struct inotify {
 	struct fs *fs;
 	struct follow *follow;
 	struct fuse_lowlevel_ops operations;
-	/* True once the FUSE handlers have recognised the replay thread. */
+	/* True once the FUSE handlers have shown that they recognise this thread's requests, which
+	 * must change nothing. */
 	atomic_bool seen;
 	pthread_mutex_t replay_lock;
 	struct replay replay;
@@ -34,8 +36,8 @@ struct inotify {
 	struct deleted_dir *deleted_dir;
 	/* The old path of the last directory whose rename was replayed. */
 	struct writer renamed;
-	/* The revision of that directory rename. Its events for paths below `renamed` are
-	 * skipped. */
+	/* The revision of the last replayed directory rename. That revision's events for paths
+	 * below the old path `renamed` are skipped. */
 	uint64_t renamed_at;
 	uint64_t refused; /* The number of replays whose system call failed. */
 	bool lost_logged;
@@ -122,7 +124,8 @@ static bool split_key(struct fs *fs, struct span key, struct split_path *p)
 	return true;
 }
 
-/* Returns what the key led to at a revision. The inode number is 0 if the key did not exist. */
+/* Returns the directory entry that the key had at revision `rev`. Its inode number is 0 if the key
+ * did not exist. */
 static struct replay_name name_at(struct fs *fs, const struct split_path *p, struct span key,
 				  uint64_t rev)
 {
@@ -178,7 +181,8 @@ static void replay_put(struct inotify *i, const struct mvcc_event *e, const stru
 	if (made && s.name.ino != 0) {
 		char key[MVCC_KEY_MAX];
 		/* The name now leads to another file, so the old file's deletion is replayed first.
-		 * An exchanged directory is skipped: it still exists, and must keep its watches. */
+		 * That is skipped for a directory that was exchanged with another: it still exists,
+		 * and must keep its inotify watches. */
 		if (S_ISDIR(s.name.mode) && mvcc_key_of(fs->mvcc, s.name.ino, key) >= 0)
 			return;
 		replay_delete(i, e, p);

@@ -12,8 +12,8 @@
 
 #include "fs/fuse/mount.h"
 
-/* Starts the replay thread, which begins once the mount answers. On failure it logs the reason and
- * returns NULL. */
+/* Starts the thread that replays remote changes. It begins once the mount answers requests. On
+ * failure it logs the reason and returns NULL. */
 struct inotify *inotify_start(struct fs *fs);
 /* Tells the replay thread to stop, without waiting. A replay in progress ends at the latest with
  * the unmount. `i` may be NULL. */
@@ -22,7 +22,8 @@ void inotify_stop(struct inotify *i);
  * destroyed, so that the thread cannot be blocked in the kernel. */
 void inotify_end(struct inotify *i);
 
-/* Returns the mount's FUSE handlers, wrapped so that they recognise the replay thread. */
+/* Returns the mount's FUSE handlers, wrapped so that the system calls that replay a remote change
+ * modify nothing. */
 const struct fuse_lowlevel_ops *inotify_operations(struct inotify *i);
 
 #endif

@@ -23,7 +23,7 @@ struct replay_name {
 };
 
 struct replay {
-	/* True while a replay is in progress. */
+	/* True while a remote change is being replayed as system calls on this mount. */
 	bool on;
 	/* The revision before the change. `name` and `name2` describe that revision. */
 	uint64_t before;
@@ -32,16 +32,18 @@ struct replay {
 	struct replay_name name2; /* The target of a rename. */
 	uint64_t ino; /* The inode number of the file that is created, changed or moved. */
 	uint32_t mode;
-	/* True once the replay has opened the file, with a handle that writes nothing. */
+	/* True once the replay thread has opened the changed file. Its handle is a dummy that
+	 * writes nothing. */
 	bool opened;
 };
 
 /* Lock and unlock the state of the replay in progress. Any access to that state needs the lock. */
 struct replay *inotify_replay_lock(struct inotify *i);
 void inotify_replay_unlock(struct inotify *i);
-/* Records that a FUSE handler has recognised the STATFS request of the replay thread. */
+/* Records that a FUSE handler has recognised the STATFS request that the replay thread sends as a
+ * test at startup. */
 void inotify_seen(struct inotify *i);
-/* Returns whether the replay thread sent this request. */
+/* Returns whether this request comes from the thread that replays remote changes for inotify. */
 static inline bool inotify_is_replay(fuse_req_t req)
 {
 	return fuse_req_ctx(req)->pid == fs_of(req)->repeater;

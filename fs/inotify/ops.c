@@ -13,8 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Reads the record of file `ino` under the name's key: the current record if it matches, or else
- * the record at `rev`. */
+/* Reads the record of the file `ino` at the path n->key. It is the current record if the file is
+ * still at that path, or else the record at revision `rev`. */
 static int find_replay_record(struct fs *fs, const struct replay_name *n, uint64_t rev,
 			      uint64_t ino, struct record *r)
 {
@@ -32,8 +32,9 @@ struct found {
 	struct stat st;
 };
 
-/* Returns an inode that the kernel already has for the file, so that watches on it get the event,
- * or NULL. It prefers the inode with the most handles, and then with the most lookups. */
+/* Returns an inode that the kernel already has for the file, or NULL. Replying with that inode lets
+ * inotify watches on it get the event. It prefers the inode with the most handles, and then with
+ * the most lookups. */
 static struct inode *known_file(struct fs *fs, uint64_t ino)
 {
 	struct inode **all, *best = NULL;
@@ -147,8 +148,9 @@ static void recognise_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_i
 	request_attr(request_new(fs, req), &st, 0);
 }
 
-/* Looks up a directory on the path to a replayed name. It answers as the kernel knows the
- * directory, which may since have been moved or deleted. */
+/* Answers the replay thread's LOOKUP of an ancestor directory of the changed file. If the kernel
+ * already knows the directory, the reply is that same inode, even if the directory has since been
+ * moved or deleted. */
 static void lookup_ancestor(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
 	struct fs *fs = fs_of(req);
@@ -364,8 +366,9 @@ static void recognise_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 	inotify_is_replay(req) ? remove_name(req, parent, name) : op_rmdir(req, parent, name);
 }
 
-/* Moves a renamed directory's inode in the tree of names. Stored files are not in that tree, and a
- * new file of this mount keeps its name. */
+/* Moves a renamed directory's inode to its new parent and name in the inode table. Files need no
+ * such move: committed files have no name in the table, and an uncommitted new file keeps its
+ * name. */
 static void move_dir(struct fs *fs, const struct replay *s, fuse_ino_t parent, fuse_ino_t parent2)
 {
 	if (S_ISDIR(s->mode))

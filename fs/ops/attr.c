@@ -22,8 +22,8 @@
 #include <unistd.h>
 
 #define STATFS_BLOCK 4096u
-/* How long the kernel may cache the attributes of a replaced version. It is short, so that a bind
- * mount of the file sees the next version. */
+/* How long the kernel may cache the attributes of a file version that a newer one has replaced. It
+ * is short, so that a bind mount of the file sees the next version. */
 #define SUPERSEDED_SECONDS 1.0
 
 /* --- reading attributes --- */
@@ -155,7 +155,7 @@ static struct attr_change requested_attr_change(const struct request *rq)
 }
 
 /* Handles a SETATTR on a file that was replaced or deleted after the lookup. The change counts as
- * made before the deletion, and affects only this inode. */
+ * made just before the deletion, so it affects only this in-memory inode and not the store. */
 static void setattr_deleted(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -163,8 +163,8 @@ static void setattr_deleted(struct request *rq)
 	struct stat st;
 
 	revalidate_names(rq->fs, n->ino);
-	/* Apply has not checked permissions, so they are checked here. They still matter, because a
-	 * deleted file can be executed. */
+	/* The state machine has not checked the caller's permissions, so they are checked here.
+	 * They still matter, because a deleted file can be executed. */
 	int error = permission_check_setattr(rq, n, &a);
 	pthread_mutex_lock(&n->file.lock);
 	file_stat(&n->file, &st);
@@ -184,8 +184,9 @@ static void setattr_done(struct request *rq, int error)
 		setattr_deleted(rq);
 		return;
 	}
-	/* The kernel may send an empty SETATTR before a write. A former owner with an open
-	 * descriptor may still write, so this is no error. */
+	/* The kernel may send a SETATTR without attributes before a write. The state machine
+	 * refuses it if the caller no longer owns the file. Such a caller may still write through
+	 * an open descriptor, so the refusal is ignored. */
 	if (error == -EPERM && rq->inode->writers &&
 	    attr_change_from(&rq->attr, rq->to_set).mask == 0) {
 		setattr_reply(rq, 0);
@@ -204,8 +205,8 @@ static void setattr_done(struct request *rq, int error)
 	}
 }
 
-/* Reconciles a SETATTR command with the file's pending attribute changes. The caller holds
- * n->file.lock. */
+/* Prepares a SETATTR command, and adjusts the file's uncommitted attribute changes so that their
+ * writeback will not undo the command. The caller holds n->file.lock. */
 static void setattr_prepare(struct request *rq, const struct attr_change *a, struct command *c)
 {
 	struct file *f = &rq->inode->file;
@@ -324,16 +325,18 @@ static void truncate_by_path(struct request *rq, int error)
 		truncate_file(rq, error);
 }
 
-/* Returns whether this user may add to the pending attribute changes. Apply checks them all for one
- * user, and accepts all or none. */
+/* Returns whether this user's attribute change may be merged into the file's uncommitted attribute
+ * changes. The state machine checks the merged changes against the rights of one user, and accepts
+ * all or none. */
 static bool may_join(const struct attr_change *pending, uint32_t uid)
 {
 	return pending->setter == uid || (!pending->setter && !(pending->mask & SET_PERMISSIONS));
 }
 
-/* Returns whether an attribute change joins the file's pending content. It does if the caller is
- * writing the file, as cp -p and touch do. It also does for a new or deleted file, which has no
- * record to change. *own tells whether the caller is a writer. The caller holds n->file.lock. */
+/* Returns whether an attribute change is written back together with the file's uncommitted content.
+ * It is if the caller is writing the file, as cp -p and touch do. It also is for a new or deleted
+ * file, which has no record to change. *own tells whether the caller is a writer. The caller holds
+ * n->file.lock. */
 static bool joins_content(const struct request *rq, bool *own)
 {
 	const struct inode *n = rq->inode;
@@ -348,13 +351,16 @@ static bool joins_content(const struct request *rq, bool *own)
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
 enum route {
-	/* The change takes no permission from any user, so it waits for the close. */
+	/* The change removes no permission from any user, so it is written back with the content at
+	 * close(2). */
 	ROUTE_CLOSE,
-	/* The change is harmless to the old content, so it is sent as its own command. */
+	/* The change exposes no old content, so it is sent at once as its own command. */
 	ROUTE_AHEAD,
-	ROUTE_NOW, /* The change is written back now, together with the content. */
-	/* The change would expose old content to other users, so the new content is committed
-	 * first. */
+	/* The attribute change is written back now, in one command with the file's pending
+	 * content. */
+	ROUTE_NOW,
+	/* The change would give more users access to the old content in the store, so the new
+	 * content is committed first. */
 	ROUTE_AFTER
 };
 
@@ -364,9 +370,10 @@ static bool changes_owner(const struct record *now, const struct attr_change *a)
 	       (a->mask & SET_GID && a->gid != now->gid);
 }
 
-/* Routes an attribute change that joins pending content. `now` is the record in the store. A chown
- * that changes nothing is removed from `a`. Any other chown never waits for the close: the kernel
- * would keep the new owner even if the content is rejected. */
+/* Chooses when to commit the attribute change `a` of a file whose writer has uncommitted content.
+ * `now` is the record in the store. A chown that changes nothing is removed from `a`. Any other
+ * chown never waits for the close: the kernel would keep the new owner even if the content is
+ * rejected. */
 static enum route route_of(const struct record *now, struct attr_change *a)
 {
 	uint32_t old = now->mode & 07777, mode = a->mask & SET_MODE ? a->mode : old;
@@ -380,9 +387,9 @@ static enum route route_of(const struct record *now, struct attr_change *a)
 	return ROUTE_CLOSE;
 }
 
-/* Routes a permission change of a stored file so that it exposes no old content. Content is old if
- * this mount has overwritten it but the store still has it, or the reverse. The caller holds
- * n->file.lock. */
+/* Chooses when to commit a permission change of a file in the store, so that no user gains access
+ * to overwritten content. The store may still have content that this mount has overwritten, or this
+ * mount may have content that another machine has overwritten. The caller holds n->file.lock. */
 static enum route route_permissions(struct fs *fs, const struct inode *n, struct attr_change *a,
 				    bool along)
 {
@@ -414,8 +421,8 @@ static void setattr_file(struct request *rq, int error)
 	bool waits = !n->file.version && !writeback_note_user(n, rq->uid);
 	pthread_mutex_lock(&n->file.lock);
 	bool gone = n->file.unlinked, made = !n->file.version;
-	/* A permission change waits for a writeback in flight, which may alter the stored
-	 * permissions that decide its route. */
+	/* A permission change waits for a writeback in flight. That writeback may alter the
+	 * permissions in the store, which decide when this change is committed. */
 	waits = waits || (n->publishing && !made && a.mask & SET_PERMISSIONS);
 	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
@@ -441,9 +448,10 @@ static void setattr_file(struct request *rq, int error)
 		setattr_submit(rq, 0);
 }
 
-/* Starts a SETATTR on a file. A non-root change that involves set-ID bits is its own command,
- * because the file may have another owner by the close. A change that may wait for the close first
- * passes a read barrier, to be compared with the current record. */
+/* Starts a SETATTR on a file. If a user other than root changes set-ID bits, the change is sent at
+ * once as its own command. By the time of close(2), the file could have a different owner. A change
+ * that may be delayed until close(2) first passes a read barrier, because it is compared with the
+ * current record. */
 static void setattr_begin(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;

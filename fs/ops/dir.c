@@ -65,8 +65,8 @@ static void opendir_live(struct request *rq, int error)
 		opendir_reply(rq);
 }
 
-/* Checks that the caller may list a directory at a past revision. For a version list (NAME@), the
- * newest version decides. */
+/* Checks that the caller may list a directory at a past revision. For the directory NAME@, which
+ * lists a file's versions, the caller must be able to read the newest version. */
 static int may_list(struct request *rq)
 {
 	const struct inode *n = rq->inode;
@@ -143,8 +143,8 @@ static size_t add_plus_entry(struct request *rq, char *at, size_t left, const ch
 	if (size >= 0 && mvcc_get(fs->mvcc, (struct span){key, (size_t)size}, 0, &r) == 0 &&
 	    attr_ino(r.ino, 0) == st->st_ino) {
 		n = entry_live(rq, name, &r, &e.attr);
-		/* An inode that the kernel already caches is listed without attributes, which would
-		 * make the kernel forget its ACL. */
+		/* An inode that the kernel already caches is listed without attributes, because new
+		 * attributes would make the kernel forget the inode's cached ACL. */
 		if (!entry_is_kept(n) && (n->kind == INODE_DIR || stat_listed_file(n, &e.attr))) {
 			prune_charge(rq, n);
 			e = entry_param(fs, n, &e.attr, entry_name_seconds(fs, n),
@@ -209,8 +209,8 @@ static void readdir_now(struct request *rq, int error)
 	free(a.buffer);
 }
 
-/* A version list (NAME@) belongs to a path, which may lead to another file each time. So each
- * listing checks permissions again. */
+/* The directory NAME@ lists the versions at a path, and a different file may have that path by now.
+ * So each listing checks the caller's permissions again. */
 static void readdir_versions(struct request *rq, int error)
 {
 	readdir_now(rq, error ? error : may_list(rq));

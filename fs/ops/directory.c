@@ -17,10 +17,12 @@
 /* The number of attempts to find a directory's path, since the directory can be renamed between two
  * reads of the store. */
 #define FIND_ATTEMPTS_MAX 8
-/* An open directory keeps at most this many listings. */
+/* An open directory remembers at most this many listings. Each read at offset 0 begins a new
+ * listing. */
 #define LISTINGS_MAX 64u
-/* A readdir offset has the listing's number between the low and the high bits of the entry's index.
- * So up to 16 million names fit the 31 bits that telldir(3) has in a 32-bit program. */
+/* A readdir offset consists of the low bits of the entry's index, then the number of its listing,
+ * then the index's high bits. So the offsets of up to 16 million names fit the 31 bits that
+ * telldir(3) has in a 32-bit program. */
 #define LOW_BITS 24
 #define NUMBER_BITS 7
 #define LOW_MASK ((UINT64_C(1) << LOW_BITS) - 1)
@@ -247,7 +249,8 @@ static size_t index_of(off_t offset)
 			((uint64_t)offset & LOW_MASK));
 }
 
-/* Offset 0, and an offset whose listing is not kept, mean the newest listing. */
+/* Returns the listing that a readdir offset belongs to. For offset 0, or if that listing was
+ * already freed, it returns the newest listing. */
 static struct directory_listing *listing_of(const struct directory *d, off_t offset)
 {
 	struct directory_listing *l = offset ? d->listing : NULL;
@@ -263,7 +266,8 @@ struct reading {
 	struct directory_listing *l;
 	size_t index;  /* The index of the next entry to emit, counting "." and "..". */
 	size_t wanted; /* The index of the first name to emit, not counting "." and "..". */
-	/* The number of new files (l->created) that sort before the position l->end. */
+	/* The number of uncommitted new files (l->created) that sort before the listing's read
+	 * position, l->end. */
 	size_t created;
 	directory_take *take;
 	void *ctx;
@@ -298,7 +302,8 @@ static void set_position(struct directory_position *p, const struct directory_po
 	set_text(&p->after, to->after.data, to->after.size);
 }
 
-/* Advances l->end past a name, and emits the name if the read has reached its starting offset. */
+/* Advances the listing's read position (l->end) past a name. It adds the name to the reply, unless
+ * the name lies before the requested offset. */
 static void pass_name(struct reading *r, const struct mvcc_name *n)
 {
 	struct directory_listing *l = r->l;
@@ -328,8 +333,8 @@ static void pass_created(struct reading *r, struct span up_to)
 		pass_name(r, &r->l->created.names[r->created++]);
 }
 
-/* Merges a batch of stored names with the new files. A file that was committed as the listing began
- * is in both lists, and is emitted once. */
+/* Merges a batch of stored names with this mount's uncommitted new files. A file that was committed
+ * as the listing began is in both lists, and is emitted once. */
 static void pass_part(struct reading *r, const struct mvcc_list *part)
 {
 	for (size_t i = 0; i < part->count && !r->full; i++) {

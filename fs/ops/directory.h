@@ -29,14 +29,16 @@ struct directory_position {
 struct directory_listing {
 	/* The previous listing of the same open directory, or NULL. */
 	struct directory_listing *older;
-	uint32_t number;   /* The offsets of the listing contain this number. */
+	/* The number that identifies this listing. Each readdir offset in the listing contains
+	 * it. */
+	uint32_t number;
 	struct writer key; /* The path of the directory at revision `rev`. */
 	uint64_t rev;
 	/* The revision of the directory's last change before the listing began. It is 0 for a past
 	 * revision. */
 	uint64_t changed;
 	/* The positions at which the last read began and ended. Both are kept because the kernel
-	 * may consume only part of a reply. */
+	 * may use only part of a READDIR reply, and then asks again from an earlier offset. */
 	struct directory_position start, end;
 	/* The directory's new files that were not in the store yet, sorted by name. */
 	struct mvcc_list created;
@@ -51,8 +53,11 @@ struct directory {
 	uint32_t uid;         /* The user who opened the directory. */
 	pthread_mutex_t lock; /* Guards all fields below. */
 	bool filled;
-	struct budget_part part; /* This directory's share of fs->open_budget. */
-	uint64_t parent_ino;     /* The inode number of "..", or 0 outside the current tree. */
+	/* The memory that this open directory counts against fs->open_budget. */
+	struct budget_part part;
+	/* The inode number of "..", or 0 for a directory of an old revision or a version list
+	 * (NAME@). */
+	uint64_t parent_ino;
 	/* The newest listing, or NULL before the first read. */
 	struct directory_listing *listing;
 	/* The file's versions, if this directory is a version list (NAME@). */

@@ -122,8 +122,9 @@ void op_write(fuse_req_t req, fuse_ino_t ino, const char *data, size_t size, off
 	pthread_mutex_lock(&n->file.lock);
 	int error = fence_write(fs, n, file->writepage ? NULL : h, h->uid);
 	uint64_t end = append ? file_size(&n->file) : at;
-	/* make(1) sets O_APPEND on its output. After `> f` such appends become plain writes, so
-	 * that they can be part of one held save. */
+	/* make(1) sets O_APPEND on its output. If the file was just opened with O_TRUNC (`> f`),
+	 * such appends become plain writes. Unlike appends, plain writes can stay invisible until
+	 * the last close (held_save.h). */
 	if (append && n->emptied_ns && !h->appends && !n->file.written.tail.size) {
 		append = false;
 		at = end;
@@ -302,7 +303,8 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
 	bool pending = file_pending(&n->file) || n->publishing;
-	/* Once the handle has a held save, the close of any duplicate may be the last one. */
+	/* If an earlier close of this handle has left a held save (held_save.h), each further close
+	 * sends its changes too. Any of these closes may be the last one. */
 	bool publish = !error && pending && h->writes &&
 		       (n->held.by == h || flush_starts_writeback(h, fuse_req_ctx(req)->pid));
 	bool holds = h->flushed;
@@ -345,15 +347,17 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		bool wrote = h->wrote > n->generation;
 		held = held_save_release(n, h) && held_save_is_current(n) && !n->publishing;
 		wrote = wrote || held;
-		/* Pending changes are discarded if this handle got an error. After another handle's
-		 * error they are kept if this handle wrote some of them. */
+		/* This handle's write or close may have failed, and the pending changes are then
+		 * discarded. If only a different handle got an error, they are kept if this handle
+		 * wrote some of them. */
 		if (h->writes && (h->refused || (n->failed && !wrote) ||
 				  (h->timed_out && !n->unreported && !held))) {
 			writeback_discard(fs, n, h);
 		} else if (h->writes) {
 			publish = (wrote || n->writers <= 1) && file_pending(&n->file);
-			/* From now on no program can get an error for this handle's changes. A held
-			 * save is exempt, because the cluster already stores it. */
+			/* From now on no program can get an error for this handle's changes. That
+			 * does not matter for changes that the cluster already stores as a held
+			 * save. */
 			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
 					 (n->publishing || file_pending(&n->file));
 		}

@@ -49,7 +49,8 @@ static int find_name(struct request *rq, struct record *r, struct inode **there)
 		*there = n;
 	}
 	inode_put(t, n);
-	/* A new file may have been committed between the two checks, so the store is read again. */
+	/* A new file of this mount may have been committed after the store was read, and before the
+	 * inode table was searched. So the store is read again. */
 	return *there ? 0 : mvcc_get(rq->fs->mvcc, at, 0, r);
 }
 
@@ -81,9 +82,10 @@ static void timeout_note(struct request *rq, uint64_t name, uint64_t dir)
 	last->at_ns = clock_mono_ns();
 }
 
-/* Answers a timed-out LOOKUP of a known directory from local state, and returns whether it did.
- * Directory names may lag anyway. After an error, older kernels would unmount whatever is mounted
- * below. */
+/* Answers a LOOKUP from this node's local state after its read barrier has timed out, and returns
+ * whether it did. This applies only to a directory that the kernel already knows, whose cached
+ * dentry may be outdated anyway. After an error, older kernels would unmount whatever is mounted
+ * below the directory. */
 static bool answer_known_dir(struct request *rq)
 {
 	struct inodes *t = &rq->fs->inodes;
@@ -124,8 +126,9 @@ static bool call_has_timed_out(struct request *rq)
 	       clock_mono_ns() - atomic_exchange(&last->at_ns, 0) < SAME_CALL_NS;
 }
 
-/* Checks that the caller may learn the result of a lookup, which `found` gives as 0 or -ENOENT. For
- * a stale directory, stale_dir_lookup gives the answer instead, and its record replaces *r. */
+/* Checks that the caller may learn the result of a lookup, which `found` gives as 0 or -ENOENT. If
+ * another machine has moved or replaced the parent directory, stale_dir_lookup gives the answer
+ * instead, and its record replaces *r. */
 static int lookup_check(struct request *rq, uint64_t revision, int found, struct record *r)
 {
 	int error = found == 0 ? permission_check_found(rq, rq->inode, revision)
@@ -142,8 +145,8 @@ static int lookup_check(struct request *rq, uint64_t revision, int found, struct
 	return stale_dir_lookup(rq, rewalked, r);
 }
 
-/* Updates a new directory inode's permissions. The event thread may have handled a change before
- * the inode existed. */
+/* Rereads the permissions of a directory whose inode was just created. The thread that follows the
+ * store's events may have handled a permission change before the inode existed. */
 static void lookup_follow(struct request *rq, struct inode *n, struct span key)
 {
 	struct record r = {0};
@@ -185,9 +188,10 @@ static void lookup_live(struct request *rq, int error)
 	record_done(&r);
 }
 
-/* Checks the parent directory for a revision path or @watch. These check current permissions
- * themselves, but not that a name exists. They use their directory's path, so root needs no second
- * walk unless the path contains a symlink. */
+/* Checks the parent directory in a LOOKUP of a special name, such as NAME@120 or @watch. Those
+ * lookups check current permissions themselves, but could reveal that a name exists. They go by the
+ * directory's path. So root needs no repeated path walk after the directory was replaced, unless
+ * the path contains a symlink. */
 static int lookup_check_special(struct request *rq, int error)
 {
 	if (error)

@@ -103,7 +103,8 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 	submit_make_name(rq, &c);
 }
 
-/* Completes a LINK. The file's existing inodes get the new link count. */
+/* Completes a LINK. The in-memory inodes that stand for versions of the file get the new link
+ * count. */
 static void link_done(struct request *rq, int error)
 {
 	if (!error)
@@ -126,8 +127,8 @@ static void link_submit(struct request *rq, int error)
 }
 
 /* Returns whether the caller's link(2) may start a writeback of the file. With
- * fs.protected_hardlinks=0 a mere reader gets this far, and apply would reject the link only after
- * the writeback. */
+ * fs.protected_hardlinks=0 the kernel lets a user who may only read the file call link(2). The
+ * state machine would reject the link only after the writeback. */
 static bool may_link(struct request *rq, struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -180,8 +181,8 @@ static int check_removable(const struct fs *fs, const struct inode *parent, cons
 
 static void dir_removed(struct request *rq, int error)
 {
-	/* The inode leaves the tree of names, so that a new directory at this path gets a new
-	 * inode. */
+	/* The removed directory's inode loses its name in the inode table, so that a new directory
+	 * at this path gets a new inode. */
 	if (!error && rq->held)
 		inode_remove(&rq->fs->inodes, rq->held);
 	request_reply(rq, error);
@@ -225,8 +226,8 @@ static uint64_t ino_at(struct fs *fs, struct inode *parent, const char *name)
 	return ino;
 }
 
-/* Updates the inodes of file `ino` after the request's command has moved or removed one of its
- * names. */
+/* Updates the in-memory inodes for all versions of the file `ino`, after the request's command has
+ * moved or removed one of the file's names. */
 static void name_changed(struct request *rq, uint64_t ino)
 {
 	stale_name_changed_here(rq->fs, ino, rq->op.result.revision);
@@ -309,8 +310,8 @@ void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	}
 	rq->held = n;
-	/* Apply never checks the unlink of a file that is not in the store, so permissions are
-	 * checked here. */
+	/* The state machine never sees the unlink of a file that is not in the store yet. So the
+	 * caller's permissions are checked here. */
 	if (rq->uid && (error = permission_check_dir(rq, rq->inode, UINT64_MAX, W_OK | X_OK))) {
 		request_reply(rq, error);
 		return;
@@ -338,8 +339,8 @@ static void rename_done(struct request *rq, int error)
 	request_reply(rq, 0);
 }
 
-/* Adds a moved directory to the command's permission checks. A directory that changes its parent
- * needs write permission itself. */
+/* Makes the state machine check the caller's rights on a directory that is renamed. Moving a
+ * directory to a different parent requires write permission on the moved directory. */
 static void attach_moved(struct request *rq, struct inode *parent, const char *name,
 			 struct command *c)
 {
@@ -386,8 +387,8 @@ static void rename_submit(struct request *rq, int error)
 }
 
 /* Returns the uncommitted new file with this name, with a reference, or NULL. If the store has the
- * name too, another user's new file is ignored: the caller has not seen it, and must not fail
- * because of it. */
+ * name too, a new file that the caller does not own is ignored. The caller has not seen that file,
+ * and must not fail because of it. */
 static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);

@@ -52,7 +52,8 @@ static void fill_open_reply(struct fuse_file_info *file, struct handle *h)
  * the file system.
  *
  * Returns -EAGAIN if the open must wait for the writeback in flight. O_TRUNC needs that wait. So
- * does another user's new file, which may merge into a file with other permissions. */
+ * does opening an uncommitted file that a different user created. Its writeback may merge it into
+ * an existing file with other permissions. */
 static int open_file(struct request *rq, struct inode *n, struct handle **out)
 {
 	int error = n->type == S_IFREG ? 0 : n->type == S_IFDIR ? -EISDIR : -EINVAL;
@@ -151,8 +152,9 @@ static void open_past(struct request *rq, int error)
 	open_now(rq, error);
 }
 
-/* Opens a control file, after closed held saves are committed: @status shows the current revision,
- * and @watch starts from it. */
+/* Opens a control file. It runs after the cluster has committed the held saves of files that were
+ * closed on this mount. The order matters because @status shows the current revision, and @watch
+ * starts from that revision. */
 static void open_control(struct request *rq, int error)
 {
 	(void)error;
@@ -214,14 +216,16 @@ static void create_reply(struct request *rq, struct inode *n)
 
 	if (error) {
 		inode_forget(&rq->fs->inodes, n, 1);
-		/* ESTALE makes the kernel repeat the open. */
+		/* -EAGAIN means that the open must wait for a writeback. ESTALE makes the kernel
+		 * repeat the open. */
 		request_reply(rq, error == -EAGAIN ? -ESTALE : error);
 	} else {
 		page_inval_await(rq, n, create_answer);
 	}
 }
 
-/* The groups of a file's creator are read only if apply asks for them (writeback.c). */
+/* Returns the malloc'ed credentials of the user who creates a file. The supplementary groups are
+ * read later, and only if the state machine needs them (writeback.c). */
 static struct credentials *creator_of(const struct request *rq)
 {
 	struct credentials *c = malloc(sizeof(*c));
@@ -249,7 +253,8 @@ static void create_new(struct request *rq, const struct record *dir, uint64_t re
 	struct writer xattrs = {0};
 	struct credentials *creator = rq->uid ? creator_of(rq) : NULL;
 
-	/* The kernel may not have known that the file gets the directory's group. */
+	/* The new file inherits the directory's group, which the kernel may not have known. So the
+	 * daemon itself clears set-group-ID if the caller is not in that group. */
 	if (inherits && r.mode & S_ISGID && r.mode & S_IXGRP &&
 	    !caller_in_group(fuse_req_ctx(rq->req), r.gid))
 		r.mode &= ~(uint32_t)S_ISGID;
@@ -339,8 +344,9 @@ static void create_reserved(struct request *rq, int error)
 	if (!error) {
 		create_new(rq, &dir, reservation);
 	} else {
-		/* The reservation may exist, so it is released. The store no longer retries the
-		 * first command, which therefore cannot take effect after the release. */
+		/* The open fails, but the cluster may have reserved the name, so the reservation is
+		 * released. The store no longer retries the reserving command, so that command
+		 * cannot take effect after the release. */
 		if (reservation && (!rq->op.result.error || error == -ETIMEDOUT || error == -EINTR))
 			writeback_release_name(rq->fs, reservation);
 		request_reply(rq, error);
@@ -380,8 +386,8 @@ static void create_numbered(struct request *rq, int error)
 		request_barrier(rq, create_now);
 }
 
-/* Returns -EIO if a lost lock fences the name. Another machine may have removed a file that this
- * mount had locked. */
+/* Returns -EIO if this mount has lost a lock on a file that had this name (fence.h). Another
+ * machine may have removed that file since. */
 static int create_fenced(struct request *rq)
 {
 	char key[INODE_KEY_SIZE];

@@ -80,8 +80,8 @@ static int find_xattr_record(struct request *rq, struct record *r)
 	struct inode *n = rq->inode;
 	char key[INODE_KEY_SIZE];
 
-	/* An ACL needs no further check: it is part of the attributes, to which LOOKUP has allowed
-	 * access. */
+	/* Reading the ACL of an old revision needs no permission check. The ACL counts as part of
+	 * the attributes, and LOOKUP has already allowed access to those. */
 	if (n->kind == INODE_PAST && rq->name && is_acl(rq->name))
 		return mvcc_get(fs->mvcc, (struct span){n->key, n->key_size}, n->rev, r);
 	if (n->kind == INODE_PAST)
@@ -249,8 +249,9 @@ static void xattr_change_done(struct request *rq, int error)
 {
 	if (!error && rq->inode->kind == INODE_FILE)
 		revalidate_made_here(rq->fs, NULL, &rq->op.result.attr);
-	/* The reply to SETXATTR carries no attributes. So the new permissions count as cached only
-	 * if the kernel already has the right owner. */
+	/* The reply to SETXATTR carries no attributes, so the kernel learns only the new ACL. The
+	 * new permissions are therefore recorded as cached by the kernel only if it already has the
+	 * right owner. */
 	if (!error && rq->inode->kind == INODE_DIR && is_acl(rq->name) && has_cached_owner(rq))
 		permission_set_here(rq->fs, rq->inode, &rq->op.result.attr);
 	/* If the file was replaced after the lookup, the call succeeds: the change counts as made

@@ -9,7 +9,8 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-/* A page fault in a mapping also carries the descriptor's flags, but has no lock owner. */
+/* The O_DIRECT flag alone does not identify a direct read. The READ for a page fault in a mapping
+ * also carries the descriptor's flags, but it has no lock owner. */
 bool direct_read_is(const struct fuse_file_info *file)
 {
 	return file->flags & O_DIRECT && file->lock_owner;
@@ -64,7 +65,8 @@ static void direct_read_now(struct request *rq, int error)
 	free(buffer);
 }
 
-/* The kernel continues a short read from its pages, up to the size that it knows. */
+/* The file size is refreshed first. After a short reply, the kernel would read the rest from its
+ * cached pages, up to the size that it knows. */
 void direct_read(struct request *rq)
 {
 	direct_read_size(rq, direct_read_now);

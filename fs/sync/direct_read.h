@@ -1,8 +1,8 @@
 /* direct_read.h: a read with O_DIRECT returns the newest committed content, on every mount.
  *
- * Programs such as sanlock agree on a lease by reading what other machines wrote. Such a read
- * passes a read barrier, and lays this mount's pending writes over the newest record. The inode
- * keeps its version unless the size has changed, so its other readers usually notice nothing. */
+ * Programs such as sanlock coordinate by reading what other machines wrote. Such a read passes a
+ * read barrier, and lays this mount's pending writes over the newest record. The inode keeps its
+ * version unless the size has changed, so its other readers usually notice nothing. */
 #ifndef TALLY_FS_SYNC_DIRECT_READ_H
 #define TALLY_FS_SYNC_DIRECT_READ_H
 

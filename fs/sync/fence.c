@@ -19,18 +19,22 @@ struct fence {
 	TAILQ_ENTRY(fence) by_age;
 	LIST_ENTRY(fence) by_ino;
 	struct handle *handle;
-	/* The first lock that the handle took. Its owner is 0 if the handle has locks of several
-	 * owners. */
+	/* The first file lock that the handle took. lock.owner is 0 if the handle has locks of
+	 * several lock owners. */
 	struct lock lock;
-	bool for_all; /* The fence applies to all users, not only to lock.uid. */
-	bool logged;  /* True once a rejection by this fence has been logged. */
+	/* True if a loss of the lock blocks the changes of all users, not only those of
+	 * lock.uid. */
+	bool for_all;
+	bool logged; /* True once the daemon has logged that this fence rejected a change. */
 	size_t key_size;
 	char key[]; /* The file had this name when it was locked. */
 };
 
 struct fences {
 	pthread_mutex_t lock; /* Guards this table, and the `fence` field of each handle. */
-	atomic_uint count;    /* The number of fences. Write paths read it without the mutex. */
+	/* The number of fences, one for each handle with file locks. Write paths read it without
+	 * the mutex. */
+	atomic_uint count;
 	/* All fences, oldest first. Only one lock lease is valid at a time, so the fences of lost
 	 * leases come first. */
 	TAILQ_HEAD(, fence) all;
@@ -72,7 +76,8 @@ static bool fence_is_lost(struct fs *fs, const struct fence *f)
 
 /* --- adding and removing --- */
 
-/* Creates the fence of rq->handle. The caller holds t->lock. */
+/* Creates the fence of rq->handle, which blocks changes to the file if the handle's lock is lost.
+ * The caller holds t->lock. */
 static struct fence *fence_insert(struct fences *t, const struct request *rq, struct span key)
 {
 	struct fence *f = calloc(1, sizeof(*f) + key.size);
@@ -172,8 +177,8 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 	return for_all;
 }
 
-/* Makes the pending writes of `n` independent of the lock lease, if the file has no fence left.
- * Returns whether a writeback in flight still names the lease. */
+/* Lets the pending writes of `n` commit even after the lock lease ends, if the file has no fence
+ * left. Returns whether a writeback in flight still depends on that lease. */
 static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
 {
 	pthread_mutex_lock(&n->file.lock);
@@ -213,8 +218,9 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 	pthread_mutex_lock(&t->lock);
 	for (struct fence *f = LIST_FIRST(fence_bucket(t, ino)), *next; f; f = next) {
 		next = LIST_NEXT(f, by_ino);
-		/* The order of these checks matters: apply ends a lease before it removes the
-		 * lease's locks. */
+		/* A fence is removed if its locks were released, but must stay if they were lost.
+		 * The state machine ends a lease before it removes the lease's locks, so the locks
+		 * are checked first and the lease second. */
 		if (f->lock.ino == ino && locks_of_handle(store_locks(fs->store), &f->lock) == 0 &&
 		    !fence_is_lost(fs, f))
 			fence_delete(t, f);
@@ -249,7 +255,8 @@ static bool fence_applies(const struct fence *f, uint32_t uid)
 	return f->for_all || f->lock.uid == uid;
 }
 
-/* Checks the fences on a file by inode number. The caller holds the table's mutex. */
+/* Checks whether a lost lock on the file `ino` forbids this user to change the file. The caller
+ * holds the table's mutex. */
 static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *session)
 {
 	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f;
@@ -263,7 +270,8 @@ static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t 
 	return 0;
 }
 
-/* Checks whether a lost lock was taken under this path. The caller holds the table's mutex. */
+/* Checks whether this mount has lost a lock on a file that had this path when it was locked. The
+ * caller holds the table's mutex. */
 static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
 {
 	for (struct fence *f = TAILQ_FIRST(&fs->fences->all); f && fence_is_lost(fs, f);
@@ -297,8 +305,8 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	if (!t->count)
 		return 0;
 	pthread_mutex_lock(&t->lock);
-	/* A handle with its own lock skips other fences: fence_write has already checked the
-	 * handle's lease. */
+	/* A handle that has its own lock may write even if other handles have lost theirs.
+	 * fence_write has already checked that the lease of this handle's lock is valid. */
 	bool holds = h && h->fence && h->lock_lease;
 	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
 	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, session);
@@ -339,8 +347,9 @@ int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 	int error = fence_check_inode(fs, n, h, uid, &session);
 	if (error)
 		return error;
-	/* If the lease is unchanged, earlier writes stay: the cluster accepts or rejects them
-	 * together with this write. */
+	/* Earlier pending writes are dropped if they were made under a lock lease that is lost.
+	 * Under the same lease they stay: the cluster accepts or rejects them together with this
+	 * write. */
 	if (n->session != session)
 		fence_drop_lost_writes(fs, n);
 	if (h && h->fenced)

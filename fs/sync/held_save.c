@@ -7,10 +7,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* The largest save that is sent without waiting for the previous writeback. A larger save takes so
- * long that the wait does not matter. */
+/* A held save of up to this many bytes can be sent while the file's previous writeback is still in
+ * flight. A larger save takes so long that waiting for that writeback does not matter. */
 #define NEXT_BYTES_MAX (64u << 10)
-/* The longest time that held_save_await_closed waits. */
+/* A request waits at most this long for the held saves of closed files to be committed
+ * (held_save_await_closed). */
 #define AWAIT_NS INT64_C(1000000000)
 
 /* --- commands --- */
@@ -19,8 +20,9 @@ static bool held_save_suits(struct fs *fs, const struct inode *n, const struct h
 {
 	if (store_format(fs->store) < MVCC_FORMAT_CHECKS || h->appends || n->file.written.tail.size)
 		return false;
-	/* A save is not held while another handle has uncommitted writes: this handle's RELEASE
-	 * would commit them unfinished. */
+	/* A close commits the changes at once, instead of holding them until RELEASE, if a
+	 * different handle also has uncommitted writes. This handle's RELEASE would commit those
+	 * writes unfinished. */
 	for (const struct handle *other = n->writing; other; other = other->writing_next)
 		if (other != h && other->writes && other->wrote > n->published)
 			return false;
@@ -42,8 +44,8 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	struct held *held = &n->held;
 
 	held->flags = by ? WRITE_HOLD : held_save_is_current(n) ? WRITE_AS_HELD : 0;
-	/* A file without data is only marked. Then a crash of this machine leaves no empty file for
-	 * a program that has not written yet. */
+	/* If no data was written yet, the cluster only marks the file as being saved, and stores no
+	 * content. A crash of this machine then leaves no empty file behind. */
 	if (by && held->parts == 0 && !file_has_data(&n->file))
 		held->flags |= WRITE_MARK;
 	held->from = held->parts > 0 ? n->file.changed_from : 0;
@@ -101,8 +103,9 @@ void held_save_settle(struct fs *fs, struct inode *n, int error)
 	} else if (!error && !(flags & WRITE_MARK)) {
 		held->parts = held->from > 0 ? held->parts + 1 : 1;
 	} else if (error && flags & WRITE_AS_HELD && error != -ERANGE) {
-		/* close(2) has already succeeded for the held data, so the cluster must commit it.
-		 * Apply finds the file even if this mount cannot. */
+		/* Committing the held save has failed, but close(2) has already reported success
+		 * for its data. So the cluster is told to commit the copy that it stores. The state
+		 * machine finds the file even if this mount cannot. */
 		held_save_end(fs, n, true);
 	} else if (error) {
 		held->changed = true;
@@ -141,7 +144,7 @@ bool held_save_release(struct inode *n, const struct handle *h)
 	return held;
 }
 
-/* --- loops of saves --- */
+/* --- one file that is saved repeatedly, as by a shell loop --- */
 
 bool held_save_in_loop(struct fs *fs, const struct handle *h)
 {
@@ -171,8 +174,8 @@ static void held_save_next_done(struct request *rq, int error)
 		request_submit(rq, &drop, request_reply);
 }
 
-/* Only a save that replaces all content is sent early, because its command does not depend on the
- * previous version. */
+/* Only a save that replaces all content is sent before the previous writeback has ended. Its
+ * command does not depend on the version that the previous writeback creates. */
 void held_save_send_next(struct request *rq, request_step *done)
 {
 	struct fs *fs = rq->fs;
@@ -218,7 +221,7 @@ void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 	file_freeze(&n->file);
 }
 
-/* --- saves that were closed --- */
+/* --- waiting until the held saves of closed files are committed --- */
 
 static bool held_save_has_closed(struct fs *fs)
 {
@@ -266,8 +269,8 @@ void held_save_await_closed(struct request *rq, request_step *next)
 
 /* --- telling the cluster which held files are still open --- */
 
-/* Returns the number of the file's held save if the kernel has not released its handle, or else
- * 0. */
+/* Returns the id of the file's held save while the handle that made the save is still open. After
+ * that handle's RELEASE it returns 0. */
 static uint64_t held_save_if_open(struct inode *n)
 {
 	pthread_mutex_lock(&n->file.lock);

@@ -1,4 +1,5 @@
-/* held_save.h: the mount's side of held saves (store/state/hold.h).
+/* held_save.h: held saves, which the cluster stores at a close(2) but shows only after the last
+ * close. store/state/hold.h has the cluster's side.
  *
  * The kernel does not tell which close(2) is the last one of an open file. So once an open file has
  * had a FLUSH, later FLUSH requests only "hold" the pending changes. The cluster then stores the
@@ -24,46 +25,50 @@ void held_save_marker_arrived(fuse_req_t req, void *cookie, fuse_ino_t ino, off_
  * quorum. `next` always gets 0. */
 void held_save_await_closed(struct request *rq, request_step *next);
 
-/* Returns whether a close of this handle may hold the pending changes instead of committing
- * them. */
+/* Returns whether a close of this handle may store the pending changes in the cluster unseen (a
+ * held save), instead of committing them. */
 bool held_save_is_possible(struct fs *fs, const struct inode *n, const struct handle *h);
-/* Returns whether the file's held save contains exactly the file's pending changes. */
+/* Returns whether the held save that the cluster stores for the file contains exactly the file's
+ * pending changes. */
 bool held_save_is_current(const struct inode *n);
-/* Prepares the file's next command. Call it before file_freeze. `by` is the handle to hold the
- * changes for, or NULL to commit them. */
+/* Prepares the file's next write command. Call it before file_freeze. With a handle `by`, the
+ * cluster keeps the changes invisible until that handle's RELEASE. With NULL, it commits them. */
 void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by);
-/* Adds the held save's number to a write command, and removes the byte ranges that the cluster
- * already holds. */
+/* Adds the id of the file's held save to a write command, and removes the byte ranges that the
+ * cluster already stores. */
 void held_save_fill(const struct inode *n, struct command *c);
-/* Updates n->held with the result of the file's write command. */
+/* Updates the state of the file's held save (n->held) with the result of the file's write
+ * command. */
 void held_save_settle(struct fs *fs, struct inode *n, int error);
-/* Call this at RELEASE of a handle. Returns whether the file's save is held for that handle. */
+/* Call this at RELEASE of a handle. Returns whether that handle's closes have left a held save,
+ * which is not committed yet. */
 bool held_save_release(struct inode *n, const struct handle *h);
 
-/* A loop of `echo x > f` would wait for two log commits in each turn. So in a loop the writeback is
- * deferred (struct store_op), and the next open does not wait for it. The next hold is sent right
- * behind it. */
+/* A shell loop of `echo x > f` would wait for two log commits in each turn: one stores the held
+ * save, and one makes it visible. So in such a loop the second command is deferred (struct
+ * store_op), and the next open does not wait for it. The next turn's held save is sent right behind
+ * it. */
 
 /* Call this at RELEASE of a handle with a held save. Returns whether the handle was opened right
- * after the previous such RELEASE. */
+ * after the previous such RELEASE, as in a shell loop that rewrites a file. */
 bool held_save_in_loop(struct fs *fs, const struct handle *h);
-/* Returns whether the command in flight commits a closed held save to a file that exists in the
- * store. */
+/* Returns whether the file's command in flight commits a held save after its last close. It returns
+ * false for a file that is not in the store yet. */
 bool held_save_is_committing(const struct inode *n);
-/* Sends the hold of a close early, if possible, while the close `rq` waits for the previous
- * writeback. `done` gets the result if held_save_adopt_next has been called. Otherwise the hold is
- * dropped. */
+/* Sends the changes of the close `rq` as a held save, if possible, although the file's previous
+ * writeback is still in flight. `done` gets the result if held_save_adopt_next has been called.
+ * Otherwise the cluster's copy is dropped. */
 void held_save_send_next(struct request *rq, request_step *done);
-/* Makes the early hold `next` the file's command in flight, and freezes the file. Call it after the
- * previous writeback has succeeded. `next` is the value that n->held.next had before
- * held_save_settle. */
+/* Makes `next`, the request that held_save_send_next has sent, the file's command in flight. The
+ * pending changes move to `sent` (file_freeze). Call it after the previous writeback has succeeded.
+ * `next` is the value that n->held.next had before held_save_settle. */
 void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next);
 
 /* Forgets the file's held save, and returns the command that ends it in the cluster. The command
  * commits the data if `publishes` is set, and drops it otherwise. */
 struct command held_save_take(struct fs *fs, struct inode *n, bool publishes);
-/* Ends the file's held save, if any, by submitting the command of held_save_take in the
- * background. */
+/* Tells the cluster in the background to commit the file's held save if `publishes` is set, or else
+ * to drop it. It does nothing if the file has no held save. */
 void held_save_end(struct fs *fs, struct inode *n, bool publishes);
 
 #endif

@@ -20,18 +20,21 @@ struct lock_lease {
 	void (*lost)(struct fs *fs);
 	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
-	pthread_t thread; /* The renewal thread. It starts with the first lease. */
+	/* The thread that renews the lease of this mount's file locks. It starts with the first
+	 * lease. */
+	pthread_t thread;
 	bool runs;
 	bool closing;
 	int64_t ttl_ns;
 	uint64_t id; /* The id of the current lease, or 0 if there is none. */
 	/* The monotonic time at which the lease expires on this mount. */
 	int64_t until_ns;
-	int64_t renew_ns;   /* The monotonic time of the next renewal. */
-	uint64_t granting;  /* The id of the lease that is being granted, or 0. */
-	uint32_t in_flight; /* The number of lease commands in flight. */
-	bool renewing;      /* True while a renewal is in flight. */
-	int users;          /* The number of handles and requests that need the lease. */
+	int64_t renew_ns;  /* The monotonic time of the next renewal. */
+	uint64_t granting; /* The id of the lease that is being granted, or 0. */
+	/* The number of commands in flight that grant, renew or revoke the lease. */
+	uint32_t in_flight;
+	bool renewing; /* True while a renewal is in flight. */
+	int users;     /* The number of handles and requests that need the lease. */
 	/* The requests that wait for the lease to be granted, linked by rq->queued. */
 	struct request *joins;
 };
@@ -220,7 +223,7 @@ static void request_new_lease(struct lock_lease *s)
 	submit_lease_command(s, COMMAND_LEASE_GRANT, s->granting);
 }
 
-/* Renews the lease, or revokes it if it has no users. The caller holds s->lock. */
+/* Renews the lease, or revokes it if no handle or request needs it. The caller holds s->lock. */
 static void renew_or_revoke(struct lock_lease *s)
 {
 	if (s->users > 0) {
@@ -279,7 +282,8 @@ void lock_lease_join(struct request *rq, request_step *next)
 	} else {
 		rq->queued = s->joins;
 		s->joins = rq;
-		/* An expired lease is simply replaced. The renewal thread reports its loss. */
+		/* A lease that has expired is replaced by a new one here. The renewal thread
+		 * reports the loss of the old lease. */
 		if (!s->granting)
 			request_new_lease(s);
 		pthread_mutex_unlock(&s->lock);

@@ -24,8 +24,8 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs));
 /* Frees the lease state. Call it after store_stop. */
 void lock_lease_free(struct lock_lease *s);
 
-/* Obtains a lease if there is none, and counts one more user of it. Then calls `next` with the
- * lease id in rq->ask->lock.session, or with an error. */
+/* Obtains the lease for this mount's file locks if there is none, and adds a reference to it. Then
+ * calls `next` with the lease id in rq->ask->lock.session, or with an error. */
 void lock_lease_join(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
 bool lock_lease_is_current(struct lock_lease *s, uint64_t id);
@@ -34,12 +34,12 @@ bool lock_lease_is_current(struct lock_lease *s, uint64_t id);
 bool lock_lease_valid(struct lock_lease *s, uint64_t id);
 /* Returns the id of the current lease, or 0 if there is none or it has expired. */
 uint64_t lock_lease_current(struct lock_lease *s);
-/* Adds `change` to the number of the lease's users. A lease without users is revoked at its next
- * renewal. */
+/* Adds `change` to the number of handles and requests that need the lease. A lease that none needs
+ * is revoked when its next renewal is due. */
 void lock_lease_use(struct lock_lease *s, int change);
 /* Marks the lease as lost, after the cluster has reported its end. */
 void lock_lease_lost(struct lock_lease *s, uint64_t id);
-/* Revokes the lease at unmount, and rejects further users. Waits for the cluster until the
+/* Revokes the lease at unmount, and rejects further lock requests. Waits for the cluster until the
  * monotonic time `until`, or until the lease expires. */
 void lock_lease_end(struct lock_lease *s, const struct timespec *until);
 

@@ -25,7 +25,9 @@
 
 struct lock_owner {
 	LIST_ENTRY(lock_owner) link;
-	struct lock lock; /* Identifies the lease, file, lock owner and process. */
+	/* The watched read lock. It identifies the lease, the file, the lock owner and the owning
+	 * process. */
+	struct lock lock;
 	/* The request that releases the locks after the process has exited, or NULL. */
 	struct request *release;
 };
@@ -34,11 +36,14 @@ struct lock_owners {
 	struct fs *fs;
 	pthread_mutex_t lock; /* Guards all fields below. */
 	pthread_cond_t changed;
-	pthread_t thread; /* The polling thread. It starts with the first watched lock. */
+	/* The thread that polls for exited processes. It starts with the first read lock whose
+	 * owner must be watched. */
+	pthread_t thread;
 	bool runs;
 	bool ending;
 	LIST_HEAD(, lock_owner) owners;
-	/* Granted lock requests whose system call the polling thread has yet to inspect. */
+	/* Granted lock requests that the polling thread has yet to inspect. The caller's system
+	 * call shows whether the lock belongs to a process or to an open file description. */
 	struct request *granted;
 	/* Lock requests that wait until the locks of an exited process are released. */
 	struct request *settling;
@@ -170,7 +175,8 @@ static void owner_release(struct request *rq)
 	request_submit(rq, &c, owner_released);
 }
 
-/* Adds the request that releases the owner's locks to a list. t->lock is held. */
+/* Creates a background request that releases the locks of the exited owner `o`, and adds it to the
+ * list *releases. The caller holds t->lock. */
 static void owner_end(struct lock_owners *t, struct lock_owner *o, struct request **releases)
 {
 	struct request *rq = request_new(t->fs, NULL);
@@ -203,7 +209,8 @@ void lock_owners_settle(struct request *rq, request_step *next)
 	for (struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link)) {
 		if (o->lock.ino != rq->inode->ino)
 			continue;
-		/* The kernel reuses an owner number even before the old process is a zombie. */
+		/* If a different process uses the same lock owner id, the old process is exiting.
+		 * The kernel reuses the id even before the old process is a zombie. */
 		bool reused = o->lock.owner == want->owner && want->pid && o->lock.pid != want->pid;
 		if (!o->release && (reused || process_has_ended(o->lock.pid)))
 			owner_end(t, o, &releases);
@@ -220,7 +227,7 @@ void lock_owners_settle(struct request *rq, request_step *next)
 		next(rq, 0);
 }
 
-/* --- watching --- */
+/* --- watching the processes that own read locks --- */
 
 /* Forgets the owners that hold no lock, and releases the locks of those that have exited. The
  * caller holds t->lock, which is dropped temporarily. */
@@ -244,7 +251,8 @@ static void owners_check(struct lock_owners *t)
 	pthread_mutex_lock(&t->lock);
 }
 
-/* Returns whether the owner of this lock is already watched. The caller holds t->lock. */
+/* Returns whether the polling thread already checks if the process that owns this lock has exited.
+ * The caller holds t->lock. */
 static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 {
 	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))
@@ -254,8 +262,9 @@ static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 	return false;
 }
 
-/* Takes one request from t->granted, and watches its process if the lock belongs to the process.
- * The caller holds t->lock, which is dropped temporarily. */
+/* Takes one granted lock request from t->granted. If the lock belongs to a process, not to an open
+ * file description, the thread starts polling for that process's exit. The caller holds t->lock,
+ * which is dropped temporarily. */
 static void owners_add(struct lock_owners *t)
 {
 	struct request *rq = t->granted;

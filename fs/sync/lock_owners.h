@@ -12,17 +12,19 @@
 #include "fs/fuse/request.h"
 
 struct lock_owners *lock_owners_new(struct fs *fs);
-/* Stops the polling thread. Call it before the mount waits for its last requests. */
+/* Stops the thread that polls for exited lock owners. Call it before the mount waits for its last
+ * requests. */
 void lock_owners_end(struct lock_owners *t);
-/* Frees the table, which may be NULL. Call it when no request is left. */
+/* Frees the table of lock owners, which may be NULL. Call it when no request is left. */
 void lock_owners_free(struct lock_owners *t);
 
-/* Starts watching the calling process if the lock in rq->ask needs that. Call it after the grant
- * and before the reply. `next` always gets 0. */
+/* Starts polling for the exit of the calling process, if the kernel would not report when the lock
+ * in rq->ask must be released. Call it after the grant and before the reply. `next` always gets
+ * 0. */
 void lock_owners_watch(struct request *rq, request_step *next);
-/* Calls `next` once no exited process has watched locks on rq->inode. Every fcntl(2) lock request
- * must call this. The kernel soon gives an exited process's owner id to a new process, whose locks
- * must not be released with the old ones. */
+/* Calls `next` once the read locks that exited processes had on rq->inode are released. Every
+ * fcntl(2) lock request must call this. The kernel soon gives an exited process's owner id to a new
+ * process, whose locks must not be released with the old ones. */
 void lock_owners_settle(struct request *rq, request_step *next);
 
 #endif

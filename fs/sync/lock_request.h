@@ -5,18 +5,20 @@
 #include "fs/fuse/request.h"
 #include "store/state/lock.h"
 
-/* The state of a walk over the inodes of a file (lock_sync.h). */
+/* The state of a walk over the in-memory inodes that stand for versions of one locked file
+ * (lock_sync.h). */
 struct lock_sync {
-	/* The inodes of the file, each with a reference. The array is malloc'ed. */
+	/* The in-memory inodes for the file's versions, each with a reference. The array is
+	 * malloc'ed. */
 	struct inode **inodes;
 	size_t count;
 	size_t visited;
 	struct inode *locked; /* The inode on which the lock was requested. */
-	/* The current inode's count of written mapped pages, taken before the kernel dropped its
-	 * pages. */
+	/* How many mapped pages the kernel had written to the visited inode before it was told to
+	 * drop that inode's pages. A higher count afterwards shows that pages were dirty. */
 	uint64_t writebacks;
-	/* Called for each inode. Returns false if the inode needs nothing, and otherwise takes over
-	 * the request. */
+	/* This callback runs for the inode of each version. It returns false if that inode needs no
+	 * work, and otherwise takes ownership of the request. */
 	bool (*visit)(struct request *rq);
 	request_step *next;
 };
@@ -32,7 +34,8 @@ struct lock_ask {
 	/* True while the request is in the list of lock waiters. The mutex of struct lock_waits
 	 * guards this field and `interrupted`. */
 	bool parked;
-	/* True if a signal has interrupted the caller, possibly before the request was parked. */
+	/* True if a signal has interrupted the caller, possibly before the request began to wait
+	 * for the lock. */
 	bool interrupted;
 	int error; /* The error of the writeback that preceded an unlock, or 0. */
 	/* In a cancel request, the interrupted lock request that waits for the outcome, or NULL. */
@@ -41,10 +44,12 @@ struct lock_ask {
 	struct request *prev;
 
 	struct lock_sync sync;
-	/* True if the lock covers the writes of all users of this mount, so that releasing it
-	 * writes them back. */
+	/* True if the lock protects the writes of all users of this mount, not only of the locking
+	 * user. Releasing the lock then commits all pending writes to the file. */
 	bool publishes;
-	bool found_dirty; /* The kernel wrote mapped pages back for this request. */
+	/* True if the kernel wrote dirty mapped pages back when this request made it drop the
+	 * file's pages. */
+	bool found_dirty;
 	/* True if this unlock keeps the lock lease alive until the cluster has answered. */
 	bool uses_session;
 };

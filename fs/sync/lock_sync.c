@@ -1,4 +1,5 @@
-/* lock_sync.c: visits all inodes of a file before and after a lock on the file changes hands. */
+/* lock_sync.c: visits the in-memory inodes for all versions of a file, before and after a lock on
+ * the file is taken or released. */
 #include "fs/sync/lock_sync.h"
 
 #include "fs/cache/mapping.h"
@@ -9,7 +10,8 @@
 
 #include <stdlib.h>
 
-/* Visits the remaining inodes. During a visit, rq->inode is the inode that is visited. */
+/* Visits the in-memory inodes for the file's versions that are not visited yet. During a visit,
+ * rq->inode points to the visited inode. */
 static void sync_continue(struct request *rq, int error)
 {
 	struct lock_sync *s = &rq->ask->sync;
@@ -35,8 +37,8 @@ static void sync_begin(struct request *rq, bool (*visit)(struct request *rq), re
 	sync_continue(rq, 0);
 }
 
-/* Starts a writeback of the visited inode if it was changed under the lock, and returns whether it
- * did. `dirty` is true if the kernel has just written mapped pages of the inode. */
+/* Starts a writeback of rq->inode if it was changed while the file was locked, and returns whether
+ * it did. `dirty` is true if the kernel has just written mapped pages of the inode. */
 static bool sync_commit(struct request *rq, bool dirty)
 {
 	struct inode *n = rq->inode;

@@ -23,8 +23,9 @@ struct lock_waits {
 	pthread_mutex_t lock;
 	struct request *parked;
 	bool ended;
-	uint64_t requests; /* The last number that was given to a lock request. */
-	/* The last lock number that was given to a handle. */
+	/* The last id that was given to a lock request, for the cluster's queue of lock waiters. */
+	uint64_t requests;
+	/* The last id that was given to a handle, to identify it in lock commands. */
 	uint64_t handles;
 };
 
@@ -102,14 +103,14 @@ static int begin_lock_request(struct request *rq)
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
-	/* A handle that had locks already counts as a user of the lease, so the new count is
-	 * undone. */
+	/* This request has added a reference to the lock lease. A handle that already had locks has
+	 * its own reference, so the new one is dropped. */
 	if (had)
 		lock_lease_use(rq->fs->lock_lease, -1);
 	return lost ? -EIO : 0;
 }
 
-/* Ends the handle's use of the lock lease if the handle has no locks and the file has no
+/* Drops the handle's reference to the lock lease if the handle has no locks and the file has no
  * uncommitted changes. The caller holds file.lock. */
 static void release_unused_lease(struct fs *fs, struct handle *h, const struct lock *lock)
 {
@@ -128,7 +129,9 @@ static void end_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
 
-	/* A failed flock(2) conversion has given up the lock that the handle had before. */
+	/* A failed flock(2) conversion between shared and exclusive gives up the handle's earlier
+	 * lock. So even a lock request can leave the handle without locks, and its fence must then
+	 * go. */
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
 		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
 	pthread_mutex_lock(&h->inode->file.lock);
@@ -155,8 +158,8 @@ static void finish_dropped(struct request *rq, int error)
 	mapping_claim(rq, finish_claimed);
 }
 
-/* Advances the inode, so that the new lock holder reads what the previous holder wrote. A writeback
- * in flight must end first. */
+/* Switches the inode to the file's newest version, so that the new lock holder reads what the
+ * previous holder wrote. A writeback in flight must end first. */
 static void refresh_locked_inode(struct request *rq, int error)
 {
 	if (error) {
@@ -210,8 +213,8 @@ static bool lock_is_unanswered(int error)
 	return error == -ETIMEDOUT || error == -EINTR;
 }
 
-/* Returns whether to retry an unanswered command. A forgotten lock would block other programs for
- * as long as the lease lasts. */
+/* Returns whether to retry an unlock or cancel command that the cluster has not answered. A lock
+ * that is never released would block other programs for as long as the lease lasts. */
 static bool should_retry_lock(const struct request *rq, int error)
 {
 	return lock_is_unanswered(error) &&
@@ -249,9 +252,10 @@ static void release_submit(struct request *rq)
 
 static void cancel_submit(struct request *rq);
 
-/* Handles the result of a cancel. If the lock was granted first, a caller that still waits keeps
- * it. Without a caller the lock is released, unless the handle had locks before, which this lock
- * may have upgraded. */
+/* Handles the result of the command that cancels a lock request. If the lock was granted before the
+ * cancellation, a program that still waits keeps the lock. If no program waits, the lock is
+ * released. The exception is a handle that had locks before, because the new lock may have upgraded
+ * them. */
 static void cancel_done(struct request *rq, int error)
 {
 	struct request *caller = rq->ask->rq;
@@ -473,8 +477,8 @@ static bool handle_lost(const struct fs *fs, struct handle *h)
 	return lost;
 }
 
-/* Returns whether the file has uncommitted changes made under a lock, and the request's lock covers
- * all writers. */
+/* Returns whether the file has uncommitted changes made under a lock, and the request's lock
+ * protects the writes of all users of this mount. */
 static bool covers_writes(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -513,8 +517,8 @@ static void lock_after_page_flush(struct request *rq, int error)
 	pthread_mutex_lock(&f->lock);
 	fence_drop_lost_writes(rq->fs, rq->inode);
 	bool publishes = !f->version || file_cuts(f);
-	/* A pending ftruncate(2), as before mmap(2), would keep the inode from advancing to a newer
-	 * version. */
+	/* A pending ftruncate(2), as programs call before mmap(2), is committed too. It would keep
+	 * the inode from switching to the file's newest version once the lock is granted. */
 	bool resized = rq->handle->writable && f->written.truncate_to != COMMAND_NO_TRUNCATE &&
 		       f->written.extend_to;
 	/* Any caller may commit a new, empty lock file, because no unfinished content can be
@@ -620,7 +624,8 @@ static void unlock_after_writeback(struct request *rq, int error)
 	ask->error = error;
 	if (!ask->closes && !error && handle_lost(rq->fs, rq->handle))
 		error = -EIO;
-	/* A program that unlocks the whole file no longer relies on the lock that it has lost. */
+	/* An unlock of the whole file shows that the program no longer relies on its lock. If that
+	 * lock was lost, it stops blocking changes to the file from now on. */
 	if (ask->lock.start == 0 && ask->lock.end == UINT64_MAX)
 		fence_remove_lost(rq->fs, rq->handle, ask->lock.owner);
 	if (!session || (error && !ask->closes)) {
@@ -668,8 +673,8 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
 
 static void drop_after_writeback(struct request *rq, int error);
 
-/* Writes the file back before the locks of a released handle go. rq->flags is nonzero if that
- * handle was allowed to start a writeback. */
+/* Writes the file back after a handle's RELEASE, before the handle's locks are released. rq->flags
+ * is nonzero if that handle was allowed to start a writeback. */
 static void drop_start_writeback(struct request *rq)
 {
 	if (rq->flags || covers_writes(rq))

@@ -19,11 +19,11 @@ void lock_waits_begin(struct fs *fs);
 void lock_waits_free(struct fs *fs);
 /* Fails all waiting lock requests with -EIO at unmount. */
 void lock_waits_end(struct fs *fs);
-/* Fails the waiting lock requests of a lost lock lease with -EIO. */
+/* Fails all waiting lock requests that belong to a lease that has expired or ended, with -EIO. */
 void lock_waits_lost(struct fs *fs);
 
-/* Allocates rq->ask for a lock on the whole file, through rq->handle. The kernel must keep the
- * handle open until the reply. */
+/* Allocates the lock parameters rq->ask, for a lock on the whole file, through rq->handle. The
+ * kernel must keep the handle open until the reply. */
 struct lock_ask *locks_request_new(struct request *rq, enum lock_kind kind, uint64_t owner);
 /* Takes the lock in rq->ask, replies to the kernel, and ends the request. */
 void locks_get(struct request *rq);
@@ -38,8 +38,8 @@ bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t own
  * back first. */
 void locks_drop_handle(struct fs *fs, struct handle *h);
 
-/* Returns whether the handle had locks under a lease that is lost. Its writes must then never
- * commit. The caller holds file.lock. */
+/* Returns whether the handle had locks under a lease that has expired or ended. Its writes must
+ * then never commit. The caller holds file.lock. */
 bool locks_lost(const struct fs *fs, const struct handle *h);
 
 #endif

@@ -1,13 +1,14 @@
-/* mapping_claim.c: takes and checks the claims that keep a file used as shared memory on one
- * machine. */
+/* mapping_claim.c: keeps a file that programs use as shared memory mapped on only one machine, by a
+ * special lock called a claim. */
 #include "fs/sync/mapping_claim.h"
 
 #include "base/log.h"
 #include "fs/sync/lock_lease.h"
 #include "fs/sync/lock_request.h"
 
-/* An open checks at most this many claims. It must look past claims that no longer count but are
- * not yet released. */
+/* An open checks at most this many claims, the locks by which machines reserve a file as shared
+ * memory. One is not enough: a claim whose handle has unlocked the file no longer counts, but may
+ * not be released yet. */
 #define CLAIMS_CHECKED_MAX 16
 
 static bool has_only_read_locks(struct fs *fs, const struct lock *lock)
@@ -49,7 +50,8 @@ void mapping_claim(struct request *rq, request_step *next)
 		next(rq, 0);
 		return;
 	}
-	/* All claims of a mount have one owner, and each handle locks a byte of its own. */
+	/* The claim is a read lock on one byte, whose offset is the handle's id. So each handle has
+	 * a separate claim, although all claims of a mount have the same lock owner. */
 	struct command c = request_command(rq, COMMAND_LOCK);
 	c.lock = (struct lock){.session = lock->session,
 			       .ino = lock->ino | MAPPING_CLAIM_BIT,

@@ -13,14 +13,16 @@
 #include "fs/fuse/handle.h"
 #include "fs/fuse/request.h"
 
-/* A claim locks the file's inode number with this bit set. */
+/* A mount claims a file as shared memory by a read lock on the file's inode number with this bit
+ * set. */
 #define MAPPING_CLAIM_BIT (UINT64_C(1) << 63)
 
-/* Claims the file if it is used as shared memory. Call it after rq->handle has taken or released
- * the lock in rq->ask. A failed claim is logged, and `next` always gets 0. */
+/* Reserves the file for this machine if programs use it as shared memory. Call it after rq->handle
+ * has taken or released the lock in rq->ask. A failed claim is logged, and `next` always gets 0. */
 void mapping_claim(struct request *rq, request_step *next);
-/* Call this for a newly opened handle. If another machine has claimed the file, it clears
- * h->mappable, sets h->uncached and logs the reason. Takes file.lock. */
+/* Call this for a newly opened handle. If another machine uses the file as shared memory, this
+ * handle must not map it. The function then clears h->mappable, sets h->uncached and logs the
+ * reason. Takes file.lock. */
 void mapping_claim_check(struct fs *fs, struct handle *h);
 
 #endif

@@ -15,7 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A reply with a replaced version's attributes may take this long to reach the kernel. */
+/* A reply with the attributes of an outdated file version may take this long to reach the kernel.
+ * An inode that is not open switches to the newest version only after this time. */
 #define CATCH_UP_NS INT64_C(1000000000)
 
 bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
@@ -25,7 +26,7 @@ bool revalidate_is_deleted(struct fs *fs, const struct inode *n)
 	return n->kind == INODE_FILE && mvcc_locate_inode(fs->mvcc, n->ino, &stored) == -ENOENT;
 }
 
-/* Advances the inode to the file's newest version, and invalidates its pages. The caller holds
+/* Switches the inode to the file's newest version, and invalidates its pages. The caller holds
  * n->file.lock. */
 static void advance_inode(struct fs *fs, struct inode *n)
 {
@@ -42,8 +43,8 @@ static void advance_inode(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* Advances the inode to `r` if the existing bytes are unchanged, and returns whether it did. The
- * caller holds n->file.lock, and must notify the kernel. */
+/* Switches the inode to the newer version `r` if that version leaves the existing bytes unchanged,
+ * and returns whether it did. The caller holds n->file.lock, and must notify the kernel. */
 static bool advance_if_appended(struct fs *fs, struct inode *n, struct record *r)
 {
 	uint64_t size = file_size(&n->file);
@@ -147,8 +148,9 @@ static void supersede(struct fs *fs, struct inode *n)
 	page_inval_attr(fs, n);
 }
 
-/* The kernel opens FIFOs, sockets and devices without a request, so their inodes take new
- * attributes at once. A deleted file loses all permissions, because its last ones are unknown. */
+/* Gives the inode of a FIFO, socket or device its newest attributes at once, because the kernel
+ * opens such files without asking the daemon. If the file is deleted, the inode loses all
+ * permission bits, because the file's last permissions are unknown. */
 static void follow_special(struct fs *fs, struct inode *n)
 {
 	struct record r = {0};
@@ -217,16 +219,16 @@ static void follow_newest(struct fs *fs, struct inode *n)
 	record_done(&r);
 }
 
-/* The event thread can miss an inode that a LOOKUP is just creating. So the first open checks the
- * store, and does not rely on `superseded`. */
+/* The thread that follows the store's events can miss an inode that a LOOKUP is just creating. So
+ * the inode's first open asks the store for a newer version, and does not rely on n->superseded. */
 void revalidate_opened(struct fs *fs, struct inode *n)
 {
 	if (!atomic_exchange(&n->opened, true) || n->superseded)
 		follow_newest(fs, n);
 }
 
-/* Marks all inodes of a deleted file as unlinked, so that open descriptors see a link count of
- * 0. */
+/* Marks the in-memory inodes for all versions of a deleted file as unlinked, so that open
+ * descriptors see a link count of 0. */
 static void set_unlinked(struct fs *fs, uint64_t ino)
 {
 	struct inode **found;
@@ -302,8 +304,8 @@ static void follow_parent(struct fs *fs, struct span key)
 	follow_directory(fs, key.data, slash ? (size_t)(slash - (const char *)key.data) : 0);
 }
 
-/* Updates the file that a rename or a new tree has replaced at `key`. That file gets no event of
- * its own. */
+/* Updates the inodes of the file that was at `key` until a rename, or the swap of a whole tree,
+ * replaced it. The store sends no separate event for the replaced file. */
 static void follow_replaced(struct fs *fs, struct span key, const struct mvcc_event *e)
 {
 	struct record r = {0};
@@ -348,7 +350,8 @@ static void revalidate_event(void *ctx, const struct mvcc_event *e)
 	follow_names(fs, e);
 }
 
-/* The root directory has no events. So the root is checked whenever any directory has changed. */
+/* The store sends no events for the root directory. So the root's permissions are checked whenever
+ * any directory has changed. */
 static void revalidate_root(void *ctx, uint64_t revision)
 {
 	struct fs *fs = ctx;
@@ -396,8 +399,8 @@ static void revalidate_inode(struct fs *fs, struct inode *n)
 	follow_newest(fs, n);
 }
 
-/* Revalidates all live inodes after events were missed, because anything that the kernel caches may
- * have changed. */
+/* Revalidates all inodes of the current tree after change events were missed, because anything that
+ * the kernel caches may have changed. */
 static void revalidate_all(void *ctx, uint64_t revision)
 {
 	struct fs *fs = ctx;

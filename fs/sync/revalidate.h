@@ -18,28 +18,29 @@ int revalidate_start(struct fs *fs);
 /* Returns whether `n` is a file that has no name in the store. */
 bool revalidate_is_deleted(struct fs *fs, const struct inode *n);
 
-/* Advances a file's inodes after a command of this mount has given the file the attributes `attr`.
- * `told` is the inode whose attributes the reply carries to the kernel, or NULL. If the content has
- * changed meanwhile, no inode advances: `told` then shows the new attributes with its old content
- * and size. */
+/* Call this after a command of this mount has given a file the attributes `attr`. It switches the
+ * file's in-memory inodes to the resulting version. `told` is the inode whose attributes the reply
+ * carries to the kernel, or NULL. If the content has changed meanwhile, no inode switches: `told`
+ * then shows the new attributes with its old content and size. */
 void revalidate_made_here(struct fs *fs, struct inode *told, const struct record *attr);
-/* Updates a file's inodes after one of its names was added, removed or renamed. If no name is left,
- * the inodes are marked as unlinked. */
+/* Updates the in-memory inodes for all versions of a file, after one of the file's names was added,
+ * removed or renamed. If no name is left, the inodes are marked as unlinked. */
 void revalidate_names(struct fs *fs, uint64_t ino);
-/* Call this after a file is opened. It gives the inode the bytes that were appended since its
- * LOOKUP. */
+/* Call this after a file is opened. If bytes were appended to the file since its LOOKUP, the inode
+ * switches to the version that has them. */
 void revalidate_opened(struct fs *fs, struct inode *n);
-/* Advances an inode that is not open and whose version was replaced over a second ago. A
- * bind-mounted file needs this, because the kernel never looks its name up again. */
+/* Switches an inode to the file's newest version, if it is not open and its version was replaced
+ * over a second ago. A bind-mounted file needs this, because the kernel never looks its name up
+ * again. */
 void revalidate_catch_up(struct fs *fs, struct inode *n);
-/* Advances an inode at once, for an open through a name that the kernel has cached. An inode that
- * is already open advances only if the existing bytes are unchanged. Returns false if the inode is
- * still out of date or the file is deleted. An inode with a writeback in flight counts as up to
- * date. */
+/* Switches an inode to the file's newest version at once, for an open through a name that the
+ * kernel has cached. An inode that is already open switches only if the existing bytes are
+ * unchanged. Returns false if the inode is still out of date or the file is deleted. An inode with
+ * a writeback in flight counts as up to date. */
 bool revalidate_newest(struct fs *fs, struct inode *n);
-/* Advances an inode to the newest version even if it is open, as a newly granted lock requires.
- * Pending writes stay on top of that version. An inode with a pending truncation does not advance.
- * Returns false, and does nothing, while a writeback is in flight. */
+/* Switches an inode to the file's newest version even if it is open, as a newly granted lock
+ * requires. Pending writes stay on top of that version. An inode with a pending truncation keeps
+ * its version. Returns false, and does nothing, while a writeback is in flight. */
 bool revalidate_refresh(struct fs *fs, struct inode *n);
 
 #endif

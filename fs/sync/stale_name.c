@@ -10,7 +10,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A request within this time after ESTALE can be the kernel's repetition of the call. */
+/* A request that arrives within this time after its thread got ESTALE may be the kernel's retry of
+ * the same system call. */
 #define REPEAT_NS INT64_C(5000000000)
 /* How long the kernel may use a cached name, plus a second for the resulting request to arrive. */
 #define CACHED_NS ((int64_t)((ENTRY_NAME_SECONDS + 1) * 1e9))
@@ -39,9 +40,10 @@ static bool stale_name_is_lost(const struct request *rq)
 	return error == -ENOENT || changed > n->named_revision;
 }
 
-/* Returns -ESTALE for a stale name, but only once in a system call. The repeated call has looked
- * the name up after the read barrier, so any newer replacement is ordered after the call. A path
- * such as /proc/self/fd/3 leads to the same inode again. */
+/* Returns -ESTALE if the file was reached through an outdated dentry, but only once in a system
+ * call. The kernel's retry has looked the name up after the read barrier, so a later replacement of
+ * the file is ordered after the call. A retry through a path such as /proc/self/fd/3 reaches the
+ * same inode again, and passes too. */
 static int stale_name_refuse(const struct request *rq, bool stale)
 {
 	struct rewalks *walks = &rq->fs->walks;

@@ -1,7 +1,8 @@
-/* stale_name.h: keeps a change by path on a serial mount away from a file that has lost its name.
+/* stale_name.h: with consistency=serial, keeps a call by path from changing a file that no longer
+ * has that path.
  *
  * The kernel caches the names of files on a serial mount. A call such as chmod(2) can therefore
- * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a
+ * arrive for a file that another machine has replaced, moved or deleted. Such a call passes a read
  * barrier, and gets ESTALE if the name may be stale. The kernel then walks the path again and
  * repeats the call (rewalk.h). Any thread may call these functions. */
 #ifndef TALLY_FS_SYNC_STALE_NAME_H
@@ -9,17 +10,17 @@
 
 #include "fs/fuse/request.h"
 
-/* Checks the file rq->inode for a call that the kernel always repeats after ESTALE, such as
- * truncate(2) or link(2). The inode must also stand for the newest version. Calls `next` with 0,
- * -ESTALE, or the error of the barrier. Other mounts than serial ones call `next` at once.
- * Uses rq->after. */
+/* Checks that the file rq->inode still has the name by which the kernel reached it. Use it for
+ * calls that the kernel always repeats after ESTALE, such as truncate(2) or link(2). The inode must
+ * also stand for the newest version. Calls `next` with 0, -ESTALE, or the error of the barrier.
+ * Without consistency=serial it calls `next` at once. It overwrites rq->after. */
 void stale_name_check(struct request *rq, request_step *next);
 /* Like stale_name_check, for a change of attributes. FUSE does not tell chmod(2) from fchmod(2),
  * and the kernel repeats no call through a descriptor. So a process that has the file open never
  * gets ESTALE. */
 void stale_name_check_attributes(struct request *rq, request_step *next);
-/* Checks an OPEN of rq->inode on a serial mount against this node's state, without a read barrier.
- * Returns 0 or -ESTALE. */
+/* Checks whether an OPEN reached rq->inode through an outdated dentry, with consistency=serial. It
+ * uses this node's state, without a read barrier. Returns 0 or -ESTALE. */
 int stale_name_check_open(const struct request *rq, bool writes);
 
 /* Records that this mount renamed or unlinked file `ino` in `revision`. The kernel's dentry is then

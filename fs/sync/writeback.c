@@ -27,7 +27,8 @@
 /* The idle timer skips a file for this long after the file was opened with O_TRUNC. */
 #define EMPTIED_NS INT64_C(60000000000)
 
-/* Arms the idle timer, and wakes the event thread, which sleeps while no file is dirty. */
+/* Arms the timer that writes back idle dirty files. It wakes the event thread, which runs that
+ * timer and sleeps while no file is dirty. */
 static void arm_idle_timer(struct fs *fs)
 {
 	if (!atomic_exchange(&fs->publish_timer, true))
@@ -70,7 +71,8 @@ static void mark_clean(struct fs *fs, struct inode *n)
 	n->emptied_ns = 0;
 	if (!n->publishing)
 		held_save_end(fs, n, false);
-	/* The next writer may hold no lock, so the file no longer depends on the lock lease. */
+	/* The next writer may hold no file lock, so the file's next writeback must not depend on
+	 * the lease of an earlier lock. */
 	n->session = 0;
 	n->unreported &= n->publishing;
 	if (!n->marked)
@@ -108,13 +110,13 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
-	/* A held save is committed, because close(2) has succeeded for it. It is dropped only if a
-	 * later call has failed. */
+	/* Changes that the cluster already stores as a held save are committed, because close(2)
+	 * has reported success for them. They are dropped only if a later call has failed. */
 	if (!n->publishing)
 		held_save_end(fs, n, !told && held_save_is_current(n));
 	n->held.changed = true;
 	file_discard(f);
-	/* A command in flight cannot be recalled. */
+	/* A writeback in flight cannot be cancelled, so its changes may still be committed. */
 	if (n->publishing) {
 		n->abandoned = !n->unreported;
 		page_inval(fs, n);
@@ -134,7 +136,8 @@ void writeback_discard_deleted(struct fs *fs, struct inode *n)
 {
 	if (!n->file.unlinked || n->handles || !file_discard_deleted(&n->file))
 		return;
-	/* The kernel may have cached an owner that was set together with the discarded content. */
+	/* The discarded changes may include a chown that the kernel has cached. So the kernel's
+	 * cached permissions count as unknown. */
 	permission_forget(fs, n);
 	page_inval(fs, n);
 }
@@ -160,7 +163,8 @@ static bool is_unanswered(int error)
 static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 {
 	thaw(&n->file);
-	/* The restored changes were made under a lock, and still depend on its lease. */
+	/* If the changes that are pending again were made under a file lock, they may still commit
+	 * only while that lock's lease lasts. */
 	if (n->sent_session)
 		n->session = n->sent_session;
 }
@@ -205,7 +209,7 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 	writeback_discard_deleted(fs, n);
 }
 
-/* Advances the inode to the committed version, which may include changes of other machines. Returns
+/* Switches the inode to the committed version, which may include changes of other machines. Returns
  * -ESTALE if that version is already gone. */
 static int settle_committed(struct fs *fs, struct inode *n, const struct command_result *result)
 {
@@ -251,8 +255,8 @@ static void background_writeback_done(struct request *rq, int error);
 
 /* Completes a request that has waited for a writeback. If the caller gets a timeout, its changes
  * must not commit much later. So the command expires, and the timer does not retry it. The
- * exception is a command that includes changes of a writer that has gone and cannot get an
- * error. */
+ * exception is a command with changes of a program that has already closed the file, and so cannot
+ * get an error. */
 static void complete_waiter(struct request *rq, int error)
 {
 	struct inode *n = rq->inode;
@@ -309,7 +313,7 @@ static bool has_directory(struct fs *fs, struct inode *n)
 	return has;
 }
 
-/* Creates the detached request, which takes over a writeback if its caller stops waiting. It keeps
+/* Creates the background request that takes over a writeback if its caller stops waiting. It keeps
  * a reference to the inode until the outcome is known. */
 static struct request *detached_request_new(struct request *rq)
 {
@@ -323,7 +327,7 @@ static struct request *detached_request_new(struct request *rq)
 	return heir;
 }
 
-/* Fails the caller after a timeout or signal. The writeback stays in flight, and the detached
+/* Fails the caller after a timeout or signal. The writeback stays in flight, and a background
  * request waits for its outcome. */
 static void detach_writeback(struct request *rq, int error)
 {
@@ -343,9 +347,9 @@ static void detach_writeback(struct request *rq, int error)
 
 static void send_writeback(struct request *rq);
 
-/* Reads the groups of a new file's creator, which apply has asked for. Returns whether they have
- * just become known. If the creator has exited, the caller may be another process of the same
- * user. */
+/* Reads the supplementary groups of a new file's creator, which the state machine needs for its
+ * permission check. Returns whether they have just become known. If the creator has exited, the
+ * groups can come from the calling process, if that runs as the same user. */
 static bool learn_groups(const struct request *rq, struct inode *n)
 {
 	if (!n->creator || n->creator->complete)
@@ -355,25 +359,27 @@ static bool learn_groups(const struct request *rq, struct inode *n)
 	return n->creator->complete;
 }
 
-/* Returns whether the rejected changes should be sent again at once, in another form. */
+/* Returns whether a write command that the state machine has rejected should be rebuilt and sent
+ * again at once. */
 static bool is_retried(struct request *rq, int error, bool held)
 {
 	struct inode *n = rq->inode;
 
-	/* The cluster cannot hold more saves, so the retry commits the changes directly. */
+	/* The cluster has reached its limit of held saves (changes stored but not visible yet). So
+	 * the retry commits the changes directly. */
 	if (held && error == -EBUSY)
 		rq->holds = false;
 	if (error == -ERANGE || (held && error == -EBUSY))
 		return true;
-	/* A new file is retried if this mount renamed its directory, but not if another machine
-	 * removed it. */
+	/* The parent directory of a new file was not at the path in the command. The writeback is
+	 * retried if this mount renamed the directory, but not if another machine removed it. */
 	if (error == -ESTALE)
 		return !n->file.version && has_directory(rq->fs, n);
 	return error == -EAGAIN && learn_groups(rq, n);
 }
 
-/* Handles a hold that the cluster has stored. Returns whether to start a writeback now, because the
- * close timed out and RELEASE has arrived since. */
+/* Handles a held save that the cluster has stored, but does not show yet. Returns whether a
+ * writeback must commit it now, because its close(2) timed out and RELEASE has arrived since. */
 static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
@@ -381,15 +387,15 @@ static bool settle_held(struct fs *fs, struct inode *n)
 	n->put_off = n->put_off || held_save_is_current(n);
 	if (!released || !n->abandoned)
 		return released;
-	/* The cluster commits its held copy, because sending the changes again could overwrite a
-	 * later save. */
+	/* The cluster is told to commit the copy that it already stores. Sending the changes again
+	 * could overwrite a later save of the file. */
 	held_save_end(fs, n, true);
 	writeback_discard(fs, n, NULL);
 	return false;
 }
 
-/* Handles the outcome of a writeback or hold: retries it, or updates the inode and resumes the
- * waiting requests. */
+/* Handles the outcome of a writeback or of a held save (held_save.h): retries it, or updates the
+ * inode and resumes the waiting requests. */
 static void settle_writeback(struct request *rq, int error)
 {
 	struct fs *fs = rq->fs;
@@ -426,8 +432,8 @@ static void settle_writeback(struct request *rq, int error)
 		settle_failed(fs, n, error, rq->op.decided);
 	struct request *waiting = n->waiting;
 	n->waiting = NULL;
-	/* `left` is true if the writers have already got a timeout, and may have closed the
-	 * file. */
+	/* `left` is true if the programs that wrote the changes have already got a timeout, and may
+	 * have closed the file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
 	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
 		writeback_discard(fs, n, NULL);
@@ -442,8 +448,8 @@ static void settle_writeback(struct request *rq, int error)
 		rq->queued = waiting;
 		waiting = rq;
 	} else {
-		/* The reply may free the inode. Waiting requests keep it alive, so it is freed only
-		 * if none waits. */
+		/* The inode may be freed after this reply, but only if no other request waits for
+		 * the writeback. Waiting requests keep the inode alive. */
 		complete_waiter(rq, error == -ESTALE ? 0 : error);
 	}
 	resume_waiters(waiting, error);
@@ -459,8 +465,8 @@ static void writeback_command_done(struct request *rq, int error)
 		settle_writeback(rq, error);
 }
 
-/* Adds the creator of a new file to the command. Apply checks that user's right to the directory
- * again if another machine has changed the directory. The caller holds n->file.lock. */
+/* Adds the creator of a new file to the command. The state machine checks that user's right to the
+ * directory again if another machine has changed the directory. The caller holds n->file.lock. */
 static void fill_creator(struct request *rq, struct command *c)
 {
 	struct inode *n = rq->inode, *dir = inode_parent(&rq->fs->inodes, n);
@@ -486,8 +492,8 @@ static void fill_setter(const struct attr_change *a, struct rights *rights)
 	rights->cached_count = a->cached.ino != 0;
 }
 
-/* Builds the write command from the frozen changes, which belong to this request until the command
- * completes. The caller holds n->file.lock. */
+/* Builds the write command from the changes that file_freeze has moved to `sent`. They belong to
+ * this request until the command completes. The caller holds n->file.lock. */
 static int fill_write_command(struct request *rq, struct command *c, char key[INODE_KEY_SIZE])
 {
 	struct inode *n = rq->inode;
@@ -514,8 +520,8 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 	return 0;
 }
 
-/* Freezes the pending changes and submits them. The caller holds n->file.lock, and this function
- * releases it. */
+/* Moves the pending changes to `sent` (file_freeze), and submits them as a write command. The
+ * caller holds n->file.lock, and this function releases it. */
 static void send_writeback(struct request *rq)
 {
 	struct inode *n = rq->inode;
@@ -544,8 +550,9 @@ static void send_writeback(struct request *rq)
 	free((struct command_range *)c.ranges);
 }
 
-/* Queues `rq` behind the writeback in flight. If that writeback is detached, `rq` joins its
- * command, so that the timeout of `rq` applies. The caller holds n->file.lock. */
+/* Queues `rq` behind the writeback in flight. If that writeback's own caller has stopped waiting,
+ * `rq` waits for the command directly, so that the timeout of `rq` applies. The caller holds
+ * n->file.lock. */
 static void queue_behind_writeback(struct request *rq, bool only_waits)
 {
 	struct inode *n = rq->inode;
@@ -697,8 +704,8 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 		bool meant = (set_ns || n->owed) && !n->failed;
 		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns &&
 			   !is_being_filled(n, now_ns);
-		/* The timer keeps running for a failed file too, because a new write to that file
-		 * does not arm the timer. */
+		/* The idle timer keeps running even for a file whose writeback has failed. A new
+		 * write to that file would not arm the timer again. */
 		waits = waits || meant || set_ns;
 		pthread_mutex_unlock(&n->file.lock);
 		if (due)

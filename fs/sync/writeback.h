@@ -37,8 +37,9 @@ void writeback_mark_dirty(struct fs *fs, struct inode *n);
 /* Records that an open with these flags has emptied the file. The idle timer then gives the writer
  * a minute to fill it. The caller holds n->file.lock. */
 void writeback_note_emptied(struct inode *n, int flags);
-/* Records that this user opens, or sets attributes of, a new file that is not in the store yet.
- * Returns false if the caller must first wait for the writeback in flight. Takes n->file.lock. */
+/* Call this when a user opens a new file that is not in the store yet, or sets its attributes. It
+ * records whether a user other than the creator has done so. Returns false if the caller must first
+ * wait for the writeback in flight. Takes n->file.lock. */
 bool writeback_note_user(struct inode *n, uint32_t uid);
 /* Runs the idle timer, which starts the writebacks that are due. Returns the milliseconds until the
  * next call, or -1 if the timer is not armed. */
@@ -50,7 +51,8 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 /* Frees the write buffer of a file that is deleted and no longer open. The caller holds
  * n->file.lock. */
 void writeback_discard_deleted(struct fs *fs, struct inode *n);
-/* Drops the data and pages that only a closed handle needed. n->file.lock is held. */
+/* Call this after a handle is closed. It drops the buffered data and cached pages that no other
+ * handle needs. The caller holds n->file.lock. */
 void writeback_file_closed(struct fs *fs, struct inode *n);
 
 /* Calls `next` once rq->inode has no writeback in flight. After -ETIMEDOUT, -EINTR or -ESHUTDOWN

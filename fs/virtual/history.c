@@ -1,4 +1,5 @@
-/* history.c: maps a revision path to a revision, and replies with the inode of that revision. */
+/* history.c: maps a name such as NAME@120 or NAME@-2 to a revision, and replies with an inode for
+ * the file at that revision. */
 #include "fs/virtual/history.h"
 
 #include "base/clock.h"
@@ -23,8 +24,8 @@ static void drop_tombstones(struct mvcc_version *v, size_t *count)
 	*count = kept;
 }
 
-/* Finds the revision that lies `back` versions before the present. For a deleted key, the deletion
- * is the present. */
+/* Finds the revision that lies `back` versions before the present. For a deleted key, one step back
+ * is its last version before the deletion. */
 static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *rev)
 {
 	struct mvcc_version *v;
@@ -38,8 +39,8 @@ static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *re
 	 * compacted. */
 	bool floor = count && v[0].rev.main <= mvcc_compact_revision(fs->mvcc);
 	drop_tombstones(v, &count);
-	/* `index` counts from the end of the list, starting at 1. A live version takes the first
-	 * position. */
+	/* `index` counts the key's versions from the newest, starting at 1. If the key still
+	 * exists, its current version is number 1, so one step back is number 2. */
 	uint64_t index = deleted ? back : back + 1;
 	if (index > count && floor)
 		error = -ENODATA;
@@ -74,8 +75,8 @@ static void reply_versions(struct request *rq, struct span key)
 	entry_reply(rq, n, &st, 0, 0);
 }
 
-/* Returns whether a later revision exists. Until then, a future commit could still get this
- * timestamp. */
+/* Returns whether the store has a revision with a time after `time_ns`. Until it has, a future
+ * commit could still get a timestamp at or before `time_ns`. */
 static bool time_passed(struct fs *fs, int64_t time_ns)
 {
 	return time_ns < mvcc_last_time(fs->mvcc);

@@ -5,14 +5,14 @@
 #include "fs/fuse/request.h"
 #include "fs/inode/path.h"
 
-/* These three look up rq->name in rq->inode in the local store, reply, and end the request.
- * rq->inode is a live directory, a directory of an old revision, and a NAME@ directory,
- * respectively. */
+/* These three look up rq->name in rq->inode in the local store, reply, and end the request. In this
+ * order, they are for a directory of the current tree, a directory of an old revision, and a
+ * version list (NAME@). */
 void history_lookup(struct request *rq, int error);
 void history_lookup_below(struct request *rq, int error);
 void history_lookup_version(struct request *rq, int error);
-/* Writes the key of `name` in the old directory `n`, or of `n` itself if `name` is NULL. Returns
- * the key's length, or -ENAMETOOLONG. */
+/* Writes the key of `name` in `n`, a directory of an old revision, or of `n` itself if `name` is
+ * NULL. Returns the key's length, or -ENAMETOOLONG. */
 int revision_key(const struct inode *n, const char *name, char key[INODE_KEY_SIZE]);
 /* Returns whether the local store has already reached the revision or time in `p`. Its lookup then
  * needs no read barrier. */

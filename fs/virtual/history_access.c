@@ -1,4 +1,5 @@
-/* history_access.c: checks old and current permissions, and traces inodes through renames. */
+/* history_access.c: checks access to old revisions by both the old and the current permissions. It
+ * follows files through renames to find the current ones. */
 #include "fs/virtual/history_access.h"
 
 #include "fs/fuse/offload.h"
@@ -19,10 +20,12 @@
 /* The state of one permission check. */
 struct check {
 	struct past_reader *reader;
-	uint64_t reads_end; /* The check fails once reader->reads reaches this value. */
+	/* The permission check denies access once the number of records read (reader->reads)
+	 * reaches this value. */
+	uint64_t reads_end;
 	unsigned nesting;
-	/* `passed` caches a live key whose ancestors the reader may all search. This is its
-	 * length. */
+	/* `passed` caches a path in the current tree whose ancestor directories the reader may all
+	 * search. This is the length of that path. */
 	size_t passed_size;
 	char passed[MVCC_KEY_MAX];
 };
@@ -68,7 +71,8 @@ static bool past_permits(const struct check *c, const struct record *r, unsigned
 	return acl_permits(&p->user, &g, want);
 }
 
-/* Charges `reads` record reads to the check. Returns false if the check has exceeded its limit. */
+/* Counts `reads` record reads against the limit of one permission check. Returns false if the check
+ * has exceeded its limit. */
 static bool past_spend(struct check *c, size_t reads)
 {
 	c->reader->reads += reads;
@@ -82,7 +86,7 @@ static int past_record(struct check *c, struct span key, uint64_t rev, struct re
 
 /* --- Tracing an inode through renames --- */
 
-/* Finds a revision after `rev` at which the inode left the key. */
+/* Finds a revision after `rev` at which the file was moved away from the key, or deleted. */
 static int past_departure(struct check *c, struct span key, uint64_t rev, uint64_t ino,
 			  struct mvcc_version *out)
 {
@@ -113,7 +117,7 @@ static int past_departure(struct check *c, struct span key, uint64_t rev, uint64
 	return error;
 }
 
-/* The search for a key that an inode has after a revision. */
+/* The state of a search for the key to which the file `ino` was moved in revision `rev`. */
 struct search {
 	uint64_t ino;
 	uint64_t rev;
@@ -130,9 +134,9 @@ static void past_search_event(void *ctx, const struct mvcc_event *e)
 		writer_raw(&s->key, key.data, key.size);
 }
 
-/* Writes the key that the inode of `last` moved to at `departure`, or nothing if it was deleted. A
- * rename shows in the two records at `departure`. An exchange or another hard link can show
- * anywhere in that revision. */
+/* Writes the key to which the file with the record `last` moved in the change `departure`, or
+ * nothing if it was deleted. A rename shows in the two events that start at `departure`. An
+ * exchange or another hard link can show in any event of that revision. */
 static int past_successor(struct check *c, const struct record *last,
 			  const struct mvcc_version *departure, struct writer *out)
 {
@@ -181,8 +185,8 @@ static int past_last(struct check *c, const struct record *then, uint64_t *rev, 
 
 static int past_way(struct check *c, struct span key, uint64_t rev);
 
-/* Returns whether the reader has the access `want` to a live key. Ancestors shared with the
- * previous key are not checked again, so a moved tree is checked only once. */
+/* Returns whether the reader has the access `want` to a key in the current tree. Ancestors shared
+ * with the previous key are not checked again, so a moved tree is checked only once. */
 static bool past_live(struct check *c, struct span key, uint64_t ino, unsigned want)
 {
 	const char *at = key.data;
@@ -270,8 +274,8 @@ static int past_way(struct check *c, struct span key, uint64_t rev)
 	return error;
 }
 
-/* Returns whether the current permissions allow `want` on an old file, by the rules in
- * history_access.h. */
+/* Returns whether the current permissions allow `want` on a file of an old revision, by the rules
+ * in history_access.h. */
 static bool past_today(struct check *c, const struct record *then, uint64_t rev, unsigned want)
 {
 	struct record now = {0};
@@ -299,8 +303,8 @@ static bool past_device(struct check *c, const struct record *r, uint64_t rev)
 
 static bool past_allows(struct check *c, const struct record *r, uint64_t rev, unsigned want)
 {
-	/* Search permission on the ancestors suffices to stat a directory. This lets the owner of a
-	 * deleted file reach that file. */
+	/* To stat a directory of an old revision, search permission on its ancestors suffices. This
+	 * lets the owner of a deleted file walk the path to that file. */
 	if (S_ISDIR(r->mode) && !want)
 		return true;
 	/* Old set-ID programs must not run. Their privileges may have been revoked, or their bugs
@@ -361,7 +365,8 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 	uint64_t floor;
 	bool may;
 
-	/* A denial is retried if a concurrent compaction may have caused it. */
+	/* A check that denied access is repeated if a concurrent compaction may have caused the
+	 * denial. */
 	do {
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
 		floor = mvcc_compact_revision(p->m);

@@ -21,8 +21,8 @@
 #include "fs/fuse/request.h"
 #include "store/command/acl.h"
 
-/* A check denies access if it needs more than about this many records. The limit suffices for the
- * deepest path, even after a rename. */
+/* A permission check for an old revision denies access if it needs to read more than about this
+ * many records. The limit suffices for the deepest path, even after a rename. */
 #define PAST_READS_MAX 16384u
 
 /* A user who reads old revisions, for one request or for the life of an open @watch. */
@@ -33,20 +33,22 @@ struct past_reader {
 	uint64_t reads; /* The number of records that this reader's checks have read. */
 };
 
-/* Returns a reader for the request's caller. Free it with past_reader_done, which also accepts a
- * zeroed reader. */
+/* Returns the state for checking the access of the request's caller to old revisions. Free it with
+ * past_reader_done, which also accepts a zeroed reader. */
 struct past_reader past_reader_of(const struct request *rq);
 void past_reader_done(struct past_reader *p);
 
-/* Calls `next` on a thread that may run these checks. Root needs no check, and continues at once.
- * Other users pass a read barrier, so that remote permission changes count (offload_read). */
+/* Calls `next` on a thread that may run the permission checks for old revisions. Root needs no
+ * check, and continues at once. Other users pass a read barrier, so that remote permission changes
+ * count (offload_read). */
 void past_enter(struct request *rq, request_step *next);
 /* Does mvcc_get with a permission check, for a reader other than root. `want` has bits as for
  * access(2), or is 0 to read only attributes. Returns -EACCES if access is denied. With `rev` 0
  * (the present), the ancestors are left to the kernel's check. */
 int past_read(struct past_reader *p, struct span key, uint64_t rev, unsigned want,
 	      struct record *out);
-/* Like past_read, for the caller of a request, who may be root. */
+/* Reads a key at a revision with a permission check, as past_read does. The user is the caller of
+ * the request, and may be root. */
 int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned want,
 	     struct record *out);
 /* Returns whether a reader other than root may access the parent directory of `key` at `rev`.

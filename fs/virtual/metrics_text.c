@@ -224,8 +224,8 @@ static void write_clients_metrics(const struct endpoint *e, const struct store_s
 	size_t count = 0;
 
 	for (unsigned type = 0; endpoint_metrics(e, type, &f); type++) {
-		/* Unassigned request types are skipped, because such requests are counted as
-		 * malformed. */
+		/* Request type numbers that the client protocol does not define are skipped,
+		 * because such requests are counted as malformed. */
 		if (type > 0 && strcmp(f.type, request_type_name(0)) == 0)
 			continue;
 		struct kind *k = &kinds[count++];

@@ -15,8 +15,8 @@
 #include <unistd.h>
 
 /* Checks the watched file or directory, which must exist, and derives the attributes of its @watch.
- * Read permission on the target allows watching it. Mode bits can't express an ACL, so such a
- * target gets mode 0444. The daemon checks access itself in every case. */
+ * Read permission on the target allows watching it. Mode bits can't express an ACL, so the @watch
+ * file of a target with an ACL gets mode 0444. The daemon checks access itself in every case. */
 static int stat_watched(const struct request *rq, const struct inode *n, unsigned want,
 			struct stat *st)
 {
@@ -153,8 +153,9 @@ static void poll_now(struct request *rq, int error)
 	request_end(rq);
 }
 
-/* Offloads the request in the name of the user who opened the stream, whose permissions the stream
- * checks. The kernel may report no caller. */
+/* Passes the request to the offload thread, as a request of the user who opened the @watch file.
+ * The stream checks that user's permissions, and the kernel may report no caller for this
+ * request. */
 static void offload_as_opener(struct request *rq, request_step *next)
 {
 	rq->uid = rq->handle->uid;

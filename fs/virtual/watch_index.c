@@ -1,4 +1,5 @@
-/* watch_index.c: matches a changed key, and each of its ancestors, against the watchers. */
+/* watch_index.c: finds the @watch streams that watch a changed key or one of its ancestor
+ * directories. */
 #include "fs/virtual/watch_index.h"
 
 #include <stdint.h>

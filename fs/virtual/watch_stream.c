@@ -14,15 +14,17 @@
 #include <string.h>
 #include <unistd.h>
 
-/* A stream reads at most this many batches at a time, so that a long scan delays no other stream.
- * The event thread continues the scan later. */
+/* A stream reads at most this many batches of past events at a time, so that a long scan delays no
+ * other stream. The event thread continues the scan later. */
 #define LOOKS_MAX 16
-/* A user's permission checks may read this many records before other users get their turn. */
+/* The event thread serves users in turn. It moves on to the next user once the permission checks
+ * for one user's streams have read this many records. */
 #define TURN_READS 4096u
-/* Users whose uids are equal modulo this number share one turn. */
+/* The event thread serves users' streams in turn. Users whose uids are equal modulo this number
+ * count as one user. */
 #define TURN_USERS 61u
-/* The event thread serves the matched streams after this many events, even if more events are
- * ready. */
+/* The event thread answers the reads of streams with matching events after at most this many
+ * events, even if more events are ready. */
 #define ANSWER_EVENTS 256u
 /* A line buffer larger than this is freed when it becomes empty. */
 #define KEEP_BYTES 4096u
@@ -37,7 +39,8 @@ struct waiter {
 };
 
 struct stream {
-	/* The stream's entry in the index. Its key points into `watch`. */
+	/* The stream's entry in the hash table that maps changed keys to streams (watch_index.h).
+	 * Its key points into `watch`. */
 	struct watcher watcher;
 	struct streams *streams;
 	struct past_reader reader; /* The user who opened the stream. */
@@ -46,14 +49,16 @@ struct stream {
 	/* The lock of struct streams guards the next four fields. */
 	struct stream *next_queued;
 	bool queued;
-	/* True if the event thread has matched an event. The first match is at or after `from`. */
+	/* True if the event thread has found an event for this stream. The first such event is at
+	 * or after the position `from` in the store's history. */
 	bool found;
 	struct rev from;
 
 	pthread_mutex_t lock; /* This lock guards the fields below. */
 	struct watch watch;
-	/* True if unread events may exist at the stream's position. If false, the event thread
-	 * reports the next match. */
+	/* True if the store's history may have events for this stream that it has not scanned yet.
+	 * If false, the stream need not scan, because the event thread reports the next matching
+	 * event. */
 	bool behind;
 	int error; /* Once this error is set, the stream fails permanently. */
 	struct watch_batch lines;
@@ -71,7 +76,8 @@ struct streams {
 	struct follow *follow;
 	/* The streams that the event thread must serve. The queue holds a reference to each. */
 	struct stream *queue;
-	/* The event thread has matched all events before this position. */
+	/* The event thread has compared all events before this position in the store's history with
+	 * the open streams. */
 	struct rev seen;
 	uint32_t count;
 	int over; /* An error that fails all streams, or 0. */
@@ -85,8 +91,9 @@ static bool rev_less(struct rev a, struct rev b)
 
 size_t stream_cut(const char *lines, size_t left, size_t size)
 {
-	/* The kernel splits a large read, and blocks on the next part if a part comes back full. So
-	 * large replies are one byte short. */
+	/* The kernel splits a large read(2) into several READ requests. After a full reply it sends
+	 * the next request, which would block. So a reply to a large READ is at least one byte
+	 * short. */
 	if (size >= 4096)
 		size--;
 	if (left <= size)
@@ -174,8 +181,8 @@ static void stream_advance(struct stream *s)
 	}
 }
 
-/* Refills the line buffer, and returns whether the stream has lines or an error. The work is
- * bounded, so s->behind may stay true. */
+/* Refills the line buffer, and returns whether the stream has lines or an error. One call scans
+ * only a limited part of the store's history, so s->behind may stay true. */
 static bool stream_refill(struct stream *s)
 {
 	struct watch_hub *hub = s->streams->hub;
@@ -373,7 +380,8 @@ void streams_end(struct streams *t)
 	t->follow = NULL;
 	t->over = -ESHUTDOWN;
 	pthread_mutex_unlock(&t->lock);
-	/* The event thread stops here, so this function fails the remaining reads itself. */
+	/* The event thread, which normally answers blocked reads, stops here. So this function
+	 * fails the remaining reads itself. */
 	event_thread_end(follow);
 	pthread_mutex_lock(&t->lock);
 	struct rev from = t->seen;
@@ -429,8 +437,8 @@ static int streams_admit(struct streams *t, uint32_t uid)
 	return t->follow ? 0 : event_thread_start(t->hub, "tally-watch", &events, &t->follow);
 }
 
-/* Adds the stream to the index, so that the event thread matches new events. The stream scans for
- * earlier events itself. */
+/* Adds the stream to the table of watchers (watch_index.h), so that the event thread matches new
+ * events. The stream scans for earlier events itself. */
 static int streams_add(struct streams *t, struct stream *s)
 {
 	pthread_mutex_lock(&t->lock);
@@ -454,8 +462,9 @@ static bool stream_may_see(struct stream *s, struct span key, uint64_t rev)
 	return may;
 }
 
-/* Filters an event by permissions. A removed name is checked before the revision, and a new name
- * after it. A reader who may see only one name of a rename gets a deletion or a creation. */
+/* Filters an event by permissions. A removed name is checked against the permissions before the
+ * event's revision, and a new name against those after it. A reader who may see only one name of a
+ * rename gets a deletion or a creation. */
 static bool stream_filter_event(void *ctx, struct mvcc_event *e)
 {
 	bool from = stream_may_see(ctx, e->key, e->rev.main - (e->type != MVCC_EVENT_PUT));
@@ -504,8 +513,9 @@ int stream_open(const struct request *rq, struct span key, bool below, uint64_t 
 		stream_unref(s);
 		return error;
 	}
-	/* A first scan lets an empty stream advance with the event thread, so that compaction can't
-	 * overtake it. */
+	/* The new stream scans the store's history once now. If it finds nothing, its position
+	 * advances with the event thread from then on, so compaction can't remove the events at
+	 * that position. */
 	pthread_mutex_lock(&s->lock);
 	stream_refill(s);
 	pthread_mutex_unlock(&s->lock);

@@ -19,9 +19,10 @@
 /* A mount can have this many open streams. Each user gets a share (store/state/user_share.h). */
 #define STREAMS_MAX 4096u
 #define STREAM_BYTES 32768u
-/* A revision whose lines exceed this size is delivered in pieces. */
+/* If the event lines of one revision exceed this size, the stream delivers them in pieces. */
 #define STREAM_BYTES_HARD 262144u
-/* For users other than root, this size replaces both buffer limits above. */
+/* For users other than root, this limit on a stream's buffered lines replaces both STREAM_BYTES and
+ * STREAM_BYTES_HARD. */
 #define STREAM_USER_BYTES 16384u
 
 struct stream;
@@ -31,7 +32,7 @@ struct streams *streams_new(struct store *s);
 /* Fails all waiting and future reads with ESHUTDOWN. Call it again when no read can be in flight,
  * before the FUSE session ends. `t` may be NULL. */
 void streams_end(struct streams *t);
-/* Frees the table after all streams are closed. `t` may be NULL. */
+/* Frees the table of @watch streams after all streams are closed. `t` may be NULL. */
 void streams_free(struct streams *t);
 
 /* Opens a stream for `key`, or with `below` for all keys under it. It starts at revision `rev`, or
