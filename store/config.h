@@ -8,7 +8,9 @@
 #include <stdint.h>
 
 #define STORE_MEMBERS_MAX 16
-#define STORE_HOLDS_MAX 1024u /* The cluster has at most this many held saves at a time. */
+/* The maximum number of held saves in the cluster. A held save is a write that all nodes store, but
+ * do not apply yet. */
+#define STORE_HOLDS_MAX 1024u
 #define STORE_DEFER_NS INT64_C(10000000)
 #define STORE_NAME_MAX 64
 #define STORE_HEALTH_BYTES 320
@@ -22,8 +24,8 @@ struct store_member {
 struct store_config {
 	const char *data; /* The path of the data directory. store_open copies all strings. */
 	const char *name; /* The name of this node. */
-	/* The members from cluster=, or none for a single node. Only a new data directory uses this
-	 * list. */
+	/* The initial members from the option cluster=, or none for a single node. Only a new data
+	 * directory uses this list. */
 	struct store_member members[STORE_MEMBERS_MAX];
 	uint32_t members_count;
 	const char *listen; /* The address to listen on, or NULL for this node's member address. */
@@ -38,13 +40,15 @@ struct store_config {
 	/* The key that encrypts traffic, borrowed until store_close. With NULL, only loopback is
 	 * allowed. */
 	const struct secret *secret;
-	/* The mount reads without a barrier. The store only shows this in its status. */
+	/* True if the mount reads this node's state without a read barrier, so reads may be stale.
+	 * The store uses the flag only for its status text. */
 	bool serial;
 	bool leased; /* The node holds a read lease, under which store_read needs no other node. */
 	bool degraded_serial; /* store_read succeeds even without a quorum. */
-	/* The store calls this once if its data was rolled back, and then stops replicating. The
-	 * owner closes the store, which moves the data aside, and opens it again. The callback runs
-	 * on a thread of the store and must not block. It may be NULL. */
+	/* The store calls this once if this node's disk or machine was rolled back to an earlier
+	 * state, and then stops replicating. The owner closes the store, which moves the data
+	 * aside, and opens it again. The callback runs on a thread of the store and must not block.
+	 * It may be NULL. */
 	void (*went_back)(void *ctx);
 	void *went_back_ctx;
 };

@@ -25,8 +25,8 @@ struct watch_hub;
  * Call it after the process's last fork. */
 int store_open(const struct store_config *config, struct store **out, char *why, size_t why_size);
 /* On a single-node cluster, waits up to timeout= until the whole log is applied. After a crash,
- * even a serial read then finds the earlier data. With other members it returns at once. A thread
- * of the store must not call it. */
+ * even a read without a barrier then finds the earlier data. With other members it returns at once.
+ * A thread of the store must not call it. */
 void store_settle(struct store *s);
 /* Transfers leadership, fails all operations in flight with -ESHUTDOWN, and ends the threads.
  * Records that were read earlier stay valid until record_done. No operation may be submitted
@@ -40,7 +40,8 @@ void store_close(struct store *s);
 void store_barrier(struct store *s, struct store_op *op);
 /* Works like store_barrier, for the reads of a mount. With degraded_serial, the barrier also
  * succeeds while this node has no quorum. Reads then see this node's own state, which never goes
- * back. With `leased`, op->done may run on the caller's thread before this function returns. */
+ * back. With config.leased, op->done may run on the caller's thread before this function
+ * returns. */
 void store_read(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. */
 bool store_cut_off(struct store *s);
@@ -51,14 +52,16 @@ bool store_cut_off(struct store *s);
 void store_submit(struct store *s, const struct command *c, struct store_op *op);
 /* Sends a command that was submitted with op->deferred now, without further delay. */
 void store_hurry(struct store *s);
-/* Makes `op` wait for the command that the detached operation `heir` tracks (op.h). If `op` times
- * out, `heir` takes the command back. Returns false if another operation already waits for the
- * command, or if its result is being delivered. `heir` must still be allocated. */
+/* Makes `op` wait for the command that `heir` took over from a timed-out or cancelled operation
+ * (op.h). If `op` times out too, `heir` takes the command back. Returns false if another operation
+ * already waits for the command, or if its result is being delivered. `heir` must still be
+ * allocated. */
 bool store_join(struct store *s, struct store_op *heir, struct store_op *op);
-/* Bounds the life of the command of `heir`, after a call that began at `began_ns` has timed out.
- * The command enters a log within 1.5 timeouts from `began_ns`, or ends with -ECANCELED and no
- * effect. Without this call, the command is resent until it is decided. Only the first call counts.
- * `heir` must have been zeroed before store_submit, and must still be allocated. */
+/* Limits how long the command that `heir` took over (op.h) is resent, after a call that began at
+ * `began_ns` has timed out. The command enters a log within 1.5 timeouts from `began_ns`, or ends
+ * with -ECANCELED and no effect. Without this call, the command is resent until it is decided. Only
+ * the first call counts. `heir` must have been zeroed before store_submit, and must still be
+ * allocated. */
 void store_expire(struct store *s, struct store_op *heir, int64_t began_ns);
 /* Cancels an operation. op->done runs soon, with -EINTR unless the result came first. The caller's
  * own lock must ensure that `op` is not done yet. */
@@ -67,10 +70,11 @@ void store_cancel(struct store *s, struct store_op *op);
  * be done already, provided that its memory is still valid. */
 void store_interrupt(struct store *s, struct store_op *op, int64_t at_ns);
 
-/* Registers the callback through which the store asks which of this node's held saves belong to
- * files that are still open. `ask` must not block, and NULL removes it. Each call expects one call
- * of store_answer_holds, from any thread. A file counts as open only if its last close(2) had not
- * returned when `ask` was called. The cluster publishes the other held saves after a second. */
+/* Registers the callback through which the store asks the mount which of its held saves
+ * (store/state/hold.h) belong to files that are still open. `ask` must not block, and NULL removes
+ * it. Each call expects one call of store_answer_holds, from any thread. A file counts as open only
+ * if its last close(2) had not returned when `ask` was called. The cluster publishes the other held
+ * saves after a second. */
 void store_on_hold_question(struct store *s, void (*ask)(void *ctx), void *ctx);
 void store_answer_holds(struct store *s, const uint64_t *open, size_t count);
 
@@ -89,19 +93,20 @@ const struct store_config *store_settings(const struct store *s);
 /* Returns the limit for live data in bytes, or 0 for none. The limit is quota=, or less if a
  * member's disk is short of space. Root may use a part of the disks' reserve. */
 uint64_t store_quota(const struct store *s, uint32_t uid);
-/* Both return -ENOSPC if a write would take the live data beyond store_quota. The first checks
- * `bytes` more, and the second a new value for `key`. Users other than root must also leave the
- * reserve, and keep to their share (store/state/user_share.h). */
+/* These two functions return -ENOSPC if a write would take the live data beyond store_quota. The
+ * first checks `bytes` more, and the second a new value for `key`. Users other than root must also
+ * leave root's reserve free, and keep to their share (store/state/user_share.h). */
 int store_admit(struct store *s, uint64_t bytes, uint32_t uid);
 int store_admit_value(struct store *s, struct span key, uint64_t size, uint32_t uid);
 #define STORE_RESERVE 20u /* One twentieth of store_quota is reserved for root, as on ext4. */
-/* Returns 0 if this node's state may be read, or -EIO if the node has diverged, was rolled back, or
- * is a clone. */
+/* Returns 0 if this node's state may be read, or -EIO if its data differs from the majority's. It
+ * also returns -EIO if the machine was rolled back to an earlier state, or is a clone of a
+ * member. */
 int store_readable(struct store *s);
 
-/* Returns the newest format whose commands all members can apply. The result never decreases. Below
- * MVCC_FORMAT_AUTHORS, commands have no author, and COMMAND_DRAFT fails with -EPROTONOSUPPORT.
- * Below MVCC_FORMAT_CHECKS, apply does not check permissions or space. */
+/* Returns the newest version of the command format that all members can apply. The result never
+ * decreases. Below MVCC_FORMAT_AUTHORS, commands have no author, and COMMAND_DRAFT fails with
+ * -EPROTONOSUPPORT. Below MVCC_FORMAT_CHECKS, apply does not check permissions or space. */
 uint32_t store_format(struct store *s);
 
 /* Returns -EIO while this node's clock is wrong. Commands that set timestamps are then refused. */
@@ -115,19 +120,23 @@ void store_count_refused(struct store *s, bool replayed);
 void store_note_damage(struct store *s);
 
 /* Returns whether this node has ever caught up with the cluster. Until then its state is partial,
- * so even serial readers must pass a store_barrier first. */
+ * so even readers that accept stale data must pass a store_barrier first. */
 bool store_complete(struct store *s);
 
 struct store_progress {
 	bool complete; /* The node has caught up with the cluster (store_complete). */
 	bool begins;   /* The node is new, and has not found a running cluster. */
-	/* The other members have not yet confirmed that this node's data is current. */
+	/* The other members have not yet confirmed that this node's data was not rolled back to an
+	 * earlier state. */
 	bool unchecked;
 	bool joins; /* The node started without data, as a member of an existing cluster. */
 	bool heard; /* A frame from another node has arrived. */
-	/* The replica runs and knows no leader. This is never set together with `joins`. */
+	/* Raft is running on this node, but knows no leader. This flag is never set together with
+	 * `joins`. */
 	bool elects;
-	uint64_t moved; /* This number changes whenever the node makes progress. */
+	/* This number changes whenever the startup advances, for example by an applied entry or
+	 * more bytes of a snapshot. */
+	uint64_t moved;
 	char health[STORE_HEALTH_BYTES];
 };
 /* Reports how far this node's startup has come. */
@@ -171,7 +180,7 @@ struct store_status {
 	/* The names of the members that have gone silent, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 };
-/* Returns a recent status, without waiting for the cluster or the disk. */
+/* Returns a recent status of this node, without waiting for the cluster or the disk. */
 void store_status(struct store *s, struct store_status *out);
 /* Writes the text of @status, as lines of the form "key: value" in their documented order. */
 void store_status_text(struct store *s, struct writer *out);

@@ -14,8 +14,10 @@ struct apply {
 	struct mvcc *m;
 	struct dedup_table sessions;
 	struct reservations reservations;
-	struct leases *own_leases; /* The private lease table, or NULL after apply_share_leases. */
-	struct locks *own_locks;   /* The private lock table, or NULL after apply_share_locks. */
+	/* The lease table that apply owns itself, or NULL after apply_share_leases. */
+	struct leases *own_leases;
+	/* The lock table that apply owns itself, or NULL after apply_share_locks. */
+	struct locks *own_locks;
 	struct draft_cache drafts;
 	struct hold_table holds;
 	struct ledger ledger;
@@ -199,7 +201,8 @@ int apply_share_locks(struct apply *a, struct locks *l)
 struct step {
 	struct apply *a;
 	const struct command *c;
-	/* The command to plan: `c` itself, or the held WRITE that `c` publishes. */
+	/* The command to plan. It is `c` itself, unless `c` tells apply to run a WRITE that was
+	 * stored earlier as a held save. */
 	const struct command *planned;
 	struct dedup_window *session;
 	bool fresh;

@@ -19,9 +19,10 @@ struct apply_outcome {
 	/* False if the command is a duplicate, or is from an older boot of its node. The result
 	 * is then meaningless. */
 	bool fresh;
-	/* True if the command was skipped because it conflicts with a held save. The issuing
-	 * node must settle the held saves, and send the command again. `own_hold` is the number
-	 * of the held save that the command names, or 0. */
+	/* True if the command was skipped because it conflicts with a held save
+	 * (store/state/hold.h). The issuing node must wait until each such save is published or its
+	 * file is known to be open. It then sends the command again. `own_hold` is the number of
+	 * the held save that the command names, or 0. */
 	bool blocked;
 	uint64_t own_hold;
 	struct command_id id;

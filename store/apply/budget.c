@@ -13,7 +13,8 @@
 /* A deletion may store this many bytes more than it frees, which is enough to update a few hard
  * links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
-/* The users' history accounts always get at least capacity / HISTORY_PART_MIN bytes to share. */
+/* The space for history that is divided among the users is at least capacity / HISTORY_PART_MIN
+ * bytes. */
 #define HISTORY_PART_MIN 16u
 
 static uint64_t budget_stored(const struct plan_cost *cost)
@@ -21,7 +22,7 @@ static uint64_t budget_stored(const struct plan_cost *cost)
 	return cost->records + cost->blocks + cost->holes;
 }
 
-/* Returns the space for the tombstones that will one day delete the keys that the plan adds. */
+/* Returns the space for the tombstones that will one day delete the keys that the command adds. */
 static uint64_t budget_tombstones(const struct plan_cost *cost)
 {
 	return (uint64_t)MAX(cost->tombstones, 0);
@@ -67,7 +68,8 @@ static bool budget_allows_growth(struct plan *p, uint32_t uid, uint64_t live)
 				 b->shared, growth);
 }
 
-/* A held save has reserved its growth. It needs more if the file has shrunk or got links since. */
+/* A held save reserved space for its growth when it was stored. Publishing it needs more space if
+ * the file has shrunk or got hard links since, so only that case is checked again. */
 static bool budget_allows_held_save(struct plan *p, const struct command *c)
 {
 	struct mvcc_stats stats;
@@ -107,8 +109,8 @@ int plan_check_budget(struct plan *p, const struct command *c)
 	if (c->type == COMMAND_WRITE && plan_hold_was_checked(p, c))
 		return budget_allows_held_save(p, c) ? 0 : -ENOSPC;
 	if (budget_only_deletes(p)) {
-		/* The end of a lease can't be split into smaller commands, so it has no size
-		 * limit. */
+		/* Revoking a lease deletes all its keys, and can't be split into smaller commands.
+		 * So it has no size limit. */
 		bool fits = cost->records <= DRAFT_RECORDS_BYTES_MAX;
 		return fits || c->type == COMMAND_LEASE_REVOKE ? 0 : -ENOSPC;
 	}

@@ -1,5 +1,5 @@
-/* compact.c: raises the compact revision, at the same log entry on every node. Each node deletes
- * the old history later, at its own pace. */
+/* compact.c: raises the compact revision (the oldest readable one), at the same log entry on every
+ * node. Each node deletes the old history later, at its own pace. */
 #include "store/apply/commands.h"
 #include "store/state/draft.h"
 

@@ -10,9 +10,9 @@
 #include <errno.h>
 #include <sys/param.h>
 
-/* Extended attributes in blocks are read for each new record, but not stored again. Their size
- * divided by READ_PART counts towards the limit of a revision, which bounds the time of a
- * command. */
+/* Extended attributes that are stored in blocks are read for each new record, but not stored again.
+ * To bound the time of a command, their size divided by READ_PART counts towards a revision's size
+ * limit. */
 #define READ_PART 16u
 
 static int64_t cost_live_name(uint64_t record_cost)

@@ -7,8 +7,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A value for draft.undo_ns that is long past, so that a started automatic rollback continues at
- * once. */
+/* A value for draft.undo_ns that lies far in the past. It makes the automatic rollback of an
+ * unconfirmed publish continue at once, if that rollback has already started. */
 #define UNDO_NOW_NS 1
 
 enum drafting_action {
@@ -70,8 +70,8 @@ static int drafting_count(void *ctx, const struct record *r)
 	return 0;
 }
 
-/* Returns true if `undo` is the pending automatic rollback of a publish that a rollback of
- * `path` to `revision` reverts anyway. */
+/* Returns true if the draft `undo` waits to roll back an unconfirmed publish, and restoring `path`
+ * to `revision` reverts that publish anyway. */
 static bool drafting_takes_back(struct span path, uint64_t revision, const struct draft *undo)
 {
 	return undo->lease != 0 && undo->undo_ns != 0 && revision <= undo->revision &&
@@ -151,11 +151,12 @@ static int drafting_add_blocks(const struct command *c, struct drafting *g)
 static int drafting_admit(struct plan *p, const struct command *c, struct drafting *g)
 {
 	struct swap *s = &g->swap;
-	/* A commit that only deletes keys needs no free space. */
+	/* A draft that only deletes keys needs no free disk space. */
 	uint64_t disk_bytes =
 		s->puts ? s->records_bytes + s->edited_bytes + s->outcome.left_bytes : 0;
-	/* An automatic rollback was promised to the user, so only a lack of disk space delays
-	 * it. A lease revocation reports the free space only if it also carries an author. */
+	/* The automatic rollback of an unconfirmed publish was promised to the user, so only a lack
+	 * of disk space delays it. A LEASE_REVOKE carries the free space (c->room) only if it also
+	 * carries an author. */
 	if (g->draft->undo_ns != 0)
 		return c->author.known && disk_bytes > c->room ? -ENOSPC : 0;
 	if (s->records_bytes > DRAFT_RECORDS_BYTES_MAX)
@@ -182,7 +183,8 @@ static int drafting_swap(struct plan *p, const struct command *c, struct draftin
 	int err = swap_read(s);
 	if (err < 0 || (err = swap_judge(s)) < 0 || (err = drafting_admit(p, c, g)) < 0)
 		return err;
-	/* Refuse further uploads, which must not follow copied blocks. */
+	/* The commit may copy old blocks into the draft, and uploaded blocks must not follow those.
+	 * So refuse further uploads. */
 	d->block_entry = d->count;
 	g->blocks = (struct span){s->blocks.data, s->blocks.size};
 	g->action = s->outcome.left_bytes > 0 ? DRAFTING_FILL : DRAFTING_SWAP;
@@ -235,8 +237,9 @@ int plan_end_draft(struct plan *p, const struct command *c)
 	g->draft->undo_ns = UNDO_NOW_NS;
 	err = drafting_swap(p, c, g);
 	p->done = g->swap.outcome.deleted;
-	/* The automatic rollback is abandoned if it can never succeed. Either a file has
-	 * replaced an ancestor of the path, or a salvaged store lacks part of the old tree. */
+	/* The automatic rollback of an unconfirmed publish is abandoned if it can never succeed.
+	 * Either a file has replaced an ancestor of the path, or a salvaged store lacks part of the
+	 * old tree. */
 	bool hopeless = err < 0 && err != -ENOSPC && !p->broken && plan_is_empty(p);
 	if (hopeless)
 		g->action = DRAFTING_DROP;
@@ -266,8 +269,8 @@ static void drafting_fill(struct plan *p, struct drafting *g)
 	leases_renew(p->leases, p->m, g->draft->lease);
 }
 
-/* Frees the entries, blocks and lease of a draft. The blocks of inodes that `swapped` has put
- * into the tree remain. */
+/* Frees the entries, blocks and lease of a draft. If the draft was committed, `swapped` describes
+ * that commit, and the blocks of its new files remain. */
 static void drafting_close(struct plan *p, struct draft *d, const struct swap *swapped)
 {
 	struct stage_id behind = draft_stage(d);
@@ -298,8 +301,9 @@ static void drafting_swapped(struct plan *p, struct drafting *g)
 				   .path = g->draft->path};
 	drafting_close(p, g->draft, &g->swap);
 	bool changes = !plan_is_empty(p);
-	/* A rollback cancels the pending automatic rollback of each publish that it reverts. In
-	 * version 0.2.0, a rollback that changes no key does not. */
+	/* A rollback by the user cancels the pending automatic rollback of each unconfirmed publish
+	 * that it reverts. Under the rules of version 0.2.0, a rollback that changes no key cancels
+	 * nothing. */
 	if (!changes && !g->swap.checked)
 		return;
 	for (struct draft *d = g->drafts.all; d < g->drafts.all + g->drafts.count; d++)

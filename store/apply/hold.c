@@ -17,8 +17,8 @@
 /* A held save with this many parts can't be extended. Its node must send it again as one part. */
 #define PARTS_MAX 1024u
 
-/* Builds the WRITE that publishes the held save. Returns false if a new file has no valid path
- * any more. */
+/* Builds the WRITE that publishes the held save. Returns false if the save creates a file whose
+ * path is no longer valid. */
 static bool hold_plan_forced(struct plan *p)
 {
 	struct plan_hold *ph = &p->hold;
@@ -28,8 +28,8 @@ static bool hold_plan_forced(struct plan *p)
 	c->hold_parts = ph->entry->parts;
 	if (!hold_creates(ph->entry))
 		return true;
-	/* The preallocated inode number belongs to the holding node, so this command can't use
-	 * it. */
+	/* The new file's inode number was preallocated to the node that wrote the held save, so
+	 * this command can't use it. */
 	c->ino = 0;
 	int size = hold_key(ph->entry, p->m, p->ino_key);
 	c->key = (struct span){p->ino_key, (size_t)MAX(size, 0)};
@@ -47,8 +47,8 @@ const struct command *plan_hold_begin(struct plan *p, const struct command *c)
 	ph->entry = hold_find(p->holds, &id);
 	if (c->type != COMMAND_HOLD_END || !ph->entry)
 		return c;
-	/* The holding node has stored another part since it was queried. So it is alive, and the
-	 * held save stays. */
+	/* The node that wrote the held save has added data to it since that node was asked about
+	 * it. So the node is alive, and the save stays held. */
 	if (c->hold_index != 0 && c->hold_index != ph->entry->index)
 		ph->entry = NULL;
 	bool publishes = ph->entry && c->hold_publishes && ph->entry->parts > 0;
@@ -144,7 +144,8 @@ int plan_hold_admit(struct plan *p, const struct command *c)
 		return -EBUSY;
 	if (user_share_allows(uid, u.own.bytes, u.all.bytes, most, bytes))
 		return 0;
-	/* -ERANGE makes the node resend the save as one part, which is smaller if parts overlap. */
+	/* -ERANGE makes the writing node resend the whole held save in one command. That takes less
+	 * space if its earlier writes overlap. */
 	return c->hold_parts > 0 ? -ERANGE : -EBUSY;
 }
 

@@ -66,7 +66,9 @@ int apply_link(struct plan *p, const struct command *c)
 	if (from->record.nlink >= COMMAND_LINKS_MAX)
 		return -EMLINK;
 	at->record = from->record;
-	at->record.memory = NULL; /* `from` keeps ownership of the record's memory and its pin. */
+	/* `from` keeps ownership of the record's memory, and of the reference that protects the
+	 * version from compaction. */
+	at->record.memory = NULL;
 	at->record.hold = NULL;
 	at->record.ctime_ns = plan_ctime(p, at->record.ctime_ns);
 	at->live = at->created = true;
@@ -108,8 +110,8 @@ static struct span link_name_key(const struct mvcc_name *name)
 }
 
 /* Adds the file's names that the command does not touch itself to plan->followers. Their records
- * are read here to detect disk errors. The commit reads them again, because there may be too
- * many to retain. */
+ * are read here to detect disk errors. plan_commit reads them again, because there may be too many
+ * to keep in memory. */
 static int plan_followers(const struct group *g)
 {
 	struct plan *p = g->p;
@@ -132,8 +134,8 @@ static int plan_followers(const struct group *g)
 	return 0;
 }
 
-/* Plans the new link count and the other names of one file. `items` are all notes about that
- * file. */
+/* Plans the new link count and the other hard links of one file. `items` are all that
+ * plan_note_link has recorded for that file. */
 static int plan_link_group(struct plan *p, const struct linked *items, size_t count)
 {
 	struct group g = {.p = p, .ino = items[0].ino};

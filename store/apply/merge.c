@@ -13,9 +13,9 @@
 #include <errno.h>
 #include <unistd.h>
 
-/* Returns true if the owner of the existing file can be assumed to be in the group class of the
- * new file. This holds if both files got their group or ACL in the same way, and the directory
- * is not world-writable. */
+/* Returns true if the owner of the existing file can be assumed to be in the group class (acl(5))
+ * of the new file with the same name. This holds if both files got their group or ACL in the same
+ * way, and the directory is not world-writable. */
 static bool merge_owner_is_member(const struct record *dir, const struct record *there,
 				  const struct record *made)
 {
@@ -48,9 +48,10 @@ static bool merge_is_foreign(const struct record *dir, const struct record *ther
 	return dir->mode & S_ISVTX && !trusted && !(made->mode & S_IWOTH);
 }
 
-/* Returns true if both files have the same permissions. Users who have the new file open gain
- * access to the existing file, but were checked only against the new file. If the command also
- * changes mode or owner, the permissions at their open are unknown. */
+/* Returns true if the existing file and the new file have the same permissions. By a merge, users
+ * who have the new file open gain access to the existing file. But open(2) checked them only
+ * against the new file. If the command also changes mode or owner, the permissions at their open
+ * are unknown. */
 static bool merge_suits_holders(const struct command *c, const struct record *there,
 				const struct record *made)
 {
@@ -77,7 +78,8 @@ int merge_plan(struct plan *p, const struct command *c, struct change *at,
 		return err < 0 ? err : -EISDIR;
 	if (c->reservation || !S_ISREG(there->mode) || merge_changes_owner(c, there))
 		return -EEXIST;
-	/* If both files have one owner, the merged file gets the narrower of the two modes. */
+	/* If the existing file and the new file have the same owner, the merged file gets the
+	 * narrower of their modes. */
 	bool narrows = there->uid == made->uid && acl_access(there->xattrs).size == 0;
 	uint32_t mode = narrows ? there->mode & (made->mode | ~077u) : there->mode;
 	if (merge_discloses(&parent->record, there, mode, made) ||

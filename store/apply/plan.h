@@ -60,7 +60,9 @@ struct change {
 	/* True if the content is replaced. The key is then detached from its lease, unless
 	 * `lease` attaches it again. */
 	bool replaced;
-	bool spared;   /* True if the commit of a draft must not delete the key. */
+	/* True if the key must survive when a draft replaces its tree, although the draft lacks the
+	 * key. */
+	bool spared;
 	int32_t links; /* The amount to add to record.nlink. */
 	/* The number of blocks that the file has before the command; 0 if its content is inline. */
 	uint64_t stored_blocks;
@@ -79,7 +81,8 @@ struct change {
 /* A note that the command changes a file with hard links, or adds or removes one of its names. */
 struct linked {
 	uint64_t ino;
-	size_t order; /* The position of this note among all notes, which makes sorting stable. */
+	/* The position of this item in plan->linked before sorting, which makes the sort stable. */
+	size_t order;
 	/* The changed name, or NULL if the name is deleted or moves with its directory. */
 	struct change *at;
 };
@@ -100,13 +103,15 @@ struct plan_cost {
 	bool moves;           /* True if the plan renames the keys below a directory. */
 };
 
-/* The state of a plan whose command refers to a held save (hold.c). */
+/* The part of a plan that concerns a held save, which is a WRITE that is stored but not applied yet
+ * (hold.c). */
 struct plan_hold {
 	struct hold_entry *entry; /* The held save that the command names, or NULL. */
 	struct hold_part part;    /* The data that a WRITE_HOLD adds to the held save. */
 	/* The WRITE that is applied when a HOLD_END publishes the held save. */
 	struct command forced;
-	struct writer content; /* The stored parts of the held save, concatenated. */
+	/* The data that earlier commands stored in the held save, concatenated. */
+	struct writer content;
 	/* The ranges of the held save, followed by those of the command. */
 	struct command_range *joined;
 };
@@ -128,7 +133,8 @@ struct plan {
 	struct plan_cost cost;
 	/* The time of the new revision, which is later than that of all earlier revisions. */
 	int64_t time_ns;
-	int64_t clock_ns; /* The time when the command was issued, by the issuing node's clock. */
+	/* The time when the command was issued, by the clock of the node that issued it. */
+	int64_t clock_ns;
 	/* The time when the caller made the change on the issuing node. It is at most clock_ns. */
 	int64_t changed_ns;
 	bool broken;
@@ -162,12 +168,19 @@ struct plan {
 	struct writer staged;
 	struct command_range *ranges; /* The ranges of a large write, decoded from `staged`. */
 	struct change *target; /* The change whose record is returned in command_result.attr. */
-	bool merged;           /* The value for command_result.merged. */
-	uint64_t done;         /* The value for command_result.count. */
-	uint64_t abandoned;    /* The value for command_result.abandoned. */
-	uint64_t undone;       /* The value for command_result.undone. */
-	uint64_t number;       /* The preallocated inode number that the command uses up, or 0. */
-	struct writer reply;   /* The value for command_result.reply. */
+	/* True if a WRITE found a version of the file other than its base
+	 * (command_result.merged). */
+	bool merged;
+	/* The count that the command returns, such as the number of deleted keys
+	 * (command_result.count). */
+	uint64_t done;
+	/* The revision of an unconfirmed publish that can never be rolled back, or 0. */
+	uint64_t abandoned;
+	/* The revision of an unconfirmed publish that this command rolls back, or 0. */
+	uint64_t undone;
+	uint64_t number; /* The preallocated inode number that the command uses up, or 0. */
+	/* The encoded data that the command returns to its caller (command_result.reply). */
+	struct writer reply;
 	struct drafting *drafting; /* The private state of draft.c, or NULL. */
 	/* The remaining fields serve link.c, which handles hard links. */
 	struct span moved[2]; /* The old keys of the directories that the command renames. */
@@ -215,8 +228,9 @@ int64_t plan_ctime(const struct plan *p, int64_t ctime_ns);
 /* Plans a new version of an existing key, and updates its ctime. */
 void plan_update(struct plan *p, struct change *at);
 
-/* Notes for plan_links that the command changes the file `r` through the name `at`. With NULL,
- * the command removes a name. Does nothing unless the file has several names. */
+/* Notes for plan_links that the command changes the file `r` through the name `at`. If `at` is
+ * NULL, the command removes one of the file's names. Does nothing unless the file has several
+ * names. */
 void plan_note_link(struct plan *p, const struct record *r, struct change *at);
 /* Returns the change that holds the planned state of the file: `at`, or the change of another
  * hard link. *changes is true if the file gets a new version. */
@@ -256,9 +270,9 @@ void plan_commit_locks(struct plan *p);
 /* Looks up the held save that the command names. Returns the command to plan, which is the held
  * WRITE if a HOLD_END publishes it. */
 const struct command *plan_hold_begin(struct plan *p, const struct command *c);
-/* These functions classify a WRITE_AS_HELD. The first returns true if another node has already
- * ended the held save. The second returns true if the held save exists, and so has passed the
- * quota checks. */
+/* These functions classify a command that publishes a held save unchanged (WRITE_AS_HELD). The
+ * first returns true if another node has already ended the held save. The second returns true if
+ * the held save exists, and so has passed the quota checks. */
 bool plan_hold_was_ended(const struct plan *p, const struct command *c);
 bool plan_hold_was_checked(const struct plan *p, const struct command *c);
 /* Prepends the ranges of the held save to the edit `e`, if the command publishes that save.
@@ -278,7 +292,8 @@ struct hold_usage plan_hold_usage(const struct plan *p, uint32_t uid);
 /* Checks the limits on held saves, as the last step of planning a WRITE_HOLD. Returns -EBUSY or
  * -ERANGE if a limit is exceeded. */
 int plan_hold_admit(struct plan *p, const struct command *c);
-/* Stores or drops the command's held save, depending on `error`. Call it after plan_commit. */
+/* Stores the command as a held save if it is a successful WRITE_HOLD. Otherwise drops the held save
+ * that the command names, if the command succeeded or is a HOLD_END. Call it after plan_commit. */
 void plan_commit_hold(struct plan *p, const struct command *c, int error, uint64_t index);
 void plan_reset_hold(struct plan *p);
 

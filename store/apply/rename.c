@@ -113,7 +113,8 @@ static int find_both(struct plan *p, const struct command *c, struct rename *r)
 	if (!r->to->live && plan_reserved(p, c, c->key2)) {
 		if (c->rename_flags & RENAME_NOREPLACE)
 			return -EEXIST;
-		/* The reserved target name will become a file, which a directory can't replace. */
+		/* An open(O_EXCL) has reserved the target name, so that name will become a file. A
+		 * directory can't replace a file. */
 		return change_is_dir(r->from) ? -ENOTDIR : 0;
 	}
 	return 0;

@@ -93,8 +93,8 @@ void plan_move_reserved(struct plan *p, struct span from, struct span to)
 			move_reservation(p, slot, from, to);
 		else if (key_is_below(key, to) && p->swap)
 			move_reservation(p, slot, to, from);
-		/* The reservation lies in a directory that is replaced now, or was removed
-		 * earlier. */
+		/* The reserved name lies in a directory that this rename replaces, or that was
+		 * removed earlier. So the reservation ends. */
 		else if (key_is_below(key, to))
 			writer_u32(&p->unreserved, slot);
 	}

@@ -110,8 +110,8 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	int err = plan_target(p, c, &at);
 	if (err < 0)
 		return err;
-	/* A user may never make a file of root set-ID, even if the user's kernel has allowed the
-	 * call. */
+	/* Only root may set the set-user-ID or set-group-ID bit on a file that root owns. This
+	 * holds even if the caller's kernel has allowed the call. */
 	uint32_t mode = c->set_mask & SET_MODE ? c->mode : at->record.mode;
 	bool sets_mode =
 		c->set_mask & SET_MODE || (c->type != COMMAND_LINK && acl_is_name(c->key2));
@@ -126,9 +126,9 @@ static int rights_check_target(struct plan *p, const struct command *c)
 	return rights_check_xattr(c, &at->record);
 }
 
-/* Checks the directory of a new file again at writeback. Other machines did not see the file
- * since its open, and root may have taken over the directory. The directory's owner always
- * passes, because an owner can chmod it. */
+/* Checks the permissions of a new file's directory again when the file is first stored. Other
+ * machines could not see the file since its open(2), and root may have taken over the directory
+ * meanwhile. The directory's owner always passes, because an owner can chmod it. */
 static int rights_check_new_file(struct plan *p, const struct command *c)
 {
 	struct change *dir;

@@ -120,7 +120,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 		err = swap_first_record(s, w, at, &r);
 	} else {
 		r = plan_find(p, first->entry.key)->record;
-		/* The first name keeps ownership of the record's memory and its pin. */
+		/* The file's first hard link keeps ownership of the record's memory, and of the
+		 * reference that protects the version from compaction. */
 		r.memory = NULL;
 		r.hold = NULL;
 	}
@@ -133,8 +134,8 @@ static int swap_put(struct swap *s, struct wanted *w)
 	s->outcome.added += !at->live;
 	r.created = at->record.created;
 	r.version = at->record.version;
-	/* The draft stores all names of the file itself. Clearing the record first stops
-	 * plan_put from noting the file for plan_links. */
+	/* The draft itself stores all hard links of the file, so plan_links must not. Clearing the
+	 * record first stops plan_put from passing the file to plan_links. */
 	record_done(&at->record);
 	plan_put(p, at);
 	at->record = r;

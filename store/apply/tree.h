@@ -19,12 +19,12 @@ enum fate {
 /* One key of the tree that a draft describes. */
 struct wanted {
 	struct tree_entry entry;
-	/* The index of the file's first hard link. The fields below are valid only in that
-	 * entry. */
+	/* The index of the entry for the file's first hard link. The fields below are valid only in
+	 * that entry. */
 	uint32_t first;
 	uint32_t names;
-	/* For a published directory, the maximum size of the extended attributes that a new
-	 * child inherits. */
+	/* For a directory that `tallyctl publish` uploads, the maximum size of the extended
+	 * attributes that a new child inherits. */
 	uint32_t inherited_bytes;
 	bool public;  /* True for a directory if all users can search it and all its ancestors. */
 	uint8_t fate; /* enum fate */
@@ -37,7 +37,9 @@ struct wanted {
 struct swap {
 	struct plan *p;
 	const struct draft *draft;
-	bool checked; /* A copy of command.checked, which selects the rules of format 4. */
+	/* True if the command has format 4 or later (command.checked), so that format's rules
+	 * apply. */
+	bool checked;
 	struct writer entries;
 	struct wanted *wanted;
 	uint32_t count;
@@ -59,8 +61,8 @@ struct swap {
 	struct draft_outcome outcome;
 };
 
-/* Returns the id under which the entries of a draft are staged. Its epoch is 0, so it can't
- * collide with a node's chunked write. */
+/* Returns the id under which a draft's tree entries are stored as chunks. The id's epoch is 0, so
+ * it can't collide with the id of a node's chunked write. */
 static inline struct stage_id draft_stage(const struct draft *d)
 {
 	return (struct stage_id){.origin = d->lease};
@@ -72,14 +74,15 @@ const struct wanted *swap_find(const struct swap *s, struct span key);
 /* Builds the record that the draft wants for a file; `w` is the file's first name. Only a
  * TREE_PAST entry yields an inode number, blocks and extended attributes. */
 int swap_record(struct swap *s, const struct wanted *w, struct record *out);
-/* Returns true if a published key keeps the extended attributes of its present record `now`. A
- * user's file does not pass its ACL on to a file with another owner. */
+/* Returns true if a key that a draft replaces keeps the extended attributes of its present record
+ * `now`. A user's file does not pass its ACL on to a file with another owner. */
 bool swap_keeps_xattrs(const struct swap *s, const struct record *now, const struct record *want);
 int swap_judge(struct swap *s);
-/* Completes undo_records_bytes and undo_blocks_bytes. Call it after swap_judge. */
+/* Finishes computing the space that a rollback of this commit would need (undo_records_bytes and
+ * undo_blocks_bytes). Call it after swap_judge. */
 int swap_judge_undo(struct swap *s);
-/* Adds the differences between the trees to the plan. outcome.left_bytes must be 0. After
- * -ENOTDIR, the plan is still empty. */
+/* Adds the differences between the draft and the present tree to the plan. No old content may
+ * remain to be copied (outcome.left_bytes is 0). After -ENOTDIR, the plan is still empty. */
 int swap_plan(struct swap *s, const struct command *c);
 void swap_done(struct swap *s);
 

@@ -11,8 +11,9 @@
 /* One command compares at most this many bytes of large files. The remaining files count as
  * changed. */
 #define COMPARE_BYTES_MAX (128u << 20)
-/* These values limit the bytes that one command copies. Each such command compares all keys
- * again, so a tree with many keys is copied in fewer and larger rounds. */
+/* These values limit the bytes of old content that one command copies into a draft. Each such
+ * command compares all keys again, so a tree with many keys is copied in fewer and larger
+ * rounds. */
 #define COPY_BYTES_MIN (8u << 20)
 #define COPY_BYTES_PER_KEY UINT64_C(2048)
 #define COPY_BYTES_MAX (64u << 20)
@@ -130,9 +131,9 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 	return true;
 }
 
-/* Returns true if a file may get new content in its old inode. Open file descriptors would see
- * that content, whatever their users may open today. So the permissions must stay the same, and
- * all users must be able to read the file. */
+/* Returns true if a draft may put new content into a file's existing inode. Open file descriptors
+ * would see that content, even if their users could no longer open the file. So the permissions
+ * must stay the same, and all users must be able to read the file. */
 static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
 			   const struct record *want)
 {

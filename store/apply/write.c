@@ -110,8 +110,8 @@ static int keep_permissions(const struct command *c, struct change *at)
 	return err;
 }
 
-/* Handles a mount's new file whose name exists already. If the existing file has the same inode
- * number, the command is a repeat, and no merge is needed. */
+/* Handles a WRITE that creates a file under a name that exists already. If the existing file has
+ * the same inode number, the command is a repeat. Otherwise the two files must merge (merge.c). */
 static int write_merge(struct plan *p, const struct command *c, struct change *at)
 {
 	struct writer xattrs = {0};
@@ -184,8 +184,8 @@ static uint32_t attributes_left(const struct command *c, const struct change *at
 	return set_since ? set & ~(uint32_t)SET_MODE : set;
 }
 
-/* Only looks up the file of a held save that another node has already published. Writing the
- * save again would undo later changes. */
+/* Looks up the file of a held save that another node has already published, and writes nothing.
+ * Writing the save again would undo later changes. */
 static int write_find_published(struct plan *p, const struct command *c)
 {
 	struct command existing = *c;
@@ -195,8 +195,9 @@ static int write_find_published(struct plan *p, const struct command *c)
 	return err < 0 ? err : regular_only(&p->target->record);
 }
 
-/* The save has no data, and another node has ended its WRITE_MARK because the holder was silent. A
- * save that was made since must not be emptied. */
+/* Returns true if a held save without data comes too late. Another node has dropped its placeholder
+ * (WRITE_MARK) because the writing node was silent, and the file was rewritten since. That newer
+ * content must not be emptied. */
 static bool write_is_overtaken(const struct plan *p, const struct command *c,
 			       const struct change *at)
 {
@@ -231,8 +232,8 @@ int apply_write(struct plan *p, const struct command *c)
 		e.kept = appended_since(c, &at->record);
 	if ((err = content_edit(p, at, &e, &wrote)) < 0)
 		return err;
-	/* The holding node may send the same bytes again. Marking the file as rewritten stops
-	 * that WRITE from preserving them as another writer's append. */
+	/* The node that wrote this held save may send the same bytes again. Marking the file as
+	 * rewritten stops that later WRITE from preserving them as another writer's append. */
 	if (wrote && c == &p->hold.forced)
 		at->record.rewritten = mvcc_revision(p->m) + 1;
 	p->target = at;

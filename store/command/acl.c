@@ -101,7 +101,8 @@ uint32_t acl_narrow(struct span acl, uint32_t mode)
 		unsigned tag = reader_u16(&r);
 		uint32_t permissions = reader_u16(&r) & mask;
 		reader_u32(&r);
-		/* A named user may be in the owning group, or among all others. */
+		/* Without the ACL, a user that it names falls under the group bits or the bits for
+		 * others. So that user's entry limits both. */
 		if (tag == ACL_GROUP_OBJ || tag == ACL_USER)
 			group &= permissions;
 		if (tag & TAGS_NAMED)

@@ -51,11 +51,12 @@ bool acl_is_name(struct span name);
  * an oversized one, -EACCES for a default ACL on a non-directory, and -EOPNOTSUPP for a symlink. */
 int acl_set(struct span xattrs, struct span name, struct span acl, uint32_t *mode,
 	    struct writer *out);
-/* The widest mode that, without the access ACL `acl`, gives no user more than `mode` does with it.
- * An ACL that is not valid leaves only the owner's permissions. */
+/* Returns the mode to use if a file with `mode` loses its access ACL `acl`. It is the widest mode
+ * that gives no user more access than before. An invalid ACL leaves only the owner's
+ * permissions. */
 uint32_t acl_narrow(struct span acl, uint32_t mode);
-/* Gives the owner, the mask (without one, the owning group) and all others the permissions of
- * `mode`. `acl` is valid. */
+/* Updates the valid ACL `acl` in place, as chmod(2) to `mode` does. It sets the entries for the
+ * owner, the mask (or else the owning group) and others. */
 void acl_fit(uint8_t *acl, size_t size, uint32_t mode);
 /* Writes the xattrs that result from a chmod to the empty `out`. Returns false and writes
  * nothing if there is no access ACL. */

@@ -661,7 +661,7 @@ static bool names_valid(const struct command *c)
 	case COMMAND_PUT:
 		return command_key_valid(c->key) &&
 		       (!(c->write_flags & WRITE_STAGED) || c->value.size == 0);
-	/* A prefix need not be a valid path. */
+	/* The key prefix of a DELETE need not be a valid path. */
 	case COMMAND_DELETE:
 		return c->prefix ? without_nul(c->key) : command_key_valid(c->key);
 	case COMMAND_LOAD:

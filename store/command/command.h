@@ -75,10 +75,11 @@ enum command_type {
 	/* Allocates `numbers` inode numbers to the issuer. The result's count is the first of
 	 * them. */
 	COMMAND_NUMBERS = 30,
-	/* Runs the step in `value` on the draft (draft.h) whose id is `lease`, within `quota`
-	 * and `room`. */
+	/* Runs one step of a draft, which is a directory tree being uploaded (draft.h). `value`
+	 * holds the step, `lease` identifies the draft, and `quota` and `room` limit its space. */
 	COMMAND_DRAFT = 31,
-	/* Publishes or drops the held save `hold` (hold.h), if it still exists. */
+	/* Applies or drops the held save `hold`, if it still exists. A held save is a WRITE that is
+	 * stored but not applied yet (hold.h). */
 	COMMAND_HOLD_END = 40,
 };
 
@@ -89,7 +90,8 @@ enum command_set {
 	SET_SIZE = 8,
 	SET_ATIME = 16,
 	SET_MTIME = 32,
-	SET_ATIME_NOW = 64, /* This flag and the next set the time to the command's clock_ns. */
+	/* SET_ATIME_NOW and SET_MTIME_NOW set the file's timestamp to the command's clock_ns. */
+	SET_ATIME_NOW = 64,
 	SET_MTIME_NOW = 128
 };
 
@@ -104,13 +106,12 @@ enum command_write_flag {
 	/* A PUT attaches the key to `lease`. A PUT without this flag detaches the key from its
 	 * lease. */
 	WRITE_LEASED = 16,
-	WRITE_NUMBERED =
-		/* With WRITE_CREATE, looks the file up by key, and creates it with the inode
-		 * number `ino`. A fresh number is used instead unless COMMAND_NUMBERS gave `ino`
-		 * to this boot of the issuer and it is unused. The group is `gid`, even if the
-		 * directory has become set-group-ID since. If another file has the key, the two
-		 * merge or the result is -EEXIST (merge.c). */
-	32,
+	/* With WRITE_CREATE, looks the file up by key, and creates it with the inode number `ino`.
+	 * `ino` must be unused, and allocated by COMMAND_NUMBERS since the issuing node last
+	 * started. Otherwise the file gets a fresh number. The group is `gid`, even if the
+	 * directory has become set-group-ID since. If another file has the key, the two merge or
+	 * the result is -EEXIST (merge.c). */
+	WRITE_NUMBERED = 32,
 	/* The WRITE fails with -EIO if `lease` has ended, because the writer's file locks are
 	 * then lost. */
 	WRITE_FENCED = 64,
@@ -126,16 +127,16 @@ enum command_hold_flag {
 	/* The command is checked and stored as a held save, and is not applied yet. Fails with
 	 * -EBUSY if the table of held saves is full. */
 	WRITE_HOLD = 1 << 13,
-	/* With WRITE_HOLD, marks a held save that has no data yet. Only its own node can publish
-	 * it. */
+	/* With WRITE_HOLD, stores a placeholder for a held save, without data. Only the node that
+	 * stored the placeholder can publish that save. */
 	WRITE_MARK = 1 << 14,
 	/* The command publishes the held save unchanged. If another node has already published
 	 * it, the result is the current file with `merged` set. */
 	WRITE_AS_HELD = 1 << 15
 };
 
-/* Identifies a held save. The node that holds it chooses `number`, which is nonzero and unique
- * within its boot. */
+/* Identifies a held save, which is a WRITE that is stored but not applied yet. The writing node
+ * chooses `number`, which is nonzero and unique until that node restarts. */
 struct hold_id {
 	uint64_t origin;
 	uint64_t epoch;
@@ -185,17 +186,19 @@ struct command_range {
  * amount. */
 struct command_budget {
 	uint64_t live_max; /* The limit on the store's total live data. */
-	/* The amount of live data that all users share by the rule in store/state/user_share.h. */
+	/* The bytes of live data that are divided among the users by the rule in
+	 * store/state/user_share.h. */
 	uint64_t shared;
 	/* The limit on the size of the records in this command's revision. */
 	uint64_t revision_max;
-	/* The limit on the total bytes that all commands have ever stored (ledger.h). */
-	uint64_t written_max;
-	/* The space for live data and history before compaction starts. With 0, the user's
-	 * history is not accounted. */
-	uint64_t capacity;
-	/* The user's history account is checked only after the total bytes stored reach this
+	/* The command must not raise the count of all bytes ever stored (ledger.h) above this
 	 * value. */
+	uint64_t written_max;
+	/* The space for live data and history before compaction starts. With 0, the history that
+	 * the command creates is not charged to its user. */
+	uint64_t capacity;
+	/* The per-user limit on history applies only once the count of all bytes ever stored
+	 * (ledger.h) reaches this value. */
 	uint64_t written_free;
 };
 
@@ -292,8 +295,8 @@ struct command {
 	/* The file's size at revision `base`. A WRITE treats bytes after this offset as appended
 	 * by others. */
 	uint64_t base_size;
-	/* The limit on live data for a DRAFT command, or 0 for no limit. The store fills in this
-	 * field and the next. */
+	/* The limit on live data for a DRAFT command, or 0 for no limit. The store fills in `quota`
+	 * and `room`. */
 	uint64_t quota;
 	/* The free disk space in bytes. DRAFT carries it, and so does a LEASE_REVOKE that has an
 	 * author. */
@@ -313,7 +316,8 @@ struct command {
 	/* True if the caller is not in the file's group, so a write or a chown clears
 	 * set-group-ID. */
 	bool outsider;
-	/* With WRITE_NUMBERED, true if users other than the creator have used the new file. */
+	/* With WRITE_NUMBERED, true if users other than the creator have used the new file before
+	 * this command stores it. */
 	bool shared;
 	/* With WRITE_NUMBERED, the access ACL that the new file inherited, or an empty span. */
 	struct span acl;
@@ -321,8 +325,9 @@ struct command {
 	 * ACL differs at apply, another caller changed it later, and that change wins. If
 	 * zeroed, the command's mode always applies. */
 	struct permissions before;
-	/* A lock lease that must still exist, or 0. The command fails with -EIO if that lease
-	 * has ended. A WRITE uses WRITE_FENCED instead, which older formats have too. */
+	/* The id of the lease behind the caller's file locks, or 0. The command fails with -EIO if
+	 * that lease has ended, because the locks are then lost. A WRITE uses WRITE_FENCED instead,
+	 * which older formats have too. */
 	uint64_t fence;
 	/* The held save that the command refers to. Origin 0 means the issuer's current boot. A
 	 * WRITE encodes only the number. */
@@ -336,7 +341,7 @@ struct command {
 	uint64_t hold_index;
 	/* True if HOLD_END publishes the held save, and false if it drops the save. */
 	bool hold_publishes;
-	/* True if the issuer has already resolved the held saves that conflict with this command
+	/* True if the issuer has already waited for the held saves that conflict with this command
 	 * (hold_sync.h). Without this flag, apply skips a conflicting command, and the issuer
 	 * resends it. */
 	bool settled;
@@ -369,10 +374,12 @@ struct command_result {
 	/* The target's attributes after the command, without key or content. `ino` is 0 if there
 	 * is no target. */
 	struct record attr;
-	uint64_t lease;  /* The id of the lease that a LEASE command acted on. */
-	uint64_t undone; /* The unconfirmed revision that a LEASE_REVOKE rolled back, or 0. */
-	/* The unconfirmed revision that a LEASE_REVOKE was permanently unable to roll back, or
+	uint64_t lease; /* The id of the lease that a LEASE command acted on. */
+	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE rolled back, or
 	 * 0. */
+	uint64_t undone;
+	/* The revision of an unconfirmed `tallyctl publish` that a LEASE_REVOKE was permanently
+	 * unable to roll back, or 0. */
 	uint64_t abandoned;
 	/* The encoded results of a TXN (txn.h). The owner of this struct frees the buffer. */
 	struct writer reply;

@@ -25,14 +25,15 @@ struct store_op {
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
-	/* A detached command is not sent from this time on; 0 means no limit. */
+	/* After `heir` (below) has taken over a command, the command is not sent from this time on.
+	 * 0 means no limit. */
 	int64_t expires_ns;
 	/* The command has expired, and `bytes` holds the no-op that replaces it. */
 	bool withdrawn;
 	uint64_t ticket;     /* The id of the read index request, or of the membership request. */
 	uint64_t read_index; /* A confirmed read completes once this log index is applied. */
 	int refusal; /* The negative errno of a command that was refused before it was proposed. */
-	/* The count of sequence numbers that are reserved for this write's chunks. */
+	/* The count of sequence numbers that are reserved for the chunks of this large write. */
 	uint32_t reserve;
 	void *staging;
 	uint8_t kind;
@@ -40,13 +41,15 @@ struct store_op {
 	bool interrupted;
 	struct writer bytes;
 	bool allow_stale; /* The read may succeed without a quorum. */
-	bool blocked;     /* Apply has skipped the command because of a held save. */
+	/* Apply has skipped the command, because it conflicts with a write that is stored but not
+	 * applied yet (a held save). */
+	bool blocked;
 	uint64_t hold_sync_index;
 	uint64_t hold_sync_ticket;
-	/* A mount may set this callback to name the data that it reads after a barrier. The
-	 * barrier then waits only for held saves in that scope, except those that the mount shows
-	 * itself. Returning false selects all saves. A thread of the store may call it several
-	 * times, but only while saves are held. */
+	/* A mount may set this callback to name the data that it reads after a barrier. The barrier
+	 * then waits only for held saves in that scope, except those that the mount already shows
+	 * to its readers. Returning false selects all saves. A thread of the store may call it
+	 * several times, but only while saves are held. */
 	bool (*scope)(struct store_op *op, struct store_scope *out);
 	/* The store sets this if a store_read succeeded without a quorum, so the data may be
 	 * stale. */

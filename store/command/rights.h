@@ -16,8 +16,8 @@
 #include "store/mvcc/mvcc.h"
 
 #define RIGHTS_GROUPS_MAX 128u
-/* The maximum number of cached permissions in a command. A rename needs four: two parents, and
- * two moved directories. */
+/* The maximum number of files whose permissions, as the kernel had cached them, a command carries.
+ * A rename needs four: two parents, and two moved directories. */
 #define RIGHTS_CACHED_MAX 4u
 
 /* The fields of a record that decide who may use it. A zeroed struct matches no record. */
@@ -71,8 +71,8 @@ struct command;
 int rights_check_setattr(const struct command *c, const struct record *r);
 
 void rights_encode(struct writer *w, const struct rights *rights);
-/* Decodes rights into `out`, which the caller must have zeroed. Invalid input marks the reader
- * as failed. */
+/* Decodes a caller's credentials and cached permissions into `out`, which the caller must have
+ * zeroed. Invalid input marks the reader as failed. */
 void rights_decode(struct reader *r, struct rights *out);
 
 #endif

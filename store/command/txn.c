@@ -67,8 +67,8 @@ void txn_encode(struct writer *w, const struct txn *t)
 	}
 }
 
-/* Reads an item count, and allocates a zeroed array for the items, or NULL for none. Each
- * encoded item takes at least bytes_min. */
+/* Reads the length of a list of comparisons or operations, and allocates a zeroed array for it, or
+ * NULL for an empty list. Each encoded item takes at least bytes_min bytes. */
 static int count_decode(struct reader *in, size_t bytes_min, size_t item_bytes, void **items,
 			uint32_t *count)
 {

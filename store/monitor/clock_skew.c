@@ -101,7 +101,7 @@ int64_t clocks_date(int64_t agreed_ns, int64_t own_ns)
 	return llabs(own_ns - agreed_ns) <= ROUND_TRIP_MAX_NS / 2 ? own_ns : agreed_ns;
 }
 
-/* --- the monitor --- */
+/* --- the clock monitor --- */
 
 #define LOOK_NS INT64_C(1000000000)
 
@@ -123,13 +123,13 @@ bool clock_monitor_stamp(struct clock_monitor *m, struct span command)
 	if (command_peek_id(command, &id) < 0)
 		return false;
 	if (!clock_monitor_agree(m, &least_ns, &most_ns)) {
-		/* A new voter may not have been asked for its time yet, so the next turn asks at
-		 * once. */
+		/* A new voter may not have been asked for its time yet, so the next loop iteration
+		 * asks at once. */
 		m->due_ns = 0;
 		return false;
 	}
-	/* If the earlier time is far behind the last command, a slow clock caused it. The later
-	 * time is used instead. */
+	/* If the majority's lower bound is far behind the last command's time, a slow clock has
+	 * caused that. The upper bound is used instead. */
 	bool behind = least_ns < mvcc_last_time(m->mvcc) - CLOCKS_APART_NS;
 	int64_t agreed_ns = behind ? most_ns : least_ns;
 	command_stamp_time((void *)command.data, clocks_date(agreed_ns, clock_wall_ns()));
@@ -191,8 +191,8 @@ static void set_clock_error(struct clock_monitor *m, int64_t error_ns)
 			 "writes");
 }
 
-/* After a suspend, this node's clock seems wrong until the others have answered again. So two
- * checks in a row must agree. */
+/* After a suspend, this node's clock seems wrong until the other members have sent their time
+ * again. So the verdict on the clock changes only if two checks in a row agree. */
 void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns)
 {
 	int64_t least_ns, most_ns;

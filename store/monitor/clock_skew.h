@@ -53,29 +53,31 @@ void clocks_retain(struct clocks *c, const struct raft_members *members);
 /* Estimates a member's wall clock at `mono_ns`. Returns false if the member has never answered. */
 bool clocks_of(const struct clocks *c, uint64_t id, int64_t mono_ns, int64_t *wall_ns);
 
-/* Computes bounds for the time from the clocks of the voters and this node. A majority says that it
- * is *least_ns or later, and a majority that it is *most_ns or earlier. Returns false if fewer than
- * a majority have answered. */
+/* Computes bounds for the time from the clocks of the voters and this node. A majority of the
+ * clocks shows *least_ns or later, and a majority shows *most_ns or earlier. Returns false if fewer
+ * than a majority have answered. */
 bool clocks_agree(const struct clocks *c, const struct raft_members *members, uint64_t self,
 		  struct clocks_now now, int64_t *least_ns, int64_t *most_ns);
 /* Returns the timestamp for a new command. This node's clock is more precise, so it is used if it
- * is within half a second of `agreed_ns`. */
+ * is within half a second of the majority's time, `agreed_ns`. */
 int64_t clocks_date(int64_t agreed_ns, int64_t own_ns);
 
-/* The monitor measures the other members' clocks, and checks this node's clock against them. Its
- * functions run on the loop thread, unless their comment names another thread. */
+/* The clock monitor measures the other members' clocks, and checks this node's clock against them.
+ * Its functions run on the loop thread, unless their comment names another thread. */
 struct clock_monitor {
 	const struct peers *peers;
 	struct mvcc *mvcc;
-	uint32_t
-		heartbeat_ms; /* While a result is uncertain, the check repeats at this interval. */
+	/* While it is uncertain whether this node's clock is right, the check repeats at this
+	 * interval. */
+	uint32_t heartbeat_ms;
 	struct clocks clocks;
-	int64_t due_ns; /* The monotonic time of the next check. */
+	int64_t due_ns; /* The monotonic time at which this node's clock is checked next. */
 	bool doubted;   /* The last check found this node's clock wrong. */
-	_Atomic int64_t
-		error_ns; /* How far ahead this node's clock is, or 0 if it counts as right. */
+	/* How far this node's clock is ahead of the majority's time, or 0 if it counts as right. */
+	_Atomic int64_t error_ns;
 	pthread_mutex_t *status_mutex; /* The node's status mutex, which protects `published`. */
-	struct clocks published;       /* A copy of `clocks` for other threads. */
+	/* A copy of the members' clock offsets (`clocks`) for other threads. */
+	struct clocks published;
 };
 
 /* Reads this node's monotonic clock and wall clock. Any thread may call it. */
@@ -84,7 +86,8 @@ struct clocks_now clocks_read(void);
 void clock_monitor_tick(struct clock_monitor *m, int64_t now_ns);
 /* Handles a PEER_CLOCK frame: answers a request, or records an answer. */
 void clock_monitor_receive(struct clock_monitor *m, uint64_t from, struct span payload);
-/* Calls clocks_agree with the current members and the current time. */
+/* Computes the earliest and latest current time that a majority of the voters supports, as
+ * clocks_agree does. */
 bool clock_monitor_agree(struct clock_monitor *m, int64_t *least_ns, int64_t *most_ns);
 /* Writes the cluster's time into an encoded command. Returns false if the command is malformed, or
  * if no majority has reported its time yet. */

@@ -1,7 +1,8 @@
-/* cluster_version.c: exchanges format offers, and raises the format of this node's commands.
+/* cluster_version.c: tells the other members which command format this node can apply. It raises
+ * the format of this node's commands once all members can apply a newer one.
  *
- * An offer names the newest format that its sender can apply. It is a PEER_HASH frame without
- * points: u32 0, then u32 the format. */
+ * Such a message, an offer, names the newest format that its sender can apply. It is a PEER_HASH
+ * frame without hashes: u32 0, then u32 the format. */
 #include "store/monitor/cluster_version.h"
 
 #include "store/mvcc/mvcc.h"
@@ -9,7 +10,8 @@
 #include <sys/param.h>
 
 #define OFFER_EVERY_NS INT64_C(200000000)
-/* An offer expires after this time, because its sender may have been downgraded. */
+/* A member's announcement of its newest command format expires after this time, because the member
+ * may have been downgraded. */
 #define OFFER_LASTS_NS INT64_C(2000000000)
 
 _Static_assert(MVCC_FORMAT + PEER_UPGRADES_MAX == MVCC_FORMAT_CHECKS,
@@ -49,7 +51,7 @@ void cluster_version_receive(struct cluster_version *v, const struct peer_frame 
 	upgrade_note_offer(v, &offer);
 }
 
-/* Returns the format that a member has recently offered, or 0. */
+/* Returns the newest command format that a member has recently announced, or 0. */
 static uint32_t upgrade_offered(const struct cluster_version *v, uint64_t by, int64_t now_ns)
 {
 	for (const struct upgrade_offer *o = v->offers; o < v->offers + STORE_MEMBERS_MAX; o++)
@@ -58,8 +60,9 @@ static uint32_t upgrade_offered(const struct cluster_version *v, uint64_t by, in
 	return 0;
 }
 
-/* Sends an offer to the other members, and returns the newest format that all have offered, or 0.
- * Offers count only if this node has caught up, because otherwise it may not know all members. */
+/* Announces this node's newest command format to the other members. Returns the newest format that
+ * all have announced, or 0. Their announcements count only if this node has caught up, because
+ * otherwise it may not know all members. */
 static uint32_t upgrade_exchange(struct cluster_version *v, bool complete, int64_t now_ns)
 {
 	static const uint8_t offer[8] = {[4] = MVCC_FORMAT_CHECKS};

@@ -12,24 +12,29 @@
 
 struct upgrade_offer {
 	uint32_t format; /* The newest format that the member can apply. */
-	uint64_t from;   /* The id of the member that sent the offer. */
-	int64_t at_ns;   /* The monotonic time at which the offer arrived. */
+	uint64_t from;   /* The id of the member that announced `format`. */
+	/* The monotonic time at which the member's announcement of its format arrived. */
+	int64_t at_ns;
 };
 
 struct cluster_version {
 	const struct peers *peers;
 	struct upgrade_offer offers[STORE_MEMBERS_MAX];
-	int64_t offer_ns; /* The monotonic time at which this node sends its next offer. */
+	/* The monotonic time at which this node next announces its newest command format to the
+	 * other members. */
+	int64_t offer_ns;
 	_Atomic uint32_t format;
 };
 
-/* Starts with the format of the local store. Call it once the network is open. */
+/* Sets the initial command format to that of the local store. Call it once the network is open. */
 void cluster_version_start(struct cluster_version *v, uint32_t stored_format);
-/* Learns a member's format from any of its frames. */
+/* Learns from a member's frame which command format that member already uses, and the newest one
+ * that it announces. */
 void cluster_version_receive(struct cluster_version *v, const struct peer_frame *frame,
 			     int64_t now_ns);
-/* Sends an offer if one is due, and upgrades if all members agree. Offers count only once this node
- * has caught up, which `complete` says. */
+/* Announces this node's newest command format to the other members, if that is due. Switches to a
+ * newer format once all members have announced it. Their announcements count only if this node has
+ * caught up with the cluster (`complete`). */
 void cluster_version_tick(struct cluster_version *v, const struct raft_status *status,
 			  bool complete, int64_t now_ns);
 /* Returns the newest format that all members can apply. The result never decreases. */

@@ -15,43 +15,57 @@
 #define CONTACTS_NOTE_NS INT64_C(500000000)
 /* A member counts as unreachable after this time without a frame. */
 #define CONTACTS_SILENCE_NS INT64_C(2000000000)
-/* A voter must have more contacts than the leader for this long, because members notice failures at
- * different times. */
+/* Leadership moves only to a voter that has reached more members than the leader for this long. The
+ * delay is needed because members notice failures at different times. */
 #define CONTACTS_HOLD_NS INT64_C(3000000000)
-/* Writes wait during a hand-over, so a node lets this time pass between two of its attempts. */
+/* Writes wait during a leadership transfer, so a node lets this time pass between two of its
+ * attempts. */
 #define CONTACTS_PAUSE_NS INT64_C(10000000000)
 
 struct contact {
 	uint64_t id;      /* The id of the member, or 0 if the slot is free. */
 	int64_t heard_ns; /* The time of the member's last frame, or 0 for never. */
-	bool hears_us;    /* The member's last note says that it receives this node's frames. */
-	uint8_t count;    /* The number of contacts in the member's last note. */
-	/* Since this time the member has had more contacts than this leader. Otherwise it is 0. */
+	/* The member's last PEER_CONTACTS frame says that it receives this node's frames. */
+	bool hears_us;
+	/* The number of members that this member reaches in both directions, by its last
+	 * PEER_CONTACTS frame. */
+	uint8_t count;
+	/* The time since which the member has reached more members than this node, the leader. It
+	 * is 0 if the member does not. */
 	int64_t better_ns;
-	uint64_t commit; /* The leader had committed this index at better_ns. */
+	/* The leader's commit index at better_ns. The member must have stored this index before it
+	 * may lead. */
+	uint64_t commit;
 };
 
-/* A zeroed table is empty and ready. */
+/* What this node knows about the network links of each other member. A zeroed struct is an empty
+ * table. */
 struct contacts {
 	struct contact of[RAFT_MEMBERS_MAX];
-	int64_t attempt_ns; /* This node attempts no hand-over before this time. */
-	int64_t due_ns;     /* The monotonic time at which this node sends its next notes. */
+	int64_t attempt_ns; /* This node attempts no leadership transfer before this time. */
+	/* The monotonic time at which this node next tells the other members how many members it
+	 * reaches. */
+	int64_t due_ns;
 };
 
-/* Makes the table list the other members of `status`. */
+/* Updates the table to list the members in Raft's `status`, except this node. */
 void contacts_set_members(struct contacts *c, const struct raft_status *status);
 /* Records that a frame from a member has arrived. Unknown senders are ignored. */
 void contacts_record_frame(struct contacts *c, uint64_t from, int64_t now_ns);
-/* Takes the payload of a PEER_CONTACTS frame. A malformed one is ignored. */
+/* Records how many members the sender of a PEER_CONTACTS frame reaches, and whether it hears this
+ * node. A malformed payload is ignored. */
 void contacts_take_note(struct contacts *c, uint64_t from, struct span payload);
-/* Encodes this node's note for a member. A node that is not `fit` to lead reports 0 contacts. */
+/* Encodes the PEER_CONTACTS payload that tells a member how many members this node reaches. A node
+ * that is not `fit` to lead reports 0. */
 void contacts_encode_note(const struct contacts *c, const struct contact *to, bool fit,
 			  int64_t now_ns, struct writer *out);
-/* Returns the voter to which this node should hand leadership now, or 0. Call it with each note. */
+/* Returns a voter that reaches more members than this leader and should lead now, or 0. Call it
+ * after each contacts_send_notes. */
 uint64_t contacts_better_leader(struct contacts *c, const struct raft_status *status,
 				int64_t now_ns);
 
-/* Sends each other member its note. `fit` says whether this node is able to lead. */
+/* Tells each other member how many members this node reaches. `fit` says whether this node is able
+ * to lead. */
 void contacts_send_notes(const struct contacts *c, const struct peers *peers, bool fit,
 			 int64_t now_ns);
 

@@ -14,14 +14,17 @@
 /* Beyond WAL_KEEP_SEGMENTS, the log has one segment in preparation, and one that LMDB still
  * needs. */
 #define SEGMENTS_MORE 2u
-/* A long log is harmless while the free space is 8 times the log's allowance. */
+/* A long Raft log is harmless while the free space is 8 times the size that is set aside for the
+ * log (log_allowance). */
 #define LOG_FREE_TIMES 8u
-#define HELD_SHARE 16u /* The reserve is 1/16 of the disk, between HELD_MIN and HELD_MAX. */
+/* The space that a disk keeps in reserve is 1/16 of its size, between HELD_MIN and HELD_MAX. */
+#define HELD_SHARE 16u
 #define HELD_MIN (2 * MIB)
 #define HELD_MAX (256 * MIB)
-/* History leaves an eighth of the disk free for new writes, but at most this much. */
+/* Retained history must leave an eighth of the disk free for new writes, but no more than this many
+ * bytes. */
 #define WRITES_MAX (64 * MIB)
-/* A disk limits history only if the store takes at least 1/8 of that disk. */
+/* A nearly full disk causes early compaction only if the store takes at least 1/8 of that disk. */
 #define HISTORY_SHARE 8u
 
 static uint64_t within(uint64_t value, uint64_t low, uint64_t high)
@@ -58,8 +61,8 @@ struct room_bytes disk_space_of(const struct disk_measurement *d)
 	uint64_t log_most = log_allowance(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
 	uint64_t promised = d->buffered + d->deleting + beyond(log_most, d->log);
-	/* A log beyond its allowance is about to be trimmed, so it does not make the disk count as
-	 * full. */
+	/* A Raft log that is larger than the space set aside for it is about to be trimmed. So it
+	 * does not make the disk count as full. */
 	bool full = d->full || (d->log_full && d->log <= log_most);
 	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
 	return (struct room_bytes){.left = beyond(free, held),
@@ -155,10 +158,11 @@ int disk_space_decode(struct span payload, struct room_bytes *out)
 	return 0;
 }
 
-/* --- the monitor --- */
+/* --- the disk monitor --- */
 
 #define TELL_NS INT64_C(1000000000)
-/* With more free space than this, changes are sent only once a second. */
+/* With more free disk space than this, a node reports changes to the other members only once a
+ * second. */
 #define PLENTY (UINT64_C(1) << 30)
 
 /* Returns the size of LMDB's file on disk. LMDB's own statistics lag behind during a commit. */
@@ -253,8 +257,8 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	atomic_store(&m->capacity, capacity);
 	m->capacities[m->measurements++ % DISK_MEASUREMENTS] =
 		capacity == m->config->quota ? 0 : capacity;
-	/* Another member's measurement may be one period old, so the writes since then count
-	 * against it. */
+	/* Another member's disk measurement may be one period old. So the bytes written since this
+	 * node's previous measurement are subtracted from that member's free space. */
 	bool late = least->id != m->peers->self && atomic_load(&m->known);
 	uint64_t seen = late ? m->written_last : written;
 	atomic_store(&m->written_max, seen + least->bytes.spare);
@@ -267,8 +271,8 @@ uint64_t disk_monitor_history_limit(const struct disk_monitor *m, const struct m
 				    int64_t now_ns)
 {
 	uint64_t capacity = disk_capacity(m, stats, mvcc_compact_revision(m->mvcc), now_ns);
-	/* The last second's highest capacity counts, so that a brief burst in the log does not
-	 * delete history. */
+	/* Use the highest limit of the last second, so that a brief burst in the Raft log does not
+	 * cause history to be deleted. */
 	for (uint32_t i = 0; capacity > 0 && i < DISK_MEASUREMENTS; i++)
 		capacity = MAX(capacity, m->capacities[i]);
 	return capacity;

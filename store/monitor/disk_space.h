@@ -33,11 +33,12 @@ struct disk_measurement {
 
 struct room_bytes {
 	uint64_t left; /* How many more bytes of data the disk can take. */
-	/* How many bytes the disk can take if the usable part of its reserve counts too. */
+	/* How many more bytes the disk can take, including the usable part of the space that it
+	 * keeps in reserve. */
 	uint64_t spare;
 	uint64_t size; /* The size of the disk in bytes. */
-	/* The member has deleted history below this revision. A later compaction has not freed its
-	 * space yet. */
+	/* The member has deleted history below this revision. If the compact revision is higher,
+	 * the member is still to free that space. */
 	uint64_t compacted;
 };
 struct room_bytes disk_space_of(const struct disk_measurement *d);
@@ -66,23 +67,25 @@ void disk_table_retain(struct disk_table *r, const struct raft_members *members,
 /* Returns the member with the least free space, or NULL if none is known. */
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 
-/* Returns the limit for live data plus history, or UINT64_MAX for none. They now take `used` bytes,
- * and the compact revision is `floor`. A disk of which the store takes less than an eighth is
- * ignored, because compaction would hardly help it. */
+/* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
+ * `used` is the current size of both, and `floor` is the compact revision. A disk of which the
+ * store takes less than an eighth is ignored, because compaction would hardly help it. */
 uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t floor,
 				  int64_t now_ns);
 
 /* The payload of a PEER_ROOM frame is u64 left, spare, size and compacted. A longer payload is a
  * status report (PEER_REPORT in report.h). */
 void disk_space_encode(struct writer *w, struct room_bytes bytes);
-/* Returns -EBADMSG if the payload is malformed. */
+/* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
+ * malformed. */
 int disk_space_decode(struct span payload, struct room_bytes *out);
 
 /* The number of disk measurements in one second. */
 #define DISK_MEASUREMENTS 10u
 
-/* The monitor measures this node's disk, and combines the result with those of the other members.
- * The loop thread calls its functions. Any thread may use the atomic fields. Sizes are in bytes. */
+/* The disk monitor measures this node's disk, and combines the result with those of the other
+ * members. The loop thread calls its functions. Any thread may use the atomic fields. Sizes are in
+ * bytes. */
 struct disk_monitor {
 	const struct peers *peers;
 	const struct store_config *config;
@@ -91,7 +94,8 @@ struct disk_monitor {
 	struct disk_table room;
 	struct room_bytes sent; /* The free space that this node last sent to the other members. */
 	int64_t sent_ns;
-	/* The capacities from the last second's measurements; 0 where only quota= was the limit. */
+	/* The limit for live data plus history at each measurement of the last second. An item is 0
+	 * if only quota= set the limit. */
 	uint64_t capacities[DISK_MEASUREMENTS];
 	uint32_t measurements;
 
@@ -102,21 +106,28 @@ struct disk_monitor {
 	atomic_uint_fast64_t fullest_member; /* The id of the member with the least free space. */
 	atomic_uint_fast64_t fullest_size;   /* The size of the disk with the least free space. */
 	atomic_uint_fast64_t left;           /* How much new data the fullest disk can take. */
-	atomic_uint_fast64_t spare; /* What the fullest disk can take if its reserve is used too. */
-	atomic_uint_fast64_t live;  /* The size of the live data at the last measurement. */
-	atomic_uint_fast64_t
-		capacity; /* The limit for live data plus history, or 0 for no limit. */
-	atomic_uint_fast64_t
-		written_max; /* A disk is full for root when apply_written reaches this. */
-	atomic_uint_fast64_t written_last; /* The value of apply_written at the last measurement. */
+	/* How much new data the fullest disk can take if the space that it keeps in reserve is used
+	 * too. */
+	atomic_uint_fast64_t spare;
+	atomic_uint_fast64_t live; /* The size of the live data at the last measurement. */
+	/* The limit for live data plus history, or 0 for no limit. */
+	atomic_uint_fast64_t capacity;
+	/* A disk is full for root when the count of all bytes ever stored (apply_written) reaches
+	 * this value. */
+	atomic_uint_fast64_t written_max;
+	/* The count of all bytes ever stored (apply_written) at the last disk measurement. */
+	atomic_uint_fast64_t written_last;
 
-	/* Writers add to the following counters what the measurements cannot show yet. */
-	atomic_uint_fast64_t
-		log_taken; /* The content that passed the throttle since the last measurement. */
-	atomic_uint_fast64_t
-		admitted; /* The content that was admitted since the last measurement. */
-	atomic_uint_fast64_t
-		admitted_before;     /* The content admitted between the last two measurements. */
+	/* The following counters hold the bytes of recent writes, which the disk measurements
+	 * cannot show yet. The writing threads add to them. */
+	/* The bytes of file content that throttle.c has let pass since the last disk
+	 * measurement. */
+	atomic_uint_fast64_t log_taken;
+	/* The bytes of file content that this node has accepted since the last disk measurement. */
+	atomic_uint_fast64_t admitted;
+	/* The bytes of file content that this node accepted between the last two disk
+	 * measurements. */
+	atomic_uint_fast64_t admitted_before;
 	atomic_uint_fast64_t staged; /* The space that chunked writes in flight still need. */
 };
 

@@ -122,7 +122,7 @@ uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uin
 	return 0;
 }
 
-/* --- the monitor --- */
+/* --- the hash monitor --- */
 
 #define POINTS_OF_A_KIND 4u
 
@@ -145,8 +145,8 @@ static uint32_t add_points(struct hash_monitor *m, uint64_t applied, uint64_t st
 	return count;
 }
 
-/* Chooses the hashes to send. Idle members share the latest index, and busy members all pass the
- * same round indexes. */
+/* Chooses the log indexes whose hashes this node sends. The latest index suits idle members, which
+ * all stop there. Multiples of fixed steps suit busy members, which all pass them. */
 static uint32_t own_points(struct hash_monitor *m,
 			   struct divergence_point points[DIVERGENCE_POINTS_MAX])
 {

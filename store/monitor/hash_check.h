@@ -47,12 +47,14 @@ void divergence_retain(struct divergence *d, const uint64_t *ids, uint32_t count
 uint64_t divergence_find(const struct divergence *d, const uint64_t *voters, uint32_t voters_count,
 			 int (*own)(void *ctx, uint64_t index, uint64_t *hash), void *ctx);
 
-/* The monitor exchanges hashes with the other members. The loop thread calls its functions. */
+/* The hash monitor exchanges hashes of the applied data with the other members. The loop thread
+ * calls its functions. */
 struct hash_monitor {
 	const struct peers *peers;
 	struct mvcc *mvcc;
 	struct divergence divergence;
-	/* The log index at which this node was found to differ, or 0. Any thread may read it. */
+	/* The log index at which this node's data was found to differ from the majority's, or 0.
+	 * Any thread may read it. */
 	atomic_uint_fast64_t diverged;
 };
 

@@ -22,7 +22,8 @@ struct liveness_table {
 	uint32_t count;
 };
 
-/* Makes the table list all members except `self`. A new member counts as just heard from. */
+/* Updates the table to list all members except `self`. A new member counts as if a frame from it
+ * had just arrived. */
 void liveness_set_members(struct liveness_table *h, const struct members *m, uint64_t self,
 			  int64_t now_ns);
 /* Records that a frame from a member has arrived. Unknown senders are ignored. */

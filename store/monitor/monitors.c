@@ -1,4 +1,5 @@
-/* monitors.c: connects the monitors, and passes each of them its frames. */
+/* monitors.c: initializes the modules that watch the members' health, and passes each module its
+ * frames. */
 #include "store/monitor/monitors.h"
 
 #include "base/clock.h"
@@ -16,7 +17,8 @@ void monitors_init(struct monitors *m, const struct store_config *config, struct
 	m->disks.capacity = config->quota;
 }
 
-/* PEER_ROOM and PEER_REPORT are the same frame kind. The length of the payload tells them apart. */
+/* Messages about free disk space (PEER_ROOM) and status reports (PEER_REPORT) are the same frame
+ * kind. The length of the payload tells them apart. */
 static void receive_space_or_report(struct monitors *m, const struct peer_frame *frame)
 {
 	struct room_bytes bytes;

@@ -1,4 +1,5 @@
-/* monitors.h: all monitors of a node, and the dispatch of their frames. */
+/* monitors.h: groups the modules that watch the members' liveness, links, clocks, disks, data
+ * hashes, status and versions. It passes each received frame to the right module. */
 #ifndef TALLY_STORE_MONITOR_MONITORS_H
 #define TALLY_STORE_MONITOR_MONITORS_H
 
@@ -21,12 +22,12 @@ struct monitors {
 	struct cluster_version version;
 };
 
-/* Prepares a zeroed struct. All arguments are borrowed for the monitors' lifetime. The caller fills
- * in `peers` as the network and Raft start. */
+/* Initializes all monitor modules in a zeroed struct. All arguments are borrowed for the lifetime
+ * of that struct. The caller fills in `peers` as the network and Raft start. */
 void monitors_init(struct monitors *m, const struct store_config *config, struct mvcc *mvcc,
 		   struct apply *apply, pthread_mutex_t *status_mutex);
-/* Passes a frame to its monitor, on the loop thread. Returns false if no monitor takes this
- * kind. */
+/* Passes a frame from another member to the monitor module that handles its kind, on the loop
+ * thread. Returns false if no module handles that kind. */
 bool monitors_receive(struct monitors *m, const struct peer_frame *frame);
 
 #endif

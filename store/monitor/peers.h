@@ -1,4 +1,4 @@
-/* peers.h: the other members, as all monitors see them and send to them.
+/* peers.h: lets the modules of this folder list the cluster's members, and send frames to them.
  *
  * The table of members is Raft's current configuration. Only the loop thread uses this struct. */
 #ifndef TALLY_STORE_MONITOR_PEERS_H

@@ -1,10 +1,11 @@
 /* quorum_check.c: counts the voters that this node has recently heard from. */
 #include "store/monitor/quorum_check.h"
 
-/* A longer turn of the loop adds only this much to the listening time. */
+/* One iteration of the loop adds at most this much to the time for which this node has been reading
+ * frames. */
 #define TURN_NS INT64_C(100000000)
-/* A longer gap between two turns means that the process was paused. The loop sleeps a second at
- * most. */
+/* A longer gap between two loop iterations means that the process was paused, because the loop
+ * sleeps for a second at most. */
 #define PAUSE_NS INT64_C(1200000000)
 
 void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
@@ -19,7 +20,8 @@ void quorum_check_tick(struct quorum_check *r, int64_t now_ns)
 		r->paused_ns = r->listened_ns;
 }
 
-/* A node without a slot takes that of the node that has been silent the longest. */
+/* If the sender has no slot in the table yet, it takes the slot of the node that has been silent
+ * the longest. */
 void quorum_check_record(struct quorum_check *r, uint64_t id)
 {
 	uint32_t at = 0;
@@ -64,7 +66,8 @@ bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *
 		!quorum_check_majority(r, m->outgoing, m->outgoing_count, self, silence_ns));
 }
 
-/* Counts the nodes that were heard after `since_ns`. With id 0, every node counts. */
+/* Counts the nodes that were heard from after `since_ns`. Only the node `id` counts, or every node
+ * if `id` is 0. */
 static uint32_t quorum_check_count_since(const struct quorum_check *r, uint64_t id,
 					 int64_t since_ns)
 {

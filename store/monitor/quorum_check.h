@@ -15,9 +15,10 @@
 
 struct quorum_check {
 	int64_t now_ns; /* The monotonic time of the last quorum_check_tick. */
-	/* The total time that this node has listened. paused_ns and heard_ns use this clock. */
+	/* The total time for which this node has been reading frames, without pauses of the
+	 * process. paused_ns and heard_ns use this clock. */
 	int64_t listened_ns;
-	/* The listening time at which the process last resumed after a pause. */
+	/* The value of listened_ns when the process last resumed after a pause. */
 	int64_t paused_ns;
 	/* The node started, or went on after a pause, at this monotonic time. */
 	int64_t resumed_ns;
@@ -36,9 +37,10 @@ void quorum_check_record(struct quorum_check *r, uint64_t id);
  * voters. */
 bool quorum_check_lost(const struct quorum_check *r, const struct raft_members *m, uint64_t self,
 		       uint32_t election_ms);
-/* Returns whether no majority was heard for `timeout_ns`, and for QUORUM_CHECK_SILENCE_NS at least.
- * The time counts from the node's start or last pause at the earliest. If `m` has no voters, any
- * `strangers` other nodes count as a majority. */
+/* Returns whether this node has heard from no majority for `timeout_ns`, and for at least
+ * QUORUM_CHECK_SILENCE_NS. The time counts from the node's start or last pause at the earliest. If
+ * `m` has no voters, hearing from `strangers` other nodes, whichever they are, counts as a
+ * majority. */
 bool quorum_check_timed_out(const struct quorum_check *r, const struct raft_members *m,
 			    uint64_t self, uint32_t strangers, int64_t timeout_ns);
 /* Restarts the timer of quorum_check_timed_out. A node calls it when the members have received

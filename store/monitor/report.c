@@ -164,8 +164,8 @@ static uint64_t survey_excess(uint64_t a, uint64_t b)
 	return a > b ? a - b : 0;
 }
 
-/* Reports differ in age. So the missing entries come from the leader's report, and the unapplied
- * entries from the member's own. */
+/* The members' status reports differ in age. So the entries that a member lacks are counted from
+ * the leader's report, and its unapplied entries from its own report. */
 int64_t survey_lag(const struct survey *v, const struct survey_member *m)
 {
 	const struct survey_report *front = survey_front(v);
@@ -196,7 +196,7 @@ int64_t survey_catch_up_percent(const struct survey *v, const struct survey_memb
 	return SURVEY_UNKNOWN;
 }
 
-/* --- the monitor --- */
+/* --- the report monitor --- */
 
 #define REPORT_NS INT64_C(500000000)
 
@@ -229,7 +229,8 @@ void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struc
 	struct reporter *place = report_monitor_find(monitor, from);
 	if (!place)
 		place = oldest_report_slot(monitor);
-	/* A member that has just started should not have to wait for this node's report. */
+	/* The sender has not reported lately, so it may have just started. Send this node's status
+	 * report at once, so that the sender need not wait. */
 	if (now_ns - place->at_ns > 2 * REPORT_NS)
 		monitor->due_ns = 0;
 	pthread_mutex_lock(monitor->status_mutex);

@@ -53,7 +53,7 @@ struct survey_member {
 };
 
 struct survey {
-	char node[STORE_NAME_MAX]; /* The name of the node that made the survey. */
+	char node[STORE_NAME_MAX]; /* The name of the node that collected these status reports. */
 	uint64_t cluster_id;
 	uint64_t leader; /* The id of the leader, or 0 for none. */
 	uint8_t count;
@@ -91,8 +91,8 @@ struct reporter {
 	struct survey_report report;
 };
 
-/* The monitor sends this node's status reports, and stores those of the other members. Only the
- * loop thread changes it. */
+/* The report monitor sends this node's status reports, and stores those of the other members. Only
+ * the loop thread changes it. */
 struct report_monitor {
 	const struct peers *peers;
 	pthread_mutex_t *status_mutex; /* This mutex protects `reporters` and `reported_to`. */
@@ -102,8 +102,9 @@ struct report_monitor {
 	uint64_t reported_leader;   /* The leader at the time of the last report, or 0. */
 };
 
-/* Returns true if a report is due, which it is at once when `leader` changes. The caller then calls
- * report_monitor_send. `members` is the newest known list, which may be ahead of Raft's. */
+/* Returns true if this node's status report is due, which it is at once when `leader` changes. The
+ * caller then calls report_monitor_send. `members` is the newest known list of members, which may
+ * be newer than Raft's configuration. */
 bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
 			  uint64_t leader, int64_t now_ns);
 void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own);

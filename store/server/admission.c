@@ -44,8 +44,8 @@ static uint64_t beyond(uint64_t value, uint64_t taken)
 	return value > taken ? value - taken : 0;
 }
 
-/* Root and the user who runs the node have no per-user share, and their writes may displace
- * history. */
+/* Returns true for root and for the user who runs the node. These two have no per-user limit, and
+ * their writes may force history to be compacted. */
 static bool quota_trusts(const struct admission *a, uint32_t uid)
 {
 	return uid == 0 || uid == a->own_uid;
@@ -53,7 +53,8 @@ static bool quota_trusts(const struct admission *a, uint32_t uid)
 
 /* --- disk space --- */
 
-/* Returns the value of apply_written at which a disk is full for this user. */
+/* Returns the count of all bytes ever stored (apply_written) at which a member's disk is full for
+ * this user. */
 static uint64_t disk_written_max(const struct admission *a, uint32_t uid)
 {
 	if (!atomic_load(&a->disks->known))
@@ -75,8 +76,8 @@ uint64_t admission_quota(const struct admission *a, uint32_t uid)
 static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t staged,
 			     uint32_t uid)
 {
-	/* Recently admitted writes show on no disk yet, and the other members may have admitted as
-	 * much. */
+	/* The disk measurements do not show recently accepted writes yet. The other members may
+	 * each have accepted as much as this node. */
 	uint64_t in_flight =
 		atomic_load(&a->disks->admitted_before) + atomic_load(&a->disks->admitted) + staged;
 	uint64_t held =
@@ -85,7 +86,8 @@ static bool disks_have_space(const struct admission *a, uint64_t bytes, uint64_t
 	return !atomic_load(&a->disks->known) || bytes + held <= atomic_load(&a->disks->spare);
 }
 
-/* Counts `bytes` of new content, or returns -ENOSPC if a disk has no space for it. */
+/* Adds `bytes` of new content to the count of accepted writes, or returns -ENOSPC if a member's
+ * disk has no space for them. */
 static int admit_disk_space(struct admission *a, uint64_t bytes, uint32_t uid)
 {
 	if (bytes == 0)
@@ -128,7 +130,8 @@ static uint64_t quota_reserve(const struct admission *a, uint32_t uid)
 	return uid == 0 ? 0 : admission_quota(a, uid) / STORE_RESERVE;
 }
 
-/* Old versions of open files count as live data. For root, only root's own open files count. */
+/* Returns the size of the old file versions that open files keep alive, which count as live data.
+ * For root, only root's own open files count. */
 static uint64_t quota_held(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	return uid == 0 && stats->pinned_bytes > 0 ? mvcc_pinned_bytes(a->mvcc, 0)
@@ -142,9 +145,9 @@ static uint64_t quota_live_max(struct admission *a, const struct mvcc_stats *sta
 	return a->config->quota == 0 ? 0 : MAX(beyond(a->config->quota, taken), 1);
 }
 
-/* Returns the space that users share, or 0 for no limit. History counts as free, because compaction
- * can delete it. The user's pinned bytes are subtracted twice, as user_share_allows counts a user's
- * data both as owned and as used. */
+/* Returns the space that is divided among the users, or 0 for no limit. History counts as free,
+ * because compaction can delete it. Old versions that this user keeps open are subtracted twice, as
+ * user_share_allows counts a user's data both as owned and as used. */
 static uint64_t quota_shared(struct admission *a, const struct mvcc_stats *stats, uint32_t uid)
 {
 	uint64_t total = admission_quota(a, uid);
@@ -171,8 +174,8 @@ int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid)
 	struct mvcc_stats stats;
 	mvcc_stats(a->mvcc, &stats);
 	if (!quota_fits(a, &stats, bytes, uid)) {
-		/* The recorded size is capped, so that one huge refused file does not make the
-		 * store look full. */
+		/* Remember the size of the refused write, for quota_is_reached. The size is capped,
+		 * so that one huge refused file does not make the store look full. */
 		uint64_t most = admission_quota(a, uid) / 8;
 		atomic_store(&a->refused_bytes, MIN(bytes, most) + quota_reserve(a, uid));
 		return -ENOSPC;
@@ -221,8 +224,8 @@ static uint64_t quota_store_max(const struct admission *a, uint32_t uid)
 	return quota == 0 || quota > INT64_MAX / 2 ? INT64_MAX : quota + excess + OVERHEAD_BYTES;
 }
 
-/* Returns whether the command may swap a directory tree. Only its live data counts against quota=,
- * because a draft retains the old tree too. */
+/* Returns whether the command may replace a directory tree by a draft. For such a command only live
+ * data counts against quota=, because a draft retains the old tree too. */
 static bool quota_swaps_trees(const struct command *c)
 {
 	return c->type == COMMAND_DRAFT || c->type == COMMAND_LEASE_REVOKE;
@@ -236,7 +239,8 @@ static uint64_t quota_written_max(struct admission *a, const struct command *c, 
 		return disks;
 	if (command_payer(c) == 0)
 		disks = MAX(disks, written + ROOT_BYTES_MIN);
-	/* Compaction frees space for root, unless a draft still needs the history. */
+	/* Only the disks limit root and the node's user, because compaction frees quota for them.
+	 * That fails while a draft still needs the history. */
 	if (quota_trusts(a, command_payer(c)) &&
 	    draft_cache_oldest(apply_drafts(a->apply)) == UINT64_MAX)
 		return disks;
@@ -254,8 +258,8 @@ static uint64_t quota_revision_max(struct admission *a, const struct command *c,
 void quota_stamp_budget(struct admission *a, struct command *c)
 {
 	struct mvcc_stats stats;
-	/* Reading the counter before the statistics counts a concurrent command twice rather than
-	 * never. */
+	/* Read the count of written bytes before the store's statistics. A command that is applied
+	 * in between then counts twice, which is safer than not at all. */
 	uint64_t written = apply_written(a->apply);
 	mvcc_stats(a->mvcc, &stats);
 	uint64_t kept = quota_kept(&stats), capacity = atomic_load(&a->disks->capacity);
@@ -344,7 +348,8 @@ uint64_t quota_estimate(struct admission *a, const struct command *c)
 	return file.names * (file.name + (copies ? c->value.size : 0));
 }
 
-/* Returns -ENOSPC if a command whose budget apply will not check seems to exceed that budget. */
+/* Apply checks no space limits for commands older than format 4. Returns -ENOSPC if such a command,
+ * by an estimate, exceeds its limits. */
 static int quota_admit_unchecked(struct admission *a, const struct command *c)
 {
 	const struct command_budget *b = &c->budget;
@@ -417,8 +422,8 @@ static size_t content_in_one_entry(const struct command *c)
 		       : 0;
 }
 
-/* Data written to an open file was checked against the quota at write(2). Here, only a full disk
- * refuses it. */
+/* Data written to an open file was checked against the quota at write(2). So this function refuses
+ * such data only if a disk is full. */
 int admission_check(struct admission *a, const struct command *c)
 {
 	int error = admission_sets_times(c) ? admission_check_clock(a) : 0;

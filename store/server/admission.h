@@ -17,9 +17,12 @@ struct admission {
 	atomic_uint_fast64_t refused_bytes; /* The space that the last refused write needed. */
 };
 
-/* Returns 0 if a stamped command may be proposed, or the negative errno for its caller. */
+/* Returns 0 if a command may be proposed, or the negative errno for its caller. The command's space
+ * limits must be filled in (quota_stamp_budget). */
 int admission_check(struct admission *a, const struct command *c);
-/* These four implement store_writable, store_quota, store_admit and store_admit_value. */
+/* These four functions check this node's clock, return the quota, and check a write against the
+ * quota. store.h has their contracts: store_writable, store_quota, store_admit and
+ * store_admit_value. */
 int admission_check_clock(const struct admission *a);
 uint64_t admission_quota(const struct admission *a, uint32_t uid);
 int admission_check_bytes(struct admission *a, uint64_t bytes, uint32_t uid);
@@ -32,20 +35,24 @@ size_t admission_content_bytes(const struct command *c);
 /* Returns whether the command is a write that is too large for one log entry. */
 bool admission_needs_chunks(const struct command *c);
 
-/* Sets c->budget, c->quota and c->room, which are the limits that apply enforces. */
+/* Writes into the command the space limits that apply enforces (c->budget, c->quota and
+ * c->room). */
 void quota_stamp_budget(struct admission *a, struct command *c);
-/* Returns whether the user may start a chunked write of this size, besides those in flight. */
+/* Returns whether there is space for the user to start a chunked write of this size, besides the
+ * chunked writes in flight. */
 bool quota_allows_stage(struct admission *a, uint64_t bytes, uint32_t uid);
 /* Returns whether a write of this size should wait until compaction has freed space. */
 bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid);
 /* Returns whether the store is short of space that compaction can free. */
 bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats);
-/* Estimates the size of the records that a stamped command rewrites, from this node's index. */
+/* Estimates the size of the records that a command rewrites, from this node's index of keys. The
+ * command's space limits must be filled in. */
 uint64_t quota_estimate(struct admission *a, const struct command *c);
-/* Returns whether quota= would refuse the last refused write again. */
+/* Returns whether the store is still too full, under quota=, for the last write that was
+ * refused. */
 bool quota_is_reached(struct admission *a, const struct mvcc_stats *stats);
-/* If old versions that users keep open fill the store, revokes one user's pins. The loop calls
- * it. */
+/* Frees space if the store is full of deleted or replaced files that users keep open. One user then
+ * loses access to such files. The loop thread calls it. */
 void quota_limit_holds(struct admission *a, const struct mvcc_stats *stats);
 
 /* Reserves `bytes` of disk space for a chunked write, or returns -ENOSPC. *counted holds the

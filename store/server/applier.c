@@ -33,8 +33,9 @@ struct applier {
 	bool stopped; /* The disk has failed, so nothing more is applied. */
 };
 
-/* A process that is restored from a memory snapshot reuses sequence numbers. The timestamp tells
- * two commands with the same number apart. */
+/* Returns true if the applied command is not the one that `op` submitted, despite the same sequence
+ * number. A process that is restored from a memory snapshot reuses sequence numbers, so the
+ * commands' timestamps are compared. */
 static bool is_other_command(const struct store_op *op, const struct apply_outcome *outcome)
 {
 	struct command c;
@@ -45,8 +46,8 @@ static bool is_other_command(const struct store_op *op, const struct apply_outco
 	return c.clock_ns != outcome->clock_ns;
 }
 
-/* Reports a rollback if the log holds a command in this node's name that the node does not know.
- * `op` is the operation with the command's sequence number, or NULL. */
+/* Reports that this node was rolled back to an earlier state, if the log holds a command with its
+ * id that it does not know. `op` is the operation with the command's sequence number, or NULL. */
 static void check_own_command(struct applier *a, const struct store_op *op,
 			      struct apply_outcome *outcome)
 {

@@ -15,14 +15,16 @@ struct applier_events {
 	void (*replaced)(void *ctx);
 	/* This node's disk has failed, and nothing more is applied. The applier calls this once. */
 	void (*stopped)(void *ctx, int error);
-	/* The log holds a command in this node's name that shows that the node was rolled back. */
+	/* The log holds a command with this node's id that this process did not issue. So the node
+	 * was rolled back to an earlier state. */
 	void (*went_back)(void *ctx, enum boots_verdict verdict);
 	/* A batch of entries has been applied. */
 	void (*applied)(void *ctx);
 	/* These reads have passed their barrier, and the callback must complete them. It runs after
 	 * `applied`. */
 	void (*reads)(void *ctx, struct store_op *reads);
-	/* Apply has skipped a command of this node because of a held save. */
+	/* Apply has skipped a command of this node, because the command conflicts with a held save
+	 * (store/state/hold.h). */
 	void (*blocked)(void *ctx, uint64_t sequence, uint64_t own_hold);
 	/* The applier records here how long each entry takes, without its callbacks. */
 	struct histogram *durations;

@@ -1,5 +1,5 @@
-/* boots_io.c: connects the check for rollbacks and clones (boots.h) to the network and Raft, and
- * acts on its verdict. */
+/* boots_io.c: connects the check for rolled-back or cloned machines (boots.h) to the network and
+ * Raft, and acts on its verdict. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "store/datadir.h"
@@ -51,7 +51,8 @@ void loop_boots_open(struct store *s)
 	atomic_store(&s->health.boot_unchecked, true);
 }
 
-/* The boot handshake is required once the cluster is upgraded, because version 0.2.0 lacks it. */
+/* Returns whether members must pass the handshake that detects rolled-back or cloned machines
+ * (boots.h). Version 0.2.0 lacks it, so it is required only once the cluster uses format 4. */
 static bool demands_handshake(struct store *s)
 {
 	return s->boots && store_format(s) >= MVCC_FORMAT_CHECKS;
@@ -140,8 +141,8 @@ void loop_boots_run(struct store *s, int64_t now_ns)
 	}
 }
 
-/* Saves the current members in DATA/node before the store is moved aside. That file may list only
- * the initial members. */
+/* Saves the current members in the file DATA/node, before the store is moved aside. Until then,
+ * that file may list only the initial members. */
 static void remember_members(struct store *s)
 {
 	struct identity *me = &s->identity;

@@ -10,8 +10,9 @@
 #include <stdatomic.h>
 
 struct catch_up {
-	struct store_op
-		op; /* The read barrier. It comes first, because its callback casts it back. */
+	/* The read barrier. It must be the first field, because its callback casts the pointer to
+	 * struct catch_up. */
+	struct store_op op;
 	struct inflight *pending;
 	atomic_bool complete;   /* The node has caught up. Any thread may read this flag. */
 	atomic_bool completing; /* The read barrier is in flight. */

@@ -22,14 +22,15 @@
  * chunk, and would grow its file far beyond a small quota. */
 #define SMALL_CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 #define SMALL_STORE_BYTES (UINT64_C(1) << 30)
-/* Larger writes use large chunks, since small ones would take too many sequence numbers. */
+/* Writes above this size use large chunks even in a small store, because each chunk takes a
+ * sequence number. */
 #define SMALL_CONTENT_BYTES (16u << 20)
 /* All chunks and the final command must fit in the dedup window, which limits a write to 512
  * MiB. */
 #define CHUNKS_MAX (COMMAND_WINDOW / 2)
 
 struct chunk {
-	/* This field comes first, because its callback casts it to the enclosing struct. */
+	/* `op` must be the first field, because its callback casts the pointer to struct chunk. */
 	struct store_op op;
 	struct staging *staging;
 };
@@ -37,7 +38,8 @@ struct chunk {
 struct staging {
 	struct chunked_writes *owner;
 	pthread_mutex_t mutex;
-	uint64_t sequence;   /* The sequence number of the final command. */
+	/* The sequence number of the final command, which applies the chunks. */
+	uint64_t sequence;
 	struct command last; /* The final command, which points into `last_bytes`. */
 	struct writer last_bytes;
 	bool waits;

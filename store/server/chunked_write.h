@@ -6,7 +6,7 @@
 #include "store/server/throttle.h"
 #include "store/server/waker.h"
 
-/* What all chunked writes of a node share. */
+/* The parts of the node that all its chunked writes use. */
 struct chunked_writes {
 	struct inflight *pending;
 	struct admission *admission;
@@ -14,13 +14,14 @@ struct chunked_writes {
 	struct waker *waker;
 };
 
-/* Takes over a write that needs chunks or has to wait, and returns true. Otherwise the caller sends
- * the command as one entry. `waits` is NULL if the write has passed the throttle. */
+/* Takes over a write that must be split into chunks or wait for space, and returns true. Otherwise
+ * the caller sends the command as one log entry. `waits` is the space to wait for, or NULL if the
+ * write need not wait. */
 bool chunked_write_submit(struct chunked_writes *owner, const struct command *c,
 			  const struct throttle_need *waits, struct store_op *op);
 /* Starts to send a write. The throttle calls it when the write's wait is over. */
 void chunked_write_resume(struct staging *g);
-/* Receives a write's sequence number. Pass this callback to inflight_new. */
+/* Tells a chunked write which sequence number it was given. Pass this callback to inflight_new. */
 void chunked_write_admitted(void *staging, uint64_t sequence);
 
 #endif

@@ -12,8 +12,8 @@ static void on_compaction_done(struct store_op *op)
 {
 	struct compactor *compactor = (struct compactor *)op;
 	int error = op->result.error;
-	/* These errors are expected when another node compacts first or takes over. The next check
-	 * retries. */
+	/* These errors are expected when another node compacts first or becomes the leader. The
+	 * next periodic check tries to compact again. */
 	if (error < 0 && error != -ENODATA && error != -EALREADY && error != -ETIMEDOUT &&
 	    error != -ESHUTDOWN && error != -EIO)
 		log_warn("compaction by itself was refused: %d", error);

@@ -8,8 +8,9 @@
 #include "store/server/submitter.h"
 
 struct compactor {
-	struct store_op
-		op; /* This field comes first, because its callback casts it to the compactor. */
+	/* `op` must be the first field, because its callback casts the pointer to struct
+	 * compactor. */
+	struct store_op op;
 	atomic_bool compacting; /* A compaction command is in flight. */
 	struct retention retention;
 	const struct store_config *config;

@@ -13,8 +13,9 @@
 
 /* A follower's estimate of the leader's monotonic clock. A zeroed struct holds no estimate. */
 struct forward_clock {
-	uint64_t term;    /* The clock belongs to the leader of this term. */
-	int64_t ahead_ns; /* The leader's clock is at least so far ahead of this node's. */
+	uint64_t term; /* The Raft term of the leader whose clock is estimated. */
+	/* The leader's clock is ahead of this node's clock by at least this much. */
+	int64_t ahead_ns;
 };
 
 /* Writes the leader's clock into an append or a heartbeat. Other messages stay as they are. */
@@ -23,8 +24,9 @@ void forward_clock_stamp(struct raft_message *m, int64_t now_ns);
  * message must not be of a past term. */
 void forward_clock_note(struct forward_clock *clock, const struct raft_message *m, int64_t now_ns);
 
-/* Adds a command to a frame for the leader of `term`. `expires_ns` is by this node's clock. If the
- * leader has told no clock, it runs version 0.2.0, and the command does not expire. */
+/* Adds a command to a frame for the leader of `term`. `expires_ns` is a time on this node's clock.
+ * If the leader has never sent its clock, it runs version 0.2.0, and the command does not
+ * expire. */
 void forward_add(struct writer *frame, const struct forward_clock *clock, uint64_t term,
 		 struct span command, int64_t expires_ns);
 /* The leader of `term` calls `take` for each command of a frame that has not expired, until `take`

@@ -12,7 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A group waits GROUP_COMMIT_EACH_NS for each operation that it wants, within these limits. */
+/* A group of operations waits up to GROUP_COMMIT_EACH_NS times its target size. The wait is kept
+ * between the minimum and the maximum below. */
 #define GROUP_COMMIT_EACH_NS INT64_C(250000)
 #define GROUP_COMMIT_MIN_NS INT64_C(2000000)
 #define GROUP_COMMIT_MAX_NS INT64_C(8000000)

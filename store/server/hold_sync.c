@@ -18,13 +18,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Waits are counted in ticks, so a pause of this process does not count against a holder. */
+/* Waits for an answer are counted in ticks of this length. So if this process is paused, the node
+ * that it has asked does not seem silent. */
 #define TICK_NS INT64_C(100000000)
-/* While a caller waits, a held save is published after its node has been silent for this many
- * ticks. */
+/* If an operation waits for a held save, this node publishes the save after its writing node has
+ * been silent for this many ticks. */
 #define URGENT_TICKS 10u
-/* The leader asks about each held save every PROBE_TICKS, and waits PATIENT_TICKS for the
- * answer. */
+/* Every PROBE_TICKS, the leader asks whether the file of each held save is still open. It waits
+ * PATIENT_TICKS for the answer. */
 #define PROBE_TICKS 5u
 #define PATIENT_TICKS 20u
 #define ENDINGS_MAX 64u
@@ -32,12 +33,14 @@
 
 enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2 };
 
-/* The last question between this node and another one. */
+/* The last question, "which files of your held saves are still open?", between this node and one
+ * other node. */
 struct question {
 	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
 	uint64_t epoch;
 	uint64_t ticket;
-	/* For a received question, the first call of `ask` whose result can answer it. */
+	/* For a received question, the number of the first query to the local mount (`ask`) that is
+	 * recent enough to answer it. */
 	uint64_t round;
 	bool open;
 	int64_t used_ns;
@@ -45,23 +48,27 @@ struct question {
 
 struct hold_sync {
 	struct hold_sync_config node;
-	_Atomic uint64_t ticket; /* The number of the last question that this node has asked. */
-	atomic_bool asks;        /* A waiting operation needs a new question to be sent. */
-	atomic_uint endings;     /* The number of COMMAND_HOLD_END commands in flight. */
+	/* The number (ticket) of the last question about held saves that this node has asked. */
+	_Atomic uint64_t ticket;
+	/* True if a waiting operation needs this node to send a new question about held saves. */
+	atomic_bool asks;
+	atomic_uint endings; /* The number of COMMAND_HOLD_END commands in flight. */
 
-	/* Only the loop thread uses this group of fields. */
+	/* Only the loop thread uses the fields from `sent` to `in_round`. */
 	struct question sent[PEERS_MAX];
 	struct question received[PEERS_MAX];
 	int64_t tick_ns;
-	/* The number of rounds in which the mount was asked about its open files. */
+	/* How many times the local mount has been asked which of its held saves belong to open
+	 * files. */
 	uint64_t round;
 	bool in_round;
 
-	pthread_mutex_t ask_mutex; /* This mutex is held while `ask` runs. */
+	pthread_mutex_t ask_mutex; /* This mutex is held while the mount's callback `ask` runs. */
 	void (*ask)(void *ctx);
 	void *ask_ctx;
 
-	pthread_mutex_t mutex; /* This mutex protects the mount's answer, `result`. */
+	/* This mutex protects `result`, the mount's list of held saves whose files are open. */
+	pthread_mutex_t mutex;
 	atomic_bool has_result;
 	struct writer result;
 };
@@ -93,7 +100,7 @@ void hold_sync_free(struct hold_sync *t)
 
 /* An operation that waits for held saves on behalf of a command that apply has skipped. */
 struct retry {
-	/* This field comes first, because its callback casts it to the enclosing struct. */
+	/* `op` must be the first field, because its callback casts the pointer to struct retry. */
 	struct store_op op;
 	struct hold_sync *owner;
 	uint64_t sequence;
@@ -113,8 +120,8 @@ static bool hold_sync_is_own(const struct hold_sync *s, const struct hold_entry 
 	return h->id.origin == s->node.self && h->id.epoch == s->node.epoch;
 }
 
-/* Returns whether this node's mount already shows its own held save. It does not if the file has
- * changed in the store since the writer began. */
+/* Returns whether this node's mount already serves the data of its own held save to readers. It
+ * does not if the file has changed in the store since the writer began. */
 static bool hold_sync_mount_shows(struct hold_sync *s, const struct hold_entry *h, struct span key)
 {
 	struct rev stored;
@@ -134,8 +141,8 @@ static bool hold_sync_concerns(struct hold_sync *s, const struct hold_entry *h,
 	       !(hold_sync_is_own(s, h) && hold_sync_mount_shows(s, h, key));
 }
 
-/* Returns whether the operation must wait for a held save. With `asks`, the save's node is
- * asked. */
+/* Returns whether the operation must wait for a held save. With `asks`, it also schedules a
+ * question to the writing node, whether the save's file is still open. */
 static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
@@ -292,7 +299,7 @@ static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_
 	writer_free(&w);
 }
 
-/* --- the holder --- */
+/* --- answering questions about this node's held saves --- */
 
 void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx)
 {
@@ -341,10 +348,11 @@ static void hold_sync_answer(struct hold_sync *s)
 	pthread_mutex_unlock(&s->ask_mutex);
 }
 
-/* --- the asker --- */
+/* --- asking about held saves, and ending those without an answer --- */
 
 struct hold_ending {
-	/* This field comes first, because its callback casts it to the enclosing struct. */
+	/* `op` must be the first field, because its callback casts the pointer to struct
+	 * hold_ending. */
 	struct store_op op;
 	struct hold_sync *owner;
 	struct command command;
@@ -383,8 +391,8 @@ static struct hold_ending *hold_sync_ending_new(struct hold_sync *s, const struc
 	return e;
 }
 
-/* Returns whether a held save must be published because its node has not answered in time. Saves
- * from an earlier boot of this node are published at once. */
+/* Returns whether a held save must be published because the node that wrote it has not answered in
+ * time. Saves from an earlier boot of this node are published at once. */
 static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads)
 {
 	bool orphan = h->id.origin == s->node.self && h->id.epoch != s->node.epoch;
@@ -406,8 +414,8 @@ static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status,
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
-		/* Silence does not count without a leader, because this node may be the one that is
-		 * cut off. */
+		/* Without a leader, a missing answer does not count against the node that wrote the
+		 * held save. This node may be the one that is cut off. */
 		if (status->leader == 0)
 			h->waited = 0;
 		else if (ticks && hold_sync_tick(s, h, status->role == RAFT_LEADER) &&

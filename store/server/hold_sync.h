@@ -1,8 +1,9 @@
-/* hold_sync.h: makes an operation wait until it knows whether held saves (hold.h) were closed.
+/* hold_sync.h: makes an operation wait until it knows whether the files of held saves were closed.
+ * A held save is a write that is stored, but not applied before its file's last close (hold.h).
  *
- * An operation stops waiting for a held save when the save ends or gets another part. It also stops
- * when the save's node answers that the file is still open. The question must have been sent after
- * the operation met the save. If no answer comes, this node publishes the save. */
+ * An operation stops waiting for a held save when the save ends or gets more data. It also stops
+ * when the node that wrote the save answers that the file is still open. The question must have
+ * been sent after the operation met the save. If no answer comes, this node publishes the save. */
 #ifndef TALLY_STORE_SERVER_HOLD_SYNC_H
 #define TALLY_STORE_SERVER_HOLD_SYNC_H
 
@@ -30,23 +31,26 @@ struct hold_sync_config {
 };
 
 struct hold_sync *hold_sync_new(void);
-/* Call this once, before the first entry is applied. Until then, frames are ignored. */
+/* Starts the module. Call it once, before the first log entry is applied. Until then, frames from
+ * other nodes are ignored. */
 void hold_sync_start(struct hold_sync *t, const struct hold_sync_config *config);
-/* These two implement store_on_hold_question and store_answer_holds. */
+/* The first function registers the callback that asks the mount which held saves belong to open
+ * files. The second takes the mount's answer. See store_on_hold_question in store.h. */
 void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ctx);
 void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count);
 void hold_sync_free(struct hold_sync *s);
 
 /* Returns whether a read has to wait for a held save. The caller must have paused the applier. */
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op);
-/* Completes the reads that have passed their barrier, and those parked earlier, unless they must
- * wait for held saves. The apply thread calls it. */
+/* Completes the reads that have passed their barrier, and reads that were waiting already. A read
+ * that must wait for a held save stays pending. The apply thread calls it. */
 void hold_sync_reads(struct hold_sync *s, struct store_op *reads);
-/* Resends a command that apply has skipped, once the held saves in its way are resolved. `own` is
- * the number of the command's own held save, or 0. The apply thread calls it. */
+/* Resends a command that apply has skipped, once it need no longer wait for conflicting held saves.
+ * `own` is the number of the command's own held save, or 0. The apply thread calls it. */
 void hold_sync_write(struct hold_sync *s, uint64_t sequence, uint64_t own);
 
-/* Only the loop thread calls these three functions. The first handles a PEER_HOLD frame. */
+/* Only the loop thread calls these three functions. The first handles another node's question or
+ * answer about held saves (a PEER_HOLD frame). */
 void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload);
 void hold_sync_run(struct hold_sync *s, const struct raft_status *status, int64_t now_ns);
 int64_t hold_sync_deadline_ns(struct hold_sync *s);

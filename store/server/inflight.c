@@ -25,7 +25,7 @@ struct inflight {
 	int64_t timeout_ns;
 	struct queue reads;  /* The reads, ordered by read id. Reads without an id come last. */
 	struct queue writes; /* The writes, ordered by sequence number. */
-	/* The writes that have no sequence number yet, because the window is full. */
+	/* The writes that have no sequence number yet, because this node's dedup window is full. */
 	struct queue waiting;
 	struct queue parked; /* The operations that wait for held saves. */
 	/* The writes that were refused at once, each with its error in op->refusal. */
@@ -33,15 +33,16 @@ struct inflight {
 	/* The writes, indexed by sequence number modulo COMMAND_WINDOW. */
 	struct store_op *window[COMMAND_WINDOW];
 	uint64_t next_sequence;
-	uint64_t unsent_from; /* Every write with a lower sequence number is sent or held back. */
+	/* Every write with a lower sequence number has been sent, or waits for inflight_release. */
+	uint64_t unsent_from;
 	_Atomic int64_t deferred_ns;
 	uint64_t new_reads;
 	uint64_t cancelled;
 	void (*admitted)(void *staging, uint64_t sequence);
 };
 
-/* The chunked writes that got a sequence number under the mutex. Their callback runs after the
- * unlock. */
+/* The chunked writes that got a sequence number while the table's mutex was held. The `admitted`
+ * callback runs for each of them after the unlock. */
 struct news {
 	struct {
 		void *staging;
@@ -353,7 +354,8 @@ static void time_out(struct inflight *p, const struct queue *q)
 		if (op->deadline_ns == 0 || op->deadline_ns == INT64_MAX ||
 		    (op->kind == KIND_READ && op->allow_stale))
 			continue;
-		/* A deadline of 0 would mean that the operation was cancelled. */
+		/* Use 1 as a deadline in the past, because 0 would mean that the operation was
+		 * cancelled. */
 		op->deadline_ns = 1;
 		p->cancelled++;
 	}
@@ -373,7 +375,8 @@ bool inflight_time_out(struct inflight *p, bool writes)
 	return any;
 }
 
-/* A command expires half a timeout after its deadline. The other half is left for the commit. */
+/* Returns how long after its deadline a command may still enter a log, which is half a timeout. The
+ * other half of a timeout is left for the commit. */
 static int64_t grace_ns(const struct inflight *p)
 {
 	return p->timeout_ns / 2;
@@ -387,15 +390,16 @@ void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns
 	pthread_mutex_unlock(&p->mutex);
 }
 
-/* Replaces the command by a no-op with the same id. Only the first of the two to reach the log is
- * applied, so the detached operation learns the outcome. */
+/* Replaces an expired command by a no-op with the same command id. Only the first of the two to
+ * reach the log is applied. So the operation learns whether its command took effect. */
 static void replace_by_noop(struct inflight *p, struct store_op *op)
 {
 	struct command original;
 	struct command nothing = {.type = INFLIGHT_WITHDRAWAL,
 				  .truncate_to = COMMAND_NO_TRUNCATE,
 				  .reservation = UINT64_MAX};
-	/* The applier knows a caller's command by its clock, whichever of the two is applied. */
+	/* The applier recognizes this node's commands by their clock_ns, so the no-op must carry
+	 * the same value as the original. */
 	if (command_decode((struct span){op->bytes.data, op->bytes.size}, &original) == 0) {
 		nothing.clock_ns = original.clock_ns;
 		command_done(&original);
@@ -406,8 +410,8 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 	op->withdrawn = true;
 }
 
-/* Returns the expiry time for a copy of the command that is sent now. A detached command that has
- * already expired is replaced by a no-op. */
+/* Returns the expiry time for a copy of the command that is sent now. If the command has outlived
+ * its caller (op->heir) and has expired, it is replaced by a no-op. */
 static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	int64_t last_ns = op->heir                       ? op->heir->expires_ns
@@ -664,7 +668,8 @@ bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *o
 	return waits;
 }
 
-/* Ends an overdue write. If the command may have been sent, op->heir takes it over. */
+/* Ends an overdue write. If its command may have been sent, the successor operation op->heir takes
+ * the command over. */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
 	op->inherited = op->heir && op->state != STATE_HELD && now_ns != INT64_MAX;

@@ -13,43 +13,46 @@
 
 #include "store/store.h"
 
-/* An expired command is replaced by a no-op of this type, which releases a reservation that does
- * not exist. All versions refuse the no-op with -ENOENT. No detached command has this type. */
+/* An expired command is replaced by a no-op of this type, which releases a name reservation that
+ * does not exist. All versions refuse the no-op with -ENOENT. No command that op->heir takes over
+ * has this type. */
 #define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
 struct inflight;
 
-/* Creates the table. Sequence numbers start at 1 for each node and boot. `admitted` is called
- * without the mutex, as inflight_add_held describes. */
+/* Creates the table of operations in flight. Sequence numbers start at 1 for each node and boot.
+ * `admitted` is called without the mutex, as inflight_add_held describes. */
 struct inflight *inflight_new(uint64_t origin, uint64_t epoch, int64_t timeout_ns,
 			      void (*admitted)(void *staging, uint64_t sequence));
 /* Sets the node's id in a table that was created with origin 0. Writes wait until this call. */
 void inflight_adopt(struct inflight *p, uint64_t origin, uint64_t epoch);
 void inflight_free(struct inflight *p); /* Frees the table, which must be empty. */
 
-/* Adds a read barrier. The loop requests its read index later. */
+/* Adds a read barrier to the table. The loop thread requests its Raft read index later. */
 void inflight_add_read(struct inflight *p, struct store_op *op, int64_t now_ns);
-/* Adds a write whose encoded command is in op->bytes. The command gets its id once the window has a
- * free sequence number. */
+/* Adds a write whose encoded command is in op->bytes. The command gets its id once a sequence
+ * number is free in the dedup window. */
 void inflight_add_write(struct inflight *p, struct store_op *op, int64_t now_ns);
 /* Adds the final command of a chunked write, which is not sent before inflight_release. The write
- * reserves `parts` more sequence numbers, so its chunks never wait for the window. The `admitted`
- * callback gets `staging` and the sequence number, or 0 if the write ends before it has a
- * number. */
+ * reserves `parts` more sequence numbers, so its chunks never wait for space in the dedup window.
+ * The `admitted` callback gets `staging` and the sequence number, or 0 if the write ends before it
+ * has a number. */
 void inflight_add_held(struct inflight *p, struct store_op *op, uint32_t parts, void *staging,
 		       int64_t now_ns);
 /* Adds chunk number `part`, counted from 0, of the write `sequence`. The chunk has its own
  * deadline. */
 void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequence, uint32_t part,
 		       int64_t now_ns);
-/* Gives a held-back write its encoded command and a new deadline, and lets it be sent. The function
- * takes ownership of `bytes`, even if the write has ended. */
+/* Gives a write from inflight_add_held its encoded command and a new deadline, and lets it be sent.
+ * The function takes ownership of `bytes`, even if the write has ended. */
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
-/* Implements store_join. */
+/* Makes `op` wait for the command that `heir` took over from an earlier operation. store_join in
+ * store.h has the contract. */
 bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
-/* Implements store_expire. */
+/* Limits how long the command that `heir` took over is resent. store_expire in store.h has the
+ * contract. */
 void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns);
 /* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
 void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
@@ -65,9 +68,10 @@ bool inflight_time_out(struct inflight *p, bool writes);
  * a log from its `expires_ns` on. */
 void inflight_send(struct inflight *p, int64_t now_ns,
 		   bool (*send)(void *ctx, struct span command, int64_t expires_ns), void *ctx);
-/* Returns the time until which a deferred write waits for a second write, or 0 if none waits. */
+/* A write with op->deferred waits to share a Raft round with the next write. Returns the time at
+ * which that wait ends, or 0 if no write waits. */
 int64_t inflight_deferred_ns(struct inflight *p);
-/* Ends the delay of a deferred write. Returns false if no write was deferred. */
+/* Lets a write that was submitted with op->deferred be sent now. Returns false if there is none. */
 bool inflight_hurry(struct inflight *p);
 /* Marks the writes that were sent before `before_ns` as unsent, because they may have been lost. */
 void inflight_resend(struct inflight *p, int64_t before_ns);
@@ -82,11 +86,11 @@ bool inflight_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
 /* Parks an operation that waits for held saves, until its deadline or inflight_take_parked. Returns
  * true if the operation has been cancelled meanwhile. */
 bool inflight_park(struct inflight *p, struct store_op *op);
-/* Marks a write that apply has skipped. Returns false if the write has ended or is already
- * marked. */
+/* Marks a write as skipped by apply, because it conflicts with a held save. Returns false if the
+ * write has ended or is already marked. */
 bool inflight_block(struct inflight *p, uint64_t sequence);
-/* Resends a skipped write with a flag that its held saves are resolved. Without `settled`, only
- * clears the mark. */
+/* Clears the mark of inflight_block. With `settled`, it also resends the write, with a flag that
+ * tells apply not to skip it for held saves again. */
 void inflight_unblock(struct inflight *p, uint64_t sequence, bool settled);
 
 /* The take functions remove operations, and return them as a list linked by op->next, or NULL. Each
@@ -103,7 +107,7 @@ bool inflight_has_issued(struct inflight *p, uint64_t sequence);
 struct store_op *inflight_take_passed(struct inflight *p,
 				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
 /* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
- * been sent, its op->heir stays in the table in its place. */
+ * been sent, its successor operation (op->heir) stays in the table to receive the outcome. */
 struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);
 struct store_op *inflight_take_all(struct inflight *p, int error);
 /* Returns whether a cancelled operation still waits for inflight_take_overdue. */

@@ -24,14 +24,14 @@
 #include "store/snapshot/thread.h"
 #include "store/watch/watch.h"
 
-/* A disk counts as stalled after so many seconds without finishing a save. */
+/* A disk counts as stalled after this many seconds without finishing a write to the Raft log. */
 #define STORE_STALL_S 3
 
 /* The store_op.kind of a membership request. inflight.c defines the other kinds. */
 #define OP_MEMBERS 3
 
-/* The advice keeps the damaged data at first, because it may be the only full copy until another
- * member leads. */
+/* This advice tells the operator to keep the damaged data at first. It may be the only full copy
+ * until another member leads. */
 #define STORE_DAMAGED_ADVICE                                                                       \
 	"keep DATA until another member leads, then stop this node, remove its DATA and start it " \
 	"with cluster="
@@ -51,8 +51,9 @@ struct loop {
 	bool runs;
 	atomic_bool closing;  /* The node is shutting down, so a leader transfers its leadership. */
 	atomic_bool stopping; /* The loop thread must exit. */
-	atomic_uint_fast64_t
-		stored; /* The id of the last save that the log writer has made durable. */
+	/* The id of the last batch of Raft state and log entries that the log writer has made
+	 * durable. */
+	atomic_uint_fast64_t stored;
 	pthread_mutex_t fetched_mutex;
 	struct fetched *fetched;
 	pthread_mutex_t requests_mutex;
@@ -62,7 +63,7 @@ struct loop {
 	struct mvcc *incoming; /* A snapshot that Raft has accepted, and that is being installed. */
 	/* When this node last gave up leadership because its store is damaged. */
 	int64_t gave_way_ns;
-	/* After a full disk, the replica is not started before this time. */
+	/* If a full disk kept Raft from starting, the next attempt waits until this time. */
 	int64_t begin_again_ns;
 };
 
@@ -70,8 +71,8 @@ struct store {
 	struct store_config config;
 	char *strings[3]; /* The copies of the strings to which `config` points. */
 	struct identity identity;
-	char author_node
-		[AUTHOR_NODE_BYTES]; /* A copy of the node's name that any thread may read. */
+	/* A copy of the node's name that any thread may read. */
+	char author_node[AUTHOR_NODE_BYTES];
 	bool unreadable; /* The node cannot start, because its log or its store is damaged. */
 	bool ended;      /* All threads of the node have exited. */
 
@@ -83,24 +84,27 @@ struct store {
 	struct watch_hub *watch;
 	struct exports *dumps;
 
-	/* The connection to the cluster. */
+	/* The fields that connect this node to the other members. */
 	struct peer_net *net; /* The transport, or NULL on a single node without a network. */
 	struct membership *membership;
 	struct monitors monitors;
 
-	/* The fields of this group are set once the node knows its id and starts its replica. */
-	atomic_bool takes_part; /* The replica has started, so other threads may use this group. */
-	atomic_bool alone;      /* This node was the only voter when its replica started. */
-	uint64_t epoch;         /* The number that identifies this boot of the node. */
+	/* The fields of this group are set once the node knows its id and starts Raft (the
+	 * replica). */
+	/* True once Raft has started, so other threads may use the fields of this group. */
+	atomic_bool takes_part;
+	atomic_bool alone; /* This node was the only voter when its replica started. */
+	uint64_t epoch;    /* The number that identifies this boot of the node. */
 	struct wal *wal;
 	struct wal_writer *writer;
 	struct raft *raft;
 	struct replica *replica;
 	struct applier *applier;
 	struct snapshots *snapshots;
-	struct boots *boots; /* The check for rollbacks and clones, or NULL without a network. */
+	/* The check that detects a rolled-back or cloned machine, or NULL without a network. */
+	struct boots *boots;
 
-	/* The path of an operation. */
+	/* The modules that a read or write passes through. */
 	struct admission admission;
 	struct throttle throttle;
 	struct chunked_writes chunked;
@@ -155,12 +159,13 @@ void loop_send_report(struct store *s, int64_t now_ns);
 
 /* --- boots_io.c: nodes that were rolled back or cloned --- */
 
-/* Starts the check for rollbacks and clones. Raft must be open. */
+/* Starts the check that detects a rolled-back or cloned machine. Raft must be open. */
 void loop_boots_open(struct store *s);
-/* Runs the boot handshake and acts on its verdict. The loop calls it after it has read its
- * frames. */
+/* Runs the handshake that detects a rolled-back or cloned machine, and acts on its verdict. The
+ * loop calls it after it has read its frames. */
 void loop_boots_run(struct store *s, int64_t now_ns);
-/* These callbacks filter the transport's frames and Raft's messages by the sender's boot. */
+/* These callbacks filter the transport's frames and Raft's messages. They drop traffic with a
+ * member whose current run has not passed the check for rollbacks and clones. */
 bool loop_boots_accepts(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 bool loop_boots_passes(void *ctx, const struct raft_message *m);
 /* Stops this node because it was rolled back or cloned. `witness` names the source of the verdict.
@@ -181,7 +186,8 @@ void loop_trim_log(struct store *s, const struct raft_status *status, uint64_t *
 void loop_reset_log(void *ctx, uint64_t index, uint64_t term);
 void loop_installed(void *ctx);
 void loop_want_snapshot(void *ctx, uint64_t to);
-/* Makes a received snapshot the store on disk. The log writer's thread calls it. */
+/* Replaces the store's directory on disk by a received snapshot. The log writer's thread calls
+ * it. */
 int loop_switch_stores(void *ctx, uint64_t index, uint64_t term);
 
 #endif

@@ -14,7 +14,7 @@
 #define REVOKES_IN_FLIGHT_MAX 256u
 
 struct ending {
-	/* This field comes first, because its callback casts it to the enclosing struct. */
+	/* `op` must be the first field, because its callback casts the pointer to struct ending. */
 	struct store_op op;
 	struct lease_expiry *expiry;
 	uint64_t id;
@@ -62,9 +62,9 @@ static void revoke_lease(struct lease_expiry *expiry, const struct lease_due *du
 	expiry->submitter.submit(expiry->submitter.ctx, &c, &e->op);
 }
 
-/* Undoes the unconfirmed publishes whose deadline has passed. Their leases are not enough, because
- * a new leader restarts all lease timers. An undo that needs several commands also continues
- * here. */
+/* Undoes each unconfirmed `tallyctl publish` whose deadline has passed. Waiting for its lease to
+ * expire is not enough, because a new leader restarts all lease timers. An undo that needs several
+ * commands also continues here. */
 static void expiry_undo(struct lease_expiry *expiry, int64_t now_ns)
 {
 	struct drafts drafts;

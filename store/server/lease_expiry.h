@@ -1,4 +1,5 @@
-/* lease_expiry.h: revokes expired leases, and undoes publishes that were not confirmed in time.
+/* lease_expiry.h: revokes expired leases, and undoes each `tallyctl publish --confirm` that was not
+ * confirmed in time.
  *
  * The loop thread calls these functions. Only the leader proposes commands. */
 #ifndef TALLY_STORE_SERVER_LEASE_EXPIRY_H

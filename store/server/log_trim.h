@@ -7,8 +7,8 @@
 /* The log retains this many entries for absent members, within its newest WAL_KEEP_SEGMENTS
  * segments. A member that lacks more gets a snapshot. */
 #define TRIM_KEEP_ENTRIES 10000u
-/* A snapshot transfer keeps later entries in the log, up to this log size. A slower member needs a
- * second snapshot. */
+/* While a snapshot is sent to a member, the log retains the entries after that snapshot, up to this
+ * log size. A member that is too slow for that needs a second snapshot. */
 #define TRIM_HELD_BYTES_MAX (UINT64_C(1) << 30)
 
 struct trim_facts {

@@ -164,8 +164,8 @@ static void publish_counts(struct store *s)
 static void replica_cb_reads_confirmed(void *ctx)
 {
 	struct store *s = ctx;
-	/* The counters are published first, so a reader that has finished finds its round in the
-	 * metrics. */
+	/* Publish Raft's counters before the reads complete. A caller whose read has finished then
+	 * finds its read index round in the metrics. */
 	publish_counts(s);
 	applier_wake(s->applier);
 }
@@ -202,16 +202,17 @@ static void replica_cb_members_committed(void *ctx, const struct raft_members *c
 
 /* --- the loop --- */
 
-/* Raft gets the current time before each frame, because the process may have been paused. Otherwise
- * a lease promise could count from before its request. */
+/* Raft gets the current time before each frame, because the process may have been paused. With a
+ * stale time, this node's promise for a read lease could count from before the lease was
+ * requested. */
 static void take_replica_frame(struct store *s, const struct peer_frame *frame)
 {
 	replica_tick(s->replica, clock_mono_ns());
 	replica_frame(s->replica, frame->from, frame->kind, frame->payload);
 }
 
-/* Handles a frame of the boot handshake. The verdict is updated at once, because it decides whether
- * the next frame is accepted. */
+/* Handles a frame of the handshake that detects rolled-back or cloned machines (boots.h). The
+ * verdict is updated at once, because it decides whether the next frame is accepted. */
 static bool take_hello(struct store *s, const struct peer_frame *frame)
 {
 	if (frame->kind != PEER_JOIN || !s->boots ||
@@ -365,11 +366,14 @@ struct turns {
 	struct raft_status status;
 	uint64_t stored;
 	uint64_t trimmed;
-	/* The boot clock at the start of the turn, read before Raft is given the time. */
+	/* The value of clock_boot_ns at the start of this loop iteration, read before Raft is given
+	 * the time. */
 	int64_t began_boot_ns;
 	int64_t house_ns;
 	int64_t room_ns;
-	int64_t fail_writes_ns; /* Without a majority, writes fail next at this time. */
+	/* While no majority is reachable, the next batch of waiting writes is failed at this
+	 * time. */
+	int64_t fail_writes_ns;
 	bool failed;
 	bool handed_over;
 };
@@ -390,8 +394,8 @@ static void take_events(struct store *s, struct turns *t)
 	}
 }
 
-/* Returns whether no majority has been heard from for timeout=. A new node counts the members in
- * cluster=. */
+/* Returns whether this node has heard from no majority for the duration of timeout=. Until Raft has
+ * started, the majority is that of the members in cluster=. */
 static bool majority_timed_out(struct store *s)
 {
 	static const struct raft_members unknown;

@@ -29,7 +29,8 @@ struct store_metrics {
 	uint64_t leaders_seen;
 	uint64_t read_rounds_begun;
 	uint64_t read_questions_asked;
-	/* The number of reads that this node answered alone, under its lease. */
+	/* The number of reads that this node answered under its read lease, without asking another
+	 * node. */
 	uint64_t leased_reads;
 	/* The number of reads that needed a read index from the cluster. */
 	uint64_t barriers_asked;

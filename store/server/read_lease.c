@@ -5,8 +5,8 @@
 
 #define LEASE_NS (RAFT_LEASE_MS * INT64_C(1000000))
 #define RENEW_NS (LEASE_NS / 5)
-/* Writes wait for a lease holder even if its leases arrive expired. So after this many late leases
- * in a row, the node renews rarely. */
+/* Writes must wait for a node with a read lease, even if its leases have expired when they arrive.
+ * So after this many late leases in a row, the node renews only every LATE_RENEW_NS. */
 #define LATE_MAX 3
 #define LATE_RENEW_NS INT64_C(10000000000)
 
@@ -18,15 +18,16 @@ void read_lease_renew(struct read_lease *l, struct raft *raft, int64_t now_ns, i
 	raft_lease_ask(raft, (uint64_t)(boot_ns + LEASE_NS));
 }
 
-/* Schedules the next renewal from the time of the grant, so members that shared a round share the
- * next one too. */
+/* Schedules the next renewal from the time of the grant. Members whose leases were granted in one
+ * round of messages then share the next round too. */
 static void read_lease_granted(struct read_lease *l)
 {
 	l->late = clock_boot_ns() >= atomic_load(&l->end_ns) ? l->late + 1 : 0;
 	l->due_ns = clock_mono_ns() + (l->late < LATE_MAX ? RENEW_NS : LATE_RENEW_NS);
 }
 
-/* The index is stored first, so a reader that sees the new end time also sees the new index. */
+/* The lease's log index is stored before its end time. So a reader that sees the new end time also
+ * sees the new index. */
 void read_lease_publish(struct read_lease *l, struct raft_lease lease)
 {
 	atomic_store(&l->index, lease.index);

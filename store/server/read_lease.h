@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 
 struct read_lease {
-	_Atomic int64_t end_ns; /* The lease ends at this time of clock_boot_ns. */
+	_Atomic int64_t end_ns; /* The read lease ends when clock_boot_ns reaches this value. */
 	_Atomic uint64_t index;
 	int64_t due_ns; /* The monotonic time of the next renewal. */
 	uint32_t late;  /* The number of consecutive leases that had expired when they arrived. */

@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The search for lost writes waits this long before a probe, and again after it. */
+/* If a forwarded write is not applied within this time, a probe (struct probe) checks whether it
+ * was lost. The node waits as long again before it resends the write. */
 #define PROBE_NS 250000000
 /* While operations are in flight, their deadlines are checked at this interval. */
 #define TICK_NS 50000000
@@ -28,11 +29,13 @@ struct held {
 struct probe {
 	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
 	uint64_t ticket;
-	uint64_t index; /* The leader answered with this read index. */
-	/* The last log index when the answer came. A write that reached the leader is at or below
-	 * this index or the read index. */
+	uint64_t index; /* The read index with which the leader answered the probe. */
+	/* This node's last log index when the probe was answered. A write that reached the leader
+	 * is at or below this index or the read index. */
 	uint64_t last;
-	int64_t sent_ns; /* The probe follows the writes that were sent before this time. */
+	/* The time at which the probe was sent. It covers the writes that were forwarded before
+	 * then. */
+	int64_t sent_ns;
 	/* By this time, the applier should have applied the writes that reached the leader. */
 	int64_t due_ns;
 };
@@ -44,21 +47,24 @@ struct replica {
 	struct writer message;      /* A scratch buffer for encoding messages. */
 	struct writer forward;      /* The next frame for the leader is built here (forward.h). */
 	struct raft_entry *entries; /* A scratch array for decoding entries. */
-	/* The messages that must wait until a save is durable, ordered by save id. */
+	/* The Raft messages that must wait until a write to the log is durable, ordered by the id
+	 * of that write. */
 	struct held *held;
 	struct held *held_last;
 	uint32_t held_count;
-	uint64_t saved;  /* The id of the last save that was requested. */
-	uint64_t stored; /* The id of the last save that is durable. */
-	/* The id of the save that installs a snapshot. It is UINT64_MAX before that save is
-	 * requested, and 0 without a snapshot. */
+	/* The id of the last write to the Raft log that was requested (the callback `save`). */
+	uint64_t saved;
+	uint64_t stored; /* The id of the last write to the Raft log that is durable. */
+	/* The id of the log write (`save`) that installs a snapshot. It is UINT64_MAX before that
+	 * write is requested, and 0 without a snapshot. */
 	uint64_t installing;
 	uint64_t ticket; /* The id of the last read index request for callers' reads. */
 	uint64_t leader; /* Writes were last sent to this leader, in the term `term`. */
 	uint64_t term;
 	struct probe probe;
 	struct forward_clock leader_clock;
-	/* The disk last finished a save, or got one while it was idle, at this time. */
+	/* The time at which the disk last finished a write to the Raft log, or was given one while
+	 * idle. */
 	int64_t disk_ns;
 	int64_t overdue_ns; /* The time at which deadlines were last checked. */
 	int64_t now_ns;
@@ -128,8 +134,8 @@ static bool is_unwanted(const struct replica *r, const struct raft_message *m)
 	return (r->quiet && (m->type == RAFT_PREVOTE || m->type == RAFT_VOTE)) || !passes(r, m);
 }
 
-/* Queues messages until the save that they acknowledge is durable. Beyond HELD_MAX, messages are
- * dropped, which Raft tolerates. */
+/* Queues messages until the log write that they acknowledge is durable. Beyond HELD_MAX, messages
+ * are dropped, which Raft tolerates. */
 static void hold_messages(struct replica *r, uint64_t save, const struct raft_message *messages,
 			  uint32_t count)
 {
@@ -254,11 +260,13 @@ static bool forward_command(void *ctx, struct span command, int64_t expires_ns)
 	return true;
 }
 
-/* Advances the probe, and then resends the forwarded writes that it has shown to be lost. */
+/* Detects forwarded writes that never reached the leader, and resends them. Each call advances the
+ * probe (struct probe) by at most one state. */
 static void find_lost_writes(struct replica *r, const struct raft_status *status)
 {
 	struct probe *p = &r->probe;
-	/* The log may have been truncated since the answer. */
+	/* The log may have been truncated since the probe was answered, so p->last is capped at the
+	 * log's end. */
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
 	if (p->state == PROBE_NONE && inflight_has_sent(r->pending, r->now_ns - PROBE_NS)) {
 		*p = (struct probe){
@@ -273,8 +281,8 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 	}
 }
 
-/* Records the answer to a probe. The leader sends the entries for earlier writes before that
- * answer. */
+/* Records the leader's answer to the read index request that probes for lost writes. The leader
+ * sends the entries for earlier writes before that answer. */
 static void note_probe_answer(struct replica *r, const struct raft_ready *ready)
 {
 	struct raft_status status;

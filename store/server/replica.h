@@ -19,12 +19,12 @@ struct replica_callbacks {
 	void *ctx;
 	/* Sends a frame, which may be lost. */
 	void (*send)(void *ctx, uint64_t to, enum peer_kind kind, struct span payload);
-	/* Makes a copy of the state and entries durable, in order. The owner then calls
-	 * replica_stored. */
+	/* Writes a copy of Raft's hard state and of the entries to disk, in the order of the calls.
+	 * Once they are durable, the replica's owner calls replica_stored. */
 	void (*save)(void *ctx, uint64_t save, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
-	/* Announces that the next save installs the snapshot from replica_install. That save
-	 * durably replaces the store, and restarts the log after (index, term). */
+	/* Announces that the next call of `save` installs the snapshot from replica_install. That
+	 * call durably replaces the store, and restarts the log after (index, term). */
 	void (*reset)(void *ctx, uint64_t index, uint64_t term);
 	/* The snapshot is now durable. The applier must switch to it after the entries already
 	 * passed to `apply`. */
@@ -38,13 +38,13 @@ struct replica_callbacks {
 	void (*apply)(void *ctx, const struct raft_entry *entries, uint32_t count);
 	/* Some reads have received their read index, so the applier may complete them. */
 	void (*reads_confirmed)(void *ctx);
-	/* Reports the read lease, before anything that depends on it is sent or applied. It is NULL
-	 * if this node uses no lease. */
+	/* Reports this node's read lease, before anything that depends on it is sent or applied.
+	 * The callback is NULL if this node uses no read lease. */
 	void (*lease)(void *ctx, struct raft_lease lease);
 	/* Raft uses a new configuration, so the transport must connect to its members. The
 	 * configuration may still be rolled back. */
 	void (*members)(void *ctx, const struct raft_members *in_force);
-	/* This configuration has been committed. */
+	/* Reports that Raft has committed a new configuration of members. */
 	void (*members_committed)(void *ctx, const struct raft_members *committed);
 	/* Returns whether the applier's queue is full. The replica then accepts no new writes. */
 	bool (*apply_is_full)(void *ctx);
@@ -84,9 +84,11 @@ void replica_fail(struct replica *r);
 
 /* Sends new operations, performs Raft's output, and fails the operations that are overdue. */
 void replica_run(struct replica *r);
-/* Returns for how long saves have waited without the disk finishing one; 0 if none waits. */
+/* Returns for how long writes to the Raft log have waited without the disk finishing one, or 0 if
+ * none waits. */
 int64_t replica_disk_wait_ns(const struct replica *r);
-/* When replica_tick and replica_run should be called again if nothing else happens. */
+/* Returns the time at which replica_tick and replica_run should be called again if nothing else
+ * happens. */
 int64_t replica_deadline_ns(const struct replica *r);
 
 #endif

@@ -20,7 +20,8 @@
 #define UNCOMMITTED_BYTES_MAX (64u << 20)
 #define INFLIGHT_APPENDS_MAX 64
 #define PACE_MS 5
-/* A read id holds the node's boot count above this bit, and a counter below it. */
+/* The id of a read index request holds the node's boot count from this bit up, and a counter in the
+ * lower bits. */
 #define EPOCH_SHIFT 40
 #define HAND_OVER_NS 1000000000
 
@@ -55,8 +56,9 @@ static int open_log(struct store *s, char *why, size_t why_size)
 	return rc;
 }
 
-/* Opens the state machine. A record that fails here has a valid checksum, so the other members
- * probably hold the same record. The data is therefore not moved aside for a fresh copy. */
+/* Opens the state machine. A record that cannot be decoded here has a valid checksum, so the other
+ * members probably hold the same record. Fetching a fresh copy from them would not help, so the
+ * data is not moved aside. */
 static int open_apply(struct store *s, const char *dir, char *why, size_t why_size)
 {
 	int rc = apply_open(s->mvcc, &s->apply);
@@ -152,8 +154,8 @@ static int open_net(struct store *s, char *why, size_t why_size)
 	return peer_net_open(&config, &s->net, why, why_size);
 }
 
-/* Checks that the log and the store still exist. Only DATA/node may be left, for example if their
- * disk is not mounted. */
+/* Checks that the log and the store still exist. They can be missing while the identity file
+ * DATA/node remains, for example if their disk is not mounted. */
 static int check_data(struct store *s, char *why, size_t why_size)
 {
 	if (s->identity.id == 0 || s->identity.unused)
@@ -277,8 +279,8 @@ int store_start_replica(struct store *s, char *why, size_t why_size)
 	loop_boots_open(s);
 	loop_make_replica(s);
 	atomic_store(&s->takes_part, true);
-	/* Data that was moved aside is not needed now, because another member leads and has it
-	 * all. */
+	/* A damaged log and store that were moved aside are not needed now, because another member
+	 * leads and has all the data. */
 	datadir_drop_aside(s->config.data);
 	return 0;
 }
@@ -417,7 +419,8 @@ int store_open(const struct store_config *config, struct store **out, char *why,
 	if (rc < 0) {
 		struct identity identity = s->identity;
 		char *data = strdup(config->data);
-		/* The data directory stays locked until its earlier state is restored. */
+		/* Keep the data directory locked until the files that this failed start has created
+		 * are removed. */
 		s->identity.lock_fd = -1;
 		bool damaged = s->unreadable,
 		     replaceable = damaged && knows_others(&identity, config);
@@ -514,8 +517,8 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
-/* Completes a read under the lease, or returns false. As after any barrier, nothing is applied
- * while op->done runs, and all applied writes have been reported to their callers. */
+/* Completes a read under this node's read lease, or returns false. As after any barrier, nothing is
+ * applied while op->done runs, and all applied writes have been reported to their callers. */
 static bool read_under_lease(struct store *s, struct store_op *op)
 {
 	uint64_t index;

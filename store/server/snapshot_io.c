@@ -22,7 +22,8 @@ static void on_transfer_over(void *ctx, uint64_t to)
 	replica_snapshot_over(s->replica, to);
 }
 
-/* This pause keeps two damaged members from passing leadership back and forth. */
+/* A leader with a damaged store waits this long between attempts to transfer leadership. So two
+ * damaged members do not keep passing leadership back and forth. */
 #define GIVE_WAY_AGAIN_NS INT64_C(10000000000)
 
 /* The store is too damaged to send a snapshot. The node keeps serving what it can read, but tries

@@ -10,18 +10,22 @@
 
 /* This node's view of the cluster, as published for other threads. */
 struct cluster_status {
-	uint64_t id; /* The id of this node, or its random incarnation number until it has an id. */
+	/* The id of this node. Until it has one, this is a random number that identifies the node
+	 * (its incarnation). */
+	uint64_t id;
 	uint64_t cluster_id;
 	char name[STORE_NAME_MAX];
 	struct members members;
-	char health[STORE_HEALTH_BYTES]; /* The membership's health message, or an empty string. */
+	/* The text that describes a problem with this node's membership, or an empty string. */
+	char health[STORE_HEALTH_BYTES];
 	struct liveness_table heard;
 	/* The names of the members that have gone silent, or "none". */
 	char silent[STORE_HEALTH_BYTES];
 	/* The address of a member whose host name does not resolve, or an empty string. */
 	char unresolved[128];
 	int64_t forged_ns; /* The time of the last frame that failed authentication, or 0. */
-	/* The time of the last frame that showed that only one side has a secret, or 0. */
+	/* The time of the last frame that showed that only one of two nodes has the option secret=
+	 * set, or 0. */
 	int64_t unsealed_ns;
 	int64_t at_ns; /* The monotonic time at which this status was published. */
 	bool begins;   /* The node is new, and has not found a running cluster. */
@@ -34,10 +38,13 @@ struct status_board {
 	pthread_cond_t changed; /* The loop signals this when the role, leader or term changes. */
 	struct raft_status raft;
 	struct cluster_status cluster;
-	int64_t health_ns;        /* The monotonic time at which cluster.health last changed. */
-	bool health_logged;       /* The current text of cluster.health has been logged. */
-	uint64_t frames_forged;   /* The transport's count of forged frames at the last update. */
-	uint64_t frames_unsealed; /* The transport's count of unsealed frames at the last update. */
+	int64_t health_ns;  /* The monotonic time at which cluster.health last changed. */
+	bool health_logged; /* The current text of cluster.health has been logged. */
+	/* The transport's count of frames that failed authentication, at the last update. */
+	uint64_t frames_forged;
+	/* The transport's count of frames refused because only one side has a secret=, at the last
+	 * update. */
+	uint64_t frames_unsealed;
 };
 
 /* The faults of this node. Any thread may read and set them. */
@@ -46,8 +53,9 @@ struct node_health {
 	atomic_bool disk_stalls; /* The log has waited for the disk for STORE_STALL_S seconds. */
 	atomic_bool damaged;     /* Some data in the store has failed its checksum. */
 	atomic_int boot_verdict; /* An enum boots_verdict: was this node rolled back or cloned? */
-	atomic_bool
-		boot_unchecked; /* The members have not yet confirmed that its data is current. */
+	/* The other members have not yet confirmed that this node's data was not rolled back to an
+	 * earlier state. */
+	atomic_bool boot_unchecked;
 };
 
 /* The counters behind @status and @metrics. Any thread may change them. */

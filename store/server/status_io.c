@@ -11,7 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A frame that was refused within this time can explain why there is no leader. */
+/* If the transport has refused a frame within this time, the health text gives that as the reason
+ * for having no leader. */
 #define REFUSED_LATELY_NS INT64_C(5000000000)
 
 static bool is_recent(const struct cluster_status *shown, int64_t at_ns)
@@ -396,8 +397,8 @@ static void survey_describe(struct store *s, const struct member *m, struct cloc
 		out->heard_ns = liveness_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
 	else if (r)
 		out->heard_ns = now.mono_ns - r->at_ns;
-	/* An outdated report is left out. A live member that stops reporting runs an older version
-	 * now. */
+	/* Leave out a member's status report if it is much older than the member's last frame. A
+	 * member that sends frames but no reports now runs an older version. */
 	if (r && now.mono_ns - r->at_ns - out->heard_ns < SURVEY_DOWN_NS)
 		out->report = r->report;
 }

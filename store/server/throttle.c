@@ -11,7 +11,7 @@
 #include <sys/param.h>
 
 #define WAIT_NS_MAX INT64_C(2000000000)
-/* Between two disk measurements, one node's writes may take 1/8 of its free space. */
+/* Between two disk measurements, this node's writes may take 1/8 of the free space on its disk. */
 #define LOG_PART 8u
 /* A write by root of up to this size never waits for log space. */
 #define SMALL_BYTES (128u << 10)
@@ -37,7 +37,8 @@ bool throttle_passes(struct throttle *throttle, const struct throttle_need *need
 {
 	if (throttle_awaits_log(throttle, need))
 		return false;
-	/* A draft never waits for compaction, because the draft itself may pin the history. */
+	/* The upload of a tree (a draft) never waits for compaction, because the draft itself may
+	 * keep history from being compacted. */
 	if (!need->draft &&
 	    quota_awaits_compaction(throttle->admission, need->content + need->records, need->uid))
 		return false;

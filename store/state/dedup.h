@@ -9,8 +9,8 @@
 
 #include <stdbool.h>
 
-/* The size of a dedup window's bitmap. The extra word allows a low-water mark in the middle of a
- * word. */
+/* The number of 64-bit words in a dedup window's bitmap. There is one extra word, because the
+ * window's lowest sequence number can lie in the middle of a word. */
 #define DEDUP_WORDS (COMMAND_WINDOW / 64u + 1u)
 #define DEDUP_NAME_BYTES 32
 
@@ -33,9 +33,10 @@ struct dedup_window {
 	uint64_t seen[DEDUP_WORDS];
 	/* The inode number ranges allocated to the node in this boot, newest first. */
 	struct dedup_ino_range numbers[DEDUP_RANGES];
-	/* True if the store may hold chunks of staged writes from this node. */
+	/* True if the store may hold chunks of large writes from this window's node. */
 	bool stages;
-	/* All staged writes of the node's current boot have numbers below this one. */
+	/* All chunked (staged) writes of the node's current boot have sequence numbers below this
+	 * value. */
 	uint64_t stages_end;
 	char name[DEDUP_NAME_BYTES];
 };
@@ -60,8 +61,8 @@ struct raft_members;
 void dedup_table_retain(struct dedup_table *s, struct mvcc *m, const struct raft_members *members);
 
 /* Returns true and marks the operation as applied, unless it was applied or abandoned before. In
- * both cases the window adopts the id's low-water mark. Sets *moved if that mark or the boot
- * epoch advanced. */
+ * both cases the window adopts the low-water mark in the command's id. Sets *moved if that mark or
+ * the boot epoch advanced. */
 bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved);
 /* Returns true if the operation was already applied, or was abandoned by its node. Changes
  * nothing. */

@@ -32,7 +32,8 @@ enum draft_verb {
 	 * -EALREADY  An overlapping tree awaits its confirmation. */
 	DRAFT_PUBLISH = 1,
 	/* Starts a draft that restores `path` as of `revision`. Fails with -ENOENT if the path
-	 * exists neither then nor now, and no pending undo is cancelled. */
+	 * exists neither then nor now, unless the step cancels the automatic undo of an unconfirmed
+	 * publish. */
 	DRAFT_ROLLBACK,
 	/* Adds the tree entries in `data` to the draft. Can fail with -E2BIG. */
 	DRAFT_ENTRIES,
@@ -77,7 +78,7 @@ struct draft_outcome {
 	/* The bytes of old content that remain to be copied. If nonzero, the tree is unchanged,
 	 * and the client must repeat the commit step. */
 	uint64_t left_bytes;
-	uint64_t added; /* The number of keys added. The next two fields count keys too. */
+	uint64_t added; /* The numbers of keys that the draft adds, changes and deletes. */
 	uint64_t changed;
 	uint64_t deleted;
 };
@@ -92,15 +93,17 @@ struct draft {
 	/* True if the draft restores the tree of `revision`, and has no uploaded entries. */
 	bool restores;
 	uint64_t revision; /* The draft's base revision, which compaction must preserve. */
-	/* If nonzero, the draft undoes revision + 1 at this cluster time, or when its lease
-	 * ends. */
+	/* If nonzero, this draft is the automatic undo of the unconfirmed publish that made
+	 * `revision` + 1. The undo runs at this cluster time, or when the draft's lease ends. */
 	int64_t undo_ns;
-	uint64_t first_ino; /* Entry i gets the inode number first_ino + i if it needs a new one. */
+	/* Tree entry i gets the inode number first_ino + i, if its file needs a new inode. */
+	uint64_t first_ino;
 	uint32_t count;
 	uint32_t chunks; /* The number of stored chunks of tree entries. */
 	uint64_t entries_bytes;
 	uint64_t blocks_bytes;
-	/* The entry and block number at which the upload of blocks continues. */
+	/* The tree entry, and the block of its file, at which the upload of file blocks
+	 * continues. */
 	uint32_t block_entry;
 	uint32_t block_number;
 	struct span path;
@@ -111,14 +114,15 @@ struct drafts {
 	uint32_t count;
 	void *memory; /* The buffer that the drafts' paths point into. */
 };
-/* Loads all drafts, on any thread. Returns 0, or -EBADMSG or an mvcc.h error with no drafts.
- * Always call drafts_done afterwards. A pending undo from a restored backup is disarmed: the end
- * of its lease only frees its data. */
+/* Loads all drafts, on any thread. Returns 0, or -EBADMSG or an mvcc.h error with no drafts. Always
+ * call drafts_done afterwards. If the store was restored from a backup, pending automatic undos of
+ * publishes are cancelled. The end of their leases then only frees their data. */
 int drafts_load(struct mvcc *m, struct drafts *out);
 void drafts_done(struct drafts *d);
 /* Stores all drafts whose lease is not 0. Call it between mvcc_begin and mvcc_end. */
 void drafts_save(struct mvcc *m, const struct drafts *d);
-/* Returns the pending undo of an unconfirmed tree that overlaps `path`, or NULL. */
+/* Returns the draft that will undo an unconfirmed publish of a tree that overlaps `path`, or
+ * NULL. */
 const struct draft *drafts_unconfirmed(const struct drafts *d, struct span path);
 
 /* A copy of the drafts without their paths, for threads that must not wait for the disk. Apply

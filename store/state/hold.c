@@ -15,8 +15,8 @@
 
 #define PREFIX "hold/"
 #define NAME_BYTES 24
-/* With this size, a chunk takes as many LMDB pages as a file block, so freed pages can be
- * reused. */
+/* Held data is stored in chunks of this size. Each takes as many LMDB pages as a file block, so
+ * freed pages can be reused. */
 #define CHUNK_BYTES (MVCC_BLOCK_BYTES - 4)
 
 static struct hold_entry *hold_new(uint32_t slot)
@@ -100,7 +100,7 @@ struct hold_entry *hold_find(const struct hold_table *t, const struct hold_id *i
 	return NULL;
 }
 
-/* --- what a hold affects --- */
+/* --- the files and commands that a held save affects --- */
 
 static struct span hold_last_name(struct span key)
 {
@@ -146,8 +146,8 @@ bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span ke
 static bool hold_conflicts(const struct hold_entry *h, struct mvcc *m, const struct command *c)
 {
 	switch (c->type) {
-	/* These commands can read or change any key. Revoking a lease also passes its file locks
-	 * to waiters. */
+	/* These commands conflict with every held save, because they can read or change any key.
+	 * Revoking a lease also passes its file locks to waiters. */
 	case COMMAND_TXN:
 	case COMMAND_LOAD:
 	case COMMAND_DRAFT:
@@ -183,7 +183,7 @@ bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct 
 	return false;
 }
 
-/* --- content --- */
+/* --- the data of held saves --- */
 
 static int hold_join_chunk(void *ctx, struct span chunk)
 {

@@ -37,15 +37,18 @@ struct hold_entry {
 	struct command command; /* The decoded form of `encoded`. */
 
 	/* The fields below are not replicated. hold_sync.c uses them under the table's mutex. */
-	/* The id of the newest query, "is the file still open?", whose answer an operation waits
-	 * for. */
+	/* Nodes ask the writing node whether a held save's file is still open. This is the id of
+	 * the newest such query whose answer an operation waits for. */
 	uint64_t wanted;
-	/* The id of the newest query to which the holding node answered that the file is open. */
+	/* The id of the newest query to which the node that wrote this held save answered that its
+	 * file is still open. */
 	uint64_t answered;
-	uint32_t waited; /* The number of timer ticks for which a query has been unanswered. */
+	/* The number of timer ticks for which a query about this held save has been unanswered. */
+	uint32_t waited;
 	/* The number of timer ticks since a command last added to this held save. */
 	uint32_t age;
-	/* True if a caller waits for the query, and not just the leader's periodic check. */
+	/* True if a read or write waits for the answer about this held save. False if only the
+	 * leader's periodic check asks. */
 	bool urgent;
 };
 
@@ -77,8 +80,8 @@ int hold_key(const struct hold_entry *h, struct mvcc *m, char *key);
 bool hold_affects_ino(const struct hold_entry *h, uint64_t ino);
 /* Returns true if publishing the held save changes or creates the file or directory at `key`. */
 bool hold_affects_key(const struct hold_entry *h, struct mvcc *m, struct span key);
-/* Returns true if the command conflicts with a held save. Its issuer must then ask the holding
- * node whether the file is closed. */
+/* Returns true if the command conflicts with a held save. Its issuer must then ask the node that
+ * wrote the save whether the file is closed. */
 bool hold_table_blocks(const struct hold_table *t, struct mvcc *m, const struct command *c);
 /* Appends the byte ranges of a held save to `out`, with each part encoded as by
  * command_ranges_encode. */

@@ -37,9 +37,10 @@ struct lease {
 	uint32_t ttl_s;
 	uint64_t renewals;
 	struct attached **slots;
-	uint32_t slots_count; /* One past the highest slot in use. */
+	/* One past the highest index in `slots` that holds an attached key. */
+	uint32_t slots_count;
 	uint32_t slots_capacity;
-	uint32_t free_from; /* All slots below this index are in use. */
+	uint32_t free_from; /* All slots below this index hold an attached key. */
 	/* The fields below are local to this node, and are not replicated. */
 	/* The value of `renewals` when this node last restarted the lease's timer. */
 	uint64_t noted;

@@ -89,8 +89,8 @@ static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
 	return i;
 }
 
-/* Each other account counts for at most half of the remaining space. Otherwise one user who has
- * deleted much data would block all others. */
+/* The history of each user other than `uid` counts for at most half of the remaining space.
+ * Otherwise one user who has deleted much data would block all others. */
 bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room)
 {
 	uint32_t place = ledger_place(l, uid);

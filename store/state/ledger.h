@@ -10,21 +10,23 @@
 
 /* The maximum number of per-user history accounts. Further users share the last account. */
 #define LEDGER_ACCOUNTS_MAX 64u
-/* In this period, each user's history account decays by half of the space available for history. */
+/* In this period, the history charged to each user shrinks by half of the space available for
+ * history. */
 #define LEDGER_PERIOD_S 3600
 
 struct ledger_account {
 	uint32_t uid;
 	/* The bytes of history that the user has created, less the decay over time. */
 	uint64_t bytes;
-	uint64_t revision; /* The last revision that was charged to this account. */
+	uint64_t revision; /* The last revision whose history was charged to this user. */
 };
 
 /* The history accounts of all users. A new store has a zeroed ledger. */
 struct ledger {
 	uint64_t written;   /* The total bytes that commands have ever stored. */
 	int64_t decayed_ns; /* The cluster time up to which the accounts have been decayed. */
-	/* The last revision that replaced or deleted a file, and its user. */
+	/* The last revision that replaced or deleted a file, and the user who made that
+	 * revision. */
 	uint64_t replaced_revision;
 	uint32_t replaced_uid;
 	/* The last revision in which a user other than replaced_uid replaced or deleted a file. */
@@ -38,8 +40,9 @@ int ledger_load(struct mvcc *m, struct ledger *out);
 /* Stores the ledger. Call it between mvcc_begin and mvcc_end. */
 void ledger_save(struct mvcc *m, const struct ledger *l);
 
-/* Decays the accounts for the elapsed time. `room` is the space for history in bytes. An account
- * is removed once the compact revision `floor` reaches its last revision. */
+/* Reduces the history charged to each user, according to the elapsed time. `room` is the space for
+ * history in bytes. A user's account is removed once the compact revision `floor` reaches the
+ * account's last revision. */
 void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
 /* Returns true if the user may create `bytes` more history. Users share `room` bytes by the rule
  * in user_share.h. */
@@ -50,7 +53,7 @@ void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most
 
 /* Records that the user replaced or deleted a file in this revision. */
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);
-/* Returns true if another user has replaced or deleted a file after the compact revision
+/* Returns true if a user other than `uid` has replaced or deleted a file after the compact revision
  * `floor`. */
 bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t floor);
 

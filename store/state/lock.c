@@ -43,7 +43,8 @@ static bool has_room(const struct table *t, const struct lock *want)
 				 LOCKS_PER_LEASE_MAX, 2);
 }
 
-/* The check needs two free entries, because a new lock can split an existing lock of its owner. */
+/* A lock request needs two free table entries, because a new lock can split an existing lock of its
+ * owner. */
 int locks_check(struct locks *l, const struct lock *want, bool waits)
 {
 	const struct table *t = &l->has;

@@ -44,9 +44,9 @@ struct table {
 	uint32_t files_count;
 	uint32_t files_capacity;
 	struct entry **slots;
-	uint32_t slots_count; /* One past the highest slot in use. */
+	uint32_t slots_count; /* One past the highest slot that holds a lock or a waiter. */
 	uint32_t slots_capacity;
-	uint32_t free_from; /* All slots below this index are in use. */
+	uint32_t free_from; /* All slots below this index hold a lock or a waiter. */
 	uint32_t held_count;
 	uint32_t waiting_count;
 	struct lock_count *counts;
@@ -78,7 +78,7 @@ void table_clear(struct table *t);
 /* Writes the changed slots to the store. The caller must not hold l->lock. */
 void lock_table_persist(struct locks *l, struct mvcc *m);
 
-/* --- lock_rules.c: pure --- */
+/* --- lock_rules.c: pure functions that find conflicts and deadlocks --- */
 
 bool lock_same_owner(const struct lock *a, const struct lock *b);
 bool lock_overlaps(const struct lock *a, const struct lock *b);

@@ -30,7 +30,7 @@ struct reservation {
 
 struct reservations {
 	uint32_t count;
-	uint32_t end; /* One past the highest slot in use. */
+	uint32_t end; /* One past the highest slot that holds a reservation. */
 	struct reservation slots[RESERVATIONS_MAX];
 };
 

@@ -201,7 +201,8 @@ struct reading {
 	const struct watch *w;
 	struct watch_batch *b;
 	uint64_t main; /* The revision whose events are being added to the batch. */
-	/* The batch's size before that revision. `events` is its event count at that point. */
+	/* The size of the batch before the events of revision `main`. `events` is the batch's event
+	 * count at that point. */
 	size_t bytes;
 	uint32_t events;
 	bool full;
@@ -298,8 +299,8 @@ int watch_read(struct watch_hub *h, struct watch *w, struct watch_batch *b)
 		pthread_rwlock_rdlock(&h->lock);
 		here = ring_has(h, w->next);
 	}
-	/* The ring serves events even after compaction has removed them from the store, so the
-	 * watcher gets whole revisions. */
+	/* The ring serves events even after compaction has removed them from the store. So
+	 * compaction cannot cut a revision short for a watcher that reads the ring. */
 	if (here)
 		read_ring(h, w, &r);
 	bool to_come = !here && !rev_less(w->next, h->next);

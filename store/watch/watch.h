@@ -59,8 +59,8 @@ uint64_t watch_count(const struct watch_hub *h);
 /* Returns true if the store has revisions that the watcher has not read yet. */
 bool watch_ready(const struct watch_hub *h, const struct watch *w);
 
-/* Returns the last revision of which listeners were notified. All commands up to it have been
- * answered. */
+/* Returns the last revision of which listeners were notified. The callers of all commands up to
+ * that revision have received their results. */
 uint64_t watch_notified_revision(const struct watch_hub *h);
 
 /* Returns the oldest revision whose events have not been compacted. */
