@@ -1,7 +1,7 @@
 /*
  * pidfile.h: records which daemon uses a data directory. The store holds a lock on DATA/lock, and
- * the daemon writes its process ID into this file. A second daemon can then name the first in its
- * error message.
+ * the daemon writes its process ID into this file. A second daemon that finds the directory locked
+ * can then name this process in its error message.
  */
 #ifndef TALLY_CMD_LIB_PIDFILE_H
 #define TALLY_CMD_LIB_PIDFILE_H
@@ -11,15 +11,19 @@
 #include <sys/types.h>
 
 /*
- * Records the ID of this process and the device number of its mount (0 for none). Errors are
- * ignored, because the record is only informational.
+ * Writes the daemon's process ID and the device number of its mount (0 for none) into DATA/lock.
+ * Errors are ignored, because the record is only informational.
  */
 void pidfile_write(const char *data, dev_t device);
-/* Returns the recorded process ID, or 0 if there is none. The process may have exited since. */
+/*
+ * Returns the daemon's process ID from DATA/lock, or 0 if there is none. The process may have
+ * exited since.
+ */
 int pidfile_read_pid(const char *data);
 /*
- * Sleeps briefly before the caller retries a locked DATA, because umount returns before the old
- * daemon has exited. *tries starts at 0. Returns false without sleeping after a total of 5 seconds.
+ * Sleeps briefly before the caller tries again to lock the data directory. The previous daemon may
+ * still hold the lock, because umount returns before that daemon has exited. *tries starts at 0.
+ * Returns false without sleeping after a total of 5 seconds.
  */
 bool pidfile_wait_for_exit(int *tries);
 /*

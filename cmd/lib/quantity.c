@@ -7,7 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A unit suffix and its factor. The empty name stands for a number without a suffix. */
+/*
+ * A unit suffix, such as "ms" or "K", and the factor by which it multiplies a number. The empty
+ * suffix stands for a number without a unit.
+ */
 struct unit {
 	const char *name;
 	uint64_t factor;

@@ -57,8 +57,8 @@ int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t wh
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	/*
-	 * Each process gets its own seed. Otherwise all calls from a script would go to the first
-	 * endpoint.
+	 * Each process gets its own random seed for the load balancer. Otherwise all tallyctl calls
+	 * from a script would go to the first endpoint.
 	 */
 	const struct client_config config = {.endpoints = ctl->options->endpoints,
 					     .policy = ctl->options->policy,

@@ -17,7 +17,10 @@
 #define WRITES ((unsigned)(RATE * SECONDS))
 #define VALUE_BYTES 1024u
 #define SECOND_NS INT64_C(1000000000)
-/* The thresholds for a pass. They are the same as in `etcdctl check perf`. */
+/*
+ * The thresholds that `tallyctl check perf` must meet to pass. They are the same as in `etcdctl
+ * check perf`.
+ */
 #define SLOWEST_S_MAX 0.5
 #define STDDEV_S_MAX 0.1
 #define THROUGHPUT_MIN (0.9 * RATE)
@@ -78,7 +81,10 @@ static void perf_send_write(struct perf_load *l, struct perf_client *o)
 				  .busy = true};
 	const struct rpc_request r = {
 		.type = REQUEST_PUT, .key = {key, strlen(key)}, .value = {value, sizeof(value)}};
-	/* The submit cannot fail, because CLIENTS is below CLIENT_CALLS_MAX. */
+	/*
+	 * Submitting the write cannot fail, because the test's CLIENTS concurrent calls are fewer
+	 * than the client's limit, CLIENT_CALLS_MAX.
+	 */
 	client_submit(l->ctl->client, &o->call, &r);
 	l->sent++;
 }

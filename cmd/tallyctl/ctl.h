@@ -12,7 +12,7 @@
 /* The exit statuses of tallyctl. */
 enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 };
 
-/* A bit for each option that only some commands accept. */
+/* A bit for each command-line option that only some tallyctl commands accept. */
 enum ctl_given {
 	GIVEN_PREFIX = 1,
 	GIVEN_REV = 2,
@@ -39,7 +39,7 @@ enum ctl_given {
 
 struct ctl_options {
 	const char *endpoints;
-	const char *secret; /* The path of the file with the cluster's key, or NULL. */
+	const char *secret; /* The path of the file with the cluster's secret key, or NULL. */
 	enum balance_policy policy;
 	int64_t timeout_ns;
 	bool json;
@@ -73,15 +73,19 @@ void ctl_options_parse(int argc, char **argv, struct ctl_options *out);
 struct ctl {
 	const struct ctl_options *options;
 	struct client *client;
-	struct secret *secret; /* The key of the cluster, or NULL if none was given. */
-	char **args;           /* The arguments of the command, without the command name. */
+	/* The secret key that encrypts traffic to the cluster, or NULL if none was given. */
+	struct secret *secret;
+	char **args; /* The arguments of the command, without the command name. */
 	int args_count;
 };
 
 /* Opens a client for the endpoints in the options. Returns the errors of client_open. */
 int ctl_connect(const struct ctl *ctl, struct client **out, char *why, size_t why_size);
 
-/* Each function from here to ctl_check runs a command, and returns an enum ctl_exit. */
+/*
+ * Each function from here to ctl_check runs one tallyctl command, and returns its exit status (enum
+ * ctl_exit).
+ */
 int ctl_get(struct ctl *ctl);
 int ctl_put(struct ctl *ctl);
 int ctl_del(struct ctl *ctl);
@@ -101,7 +105,10 @@ int ctl_compact(struct ctl *ctl);
 int ctl_snapshot(struct ctl *ctl);
 /* Returns true for `snapshot save`. The other snapshot commands work offline on a file. */
 bool ctl_snapshot_needs_node(const struct ctl_options *o);
-/* Prints the ID, revision and key count of a cluster that restore or recover has created. */
+/*
+ * Prints the cluster ID, revision and key count of the cluster that `tallyctl snapshot restore` or
+ * `tallyctl recover` has created.
+ */
 void ctl_print_restored(const struct ctl *ctl, const struct restored *r);
 /* Runs `tallyctl recover`, which works offline on a data directory. */
 int ctl_recover(struct ctl *ctl);
@@ -124,7 +131,10 @@ int ctl_call(struct ctl *ctl, struct client_call *call, const struct rpc_request
 /* Prints on stderr why a call has timed out or was rejected. Returns the matching exit status. */
 int ctl_report_failure(struct ctl *ctl, const struct client_call *call);
 
-/* Returns how long an endpoint may hold a WATCH request of this client before it must respond. */
+/*
+ * Returns how long an endpoint may wait for a change before it must respond to a WATCH request (a
+ * long poll) of this client.
+ */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl);
 
 /* Parses a lease ID of up to 16 hex digits. The ID 0 is invalid. */
@@ -139,23 +149,23 @@ int ctl_lease_grant(struct ctl *ctl, uint64_t ttl_s, uint64_t *id);
 void ctl_catch_interrupts(void);
 int ctl_interrupted(void);
 /*
- * Works like client_call, but returns -EINTR after a signal. The request may then have been
- * executed or not.
+ * Sends a request and waits for the response, like client_call, but returns -EINTR after a signal.
+ * It is then unknown whether the request was executed.
  */
 int ctl_call_interruptible(struct ctl *ctl, struct client_call *call, const struct rpc_request *r);
 /* Sleeps for `ms` milliseconds. A caught signal, past or new, ends the sleep at once. */
 void ctl_pause(int64_t ms);
 
 /*
- * Returns true if a component of the key looks like a revision path or a control file. A mount
- * could not reach a file with such a key.
+ * Returns true if a component of the key has a name that the mount reserves for old revisions or
+ * for control files such as @status. A file with such a key could not be reached through a mount.
  */
 bool ctl_key_reserved(struct span key);
 /* Reads all of stdin into `w`. Returns -EFBIG if the input exceeds `bytes_max`. */
 int ctl_read_stdin(struct writer *w, size_t bytes_max);
 /*
- * Returns a JSON object with the key and attributes of a file. With `value`, it also has the
- * content.
+ * Returns a JSON object with the key and attributes of a file. If `value` is true, the object also
+ * has the file's content.
  */
 json_t *ctl_kv_json(const struct kv *kv, bool value);
 /* Parses a decimal number. Signs, blanks and suffixes are rejected. */

@@ -24,14 +24,15 @@ enum side { OLD, NEW, SIDES };
 struct difference {
 	struct span key;
 	/*
-	 * The old and the new entry of the key. An entry is NULL if the key is missing on that
-	 * side.
+	 * The key's entries in the old and the new listing. An entry is NULL if its listing lacks
+	 * the key.
 	 */
 	const struct listing_item *item[SIDES];
 	uint64_t revision[SIDES];
 	const char *what;
 	/*
-	 * The properties that differ, as bits of enum aspect. It is 0 for an added or deleted key.
+	 * The properties in which the old and the new file differ, as bits of enum aspect. The
+	 * value is 0 for an added or deleted key.
 	 */
 	unsigned aspects;
 };
@@ -107,7 +108,10 @@ static int diff_fetch(struct ctl *ctl, const struct difference *d, enum side sid
 	return status;
 }
 
-/* Runs diff(1) on the first two files, and writes its output into the third file. */
+/*
+ * Runs diff(1) on the old and the new content, which are the first two of `files`. The output goes
+ * into the third file.
+ */
 static int diff_run(FILE *files[SIDES + 1])
 {
 	char names[SIDES][32];

@@ -7,7 +7,10 @@
 #include <string.h>
 #include <time.h>
 
-/* The state of the output of `get`, which may span several pages. */
+/*
+ * The state of printing the result of `tallyctl get`, which may arrive in several responses
+ * (pages).
+ */
 struct get_output {
 	const struct ctl_options *options;
 	uint64_t revision;
@@ -122,8 +125,8 @@ int ctl_get(struct ctl *ctl)
 		l.count += call.response.count;
 		l.more = call.response.flags & PROTOCOL_MORE;
 		/*
-		 * Read the next page at the same revision, from the same node, which surely has
-		 * this revision.
+		 * Read the next page at the revision of the first page. Ask the same node again,
+		 * because it certainly has that revision.
 		 */
 		r.rev = l.revision;
 		r.limit = o->limit ? o->limit - l.count : 0;

@@ -17,13 +17,19 @@ void ctl_json_init(void);
 
 /* Returns a JSON string. Each byte that is not valid UTF-8 becomes U+FFFD. */
 json_t *ctl_json_string(struct span text);
-/* Works like ctl_json_string, but returns JSON null for an empty C string. */
+/* Returns a JSON string like ctl_json_string, but returns JSON null for an empty C string. */
 json_t *ctl_json_string_or_null(const char *text);
 /* Returns a JSON number. Jansson's integers are signed, so a value from 2^63 on is rounded. */
 json_t *ctl_json_u64(uint64_t number);
-/* Returns an ID or a hash as a string of 16 hex digits. Most parsers would round a number. */
+/*
+ * Returns a 64-bit identifier or hash as a JSON string of 16 hex digits, because most JSON parsers
+ * would round such a large number.
+ */
 json_t *ctl_json_hex(uint64_t id);
-/* Sets the field NAME to `bytes` if they are valid UTF-8, or else NAME_base64 to their base64. */
+/*
+ * Stores `bytes` in the field NAME of a JSON object if they are valid UTF-8. Otherwise stores their
+ * base64 encoding in the field NAME_base64.
+ */
 void ctl_json_set_bytes(json_t *object, const char *name, struct span bytes);
 
 /* Prints a value without a newline. */
@@ -32,9 +38,10 @@ void ctl_json_print(json_t *value);
 void ctl_json_print_line(json_t *value);
 
 /*
- * These functions stream an array of any length, with one item on each line. If `head` is not
- * NULL, the array is the field `name` of an object, after the fields of `head`. Only then `tail`
- * is not NULL either: it is an object with the fields that follow the array, and may be empty.
+ * These functions print a JSON array of any length item by item, with one item on each line. If
+ * `head` is not NULL, the array is the field `name` of an object, after the fields of `head`.
+ * `tail` must be NULL exactly if `head` is NULL. It is an object with the fields that follow the
+ * array, and may be empty.
  */
 void ctl_json_list_begin(json_t *head, const char *name);
 void ctl_json_list_item(json_t *item, bool first);

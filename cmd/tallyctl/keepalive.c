@@ -53,8 +53,8 @@ static int64_t keepalive_renew(struct keepalive *k)
 {
 	struct client_call call = {.endpoint = CLIENT_ANY};
 	/*
-	 * Count the TTL from before the request. That is safe, because the leader starts counting
-	 * later.
+	 * Count the lease's TTL from before the renewal is sent. The leader starts counting later,
+	 * so the lease lives at least as long as this process assumes.
 	 */
 	int64_t asked_ns = clock_mono_ns();
 	int rc = client_call(
@@ -151,7 +151,7 @@ void keepalive_stop(struct keepalive *k)
 	pthread_cond_signal(&k->wake);
 	pthread_mutex_unlock(&k->lock);
 	pthread_join(k->thread, NULL);
-	/* If the revoke fails, the lease expires by itself. */
+	/* If the request to revoke the lease fails, the lease expires by itself. */
 	client_call(k->ctl->client, &call,
 		    &(struct rpc_request){.type = REQUEST_LEASE_REVOKE, .rev = k->lease});
 	client_call_done(&call);

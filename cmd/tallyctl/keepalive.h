@@ -14,7 +14,7 @@ int keepalive_start(struct ctl *ctl, uint64_t ttl_s, struct keepalive **out);
 uint64_t keepalive_lease(const struct keepalive *k);
 /*
  * Returns true if the lease has ended, or may have expired because no renewal succeeded in time.
- * The caller then holds no lock any more.
+ * The caller must then treat every lock under this lease as lost.
  */
 bool keepalive_lost(struct keepalive *k);
 /* Stops the renewals, and tries to revoke the lease, which deletes its keys. Frees `k`. */

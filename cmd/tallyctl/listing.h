@@ -12,9 +12,14 @@
 #include "store/command/tree.h"
 
 struct listing_item {
-	/* The attributes of the key. Its `data` holds the digests of the content and the xattrs. */
+	/*
+	 * The attributes of the file. `entry.data` holds the digests of its content and its xattrs.
+	 */
 	struct tree_entry entry;
-	/* The first of all hard links to this file. `next` leads through the other links. */
+	/*
+	 * `first` is the first listing item among all hard links to this file. `next` leads through
+	 * the other links.
+	 */
 	const struct listing_item *first;
 	const struct listing_item *next;
 };
@@ -24,14 +29,17 @@ struct listing {
 	size_t count;
 	/* The revision of the listing. It is 0 for a local directory, whose xattrs are not read. */
 	uint64_t revision;
-	/* True if the cluster has the tree, even if it has omitted all entries as unchanged. */
+	/*
+	 * True if the listed path exists in the cluster, even if the node has omitted all its
+	 * entries as unchanged.
+	 */
 	bool exists;
 	struct writer bytes;
 };
 
 /*
- * Fetches the listing of `path` at `revision`, where 0 means now. If `other` is not 0, keys that
- * are the same at revision `other` may be omitted.
+ * Fetches the listing of `path` at `revision`, where 0 means now. `other` is a revision to compare
+ * with, or 0. The node may omit keys that are the same at both revisions.
  */
 int listing_fetch(struct ctl *ctl, struct span path, uint64_t revision, uint64_t other,
 		  struct listing *out);
@@ -57,8 +65,8 @@ struct local_tree {
 };
 int listing_scan(const struct local_tree *tree, struct listing *out);
 /*
- * Reads a scanned file or symlink again, and calls `fn` for each block of MVCC_BLOCK_BYTES. Fails
- * if `fn` fails, or if the content has changed since the scan.
+ * Reads a local file or symlink again after the directory scan, and calls `fn` for each block of
+ * MVCC_BLOCK_BYTES. Fails if `fn` fails, or if the content has changed since the scan.
  */
 int listing_read(const struct local_tree *tree, const struct tree_entry *e,
 		 int (*fn)(void *ctx, struct span block), void *ctx);

@@ -126,8 +126,9 @@ static uint64_t local_file_number(const struct stat *st)
 }
 
 /*
- * Returns the mode to publish for a file, whose ACL is not copied. With an ACL, the group bits are
- * the ACL mask, which may allow far more than the group has. So the mode is narrowed.
+ * Returns the mode that a local file gets in the cluster, where its ACL is not copied. With an ACL,
+ * the group bits are the ACL mask, which may allow far more than the group has. So the mode is
+ * narrowed until it gives no user more access than the ACL does.
  */
 static uint32_t local_mode(int dir, const char *name, const struct stat *st)
 {

@@ -67,8 +67,8 @@ static void log_print_row(struct table *t, const struct log_line *l)
 }
 
 /*
- * Looks up a missing user name on this machine. A daemon records only the uid if it has not cached
- * the name yet.
+ * Looks up the user name of a change's author on this machine, if the change has only a uid. A
+ * daemon records only the uid if it has not cached the name yet.
  */
 static void log_complete_user(struct log_output *out, struct author *a)
 {

@@ -76,7 +76,8 @@ static int member_list_command(struct ctl *ctl)
 }
 
 /*
- * Sends a change of the member that r->key names. On success, prints the word `done` and this name.
+ * Sends a membership request for the member that r->key names. On success, prints the verb in
+ * `done` and the member's name.
  */
 static int request_member_change(struct ctl *ctl, const struct rpc_request *r, const char *done)
 {

@@ -41,8 +41,8 @@ static struct span string_span(const char *s)
 }
 
 /*
- * Creates the key of this waiter, and stores its create revision. The transaction is idempotent, so
- * retries are safe.
+ * Creates the key that represents this process in the mutex's queue, and stores the key's create
+ * revision. The transaction is idempotent, so retries are safe.
  */
 static int create_waiter_key(struct ctl *ctl, struct ctl_mutex *c, const char *value)
 {
@@ -75,8 +75,8 @@ static int create_waiter_key(struct ctl *ctl, struct ctl_mutex *c, const char *v
 }
 
 /*
- * Returns true if the key is NAME/ followed by 16 characters without a slash. Deeper keys belong to
- * other locks.
+ * Returns true if the key belongs to a waiter for this mutex: NAME/ followed by the 16 characters
+ * of a lease ID. Keys with a further slash belong to other mutexes.
  */
 static bool is_waiter_key(const struct kv *kv, size_t prefix_size)
 {
@@ -155,8 +155,8 @@ static int wait_for_key_change(struct ctl *ctl, struct ctl_mutex *c, const char 
 		if (rc == 0 && keepalive_lost(c->keepalive))
 			rc = -ECANCELED;
 		/*
-		 * A watch error, such as a compaction, may hide a change. The caller then lists the
-		 * waiters again.
+		 * A watch error, such as a compaction, may hide a change of the watched key. So an
+		 * error counts as a change, and the caller lists the waiters again.
 		 */
 		changed = rc == 0 && (call.response.error || call.response.kvs_count > 0);
 		r.rev = rc == 0 && call.response.error == 0 ? call.response.revision : r.rev;

@@ -11,7 +11,10 @@
 struct ctl_mutex {
 	struct keepalive *keepalive;
 	char key[PROTOCOL_KEY_MAX + 32];
-	/* The create revision of `key`. It orders the waiters, and serves as a fencing token. */
+	/*
+	 * The create revision of this process's waiter key. It orders the waiters, and serves as a
+	 * fencing token.
+	 */
 	uint64_t revision;
 };
 

@@ -1,5 +1,6 @@
 /*
- * tallyctl on-change: runs a command when the changes below a path have settled.
+ * tallyctl on-change: runs a command when files below a path have changed, and have then stayed
+ * unchanged for a quiet period.
  *
  * The watch is a position in the history, so no change is lost while a command runs or the cluster
  * is down. An endpoint that reports no changes may be lagging or partitioned. So a linearizable
@@ -26,21 +27,29 @@ struct on_change {
 	struct client_call call;
 	/* The revision at which the watch continues, or 0 before the watch has begun. */
 	uint64_t next;
-	/* The encoded offset within revision `next`, if a large revision was split. */
+	/*
+	 * The encoded offset within revision `next` at which the watch continues, if the events of
+	 * that revision span several responses.
+	 */
 	struct writer sub;
 	/* The revision of the last change for which the command has not run yet, or 0. */
 	uint64_t changed;
 	/*
-	 * The revision of the last run, or 0. The run is repeated if the mount has changed during
-	 * it.
+	 * The revision for which the user's command last ran, or 0. The command runs again if the
+	 * node's mount went away or was replaced during that run.
 	 */
 	uint64_t ran;
-	uint64_t mount;      /* The ID of the node's mount, as REQUEST_STATUS last reported it. */
+	/*
+	 * The random ID of the watched node's FUSE mount, from its last status response. A
+	 * different ID shows that the mount has changed.
+	 */
+	uint64_t mount;
 	uint64_t cluster_id; /* The ID of the watched cluster, or 0 while it is unknown. */
 	int64_t settled_ns;
 	/* True while the cluster does not answer. The user has then been warned. */
 	bool unanswered;
-	int status; /* The exit status. Any value but CTL_DONE ends the main loop. */
+	/* The exit status of `tallyctl on-change`. Any value but CTL_DONE ends the main loop. */
+	int status;
 };
 
 static void on_change_note(struct on_change *w, uint64_t revision)
@@ -50,8 +59,8 @@ static void on_change_note(struct on_change *w, uint64_t revision)
 }
 
 /*
- * Skips history that cannot be read. The gap counts as a change, because an extra run is safer than
- * a missed run.
+ * Moves the watch past revisions that cannot be read. The gap counts as a change, because an extra
+ * run of the user's command is safer than a missed run.
  */
 static void on_change_skip_to(struct on_change *w, uint64_t next, const char *why)
 {
@@ -80,7 +89,10 @@ static bool on_change_call(struct on_change *w, const struct rpc_request *r)
 	} else if (w->next == 0) {
 		w->status = ctl_report_failure(w->ctl, &w->call);
 	} else {
-		/* Retry after any error. Even DATA is missing while a node is being restored. */
+		/*
+		 * Retry the request after any error. Even the node's data directory is missing
+		 * while the node is being restored.
+		 */
 		if (!w->unanswered) {
 			ctl_report_failure(w->ctl, &w->call);
 			ctl_message("on-change: waiting for the cluster");
@@ -93,8 +105,8 @@ static bool on_change_call(struct on_change *w, const struct rpc_request *r)
 }
 
 /*
- * Returns true if `key` is at or below the watched path. A watch of the prefix "conf" also reports
- * "config".
+ * Returns true if `key` is at or below the watched path. This filter is needed because a watch of
+ * the prefix "conf" also reports "config".
  */
 static bool on_change_covers(const struct on_change *w, struct span key)
 {
@@ -138,8 +150,8 @@ static uint64_t on_change_cluster_id(struct span status)
 }
 
 /*
- * Checks whether the endpoint now has another mount or belongs to another cluster. Returns true if
- * the endpoint has answered.
+ * Checks whether the node's mount ID or cluster ID has changed since the last check. Returns true
+ * if the node has answered.
  */
 static bool on_change_check_node(struct on_change *w)
 {
@@ -162,8 +174,8 @@ static bool on_change_check_node(struct on_change *w)
 }
 
 /*
- * Catches up with the commit point of the cluster. Returns true if there was no new change, and the
- * mount exists.
+ * Reads the watch up to the cluster's newest committed revision. Returns true if the watched path
+ * had no new change, and the node's mount exists.
  */
 static bool on_change_is_quiet(struct on_change *w)
 {
@@ -178,7 +190,10 @@ static bool on_change_is_quiet(struct on_change *w)
 	if (w->unanswered) {
 		ctl_message("on-change: the cluster answers again");
 		w->unanswered = false;
-		/* Restart the settle time, because blocked writers may continue now. */
+		/*
+		 * Restart the quiet period before the next run, because writers that the outage has
+		 * blocked may continue now.
+		 */
 		on_change_note(w, w->changed);
 	}
 	if (w->next > newest + 1)
@@ -186,7 +201,10 @@ static bool on_change_is_quiet(struct on_change *w)
 	while (w->next <= newest)
 		if (!on_change_read(w, 1))
 			return false;
-	/* Check the node again, because it may have restarted during these reads. */
+	/*
+	 * Check the node's mount and cluster ID again, because the node may have restarted while
+	 * the watch was read.
+	 */
 	if (w->changed && !on_change_check_node(w))
 		return false;
 	if (w->mount == PROTOCOL_UNMOUNTED)
@@ -222,7 +240,10 @@ static void on_change_act(struct on_change *w)
 {
 	char *const test[] = {"/bin/sh", "-c", (char *)w->ctl->options->test, NULL};
 	int status = test[2] ? on_change_spawn(w, test) : 0;
-	/* Discard the result of --test if files have changed while the test ran. */
+	/*
+	 * Discard the result of the user's --test command if watched files have changed while it
+	 * ran.
+	 */
 	if (test[2] && !on_change_is_quiet(w))
 		return;
 	bool runs = status == 0;
@@ -234,7 +255,10 @@ static void on_change_act(struct on_change *w)
 	on_change_check_node(w);
 }
 
-/* Returns the timeout for the next long poll. It is never 0, which would start a new watch. */
+/*
+ * Returns the timeout for the next long poll. It is never 0, because the node treats a request with
+ * timeout 0 as a new watch.
+ */
 static uint64_t on_change_wait_ms(const struct on_change *w)
 {
 	uint64_t most_ms = ctl_watch_wait_ms(w->ctl);
@@ -262,8 +286,8 @@ int ctl_on_change(struct ctl *ctl)
 		    (w.changed && clock_mono_ns() < w.settled_ns))
 			continue;
 		/*
-		 * Check for a quorum even without changes, to fail over from a partitioned
-		 * endpoint.
+		 * Make a linearizable read even if nothing has changed. It fails on a partitioned
+		 * endpoint, and the watch then moves to another endpoint.
 		 */
 		if (on_change_is_quiet(&w) && w.changed)
 			on_change_act(&w);

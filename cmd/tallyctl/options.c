@@ -88,7 +88,10 @@ static bool timeout_parse(const char *text, int64_t *out)
 	return quantity_duration(text, out) == 0 && *out > 0 && *out <= TIMEOUT_MAX_NS;
 }
 
-/* Parses an option value that must be the word `no` or the word `yes`. Sets *out for `yes`. */
+/*
+ * Parses an option value that must be one of the two words passed in `no` and `yes`. *out becomes
+ * true for the word in `yes`.
+ */
 static bool choice_parse(const char *text, const char *no, const char *yes, bool *out)
 {
 	*out = strcmp(text, yes) == 0;
@@ -171,7 +174,7 @@ static bool option_set(struct ctl_options *o, int code, const char *text)
 	}
 }
 
-/* Stores an option of log, rollback or publish, and passes all other options to option_set. */
+/* Stores an option of the commands log, rollback or publish. All other options go to option_set. */
 static bool option_set_any(struct ctl_options *o, int code, const char *text)
 {
 	int64_t ns;
@@ -215,8 +218,9 @@ static void option_value_error(struct ctl_options *o, const char *name, const ch
 }
 
 /*
- * Rejects an --exclude pattern with a slash. A fix is suggested only for trailing slashes, since
- * one component of a longer path would match too much.
+ * Rejects an --exclude pattern with a slash, because patterns match file names and not paths. The
+ * message suggests a corrected pattern only for trailing slashes, since one component of a longer
+ * path would match too many files.
  */
 static void option_refuse_slash(struct ctl_options *o, const char *text)
 {

@@ -1,6 +1,6 @@
 /*
- * tallyctl publish and rollback: both prepare a tree in the cluster as a draft
- * (store/state/draft.h), and then commit it as one revision.
+ * tallyctl publish and rollback: both build a tree in the cluster that readers cannot see yet (a
+ * draft, store/state/draft.h). They then commit the draft as one revision.
  */
 #include "base/clock.h"
 #include "cmd/tallyctl/listing.h"
@@ -17,27 +17,42 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The space that one more block or tree entry can need in a request. */
+/*
+ * The space that one more block of file content, or one more directory entry, can need in a
+ * request.
+ */
 #define ITEM_BYTES_MAX (MVCC_BLOCK_BYTES + 64u)
-/* Buffered data is sent at this interval, so that the draft's lease survives a slow local disk. */
+/*
+ * Buffered data is sent at least this often. Otherwise a slow local disk could let the lease of the
+ * unfinished tree (the draft) expire.
+ */
 #define SEND_EVERY_NS INT64_C(1000000000)
 
 struct upload {
 	struct ctl *ctl;
 	struct span path;
-	/* The lease ID that identifies the draft. It is 0 until the first request. */
+	/*
+	 * The ID of the lease that identifies the unfinished tree (the draft) in the cluster. It is
+	 * 0 until the first request.
+	 */
 	uint64_t lease;
 	bool begun;
 	int endpoint; /* The index of the endpoint that answered the last request. */
 	int64_t sent_ns;
-	/* The revision in the last response. `outcome` comes from the same response. */
+	/*
+	 * `revision` and `outcome` hold the result that the cluster reported for the last request
+	 * of the upload.
+	 */
 	uint64_t revision;
 	struct draft_outcome outcome;
-	/* Only publish uses the remaining fields. */
+	/* Only `tallyctl publish` uses the remaining fields; `tallyctl rollback` does not. */
 	struct local_tree tree;
 	struct listing local;
 	struct listing shared;
-	struct writer data; /* The entries or blocks that are buffered for the next request. */
+	/*
+	 * The directory entries or blocks of file content that are buffered for the next request.
+	 */
+	struct writer data;
 	struct draft_block block;
 	/* The progress of the upload. Only file content that is sent in blocks counts. */
 	uint64_t done_bytes;
@@ -121,8 +136,8 @@ static int upload_commit(struct upload *u)
 }
 
 /*
- * Frees the upload. After an error, the draft is revoked at once. If the cluster is unreachable,
- * the lease of the draft expires instead.
+ * Frees the upload. After an error, it revokes the lease of the unfinished tree (the draft), which
+ * discards the tree. If the cluster is unreachable, that lease expires instead.
  */
 static int upload_end(struct upload *u, int status)
 {
@@ -140,8 +155,8 @@ static int upload_end(struct upload *u, int status)
 }
 
 /*
- * Parses the target path, and rejects ".". A user in a subdirectory of the mount would not expect
- * "." to replace the whole tree.
+ * Parses the target path in the cluster. It rejects ".", which names the root: a user in a
+ * subdirectory of the mount would not expect to replace all files.
  */
 static int upload_path(struct upload *u, const char *text)
 {
@@ -174,8 +189,8 @@ int ctl_rollback(struct ctl *ctl)
 /* --- tallyctl publish --- */
 
 /*
- * Sends the buffered data if the buffer is nearly full, if SEND_EVERY_NS has passed, or if `all` is
- * set.
+ * Sends the buffered part of the upload to the cluster if the buffer is nearly full, or if `all` is
+ * set. It also sends if the last request is older than SEND_EVERY_NS.
  */
 static int publish_flush(struct upload *u, enum draft_verb verb, bool all)
 {

@@ -46,8 +46,8 @@ int revision_arg_resolve(struct ctl *ctl, const char *text, uint64_t *revision)
 		return CTL_USAGE;
 	}
 	/*
-	 * A time in the future is probably a local time instead of UTC. One second is allowed for
-	 * rounding.
+	 * A time in the future probably means that the user gave local time instead of UTC. One
+	 * second is allowed for rounding.
 	 */
 	if (w.time_ns > clock_wall_ns() + 1000000000) {
 		ctl_message("%s is still to come: times are in UTC", text);

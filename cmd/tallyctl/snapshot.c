@@ -16,7 +16,7 @@
 #define WHY_BYTES 4608
 #define PAGE_ATTEMPTS 5
 
-/* The facts that `snapshot save` and `snapshot status` print. */
+/* The properties of a snapshot file that `tallyctl snapshot save` and `snapshot status` print. */
 struct snapshot_summary {
 	uint64_t revision;
 	uint64_t keys;
@@ -57,8 +57,8 @@ static int download_failed(struct download *f)
 }
 
 /*
- * Sends the current request. A page request is retried after a timeout, since the node can send its
- * last page again.
+ * Sends the current request of a snapshot download. A request for a page is retried after a
+ * timeout, since the node can send its last page again.
  */
 static int download_call(struct download *f)
 {
@@ -121,7 +121,10 @@ static int download_pages(struct download *f)
 		if (status)
 			return status;
 	}
-	/* Release the snapshot. If this request fails, the node releases it after a minute. */
+	/*
+	 * Tell the node to release the downloaded snapshot. If this request fails, the node
+	 * releases it after a minute.
+	 */
 	f->request.flags = REQUEST_COUNT_ONLY;
 	client_call_done(&f->call);
 	client_call(f->ctl->client, &f->call, &f->request);

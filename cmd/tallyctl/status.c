@@ -17,8 +17,8 @@
 #define CLEAR_SCREEN "\033[H\033[J"
 
 /*
- * Returns the health text of a member. It is empty if the member is down, because its last report
- * is stale.
+ * Returns the health problem that a member has reported about itself. The text is empty if the
+ * member is down, because its last report is stale.
  */
 static const char *status_health(const struct survey_member *m)
 {
@@ -157,8 +157,9 @@ static void status_json(const struct survey *v)
 /* --- fetching the status --- */
 
 /*
- * Fetches the report on all members. It prefers an endpoint that knows a leader, because a
- * partitioned node reports all other members as down. If it returns false, `call` holds the error.
+ * Fetches the status of all members from one node. The function prefers an endpoint that knows a
+ * leader, because a partitioned node reports all other members as down. If it returns false, `call`
+ * holds the error.
  */
 static bool status_fetch(struct ctl *ctl, struct client_call *call, struct survey *v)
 {

@@ -11,9 +11,12 @@
 #include <string.h>
 #include <unistd.h>
 
-/* An aligned table is printed in parts, each time it has buffered this many bytes. */
+/* The buffered rows of an aligned table are printed whenever they reach this many bytes. */
 #define PART_BYTES (1u << 20)
-/* The weight of a cell in a part, besides its text. It bounds the number of cells. */
+/*
+ * Each buffered cell counts as this many bytes in addition to its text. So the number of buffered
+ * cells is bounded even if they are empty.
+ */
 #define CELL_BYTES 9u
 
 bool terminal_capable(int fd)
@@ -104,7 +107,10 @@ static void table_create_columns(struct table *t)
 	t->column = 0;
 }
 
-/* Adds a cell with the escaped `text`, and frees `text`. Without alignment, it prints the cell. */
+/*
+ * Adds a cell with the already escaped `text` to the current row, and frees `text`. If the table is
+ * not aligned, the cell is printed at once.
+ */
 static void table_add(struct table *t, enum colour colour, struct writer *text)
 {
 	writer_u8(text, '\0');

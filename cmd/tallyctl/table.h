@@ -45,10 +45,14 @@ struct table {
 	bool aligned;
 	/* The remaining fields are private to table.c. */
 	const char *heading;
-	struct libscols_table *columns; /* The buffered rows, or NULL if none was aligned yet. */
-	struct libscols_line *row;      /* The row that receives the next cell. */
-	size_t column;                  /* The index of the next cell in its row. */
-	size_t part_bytes;              /* The size of the buffered rows. */
+	/*
+	 * The libsmartcols table that buffers the rows for alignment, or NULL before the first
+	 * aligned row.
+	 */
+	struct libscols_table *columns;
+	struct libscols_line *row; /* The row that receives the next cell. */
+	size_t column;             /* The index of the next cell in its row. */
+	size_t part_bytes;         /* The size of the buffered rows. */
 };
 
 /*

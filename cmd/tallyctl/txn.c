@@ -9,7 +9,8 @@
 #include <string.h>
 
 /*
- * The limit on the input. It exceeds the limit on a transaction, as quotes and escapes take space.
+ * The size limit for the text on stdin. It exceeds the size limit of an encoded transaction,
+ * because quotes and escapes take space.
  */
 #define TEXT_BYTES_MAX (8u << 20)
 

@@ -75,8 +75,8 @@ static bool is_txn_blank(char c)
 }
 
 /*
- * Decodes one word, which ends at an unquoted blank or character of `stops`. Returns NULL on a
- * syntax error.
+ * Decodes one word, which ends at an unquoted blank or at any unquoted character in `stops`.
+ * Returns NULL on a syntax error.
  */
 static const char *parse_word(const char *at, const char *end, const char *stops,
 			      struct writer *out)
@@ -98,7 +98,8 @@ static const char *skip_blanks(const char *at, const char *end)
 }
 
 /*
- * Splits a line into words. It records offsets first, because the buffer may move while it grows.
+ * Splits a line into words. The words are first recorded as offsets instead of pointers, because
+ * their buffer may move while it grows.
  */
 static verdict split_words(const char *at, const char *end, struct line *l, struct writer *memory)
 {
@@ -275,7 +276,10 @@ static verdict op_parse(const char *at, const char *end, struct txn_op *op, stru
 
 static void *grow_txn_array(void *items, uint32_t count, size_t item_bytes)
 {
-	/* The capacity is a power of two, so the array is full when `count` is a power of two. */
+	/*
+	 * The array's capacity doubles each time it grows. So the array can be full only when
+	 * `count` is 0 or a power of two.
+	 */
 	if (count & (count - 1))
 		return items;
 	items = realloc(items, (count ? 2 * (size_t)count : 1) * item_bytes);

@@ -56,8 +56,8 @@ static bool print_watch_events(const struct ctl *ctl, const struct response *r)
 }
 
 /*
- * A long poll takes half of one endpoint's share of the timeout. So the endpoint responds before
- * the client fails over.
+ * The client divides its timeout among the endpoints, and a long poll waits for half of one share.
+ * So the endpoint responds before the client fails over to the next endpoint.
  */
 uint64_t ctl_watch_wait_ms(const struct ctl *ctl)
 {
@@ -102,7 +102,8 @@ static int watch_until_interrupted(struct ctl *ctl, struct rpc_request *r, struc
 		r->rev = at->rev;
 		r->value = (struct span){at->sub.data, at->sub.size};
 		/*
-		 * The first request does not wait, because its response gives the current revision.
+		 * The first WATCH request does not wait for an event, because tallyctl needs the
+		 * current revision from its response.
 		 */
 		r->limit = begun ? ctl_watch_wait_ms(ctl) : 0;
 		call.endpoint = CLIENT_ANY;

@@ -40,7 +40,7 @@ static int mount_fusectl(void)
 
 /*
  * Opens the abort file of the FUSE connection, and closes `fusectl`. The open file keeps referring
- * to this connection, even if its device number is reused.
+ * to this connection, even if a later mount gets the same device number.
  */
 static int open_abort_file(int fusectl, dev_t device)
 {
@@ -55,8 +55,8 @@ static int open_abort_file(int fusectl, dev_t device)
 }
 
 /*
- * Changes the name that ps(1) shows. The arguments are contiguous in memory, but getopt(3) may have
- * reordered argv.
+ * Changes the helper's name in ps(1) by overwriting its arguments. The arguments are contiguous in
+ * memory, but getopt(3) may have reordered argv.
  */
 static void rename_process(int argc, char **argv)
 {
@@ -119,7 +119,10 @@ void abort_helper_start(struct abort_helper *g, int argc, char **argv)
 		return;
 	}
 	*g = (struct abort_helper){.pid = child, .socket = ends[0]};
-	/* Wait until the helper has set its parent-death signal. It would miss an earlier death. */
+	/*
+	 * Wait until the helper has set its parent-death signal. If the daemon died earlier, the
+	 * helper would not notice.
+	 */
 	if (read(g->socket, &ready, 1) != 1)
 		abort_helper_stop(g);
 }

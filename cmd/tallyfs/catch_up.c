@@ -19,8 +19,8 @@ static bool startup_cancelled(const struct daemonize *background, const sigset_t
 }
 
 /*
- * Returns how long the start waits without progress. The initial members of a new cluster wait only
- * two election timeouts, as they have no data to fetch.
+ * Returns how long the daemon waits at startup while the node makes no progress in catching up. The
+ * initial members of a new cluster wait only two election timeouts, as they have no data to fetch.
  */
 static int64_t stall_timeout_ns(struct store *s, const struct store_progress *p)
 {

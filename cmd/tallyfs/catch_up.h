@@ -1,6 +1,6 @@
 /*
- * catch_up.h: delays the mount until the node has data. Programs would mistake an earlier mount for
- * an empty file system.
+ * catch_up.h: delays the mount until the node has received the cluster's data. If the daemon
+ * mounted earlier, programs would see a file system that seems empty.
  */
 #ifndef TALLY_CMD_TALLYFS_CATCH_UP_H
 #define TALLY_CMD_TALLYFS_CATCH_UP_H
@@ -13,8 +13,9 @@
 /*
  * Waits until the store has caught up with its cluster, and prints the progress on stderr.
  *
- * Returns 0 if the daemon should mount now. That includes a new cluster whose members have not met,
- * and a cluster that answers but cannot serve yet. Reads on the mount then wait.
+ * Returns 0 if the daemon should mount now. That includes a new cluster whose members have not
+ * reached each other yet, and a cluster that answers but cannot serve yet. Reads on the mount then
+ * wait.
  *
  * Returns -ETIMEDOUT if the node has no data and no member answered within timeout=. Returns -EINTR
  * if one of the blocked `signals` arrived, or the waiting parent process has gone. Both errors

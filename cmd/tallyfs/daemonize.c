@@ -1,4 +1,7 @@
-/* Forks the daemon into the background, and passes the result of its start through a pipe. */
+/*
+ * Forks the daemon into the background. A pipe tells the waiting parent process whether the daemon
+ * has started.
+ */
 #include "cmd/tallyfs/daemonize.h"
 
 #include <errno.h>

@@ -10,8 +10,9 @@
 #include <unistd.h>
 
 /*
- * Returns true for the names that a new disk or an interrupted first start leaves in DATA. The
- * store itself rejects a log or database without a node file.
+ * Returns true for the file names that a new disk, or an interrupted first start, leaves in the
+ * data directory. The log and the database are among them: the store itself rejects these if the
+ * identity file DATA/node is missing.
  */
 static bool is_datadir_entry(const char *name)
 {

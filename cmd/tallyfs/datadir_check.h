@@ -5,9 +5,9 @@
 #include <stddef.h>
 
 /*
- * Returns -ENOTEMPTY and writes one line into `why` if DATA belongs to no node yet, but holds
- * unrelated files. lost+found and a directory that leads to the mount point are allowed. Both paths
- * are absolute, and `mountpoint` may be empty.
+ * Returns -ENOTEMPTY and writes one line into `why` if no node has used the data directory yet, but
+ * it holds unrelated files. lost+found and a directory that leads to the mount point are allowed.
+ * Both paths are absolute, and `mountpoint` may be empty.
  */
 int datadir_check_unused(const char *data, const char *mountpoint, char *why, size_t why_size);
 

@@ -1,14 +1,14 @@
 /* immutable.h: the attribute that `chattr +i` sets.
  *
- * A daemon that mounts again by itself sets it on the directory below its mount. So no program can
- * save a file there in the moment between the two mounts. */
+ * When the daemon replaces its own mount, it makes the underlying mount point directory immutable.
+ * So no program can save a file on the local disk between the unmount and the new mount. */
 #ifndef TALLY_CMD_TALLYFS_IMMUTABLE_H
 #define TALLY_CMD_TALLYFS_IMMUTABLE_H
 
 #include <stdbool.h>
 
-/* Sets or clears the attribute of an open directory, and returns true if that changed it. Only root
- * can do so, and only on file systems that have the attribute. */
+/* Sets or clears the immutable attribute of an open directory, and returns true if the attribute
+ * has changed. Only root can do so, and only on file systems that have the attribute. */
 bool immutable_set(int fd, bool immutable);
 
 #endif

@@ -93,9 +93,15 @@ struct daemon {
 	struct readiness readiness;
 	struct notify notify;
 	struct http http;
-	atomic_bool went_back; /* The store has asked to be opened again. */
-	bool dead_mount;       /* The mount of the run before still covers the mount point. */
-	int below_fd;          /* This is the directory below the mount, or -1. */
+	/* True if the store has detected a rollback of this node, so the daemon must reopen it. */
+	atomic_bool went_back;
+	/*
+	 * True if the daemon has restarted in this process, and its old, disconnected mount still
+	 * covers the mount point.
+	 */
+	bool dead_mount;
+	/* A descriptor of the mount point directory that the mount hides, or -1. */
+	int below_fd;
 	char why[WHY_SIZE];
 };
 
@@ -168,8 +174,8 @@ static bool mount_hides_data(const struct daemon *d)
 }
 
 /*
- * Returns true if the mount point holds the data of a node. The user has then swapped the
- * arguments.
+ * Returns true if the mount point is a node's data directory. The user has then swapped the DATA
+ * and mount point arguments.
  */
 static bool is_data_directory(const char *mountpoint)
 {
@@ -205,7 +211,10 @@ static int prepare_mountpoint(struct daemon *d)
 	return error;
 }
 
-/* Runs all checks of the paths that are possible before the fork. */
+/*
+ * Runs all checks of the path arguments that are possible before the daemon forks into the
+ * background.
+ */
 static int check_paths(struct daemon *d)
 {
 	int error = prepare_secret(d);
@@ -219,8 +228,8 @@ static int check_paths(struct daemon *d)
 
 /*
  * Blocks signals for sigwait, here and in all later threads. `ends` receives the signals that stop
- * the daemon. With a secret, SIGHUP reloads the key instead. Otherwise a SIGHUP that nohup(1)
- * ignores is left unblocked, so that it stays ignored.
+ * the daemon. With the option secret=, SIGHUP reloads the key instead of stopping the daemon.
+ * Without that option, a SIGHUP that nohup(1) ignores is left unblocked, so that it stays ignored.
  */
 static void block_signals(bool has_secret, sigset_t *ends)
 {
@@ -333,7 +342,10 @@ static int start_reporting(struct daemon *d)
 	d->http.readiness = &d->readiness;
 	d->http.clients = d->endpoint;
 	int error = o->metrics[0] ? http_start(&d->http, o->metrics, d->why, WHY_SIZE) : 0;
-	/* In the background, NOTIFY_SOCKET belongs to the service that ran mount(8). */
+	/*
+	 * Notify systemd only in the foreground. A background daemon has inherited NOTIFY_SOCKET
+	 * from another service, which ran mount(8).
+	 */
 	if (!error && o->foreground && (error = notify_start(&d->notify, &d->readiness)))
 		snprintf(d->why, WHY_SIZE, "cannot start a thread: %s", strerror(-error));
 	return error;
@@ -379,7 +391,10 @@ static int daemon_start(struct daemon *d, const sigset_t *signals)
 	return error;
 }
 
-/* Tells the endpoint whether the mount still exists. The endpoint outlives an unmount. */
+/*
+ * Tells the client endpoint whether the FUSE mount still exists. The endpoint must ask, because it
+ * keeps serving tallyctl after an unmount.
+ */
 static bool mount_present(void *ctx)
 {
 	const struct daemon *d = ctx;
@@ -434,9 +449,9 @@ static void hold_standard_streams(void)
 }
 
 /*
- * Looks up the control files once, so that the kernel caches their dentries. An uncached lookup
- * needs the directory lock, which a blocked create can hold while there is no quorum. The control
- * files must be readable especially then.
+ * Looks up the control files, such as @status, once, so that the kernel caches their dentries. An
+ * uncached lookup needs the directory lock, which a blocked create can hold while there is no
+ * quorum. The control files must be readable especially then.
  *
  * This runs in the parent process. A process that holds the FUSE connection could not be killed
  * while it waits for its own mount. Only root does the lookup, because a user's mount on the path
@@ -458,7 +473,10 @@ static void cache_control_dentries(const void *ctx)
 	}
 }
 
-/* If the signal is still pending, something else has ended the daemon, and that holds. */
+/*
+ * Returns true if the daemon has stopped in order to restart in this process. If the restart signal
+ * is still pending, something else has stopped the daemon, and it must exit.
+ */
 static bool starts_again(const struct daemon *d)
 {
 	sigset_t pending;

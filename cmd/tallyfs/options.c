@@ -199,7 +199,10 @@ static int on_lock_ttl(struct options *o, const char *value, char *why, size_t w
 
 static int on_publish_idle(struct options *o, const char *value, char *why, size_t why_size)
 {
-	/* The value 0 disables idle writeback. No other duration option accepts 0. */
+	/*
+	 * The value 0 disables the writeback of open files after an idle time. No other duration
+	 * option accepts 0.
+	 */
 	if (value && strspn(value, "0") > 0 && value[strspn(value, "0")] == '\0') {
 		o->publish_idle_ns = 0;
 		return 0;
@@ -412,8 +415,8 @@ static int set_mount_word(struct options *o, const char *name, bool has_value, c
 		return -EINVAL;
 	}
 	/*
-	 * Under mount(8), mount.fuse3 adds suid and dev by itself, so both options are ignored
-	 * there.
+	 * Under mount(8), mount.fuse3 adds suid and dev by itself, so the daemon cannot tell
+	 * whether the user wants them. It ignores both options there.
 	 */
 	if (strcmp(name, "suid") == 0)
 		*(o->by_mount ? &o->ignored_suid : &o->allow_suid) = true;
@@ -490,8 +493,8 @@ static int check_network(const struct options *o, char *why, size_t why_size)
 	int error = check_address_needs_secret(o, "listen=", o->listen, why, why_size);
 
 	/*
-	 * client= always needs a secret. Any local user can reach a loopback port, and a client has
-	 * the rights of root.
+	 * The option client=, which opens a TCP port for clients, always needs a secret. Any local
+	 * user can reach even a loopback port, and a client has the rights of root.
 	 */
 	if (!error && o->client[0] && !o->secret[0]) {
 		snprintf(why, why_size,
@@ -529,7 +532,10 @@ static int check_combination(struct options *o, char *why, size_t why_size)
 
 static int set_paths(struct options *o, int count, char **paths, char *why, size_t why_size)
 {
-	/* A node without a mount takes no read lease. Writes would wait for it in vain. */
+	/*
+	 * A node without a mount takes no read lease, which would let it read without asking the
+	 * leader. Writes must wait for lease holders, and would wait for this node in vain.
+	 */
 	o->store.leased &= !o->nomount;
 	int wanted = o->nomount ? 1 : 2;
 
@@ -590,8 +596,8 @@ int options_parse(int argc, char **argv, struct options *out, char *why, size_t 
 }
 
 /*
- * Checks that a remount does not change this option. Repeating the current value is allowed,
- * because mount(8) passes the whole fstab line.
+ * Checks that one option of a remount has the same value as in the running daemon. Repeating the
+ * current value is allowed, because mount(8) passes the whole fstab line.
  */
 static int check_option_unchanged(const struct options *running, char *text, char *why,
 				  size_t why_size)
@@ -638,7 +644,10 @@ void options_mount_words(const struct options *o, char out[OPTIONS_WORDS_MAX])
 	const char *dev = o->allow_dev ? "dev" : "nodev";
 	const char *comma = o->mount_words[0] ? "," : "";
 
-	/* The kernel lets later options override earlier options, so the defaults come first. */
+	/*
+	 * The kernel lets later options override earlier options, so the defaults for suid and dev
+	 * come before the user's options.
+	 */
 	snprintf(out, OPTIONS_WORDS_MAX, "%s,%s%s%s", suid, dev, comma, o->mount_words);
 }
 

@@ -48,11 +48,11 @@ struct options {
 	char listen[128];
 	char client[128];  /* The TCP address for clients, or an empty string for none. */
 	char metrics[128]; /* The address of the HTTP server, or an empty string for none. */
-	/* The path of the file with the cluster's key, or an empty string for none. */
+	/* The path of the file with the cluster's secret key, or an empty string for none. */
 	char secret[PATH_MAX];
 	/*
-	 * The configuration of the store, without `data` and `secret`. Its strings point into this
-	 * struct, so a copy still points into the original.
+	 * The configuration of the store, without its fields `data` and `secret`. Its strings point
+	 * into this struct options, so the strings of a copy still point into the original.
 	 */
 	struct store_config store;
 };

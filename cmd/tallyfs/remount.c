@@ -44,8 +44,9 @@ int remount(const struct options *o, int argc, char **argv, char *why, size_t wh
 		if (error)
 			return error;
 		/*
-		 * Keep these options of the daemon. Without an fstab line, mount(8) passes only the
-		 * options that the kernel knows.
+		 * Keep allow_suid and allow_dev as the running daemon has them. Without an fstab
+		 * line, mount(8) passes only the options that the kernel knows, and so omits these
+		 * two.
 		 */
 		wanted.allow_suid = running.allow_suid;
 		wanted.allow_dev = running.allow_dev;

@@ -1,4 +1,7 @@
-/* Handles DRAFT requests, which are the steps of `tallyctl publish` and `tallyctl rollback`. */
+/*
+ * Handles DRAFT requests. With these, `tallyctl publish` and `tallyctl rollback` build a hidden
+ * tree step by step, and commit it as one revision.
+ */
 #include "store/api/handler.h"
 
 #include "store/state/draft.h"

@@ -45,8 +45,9 @@ struct pending_request {
 	void *message;    /* The received message. The spans of `request` point into this buffer. */
 	struct span body; /* The encoded request within `message`. */
 	struct hook_call call;
-	struct long_poll long_poll; /* The state of the long poll, if the request is a WATCH. */
-	/* A write that is submitted once a read barrier has passed, or NULL. */
+	/* The state of waiting for an event, if the request is a WATCH. */
+	struct long_poll long_poll;
+	/* The command of a write request that must first wait for a read barrier, or NULL. */
 	struct command *deferred;
 	bool completed;
 	STAILQ_ENTRY(pending_request) completed_link;
@@ -57,7 +58,10 @@ struct endpoint {
 	struct store *store;
 	struct listener listeners[LISTENERS_MAX];
 	unsigned listeners_count;
-	/* A descriptor of DATA if the path of the local socket is too long, or else -1. */
+	/*
+	 * A descriptor of the data directory, through which the unix socket is reached if its path
+	 * is too long. Otherwise -1.
+	 */
 	int dir_fd;
 	char socket_path[ADDRESS_URL_MAX];
 	int wake_fd;
@@ -75,7 +79,10 @@ struct endpoint {
 	struct long_polls long_polls;
 	bool (*mount_present)(void *ctx);
 	void *mount_ctx;
-	/* A random ID of the mount. It is 0 until `mount_present` and `mount_ctx` are set. */
+	/*
+	 * A random ID by which clients can tell this FUSE mount from an earlier one. It is 0 until
+	 * `mount_present` and `mount_ctx` are set.
+	 */
 	_Atomic uint64_t mount_id;
 	/* All requests that wait for the store. Only the endpoint thread uses this list. */
 	LIST_HEAD(, pending_request) pending;
@@ -104,7 +111,10 @@ static void pending_completed(struct store_op *op)
 	bool first = STAILQ_EMPTY(&e->completed);
 	w->completed = true;
 	STAILQ_INSERT_TAIL(&e->completed, w, completed_link);
-	/* Wake the thread before unlocking. After the unlock, the endpoint may have been freed. */
+	/*
+	 * Wake the endpoint thread before unlocking, because the endpoint may be freed right after
+	 * the unlock.
+	 */
 	if (first)
 		endpoint_wake(e);
 	pthread_mutex_unlock(&e->lock);
@@ -120,7 +130,10 @@ static void send_response(struct endpoint *e, struct pending_request *incoming)
 	writer_clear(&e->head);
 	response_encode_head(&e->head, &a->head);
 	struct span head = {e->head.data, e->head.size}, kvs = {a->kvs.data, a->kvs.size};
-	/* Update the counters before sending, so that a client with a response sees it counted. */
+	/*
+	 * Update the request counters before sending the response. A client that has its response
+	 * then finds the request in the metrics.
+	 */
 	call->error = a->head.error;
 	call->response_bytes = e->head.size + a->kvs.size;
 	call->ended_ns = clock_mono_ns();
@@ -209,8 +222,8 @@ static bool submit_member_change(struct endpoint *e, struct pending_request *inc
 }
 
 /*
- * Bounds the read barrier of a health check, so that the node can report its problem before
- * tallyctl times out.
+ * Limits how long a health check waits for its read barrier, so that the node can report its
+ * problem before tallyctl times out.
  */
 static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 {
@@ -221,8 +234,8 @@ static void limit_health_wait(struct endpoint *e, struct pending_request *w)
 }
 
 /*
- * Submits a write. A new node first passes a read barrier, to learn which command format the
- * cluster accepts.
+ * Submits a write to the store. A node that has never caught up may first need a read barrier, to
+ * learn which command format the cluster accepts.
  */
 static void submit_write(struct endpoint *e, struct pending_request *w, const struct command *c)
 {
@@ -255,8 +268,8 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 	struct command c;
 
 	/*
-	 * Report a known health problem at once. The read barrier would wait for a quorum, or for
-	 * the node to catch up.
+	 * Report a known health problem at once, without a read barrier. The barrier would wait for
+	 * a quorum, or for the node to catch up.
 	 */
 	if (incoming->request.type == REQUEST_HEALTH) {
 		handler_read(e->store, &incoming->request, &e->answer);
@@ -279,7 +292,8 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 }
 
 /*
- * Handles one request. Returns true if the request is now pending, and so owns the message buffer.
+ * Handles one request. Returns true if the request must wait for its result. The waiting request
+ * then owns the buffer of the received message.
  */
 static bool dispatch_request(struct endpoint *e, struct pending_request *incoming, bool stopping)
 {
@@ -335,13 +349,19 @@ static void join_parts(struct endpoint *e, struct pending_request *incoming)
 static bool authenticate_request(struct endpoint *e, struct pending_request *incoming, size_t size)
 {
 	incoming->body = (struct span){incoming->message, size};
-	/* The first listener is the unix socket. Its file mode is the only access check. */
+	/*
+	 * The first listener is the unix socket. Its messages are not authenticated, because the
+	 * socket's file mode is the only access check.
+	 */
 	if (incoming->listener == &e->listeners[0])
 		return true;
 	enum replay_guard_verdict verdict =
 		replay_guard_check(e->replay_guard, incoming->message, size, &incoming->sealed,
 				   &incoming->body, &e->sealed);
-	/* Count the refusal before replying, so that the client sees it in the metrics. */
+	/*
+	 * Count the rejected message before replying, so that a client that has the reply finds the
+	 * rejection in the metrics.
+	 */
 	if (verdict == REPLAY_GUARD_REFUSED || verdict == REPLAY_GUARD_REPLAYED)
 		store_count_refused(e->store, verdict == REPLAY_GUARD_REPLAYED);
 	if (verdict == REPLAY_GUARD_REPLY || verdict == REPLAY_GUARD_REFUSED)
@@ -522,7 +542,10 @@ static void endpoint_free(struct endpoint *e)
 		listener_close(&e->listeners[i]);
 	if (e->socket_path[0])
 		unlink(e->socket_path);
-	/* Close DATA after the listeners: nanomsg unlinks the socket through this descriptor. */
+	/*
+	 * Close the descriptor of the data directory after the listeners, because nanomsg unlinks
+	 * the unix socket through this descriptor.
+	 */
 	if (e->dir_fd >= 0)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
@@ -554,7 +577,8 @@ static struct endpoint *endpoint_new(struct store *s)
 				       .bytes_max = ENDPOINT_IN_FLIGHT_BYTES_MAX,
 				       .watches_max = ENDPOINT_WATCHES_MAX};
 	/*
-	 * The limit hook comes last, so that the other hooks also see the requests that it rejects.
+	 * The hook that limits the requests in flight comes last, so that rejected requests are
+	 * still counted and traced.
 	 */
 	hooks_add(&e->hooks, hook_count(&e->counters));
 	hooks_add(&e->hooks, hook_trace());

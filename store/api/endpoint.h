@@ -2,9 +2,9 @@
  * endpoint.h: serves the clients of this node, such as tallyctl and the benchmarks.
  *
  * One thread receives requests from the unix socket DATA/ctl and, optionally, from TCP. Each
- * request passes a chain of hooks (count, trace, limit). The thread answers serial reads at once,
- * and other requests when the store has finished their barrier or command. The threads of the store
- * only signal completion, so a long listing never delays them.
+ * request passes a chain of hooks (count, trace, limit). The thread answers serializable reads at
+ * once from local state. It answers other requests when the store has finished their read barrier
+ * or command. The threads of the store only signal completion, so a long listing never delays them.
  *
  * Requests over TCP must be encrypted with the secret of the cluster (replay_guard.h). The unix
  * socket is protected by its mode 0600.
@@ -24,7 +24,8 @@
 #define ENDPOINT_WATCHES_MAX 4096u
 #define ENDPOINT_IN_FLIGHT_BYTES_MAX (256u << 20)
 /*
- * The limit on TCP connections. base/conn_limit.h describes which connections are closed beyond it.
+ * The limit on TCP connections from clients. base/conn_limit.h describes which connections are
+ * closed when there are more.
  */
 #define ENDPOINT_CONNECTIONS_MAX 4096u
 
@@ -44,8 +45,8 @@ int endpoint_start(struct store *s, const char *data_dir, const char *client_add
  */
 void endpoint_stop(struct endpoint *e);
 /*
- * Announces that the node has started. From now on, the endpoint thread calls `present` to check
- * whether the mount still exists. Call this function once, from any thread.
+ * Tells the endpoint that the node has finished starting. From now on, the endpoint thread calls
+ * `present` to check whether the mount still exists. Call this function once, from any thread.
  */
 void endpoint_show_mount(struct endpoint *e, bool (*present)(void *ctx), void *ctx);
 /* Returns the request counters. They are updated in place, and are valid until endpoint_stop. */

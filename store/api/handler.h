@@ -29,13 +29,16 @@ void answer_refuse(struct answer *a, int error, const char *format, ...)
 /* Returns true if the request must pass a read barrier before handler_read. */
 bool handler_needs_barrier(const struct rpc_request *r);
 /*
- * Returns true if this node must not serve the read, because it has diverged or has not caught up
- * yet. `out` then holds the error.
+ * Returns true if this node must not serve the read, because its data differs from that of the
+ * other members, or it has not caught up yet. `out` then holds the error.
  */
 bool handler_read_blocked(struct store *s, const struct rpc_request *r, struct answer *out);
 /* Answers any read request except WATCH. The work is bounded: a response holds at most one page. */
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out);
-/* Answers SNAPSHOT for handler_read. The first page of a snapshot waits for a disk commit. */
+/*
+ * Answers a SNAPSHOT request for handler_read. The request that starts a snapshot download waits
+ * for a disk commit.
+ */
 void handler_snapshot(struct store *s, const struct rpc_request *r, struct answer *out);
 /*
  * Builds the command for a write request. The spans of the command are borrowed from `r`. On
@@ -45,8 +48,9 @@ int handler_command(struct store *s, const struct rpc_request *r, struct command
 		    struct answer *out);
 /*
  * These functions handle membership changes and leadership transfer. handler_member_request builds
- * the request for the store, with `fresh_id` as the ID of a new member. On failure it returns a
- * negative errno and puts the reason into `out`. handler_member_done builds the final response.
+ * the request for the store, with `fresh_id` as the member ID if a member is added. On failure it
+ * returns a negative errno and puts the reason into `out`. handler_member_done builds the final
+ * response.
  */
 struct member_request;
 bool handler_changes_members(uint8_t type);
@@ -59,7 +63,10 @@ void handler_written(const struct rpc_request *r, const struct command_result *r
 		     struct answer *out);
 /* Returns the message for an errno with which the store has rejected a write. */
 const char *handler_error_text(int error);
-/* handler_command, handler_written and handler_read delegate lease requests to these functions. */
+/*
+ * These functions handle lease requests: they build the command, build the response to a write, and
+ * answer reads. handler_command, handler_written and handler_read call them.
+ */
 int handler_lease_command(const struct rpc_request *r, struct command *c, struct answer *out);
 void handler_lease_written(const struct rpc_request *r, int error,
 			   const struct command_result *result, struct answer *out);
@@ -69,7 +76,8 @@ static inline bool handler_is_lease(uint8_t type)
 	return type >= REQUEST_LEASE_GRANT && type <= REQUEST_LEASE_LIST;
 }
 /*
- * These functions handle DRAFT requests. handler_draft_written replaces handler_written for them.
+ * These functions handle DRAFT requests, the steps of `tallyctl publish` and `rollback`.
+ * handler_draft_written builds their responses, in place of handler_written.
  */
 int handler_draft_command(struct store *s, const struct rpc_request *r, struct command *c,
 			  struct answer *out);

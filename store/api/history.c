@@ -9,12 +9,12 @@
 #include <string.h>
 
 /*
- * The first batch of a revision is small. Most revisions have few records, and a large batch would
- * read on into later revisions.
+ * A LOG request reads the changes of each revision in batches, and the first batch is small. Most
+ * revisions change few keys, and a large batch would read on into later revisions.
  */
 #define LOG_FIRST_RECORDS 4u
 #define LOG_MORE_RECORDS 256u
-/* These limits bound the work for one page of a response. */
+/* These limits bound the work for one response to a LOG or TREE request. */
 #define LOG_RECORDS_MAX 32768u
 #define TREE_HASHED_BYTES_MAX (16u << 20)
 
@@ -80,7 +80,10 @@ static int history_log(struct mvcc *m, const struct rpc_request *r, struct answe
 
 struct tree_page {
 	struct mvcc *m;
-	/* Records that are unchanged at this revision are omitted. 0 omits nothing. */
+	/*
+	 * The revision to compare with. The listing omits keys that are the same at that revision.
+	 * 0 omits nothing.
+	 */
 	uint64_t other;
 	uint32_t seen;
 	uint64_t hashed_bytes;
@@ -116,7 +119,10 @@ static int history_tree_record(void *ctx, const struct record *r)
 	struct tree_page *p = ctx;
 	struct answer *out = p->out;
 	struct record other = {0};
-	/* Hard links are never omitted, so that the client sees which names share a file. */
+	/*
+	 * A file with hard links is listed even if it is unchanged, so that the client sees which
+	 * names share a file.
+	 */
 	int error = p->other && tree_entry_of(r).file == 0
 			    ? mvcc_get(p->m, r->key, p->other, &other)
 			    : -ENOENT;

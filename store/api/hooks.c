@@ -45,8 +45,8 @@ static int limit_before(void *ctx, struct hook_call *call)
 	if (l->in_flight >= l->in_flight_max)
 		return -EBUSY;
 	/*
-	 * A single request passes the byte limit at any size. Its handler rejects oversized
-	 * requests.
+	 * The limit on bytes in flight does not apply if no other request is in flight. The
+	 * request's handler still rejects an oversized request.
 	 */
 	if (l->in_flight > 0 && l->bytes + call->request_bytes > l->bytes_max)
 		return -EBUSY;

@@ -23,7 +23,11 @@ struct hook_call {
 	int64_t began_ns;      /* The monotonic time at which the request arrived. */
 	int64_t ended_ns; /* The monotonic time of the response. It is valid only in after(). */
 	int error;        /* The error in the response, or 0. It is valid only in after(). */
-	unsigned passed;  /* The number of hooks whose before() has let the request pass. */
+	/*
+	 * The number of hooks whose before() callback has let this request pass. Only these hooks
+	 * get an after() call.
+	 */
+	unsigned passed;
 };
 
 struct hook {
@@ -56,7 +60,11 @@ void hooks_after(const struct hooks *h, struct hook_call *call);
 struct hook_limit {
 	unsigned in_flight_max;
 	size_t bytes_max;
-	unsigned watches_max; /* WATCH requests only wait, so they have this separate limit. */
+	/*
+	 * The limit on WATCH requests in flight. They are limited separately from other requests,
+	 * because they only wait.
+	 */
+	unsigned watches_max;
 	unsigned watches;
 	unsigned in_flight;
 	size_t bytes;

@@ -18,7 +18,10 @@ union route_control {
 
 static void listener_set_option(int s, int level, int option, int value)
 {
-	/* Errors are ignored: a transport that lacks the socket option is only slower. */
+	/*
+	 * Errors from setting the socket option are ignored: a transport that lacks the option is
+	 * only slower.
+	 */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -65,8 +68,8 @@ int listener_receive(struct listener *l, struct listener_route *route, void **bo
 		return 0;
 	memcpy(&route->size, control.bytes + sizeof(struct nn_cmsghdr), sizeof(route->size));
 	/*
-	 * nanomsg leaves the control data empty if the routing header does not fit. The route then
-	 * has size 0, and nanomsg drops the reply.
+	 * nanomsg leaves the control data empty if the request's routing header does not fit. The
+	 * route back to the client then has size 0, and nanomsg drops the reply.
 	 */
 	if (route->size > LISTENER_ROUTE_MAX)
 		route->size = 0;

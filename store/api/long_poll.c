@@ -1,4 +1,7 @@
-/* Serves WATCH requests as long polls on the watch hub. */
+/*
+ * Serves WATCH requests as long polls. The events come from the watch hub, which distributes the
+ * store's changes to all watchers.
+ */
 #include "store/api/long_poll.h"
 
 #include <assert.h>
@@ -77,14 +80,17 @@ bool long_poll_begin(struct long_polls *ws, struct long_poll *w, const struct rp
 	}
 	/*
 	 * A running watch may continue from compacted events that are still in memory. A new watch
-	 * may not, so that all nodes give it the same answer.
+	 * may not start there, so that its result does not depend on which node it asks.
 	 */
 	uint64_t first = r->rev == 1 ? 2 : r->rev;
 	if (wait_ms == 0 && r->value.size == 0 && first > 0 && first < watch_oldest(ws->hub)) {
 		refuse_compacted_watch(ws, first, out);
 		return false;
 	}
-	/* Count the long poll before reading events, so that no wakeup is lost in between. */
+	/*
+	 * Count this long poll as active before reading events. Otherwise an event that arrives in
+	 * between might not wake the endpoint thread.
+	 */
 	atomic_fetch_add(&ws->count, 1);
 	*w = (struct long_poll){.deadline_ns = now_ns + (int64_t)wait_ms * 1000000};
 	watch_begin(ws->hub, &w->watch, r->key, prefix, r->rev);
@@ -138,8 +144,8 @@ bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns
 	out->head.count = w->watch.next.sub;
 	out->head.kvs_count = b.events;
 	/*
-	 * While a watch catches up, report its position even without events. The client can then
-	 * continue from there on another node.
+	 * While a watch is still reading old revisions, respond with its new position even if no
+	 * event matched. The client can then continue from that position on another node.
 	 */
 	bool moved = before.main != w->watch.next.main || before.sub != w->watch.next.sub;
 	return b.events > 0 || now_ns >= w->deadline_ns ||

@@ -31,7 +31,7 @@ struct long_polls {
 };
 
 void long_polls_open(struct long_polls *ws, struct watch_hub *hub, int wake_fd);
-/* Detaches from the watch hub. No long poll may still be waiting. */
+/* Stops receiving change events from the store's watch hub. No long poll may still be waiting. */
 void long_polls_close(struct long_polls *ws);
 
 /*
@@ -44,7 +44,10 @@ void long_poll_end(struct long_polls *ws, struct long_poll *w);
 /* Reads the new events of a long poll into `out`. Returns true if the response is ready to send. */
 bool long_poll_answer(struct long_polls *ws, struct long_poll *w, int64_t now_ns,
 		      struct answer *out);
-/* Adds a long poll to the waiting list, where it stays until long_polls_serve answers it. */
+/*
+ * Adds a long poll to the list of polls that wait for an event. It stays there until
+ * long_polls_serve answers it.
+ */
 void long_poll_wait(struct long_polls *ws, struct long_poll *w);
 /*
  * Answers each long poll that has events or has timed out. For each, builds the response in `out`

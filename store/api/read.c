@@ -144,7 +144,10 @@ struct page {
 	struct answer *out;
 	uint64_t seen;
 	size_t last_size; /* The length of the last key visited. The key itself is in out->next. */
-	/* True if the page is full. The scan then only checks whether more keys follow. */
+	/*
+	 * True if the response has no room for more keys. The scan then only checks whether more
+	 * keys follow.
+	 */
 	bool full;
 	bool more;
 	int error;
@@ -162,7 +165,7 @@ static int prefix_page_add(void *ctx, const struct record *r)
 	}
 	memcpy(p->out->next, r->key.data, r->key.size);
 	p->last_size = r->key.size;
-	/* A prefix listing omits directories. */
+	/* A GET of all keys with a prefix omits directories. */
 	if (S_ISDIR(r->mode))
 		return 0;
 	if (!(q->flags & REQUEST_COUNT_ONLY))
@@ -183,7 +186,7 @@ static void answer_get_prefix(struct store *s, const struct rpc_request *r, stru
 	struct span start = r->from.size > 0 ? r->from : r->key;
 	struct span stop = {end, prefix_end(r->key, end)};
 
-	/* Fix the revision, so that all pages of the listing are consistent. */
+	/* Choose one revision for the listing, so that all its pages show the same state. */
 	uint64_t revision = r->rev ? r->rev : mvcc_revision(m);
 	int rc = mvcc_range(m, start, stop, revision, PROTOCOL_PAGE_KEYS, prefix_page_add, &page);
 	if (rc == 0)
@@ -211,7 +214,10 @@ static void history_page_add(struct mvcc *m, const struct rpc_request *r,
 		.key = r->key, .mod_revision = v->rev.main, .flags = v->tombstone ? KV_DELETED : 0};
 
 	if (!v->tombstone) {
-		/* Skip a version that was compacted after it was listed. */
+		/*
+		 * Skip a version of the key if compaction has deleted it since the versions were
+		 * listed.
+		 */
 		if (mvcc_get(m, r->key, v->rev.main, &at))
 			return;
 		kv.create_revision = at.created.main;
@@ -278,8 +284,8 @@ static void answer_health(struct store *s, struct answer *out)
 }
 
 /*
- * Answers HASH. The hash is the first field, so that the lines of several nodes are easy to
- * compare.
+ * Answers a HASH request with the hash of the applied state. The hash is the first field, so that
+ * the lines of several nodes are easy to compare.
  */
 static void answer_hash(struct store *s, struct answer *out)
 {

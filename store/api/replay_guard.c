@@ -9,12 +9,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* An RPC session. The first four bytes of its name are its index in the session table. */
+/*
+ * The session of one TCP client, within which its requests are numbered. The first four bytes of
+ * the session's name are its index in the session table.
+ */
 struct rpc_session {
 	uint8_t name[SEALED_SESSION_BYTES];
 	/* The sequence number of the last request that was accepted in this session. */
 	uint64_t seq;
-	/* The value of the message counter at the last use of the session. 0 marks a free slot. */
+	/*
+	 * The number of messages that the guard had received when this session was last used. It
+	 * orders the sessions for eviction. 0 marks a free slot.
+	 */
 	uint64_t used;
 	int64_t used_ns; /* The session was created or last used at this monotonic time. */
 	struct writer parts;
@@ -23,9 +29,13 @@ struct rpc_session {
 struct replay_guard {
 	const struct secret *secret;
 	uint64_t messages;
-	/* A request may be on its way for this long; 0 means that there is no limit. */
+	/*
+	 * The longest time that a request may take from the client to this endpoint, or 0 for no
+	 * limit.
+	 */
 	int64_t delay_ns_max;
-	size_t parts_bytes; /* The total size of the partial requests in all sessions. */
+	/* The total size of the pieces of incomplete requests, in all sessions. */
+	size_t parts_bytes;
 	struct rpc_session sessions[REPLAY_GUARD_SESSIONS];
 };
 
@@ -86,8 +96,8 @@ static struct rpc_session *new_rpc_session(struct replay_guard *g)
 }
 
 /*
- * Builds a rejection. It is not encrypted, because the client lacks the key. A client trusts such a
- * reply only during the handshake (channel.h).
+ * Builds the reply to a message that failed authentication. The reply is not encrypted, because the
+ * client lacks the secret key. A client trusts such a reply only during the handshake (channel.h).
  */
 static enum replay_guard_verdict reject_unsealed(struct writer *reply, const char *text)
 {
@@ -120,8 +130,8 @@ static struct rpc_session *oldest_session_with_parts(struct replay_guard *g)
 }
 
 /*
- * Stores a piece of a large request. If memory runs out, a whole session is evicted, so that a
- * request with a missing piece is never executed.
+ * Stores a piece of a large request. If the stored pieces exceed their memory limit, a whole
+ * session is evicted instead of single pieces. So a request with a missing piece is never executed.
  */
 static enum replay_guard_verdict accept_part(struct replay_guard *g, struct rpc_session *s,
 					     const struct sealed_head *received, struct span piece,
@@ -153,7 +163,10 @@ static enum replay_guard_verdict accept_request(struct replay_guard *g,
 		return reply_new_session(g, received, reply);
 	if (received->seq <= s->seq)
 		return REPLAY_GUARD_REPLAYED;
-	/* A client sends its first request at once, and later ones within CHANNEL_IDLE_NS. */
+	/*
+	 * Compute the least time that this request was in transit. A client sends the first request
+	 * of a session at once, and each later one within CHANNEL_IDLE_NS of the previous one.
+	 */
 	int64_t now_ns = clock_mono_ns();
 	int64_t delay_ns = now_ns - s->used_ns - (s->seq == 0 ? 0 : CHANNEL_IDLE_NS);
 	if (g->delay_ns_max > 0 && delay_ns > g->delay_ns_max) {

@@ -27,14 +27,17 @@ struct replay_guard;
  */
 struct replay_guard *replay_guard_new(const struct secret *secret);
 void replay_guard_free(struct replay_guard *g);
-/* Makes the guard reject a request that was on its way for longer than `delay_ns`, and end its
+/* Makes the guard reject a request that was in transit for longer than `delay_ns`, and end its
  * session. The client has probably given up on such a request. */
 void replay_guard_limit_delay(struct replay_guard *g, int64_t delay_ns);
 
 enum replay_guard_verdict {
 	/* The request in *body is accepted. Encrypt its response with replay_guard_seal. */
 	REPLAY_GUARD_PASS,
-	/* The message was a handshake, a piece, or from an unknown session. Send `reply` back. */
+	/*
+	 * The message was a handshake, a piece of a large request, or from an unknown session. Send
+	 * `reply` back to the client.
+	 */
 	REPLAY_GUARD_REPLY,
 	/*
 	 * The message failed authentication. Count it, and send the unencrypted error in `reply`.
@@ -48,8 +51,8 @@ enum replay_guard_verdict replay_guard_check(struct replay_guard *g, uint8_t *me
 					     struct sealed_head *received, struct span *body,
 					     struct writer *reply);
 /*
- * Returns the earlier pieces of an accepted request. Most requests have none. The caller frees the
- * buffer.
+ * Returns the pieces of a large request that arrived before its last, accepted message. Most
+ * requests have none. The caller frees the buffer.
  */
 struct writer replay_guard_take_parts(struct replay_guard *g, const struct sealed_head *received);
 /*

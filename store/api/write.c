@@ -41,7 +41,7 @@ static int put_command(struct store *s, const struct rpc_request *r, struct comm
 
 static int delete_command(const struct rpc_request *r, struct command *c, struct answer *out)
 {
-	/* Older versions of tallyctl send a delete with the prefix flag. */
+	/* Reject a delete by key prefix, which older versions of tallyctl still send. */
 	if (r->flags & REQUEST_PREFIX)
 		return refuse_key(out, -EINVAL, r->key,
 				  "a prefix can't be deleted: use --recursive");
@@ -211,7 +211,9 @@ static void txn_answer(const struct command_result *result, struct answer *out)
 			memcpy(room, one.value.data, one.value.size);
 		out->head.kvs_count++;
 	}
-	/* This node has encoded the results itself, so they cannot be malformed. */
+	/*
+	 * This node has encoded the results of the transaction itself, so they cannot be malformed.
+	 */
 	assert(reader_done(&in));
 }
 

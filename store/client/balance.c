@@ -168,7 +168,10 @@ void balance_started(struct balance *b, unsigned i, int64_t now_ns)
 
 	assert(i < b->count);
 	e->outstanding++;
-	/* This request probes a failed endpoint. Other requests avoid the endpoint meanwhile. */
+	/*
+	 * This request tests whether an endpoint that has failed works again. Other requests avoid
+	 * the endpoint meanwhile.
+	 */
 	if (e->failures > 0) {
 		e->trial = true;
 		e->until_ns = now_ns + backoff_ns(e->failures);

@@ -16,7 +16,10 @@
  */
 #define HEADER_BYTES 4u
 #define HEADER_END 0x80000000u
-/* This long interval disables reconnecting. The client opens a new channel instead. */
+/*
+ * This reconnect interval is so long that nanomsg in effect never reconnects. The client opens a
+ * new connection (channel) instead.
+ */
 #define RECONNECT_MS 86400000
 #define SEALED_KEPT_BYTES (1u << 20)
 
@@ -28,7 +31,10 @@ union header_control {
 
 static void channel_set_option(int s, int level, int option, int value)
 {
-	/* Errors are ignored: a transport that lacks the socket option is only slower. */
+	/*
+	 * Errors from setting the socket option are ignored: a transport that lacks the option is
+	 * only slower.
+	 */
 	(void)nn_setsockopt(s, level, option, &value, sizeof(value));
 }
 
@@ -150,8 +156,9 @@ static void send_hello(struct channel *c)
 }
 
 /*
- * Reads the reply to HELLO. A reply that fails authentication may be forged, and is ignored. An
- * unencrypted reply means that the node could not decrypt the HELLO.
+ * Reads the endpoint's reply to HELLO, the client's request for a session. A reply that fails
+ * authentication may be forged, and is ignored. An unencrypted reply means that the node could not
+ * decrypt the HELLO.
  */
 static void receive_session(struct channel *c)
 {

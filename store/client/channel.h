@@ -27,7 +27,8 @@ enum channel_seal {
 	CHANNEL_NEW,        /* The channel has no session yet, and must send HELLO. */
 	CHANNEL_HELLO_SENT, /* The channel has sent HELLO, and waits for a session. */
 	CHANNEL_OPEN,       /* The channel has a session, and can send requests. */
-	CHANNEL_DENIED      /* The endpoint has rejected the HELLO of this channel. */
+	/* The endpoint has rejected this channel's request for a session (HELLO). */
+	CHANNEL_DENIED
 };
 
 struct channel {
@@ -68,7 +69,8 @@ int channel_ready_fd(const struct channel *c);
 int channel_receive(struct channel *c, void **message, struct span *body);
 void channel_message_free(void *message);
 /*
- * Returns true if the endpoint has rejected the secret. The channel has then sent only its HELLO.
+ * Returns true if the endpoint has rejected the secret. The channel has then sent no request, only
+ * its HELLO handshake.
  */
 bool channel_denied(const struct channel *c);
 /* Returns true if the channel was never connected, and an attempt to connect has failed. */

@@ -1,4 +1,7 @@
-/* The client: a state machine for each call, a pool of channels, failover and retries. */
+/*
+ * The client library. It has a state machine for each call and a pool of connections (channels),
+ * and handles failover and retries.
+ */
 #include "store/client/client.h"
 
 #include "base/clock.h"
@@ -32,15 +35,20 @@
 #define CHANNELS_MAX (CLIENT_CALLS_MAX + 32)
 
 enum call_state {
-	CALL_WAITING = 1, /* The call has no channel. Its next attempt starts at `check_ns`. */
-	CALL_CONNECTING,  /* The call has a channel, which is not ready to send yet. */
+	/* The call has no connection to an endpoint. Its next attempt starts at `check_ns`. */
+	CALL_WAITING = 1,
+	/* The call has a connection to an endpoint, but the connection is not ready to send yet. */
+	CALL_CONNECTING,
 	CALL_SENT
 };
 
 struct client_endpoint {
 	struct address address;
 	struct channel *idle;
-	/* The number of open channels that have carried a request, including idle channels. */
+	/*
+	 * The number of open connections to this endpoint that have carried a request, including
+	 * idle connections.
+	 */
 	unsigned connected;
 	uint64_t answered;
 	uint64_t failed;
@@ -48,7 +56,10 @@ struct client_endpoint {
 
 struct client {
 	bool signs;
-	/* The encoded user of this process. It is looked up at the first write. */
+	/*
+	 * The encoded uid and name of the user who runs this process. Writes carry it as their
+	 * author. It is looked up at the first write.
+	 */
 	struct writer author;
 	int64_t timeout_ns;
 	const struct secret *secret;
@@ -57,8 +68,9 @@ struct client {
 	unsigned count;
 	unsigned channels; /* The number of open channels to all endpoints. */
 	unsigned calls_count;
-	LIST_HEAD(, client_call) calls;    /* The calls in flight. */
-	LIST_HEAD(, client_call) finished; /* The calls whose callback is still to run. */
+	LIST_HEAD(, client_call) calls; /* The calls in flight. */
+	/* The finished calls whose completion callback has not run yet. */
+	LIST_HEAD(, client_call) finished;
 };
 
 static int add_endpoint(struct client *c, const char *text, size_t size, uint32_t *weights,
@@ -198,8 +210,8 @@ static void call_finish(struct client *c, struct client_call *call, int error)
 }
 
 /*
- * Ends a failed attempt, and schedules the next attempt. With `other`, the call moves to another
- * endpoint.
+ * Ends a failed attempt to send a call, and schedules the next attempt. If `other` is true, the
+ * call moves to another endpoint.
  */
 static void call_schedule_retry(struct client *c, struct client_call *call, int64_t now, bool other)
 {
@@ -235,8 +247,8 @@ static void try_failed(struct client *c, struct client_call *call, int64_t now, 
 }
 
 /*
- * Handles an endpoint that rejects our secret or this user. The call tries the other endpoints, and
- * fails with -EACCES when all have rejected it.
+ * Handles an endpoint that rejects the client's secret, or denies its user access. The call tries
+ * the other endpoints, and fails with -EACCES when all have rejected it.
  */
 static void try_denied(struct client *c, struct client_call *call, int64_t now, const char *why)
 {
@@ -303,7 +315,10 @@ static void call_connecting(struct client *c, struct client_call *call, int64_t 
 	} else if (now >= call->try_deadline_ns) {
 		try_failed(c, call, now, "no connection in time");
 	} else if (channel_refused(call->channel)) {
-		/* If other channels to this endpoint work, then only its listen backlog is full. */
+		/*
+		 * The endpoint has refused the connection. If other connections to it work, its
+		 * listen backlog is merely full, so retry the same endpoint.
+		 */
 		if (c->endpoints[call->on].connected > 0)
 			call_schedule_retry(c, call, now, false);
 		else
@@ -323,7 +338,10 @@ static bool should_fail_over(const struct client *c, const struct client_call *c
 	return error == -ESHUTDOWN || error == -ETIMEDOUT || error == -EIO;
 }
 
-/* Checks the type of a reply. An endpoint that cannot decode a request sends an error of type 0. */
+/*
+ * Returns true if a reply has the type of the call's request. An error of type 0 also matches: an
+ * endpoint sends it if it cannot decode the request.
+ */
 static bool is_answer_to(const struct client_call *call, const struct response *r)
 {
 	return r->type == call->type || (r->type == 0 && r->error);
@@ -367,12 +385,18 @@ static void call_sent(struct client *c, struct client_call *call, int64_t now)
 	void *message = NULL;
 	struct span body = {NULL, 0};
 
-	/* Check the connection first: a reply may have arrived just before the connection broke. */
+	/*
+	 * Check for a broken connection before reading the reply. In the opposite order, a reply
+	 * that arrives just before the connection breaks could be missed.
+	 */
 	bool broken = now >= call->check_ns && channel_broken(call->channel);
 	call->check_ns = now + CHECK_SENT_NS;
 	size_t sent = call->channel->rest_at;
 	int received = channel_receive(call->channel, &message, &body);
-	/* The endpoint has acknowledged a piece. Extend the deadline, as the link may be slow. */
+	/*
+	 * The endpoint has acknowledged one piece of a large request. Extend the call's deadline,
+	 * because the network may just be slow.
+	 */
 	if (received == 0 && call->channel->rest_at != sent)
 		call->deadline_ns = call->try_deadline_ns = now + c->timeout_ns;
 	if (received > 0)
@@ -418,8 +442,9 @@ static void call_advance(struct client *c, struct client_call *call, int64_t now
 }
 
 /*
- * Encodes a request, with the author if the request changes files. Other requests avoid the user
- * database, which may lie on a mount that is waiting for a membership change.
+ * Encodes a request. A request that changes files also names this process's user as the author.
+ * Other requests skip the user lookup, because the user database may lie on a tallyfs mount that is
+ * blocked until a membership change.
  */
 static void client_encode(struct client *c, struct rpc_request r, struct writer *out)
 {

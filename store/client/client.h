@@ -72,7 +72,8 @@ struct client_call {
 	bool finished;
 	/*
 	 * The transport error of the call. It is 0 if any response has arrived, and -ETIMEDOUT if
-	 * none arrived in time. It is -EACCES if all endpoints reject our secret or this user.
+	 * none arrived in time. It is -EACCES if all endpoints reject the client's secret, or deny
+	 * its user access.
 	 */
 	int error;
 	/* True if a write timed out after it was sent, so its outcome is unknown. */
@@ -87,7 +88,10 @@ struct client_call {
 	void *message;
 	unsigned on;
 	uint64_t avoid;
-	uint64_t denied; /* A bit for each endpoint that has rejected our secret or this user. */
+	/*
+	 * A bit for each endpoint that has rejected the client's secret, or denied its user access.
+	 */
+	uint64_t denied;
 	int64_t deadline_ns;
 	int64_t try_deadline_ns;
 	int64_t check_ns;

@@ -1,4 +1,5 @@
-/* admin.c: forwards admin requests (member_request.h) to the leader, and returns their results. */
+/* admin.c: forwards membership changes and leadership transfers (admin requests, member_request.h)
+ * to the leader, and returns their results. */
 #include "store/cluster/internal.h"
 
 #include <errno.h>
@@ -36,7 +37,9 @@ void membership_drop(struct membership *m)
 void membership_submit(struct membership *m, struct store_op *op)
 {
 	op->ticket = ++m->number;
-	op->sequence = 0; /* This field holds the leader's nonce, once that is known. */
+	/* In an admin request, `sequence` holds the nonce that the leader requires against replays.
+	 * It is 0 until the leader has sent the nonce. */
+	op->sequence = 0;
 	op->state = STATE_NEW;
 	op->resend_ns = 0;
 	op->next = m->ops;
@@ -135,8 +138,8 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 	}
 }
 
-/* Returns true if this node can see that the request has succeeded, without an answer from the
- * leader. */
+/* Returns true if this node can see that a leadership transfer or its own removal has succeeded,
+ * without an answer from the leader. */
 static bool admin_request_done(const struct membership *m, const struct member_request *q,
 			       const struct raft_status *status)
 {

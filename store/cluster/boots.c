@@ -1,4 +1,5 @@
-/* boots.c: the hello messages by which members detect rollbacks and clones.
+/* boots.c: the hello messages by which members detect that a node's machine was rolled back to a
+ * snapshot, or cloned.
  *
  * A hello is the payload of a PEER_JOIN, which version 0.2.0 ignores. Integers are
  * little-endian.
@@ -10,8 +11,10 @@
  *
  * A hello is valid if `from` and `epoch` are not 0, and no byte is left over.
  *
- * A hello can be lost, late or replayed. A node believes a record about itself only if the hello
- * names its present epoch, which is random. What the record says stays true for that whole boot. */
+ * A hello can be lost, late or replayed. Each hello carries the sender's record of what the
+ * receiver has made durable. The receiver believes this record only if the hello names its present
+ * epoch, the random ID of its current run (boot). What the record says stays true for that whole
+ * boot. */
 #include "store/cluster/boots.h"
 
 #include "raft/wal/wal.h"
@@ -24,19 +27,23 @@
 
 #define MS INT64_C(1000000)
 #define HELLO_NS (500 * MS)
-/* An unfinished handshake is repeated this often, for HURRY_NS after a boot of either side. */
+/* Until the handshake with a member is complete, hellos are repeated at this interval. This lasts
+ * for HURRY_NS after either node has started. */
 #define HELLO_SOON_NS (25 * MS)
 #define HURRY_NS (2000 * MS)
 #define GRACE_NS_MAX (2000 * MS)
-/* For this many grace periods after its start, a node also refuses candidates that lack other
- * members' uncommitted entries. */
+/* For this many grace periods after its start, a node also refuses candidates that lack an
+ * uncommitted entry of another member. A grace period is one election timeout, at most
+ * GRACE_NS_MAX. */
 #define CAUTIOUS_GRACES 4
 
 enum { FLAG_ASKS = 1, FLAG_CLONE = 2 };
 
-/* What one member remembers about another. */
+/* What one member remembers about another member, so that it can detect a rollback of that
+ * member. */
 struct boot_record {
-	uint64_t epoch; /* The epoch of the member's boot whose frames are accepted, or 0. */
+	/* The ID (epoch) of the one run of the member whose messages are accepted, or 0. */
+	uint64_t epoch;
 	struct boots_position acked; /* The member has acknowledged this term and index. */
 	uint64_t applied;            /* The member has applied the log up to this index. */
 };
@@ -47,13 +54,19 @@ struct hello {
 	uint64_t from;
 	uint64_t to;
 	uint64_t epoch;
-	uint64_t serial;      /* The sequence number of the hello, which rises within a boot. */
-	uint64_t heard_epoch; /* The receiver's epoch that the sender has last heard. */
-	/* The highest sequence number that the sender has received from `heard_epoch`. */
+	/* The sequence number of the hello. It rises until the sender restarts. */
+	uint64_t serial;
+	/* The ID (epoch) of the receiver's run from which the sender last got a hello. */
+	uint64_t heard_epoch;
+	/* The highest hello sequence number that the sender has received from the receiver's run
+	 * `heard_epoch`. */
 	uint64_t heard_serial;
-	/* The receiver's epoch whose record the sender has checked itself against, with success. */
+	/* The ID (epoch) of a run of the receiver. The sender has compared its own state with that
+	 * run's record about it, and has found no rollback. */
 	uint64_t passed_epoch;
-	struct boot_record record; /* The sender's record about the receiver. */
+	/* What the sender remembers about the receiver. The receiver compares this with its own
+	 * state to detect a rollback. */
+	struct boot_record record;
 	struct boots_state state; /* The state of the sender's log. The `term` field is not sent. */
 	char address[PEER_ADDRESS_BYTES];
 };
@@ -64,14 +77,16 @@ struct boot_peer {
 	uint64_t heard_epoch;
 	uint64_t heard_serial;
 	uint64_t passed_epoch;
-	bool accepts_self; /* The member has said that it accepts this node's boot. */
-	int64_t used_ns;   /* The time when this slot was last used. */
+	/* True if the member has said that it accepts messages from this node's current run. */
+	bool accepts_self;
+	int64_t used_ns; /* The time when this entry of the peer table was last used. */
 	int64_t hurry_until_ns;
 	int64_t asked_ns;
-	/* The epoch of a boot of the member other than the accepted one. It is a restart or a
-	 * clone. */
+	/* The ID (epoch) of a second run of the member, whose messages are not accepted yet. The
+	 * member has either restarted or been cloned. */
 	uint64_t rival_epoch;
-	/* The sequence number of this node's last hello when `rival_epoch` was first heard. */
+	/* The sequence number of the last hello that this node had sent when it first heard from
+	 * the member's second run, `rival_epoch`. */
 	uint64_t rival_serial;
 	char rival_address[PEER_ADDRESS_BYTES];
 };
@@ -125,7 +140,7 @@ static bool hello_decode(struct span bytes, struct hello *h)
 	       h->epoch != 0;
 }
 
-/* --- the table --- */
+/* --- the table of peers --- */
 
 struct boots *boots_new(const struct boots_config *config, int64_t now_ns)
 {
@@ -165,8 +180,8 @@ static size_t boot_slot_of(const struct boots *b, uint64_t id)
 	return i;
 }
 
-/* Returns a node's slot. An unknown node takes the least recently used slot. Each tick uses the
- * slots of all members, so those stay. */
+/* Returns a node's entry in the peer table. An unknown node replaces the least recently used entry.
+ * Each tick uses the entries of all current members, so those are never replaced. */
 static struct boot_peer *boot_peer_of(struct boots *b, uint64_t id, int64_t now_ns)
 {
 	size_t slot = boot_slot_of(b, id);
@@ -258,8 +273,9 @@ int64_t boots_deadline_ns(const struct boots *b)
 
 /* --- receiving --- */
 
-/* Compares this node's state with the sender's record about it. A later term may have truncated
- * the log, but never below an applied entry. */
+/* Checks whether this node was rolled back, by comparing its state with what the hello's sender
+ * remembers about it. A leader of a later term may legitimately have truncated the log, but never
+ * below an applied entry. */
 static enum boots_verdict check_own_record(const struct boots *b, const struct hello *h)
 {
 	struct boots_state now;
@@ -276,8 +292,8 @@ static enum boots_verdict check_own_record(const struct boots *b, const struct h
 	return BOOTS_OK;
 }
 
-/* Detects a clone of a member. Two boots from one disk never overlap. So a second boot is a
- * clone if the accepted boot answers a hello that was sent after the second appeared. */
+/* Detects a clone of a member. Two runs of a daemon from one disk never overlap. So a second run is
+ * a clone if the first still answers a hello that was sent after the second appeared. */
 static void look_for_clone(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	if (h->epoch != p->record.epoch) {
@@ -293,9 +309,9 @@ static void look_for_clone(struct boots *b, struct boot_peer *p, const struct he
 	}
 }
 
-/* Accepts a member's boot once it has passed the check against this node's record. Records go
- * only to the member's own address. So that boot listens there, and has forgotten nothing that
- * this node knows of. */
+/* Starts to accept messages from a member's current run, once the member has checked itself against
+ * this node's record of it. Records go only to the member's configured address. So that run listens
+ * there, and has forgotten nothing that this node knows of. */
 static void accept_checked_boot(struct boots *b, struct boot_peer *p, const struct hello *h)
 {
 	p->passed_epoch = h->epoch;
@@ -337,8 +353,9 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 	struct hello h = {0};
 	if (!hello_decode(payload, &h))
 		return false;
-	/* The clone of an old snapshot may address this node by an earlier id. Its hello is
-	 * processed, but its record is ignored. */
+	/* A clone from an old machine snapshot may address this node by an earlier member id. Its
+	 * hello is processed, but what it remembers about that id is not used to check this
+	 * node. */
 	if (h.to != b->config.self)
 		h.heard_epoch = 0;
 	if (b->verdict == BOOTS_OK && h.cluster_id == b->config.cluster_id &&
@@ -347,7 +364,7 @@ bool boots_receive(struct boots *b, struct span payload, int64_t now_ns)
 	return true;
 }
 
-/* --- filtering frames --- */
+/* --- filtering messages from other members --- */
 
 bool boots_is_checked(const struct boots *b)
 {
@@ -361,7 +378,8 @@ bool boots_accepts(const struct boots *b, uint64_t from, uint64_t epoch)
 	       b->peers[slot].record.epoch == epoch;
 }
 
-/* Raft sends these messages only when their term, and the acknowledged entries, are durable. */
+/* Remembers the term and index that a Raft message proves durable on its sender. Raft sends the
+ * message types below only when their term, and the acknowledged entries, are durable. */
 void boots_note(struct boots *b, const struct raft_message *m)
 {
 	bool acks = m->type == RAFT_APPEND_REPLY && !m->reject;
@@ -373,10 +391,11 @@ void boots_note(struct boots *b, const struct raft_message *m)
 				 (struct boots_position){m->term, acks ? m->log_index : 0});
 }
 
-/* Raft never elects a candidate that lacks a committed entry, so the check against b->commit
- * matters only after a voter's rollback. The check against b->last covers entries whose commit
- * only the rolled-back node knew of. That check ends soon after the start, because the member
- * with those entries may be gone. */
+/* Refuses a candidate that lacks entries which other members have reported. Raft never elects a
+ * candidate that lacks a committed entry, so the check against b->commit matters only after a
+ * voter's rollback. The check against b->last, the newest reported entry, covers entries whose
+ * commit only the rolled-back node knew of. That check ends soon after this node's start, because
+ * the member with those entries may be gone. */
 bool boots_allows(const struct boots *b, const struct raft_message *m, int64_t now_ns)
 {
 	const struct boots_position candidate = {m->log_term, m->log_index};

@@ -84,7 +84,7 @@ int join_answer_decode(struct span bytes, struct join_answer *out)
 	return 0;
 }
 
-/* --- notes --- */
+/* --- recording which data directory (incarnation) first used each member name --- */
 
 static struct join_note *note_of(struct join_notes *n, const char *name)
 {
@@ -126,7 +126,7 @@ void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnati
 		known->founder = true;
 }
 
-/* --- the requesting node --- */
+/* --- the node that requests to join --- */
 
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin)
@@ -169,8 +169,9 @@ enum join_outcome join_decide(const struct join *j, bool waited)
 		founded |= o->founded;
 		noted_running += o->answered && o->runs && o->noted;
 	}
-	/* A node uses its initial id only after a majority has noted its incarnation. So the
-	 * node is recognized if it later returns without its data. */
+	/* A node uses the member id derived from its name only after a majority has recorded its
+	 * incarnation, the random ID of its data directory. So the node is recognized if it later
+	 * returns without its data. */
 	if (founded && noted + 1 >= j->majority)
 		return JOIN_INITIAL;
 	if (running > 0)
@@ -189,8 +190,8 @@ static struct join_heard *heard_of(struct join *j, const char *name)
 
 static void remember_verdict(struct join *j, const struct join_answer *a)
 {
-	/* Only the leader can admit a node. So a vague answer from another member does not
-	 * replace the answer that the status line shows. */
+	/* Only the leader can admit a node. So an inconclusive answer from another member does not
+	 * replace the earlier answer, which the status line shows to the user. */
 	bool from_leader = a->challenge != 0 || a->verdict == JOIN_GRANTED;
 	bool vague = a->verdict == JOIN_TAKEN || a->verdict == JOIN_RUNS || a->verdict == JOIN_WAIT;
 	if (!from_leader && vague && j->last != 0 && j->last != JOIN_STRANGER)

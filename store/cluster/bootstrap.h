@@ -23,23 +23,32 @@
 
 /* The answer to a join request. */
 enum join_verdict {
-	/* The responder has seen no other incarnation under the requester's name. */
+	/* The responder has recorded the requester's incarnation (the random ID of its data
+	 * directory), and has seen no other under this name. */
 	JOIN_NOTED = 1,
-	JOIN_FOUNDED = 2, /* The requester's incarnation is a founder of the responder's cluster. */
-	/* Another incarnation has used this name, so only the leader can admit the node. */
+	/* The responder counted the requester, with its present data directory, among the nodes
+	 * that founded the cluster. */
+	JOIN_FOUNDED = 2,
+	/* A node with another data directory (incarnation) has used the requester's name before, so
+	 * only the leader can admit the requester. */
 	JOIN_TAKEN = 3,
-	JOIN_WAIT = 4,     /* The request can't be decided yet, and the requester must repeat it. */
-	JOIN_GRANTED = 5,  /* The requester is now a member, and its incarnation is its id. */
-	JOIN_STRANGER = 6, /* The cluster has no member of this name. */
-	JOIN_ALIVE = 7,    /* A member of this name is still alive. */
-	JOIN_DIFFERS = 8, /* The responder is new too, but was started with a different cluster=. */
-	/* The cluster is running, and the responder can't tell whether the name was used before.
-	 * Only the leader can admit the node. */
+	JOIN_WAIT = 4, /* The request can't be decided yet, and the requester must repeat it. */
+	/* The requester is now a member. Its member id is its incarnation, the random ID of its
+	 * data directory. */
+	JOIN_GRANTED = 5,
+	JOIN_STRANGER = 6, /* The cluster has no member with the requester's name. */
+	/* A member with the requester's name is still alive, so it cannot be replaced. */
+	JOIN_ALIVE = 7,
+	/* The responder has not joined a cluster either, but was started with a different cluster=
+	 * option. */
+	JOIN_DIFFERS = 8,
+	/* The cluster is running, and the responder can't tell whether the requester's name was
+	 * used before. Only the leader can admit the node. */
 	JOIN_RUNS = 9,
 	JOIN_LAST = 9
 };
 
-/* A join request, which a new node repeats until it has an id. A member without a leader also
+/* A join request, which a new node repeats until it has a member id. A member without a leader also
  * sends it, to learn whether it was removed. A leader sends it to probe the address of a new
  * member. */
 struct join_request {
@@ -50,20 +59,27 @@ struct join_request {
 	/* The nonce that the leader gave the sender. The leader changes no member for a request
 	 * with a missing or old nonce, which prevents replays. */
 	uint64_t challenge;
-	/* True if the sender has given up its initial id, and needs the leader to admit it. In a
-	 * leader's probe, true means that the receiver is already in the leader's configuration. */
+	/* True if the sender has given up the member id derived from its name, and needs the leader
+	 * to admit it. When a leader probes a new member's address, true means that the receiver is
+	 * already in the leader's configuration. */
 	bool needs_slot;
 	struct store_member who;
 };
 
 struct join_answer {
-	uint64_t asked;       /* The incarnation in the request that is being answered. */
-	uint64_t incarnation; /* The incarnation of the responder. */
-	uint64_t cluster_id;  /* The responder's cluster id, or 0 if the responder is new too. */
-	/* A nonce from a leader that has a member slot for the requester, or 0. A node that has
-	 * received a nonce never founds a cluster. */
+	/* The requester's incarnation (the random ID of its data directory), copied from the
+	 * request. */
+	uint64_t asked;
+	/* The responder's incarnation, the random ID of its data directory. */
+	uint64_t incarnation;
+	/* The responder's cluster id, or 0 if the responder has not joined a cluster either. */
+	uint64_t cluster_id;
+	/* A nonce that the requester must echo to be admitted, or 0. Only a leader whose
+	 * configuration has a place for the requester sends one. A node that has received a nonce
+	 * never founds a cluster. */
 	uint64_t challenge;
-	uint8_t verdict; /* enum join_verdict */
+	/* The responder's decision on the join request, as an enum join_verdict. */
+	uint8_t verdict;
 	char name[STORE_NAME_MAX];
 	/* The responder's configuration as an encoded struct raft_members, or empty. */
 	struct span members;
@@ -79,7 +95,7 @@ void join_answer_encode(const struct join_answer *a, struct writer *w);
 /* Returns 0, or -EBADMSG for a malformed answer. out->members borrows from `bytes`. */
 int join_answer_decode(struct span bytes, struct join_answer *out);
 
-/* --- the incarnations that initial members note about each other --- */
+/* --- notes: which data directory (incarnation) first used each initial member's name --- */
 
 struct join_note {
 	char name[STORE_NAME_MAX];
@@ -89,18 +105,20 @@ struct join_note {
 struct join_notes {
 	struct join_note of[STORE_MEMBERS_MAX];
 	uint32_t count;
-	/* True if earlier notes may be missing, after data loss or with node file format 1.
-	 * Every request then gets JOIN_TAKEN. */
+	/* True if this node may have forgotten which incarnations it saw earlier, after data loss
+	 * or with format 1 of DATA/node. It then answers every join request with JOIN_TAKEN. */
 	bool lost;
 };
-/* Notes a requester's incarnation, and returns JOIN_NOTED, JOIN_FOUNDED or JOIN_TAKEN. If *added
- * is true, the caller must persist the notes before it sends the answer. */
+/* Records the requester's incarnation (the random ID of its data directory) under its name. Returns
+ * JOIN_NOTED, JOIN_FOUNDED or JOIN_TAKEN. If *added is true, the caller must persist the notes
+ * before it sends the answer. */
 enum join_verdict join_notes_take(struct join_notes *n, const char *name, uint64_t incarnation,
 				  bool *added);
-/* Marks an incarnation as a founder of the cluster that this node is founding. */
+/* Records that the node with this incarnation (data directory ID) is a founder of the cluster that
+ * this node is founding. */
 void join_notes_found(struct join_notes *n, const char *name, uint64_t incarnation);
 
-/* --- the requesting node --- */
+/* --- the node that requests to join --- */
 
 /* What one other initial member has answered to this node's join requests. */
 struct join_heard {
@@ -108,9 +126,10 @@ struct join_heard {
 	uint64_t incarnation;
 	bool answered;
 	bool noted;
-	/* True if that member counts this node's incarnation as a founder of its cluster. */
+	/* True if the other member counts this node, with its present data directory, as a founder
+	 * of its cluster. */
 	bool founded;
-	bool runs; /* True if that member already belongs to a cluster. */
+	bool runs; /* True if the other member already belongs to a cluster. */
 };
 
 struct join {
@@ -118,12 +137,13 @@ struct join {
 	uint64_t incarnation;
 	uint64_t origin;
 	uint64_t challenge;
-	/* The state of each initial member other than this node. */
+	/* What each other initial member has answered to this node's join requests. */
 	struct join_heard others[STORE_MEMBERS_MAX];
 	uint32_t others_count;
 	uint32_t majority;
 	bool needs_slot;
-	/* The last answer other than JOIN_NOTED, or 0. It is used for status messages. */
+	/* The last answer to this node's join requests other than JOIN_NOTED, or 0. Status messages
+	 * use it to say why the node waits. */
 	enum join_verdict last;
 	char last_name[STORE_NAME_MAX];
 };
@@ -133,13 +153,16 @@ enum join_outcome { JOIN_GO_ON, JOIN_INITIAL, JOIN_ADMITTED };
 void join_begin(struct join *j, const struct store_member *list, uint32_t count, const char *name,
 		uint64_t incarnation, uint64_t origin);
 void join_make_request(const struct join *j, struct join_request *out);
-/* Processes an answer to a join request. JOIN_INITIAL tells the node to use its initial id, with
- * `origin` as the cluster id. JOIN_ADMITTED tells it to use its incarnation as its id, in the
- * responder's cluster. `waited` is true once the other nodes have had time to answer. */
+/* Processes an answer to a join request. The result JOIN_INITIAL tells the node to use the member
+ * id derived from its name, with `origin` as the cluster id. JOIN_ADMITTED tells it to use its
+ * random incarnation as its member id, in the responder's cluster. `waited` is true once the other
+ * nodes have had time to answer. */
 enum join_outcome join_receive(struct join *j, const struct join_answer *a, bool waited);
-/* Decides like join_receive when time has passed but no new answer has arrived. */
+/* Decides whether the node can take a member id when time has passed, but no new answer has
+ * arrived. The results are those of join_receive. */
 enum join_outcome join_decide(const struct join *j, bool waited);
-/* Marks the cluster's founders in `notes`. Call it after the outcome JOIN_INITIAL. */
+/* Records in `notes` which nodes founded the cluster. Call it after the join has ended with
+ * JOIN_INITIAL. */
 void join_found(const struct join *j, struct join_notes *notes);
 /* Returns true if the joining node knows that a cluster is already running. */
 bool join_heard_cluster(const struct join *j);

@@ -29,9 +29,9 @@ void membership_set_links(struct membership *m)
 	struct links l = {.count = 0};
 	const struct identity *me = m->identity;
 	links_of(&m->now, &l);
-	/* Until the current configuration is committed, a member that it removes may still
-	 * become leader. This node must then receive that leader's entries, which revert the
-	 * change. */
+	/* Keep links to the members of the last committed configuration too. Until a newer
+	 * configuration is committed, a member that it removes may still become leader. This node
+	 * must then receive that leader's entries, which revert the change. */
 	links_of(&m->committed, &l);
 	if (m->gossiped.version >= m->now.version)
 		links_of(&m->gossiped, &l);
@@ -40,8 +40,8 @@ void membership_set_links(struct membership *m)
 			link_add(&l, m->departed[i].who.id, m->departed[i].who.who.address);
 	for (uint32_t i = 0; m->now.count == 0 && i < me->peers_count; i++)
 		link_add(&l, me->peers[i].id, me->peers[i].who.address);
-	/* Links to the initial members stay until Raft has started, even if the node already has
-	 * its id. */
+	/* Connections to the members in cluster= stay until Raft has started, even if this node
+	 * already has its member id. */
 	for (uint32_t i = 0; !m->raft && i < me->first_count; i++)
 		link_add(&l, members_initial_id(me->first[i].name), me->first[i].address);
 	m->callbacks.links(m->callbacks.ctx, l.of, l.count);

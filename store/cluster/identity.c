@@ -24,8 +24,8 @@ static int identity_error(char *why, size_t why_size, int error, const char *pat
 	return error;
 }
 
-/* Hashes text with FNV-1a and a final mix. Ids need only be equal on all nodes, and differ for
- * different names. */
+/* Hashes text with FNV-1a and a final mix. That suffices for cluster and member ids, which need
+ * only be equal on all nodes, and differ for different names. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
 	for (; *text; text++)
@@ -158,7 +158,8 @@ static bool file_is_whole(const struct identity *i)
 		(i->id != 0 || i->incarnation != 0));
 }
 
-/* Fills in the fields that node file format 1 lacks. Such a node is always an initial member. */
+/* Fills in the fields that format 1 of DATA/node lacks. A node with that format is always an
+ * initial member of its cluster. */
 static void read_as_first(struct identity *i)
 {
 	i->id = members_initial_id(i->name);
@@ -218,8 +219,8 @@ int identity_persist(const struct identity *i, const char *data)
 {
 	char path[4200], temporary[4300];
 	if (i->notes.lost)
-		/* The node file stays as it is if it has format 1, or while the node waits to be
-		 * readmitted. */
+		/* DATA/node is not rewritten if it has format 1, or while the node waits to be
+		 * admitted again after data loss. */
 		return 0;
 	snprintf(path, sizeof(path), "%s/node", data);
 	snprintf(temporary, sizeof(temporary), "%s.new", path);
@@ -234,7 +235,9 @@ int identity_persist(const struct identity *i, const char *data)
 		rc = -errno;
 	if (rc == 0)
 		rc = dir_sync_entries(data);
-	return rc < 0 ? rc : dir_sync_parent(data); /* DATA itself may have just been created. */
+	/* Sync the parent directory too, because the data directory itself may have just been
+	 * created. */
+	return rc < 0 ? rc : dir_sync_parent(data);
 }
 
 /* Sets the initial members from cluster=. Without that option, this node is the only member. */
@@ -250,8 +253,8 @@ static void set_first(struct identity *i, const struct store_config *config)
 	qsort(i->first, i->first_count, sizeof(i->first[0]), compare_initial_members);
 }
 
-/* Creates the identity of a new node. A single node gets its ids at once. Other nodes get them
- * when the initial members have met (bootstrap.h). */
+/* Creates the identity of a new node. A single node gets its cluster id and member id at once.
+ * Other nodes get them when the initial members have reached each other (bootstrap.h). */
 static void describe_new(const struct store_config *config, struct identity *i)
 {
 	if (config->name)
@@ -280,7 +283,8 @@ static bool datadir_contains(const char *data, const char *part)
 	return access(path, F_OK) == 0;
 }
 
-/* Completes the identity of a restored data directory at its first start. */
+/* Completes the node's identity at the first start after `tallyctl snapshot restore`, which writes
+ * only the cluster id. */
 static int describe_restored(const struct store_config *config, struct identity *i, char *why,
 			     size_t why_size)
 {
@@ -365,7 +369,8 @@ static int load_or_create_identity(const struct store_config *config, struct ide
 			why, why_size, -EBADMSG, path,
 			"is missing although DATA holds a log or a store; put it back, or "
 			"give another DATA");
-	/* DATA holds no older log or store here, so identity_withdraw removes only new files. */
+	/* A data directory without DATA/node holds no older log or store at this point. So the
+	 * cleanup after a failed first start (identity_withdraw) removes only new files. */
 	i->fresh = rc == -ENOENT;
 	rc = complete_identity(config, i, rc, &changed, why, why_size);
 	if (rc < 0)

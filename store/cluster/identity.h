@@ -43,7 +43,8 @@ struct identity {
 	 * 0. */
 	uint64_t former_cluster_id;
 	uint64_t former_id; /* The old member id during an unfinished `tallyctl recover`, or 0. */
-	/* The hash of the initial members, which is the id of a cluster that they found. */
+	/* The hash of the members in cluster=. It becomes the cluster id if these members found a
+	 * cluster. */
 	uint64_t origin;
 	char name[STORE_NAME_MAX];
 	/* The address at which other members reach this node. It comes from cluster=, or from
@@ -57,9 +58,9 @@ struct identity {
 	 * member. */
 	uint64_t admitted;
 	struct join_notes notes;
-	bool fresh; /* True if this start has created the node file. */
-	/* True if the node has promised nothing under `id` yet, so a missing log is no data
-	 * loss. */
+	bool fresh; /* True if this start of the daemon has created the identity file DATA/node. */
+	/* True if the node has not voted or acknowledged entries under its member id yet. A missing
+	 * log is then no data loss. */
 	bool unused;
 	/* True if the node has lost its data, and waits to be admitted again. DATA/node still
 	 * holds the old identity. */
@@ -78,22 +79,25 @@ int identity_read(const char *data, struct identity *out, char *why, size_t why_
  * cluster=. Call it while DATA is locked, because another start may be waiting for the lock. */
 void identity_withdraw(const struct identity *i, const char *data);
 void identity_close(struct identity *i);
-/* Records that the log now exists durably. From then on, a missing log means data loss. */
+/* Records in DATA/node that the Raft log now exists durably. From then on, a missing log means data
+ * loss. */
 int identity_use(struct identity *i, const char *data);
-/* Gives up the member id after log and store were lost, because its promises are forgotten. The
- * node gets a new incarnation, which the leader must admit (bootstrap.h). DATA/node stays
- * unchanged until then, because the data may come back. If no other member is known, returns
- * -ENODATA with one line in `why`, and leaves *i unchanged. */
+/* Gives up the member id after log and store were lost, because the node has forgotten its votes
+ * and acknowledgements. The node draws a new random ID (incarnation), under which the leader must
+ * admit it (bootstrap.h). DATA/node stays unchanged until then, because the data may come back. If
+ * no other member is known, returns -ENODATA with one line in `why`, and leaves *i unchanged. */
 int identity_forget(struct identity *i, const struct store_config *config, char *why,
 		    size_t why_size);
-/* Returns a random nonzero number, for use as a cluster id or an incarnation. */
+/* Returns a random nonzero number, for use as a cluster id or as the ID of a new data directory (an
+ * incarnation). */
 uint64_t identity_draw(void);
 /* Durably writes the node file of a restored data directory, which holds only the cluster id. */
 int identity_write_unnamed(const char *data, uint64_t cluster_id);
-/* Replaces DATA/node atomically and durably. Does nothing if i->notes.lost is set. */
+/* Replaces DATA/node atomically and durably. Does nothing if i->notes.lost is set, which is the
+ * case for file format 1 and after data loss. */
 int identity_persist(const struct identity *i, const char *data);
-/* Returns true if this node uses its initial id, in the cluster that its initial members
- * founded. */
+/* Returns true if this node still has the member id derived from its name, in the cluster that the
+ * members in cluster= founded. */
 bool identity_is_initial(const struct identity *i);
 
 #endif

@@ -5,7 +5,8 @@
 #include "store/cluster/membership.h"
 
 #define MS INT64_C(1000000)
-/* The interval between join requests in the first YOUNG_NS, while connections come up. */
+/* The interval between a new node's join requests during its first YOUNG_NS, while its connections
+ * come up. */
 #define ASK_YOUNG_NS (25 * MS)
 #define ASK_NS (200 * MS)
 #define YOUNG_NS (2000 * MS)
@@ -18,7 +19,8 @@
 
 enum { GOSSIP = 1, REQUEST = 2, RESULT = 3, CHALLENGE = 4 };
 
-/* A removed member. It receives gossip until `until_ns`, so that it learns of its removal. */
+/* A member that was removed from the cluster. This node still sends it the configuration until
+ * `until_ns`, so that it learns of its removal. */
 struct departed {
 	struct member who;
 	int64_t until_ns;
@@ -30,15 +32,16 @@ struct wiped {
 	int64_t at_ns;
 };
 
-/* The leader's probe of the node that listens at the address of a new member. */
+/* A probe, with which the leader asks the node at a new member's address whether it already belongs
+ * to a cluster. */
 struct probe {
-	/* The new member's id. It is random, so a late answer to an earlier probe does not
-	 * match. */
+	/* The member id of the node that is being added. The id is random, so a late answer to an
+	 * earlier probe does not match it. */
 	uint64_t id;
 	int64_t began_ns;
 	bool reached;
 	bool answered;
-	/* The cluster id in the probed node's answer; 0 if that node is new. */
+	/* The cluster id in the probed node's answer; 0 if that node belongs to no cluster yet. */
 	uint64_t cluster_id;
 };
 
@@ -50,8 +53,8 @@ struct membership {
 	int64_t now_ns;
 	int64_t began_ns;
 	int64_t ask_ns; /* The time of the next join request. */
-	/* The time when this node started, or last heard from another new node after a pause.
-	 * Join requests are frequent for a while afterwards. */
+	/* The time when this node started, or last heard from another joining node after a pause.
+	 * This node sends its join requests more often for a while afterwards. */
 	int64_t lively_ns;
 	int64_t gossip_ns; /* The time when this node next gossips its configuration. */
 	int64_t leader_ns; /* The last time when this node knew a leader. */
@@ -59,15 +62,17 @@ struct membership {
 	struct raft *raft; /* The Raft instance, or NULL until membership_start. */
 	struct members now;
 	struct members committed;
-	/* The newest configuration that other nodes have gossiped. It may be ahead of `now`. */
+	/* The newest configuration that other nodes have gossiped. It may be newer than this node's
+	 * own Raft configuration, `now`. */
 	struct members gossiped;
-	/* The cluster that the gossiped configuration belongs to, while this node has no id. */
+	/* The id of the cluster that the gossiped configuration belongs to. It is used while this
+	 * node has no member id. */
 	uint64_t gossiped_cluster;
 	struct departed departed[DEPARTED_MAX];
 	struct wiped wiped[STORE_MEMBERS_MAX];
 	struct probe probes[PROBES_MAX];
-	/* On the leader, a member whose node belongs to another cluster. The name is empty if
-	 * there is none. */
+	/* On the leader: a member at whose address a node of another cluster answers. The name is
+	 * empty if there is no such member. */
 	struct store_member stray;
 	/* The leader of another cluster that lists this node as its member. */
 	struct store_member claimant;
@@ -89,19 +94,21 @@ void membership_set_links(struct membership *m);
 /* Remembers a removed member for a while, so that gossip tells it of its removal. */
 void membership_note_departed(struct membership *m, const struct member *who);
 bool membership_read(struct span bytes, struct members *out);
-/* Learns members' addresses from another node's configuration, unless a newer one is known. */
+/* Learns members' addresses from another node's configuration, unless this node knows a newer
+ * configuration. */
 void membership_learn(struct membership *m, const struct members *t);
 void membership_gossip(struct membership *m);
 void membership_take_gossip(struct membership *m, bool committed, struct span bytes);
 
 /* --- join.c --- */
 void membership_ask_all(struct membership *m);
-/* Does the periodic work of a node without an id: sends join requests, or founds the cluster. */
+/* Does the periodic work of a node without a member id: sends join requests, or founds the
+ * cluster. */
 void membership_tick_fresh(struct membership *m);
 void membership_take_ask(struct membership *m, const struct join_request *a);
 void membership_take_answer(struct membership *m, const struct join_answer *a);
-/* Returns the nonce that the requester `who` must echo to this leader. The nonce is never 0, and
- * changes with each configuration. */
+/* Returns the nonce that the requester `who` must echo to this leader, which prevents replays. The
+ * nonce is never 0, and changes with each configuration. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who);
 
 /* --- admin.c --- */
@@ -109,19 +116,22 @@ void membership_end_requests(struct membership *m, int error, const char *why);
 void membership_take_request(struct membership *m, uint64_t from, struct reader *r);
 void membership_take_result(struct membership *m, struct reader *r);
 void membership_take_challenge(struct membership *m, struct reader *r);
-/* Advances or times out this node's admin requests. `status` may be NULL before Raft has
- * started. */
+/* Advances or times out the membership changes and leadership transfers that this node has
+ * requested. `status` may be NULL before Raft has started. */
 void membership_run_requests(struct membership *m, const struct raft_status *status);
 
 /* --- probe.c --- */
-/* Probes the address of a node that is to be added. This is the callback member_judge.look. */
+/* Asks the node at the address of a member to be added whether it belongs to another cluster. The
+ * leader calls this through member_judge.look. */
 int membership_probe_address(void *ctx, const struct member_request *q, char why[MEMBER_WHY_BYTES]);
-/* Records the answer to a probe. Returns false if the answer belongs to no probe. */
+/* Records a node's answer to the leader's probe of its address. Returns false if the answer belongs
+ * to no probe. */
 bool membership_note_probe(struct membership *m, const struct join_answer *a);
-/* Probes the members that have never answered. The leader calls this once a second. */
+/* Asks each member that has never answered whether it belongs to another cluster. The leader calls
+ * this once a second. */
 void membership_probe_silent(struct membership *m, const struct raft_status *status);
-/* Handles a probe from another cluster's leader, and records whether it lists this node as a
- * member. */
+/* Handles a probe of this node's address by another cluster's leader. Records whether that leader
+ * lists this node as its member. */
 void membership_note_claim(struct membership *m, const struct join_request *a);
 /* Writes a warning if this node and another member belong to different clusters. Otherwise `out`
  * is unchanged. */

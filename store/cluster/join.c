@@ -1,4 +1,4 @@
-/* join.c: sends and answers join requests, for nodes that need an id or have no leader. */
+/* join.c: sends and answers join requests, for nodes that need a member id or have no leader. */
 #include "store/cluster/internal.h"
 
 #include <stdlib.h>
@@ -23,8 +23,8 @@ static void request_join_from(struct membership *m, const struct members *t)
 		request_join_at(m, t->table[i].who.address, t->table[i].id);
 }
 
-/* Returns true if a member has this address. Names are not compared, because a member's address
- * may have changed. */
+/* Returns true if a member in the table has this address. A match by name would not do, because a
+ * member's address may have changed. */
 static bool lists_address(const struct members *t, const char *address)
 {
 	for (uint32_t i = 0; i < t->count; i++)
@@ -57,8 +57,8 @@ static bool answers_are_due(const struct membership *m)
 	return m->now_ns - m->began_ns >= m->election_ns / 2;
 }
 
-/* Persists a new identity, and then adopts it. After a failure nothing has changed, and the next
- * answer causes a retry. */
+/* Writes this node's new identity to disk, and then starts to use it. After a failure nothing has
+ * changed, and the next answer to a join request causes a retry. */
 static void adopt_identity(struct membership *m, const struct identity *wanted)
 {
 	m->persist_error = m->callbacks.keep(m->callbacks.ctx, wanted);
@@ -85,7 +85,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	wanted.id = wanted.incarnation;
 	wanted.unused = true;
 	wanted.lost = false;
-	/* Only members with an initial id need notes about other nodes. */
+	/* Drop the records of which data directories used the other members' names. Only initial
+	 * members need them, and the leader has admitted this node under a new id. */
 	wanted.notes = (struct join_notes){0};
 	wanted.admitted = m->gossiped.version;
 	wanted.peers_count = 0;
@@ -98,8 +99,8 @@ static void become_member(struct membership *m, const struct join_answer *a)
 	adopt_identity(m, &wanted);
 }
 
-/* Returns the interval between a new node's first join requests. Every new node sends to every
- * other, so the interval grows with the square of their number. */
+/* Returns the interval between a new node's first join requests. Every new node sends requests to
+ * every other new node, so the interval grows with the square of the number of nodes. */
 static int64_t ask_young_ns(const struct membership *m)
 {
 	int64_t count = m->identity->first_count;
@@ -120,9 +121,9 @@ void membership_tick_fresh(struct membership *m)
 								 : MAX(ASK_NS, ask_young_ns(m)));
 }
 
-/* Learns the members from an answer, on a node without an id. Two clusters may answer, for
- * example after a restore. Only a leader can admit this node, so the cluster whose leader
- * answers wins. */
+/* Learns the cluster's members from the answer to a join request, while this node has no member id.
+ * Two clusters may answer, for example after a restore. Only a leader can admit this node, so the
+ * cluster whose leader answers wins. */
 static void learn_fresh(struct membership *m, const struct join_answer *a, const struct members *t)
 {
 	bool leads = a->challenge != 0 || a->verdict == JOIN_GRANTED;
@@ -135,9 +136,9 @@ static void learn_fresh(struct membership *m, const struct join_answer *a, const
 	membership_learn(m, t);
 }
 
-/* Tells a newly added, empty node that it has a member slot. Its cluster= may name only other
- * new nodes, with which it would otherwise found a second cluster. Initial members know each
- * other, and need no invitation. */
+/* Tells a newly added node without data that this cluster expects it as a member. Its cluster=
+ * option may name only other new nodes, with which it would otherwise found a second cluster. The
+ * initial members of a cluster know each other, and need no such message. */
 static void invite_new_member(struct membership *m, const struct join_answer *a)
 {
 	const struct member *one = members_find(&m->now, a->asked);
@@ -163,8 +164,8 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 	if (a->asked != m->identity->incarnation)
 		return;
 	if (m->identity->id != 0) {
-		/* This node was removed if a member has an equal or newer configuration without
-		 * it. */
+		/* This node was removed from the cluster if the answering member has an equal or
+		 * newer configuration that lacks this node. */
 		if (tells && a->cluster_id == m->identity->cluster_id &&
 		    a->verdict == JOIN_STRANGER && t.version >= m->now.version &&
 		    !members_find(&t, m->identity->id))
@@ -183,10 +184,11 @@ void membership_take_answer(struct membership *m, const struct join_answer *a)
 		become_member(m, a);
 }
 
-/* --- answering --- */
+/* --- answering join requests --- */
 
-/* The nonce depends on the configuration, and each admission changes the configuration. So a
- * replay of an old join request can't evict a member. */
+/* Computes the nonce that a joining node must echo to the leader. The nonce depends on the
+ * configuration, and each admission of a node changes the configuration. So a replay of an old join
+ * request can't evict a member. */
 uint64_t membership_challenge(const struct membership *m, uint64_t who)
 {
 	uint64_t z = (m->salt ^ who ^ m->now.version * 0xd6e8feb86659fd93u) + 0x9e3779b97f4a7c15u;
@@ -204,8 +206,8 @@ static const struct raft_progress *join_progress_of(const struct raft_status *s,
 	return NULL;
 }
 
-/* Handles the request of an empty node to replace the member `old`. Only the leader replaces a
- * member, and only if the member no longer responds under its old id. */
+/* Handles the request of a node without data to replace the member `old`. Only the leader replaces
+ * a member, and only if the member no longer responds under its old id. */
 static enum join_verdict readmit_member(struct membership *m, const struct join_request *a,
 					const struct member *old, uint64_t *challenge)
 {
@@ -216,8 +218,8 @@ static enum join_verdict readmit_member(struct membership *m, const struct join_
 		return JOIN_WAIT;
 	*challenge = membership_challenge(m, a->incarnation);
 	const struct raft_progress *p = join_progress_of(&status, old->id);
-	/* A newly added learner counts as recently active at first, although it has never
-	 * answered. */
+	/* Raft counts a newly added learner as recently active, although it has never answered. So
+	 * a learner counts as alive only if it has also acknowledged an entry. */
 	bool alive = p && p->recent && (p->match > 0 || p->voter);
 	if (old->id == m->identity->id || alive)
 		return JOIN_ALIVE;
@@ -305,7 +307,8 @@ void membership_take_ask(struct membership *m, const struct join_request *a)
 	if (a->incarnation == m->identity->incarnation)
 		return;
 	if (a->id != 0 && a->cluster_id != m->identity->cluster_id) {
-		/* The leader of another cluster is probing this node (probe.c). */
+		/* The leader of another cluster is asking which cluster this node belongs to
+		 * (probe.c). */
 		out.verdict = JOIN_STRANGER;
 		membership_note_claim(m, a);
 	} else if (a->id != 0) {

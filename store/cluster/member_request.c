@@ -1,4 +1,5 @@
-/* member_request.c: encodes admin requests, and executes them on the leader.
+/* member_request.c: encodes membership changes and leadership transfers (admin requests), and
+ * executes them on the leader.
  *
  * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *

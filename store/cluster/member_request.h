@@ -20,7 +20,8 @@ enum member_request_type {
 
 struct member_request {
 	uint8_t type;
-	/* For MEMBER_ADD: true if the learner is to be promoted once it has caught up. */
+	/* For MEMBER_ADD: true if the new member, which starts as a learner, is to become a voter
+	 * once it has caught up. */
 	bool votes;
 	uint64_t id;      /* For MEMBER_ADD: a random id for the new member, drawn by the sender. */
 	char target[128]; /* For all types but MEMBER_ADD: the member's name, or its id in hex. */
@@ -40,12 +41,14 @@ struct member_asked {
 };
 #define MEMBER_ASKED_MAX 16
 
-/* The leader's state, against which admin requests are evaluated. */
+/* The leader's state, from which it decides on a membership change or leadership transfer. */
 struct member_judge {
 	struct raft *raft;
 	const struct raft_status *status;
 	const struct members *now;
-	bool committed; /* True if the configuration `now` is committed and not joint. */
+	/* True if the current Raft configuration, `now`, is committed and is not a joint
+	 * configuration. */
+	bool committed;
 	int64_t now_ns;
 	/* A leadership transfer that has not succeeded after this time is started again. */
 	int64_t again_ns;
@@ -57,9 +60,9 @@ struct member_judge {
 	void *look_ctx;
 };
 
-/* Advances an admin request on the leader. `begun` is true if any leader has already answered it
- * with -EINPROGRESS. Returns 0 when done, -EINPROGRESS if the sender must repeat it, or another
- * error with one line in `why`. */
+/* Advances a membership change or leadership transfer on the leader. `begun` is true if any leader
+ * has already answered it with -EINPROGRESS. Returns 0 when done, -EINPROGRESS if the sender must
+ * repeat it, or another error with one line in `why`. */
 int member_request_judge(struct member_judge *j, uint64_t from, uint64_t number, bool begun,
 			 const struct member_request *q, char why[MEMBER_WHY_BYTES]);
 

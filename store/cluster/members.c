@@ -1,4 +1,5 @@
-/* members.c: encodes and changes the member table, which is the context of a Raft configuration.
+/* members.c: encodes and changes the table of members' names and addresses. Each Raft configuration
+ * carries this table as opaque bytes, its context.
  *
  * Integers are little-endian, and `bytes` is a u32 length followed by the data.
  *
@@ -127,7 +128,8 @@ const struct member *members_find(const struct members *m, uint64_t id)
 	return raft_members_has(&m->raft, id) ? entry_of(m, id) : NULL;
 }
 
-/* In a joint configuration, a name can have two ids. This function returns the id that stays. */
+/* Returns the member with this name. While a member is being replaced, the joint configuration has
+ * two ids with its name. The function then returns the member that stays. */
 const struct member *members_named(const struct members *m, const char *name)
 {
 	const struct member *found = NULL;

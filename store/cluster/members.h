@@ -1,13 +1,13 @@
-/* members.h: the table of members' names and addresses, and the valid changes to it. The table
- * is stored as the context of each Raft configuration.
+/* members.h: the table of members' names and addresses, and the valid changes to it. The table is
+ * stored in each Raft configuration, as opaque bytes (the context).
  *
  * The functions are pure, so the simulator can use them too. To make a change, decode
  * raft_members_now with members_decode, and call one of the functions below. Then encode the
  * result with members_raft, and pass it to raft_change on the leader. In the daemon,
  * membership.h does all this.
  *
- * A node that lost its data returns under the same name but a new id, because it has forgotten
- * the promises of its old id. */
+ * A node that lost its data returns under the same name but a new id, because it has forgotten the
+ * votes and acknowledgements of its old id. */
 #ifndef TALLY_STORE_CLUSTER_MEMBERS_H
 #define TALLY_STORE_CLUSTER_MEMBERS_H
 
@@ -23,28 +23,32 @@ enum member_flag {
 
 struct member {
 	uint64_t id;
-	/* The id under which this name was first added. It stays when the node returns under a
-	 * new id. */
+	/* The member id under which this member's name was first added. It does not change when the
+	 * node loses its data and returns under a new id. */
 	uint64_t added;
-	uint8_t flags; /* enum member_flag */
+	uint8_t flags; /* The member's flags, as bits of enum member_flag. */
 	struct store_member who;
 };
 
 struct members {
-	/* The version rises with each change. A new cluster starts with version 0. */
+	/* The version of the member table, which rises with each change. A new cluster starts with
+	 * version 0. */
 	uint64_t version;
-	struct raft_members raft; /* The Raft configuration, without its context field. */
+	/* The Raft configuration, without its `context` field, which holds the encoded member
+	 * table. */
+	struct raft_members raft;
 	struct member table[STORE_MEMBERS_MAX];
 	uint32_t count;
 };
 
-/* Returns the id of an initial member, which is a hash of its name. identity.c implements it. */
+/* Returns the member id of a node that cluster= names at the cluster's first start. The id is a
+ * hash of the node's name. identity.c implements this function. */
 uint64_t members_initial_id(const char *name);
 /* Builds the configuration of a new cluster. The order of `list` does not matter. */
 void members_initial(const struct store_member *list, uint32_t count, struct members *out);
 
 /* Decodes the member table in a Raft configuration. An empty configuration gives an empty table.
- * Returns -EBADMSG for a malformed context. */
+ * Returns -EBADMSG if the encoded table is malformed. */
 int members_decode(const struct raft_members *raft, struct members *out);
 /* Returns the Raft configuration for a member table. The result borrows the buffer `context`. */
 struct raft_members members_raft(const struct members *m, struct writer *context);
@@ -67,8 +71,8 @@ int members_add(const struct members *now, uint64_t id, const struct store_membe
 		struct members *next);
 int members_promote(const struct members *now, uint64_t id, struct members *next);
 int members_remove(const struct members *now, uint64_t id, struct members *next);
-/* Replaces the member `old`, which lost its data, by `id`. The new id is a learner until it has
- * caught up. */
+/* Replaces the member `old`, which lost its data, by a member with the new `id`. The new member is
+ * a learner until it has caught up. */
 int members_replace(const struct members *now, uint64_t old, uint64_t id, const char *address,
 		    struct members *next);
 
@@ -78,8 +82,8 @@ int members_locate(const struct members *now, uint64_t id, const char *address,
 
 /* Returns true if the voters that currently respond would be a quorum after `id` is removed. */
 bool members_quorum_without(const struct members *m, uint64_t id, const struct raft_status *status);
-/* Computes the automatic promotion of a learner that has caught up and has MEMBER_VOTES. Returns
- * false if there is no such learner. */
+/* Computes the configuration that promotes a learner which has caught up and is meant to vote
+ * (MEMBER_VOTES). Returns false if there is no such learner. */
 bool members_due(const struct members *m, const struct raft_status *status, struct members *next);
 
 /* Returns the leader's replication progress for a member, or NULL. */

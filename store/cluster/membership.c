@@ -163,8 +163,9 @@ static void tick_member(struct membership *m)
 	raft_status(m->raft, &status);
 	if (status.leader != 0) {
 		m->leader_ns = m->now_ns;
-		/* A leader is in contact, so this node counts as a member again, unless a
-		 * configuration says otherwise. */
+		/* This node hears from a leader, so it no longer counts as removed. The exceptions
+		 * are that its own configuration lacks it, or that a newer configuration was
+		 * gossiped. */
 		m->removed &= !members_find(&m->now, m->identity->id) ||
 			      m->gossiped.version > m->now.version;
 	}
@@ -182,8 +183,9 @@ void membership_tick(struct membership *m, int64_t now_ns)
 	m->now_ns = now_ns;
 	if (m->began_ns == 0) {
 		m->began_ns = m->leader_ns = m->lively_ns = now_ns;
-		/* Set up the links to all initial members now. A new node contacts them all, and
-		 * the transport allows only a few links to unknown nodes. */
+		/* Tell the transport about all members in cluster= now. A new node contacts them
+		 * all, and the transport allows only a few connections to nodes that it does not
+		 * know. */
 		membership_set_links(m);
 	}
 	if (m->identity->id == 0) {

@@ -113,8 +113,8 @@ bool membership_is_split(const struct membership *m)
 	return m->stray.name[0] || (m->claimant.name[0] && m->now_ns - m->claimed_ns < CLAIM_NS);
 }
 
-/* Both nodes print the same advice, because either cluster may have the only current files, as
- * after `tallyctl recover`. */
+/* Warns that this node and another member belong to different clusters. Both nodes print the same
+ * advice, because either cluster may have the only current files, as after `tallyctl recover`. */
 void membership_probe_health(const struct membership *m, char *out, size_t size)
 {
 	const struct store_member *other = m->stray.name[0] ? &m->stray : &m->claimant;

@@ -1,5 +1,5 @@
-/* force_new_cluster.c: the steps of store_recover. Each step can be repeated, and is durable
- * before the next step begins.
+/* force_new_cluster.c: the steps by which store_recover makes one node a new cluster. Each step can
+ * be repeated, and is durable before the next step begins.
  *
  * 1. DATA/node gets the new identity. It also names the former identity, which store and log
  *    still carry.
@@ -8,7 +8,8 @@
  * 3. A new, empty log begins after the store's applied index.
  * 4. The former identity is removed from DATA/node.
  *
- * The node gets a new member id, so its old dedup window does not affect its new operations. */
+ * The node gets a new member id, so its new commands cannot be mistaken for duplicates of its old
+ * commands. */
 #include "store/recovery/force_new_cluster.h"
 
 #include "store/apply/apply.h"
@@ -23,10 +24,12 @@
 
 struct survivor {
 	const char *data;
-	struct identity me; /* The identity that the node has after the recovery. */
+	/* The cluster id, member id and name that the node has after the recovery. */
+	struct identity me;
 	bool resumed;
 	struct mvcc *store;
-	/* The old log until step 3, or NULL if a resumed recovery no longer needs it. */
+	/* The Raft log of the old cluster, until the recovery replaces it with an empty log. It is
+	 * NULL if a resumed recovery no longer needs it. */
 	struct wal *log;
 	struct apply *apply;
 	char *why;
@@ -39,7 +42,8 @@ static int survivor_error(const struct survivor *s, int error, const char *part)
 	return error;
 }
 
-/* Draws a new identity, unless an interrupted recovery has already stored one. */
+/* Draws a new random cluster id and member id, unless an interrupted recovery has already stored
+ * them. */
 static int survivor_plan(struct survivor *s)
 {
 	struct identity was = s->me;

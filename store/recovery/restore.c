@@ -39,9 +39,10 @@ static bool meta_has_prefix(struct span name, const char *prefix)
 	return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
 
-/* Selects the metadata to restore. Dedup windows are dropped, because a new node may reuse an
- * old name and count its operations from 1. Locks, reservations and held saves belong to
- * processes of the old cluster. */
+/* Selects the metadata to restore from a snapshot. The records that detect duplicate commands are
+ * dropped, because a new node may reuse an old name and number its commands from 1. Locks, O_EXCL
+ * name reservations and writes that wait for a last close (held saves) are dropped too. They belong
+ * to processes of the old cluster. */
 static bool restores_meta(struct span name)
 {
 	return !meta_has_prefix(name, "session/") && !meta_has_prefix(name, "reserve/") &&

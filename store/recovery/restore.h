@@ -6,14 +6,15 @@
 #include "store/config.h"
 
 struct restored {
-	uint64_t cluster_id; /* The newly drawn id of the cluster. */
+	uint64_t cluster_id; /* The random id of the new cluster that the restore has created. */
 	uint64_t revision;
 	uint64_t keys;
 };
 
-/* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot.
- * The result is a new single-node cluster, whose node gets its name at the first start. Members,
- * dedup windows, reservations, locks and held saves are not restored.
+/* Creates DATA, which must be missing or empty, with all keys and all history of the snapshot. The
+ * result is a new single-node cluster, whose node gets its name at the first start. The old
+ * members, their locks and the records that detect duplicate commands are not restored. Neither are
+ * O_EXCL name reservations, nor writes that wait for a last close (held saves).
  *
  * DATA appears complete and durable, or not at all. `progress` is called for each chunk, with an
  * estimated total. On failure, the function returns a negative errno and writes one line to

@@ -26,8 +26,8 @@ struct salvage {
 	size_t why_size;
 };
 
-/* Moves log and store back into place. A node that found the damage at startup has set both
- * aside, to wait for a copy from other members. */
+/* Moves the log and the store back to their usual directories. A node that found damage at startup
+ * has renamed both, to wait for a copy from other members. */
 static int salvage_settle(const struct salvage *s)
 {
 	char dir[DATADIR_PATH_BYTES];
@@ -148,7 +148,7 @@ int store_salvage(const char *data, const struct mvcc_salvage_events *events, ch
 	if (s.store)
 		mvcc_close(s.store);
 	identity_close(&me);
-	/* During an interrupted recovery, -EPERM means that the store has the new cluster id
-	 * already. Such a store was intact. */
+	/* During an interrupted `tallyctl recover`, -EPERM means that the store already has the new
+	 * cluster id. The store was intact when it got that id, so this is no error. */
 	return rc == -EPERM && me.former_id ? 0 : rc;
 }

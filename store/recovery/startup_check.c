@@ -76,8 +76,9 @@ int startup_check_log(struct wal *w, struct mvcc *m, const char *data, char *why
 	if (rc == -ERANGE && applied == 0)
 		return refuse_without_store(w, data, why, why_size);
 	if (rc == 0 || rc == -ERANGE) {
-		/* A log that begins after the snapshot's index proves that the node acknowledged
-		 * later entries. Such a log must not be reset. */
+		/* If the log begins beyond the entry that follows the store's snapshot, the node
+		 * has acknowledged later entries. Such a log must not be reset to the snapshot's
+		 * index. */
 		bool beyond = wal_first(w) > applied + 1;
 		if (!beyond && mvcc_origin(m, &index, &term) && index == applied)
 			rc = reset_log_to_snapshot(w, index, term);

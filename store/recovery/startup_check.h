@@ -6,9 +6,9 @@
 #include "raft/wal/wal.h"
 #include "store/mvcc/mvcc.h"
 
-/* Checks what data a node that has run before still has. Returns 0 if the log exists, and
- * -ENODATA if there is no log and the store is empty. Returns -EBADMSG with one line in `why` if
- * only the log is missing. */
+/* Checks whether a node that has run before still has its log and its store. Returns 0 if the log
+ * exists, and -ENODATA if there is no log and the store is empty. Returns -EBADMSG with one line in
+ * `why` if only the log is missing. */
 int startup_check_data(const struct mvcc *m, const char *data, char *why, size_t why_size);
 /* Checks that the log reaches the store's last applied entry, with the same term. If it does
  * not, and the store is a freshly installed or restored snapshot, the log is reset to begin

@@ -36,8 +36,8 @@ struct address {
 int address_parse(const char *text, size_t size, struct address *out, char *why, size_t why_size);
 void address_done(struct address *a);
 /*
- * Checks whether connecting to a local node is hopeless. Returns -EACCES if this user may not use
- * its socket, and -ENOENT if its data directory is missing. Otherwise returns 0.
+ * Checks for errors that would make every connection to a local node fail. Returns -EACCES if this
+ * user may not use its socket, and -ENOENT if its data directory is missing. Otherwise returns 0.
  */
 int address_check_access(const struct address *a);
 /*

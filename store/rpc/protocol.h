@@ -18,10 +18,15 @@
 #include <stdint.h>
 
 #define PROTOCOL_FORMAT 1u
-/* The size of the longest key, plus one byte for the successor of a key. */
+/*
+ * The size of the longest key, plus one byte. A listing continues at the last key with a NUL byte
+ * appended.
+ */
 #define PROTOCOL_KEY_MAX 4096u
 #define PROTOCOL_VALUE_MAX (72u << 20)
-/* The size of the largest message. It leaves room for the largest value and all headers. */
+/*
+ * The size limit for a request or response. It leaves room for the largest value and all headers.
+ */
 #define PROTOCOL_MESSAGE_MAX (80u << 20)
 /*
  * A page of a listing ends once it exceeds PROTOCOL_PAGE_BYTES, or after PROTOCOL_PAGE_KEYS keys
@@ -32,7 +37,10 @@
 /* The limit on the key-value pairs of one LOAD request, which must fit into one log entry. */
 #define PROTOCOL_LOAD_MAX (384u << 10)
 
-/* A STATUS response has this count while the node starts, and after its mount has gone. */
+/*
+ * A STATUS response has this value in `count`, instead of a mount ID, while the node starts and
+ * after its mount has gone.
+ */
 #define PROTOCOL_UNMOUNTED 1u
 
 enum request_type {
@@ -41,8 +49,8 @@ enum request_type {
 	 */
 	REQUEST_GET = 1,
 	/*
-	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease with this
-	 * ID.
+	 * Writes `value` to `key`. If `rev` is not 0, the key is attached to the lease whose ID is
+	 * `rev`.
 	 */
 	REQUEST_PUT = 2,
 	/* Deletes `key`. With REQUEST_RECURSIVE, also deletes all keys below it. */
@@ -50,12 +58,14 @@ enum request_type {
 	REQUEST_HISTORY = 4, /* Lists the versions of `key` that are newer than revision `rev`. */
 	/*
 	 * Returns the text of the @status file, without a read barrier. If `limit` is 1, the
-	 * response's `count` is a random ID of the mount, or PROTOCOL_UNMOUNTED.
+	 * response's `count` is a random ID that tells the node's FUSE mount from earlier mounts.
+	 * Without a mount, it is PROTOCOL_UNMOUNTED.
 	 */
 	REQUEST_STATUS = 5,
 	/*
 	 * Checks the health of the node. A known problem is returned at once as an error. Otherwise
-	 * a read barrier follows, and `text` is "ok" and the names of any silent members.
+	 * a read barrier follows, and `text` is "ok". The names of any members that the node has
+	 * not heard from recently come after it.
 	 */
 	REQUEST_HEALTH = 6,
 	/*
@@ -64,14 +74,15 @@ enum request_type {
 	REQUEST_LOAD = 7,
 	/*
 	 * Runs the transaction in `value` (txn.h). The response's `count` is 1 if all comparisons
-	 * held. Each executed operation yields a kv without a key. For a delete, `size` is the
-	 * number of deleted keys. For a get, the kv holds the file, or has the flag KV_DELETED.
+	 * held. Each executed operation yields one key-value entry (kv) in the response, with an
+	 * empty key. For a delete, `size` is the number of deleted keys. For a get, the kv holds
+	 * the file, or has the flag KV_DELETED.
 	 */
 	REQUEST_TXN = 8,
 	/* In lease requests, `rev` holds the lease ID. */
 	/*
-	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the ID. The
-	 * response's `text` is the ID as a u64.
+	 * Grants a lease with a TTL of `limit` seconds. If `rev` is 0, the node picks the lease ID.
+	 * The response's `text` is the lease ID as a u64.
 	 */
 	REQUEST_LEASE_GRANT = 9,
 	/*
@@ -87,7 +98,8 @@ enum request_type {
 	 */
 	REQUEST_LEASE_TTL = 12,
 	/*
-	 * Lists all leases. The response has their number in `count`, and their u64 IDs in `text`.
+	 * Lists all leases. The response has their number in `count`, and the u64 lease IDs in
+	 * `text`.
 	 */
 	REQUEST_LEASE_LIST = 13,
 	/*
@@ -95,8 +107,8 @@ enum request_type {
 	 * from now on, and `rev` 1 (the empty store) is treated as 2. The node responds at the
 	 * first change, or after `limit` ms. It needs no quorum.
 	 *
-	 * Each change is a kv with its mod_revision. A delete has KV_DELETED. A rename has
-	 * KV_RENAMED, and the new key as its value.
+	 * Each change is a key-value entry (kv) with its mod_revision. A delete has KV_DELETED. A
+	 * rename has KV_RENAMED, and the new key as its value.
 	 *
 	 * To continue, send the response's `revision` as `rev`. If the response's `count` is not 0,
 	 * a large revision was split: also send `count` as a u32 in `value`.
@@ -123,18 +135,21 @@ enum request_type {
 	 * stays a learner. All membership requests are answered once the change is committed.
 	 */
 	REQUEST_MEMBER_ADD = 18,
-	/* Makes a learner a voter. `key` is the member's name, or its ID in 16 hex digits. */
+	/*
+	 * Makes a learner a voter. `key` is the member's name, or its member ID in 16 hex digits.
+	 */
 	REQUEST_MEMBER_PROMOTE = 19,
 	REQUEST_MEMBER_REMOVE = 20, /* Removes the member whose name or ID is in `key`. */
 	/* Transfers leadership to the member whose name or ID is in `key`. */
 	REQUEST_MOVE_LEADER = 21,
 	/*
 	 * Downloads a snapshot. With `rev` 0, the node takes a snapshot, and returns its manifest
-	 * in `text` and its ID in `count`.
+	 * in `text` and a snapshot ID in `count`.
 	 *
-	 * With this ID in `rev`, the node returns page number `limit` (from 0), which starts after
-	 * the position `from` (at first empty). The response has a chunk (store/mvcc/dump.h) in
-	 * `text`, the next position in `next`, and the checksum of all pages so far in `count`.
+	 * With the snapshot ID in `rev`, the node returns page number `limit` (from 0), which
+	 * starts after the position `from` (at first empty). The response has a chunk
+	 * (store/mvcc/dump.h) in `text`, the next position in `next`, and the checksum of all pages
+	 * so far in `count`.
 	 *
 	 * With REQUEST_COUNT_ONLY, the client releases the snapshot.
 	 */
@@ -152,9 +167,9 @@ enum request_type {
 	 */
 	REQUEST_LOG = 24,
 	/*
-	 * Lists the tree `key` at revision `rev` in pages, as entries (store/command/tree.h) in
-	 * `text`. Entries that are the same at revision `limit` may be omitted, but `count`
-	 * includes them.
+	 * Lists the directory tree `key` at revision `rev` in pages, as entries
+	 * (store/command/tree.h) in `text`. `limit` is a revision to compare with. Entries that are
+	 * the same at both revisions may be omitted, but `count` includes them.
 	 */
 	REQUEST_TREE = 25,
 	/*
@@ -163,8 +178,9 @@ enum request_type {
 	 */
 	REQUEST_REVISION = 26,
 	/*
-	 * Runs one step of a publish or rollback (store/state/draft.h). `rev` is the lease of the
-	 * draft, and `value` is the step. The response's `text` is the result of the step.
+	 * Runs one step of `tallyctl publish` or `rollback`, which build a hidden tree, the draft
+	 * (store/state/draft.h). `rev` is the ID of the draft's lease, and `value` is the encoded
+	 * step. The response's `text` is the result of the step.
 	 */
 	REQUEST_DRAFT = 27
 };
@@ -187,8 +203,8 @@ struct rpc_request {
 	uint8_t type;
 	uint8_t flags;
 	/*
-	 * The revision to read at, or 0 for the current revision. Some request types put an ID
-	 * here.
+	 * The revision to read at, or 0 for the current revision. Some request types put a lease ID
+	 * or snapshot ID here instead.
 	 */
 	uint64_t rev;
 	/*
@@ -199,7 +215,7 @@ struct rpc_request {
 	struct span key;
 	/*
 	 * In a listing, the key at which the page starts; empty for the first page. In a write, the
-	 * encoded author (store/command/author.h).
+	 * encoded user who makes the change (store/command/author.h).
 	 */
 	struct span from;
 	struct span value;
@@ -251,13 +267,13 @@ void request_encode(struct writer *w, const struct rpc_request *r);
 int request_decode(struct span bytes, struct rpc_request *out);
 
 /*
- * Encodes the header of a response, and ignores r->kvs. The server encodes the r->kvs_count kvs
- * separately, and sends them after the header in the same message.
+ * Encodes the header of a response, and ignores r->kvs. The server encodes the r->kvs_count
+ * key-value entries separately, and sends them after the header in the same message.
  */
 void response_encode_head(struct writer *w, const struct response *r);
 /*
- * Encodes a kv, and reserves `value_size` bytes for its value. Returns the place for the value,
- * which is valid until the next write to `w`.
+ * Encodes one key-value entry of a response, and reserves `value_size` bytes for its value. Returns
+ * the place for the value, which is valid until the next write to `w`.
  */
 void *kv_encode(struct writer *w, const struct kv *kv, uint32_t value_size);
 /* Decodes a response. Its spans point into `bytes`. Free its array of kvs with response_done. */

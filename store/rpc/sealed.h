@@ -25,8 +25,8 @@ enum sealed_kind {
 	SEALED_HELLO = 1,   /* The client asks for a new session. */
 	SEALED_REQUEST = 2, /* The client sends a request, or the last piece of a large request. */
 	/*
-	 * The endpoint gives out a new session. In reply to a request, this means that the session
-	 * of the request is unknown.
+	 * The endpoint gives the client a new session. In reply to a request, this means that the
+	 * endpoint does not know the request's session.
 	 */
 	SEALED_SESSION = 3,
 	SEALED_ANSWER = 4, /* The endpoint sends the response to a request. */
@@ -54,8 +54,9 @@ bool sealed_is(struct span message);
 void sealed_encode(const struct secret *s, struct sealed_head *h, const uint8_t *request_nonce,
 		   struct span body, struct span rest, struct writer *out);
 /*
- * Decrypts a message in place. Returns -EBADMSG if it is malformed. Returns -EACCES if it has
- * another secret, was altered, or does not answer the request with the nonce `request_nonce`.
+ * Decrypts a message in place. Returns -EBADMSG if it is malformed. Returns -EACCES if it was
+ * encrypted with a different secret, was altered, or does not answer the request with the nonce
+ * `request_nonce`.
  */
 int sealed_decode(const struct secret *s, uint8_t *message, size_t size,
 		  const uint8_t *request_nonce, struct sealed_head *out, struct span *body);

@@ -8,11 +8,13 @@
 #include <stdlib.h>
 
 struct slot {
-	uint64_t id; /* The id of the export, or 0 if the slot is free. */
+	/* The id by which the client names this snapshot download, or 0 if the table entry is
+	 * free. */
+	uint64_t id;
 	struct mvcc_dump *dump;
 	int64_t begun_ns;
 	int64_t used_ns;
-	uint64_t pages; /* The number of pages that the client has been sent. */
+	uint64_t pages; /* The number of snapshot pages that have been sent to the client. */
 	uint32_t sum;   /* The checksum of all pages sent. */
 	/* The checksum without the last page, in case the client requests that page again. */
 	uint32_t before;

@@ -35,7 +35,7 @@ struct snapshot_file {
 	char path[PATH_MAX];
 	char temporary[PATH_MAX + 8];
 	struct writer manifest_bytes;
-	/* The decoded manifest, which borrows from manifest_bytes. */
+	/* The snapshot's decoded description (manifest), which points into manifest_bytes. */
 	struct dump_manifest manifest;
 	struct load_progress progress;
 	uint8_t *chunk;
@@ -182,8 +182,9 @@ static bool read_exactly(struct snapshot_file *f, void *out, size_t size)
 	return fread(out, 1, size, f->stream) == size;
 }
 
-/* Returns true if the header's checksum matches when FORMAT replaces the stored format number.
- * This tells a damaged number from another format. The checksum lies at offset `size`. */
+/* Returns true if the header's checksum matches when FORMAT replaces the stored format number. If
+ * so, the stored number is damaged, and the file is not really of another format. The checksum lies
+ * at offset `size`. */
 static bool head_is_ours(const uint8_t *bytes, size_t size)
 {
 	const uint32_t format = FORMAT;

@@ -29,7 +29,8 @@ struct span snapshot_file_manifest_bytes(const struct snapshot_file *f);
 /* Returns 1 and the next verified chunk, which is valid until the next call. Returns 0 at the
  * end, once the checksum of the whole file has been verified. */
 int snapshot_file_next(struct snapshot_file *f, struct span *chunk, char *why, size_t why_size);
-/* Returns the number, size and checksum of the chunks so far. */
+/* Returns the number, total size and checksum of the snapshot chunks that were written or read so
+ * far. */
 const struct load_progress *snapshot_file_progress(const struct snapshot_file *f);
 void snapshot_file_close(struct snapshot_file *f);
 

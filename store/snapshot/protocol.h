@@ -17,27 +17,38 @@ enum transfer_kind { TRANSFER_OFFER = 1, TRANSFER_PULL = 2, TRANSFER_CHUNK = 3, 
 
 enum transfer_outcome {
 	TRANSFER_TAKEN = 1, /* The receiver has installed the snapshot. */
-	/* The receiver has already applied all that the snapshot contains. */
+	/* The receiver declines the snapshot, because it has already applied all log entries that
+	 * the snapshot covers. */
 	TRANSFER_NEEDLESS = 2,
-	TRANSFER_BUSY = 3,   /* The receiver is loading another snapshot. */
+	/* The receiver declines the snapshot for now, because it is loading a different
+	 * snapshot. */
+	TRANSFER_BUSY = 3,
 	TRANSFER_FAILED = 4, /* The receiver found the snapshot damaged, or could not store it. */
-	TRANSFER_GONE = 5    /* The sender has no such snapshot for this member. */
+	/* The sender has no open snapshot with the requested id for this receiver. */
+	TRANSFER_GONE = 5
 };
 
 struct transfer_frame {
 	uint8_t kind;
-	uint64_t id;          /* The id that the sender gave the snapshot. */
-	struct span manifest; /* In an OFFER: the manifest of the snapshot. */
-	uint64_t number; /* In a PULL: the first chunk requested. In a CHUNK: its number, from 0. */
-	uint64_t until; /* In a PULL: the sender may send the chunks with numbers below this one. */
-	/* In a PULL: true if the sender must restart at chunk `number`, which follows the
-	 * position `at`. The receiver sets it when it starts, and after a loss. */
+	uint64_t id; /* The id that the sender gave the snapshot. */
+	/* In an OFFER, which announces a snapshot to the receiver: the snapshot's description
+	 * (manifest). */
+	struct span manifest;
+	/* In a request for chunks (PULL): the number of the first chunk requested. In a CHUNK: the
+	 * number of this chunk, from 0. */
+	uint64_t number;
+	/* In a request for chunks (PULL): the sender may send all chunks with numbers below
+	 * `until`. */
+	uint64_t until;
+	/* In a request for chunks (PULL): true if the sender must restart at chunk `number`, which
+	 * follows the position `at`. The receiver sets it when it starts, and after a loss. */
 	bool again;
 	struct dump_position at;
 	bool last;    /* In a CHUNK: true for the last chunk of the snapshot. */
 	uint32_t sum; /* In a CHUNK: the checksum of all chunks up to and including this one. */
 	struct span chunk;
-	uint8_t outcome; /* In an OVER: the enum transfer_outcome. */
+	/* In an OVER, which ends a transfer: why it has ended, as an enum transfer_outcome. */
+	uint8_t outcome;
 };
 
 void transfer_encode(struct writer *w, const struct transfer_frame *f);

@@ -19,13 +19,17 @@ struct receiver {
 	enum sink_state state;
 	uint64_t from;
 	uint64_t id;
-	/* The manifest of the incoming snapshot, with its `state` field cleared. */
+	/* The description (manifest) of the incoming snapshot. Its `state` field is cleared,
+	 * because it would point into a received frame. */
 	struct dump_manifest manifest;
-	/* The loader that writes the chunks. It exists only in state PULLING. */
+	/* The loader that writes the received chunks into the new store. It exists only while
+	 * chunks are being requested (state PULLING). */
 	struct mvcc_load *load;
-	uint64_t until; /* The chunks with numbers below this one have been requested. */
+	/* The receiver has requested all snapshot chunks with numbers below this value. */
+	uint64_t until;
 	uint64_t resumed_bytes;
-	int64_t again_ns; /* The time at which the request is repeated if no chunk arrives. */
+	/* The time at which the receiver repeats its request for chunks, if no chunk arrives. */
+	int64_t again_ns;
 	uint32_t attempts;
 	bool gap; /* True if a lost chunk has been requested again, and has not arrived yet. */
 	char why[512];
@@ -117,8 +121,8 @@ static void fail_transfer(struct receiver *k, int error)
 	discard_transfer(k, TRANSFER_FAILED);
 }
 
-/* Checks that apply can load its tables from the received store. A failure must show before the
- * store is installed. */
+/* Checks that the state machine can load its in-memory tables from the received store. A failure
+ * must show before that store replaces this node's store. */
 static int try_apply(struct mvcc *m)
 {
 	struct apply *a;
@@ -160,7 +164,8 @@ static void complete_transfer(struct receiver *k, uint32_t sum)
 		hand_over(k);
 }
 
-/* Starts loading an offered snapshot, or resumes an interrupted transfer of the same snapshot. */
+/* Starts loading a snapshot that another member has offered, or resumes an interrupted transfer of
+ * the same snapshot. */
 static void begin_transfer(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 			   int64_t now_ns)
 {
@@ -200,8 +205,8 @@ static void receive_offer(struct receiver *k, uint64_t from, const struct transf
 	struct dump_manifest m;
 	if (k->state != IDLE && from == k->from && f->id == k->id)
 		return;
-	/* Drop the current transfer if its sender has gone silent, or offers a new snapshot. A
-	 * sender has only one snapshot for each member. */
+	/* Drop the current transfer if its sender no longer answers, or now offers a different
+	 * snapshot. A sender has only one snapshot open for each member, so the old one is gone. */
 	bool gone = k->state == PULLING && (from == k->from || k->attempts >= RECEIVER_DOUBT);
 	if (gone)
 		become_idle(k);

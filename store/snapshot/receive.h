@@ -1,13 +1,13 @@
 /* receive.h: the receiving side of a snapshot transfer, as a state machine without a thread or
  * clock. Private to store/.
  *
- * The receiver loads one snapshot at a time into DATA/store.new, and other offers must wait. It
- * requests at most RECEIVER_AHEAD chunks beyond those stored, so its disk sets the pace. If the
- * sender stops answering, the receiver gives up but retains the chunks. A new offer of the same
- * snapshot resumes from there, even after a crash.
+ * The receiver loads one snapshot at a time into DATA/store.new, and other members that offer a
+ * snapshot must wait. It requests at most RECEIVER_AHEAD chunks beyond those stored, so its disk
+ * sets the pace. If the sender stops answering, the receiver gives up but retains the chunks. A new
+ * offer of the same snapshot resumes from there, even after a crash.
  *
  * A complete and verified snapshot is opened as a store, and passed to the `ready` callback. The
- * receiver then waits for receiver_settled. */
+ * receiver then waits until receiver_settled reports whether that store was installed. */
 #ifndef TALLY_STORE_SNAPSHOT_RECEIVE_H
 #define TALLY_STORE_SNAPSHOT_RECEIVE_H
 
@@ -15,11 +15,12 @@
 
 /* The receiver requests at most this many chunks beyond those that it has stored. */
 #define RECEIVER_AHEAD 4u
-/* The receiver repeats its request after this time without a chunk. */
+/* The receiver repeats its request for snapshot chunks after this time without a chunk. */
 #define RECEIVER_AGAIN_NS INT64_C(1000000000)
-/* The receiver gives up on a sender after this many unanswered requests. */
+/* The receiver gives up on the snapshot's sender after this many unanswered requests for chunks. */
 #define RECEIVER_ATTEMPTS 15u
-/* After this many unanswered requests, the receiver accepts another sender's offer. */
+/* After this many unanswered requests for chunks, the receiver switches to a different member if
+ * that member offers a snapshot. */
 #define RECEIVER_DOUBT 3u
 
 struct receiver_config {
@@ -34,10 +35,12 @@ struct receiver_callbacks {
 	void *ctx;
 	/* Sends a PEER_SNAPSHOT frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, struct span payload);
-	/* Returns this node's applied index. A snapshot that is not newer is declined. */
+	/* Returns this node's applied index. The receiver declines a snapshot that does not go
+	 * beyond this index. */
 	uint64_t (*applied)(void *ctx);
-	/* Hands over the open store in DATA/store.new, which is current as of (index, term). The
-	 * callee owns the store, and must later call receiver_settled. */
+	/* Hands over the received snapshot as an open store in DATA/store.new. Its last applied log
+	 * entry is (index, term). The callee owns the store, and must later call
+	 * receiver_settled. */
 	void (*ready)(void *ctx, struct mvcc *store, uint64_t index, uint64_t term);
 	/* Writes one line to the daemon's log. */
 	void (*say)(void *ctx, const char *line);
@@ -46,7 +49,8 @@ struct receiver_callbacks {
 struct receiver_stats {
 	uint64_t id; /* The id of the snapshot that is being received or installed, or 0. */
 	uint64_t bytes;
-	/* The part of `bytes` that an earlier, interrupted transfer had stored. */
+	/* The number of snapshot bytes that an earlier, interrupted transfer had already stored.
+	 * `bytes` includes them. */
 	uint64_t resumed_bytes;
 	uint64_t total_bytes; /* The estimated size of the whole snapshot. */
 };
@@ -58,11 +62,12 @@ struct receiver *receiver_new(const struct receiver_config *config,
 /* Frees the receiver, and leaves the received chunks on disk. `k` may be NULL. */
 void receiver_free(struct receiver *k);
 
-/* Handles a received frame. Call receiver_run afterwards. */
+/* Handles a snapshot frame from another member. Call receiver_run afterwards. */
 void receiver_frame(struct receiver *k, uint64_t from, const struct transfer_frame *f,
 		    int64_t now_ns);
-/* Reports what happened to the store from the `ready` callback. If `taken` is true, it was
- * installed. Otherwise the caller has closed it, and its directory is removed. */
+/* Tells the receiver what happened to the received store that its `ready` callback handed over. If
+ * `taken` is true, it was installed. Otherwise the caller has closed it, and its directory is
+ * removed. */
 void receiver_settled(struct receiver *k, bool taken);
 void receiver_run(struct receiver *k, int64_t now_ns);
 int64_t receiver_deadline_ns(const struct receiver *k);

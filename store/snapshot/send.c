@@ -10,10 +10,14 @@
 
 enum transfer_state {
 	FREE,
-	WAITING, /* The transfer waits for its turn, and at least until due_ns. */
-	OFFERED, /* The snapshot was offered, and the member has requested no chunk yet. */
+	/* The snapshot transfer is queued. It starts when its turn comes, but not before due_ns. */
+	WAITING,
+	/* The sender has announced the snapshot to the member, and the member has requested no
+	 * chunk yet. */
+	OFFERED,
 	SENDING,
-	/* The member has installed the snapshot. The log after it is retained for a while. */
+	/* The member has installed the snapshot. The sender retains the later log entries for a
+	 * while, so that the member can catch up. */
 	LINGERING
 };
 
@@ -24,8 +28,9 @@ struct transfer {
 	/* The open snapshot. It exists only in the states OFFERED and SENDING. */
 	struct mvcc_dump *dump;
 	uint64_t index; /* The last log index that the snapshot contains. */
-	/* The time of the next step. A WAITING transfer may start then, an open transfer repeats
-	 * its offer, and a LINGERING transfer ends. */
+	/* The time of the transfer's next step. A queued transfer (WAITING) may start then, and an
+	 * open transfer offers its snapshot to the member again. A completed transfer (LINGERING)
+	 * stops retaining log entries. */
 	int64_t due_ns;
 	int64_t heard_ns;
 	/* The number of the next chunk to send, which begins at the position `at`. */
@@ -43,7 +48,9 @@ struct sender {
 	struct sender_callbacks callbacks;
 	uint64_t last_id;
 	bool leads;
-	int64_t pace_ns; /* The rate limit allows no chunk before this time. */
+	/* The rate limit allows the sender to send the next snapshot chunk only from this time
+	 * on. */
+	int64_t pace_ns;
 	/* The index of the transfer that is served first, for round-robin scheduling. */
 	size_t turn;
 	struct transfer transfers[TRANSFERS_MAX];
@@ -109,7 +116,8 @@ static struct transfer *transfer_of(struct sender *s, uint64_t to)
 	return unused;
 }
 
-/* Returns the oldest LINGERING transfer, whose slot can be reused, or NULL. */
+/* Returns the oldest completed transfer that only retains log entries (LINGERING), or NULL. A new
+ * transfer can reuse its slot. */
 static struct transfer *oldest_lingering(struct sender *s)
 {
 	struct transfer *oldest = NULL;
@@ -202,14 +210,15 @@ static void finish_transfer(struct sender *s, struct transfer *x, int64_t now_ns
 	s->callbacks.over(s->callbacks.ctx, to);
 }
 
-/* Handles a PULL. Returns false if the receiver restarts beyond the chunks that were ever sent. */
+/* Handles the receiver's request for chunks. Returns false if the receiver wants to restart at a
+ * chunk beyond those that were ever sent. */
 static bool receive_pull(struct transfer *x, const struct transfer_frame *f)
 {
 	if (f->again) {
 		if (f->number > x->summed)
 			return false;
-		/* The receiver has all chunks but lacks the final checksum. An empty chunk
-		 * carries it again. */
+		/* The receiver has all chunks but lacks the snapshot's final checksum. So send an
+		 * empty chunk that carries the checksum again. */
 		if (f->number == x->chunks)
 			x->chunks = UINT64_MAX;
 		x->next = f->number;

@@ -1,10 +1,10 @@
 /* send.h: the sending side of snapshot transfers, as a state machine without a thread or clock.
  * Private to store/.
  *
- * When a member's turn comes, the sender opens a snapshot of the last LMDB commit, and offers
- * it. It then sends the chunks that the member requests. At most SENDER_AT_ONCE transfers run at
- * a time. Together they send at most SENDER_BYTES_PER_S, which leaves disk and network capacity
- * for other work. The log entries after a snapshot are retained until some time after its
+ * When a member's turn comes, the sender opens a snapshot of the last LMDB commit, and offers it to
+ * that member. It then sends the chunks that the member requests. At most SENDER_AT_ONCE transfers
+ * run at a time. Together they send at most SENDER_BYTES_PER_S, which leaves disk and network
+ * capacity for other work. The log entries after a snapshot are retained until some time after its
  * installation (sender_retain_index).
  *
  * Only the leader opens a new snapshot. A started transfer continues after a change of leader,
@@ -16,38 +16,44 @@
 
 #define SENDER_AT_ONCE 2
 #define SENDER_BYTES_PER_S (32u << 20)
-/* The sender repeats its offer after this time without a request. */
+/* The sender offers the snapshot to the member again after this time without a request for
+ * chunks. */
 #define SENDER_OFFER_NS INT64_C(1000000000)
-/* The sender abandons a transfer after this time without a request. It also retains the log for
- * this long after a successful transfer. */
+/* The sender abandons a transfer after this time without a request for chunks. It also retains the
+ * log entries after the snapshot for this long after a successful transfer. */
 #define SENDER_IDLE_NS INT64_C(60000000000)
-/* The delay before a new offer, after a snapshot was damaged or a disk was full. */
+/* The delay before the sender offers a member a snapshot again, after a snapshot was damaged or a
+ * disk was full. */
 #define SENDER_FAILED_NS INT64_C(5000000000)
-/* The delay before a new offer, after the member was busy with another snapshot. */
+/* The delay before the sender offers a member a snapshot again, after that member was busy loading
+ * a different snapshot. */
 #define SENDER_RETRY_NS INT64_C(2000000000)
 
 struct sender_callbacks {
 	void *ctx;
 	/* Sends a PEER_SNAPSHOT frame to a member. The frame may get lost. */
 	void (*send)(void *ctx, uint64_t to, struct span payload);
-	/* Reports that the transfer to a member has ended (see raft_snapshot_over). */
+	/* Reports that the snapshot transfer to a member has ended, so that Raft can be told
+	 * (raft_snapshot_over). */
 	void (*over)(void *ctx, uint64_t to);
-	/* Reports each failure to read the local store. Another member must become leader, and
-	 * send the snapshot. */
+	/* Reports each failure to read this node's store for a snapshot. A different member must
+	 * then become leader, and send the snapshot. */
 	void (*damaged)(void *ctx);
 };
 
 struct sender;
 
-/* Creates the sender. `seed` must differ for each boot, so that snapshot ids are not reused. */
+/* Creates the sender. `seed` must differ for each start of the node, so that snapshot ids are not
+ * reused. */
 struct sender *sender_new(struct mvcc *m, uint64_t seed, const struct sender_callbacks *callbacks);
 /* Frees the sender. `s` may be NULL. */
 void sender_free(struct sender *s);
 
-/* Queues a snapshot for the member `to`. Call sender_run after this and the other inputs below. */
+/* Queues a snapshot transfer to the member `to`. Call sender_run after this function, and after
+ * each of the input functions below. */
 void sender_want(struct sender *s, uint64_t to);
-/* Reports whether this node is the leader. A former leader drops the transfers that have not
- * started. */
+/* Tells the sender whether this node is the leader. A former leader drops the snapshot transfers
+ * that have not started. */
 void sender_lead(struct sender *s, bool leads);
 void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *f, int64_t now_ns);
 /* Reports that a member has caught up after its snapshot, so no log entries are retained for it
@@ -55,10 +61,10 @@ void sender_frame(struct sender *s, uint64_t from, const struct transfer_frame *
 void sender_caught_up(struct sender *s, uint64_t to);
 /* Handles the timers that are due, and reads and sends at most one chunk. */
 void sender_run(struct sender *s, int64_t now_ns);
-/* Returns the time of the next sender_run, or INT64_MAX if there is no work. */
+/* Returns the time at which sender_run must be called next, or INT64_MAX if there is no work. */
 int64_t sender_deadline_ns(const struct sender *s);
-/* Returns the index after which the log must retain all entries, or UINT64_MAX if no transfer
- * needs any. */
+/* Returns the index after which the Raft log must retain all entries, because members need them
+ * after their snapshots. Returns UINT64_MAX if no transfer needs any. */
 uint64_t sender_retain_index(const struct sender *s);
 
 #endif

@@ -1,4 +1,5 @@
-/* thread.c: the snapshot thread, and its queues to and from the replica loop. */
+/* thread.c: the thread that sends and receives snapshots, and its queues to and from the replica
+ * loop, which runs Raft. */
 #include "store/snapshot/thread.h"
 
 #include "base/clock.h"
@@ -27,7 +28,8 @@ struct frames {
 struct snapshots {
 	struct snapshots_config config;
 	pthread_t thread;
-	struct sender *source; /* Only the snapshot thread uses `source` and `sink`. */
+	/* Only the snapshot thread uses the snapshot sender (`source`) and receiver (`sink`). */
+	struct sender *source;
 	struct receiver *sink;
 	_Atomic uint64_t floor;
 	/* The number of bytes of the incoming snapshot that have been stored. */
@@ -137,7 +139,8 @@ static void on_log(void *ctx, const char *line)
 
 /* --- the thread --- */
 
-/* A copy of the queued input, which the thread processes without holding the mutex. */
+/* A copy of the input that the replica loop has queued for the snapshot thread. The thread
+ * processes the copy without holding the mutex. */
 struct work {
 	struct frames in;
 	uint64_t wanted[MEMBERS_MAX];
@@ -194,8 +197,8 @@ static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64
 	struct transfer_frame f;
 	if (transfer_decode(frame->payload, &f) < 0)
 		return;
-	/* Both the sender and the receiver see each frame, because an OVER can be meant for
-	 * either. Each ignores frames of unknown transfers. */
+	/* Both the snapshot sender and the receiver see each frame, because a frame that ends a
+	 * transfer (OVER) can be meant for either. Each ignores frames of unknown transfers. */
 	sender_frame(t->source, frame->member, &f, now_ns);
 	receiver_frame(t->sink, frame->member, &f, now_ns);
 }

@@ -1,5 +1,5 @@
-/* thread.h: the thread that sends and receives snapshots, so that their disk I/O blocks neither
- * the replica loop nor apply. Private to store/.
+/* thread.h: the thread that sends and receives snapshots, so that their disk I/O blocks neither the
+ * Raft thread (the replica loop) nor the apply thread. Private to store/.
  *
  * The thread runs one sender (send.h) and one receiver (receive.h). It exchanges frames with the
  * replica loop through two short queues. A full queue drops frames, as the network does. */
@@ -17,7 +17,8 @@ struct snapshots_config {
 	uint64_t cluster_id;
 	uint64_t epoch;
 	void *ctx;
-	/* Tells the replica loop to call snapshots_deliver. Any thread may call it. */
+	/* Tells the replica loop that the snapshot thread has output, which the loop fetches with
+	 * snapshots_deliver. Any thread may call this callback. */
 	void (*wake)(void *ctx);
 };
 
@@ -33,8 +34,8 @@ void snapshots_frame(struct snapshots *t, uint64_t from, struct span payload);
 void snapshots_want(struct snapshots *t, uint64_t to);
 void snapshots_lead(struct snapshots *t, bool leads);
 void snapshots_caught_up(struct snapshots *t, uint64_t member);
-/* Returns a recent value of sender_retain_index: the index after which the log must retain all
- * entries. */
+/* Returns the index after which the Raft log must retain all entries for snapshot transfers. It is
+ * a recent value of sender_retain_index. */
 uint64_t snapshots_retain_index(const struct snapshots *t);
 
 /* Returns the bytes received so far, and the estimated size of the incoming snapshot. Both are 0
@@ -48,14 +49,15 @@ struct snapshots_events {
 	void (*over)(void *ctx, uint64_t to);
 	/* Reports that this node's store is damaged, so no snapshot can be sent (send.h). */
 	void (*damaged)(void *ctx);
-	/* Hands over a received store that is current as of (index, term). The callee must later
-	 * call snapshots_settled. */
+	/* Hands over a received snapshot as an open store, whose last applied log entry is (index,
+	 * term). The callee must later call snapshots_settled. */
 	void (*ready)(void *ctx, struct mvcc *store, uint64_t index, uint64_t term);
 };
 void snapshots_deliver(struct snapshots *t, const struct snapshots_events *events);
 
-/* Reports what happened to a received store. Pass NULL if it was installed. Otherwise pass the
- * store, which the thread closes and removes. Any thread may call this. */
+/* Tells the snapshot thread what happened to the store that it built from a received snapshot. Pass
+ * NULL if the store was installed. Otherwise pass the store, which the thread closes and removes.
+ * Any thread may call this. */
 void snapshots_settled(struct snapshots *t, struct mvcc *unwanted);
 
 #endif

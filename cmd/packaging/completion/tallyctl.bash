@@ -14,7 +14,8 @@ _tallyctl_ask() {
 	"${words[0]}" "${reach[@]}" --timeout 1s "$@" 2>/dev/null
 }
 
-# Other users choose these names, so they must never reach compgen -W, which expands its words.
+# Completes key names. Any user of the cluster can choose these names, so they must never reach
+# compgen -W, which expands its words.
 _tallyctl_keys() {
 	local key rest typed=${cur//\\/}
 	while IFS= read -r key; do
