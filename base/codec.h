@@ -2,8 +2,8 @@
  *
  * A writer appends to a buffer that grows as needed. A reader is a cursor over borrowed memory.
  *
- * A reader's error is sticky. After a read past the end or reader_fail, every read returns 0 or an
- * empty span. So a decoder checks for errors only once, with reader_done. */
+ * A reader remembers its first error. After a read past the end or reader_fail, every read returns
+ * 0 or an empty span. So a decoder checks for errors only once, with reader_done. */
 #ifndef TALLY_BASE_CODEC_H
 #define TALLY_BASE_CODEC_H
 
@@ -31,13 +31,14 @@ void writer_u16(struct writer *w, uint16_t v);
 void writer_u32(struct writer *w, uint32_t v);
 void writer_u64(struct writer *w, uint64_t v);
 void writer_raw(struct writer *w, const void *data, size_t size);
-/* Appends formatted text, truncated to 511 bytes, and a newline. */
+/* Appends formatted text, truncated to 511 bytes, and a newline to the writer's buffer. */
 void writer_line(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Appends `size` as a u32, and then the bytes. `size` must be below 4 GiB. */
+/* Appends `size` as a u32, and then the bytes, to the writer's buffer. `size` must be below 4
+ * GiB. */
 void writer_bytes(struct writer *w, const void *data, size_t size);
 void writer_string(struct writer *w, const char *s);
-/* Appends `size` uninitialized bytes and returns their address. The caller must fill them before
- * the next call on this writer. */
+/* Appends `size` uninitialized bytes to the writer's buffer, and returns their address. The caller
+ * must fill them before the next call on this writer. */
 void *writer_reserve(struct writer *w, size_t size);
 /* Overwrites the four bytes at `offset` in the buffer, which must have been written already. */
 void writer_patch_u32(struct writer *w, size_t offset, uint32_t v);
@@ -59,7 +60,8 @@ uint32_t reader_u32(struct reader *r);
 uint64_t reader_u64(struct reader *r);
 /* Returns the next `size` bytes. The span points into the reader's input. */
 struct span reader_raw(struct reader *r, size_t size);
-/* Reads a u32 length and that many bytes. A length over `size_max` fails the reader. */
+/* Reads a u32 length and that many bytes. A length over `size_max` puts the reader into its error
+ * state. */
 struct span reader_bytes(struct reader *r, size_t size_max);
 /* Reads a u32 length and that many bytes into `out`, as a C string. The reader fails if the bytes
  * contain a NUL, or if the string does not fit into `size` bytes. Returns false if the reader has

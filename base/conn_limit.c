@@ -12,7 +12,8 @@
 
 /* The size of the protocol header that nanomsg sends at the start of each connection. */
 #define GREETING_BYTES 8u
-/* This is the value of TCP_ESTABLISHED, whose header conflicts with <linux/tcp.h>. */
+/* This is the value of TCP_ESTABLISHED. The header that defines that constant cannot be included,
+ * because it conflicts with <linux/tcp.h>. */
 #define ESTABLISHED 1
 
 struct inbound {
@@ -119,7 +120,8 @@ unsigned conn_limit_enforce(struct conn_limit *v, int64_t now_ns)
 	unsigned closed = count > max ? count - max : 0;
 	if (closed > 0)
 		inbound_sort(list, count);
-	/* Only shut the socket down. nanomsg notices the EOF and closes its descriptor itself. */
+	/* Shut the excess sockets down, but do not close them. nanomsg owns the descriptors, and
+	 * closes each one when it notices the EOF. */
 	for (unsigned i = 0; i < closed; i++)
 		shutdown(list[i].fd, SHUT_RDWR);
 	free(list);

@@ -16,8 +16,8 @@
 #include <stdint.h>
 
 struct conn_limit {
-	/* The directory /proc/self/fd. It stays open, because a flood of connections may leave no
-	 * descriptor to open it with. */
+	/* The directory /proc/self/fd, which the limiter scans to find connections. It stays open,
+	 * because a flood of connections may leave no descriptor to open it with. */
 	DIR *descriptors;
 	uint16_t port;
 	unsigned max;
@@ -27,7 +27,8 @@ struct conn_limit {
 /* Sets up a limit of `max` connections for `address`, which ends in :PORT. Call it in the listening
  * process, after the last fork. Without /proc, the limit is not enforced. */
 void conn_limit_open(struct conn_limit *v, const char *address, unsigned max);
-/* Releases the limiter's descriptor. The struct may be zeroed and never opened. */
+/* Releases the limiter's descriptor of /proc/self/fd. The call is also safe on a zeroed limiter
+ * that was never opened. */
 void conn_limit_close(struct conn_limit *v);
 /* The minimum time between two scans of the connections. */
 #define CONN_LIMIT_PAUSE_NS INT64_C(200000000)

@@ -6,7 +6,9 @@
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t size)
 {
-	/* ISA-L only reads the bytes. It takes an int as length, and does not invert the CRC. */
+	/* The cast drops const, which is safe because the ISA-L library only reads the bytes. ISA-L
+	 * takes an int as length and does not invert the CRC, so the loop splits the input and
+	 * inverts. */
 	unsigned char *bytes = (unsigned char *)data;
 
 	while (size > 0) {

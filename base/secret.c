@@ -26,12 +26,14 @@ struct derived_keys {
 };
 
 struct secret {
-	pthread_rwlock_t *lock; /* This lock guards the pointer `current`. */
+	/* This lock guards the pointer to the current encryption keys, which a reload of the secret
+	 * file replaces. */
+	pthread_rwlock_t *lock;
 	struct derived_keys *current;
 };
 
-/* These labels are inputs of the key derivation. Changing a label changes the key, and so breaks
- * the wire protocol. */
+/* Each use of the secret has a text label, from which its encryption key is derived. Changing a
+ * label changes the key, and so breaks the wire protocol. */
 static const char *const labels[SECRET_USES] = {
 	[SECRET_PEER] = "tallyfs 1 frames between members",
 	[SECRET_REQUEST] = "tallyfs 1 requests of clients",
@@ -117,7 +119,8 @@ static int secret_fail(char *why, size_t why_size, int error, const char *file, 
 	return error;
 }
 
-/* Rejects a secret file that other users could read or change, because they would know the key. */
+/* Rejects a secret file that anyone but root and the user of this process could read or change,
+ * because they would know the key. */
 static int check_secret_file(int fd, const char *file, char *why, size_t why_size)
 {
 	struct stat st;
@@ -218,7 +221,8 @@ int secret_reload(struct secret *s, const char *file, char *why, size_t why_size
 
 	if (error)
 		return error;
-	/* Reading s->current needs no lock here, because only the reloading thread changes it. */
+	/* Reading the current keys needs no lock here, because only this thread, which reloads the
+	 * secret, replaces them. */
 	if (!share_a_key(d, s->current)) {
 		sodium_free(d);
 		return secret_fail(
@@ -250,8 +254,9 @@ bool secret_open(const struct secret *s, enum secret_use use, const uint8_t *non
 {
 	pthread_rwlock_rdlock(s->lock);
 	const struct derived_keys *d = s->current;
-	/* libsodium wipes the text if decryption fails. So with two keys, first verify the tag
-	 * without decrypting, to find the right key. */
+	/* libsodium wipes the text if decryption fails, so a second key cannot be tried afterwards.
+	 * During key rotation, find the right one of the two keys by verifying the tag without
+	 * decrypting. */
 	bool first = d->count == 1 || crypto_aead_xchacha20poly1305_ietf_decrypt(
 					      NULL, NULL, NULL, text, size + SECRET_TAG_BYTES,
 					      ad.data, ad.size, nonce, d->keys[0][use]) == 0;

@@ -1,13 +1,12 @@
 /* raft.h: Raft consensus as a pure state machine. Events go in, and effects come out.
  *
- * The code follows Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014),
- * whose section numbers it cites, and the Ready interface of etcd-io/raft. It has no clock, I/O,
- * threads, logging or globals. One thread owns a struct raft. The calling code is named the
- * driver.
+ * The code follows Ongaro's dissertation ("Consensus: Bridging Theory and Practice", 2014), whose
+ * section numbers it cites, and the Ready interface of etcd-io/raft. It has no clock, I/O, threads,
+ * logging or globals. One thread owns a struct raft.
  *
- * In each iteration, the driver first calls raft_tick with the current time. It then passes the
- * other events (raft_step, raft_propose, raft_read, raft_stored), and calls raft_ready once. It
- * carries out the effects in this order:
+ * In each iteration of its loop, the calling code first calls raft_tick with the current time. It
+ * then passes the other events (raft_step, raft_propose, raft_read, raft_stored), and calls
+ * raft_ready once. It carries out the effects in this order:
  *
  * 1. If `save` is not 0, write `install`, `hard` and `entries` to the log, as one save.
  * 2. Pass `members` to the transport unless it is NULL. Send `send` at once, in order.
@@ -17,7 +16,8 @@
  * 6. Release the reads up to `read_ticket` when `read_index` has been applied.
  * 7. Send a snapshot to each member in `snapshot`.
  *
- * Saves become durable in the order of their numbers. The driver reports the last with raft_stored.
+ * Saves become durable in the order of their numbers. The calling code reports the last with
+ * raft_stored.
  *
  * Arguments are borrowed for the call. The result of raft_ready is valid until the next call on
  * the same struct raft. The process aborts if memory runs out. */
@@ -43,14 +43,16 @@
 #define RAFT_CAUGHT_UP_ENTRIES 1000u
 
 /* A message is dropped if its term or log index is further ahead of this member's than these
- * limits. Reaching them takes seven weeks at one election per ms, or nine years at a million
- * entries per second. The term limit rises while there is no leader (see raft_step). */
+ * limits. Real traffic stays below the limits. Reaching them takes seven weeks at one election per
+ * ms, or nine years at a million entries per second. The allowed distance in terms rises while this
+ * member has no leader (see raft_step). */
 #define RAFT_TERMS_AHEAD (UINT64_C(1) << 32)
 #define RAFT_ENTRIES_AHEAD (UINT64_C(1) << 48)
 
-/* A read lease lasts RAFT_LEASE_MS on its holder's clock. The leader and the voters respect it
- * for RAFT_PROMISE_MS on their clocks, so each clock may run 10 % fast or slow. Both times are
- * part of the protocol, and are not configurable. */
+/* A read lease lets a member serve linearizable reads locally, and lasts RAFT_LEASE_MS on that
+ * member's clock. The leader and the voters respect it for RAFT_PROMISE_MS on their clocks, so each
+ * clock may run 10 % fast or slow. Both times are part of the protocol, and are not
+ * configurable. */
 #define RAFT_LEASE_MS 200u
 #define RAFT_PROMISE_MS 250u
 
@@ -76,8 +78,8 @@ struct raft_members {
 	uint32_t voters_count;
 	uint32_t outgoing_count;
 	uint32_t learners_count;
-	/* Borrowed data of the driver (member names and addresses), which the core does not
-	 * interpret. */
+	/* Opaque data that the calling code attaches to the configuration: member names and
+	 * addresses. The Raft core borrows it, and does not interpret it. */
 	const void *context;
 	uint32_t context_size;
 };
@@ -85,7 +87,7 @@ struct raft_members {
 struct raft_entry {
 	uint64_t term;
 	uint64_t index; /* Log indexes start at 1. */
-	uint8_t type;   /* enum raft_entry_type */
+	uint8_t type;   /* The kind of this log entry, as an enum raft_entry_type. */
 	uint32_t size;
 	const void *data;
 };
@@ -119,27 +121,30 @@ enum raft_message_type {
 	6,
 	/* The leader's heartbeat. `round` numbers it; round 0 only announces a commit index, and
 	 * gets no reply. `commit` is capped at the receiver's match index. `hint_index` is the
-	 * index that all members have stored. `hint_term` 1 asks for a promise not to vote for
-	 * RAFT_PROMISE_MS. */
+	 * index that all members have stored. If `hint_term` is 1, the leader asks the receiver not
+	 * to vote for RAFT_PROMISE_MS, which protects read leases. */
 	RAFT_HEARTBEAT = 7,
 	/* Answers a heartbeat, and echoes its `round`. `log_index` is the follower's last index.
-	 * `hint_term` is 1 if the follower promises not to vote. */
+	 * `hint_term` is 1 if the follower promises not to vote while read leases last. */
 	RAFT_HEARTBEAT_REPLY = 8,
-	/* Asks the leader for a read index. `round` is the follower's read id. */
+	/* A follower asks the leader for a read index. `round` is the id of the follower's newest
+	 * linearizable read. */
 	RAFT_READ_INDEX = 9,
-	/* Returns the read index in `log_index`, and echoes the read id in `round`. */
+	/* The leader returns the read index in `log_index`. `round` echoes the id of the read from
+	 * the follower's request. */
 	RAFT_READ_INDEX_REPLY = 10,
 	/* Transfers leadership: the receiver starts an election at once (3.10). */
 	RAFT_TIMEOUT_NOW = 11,
-	/* Asks for a read lease. `round` identifies the sender's boot, and `hint_index` is its
-	 * timestamp. */
+	/* A member asks the leader for a read lease. `round` identifies the member's current
+	 * process run, and `hint_index` is the time of the request. */
 	RAFT_LEASE = 12,
-	/* Grants a read lease. It echoes `round` and `hint_index`. `log_index` is the commit
-	 * index. */
+	/* The leader grants a read lease. The message echoes `round` and `hint_index` of the
+	 * request, and `log_index` is the commit index. */
 	RAFT_LEASE_REPLY = 13
 };
 
-/* The core ignores `round` of an append and `log_term` of a heartbeat. The driver may use them. */
+/* The Raft core ignores the field `round` in an append, and `log_term` in a heartbeat. The calling
+ * code may carry its own data in them. */
 struct raft_message {
 	uint8_t type;
 	bool reject;
@@ -155,7 +160,8 @@ struct raft_message {
 	uint64_t round;
 	/* In a rejected append reply, the highest index at which the two logs may still match. */
 	uint64_t hint_index;
-	/* The follower's term at hint_index. The leader uses it to back off by whole terms. */
+	/* In a rejected append reply, the term of the follower's entry at hint_index. The leader
+	 * uses it to skip back by whole terms. */
 	uint64_t hint_term;
 	const struct raft_entry *entries;
 	uint32_t entries_count;
@@ -172,29 +178,30 @@ struct raft_config {
 	 * 1.5T) if it had a leader. */
 	uint32_t election_ms;
 	uint32_t heartbeat_ms; /* The heartbeat interval, which must be less than election_ms. */
-	/* Under load, the leader delays messages that no caller waits for by up to this time. 0
-	 * disables the delay. */
+	/* Under load, the leader batches messages that no client waits for, and delays them by up
+	 * to this time. 0 disables the delay. */
 	uint32_t pace_ms;
-	/* A leader that is re-elected at least this long after it lost leadership drops its
-	 * uncommitted commands. With 0 it always commits them. */
+	/* If a former leader is re-elected at least this long after it lost leadership, it drops
+	 * the uncommitted commands of its earlier term. With 0 it always commits them. */
 	uint64_t abandon_ms;
 	uint64_t seed;   /* The seed for the random election timeouts. */
-	uint64_t now_ms; /* The current time on the driver's monotonic clock. */
+	uint64_t now_ms; /* The current time on the calling code's monotonic clock. */
 	uint64_t
-		/* Read ids count up from this value. It must exceed all read ids of this
-		 * member's earlier runs, so that a late reply cannot confirm a new read. The
-		 * driver puts its boot epoch in the high bits. */
+		/* The ids of linearizable reads count up from this value. It must exceed all such
+		 * ids from before this member's restart, so that a late reply cannot confirm a new
+		 * read. The calling code puts its boot epoch, which rises with each start, in the
+		 * high bits. */
 		read_id_base;
 	/* The hard state that was recovered from disk, or zeros for a new member. */
 	struct raft_hard_state hard;
 	/* The index of the first entry in the durable log, or 1 for a new member. */
 	uint64_t log_first;
 	uint64_t log_base_term; /* The term of entry log_first - 1, or 0 if log_first is 1. */
-	/* The last index that the driver has applied, at least log_first - 1. The core returns
-	 * only later entries for applying. */
+	/* The last index that the calling code has applied, at least log_first - 1. The core
+	 * returns only later entries for applying. */
 	uint64_t applied;
-	/* The memory limit for cached log entries. The core requests evicted entries through
-	 * `fetch`. */
+	/* The memory limit for cached log entries. When the core needs evicted entries, raft_ready
+	 * asks the calling code to read them from disk. */
 	uint64_t cache_bytes_max;
 	/* The maximum number of unacknowledged appends per follower. */
 	uint32_t inflight_max;
@@ -204,17 +211,17 @@ struct raft_config {
 
 struct raft_fetch {
 	uint64_t to; /* The id of the follower that needs these entries. */
-	uint64_t lo; /* The first index to read. */
-	/* One past the last index to read. The driver may return fewer entries, but at least
-	 * one. */
+	uint64_t lo; /* The index of the first log entry to read from disk. */
+	/* One past the index of the last log entry to read from disk. The calling code may return
+	 * fewer entries, but at least one. */
 	uint64_t hi;
 };
 
 struct raft_ready {
 	/* The sequence number of this write to the log, or 0 if there is nothing to write. */
 	uint64_t save;
-	/* If true, the driver empties the log and restarts it after install_index, before it
-	 * writes `entries`. See raft_install. */
+	/* True if a snapshot was installed. The calling code then empties the log and restarts it
+	 * after install_index, before it writes `entries`. See raft_install. */
 	bool install;
 	uint64_t install_index;
 	uint64_t install_term;
@@ -236,31 +243,35 @@ struct raft_ready {
 	 * granted votes and append acknowledgements. */
 	const struct raft_message *send_stored;
 	uint32_t send_stored_count;
-	/* The committed entries to apply, in order. All are durable on this member. The driver
-	 * persists the members of each RAFT_ENTRY_CONFIG together with the applied index. */
+	/* The committed entries to apply, in order. All are durable on this member. The calling
+	 * code persists the members of each RAFT_ENTRY_CONFIG together with the applied index. */
 	const struct raft_entry *committed;
 	uint32_t committed_count;
 	const struct raft_fetch *fetch;
 	uint32_t fetch_count;
 	bool read_ready;
-	uint64_t read_ticket; /* All reads with an id up to this one are confirmed. */
-	/* The confirmed reads may be served once this log index has been applied. */
+	/* All linearizable reads with an id up to this value have a confirmed read index. */
+	uint64_t read_ticket;
+	/* The linearizable reads that the leader has confirmed may be served once this log index
+	 * has been applied. */
 	uint64_t read_index;
-	/* The ids of live members that need a snapshot, because the entries they lack were
-	 * trimmed. A member is not listed again before raft_snapshot_over, except in a new term
-	 * or after it was removed and added. A transfer to it may then be running already. */
+	/* The ids of live members that need a snapshot, because the entries they lack were trimmed.
+	 * A member is listed only once until raft_snapshot_over is called. In a new term, or after
+	 * it was removed and added, it can be listed again while a transfer still runs. */
 	const uint64_t *snapshot;
 	uint32_t snapshot_count;
 };
 
 struct raft_progress {
 	uint64_t id;
-	/* The highest index known to be durable on that member. A follower reports 0 for other
-	 * members. */
+	/* The highest log index known to be durable on the member that this struct describes. A
+	 * follower reports 0 for all members but itself. */
 	uint64_t match;
 	/* True if the member replied within the last election timeout. Only a leader sets this. */
 	bool recent;
-	bool voter; /* True if the member is a current or outgoing voter. */
+	/* True if the member is a voter, in the current configuration or in the old half of a joint
+	 * configuration. */
+	bool voter;
 	/* True if the member needs a snapshot or is receiving one. Only a leader sets this. */
 	bool snapshot;
 };
@@ -286,8 +297,8 @@ struct raft_status {
 	uint64_t log_first;
 	uint64_t log_last;
 	uint64_t stored; /* The last log index that is durable on this member. */
-	/* The last log index that all current members have stored. It falls when a member is
-	 * added. If the driver trims the log beyond it, some members may need a snapshot. */
+	/* The last log index that all current members have stored. It falls when a member is added.
+	 * If the calling code trims the log beyond it, some members may need a snapshot. */
 	uint64_t everywhere;
 	/* True if this member has no vote, because it is a learner or is not in the
 	 * configuration. */
@@ -318,9 +329,9 @@ void raft_tick(struct raft *r, uint64_t now_ms);
  * earlier is harmless. Any event may change the deadline. */
 uint64_t raft_deadline_ms(const struct raft *r);
 
-/* Handles a message from another member. Messages may be lost, repeated, delayed or reordered,
- * and invalid ones are dropped. The time of the last raft_tick must have been read after the
- * message arrived, because lease promises count from it.
+/* Handles a message from another member. Messages may be lost, repeated, delayed or reordered, and
+ * invalid ones are dropped. The time of the last raft_tick must have been read after the message
+ * arrived. A promise not to vote, which protects read leases, counts from that time.
  *
  * Appends, heartbeats and vote requests are accepted from any sender, because this member's
  * configuration may be out of date (4.1). Other messages must come from a member or from the
@@ -339,48 +350,49 @@ void raft_step(struct raft *r, const struct raft_message *m);
  * -EMSGSIZE  The command exceeds RAFT_ENTRY_BYTES_MAX. */
 int raft_propose(struct raft *r, const void *data, uint32_t size);
 
-/* Tells the leader that callers on member `id` wait for a commit. For a while, the leader does
- * not delay messages to that member by pace_ms. */
+/* Tells the leader that clients on member `id` wait for a commit. For a while, the leader then
+ * sends to that member at once, instead of batching messages under load. */
 void raft_attend(struct raft *r, uint64_t id);
 
-/* Requests a read index (6.4), and returns the read's id. Read ids increase. The core retries
- * without limit, so the caller must enforce its own deadline. Reads between two raft_ready calls
- * share one heartbeat round. */
+/* Requests a read index for a linearizable read (6.4), and returns an id for that read. The ids
+ * increase with each call. The core retries without limit, so the caller must enforce its own
+ * deadline. Reads between two raft_ready calls share one heartbeat round. */
 uint64_t raft_read(struct raft *r);
-/* Cancels all reads up to the given read id, so that the core stops retrying them. */
+/* Cancels all linearizable reads up to the given id, which raft_read returned, so that the core
+ * stops retrying them. */
 void raft_read_forget(struct raft *r, uint64_t ticket);
 
-/* Asks the leader for a read lease. `stamp` is a nonzero, increasing time on a clock of the
- * driver, no later than the last raft_tick. Requests can be lost, so the driver asks several
+/* Asks the leader for a read lease. `stamp` is a nonzero, increasing time on a clock of the calling
+ * code, no later than the last raft_tick. Requests can be lost, so the calling code asks several
  * times per RAFT_LEASE_MS. */
 void raft_lease_ask(struct raft *r, uint64_t stamp);
 struct raft_lease {
-	/* The timestamp of the latest granted request, or 0. The lease lasts RAFT_LEASE_MS from
-	 * then. */
+	/* The timestamp of this member's latest read lease request that the leader granted, or 0.
+	 * The lease lasts RAFT_LEASE_MS from then. */
 	uint64_t stamp;
-	/* While the lease lasts, no member has committed an entry above this index. */
+	/* While the read lease lasts, no member has committed an entry above this log index. */
 	uint64_t index;
 };
-/* Returns this member's read lease, which any event may change. The driver must make it visible
- * to readers before it sends or applies anything. */
+/* Returns this member's read lease, which any call into the Raft core may change. The calling code
+ * must publish the lease to the threads that serve reads before it sends or applies anything. */
 struct raft_lease raft_lease(const struct raft *r);
 
-/* Reports that all log writes up to the number `save` (from raft_ready) are durable. The core
- * accounts for entries that were overwritten in the meantime. */
+/* Reports that all log writes up to the number `save` (from raft_ready) are durable. Entries that
+ * were truncated from the log in the meantime do not count as stored. */
 void raft_stored(struct raft *r, uint64_t save);
-/* Answers a raft_fetch with the entries [lo, lo + count) for member `to`. Pass a count of 0 if
- * they cannot be read now. The core then asks again, as it does after an election timeout
- * without an answer. Outdated answers are ignored. */
+/* Delivers the log entries [lo, lo + count) that the core asked to have read from disk for member
+ * `to` (struct raft_fetch). Pass a count of 0 if they cannot be read now. The core then asks again,
+ * as it does after an election timeout without an answer. Outdated answers are ignored. */
 void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries, uint32_t count);
-/* Reports that the driver deleted the log entries below `first`. They must all have been
+/* Reports that the calling code deleted the log entries below `first`. They must all have been
  * applied. */
 void raft_trimmed(struct raft *r, uint64_t first);
 
 /* Proposes the configuration `next`, which is borrowed and has no outgoing voters. It may differ
- * in its context alone. Adding or removing one voter takes effect at once (4.1). Larger changes
- * pass through a joint configuration (4.3), which the leader leaves automatically. The change is
- * complete when a non-joint RAFT_ENTRY_CONFIG with these members commits. It can be lost if the
- * leader fails.
+ * from the current configuration only in its opaque context data. Adding or removing one voter
+ * takes effect at once (4.1). Larger changes pass through a joint configuration (4.3), which the
+ * leader leaves automatically. The change is complete when a non-joint RAFT_ENTRY_CONFIG with these
+ * members commits. It can be lost if the leader fails.
  *
  * A leader that loses its vote leads until the change commits, and then transfers leadership
  * (4.2.2). Removed members get the entry until they know that it is committed, for at most two
@@ -407,9 +419,9 @@ const struct raft_members *raft_members_now(const struct raft *r);
  * snapshot was requested. A member that catches up otherwise gets entries without waiting for
  * this call (etcd-io/raft #110). */
 void raft_snapshot_over(struct raft *r, uint64_t to);
-/* Installs a snapshot at (index, term), which the driver has received and verified. On success
- * the log is dropped, and the commit, applied and stored indexes become `index`. `members`
- * becomes the configuration, and the next raft_ready sets `install`. The driver makes the
+/* Installs a snapshot at (index, term), which the calling code has received and verified. On
+ * success the log is dropped, and the commit, applied and stored indexes become `index`. `members`
+ * becomes the configuration, and the next raft_ready sets `install`. The calling code makes the
  * snapshot and the new log durable in that save. Only then is the snapshot acknowledged to the
  * leader. Earlier saves and fetches do not affect the new log. Errors:
  *
@@ -422,10 +434,11 @@ int raft_install(struct raft *r, uint64_t index, uint64_t term, const struct raf
  * ends after an election timeout. Returns -EAGAIN on a non-leader, and -ENOENT if there is no
  * such other voter. */
 int raft_transfer(struct raft *r, uint64_t to);
-/* Turns a leader into a follower without a leader. The driver calls this when its disk fails. */
+/* Turns a leader into a follower without a leader. Call it when the leader's disk fails. */
 void raft_step_down(struct raft *r);
 
-/* Returns the effects that the driver must carry out since the last call. Never returns NULL. */
+/* Returns the work that has accumulated for the calling code since the last call: log writes,
+ * messages and entries to apply. Never returns NULL. */
 const struct raft_ready *raft_ready(struct raft *r);
 /* Returns true if raft_ready would return any work. */
 bool raft_has_ready(const struct raft *r);
@@ -438,8 +451,8 @@ const char *raft_role_name(enum raft_role role);
 /* Encodes a valid configuration as the data of a RAFT_ENTRY_CONFIG. core/members.c has the
  * format. */
 void raft_members_encode(struct writer *w, const struct raft_members *m);
-/* Decodes a configuration, whose context points into `bytes`. Returns -EBADMSG and leaves `out`
- * unchanged if the input is invalid. */
+/* Decodes a configuration, whose opaque context data points into `bytes`. Returns -EBADMSG and
+ * leaves `out` unchanged if the input is invalid. */
 int raft_members_decode(struct span bytes, struct raft_members *out);
 /* Returns true if `id` is a voter, an outgoing voter or a learner. */
 bool raft_members_has(const struct raft_members *m, uint64_t id);

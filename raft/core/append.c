@@ -15,8 +15,8 @@ static bool follow_leader(struct raft *r, uint64_t leader)
 		core_read_reset(r);
 	}
 	r->heard_ms = r->now_ms;
-	/* Clients wait for the first election after a leader fails, so its timeout uses half the
-	 * random range. Elections after a split vote use the whole range. */
+	/* Shorten the election timer to half of its random range, because clients wait for the
+	 * first election after a leader fails. Elections after a split vote use the whole range. */
 	r->election_due_ms = r->now_ms + (r->election_ms + r->timeout_ms) / 2;
 	return true;
 }
@@ -34,8 +34,8 @@ void core_commit_to(struct raft *r, uint64_t commit)
 	configuration_settle(r);
 }
 
-/* Checks that an append's entries are consecutive, and that their terms never fall or exceed the
- * sender's term. */
+/* Checks that the entries of an append message are consecutive, and that their terms never fall or
+ * exceed the sender's term. */
 static bool entries_valid(const struct raft_message *m)
 {
 	struct raft_members members;

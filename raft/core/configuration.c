@@ -1,5 +1,5 @@
-/* configuration.c: tracks the configurations in the log, changes them, and computes their
- * majorities. */
+/* configuration.c: tracks the membership configurations in the Raft log, changes them, and computes
+ * their majorities. */
 #include "raft/core/core.h"
 
 #include <errno.h>
@@ -22,7 +22,7 @@ static uint64_t index_now(const struct raft *r)
 	return r->configurations[r->configurations_count - 1].index;
 }
 
-/* --- Deriving each member's progress from the configuration --- */
+/* --- Deriving each member's replication state from the configuration --- */
 
 static struct inflight *new_ring(const struct raft *r)
 {
@@ -32,8 +32,8 @@ static struct inflight *new_ring(const struct raft *r)
 	return ring;
 }
 
-/* Returns a member's existing progress, or a new one. The result takes over the ring of
- * in-flight appends. */
+/* Returns a member's replication state (struct progress), which is created if the member is new.
+ * The returned copy takes ownership of the ring buffer of unacknowledged appends. */
 static struct progress take_progress(struct raft *r, uint64_t id)
 {
 	struct progress *old = core_member(r, id);
@@ -48,8 +48,8 @@ static struct progress take_progress(struct raft *r, uint64_t id)
 	return kept;
 }
 
-/* On a leader, appends the progress of removed members to `next`. Returns the new number of
- * slots. */
+/* On a leader, copies the replication state of removed members to the array `next`, so that they
+ * can be told of their removal. Returns the new length of `next`. */
 static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t count)
 {
 	for (uint32_t i = 0; i < r->members_count && count < MEMBER_SLOTS_MAX; i++) {
@@ -65,8 +65,8 @@ static uint32_t keep_departing(struct raft *r, struct progress *next, uint32_t c
 	return count;
 }
 
-/* Rebuilds the progress array: one slot per member, and one for this node even if it is no
- * member. */
+/* Rebuilds the array of replication states after a configuration change. It has one slot per
+ * member, and one for this node even if it is no member. */
 static void derive_progress(struct raft *r)
 {
 	const struct raft_members *m = raft_members_now(r);
@@ -112,11 +112,12 @@ void configuration_dismiss(struct raft *r)
 	r->members_count = kept;
 }
 
-/* --- The stack of configurations --- */
+/* --- The stack of membership configurations in the log --- */
 
 static void push_configuration(struct raft *r, uint64_t index, const struct raft_members *members)
 {
-	/* Copy first, because `members` may point into the array that realloc moves. */
+	/* Copy the new configuration first, because `members` may point into the array of
+	 * configurations, which realloc may move. */
 	const struct raft_members m = *members;
 	if (r->configurations_count == r->configurations_capacity) {
 		r->configurations_capacity =
@@ -178,7 +179,7 @@ void configuration_free(struct raft *r)
 		free(r->members[i].inflight);
 }
 
-/* --- majorities --- */
+/* --- Computing majorities of voters --- */
 
 static uint64_t reached_by(const struct raft *r, const uint64_t *values, bool outgoing)
 {
@@ -226,7 +227,7 @@ bool configuration_eligible(const struct raft *r)
 	return false;
 }
 
-/* --- changes --- */
+/* --- Changing the membership --- */
 
 void configuration_append(struct raft *r, const struct raft_members *m)
 {
@@ -265,7 +266,8 @@ static bool caught_up(const struct raft *r, const struct progress *p)
 	       p->match + RAFT_CAUGHT_UP_ENTRIES >= r->log.last;
 }
 
-/* Returns true if `next` promotes a learner that has not caught up with the log. */
+/* Returns true if the proposed configuration `next` promotes a learner that has not caught up with
+ * the log. */
 static bool promotes_a_laggard(struct raft *r, const struct raft_members *next)
 {
 	const struct raft_members *now = raft_members_now(r);

@@ -8,13 +8,13 @@
 #include "raft/core/quorum.h"
 #include "raft/raft.h"
 
-/* The size of the progress array. It has slots for current members, for recently removed
- * members, and for this node even if it is no member. */
+/* The size of the array that holds each member's replication state. It has slots for current
+ * members, for recently removed members, and for this node even if it is no member. */
 #define MEMBER_SLOTS_MAX (2 * RAFT_MEMBERS_MAX + 1)
 /* For this many election timeouts, a leader tries to notify a member of its removal. */
 #define DEPARTURE_ELECTIONS_MAX 2
-/* The maximum number of heartbeat rounds or read index requests in flight. Further reads wait,
- * and share the next one. */
+/* The maximum number of heartbeat rounds or read index requests in flight. Further linearizable
+ * reads wait, and share the next round or request. */
 #define READ_ROUNDS_MAX 8
 
 enum progress_state {
@@ -22,25 +22,27 @@ enum progress_state {
 	PROGRESS_PROBE,
 	/* The follower's log matches up to `match`, so the leader pipelines appends. */
 	PROGRESS_REPLICATE,
-	/* The follower needs trimmed entries. It gets only heartbeats until it has a snapshot. */
+	/* The follower needs entries that were trimmed from the leader's log. It gets only
+	 * heartbeats until it has a snapshot. */
 	PROGRESS_SNAPSHOT
 };
 
 /* A request for a read lease that the leader has not granted yet. */
 struct lease_request {
-	/* Identifies the requester's boot. The grant echoes this value and `stamp`. */
+	/* Identifies the process run of the member that requests the read lease. The leader's grant
+	 * echoes this value and the request's timestamp `stamp`. */
 	uint64_t boot;
 	uint64_t stamp;
-	/* The leader's heartbeat round when the request arrived. Only promises from later rounds
-	 * count. */
+	/* The number of the leader's heartbeat round when the lease request arrived. Only promises
+	 * not to vote from later rounds count towards granting the lease. */
 	uint64_t round;
-	uint64_t last; /* The leader's last log index when the request arrived. */
+	uint64_t last; /* The leader's last log index when the lease request arrived. */
 	/* The time at which the requested lease expires, or 0 if there is no request. */
 	uint64_t end_ms;
 };
 
 struct inflight {
-	uint64_t last; /* The index of the last entry in this append. */
+	uint64_t last; /* The index of the last log entry in this unacknowledged append message. */
 	uint64_t bytes;
 };
 
@@ -55,44 +57,52 @@ struct progress {
 	uint64_t departed_ms;
 	enum quorum_vote vote;
 	enum progress_state state;
-	uint64_t match;       /* The last log index known to be durable on the member. */
-	uint64_t next;        /* The index of the next entry to send to the member. */
-	uint64_t sent;        /* The highest index sent to the member since the last probe began. */
+	uint64_t match; /* The last log index known to be durable on the member. */
+	uint64_t next;  /* The index of the next entry to send to the member. */
+	/* The highest log index sent to the member since the leader last began to probe for its
+	 * match index. */
+	uint64_t sent;
 	uint64_t sent_ms;     /* The time at which the last append was sent to the member. */
 	uint64_t commit_sent; /* The highest commit index sent to the member. */
 	uint64_t heard_ms;    /* The time of the member's last reply. */
-	bool paused;          /* True while a probing append awaits its reply. */
-	/* True if an acknowledgement seems lost. An empty append then asks for another. */
+	/* True while the leader awaits the reply to an append that probes for the member's match
+	 * index. */
+	bool paused;
+	/* True if the member's acknowledgement of an append seems lost. The leader then sends an
+	 * empty append to get a new acknowledgement. */
 	bool nudge;
-	/* True from the request for a snapshot until the driver calls raft_snapshot_over. */
+	/* True while a snapshot transfer to this member is requested or running. raft_snapshot_over
+	 * clears the flag. */
 	bool snapshot_asked;
-	/* True while the driver reads entries for this member from the durable log. */
+	/* True while the calling code reads entries for this member from the durable log. */
 	bool fetching;
 	uint64_t fetch_due_ms;
-	/* A ring of inflight_max slots that holds the unacknowledged appends. */
+	/* A ring buffer of inflight_max slots that tracks the appends which the member has not
+	 * acknowledged yet. */
 	struct inflight *inflight;
 	uint64_t inflight_bytes;
 	uint32_t inflight_head;
 	uint32_t inflight_count;
-	/* The round of a heartbeat that followed all appends up to index sample_sent, or 0. Its
-	 * reply shows whether those appends arrived. */
+	/* The number of a heartbeat round that was sent after all appends up to index sample_sent,
+	 * or 0. The member's reply to that heartbeat shows whether those appends were lost. */
 	uint64_t sample_round;
 	uint64_t sample_sent;
-	/* True if the member was in the majority that completed the last commit or heartbeat
-	 * round. */
+	/* True if the member was in the majority that completed the last commit or heartbeat round.
+	 * Under load, the leader sends to such members first. */
 	bool quick;
-	/* Until this time, callers on the member may be waiting, so its messages are not
-	 * delayed. */
+	/* Until this time, clients on the member may be waiting for a write or read. So the leader
+	 * does not delay messages to the member for batching. */
 	uint64_t attended_ms;
 	/* True if the latest heartbeat round has not been sent to the member yet. */
 	bool round_deferred;
 	uint64_t round_acked;
 	uint64_t round_promised;
 	struct lease_request lease_request;
-	/* The end of the member's read lease. Until then, entries commit only after the member
-	 * has stored them. */
+	/* The time at which the member's read lease ends. Until then, the leader commits only
+	 * entries that the member has stored. */
 	uint64_t lease_end_ms;
-	/* The member's highest read id that has no heartbeat round yet, or 0. */
+	/* The id of the member's newest linearizable read that still waits for a heartbeat round to
+	 * start, or 0. */
 	uint64_t read_waiting;
 };
 
@@ -103,7 +113,9 @@ struct read_round {
 	uint64_t index;
 	struct {
 		uint64_t id;
-		uint64_t ticket; /* The member's highest read id that this round confirms. */
+		/* The id of the member's newest linearizable read that this heartbeat round
+		 * confirms. */
+		uint64_t ticket;
 	} askers[MEMBER_SLOTS_MAX];
 	uint32_t askers_count;
 };
@@ -111,7 +123,9 @@ struct read_round {
 /* A configuration, and the index of the log entry that introduced it. */
 struct configuration {
 	uint64_t index;
-	struct raft_members members; /* members.context points into the `context` buffer below. */
+	/* The member ids. Their opaque data, members.context, points into the buffer in the next
+	 * field. */
+	struct raft_members members;
 	struct writer context;
 };
 
@@ -121,10 +135,12 @@ struct message_queue {
 	uint32_t capacity;
 };
 
-/* A log write that the driver has not yet reported as durable. */
+/* A log write that the calling code has not yet reported as durable. */
 struct save {
 	uint64_t number;
-	uint64_t last; /* The last index of this write that has not been overwritten since, or 0. */
+	/* The index of the last entry in this log write that a log truncation has not removed
+	 * since, or 0. */
+	uint64_t last;
 	uint64_t term;
 	uint64_t vote;
 	uint64_t listed_ms;
@@ -132,11 +148,12 @@ struct save {
 
 struct raft {
 	uint64_t id;
-	uint32_t self; /* The slot of this node in `members`. */
+	/* The position of this node in the array of per-member replication states. */
+	uint32_t self;
 	uint32_t members_count;
 	struct progress members[MEMBER_SLOTS_MAX];
-	/* The configurations in log order. The first is committed, and the last is current.
-	 * Truncating the log can remove all but the first. */
+	/* The membership configurations in log order. The first is committed, and the last is
+	 * current. Truncating the log can remove all but the first. */
 	struct configuration *configurations;
 	size_t configurations_count;
 	size_t configurations_capacity;
@@ -159,27 +176,33 @@ struct raft {
 	/* The time at which a follower last received a message from its leader. */
 	uint64_t heard_ms;
 	uint64_t heartbeat_due_ms; /* The time at which a leader sends its next heartbeats. */
-	/* A leader whose process was paused skips check-quorum until this time. */
+	/* After the leader's process was paused, it does not step down for lack of a quorum until
+	 * this time. */
 	uint64_t grace_ms;
-	uint64_t led_term;   /* The last term that this member led since startup, or 0. */
-	uint64_t deposed_ms; /* The time at which this member stopped leading led_term. */
+	/* The last term in which this member was the leader, or 0 if it has not led since
+	 * startup. */
+	uint64_t led_term;
+	uint64_t deposed_ms; /* The time at which this member last lost its leadership. */
 
 	enum raft_role role;
 	uint64_t term;
 	uint64_t vote;
 	uint64_t leader;
-	/* The last leader that counters.leader_changes has counted. known_term is its term. */
+	/* The id and the term of the last leader that this member saw. They ensure that the metric
+	 * of leader changes counts each change once. */
 	uint64_t known_leader;
 	uint64_t known_term;
 	struct raft_counters counters;
 	bool hard_changed;
 	bool transfer_campaign; /* True if a leadership transfer started the current election. */
-	uint64_t transfer_to;   /* The target of a running leadership transfer, or 0. */
+	/* The id of the member to which leadership is being transferred, or 0. */
+	uint64_t transfer_to;
 	uint64_t transfer_due_ms;
 
 	struct log_view log;
 	uint64_t commit;
-	/* The commit index from disk. It takes effect as raft_restore loads the entries. */
+	/* The commit index that was read from disk at startup. It takes effect gradually, as
+	 * raft_restore loads the log entries. */
 	uint64_t commit_hint;
 	uint64_t applied; /* The last index that raft_ready has returned for applying. */
 	/* The last index that raft_ready has returned for writing to the log. */
@@ -199,13 +222,15 @@ struct raft {
 	uint64_t durable_term;
 	uint64_t durable_vote;
 
-	/* The id of this member's newest read. All reads up to read_done are answered or
-	 * cancelled. */
+	/* The id of the newest linearizable read on this member. All reads with an id up to
+	 * read_done are answered or cancelled. */
 	uint64_t read_last;
 	uint64_t read_done;
-	/* The highest read id that has a heartbeat round or was sent to the leader. */
+	/* The id of this member's newest linearizable read for which a heartbeat round was started
+	 * or a read index request was sent. */
 	uint64_t read_asked;
-	/* The read ids of a follower's unanswered read index requests. */
+	/* For each unanswered read index request of a follower, the id of the newest read that it
+	 * covers. */
 	uint64_t asks[READ_ROUNDS_MAX];
 	uint32_t asks_count;
 	uint64_t ask_due_ms;
@@ -215,17 +240,23 @@ struct raft {
 	bool heartbeat_wanted;
 
 	struct {
-		/* The number of commits and read rounds completed since counted_ms. */
+		/* The number of commits and read confirmations since the time counted_ms. The
+		 * leader uses this rate to detect load. */
 		uint32_t quorums;
 		uint64_t counted_ms;
-		uint64_t load_ms; /* The leader counts as under load until this time. */
+		/* Until this time, the leader considers itself under load, and batches messages
+		 * that are not urgent. */
+		uint64_t load_ms;
 		/* True while the leader may delay messages that are not urgent. */
 		bool holds;
-		uint64_t due_ms; /* The time at which the delayed messages must be sent. */
+		/* The time at which the leader must send the messages that it has delayed for
+		 * batching. */
+		uint64_t due_ms;
 	} pace;
 
 	uint64_t read_id_base;
-	/* Until this time, the member votes for no candidate, not even for itself. */
+	/* Until this time, the member votes for no candidate, not even for itself. This promise
+	 * keeps read leases valid. */
 	uint64_t promised_ms;
 	struct raft_lease lease; /* The read lease that the leader last granted to this member. */
 
@@ -242,8 +273,9 @@ struct raft {
 	uint64_t snapshot[RAFT_MEMBERS_MAX];
 	uint32_t snapshot_count;
 	uint64_t listed_snapshot[RAFT_MEMBERS_MAX];
-	/* The buffers of fetched entries that queued messages point to. listed_fetched holds
-	 * those of the last raft_ready. */
+	/* The buffers of log entries that were read back from disk, and that queued messages point
+	 * to. listed_fetched holds the buffers for the messages that the last raft_ready
+	 * returned. */
 	void **fetched;
 	size_t fetched_count;
 	void **listed_fetched;
@@ -254,9 +286,10 @@ struct raft {
 	struct raft_ready ready;
 };
 
-/* Returns the progress of the member with this id, or NULL if the id is unknown. */
+/* Returns the replication state of the member with this id, or NULL if the id is unknown. */
 struct progress *core_member(struct raft *r, uint64_t id);
-/* Returns true if this member is a current or outgoing voter. */
+/* Returns true if this member is a voter, in the current configuration or in the old half of a
+ * joint configuration. */
 bool core_votes(const struct raft *r);
 /* Returns true if this member is the only voter. */
 bool core_only_voter(const struct raft *r);
@@ -268,7 +301,7 @@ bool core_recent(const struct raft *r, const struct progress *p);
 /* Returns true if the leader must refuse a proposal of this size for lack of buffer space. */
 bool core_log_full(const struct raft *r, uint32_t size);
 
-/* Increments counters.leader_changes if the leader or its term is new. */
+/* Increments the metric of leader changes if the leader or its term is new. */
 void core_note_leader(struct raft *r);
 
 /* --- ready.c --- */
@@ -280,8 +313,8 @@ void core_truncate(struct raft *r, uint64_t from);
 /* After a snapshot has replaced the log, discards the entries of pending log writes and their
  * queued acknowledgements. */
 void core_forget_saved(struct raft *r);
-/* Takes ownership of a buffer of fetched entries, and frees it at the second raft_ready from
- * now. */
+/* Takes ownership of a buffer of log entries that were read back from disk. The second raft_ready
+ * from now frees it, when the messages that point to it have been sent. */
 void core_keep_fetched(struct raft *r, void *memory);
 void core_queues_free(struct raft *r);
 
@@ -309,7 +342,8 @@ void core_handle_heartbeat(struct raft *r, const struct raft_message *m);
 void core_commit_to(struct raft *r, uint64_t commit);
 
 /* --- replicate.c --- */
-/* Starts a term as leader: resets the progress of all members, and appends a no-op entry. */
+/* Starts a term as leader: resets the replication state of all members, and appends a no-op
+ * entry. */
 void core_lead(struct raft *r);
 void core_leader_tick(struct raft *r, uint64_t slept_ms);
 /* Sends pending entries and heartbeats to the followers. raft_ready calls this, so that
@@ -325,7 +359,8 @@ uint64_t core_everywhere(const struct raft *r);
 void core_probe(struct progress *p, uint64_t next);
 
 /* --- configuration.c --- */
-/* Every configuration change rebuilds r->members, so these calls invalidate pointers into it. */
+/* Every configuration change rebuilds the array r->members, so the following functions invalidate
+ * pointers into that array. */
 /* Replaces all configurations by `m`, at startup or when a snapshot is installed. */
 void configuration_begin(struct raft *r, uint64_t index, const struct raft_members *m);
 /* Makes `m` the current configuration, after its entry was appended at `index`. */
@@ -339,8 +374,8 @@ void configuration_free(struct raft *r);
  * malformed or has no voters. */
 bool configuration_decode(const struct raft_entry *e, struct raft_members *out);
 /* Returns true if this member may campaign: it is a voter, or its removal is not known to be
- * committed. It may be the only old voter with that entry, so no other could win (4.2.2, figure
- * 4.6). A removed member does not count its own vote. */
+ * committed. A removed member may be the only old voter that has the removal entry, so no other
+ * voter could win (4.2.2, figure 4.6). A removed member does not count its own vote. */
 bool configuration_eligible(const struct raft *r);
 /* Returns true if the current configuration is committed. */
 bool configuration_committed(const struct raft *r);
@@ -352,14 +387,16 @@ void configuration_leave_joint(struct raft *r);
 void configuration_dismiss(struct raft *r);
 /* Returns true if the leader has committed a configuration in which it has no vote. */
 bool configuration_left_out(const struct raft *r);
-/* Returns the largest value that a majority of voters has reached. `values` is indexed like
- * r->members. A joint configuration needs both majorities. */
+/* Takes one value per member, such as its match index, and returns the largest value that a
+ * majority of voters has reached. `values` is indexed like r->members. A joint configuration needs
+ * both majorities. */
 uint64_t configuration_reached(const struct raft *r, const uint64_t *values);
 /* Returns whether the votes recorded in r->members win or lose the election. */
 enum quorum_outcome configuration_outcome(const struct raft *r);
 
 /* --- snapshot.c --- */
-/* Asks the driver to send a snapshot to member `p`, which needs entries that were trimmed. */
+/* Asks the calling code to send a snapshot to member `p`, which needs entries that were trimmed
+ * from the log. */
 void core_need_snapshot(struct raft *r, struct progress *p);
 
 /* --- read_index.c --- */
@@ -376,31 +413,37 @@ void core_handle_read_index(struct raft *r, struct progress *p, const struct raf
 void core_handle_read_index_reply(struct raft *r, const struct raft_message *m);
 
 /* --- pace.c: the leader delays messages under load --- */
-/* Says which messages the leader sends to a member now. PACE_URGENT allows entries and
- * heartbeat rounds, but no message that only carries a commit index. */
+/* Says which messages the leader sends to a member now, and which it delays for batching under
+ * load. PACE_URGENT allows entries and heartbeat rounds, but no message that only carries a commit
+ * index. */
 enum pace { PACE_NOTHING, PACE_URGENT, PACE_ALL };
-/* Records which members completed a commit or heartbeat round: those whose slot in `values` is
- * at least `reached`. */
+/* Records which members formed the majority for a commit or heartbeat round, so that the leader
+ * serves them first under load. These are the members whose slot in `values` is at least
+ * `reached`. */
 void core_pace_quorum(struct raft *r, const uint64_t *values, uint64_t reached);
-/* Decides whether the leader may delay messages in the batch that it is about to send. */
+/* Decides whether the leader is under enough load to delay messages that are not urgent. The leader
+ * calls this before it sends a batch of messages. */
 void core_pace_begin(struct raft *r);
 enum pace core_pace(const struct raft *r, const struct progress *p);
 
 /* --- read_lease.c --- */
-/* Promises not to vote for RAFT_PROMISE_MS. Returns false if this member has no durable term
- * yet. */
+/* Makes this member promise not to vote for RAFT_PROMISE_MS, so that the leader can grant read
+ * leases. Returns false if this member has no term on disk yet. */
 bool core_promise(struct raft *r);
-/* Returns true while a promise for a read lease forbids this member to vote. */
+/* Returns true while this member must not vote, because it promised that to keep read leases
+ * valid. */
 bool core_promised(const struct raft *r);
 void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m);
 void core_handle_lease_reply(struct raft *r, const struct raft_message *m);
-/* Returns true if read lease requests are pending, so heartbeats must ask voters for promises. */
+/* Returns true if read lease requests are pending, so heartbeats must ask voters to promise not to
+ * vote. */
 bool core_lease_wanted(const struct raft *r);
 /* Grants each pending read lease for which a majority has promised not to vote. */
 void core_lease_grant(struct raft *r);
 /* Returns the highest index that the leader may commit without violating a read lease. */
 uint64_t core_lease_limit(const struct raft *r);
-/* Returns the time at which the next read lease or no-vote promise ends, or UINT64_MAX. */
+/* Returns the earliest time at which a read lease or this member's promise not to vote ends, or
+ * UINT64_MAX. */
 uint64_t core_lease_deadline_ms(const struct raft *r);
 
 #endif

@@ -55,8 +55,8 @@ static bool own_vote_stored(const struct raft *r)
 	return r->durable_term == r->term && r->durable_vote == r->id;
 }
 
-/* Returns the interval for repeating vote requests. It is short because voters drop requests
- * during a read lease, which delays leadership transfers. */
+/* Returns the interval at which a candidate repeats its vote requests. Voters drop these requests
+ * while a read lease lasts, so a long interval would delay a leadership transfer. */
 static uint32_t resend_ms(const struct raft *r)
 {
 	return r->heartbeat_ms < RAFT_PROMISE_MS / 5 ? r->heartbeat_ms : RAFT_PROMISE_MS / 5;
@@ -87,8 +87,8 @@ static void become_candidate(struct raft *r, bool transfer)
 {
 	enter_role(r, RAFT_CANDIDATE, 0);
 	r->transfer_campaign = transfer;
-	/* Voters may have promised not to vote for longer than an election timeout, so wait
-	 * longer. */
+	/* In a leadership transfer, extend the candidate's election timeout. To protect read
+	 * leases, voters may refuse to vote for longer than a normal timeout. */
 	if (transfer)
 		r->election_due_ms += RAFT_PROMISE_MS;
 	r->counters.elections++;
@@ -172,22 +172,24 @@ static bool may_vote(const struct raft *r, const struct raft_message *m)
 	return r->vote == m->from || (r->vote == 0 && r->leader == 0);
 }
 
-/* 3.6.1: the log with the later last term is more up to date; with equal terms, the longer one. */
+/* Compares the candidate's log with this member's (3.6.1). The log with the later last term is more
+ * up to date. With equal terms, the longer log is. */
 static bool up_to_date(const struct raft *r, const struct raft_message *m)
 {
 	uint64_t last_term = log_view_last_term(&r->log);
 	return m->log_term > last_term || (m->log_term == last_term && m->log_index >= r->log.last);
 }
 
-/* Answers even if the candidate is unknown or this member is no voter, because either
- * configuration may be out of date. The candidate counts only its own voters (4.1), as in
+/* Answers a vote request, even if the candidate is unknown or this member is no voter. Either
+ * side's configuration may be out of date. The candidate counts only its own voters (4.1), as in
  * etcd-io/raft. */
 void core_handle_vote(struct raft *r, const struct raft_message *m)
 {
 	bool informed = raft_members_now(r)->voters_count > 0;
 	bool granted = informed && may_vote(r, m) && up_to_date(r, m);
-	/* Drop the request while a no-vote promise lasts; the candidate repeats it. This member
-	 * has the new term now, so the old leader gets no further promise. */
+	/* This member promised not to vote while read leases last, so it drops the vote request,
+	 * which the candidate repeats. This member has the new term now, so the old leader cannot
+	 * renew the promise. */
 	if (granted && m->type == RAFT_VOTE && core_promised(r)) {
 		/* Postpone this member's own election, which would disrupt the leadership
 		 * transfer. */
@@ -257,13 +259,15 @@ int raft_transfer(struct raft *r, uint64_t to)
 		return -ENOENT;
 	r->transfer_to = p->id;
 	r->transfer_due_ms = r->now_ms + r->election_ms;
-	/* Send a heartbeat now, because the target's reply shows which entries it lacks. */
+	/* Send a heartbeat now, because the reply of the designated new leader shows which entries
+	 * it lacks. */
 	r->heartbeat_wanted = r->flush = true;
 	core_transfer_go(r, p);
 	return 0;
 }
 
-/* The successor campaigns at once, so the cluster does not wait for an election timeout (4.2.2). */
+/* A leader that is no longer a voter tells its successor to campaign at once. So the cluster does
+ * not wait for an election timeout (4.2.2). */
 void core_retire(struct raft *r)
 {
 	const struct progress *p = best_transferee(r);

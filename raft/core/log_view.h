@@ -37,8 +37,8 @@ void log_view_free(struct log_view *l);
 /* Returns the term of the entry at `index`, which may be first - 1. Returns 0 outside the log. */
 uint64_t log_view_term(const struct log_view *l, uint64_t index);
 uint64_t log_view_last_term(const struct log_view *l);
-/* Returns the largest index up to `index` whose term is at most `term`. This bounds where two
- * logs can match. */
+/* Returns the largest index up to `index` whose term is at most `term`. After a rejected append,
+ * this is the highest index at which the logs of leader and follower can match. */
 uint64_t log_view_at_most(const struct log_view *l, uint64_t index, uint64_t term);
 /* Appends a copy of an entry to the log. */
 void log_view_append(struct log_view *l, uint64_t term, uint8_t type, const void *data,

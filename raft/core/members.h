@@ -12,8 +12,8 @@ static inline bool members_joint(const struct raft_members *m)
 {
 	return m->outgoing_count > 0;
 }
-/* Returns true if two non-joint configurations have the same voters, learners and context. The
- * order of ids is ignored. */
+/* Returns true if two non-joint configurations have the same voters, learners and opaque context
+ * data. The order of ids is ignored. */
 bool members_same(const struct raft_members *a, const struct raft_members *b);
 /* Writes all distinct member ids to `out`, and returns their number. `out` needs 3 *
  * RAFT_MEMBERS_MAX slots. */

@@ -7,8 +7,8 @@
  * not affected. */
 #include "raft/core/core.h"
 
-/* The leader is under load if it completes this many commits or read rounds within as many
- * pace_ms intervals. */
+/* The leader counts as under load if it completes this many commits or read confirmations within
+ * this many batching intervals (pace_ms). */
 #define LOAD_QUORUMS 16
 
 static uint64_t pace_window_ms(const struct raft *r)

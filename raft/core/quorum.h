@@ -9,8 +9,8 @@ enum quorum_outcome { QUORUM_PENDING = 0, QUORUM_WON, QUORUM_LOST };
 
 /* Returns the size of a majority of `count` members. */
 uint32_t quorum_size(uint32_t count);
-/* Returns the largest value that a majority of `values` has reached. `count` is 1 to
- * RAFT_MEMBERS_MAX. */
+/* Takes one value per voter, such as its match index, and returns the largest value that a majority
+ * has reached. `count` is 1 to RAFT_MEMBERS_MAX. */
 uint64_t quorum_reached(const uint64_t *values, uint32_t count);
 /* Counts votes. A majority of grants wins the election. It is lost once a majority has become
  * impossible. */

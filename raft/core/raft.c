@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* This caps the growth of the term limit, so one message raises the term by at most 2^60. */
+/* A member drops messages whose term is too far ahead, and doubles the allowed distance while it
+ * has no leader. This constant caps the doublings, so one message raises the term by at most
+ * 2^60. */
 #define TERM_DOUBLINGS_MAX 28u
 
 static bool config_valid(const struct raft_config *c)
@@ -43,7 +45,9 @@ int raft_new(const struct raft_config *config, struct raft **out)
 		config->hard.commit > config->applied ? config->hard.commit : config->applied;
 	r->applied = config->applied;
 	r->read_last = r->read_done = r->read_asked = r->read_id_base = config->read_id_base;
-	core_promise(r); /* This member may have promised not to vote just before it restarted. */
+	/* Do not vote right after startup. Just before the restart, this member may have promised
+	 * not to vote, to protect a read lease. */
+	core_promise(r);
 	log_view_init(&r->log, config->log_first, config->log_base_term);
 	r->commit = r->listed = r->stored = r->log.last;
 	configuration_begin(r, config->applied, config->members);
@@ -84,8 +88,8 @@ int raft_restore(struct raft *r, const struct raft_entry *entry)
 	return 0;
 }
 
-/* Retries the commit, or the candidate's own vote, that an expired read lease or promise was
- * blocking. */
+/* Runs when a read lease or a promise not to vote has expired. Retries what it was blocking: the
+ * leader's commit, or a candidate's vote for itself. */
 static void retry_after_lease(struct raft *r)
 {
 	core_vote_stored(r);
@@ -218,8 +222,8 @@ static void step_leader(struct raft *r, struct progress *p, const struct raft_me
 	core_lease_grant(r);
 }
 
-/* Returns true if the message is accepted from a sender outside the configuration, which may be
- * out of date on this member (4.1). */
+/* Returns true if this type of message is accepted even from a sender outside the configuration.
+ * This member's configuration may be out of date (4.1). */
 static bool accepted_from_nonmembers(const struct raft *r, const struct raft_message *m)
 {
 	switch (m->type) {
@@ -236,8 +240,9 @@ static bool accepted_from_nonmembers(const struct raft *r, const struct raft_mes
 	}
 }
 
-/* Returns the sender's progress, or NULL. Only a leader recognizes a removed member, and a
- * higher term from that member cannot depose it. */
+/* Returns the replication state of a message's sender, or NULL if the sender counts as unknown.
+ * Only a leader recognizes a removed member, and a higher term from that member cannot depose the
+ * leader. */
 static struct progress *sender(struct raft *r, const struct raft_message *m)
 {
 	struct progress *p = core_member(r, m->from);
@@ -245,8 +250,8 @@ static struct progress *sender(struct raft *r, const struct raft_message *m)
 }
 
 /* Returns false for an implausibly high term. Terms never fall, so one corrupt value near the
- * maximum would end all elections. The limit doubles with each election timeout without a
- * leader, so a returning member can catch up. */
+ * maximum would end all elections. The allowed distance to this member's term doubles with each
+ * election timeout without a leader, so a returning member can catch up. */
 static bool term_sound(const struct raft *r, uint64_t term)
 {
 	uint64_t silent = r->role == RAFT_LEADER ? 0 : (r->now_ms - r->heard_ms) / r->election_ms;
@@ -312,8 +317,8 @@ bool core_log_full(const struct raft *r, uint32_t size)
 {
 	if (r->uncommitted_bytes > 0 && r->uncommitted_bytes + size > r->uncommitted_bytes_max)
 		return true;
-	/* Also limit the entries that the followers have committed but the leader's disk has not
-	 * stored. */
+	/* Also refuse proposals if too many entries wait in memory because the followers have
+	 * committed them but the leader's disk has not stored them. */
 	return r->log.bytes > r->cache_bytes_max + r->uncommitted_bytes_max;
 }
 

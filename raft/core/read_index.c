@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-/* Returns true if this member has reads that have no heartbeat round or request to the leader
- * yet. */
+/* Returns true if this member has linearizable reads for which no heartbeat round or read index
+ * request has started yet. */
 static bool own_waiting(const struct raft *r)
 {
 	return r->read_last > r->read_asked && r->read_last > r->read_done;
@@ -42,8 +42,8 @@ void raft_read_forget(struct raft *r, uint64_t ticket)
 		r->asks_count = 0;
 }
 
-/* Confirms this member's reads up to the read id `ticket`. The newest read index is also valid
- * for older reads. */
+/* Confirms this member's linearizable reads with an id up to `ticket`. They share one read index,
+ * because the newest read index is also valid for older reads. */
 static void confirm_own_reads(struct raft *r, uint64_t ticket, uint64_t index)
 {
 	if (ticket <= r->read_done || ticket > r->read_last)
@@ -55,10 +55,10 @@ static void confirm_own_reads(struct raft *r, uint64_t ticket, uint64_t index)
 		r->ready_index = index;
 }
 
-/* --- the leader --- */
+/* --- The leader's side of ReadIndex --- */
 
-/* Returns true if the leader and the requesting follower form a majority. The request then
- * confirms leadership just as a heartbeat reply would. */
+/* Returns true if the leader and the follower that requests a read index form a majority. The
+ * request then confirms leadership just as a heartbeat reply would. */
 static bool majority_with(const struct raft *r, const struct progress *asker)
 {
 	uint64_t agrees[MEMBER_SLOTS_MAX];
@@ -151,7 +151,7 @@ void core_read_confirm(struct raft *r)
 		r->flush = true;
 }
 
-/* --- a follower --- */
+/* --- A follower's side of ReadIndex --- */
 
 void core_read_ask(struct raft *r)
 {

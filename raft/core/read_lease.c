@@ -5,8 +5,8 @@
  * 2. The leader's heartbeats ask the voters to promise not to vote for RAFT_PROMISE_MS.
  * 3. When a majority has promised, the leader sends RAFT_LEASE_REPLY.
  *
- * The member counts RAFT_LEASE_MS from before its request. All others count the longer
- * RAFT_PROMISE_MS from a later moment. */
+ * The member's lease lasts RAFT_LEASE_MS from just before its request. The leader and the voters
+ * count the longer RAFT_PROMISE_MS from a later moment, so the lease ends first. */
 #include "raft/core/core.h"
 
 /* Read lease requests that arrive within this time share a round of heartbeats. */
@@ -17,12 +17,12 @@ static uint64_t lease_max(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
-/* --- a voter --- */
+/* --- A voter's promise not to vote --- */
 
 bool core_promise(struct raft *r)
 {
-	/* A member without a durable term cannot promise, because after a restart it would look
-	 * new and vote at once. */
+	/* A member without a term on disk cannot promise not to vote. After a restart it would look
+	 * like a new member, and vote at once. */
 	if (r->durable_term == 0)
 		return false;
 	r->promised_ms = r->now_ms + RAFT_PROMISE_MS;
@@ -50,7 +50,8 @@ void raft_lease_ask(struct raft *r, uint64_t stamp)
 
 void core_handle_lease_reply(struct raft *r, const struct raft_message *m)
 {
-	/* Ignore a grant for an earlier boot, whose timestamp may come from another clock. */
+	/* Ignore a lease grant that answers a request from before this member's restart. Its
+	 * timestamp may come from another clock. */
 	if (m->round != r->read_id_base)
 		return;
 	r->lease.stamp = lease_max(r->lease.stamp, m->hint_index);
@@ -66,7 +67,7 @@ struct raft_lease raft_lease(const struct raft *r)
 				   .index = lease_max(index, r->lease.index)};
 }
 
-/* --- the leader --- */
+/* --- The leader's granting of read leases --- */
 
 static bool lease_waits(const struct raft *r, const struct progress *p)
 {
@@ -75,8 +76,8 @@ static bool lease_waits(const struct raft *r, const struct progress *p)
 
 void core_handle_lease(struct raft *r, struct progress *p, const struct raft_message *m)
 {
-	/* Keep the pending request. If each new request replaced it, a slow network would
-	 * prevent any grant. */
+	/* Ignore a new lease request while the member's previous one is pending. If each request
+	 * replaced the previous one, a slow network would prevent any grant. */
 	if (p->departing || lease_waits(r, p))
 		return;
 	p->lease_request = (struct lease_request){.boot = m->round,
@@ -127,8 +128,8 @@ void core_lease_grant(struct raft *r)
 	uint64_t promised = configuration_reached(r, rounds);
 	for (uint32_t i = 0; i < r->members_count; i++) {
 		struct progress *p = &r->members[i];
-		/* Only a member that keeps up with the log gets a lease. A holder with a hung
-		 * disk would block all writes. */
+		/* Only a member that keeps up with the log gets a read lease. Commits wait for each
+		 * lease holder, so a holder with a hung disk would block all writes. */
 		bool keeps_up = i == r->self || p->match >= p->lease_request.last;
 		if (lease_waits(r, p) && !p->departing && keeps_up &&
 		    promised > p->lease_request.round)
@@ -140,8 +141,8 @@ uint64_t core_lease_limit(const struct raft *r)
 {
 	uint64_t limit = UINT64_MAX;
 
-	/* A configuration change commits only after all leases end, because a new majority may
-	 * contain no voter that promised. */
+	/* A configuration change commits only after all read leases end. Otherwise a new majority
+	 * might contain no voter that promised not to vote, and could elect another leader. */
 	if (!configuration_committed(r) && r->now_ms < r->promised_ms)
 		return r->commit;
 	for (uint32_t i = 0; i < r->members_count; i++) {

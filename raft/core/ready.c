@@ -1,4 +1,5 @@
-/* ready.c: collects the effects for raft_ready, and tracks which log writes are durable. */
+/* ready.c: collects the log writes, messages and committed entries that raft_ready returns, and
+ * tracks which log writes are durable. */
 #include "raft/core/core.h"
 
 #include <assert.h>
@@ -178,8 +179,8 @@ static void queue_list(struct message_queue *q, struct message_queue *listed)
 	*q = spent;
 }
 
-/* Moves the queued messages and fetch requests into `out`, and recycles the buffers of the
- * previous raft_ready. */
+/* Moves the queued messages and the requests to read log entries from disk into `out`. Recycles the
+ * buffers of the previous raft_ready. */
 static void list_messages(struct raft *r, struct raft_ready *out)
 {
 	free_fetched(r->listed_fetched, r->listed_fetched_count);
@@ -213,8 +214,8 @@ static void list_members(struct raft *r, struct raft_ready *out)
 
 const struct raft_ready *raft_ready(struct raft *r)
 {
-	/* The driver no longer uses the entries from the previous call, so they may be evicted
-	 * now. */
+	/* The calling code no longer uses the entries that the previous raft_ready returned, so
+	 * they may be evicted from the log cache now. */
 	log_view_evict(&r->log, r->applied < r->stored ? r->applied : r->stored,
 		       r->cache_bytes_max);
 	if (r->flush) {

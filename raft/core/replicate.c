@@ -26,9 +26,10 @@ void core_probe(struct progress *p, uint64_t next)
 	p->sample_round = 0;
 }
 
-/* Drops the uncommitted commands of this leader's earlier term, whose callers timed out long
- * ago. Its log still ends in that term, so by leader completeness no other leader has committed
- * anything since. No member can have applied these commands. */
+/* When a former leader is re-elected much later, drops the uncommitted commands of its earlier
+ * term, whose clients timed out long ago. Its log still ends in that term, so by leader
+ * completeness no other leader has committed anything since. So no member can have applied these
+ * commands. */
 static void drop_abandoned(struct raft *r)
 {
 	uint64_t keep = r->log.last;
@@ -88,7 +89,8 @@ static bool quorum_silent(const struct raft *r)
 	return r->now_ms - configuration_reached(r, heard) >= r->election_ms;
 }
 
-/* Returns false if entries that the leader issued an election timeout ago are still uncommitted. */
+/* Returns false if entries that the leader began to write an election timeout ago are still
+ * uncommitted, so the followers are not committing either. */
 static bool others_commit(const struct raft *r)
 {
 	for (size_t i = 0; i < r->saves_count; i++)
@@ -109,8 +111,8 @@ static bool disk_hangs(const struct raft *r)
 
 void core_leader_tick(struct raft *r, uint64_t slept_ms)
 {
-	/* After the process was paused, replies may still be unread. Wait one heartbeat interval
-	 * before check-quorum. */
+	/* After the process was paused, replies from followers may still be unread. So wait one
+	 * heartbeat interval before the leader may step down for lack of a quorum. */
 	if (slept_ms > r->election_ms / 2)
 		r->grace_ms = r->now_ms + r->heartbeat_ms;
 	if ((quorum_silent(r) || disk_hangs(r)) && r->now_ms >= r->grace_ms) {
@@ -189,8 +191,8 @@ static uint32_t batch_count(const struct raft *r, uint64_t next)
 
 static void send_probe(struct raft *r, struct progress *p)
 {
-	/* A probe carries only cached entries. Reading from disk waits until the follower's
-	 * match index is known. */
+	/* An append that probes for the follower's match index carries only entries that are cached
+	 * in memory. The leader reads entries from disk only once the match index is known. */
 	bool at_hand = p->next <= r->log.last && p->next >= log_view_window_first(&r->log);
 	uint32_t count = at_hand ? batch_count(r, p->next) : 0;
 	send_append(r, p, count > 0 ? log_view_at(&r->log, p->next) : NULL, count);
@@ -292,14 +294,15 @@ void core_leader_flush(struct raft *r)
 		core_retire(r);
 }
 
-/* Handles a rejected append: moves back by whole terms to an index where the logs may match. */
+/* Handles a rejected append. The leader moves the follower's next index back by whole terms, to
+ * where the two logs may match. */
 static void back_off(struct raft *r, struct progress *p, const struct raft_message *m)
 {
 	if (p->state == PROGRESS_REPLICATE ? m->log_index <= p->match : m->log_index != p->next - 1)
 		return; /* The rejection refers to an older append. */
 	if (m->hint_index < p->match)
-		/* The follower has lost entries that it acknowledged. An immediate retry would
-		 * only be rejected again. */
+		/* The follower has lost entries that it acknowledged. Do not resend the append now,
+		 * because the follower would only reject it again. */
 		return;
 	uint64_t next =
 		least(m->log_index, log_view_at_most(&r->log, m->hint_index, m->hint_term) + 1);
@@ -412,8 +415,8 @@ void raft_fetched(struct raft *r, uint64_t to, const struct raft_entry *entries,
 		core_keep_fetched(r, copy);
 		send_ahead(r, p, copy, fit);
 	}
-	/* Repeat the fetch at once if its result was outdated, or after a heartbeat interval if
-	 * the read failed. */
+	/* Schedule the next read of log entries from disk for this follower. Read at once if this
+	 * result was outdated, or after a heartbeat interval if the read failed. */
 	p->fetching = p->fetching && count == 0;
 	p->fetch_due_ms = r->now_ms + r->heartbeat_ms;
 	r->flush = true;

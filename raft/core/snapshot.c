@@ -35,7 +35,8 @@ static bool needs_install(const struct raft *r, uint64_t index, uint64_t term)
 	       (index > r->log.last || log_view_term(&r->log, index) != term);
 }
 
-/* Restarts the log after a snapshot's index. Pending writes of the old log no longer count. */
+/* Empties the log, so that it continues after the index of an installed snapshot. Pending disk
+ * writes of the old entries will not count as stored. */
 static void begin_log(struct raft *r, uint64_t index, uint64_t term)
 {
 	log_view_free(&r->log);

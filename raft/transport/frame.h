@@ -1,5 +1,6 @@
-/* frame.h: encodes and decodes a frame between members. A sealed frame is encrypted and
- * authenticated. peer.c describes the format. Private to raft/transport. */
+/* frame.h: encodes and decodes a frame, which is one network message between cluster members. A
+ * sealed frame is encrypted and authenticated. peer.c describes the format. Private to
+ * raft/transport. */
 #ifndef TALLY_RAFT_TRANSPORT_FRAME_H
 #define TALLY_RAFT_TRANSPORT_FRAME_H
 

@@ -4,7 +4,7 @@
  *  4  u8   format (1)
  *  5  u8   seal: 0 for none, 1 for XChaCha20-Poly1305 (base/secret.h)
  *  6  u8   kind
- *  7  u8   upgrades (0 to 2)
+ *  7  u8   upgrades of the store format that the sender has made (0 to 2)
  *  8  u32  payload size
  * 12  u32  zero
  * 16  u64  cluster id
@@ -19,10 +19,10 @@
  * With seal 1, a random nonce of 24 bytes precedes the encrypted payload. A tag of 16 bytes follows
  * it, and also covers the header. A frame with an unknown seal, kind or format is malformed.
  *
- * A sealed frame is accepted only once (replay_window.h). The exceptions are PEER_JOIN, and
- * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/cluster).
- * A restart clears the replay window. That is safe: Raft tolerates repeated messages, proposals are
- * deduplicated, and membership requests carry a challenge.
+ * An encrypted frame is accepted only once (replay_window.h). The exceptions are PEER_JOIN, and
+ * PEER_MEMBERS from an unknown leader, whose payloads make replays harmless (store/cluster). A
+ * restart clears the replay window. That is safe: Raft tolerates repeated messages, proposals are
+ * deduplicated, and membership requests carry a challenge from the leader.
  *
  * Frames for a busy connection wait in a short queue per member. They are dropped if the queue is
  * full or there is no connection. A link reconnects after 2 s of sending without any reply. */
@@ -61,8 +61,8 @@
 #define RECONNECT_MAX_MS 250
 #define BAD_FRAMES_A_CALL 256
 #define SILENCE_NS INT64_C(2000000000)
-/* A frame of this size or more delays reconnecting by its transfer time at 256 kbit/s, up to
- * BUSY_NS_MAX in total. */
+/* A silent peer is normally reconnected. A frame of this size or more postpones that by its
+ * transfer time at 256 kbit/s, up to BUSY_NS_MAX in total. */
 #define LARGE_FRAME_BYTES (16u << 10)
 #define SLOW_BYTE_NS INT64_C(31250)
 #define BUSY_NS_MAX INT64_C(10000000000)
@@ -76,24 +76,27 @@ struct queued {
 struct link {
 	/* The peer's member id, or 0 for a non-member that is known only by its address. */
 	uint64_t id;
-	/* For a non-member, the value of nonmember_clock at the last send. The least recently
-	 * used link is evicted. */
+	/* For a connection to a non-member, a counter value that tells how recently it was used.
+	 * The least recently used such connection is closed first. */
 	uint64_t used;
 	char address[PEER_ADDRESS_BYTES];
 	int socket;  /* The nanomsg PUSH socket to the peer. */
 	int send_fd; /* This descriptor is readable when the socket can accept a frame. */
-	/* The replay window for frames from this peer. Without a secret, only its epoch is used. */
+	/* The sliding window that detects replayed frames from this peer. Without a cluster secret,
+	 * only the peer's boot epoch in it is used. */
 	struct peer_window window;
 	/* The nanomsg endpoint id of the connection, or -1 before the first connect. */
 	int connection;
-	/* The running DNS lookup for the next connection, or NULL. */
+	/* The running DNS lookup of the peer's host name, which precedes each reconnect, or
+	 * NULL. */
 	struct peer_lookup *lookup;
 	bool unresolved; /* True if the last DNS lookup failed. */
-	int64_t sent_ns; /* The time of the last send on this link. */
+	int64_t sent_ns; /* The time at which this node last sent a frame to the peer. */
 	/* The time since which this node has been sending without any reply, or 0 after a reply. */
 	int64_t unanswered_ns;
 	int64_t connected_ns; /* The time of the last connection attempt. */
-	/* Until this time, large frames may still be in transit, so the link does not reconnect. */
+	/* Until this time, large frames may still be in transit to the peer. So this node does not
+	 * reconnect even if the peer is silent. */
 	int64_t busy_ns;
 	struct queued backlog[BACKLOG_FRAMES_MAX];
 	uint32_t backlog_first;
@@ -114,13 +117,14 @@ struct peer_net {
 	/* The address at which peers can reach this node (see peer_net_address). */
 	char address[PEER_ADDRESS_BYTES];
 	int socket; /* The nanomsg PULL socket that receives all frames. */
-	/* Polls the receiving socket, and the sending socket of each link that has queued
-	 * frames. */
+	/* This descriptor polls the receiving socket, and the sending socket of each peer that has
+	 * queued frames. */
 	int epoll_fd;
 	struct conn_limit inbound;
 	struct link *links;
 	uint32_t links_count;
-	uint32_t backlogs; /* The number of links that have queued frames. */
+	/* The number of peer connections that have frames in their send queue. */
+	uint32_t backlogs;
 	uint64_t nonmember_clock;
 	_Atomic uint64_t sent;
 	_Atomic uint64_t received;
@@ -222,7 +226,7 @@ static int open_listener(struct peer_net *n, const char *listen, char *why, size
 	return rc == 0 ? 0 : address_error(why, why_size, rc, "listen=", listen, strerror(-rc));
 }
 
-/* Removes and returns the oldest frame in a link's send queue. */
+/* Removes and returns the oldest frame in the send queue of a peer connection. */
 static struct queued backlog_shift(struct peer_net *n, struct link *l)
 {
 	struct queued q = l->backlog[l->backlog_first];
@@ -245,7 +249,7 @@ static void backlog_drop(struct peer_net *n, struct link *l)
 	}
 }
 
-/* Connects the link if its DNS lookup has finished. */
+/* Connects to the peer if the DNS lookup of its host name has finished. */
 static void finish_lookup(struct peer_net *n, struct link *l)
 {
 	char url[PEER_URL_BYTES];
@@ -265,9 +269,9 @@ static void finish_lookup(struct peer_net *n, struct link *l)
 	peer_address_toward(n->listen, url, n->address, sizeof(n->address));
 }
 
-/* Resolves the peer's name again, and reconnects. After a network outage, TCP's exponential
- * backoff could delay recovery by a minute. Live members reply within a heartbeat, so a silent
- * link is safe to replace. */
+/* Resolves the peer's name again, and reconnects. After a network outage, TCP's exponential backoff
+ * could delay recovery by a minute. Live members reply within a heartbeat, so a connection without
+ * replies is safe to replace. */
 static void reconnect_link(struct peer_net *n, struct link *l, int64_t now)
 {
 	l->connected_ns = now;
@@ -280,25 +284,26 @@ static void watch_silence(struct peer_net *n, struct link *l, size_t bytes)
 {
 	int64_t now = clock_mono_ns();
 
-	/* Replies can be delayed by large frames, and reconnecting would lose those frames. */
+	/* Postpone reconnecting while large frames are in transit. They delay the peer's replies,
+	 * and a reconnect would lose them. */
 	if (bytes >= LARGE_FRAME_BYTES &&
 	    (l->unanswered_ns == 0 || now - l->unanswered_ns < SILENCE_NS))
 		l->busy_ns = MIN(MAX(l->busy_ns, now) + (int64_t)bytes * SLOW_BYTE_NS,
 				 now + BUSY_NS_MAX);
-	/* Restart the silence timer after a pause in sending, because occasional frames need no
-	 * reply. */
+	/* After a pause in sending, restart the timer that reconnects a silent peer. Occasional
+	 * frames need no reply, so silence after them means nothing. */
 	if (l->unanswered_ns == 0 || now - l->sent_ns > SILENCE_NS)
 		l->unanswered_ns = now;
 	l->sent_ns = now;
-	/* Joining nodes reply under ids that match no link, so their links seem silent and get a
-	 * longer timeout. */
+	/* Wait longer before reconnecting while this node has no cluster yet. Joining nodes reply
+	 * under member ids that match no connection, so their connections seem silent. */
 	int64_t silence_ns = n->cluster_id == 0 ? NEW_SILENCE_NS : SILENCE_NS;
 	if (now - l->unanswered_ns > silence_ns && now - l->connected_ns > silence_ns &&
 	    now >= l->busy_ns)
 		reconnect_link(n, l, now);
 }
 
-/* Opens a link to `m`, and appends it to n->links. */
+/* Opens a connection to the member `m`, and appends it to the array of peer connections. */
 static int open_link(struct peer_net *n, const struct peer_member *m, char *why, size_t why_size)
 {
 	struct link *l = &n->links[n->links_count];
@@ -411,7 +416,7 @@ static void flush_backlogs(struct peer_net *n)
 			flush_backlog(n, &n->links[i]);
 }
 
-/* Closes a link, and moves the last link into its slot. */
+/* Closes a peer connection, and moves the last connection of the array into its slot. */
 static void close_link(struct peer_net *n, uint32_t place)
 {
 	struct link *l = &n->links[place];
@@ -492,8 +497,8 @@ void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uin
 		n->links[i].unanswered_ns = 0;
 }
 
-/* Returns the link to an address, and opens one if needed. That may evict the least recently
- * used link to a non-member. */
+/* Returns the connection to an address, and opens one if needed. That may close the least recently
+ * used connection to a non-member. */
 static struct link *link_to(struct peer_net *n, const char *address)
 {
 	char why[PEER_URL_BYTES + 200];
@@ -552,16 +557,16 @@ static int send_over(struct peer_net *n, struct link *l, uint64_t to, enum peer_
 	if (l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	bool connected = is_connected(l);
-	/* Retry, because the connection may have come up since the first attempt. A queued frame
-	 * would wait for the next call. */
+	/* Try to send the frame again, because the connection may have come up since the first
+	 * attempt. If the frame were queued instead, it would wait for the next call. */
 	if (connected && l->backlog_count == 0 && try_send(n, l, q.message))
 		return 0;
 	if (connected && backlog_push(n, l, q))
 		return 0;
 	nn_freemsg(q.message);
 	count(&n->dropped);
-	/* The peer's address may have changed, even if its frames still arrive over its own
-	 * connection. */
+	/* Resolve the name of a disconnected peer again, and reconnect. Its address may have
+	 * changed, even if its frames still arrive over the connection that it opened. */
 	if (!connected && l->sent_ns - l->connected_ns > SILENCE_NS)
 		reconnect_link(n, l, l->sent_ns);
 	return -EAGAIN;
@@ -588,8 +593,9 @@ void peer_net_count_foreign(struct peer_net *n)
 	count(&n->foreign);
 }
 
-/* Returns true if the frame is neither stale nor replayed; otherwise counts it. Without a secret
- * only the epoch is checked, because any sender could forge sequence numbers. */
+/* Returns true if the frame is neither replayed nor from an earlier boot of its sender. Otherwise
+ * counts it in the statistics. Without a secret only the boot epoch is checked, because any sender
+ * could forge sequence numbers. */
 static bool is_new(struct peer_net *n, struct link *l, const struct peer_frame_head *head)
 {
 	enum peer_window_verdict verdict = PEER_WINDOW_NEW;
@@ -623,8 +629,8 @@ static bool is_for_us(struct peer_net *n, uint8_t *message, size_t size,
 	}
 	struct link *l = find_link(n, head->from);
 	bool ours = head->cluster_id == n->cluster_id && head->to == n->self;
-	/* Two senders need no link: a joining node, and a leader that was added while this
-	 * member was down. */
+	/* Frames are accepted from two kinds of sender that this node does not know as members.
+	 * These are a joining node, and a leader that was added while this member was down. */
 	bool introduces = head->kind == PEER_JOIN || (head->kind == PEER_MEMBERS && ours && !l);
 	if (!introduces && (!ours || !l)) {
 		if (n->cluster_id != 0)
@@ -645,8 +651,8 @@ int peer_net_receive(struct peer_net *n, struct peer_frame *out)
 
 	conn_limit_enforce(&n->inbound, clock_mono_ns());
 	flush_backlogs(n);
-	/* Bound the loop, so that a flood of invalid frames cannot block the caller. The
-	 * descriptor stays readable. */
+	/* Bound the receive loop, so that a flood of invalid frames cannot block the caller. The
+	 * polled descriptor stays readable, so the caller returns for the remaining frames. */
 	for (int i = 0; i < BAD_FRAMES_A_CALL; i++) {
 		void *message = NULL;
 		int size = nn_recv(n->socket, &message, NN_MSG, NN_DONTWAIT);

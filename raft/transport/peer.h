@@ -20,12 +20,13 @@
 /* The maximum payload size. nanomsg closes a connection that announces a larger frame. */
 #define PEER_PAYLOAD_MAX (512u << 10)
 
-/* The maximum number of links to members, including members that are being added. */
+/* The maximum number of outgoing connections to members, including members that are being added. */
 #define PEER_MEMBERS_MAX 32
 #define PEER_ADDRESS_BYTES 128
 
 /* The kinds of frames. PEER_JOIN is accepted from any sender, and PEER_MEMBERS from any node of
- * this cluster. All other kinds need a link to their sender. */
+ * this cluster. All other kinds are accepted only from members that this node has a connection
+ * to. */
 enum peer_kind {
 	PEER_RAFT = 1,
 	PEER_PROPOSE = 2,
@@ -35,7 +36,8 @@ enum peer_kind {
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
 	PEER_ROOM = 8,
-	PEER_CONTACTS = 9, /* Version 0.2.0 knows neither PEER_CONTACTS nor PEER_HOLD. */
+	/* Release 0.2.0 of tallyfs knows neither this kind of frame nor the next. */
+	PEER_CONTACTS = 9,
 	PEER_HOLD = 10
 };
 
@@ -47,7 +49,8 @@ struct peer_member {
 struct peer_config {
 	uint64_t cluster_id;
 	uint64_t self;
-	uint64_t epoch;     /* This node's boot epoch, from wal_epoch. */
+	/* This node's boot epoch, a number that rises with each start (see wal_epoch). */
+	uint64_t epoch;
 	const char *listen; /* The HOST:PORT to listen on. */
 	/* The members to connect to, borrowed for the call. An entry for `self` is skipped. */
 	const struct peer_member *members;
@@ -55,21 +58,23 @@ struct peer_config {
 	/* The cluster secret, borrowed until close. With NULL, frames are unencrypted and only
 	 * loopback addresses are allowed. */
 	const struct secret *secret;
-	/* An optional callback that decides whether to accept frames from this boot epoch of a
-	 * member. It runs before the frame updates the replay window. It is not called for
-	 * frames that need no link. */
+	/* An optional callback that decides whether to accept frames from one boot epoch, that is
+	 * one process run, of a member. It runs before replay detection records the frame. It is
+	 * not called for the frames that non-members may send. */
 	bool (*accepts)(void *ctx, uint64_t from, uint64_t epoch, uint8_t upgrades);
 	void *ctx;
 };
 
 struct peer_frame {
 	uint64_t from;
-	uint64_t epoch; /* The sender's boot epoch. */
-	uint8_t kind;   /* enum peer_kind */
-	/* True if this node has a link to the sender. It can be false only for PEER_JOIN and
-	 * PEER_MEMBERS. */
+	uint64_t epoch; /* The sender's boot epoch, a number that rises with each of its starts. */
+	uint8_t kind;   /* The kind of this frame, as an enum peer_kind. */
+	/* True if the sender is a member that this node has a connection to. It can be false only
+	 * for PEER_JOIN and PEER_MEMBERS frames. */
 	bool known;
-	uint8_t upgrades; /* The value that the sender passed to peer_net_upgrade, or 0. */
+	/* The number of store format upgrades that the sender has made (see peer_net_upgrade), or
+	 * 0. */
+	uint8_t upgrades;
 	struct span payload;
 	void *memory; /* The receive buffer, which peer_frame_done frees. */
 };
@@ -79,11 +84,13 @@ struct peer_stats {
 	uint64_t received;
 	/* Counts outgoing frames dropped because of a missing connection or a full queue. */
 	uint64_t dropped;
-	/* Counts frames from another cluster, from a non-member, or for another node. It stays 0
-	 * until this node has a cluster. */
+	/* Counts frames from another cluster, from a non-member, or for another node. The counter
+	 * stays 0 until this node has joined or founded a cluster. */
 	uint64_t foreign;
 	uint64_t malformed; /* Counts frames with an unknown format or a wrong CRC. */
-	uint64_t stale;     /* Counts frames from an old or rejected boot epoch of their sender. */
+	/* Counts frames dropped because they come from an earlier run of their sender, or from a
+	 * run that the `accepts` callback rejected. */
+	uint64_t stale;
 	/* Counts unencrypted frames if this node has a secret, and encrypted frames if it has
 	 * none. */
 	uint64_t unsealed;
@@ -103,15 +110,16 @@ void peer_net_close(struct peer_net *n);
 /* Returns a descriptor that is readable when peer_net_receive has frames to receive or queued
  * frames to send. It is valid until close. */
 int peer_net_fd(const struct peer_net *n);
-/* Opens, reconnects and closes links so that they match `members`, apart from this node.
- * Unusable addresses are skipped, and the first such error is returned. */
+/* Opens, reopens and closes connections so that there is one to each of `members`, apart from this
+ * node. Unusable addresses are skipped, and the first such error is returned. */
 int peer_net_set_members(struct peer_net *n, const struct peer_member *members,
 			 uint32_t members_count);
-/* Sets the identity of a node that has just joined. Later frames are sent and checked with it.
- * The links stay open. */
+/* Sets the cluster id, member id and boot epoch of this node after it has joined a cluster. Later
+ * frames are sent and checked with these values. The connections stay open. */
 void peer_net_become(struct peer_net *n, uint64_t cluster_id, uint64_t self, uint64_t epoch);
-/* Marks all frames from now on with the number of format upgrades that this node has made, at most
- * PEER_UPGRADES_MAX. A version that knows fewer upgrades drops these frames as malformed. */
+/* Marks all frames from now on with the number of store format upgrades that this node has made, at
+ * most PEER_UPGRADES_MAX. An older release of tallyfs that knows fewer upgrades drops these frames
+ * as malformed. */
 void peer_net_upgrade(struct peer_net *n, uint8_t upgrades);
 #define PEER_UPGRADES_MAX 2u
 /* Sends a frame to any address, even a non-member's. `to` only fills the frame's header. Returns
@@ -119,7 +127,8 @@ void peer_net_upgrade(struct peer_net *n, uint8_t upgrades);
  * non-members are cached. */
 int peer_net_send_to(struct peer_net *n, const char *address, uint64_t to, enum peer_kind kind,
 		     struct span payload);
-/* Counts a PEER_JOIN frame that the caller found to belong to another cluster. */
+/* Counts a join request in the statistics as a foreign frame, after the caller found that it
+ * belongs to another cluster. */
 void peer_net_count_foreign(struct peer_net *n);
 /* Sends a copy of the payload to a member. Returns 0, -EAGAIN if the frame was dropped, -ENOENT
  * for an unknown member, or -EMSGSIZE. */
@@ -128,8 +137,8 @@ int peer_net_send(struct peer_net *n, uint64_t to, enum peer_kind kind, struct s
  * Whenever peer_net_fd is readable, call this until it returns 0. */
 int peer_net_receive(struct peer_net *n, struct peer_frame *out);
 void peer_frame_done(struct peer_frame *f);
-/* Returns the address of a member whose last DNS lookup failed, or NULL. It is valid until the
- * links change. */
+/* Returns the address of a member whose last DNS lookup failed, or NULL. The string is valid until
+ * a peer connection is added, changed or removed. */
 const char *peer_net_unresolved(const struct peer_net *n);
 /* Returns HOST:PORT at which others can reach this process. If it listens on all addresses, HOST is
  * the one from which it connects to members. Valid until the next call on `n`. */

@@ -14,7 +14,8 @@
 
 struct peer_window {
 	uint64_t epoch;
-	uint64_t top; /* The highest sequence number accepted in this boot epoch. */
+	/* The highest frame sequence number accepted since the sender last started. */
+	uint64_t top;
 	uint64_t seen[PEER_WINDOW_WORDS];
 };
 
@@ -25,8 +26,9 @@ enum peer_window_verdict {
 	PEER_WINDOW_SEEN
 };
 
-/* Checks a frame's sequence number, and marks it as seen. Pass only authenticated frames,
- * because forged ones could move the window. A zeroed window is empty. */
+/* Checks a frame's sequence number, and marks it as seen. Pass only authenticated frames, because a
+ * forged number could advance the sliding window of accepted numbers. A zeroed window has seen no
+ * frames. */
 enum peer_window_verdict replay_window_accept(struct peer_window *w, uint64_t epoch, uint64_t seq);
 
 #endif

@@ -9,12 +9,12 @@
 
 struct peer_lookup;
 
-/* Starts a lookup of a valid HOST:PORT. A numeric address is resolved at once. */
+/* Starts a DNS lookup of a valid HOST:PORT. A numeric address is resolved at once. */
 struct peer_lookup *resolver_start(const char *address);
-/* Polls a lookup. Returns 0 and writes tcp://A.B.C.D:PORT, -EAGAIN while it runs, or -ENOENT if
+/* Polls a DNS lookup. Returns 0 and writes tcp://A.B.C.D:PORT, -EAGAIN while it runs, or -ENOENT if
  * the host has no IPv4 address. */
 int resolver_poll(struct peer_lookup *l, char url[PEER_URL_BYTES]);
-/* Releases a lookup, even if it is still running. Accepts NULL. */
+/* Releases a DNS lookup, even if it is still running. Accepts NULL. */
 void resolver_release(struct peer_lookup *l);
 
 #endif

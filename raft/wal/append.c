@@ -72,7 +72,8 @@ void wal_drop_spare(struct wal *w)
 	w->spare = (struct wal_spare){.fd = -1, .gave_up = true};
 }
 
-/* Fills the spare segment file with zeros up to the offset `bytes`, and creates it if needed. */
+/* Fills the file that will become the next log segment with zeros, up to the offset `bytes`.
+ * Creates the file if needed. */
 static int fill_spare(struct wal *w, uint64_t bytes)
 {
 	if (w->spare.fd < 0) {
@@ -103,8 +104,9 @@ int wal_prepare(struct wal *w)
 	if (rc == 0 && target == w->segment_bytes)
 		rc = wal_file_sync(w->spare.fd);
 	if (rc != 0) {
-		/* Delete the spare segment. A failed sync may have lost its zeros, and on a full
-		 * disk other files need the space. */
+		/* After an error, delete the file that was being prepared as the next segment. A
+		 * failed sync may have lost its zeros, and on a full disk other files need the
+		 * space. */
 		wal_drop_spare(w);
 		w->spare.gave_up = true;
 		return rc;
@@ -112,8 +114,8 @@ int wal_prepare(struct wal *w)
 	return w->spare.filled < w->segment_bytes;
 }
 
-/* Encodes the hard state and the boot epoch. Every segment starts with them, so that older segments
- * can be removed. */
+/* Encodes the Raft hard state and the node's boot epoch, which counts its starts. Every segment
+ * starts with them, so that older segments can be removed. */
 static void state_records(const struct wal *w, struct writer *out)
 {
 	wal_record_hard(out, &w->hard);
@@ -225,8 +227,9 @@ static int append_frame(struct wal *w, uint8_t *payload, uint32_t size)
 	return rc;
 }
 
-/* Returns how many bytes of `records` go into the next frame, which takes at least one record.
- * Asserts that the entries leave no gap in the log, because such a log would not open again. */
+/* Returns how many bytes of `records` go into the next frame, the unit of one write and sync. A
+ * frame takes at least one record. Asserts that the entries leave no gap in the log, because such a
+ * log would not open again. */
 static size_t next_frame_bytes(const struct wal *w, const uint8_t *records, size_t size)
 {
 	struct reader r = reader_over(records, size);

@@ -11,9 +11,11 @@
 #define HEAD_MAGIC 0x6c6177796c6c6174u
 /* The magic number of a frame header spells "wFRM". */
 #define FRAME_MAGIC 0x4d524677u
-/* This mark ends each frame, so that the last byte of a frame is never zero. */
+/* These bytes end each log frame, so that its last byte is never zero. A zero there reveals a torn
+ * write. */
 #define FRAME_END 0xa5444e4557594c54u
-/* This flag in a segment header says that the segment resets the log. */
+/* This flag in a segment header says that the log starts anew with this segment, so all earlier
+ * segments are obsolete. */
 #define HEAD_RESET 1u
 #define MASK_STEP 0x9e3779b97f4a7c15u
 
@@ -69,8 +71,8 @@ void wal_head_encode(struct wal_head *head, uint8_t *out)
 	memcpy(out, &image, sizeof(image));
 }
 
-/* Returns true if the header's CRC matches once a known format number and known flags are
- * substituted. Those fields are then corrupt, and the header is not from a newer version. */
+/* Tells a corrupt segment header from one that a newer release wrote. Returns true, meaning
+ * corrupt, if the CRC matches once a known format number and known flags are substituted. */
 static bool head_has_corrupt_format(struct head_image image)
 {
 	image.format = WAL_FORMAT;
@@ -122,8 +124,9 @@ bool wal_all_zero(const uint8_t *p, uint64_t size)
 	return size == 0 || (p[0] == 0 && memcmp(p, p + 1, size - 1) == 0);
 }
 
-/* Returns true if the payload might fill a whole disk sector with zeros. At any sector alignment,
- * such a run includes 128 zero bytes at a multiple of 128. */
+/* Returns true if a frame's payload might fill a whole disk sector with zeros, which recovery would
+ * mistake for a torn write. At any sector alignment, such a run includes 128 zero bytes at an
+ * offset that is a multiple of 128. */
 static bool has_long_zeros(const uint8_t *payload, size_t size)
 {
 	for (size_t i = 0; i + 128 <= size; i += 128)
@@ -147,8 +150,9 @@ void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask)
 		payload[i] ^= (uint8_t)(mask >> i % 8 * 8);
 }
 
-/* Masks the payload so that it has no long run of zeros, and returns the mask. The loop ends,
- * because each part of the payload turns into zeros under only one mask. */
+/* XORs a frame's payload with a mask so that no disk sector is all zeros, which would look like a
+ * torn write. Returns the mask. The search ends, because each part of the payload turns into zeros
+ * under only one mask. */
 static uint64_t choose_mask(uint8_t *payload, size_t size)
 {
 	uint64_t mask = 0;

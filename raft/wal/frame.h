@@ -19,7 +19,8 @@
 #define WAL_FRAME_TAIL_BYTES 8u
 
 struct wal_head {
-	/* True if this segment resets the log, which makes all earlier segments obsolete. */
+	/* True if the log starts anew with this segment, as after a snapshot. All earlier segments
+	 * are then obsolete. */
 	bool resets_log;
 	uint32_t number;
 	uint32_t prev; /* The CRC of the last frame of the previous segment. */
@@ -30,7 +31,8 @@ struct wal_head {
 	uint64_t first;
 	uint64_t base_term; /* The term of the entry just before the segment's first index. */
 	uint64_t seq;       /* The sequence number of the segment's first frame. */
-	/* The CRC of the segment header. It also seeds the CRCs of the segment's frame headers. */
+	/* The CRC of the segment header. It is also the initial value for the CRC of each frame
+	 * header in the segment. */
 	uint32_t crc;
 };
 
@@ -45,16 +47,20 @@ struct wal_frame {
 	uint64_t seq;
 	uint64_t mask;
 	uint32_t prev;
-	uint32_t check; /* The CRC of the payload as it is stored on disk, after masking. */
-	/* The CRC of the frame header, seeded with the segment's CRC. It covers the payload through
-	 * `check`, and all earlier frames through `prev`. */
+	/* The CRC of the frame's payload as it is stored on disk, that is after the XOR with
+	 * `mask`. */
+	uint32_t check;
+	/* The CRC of the frame header, which continues from the CRC of the segment header. The
+	 * frame header contains the CRCs of the payload and of the previous frame, so this CRC
+	 * covers all earlier frames too. */
 	uint32_t crc;
 };
 
 /* Returns the size of a frame on disk, including header, padding and end mark. */
 uint64_t wal_frame_extent(uint64_t payload_size);
 
-/* The encoded header and tail of a frame. The payload is written between them. */
+/* The encoded bytes that surround a frame's payload on disk: the header before it, and the padding
+ * and end mark after it. */
 struct wal_sealed {
 	struct wal_frame frame;
 	uint8_t head[WAL_FRAME_HEAD_BYTES];
@@ -62,11 +68,14 @@ struct wal_sealed {
 	size_t tail_size;
 };
 
-/* Encodes the header and the tail of a frame for `payload`. The payload may get masked in place.
- * Calling wal_frame_mask with out->frame.mask restores it. */
+/* Encodes the bytes that precede and follow `payload` in a frame. The payload may be XORed in place
+ * with a mask, so that no sector of zeros looks like a torn write. Calling wal_frame_mask with
+ * out->frame.mask restores the payload. */
 void wal_frame_seal(uint32_t seed, uint64_t seq, uint32_t prev, uint8_t *payload, uint32_t size,
 		    struct wal_sealed *out);
-/* XORs the payload with the repeated 8-byte mask. A mask of 0 changes nothing. */
+/* XORs a frame's payload with the repeated 8-byte mask. This removes long runs of zeros, which
+ * would look like a torn write. A second call restores the payload, and a mask of 0 changes
+ * nothing. */
 void wal_frame_mask(uint8_t *payload, size_t size, uint64_t mask);
 /* Decodes the frame header at `bytes`. Returns false if its magic number or CRC is wrong. */
 bool wal_frame_decode(uint32_t seed, const uint8_t *bytes, struct wal_frame *out);

@@ -8,7 +8,8 @@
 
 struct wal_position {
 	uint32_t segment; /* The number of the segment that contains the entry. */
-	/* The offset of the entry's frame in the segment, in units of WAL_BLOCK_BYTES. */
+	/* The offset in the segment file of the frame that contains the entry, in units of
+	 * WAL_BLOCK_BYTES. */
 	uint32_t block;
 	uint32_t record; /* The byte offset of the entry's record in the frame's payload. */
 };
@@ -22,12 +23,13 @@ struct wal_index {
 };
 
 void wal_index_free(struct wal_index *x);
-/* Empties the map. The next entry to be added must have the index `first`. */
+/* Empties the map from log indexes to disk positions. The next entry to be added must have the
+ * index `first`. */
 void wal_index_reset(struct wal_index *x, uint64_t first);
-/* Records the position of entry `index`, and drops all later entries from the map. `index` must be
- * in [first, first + count]. */
+/* Records the position of entry `index`, and drops all later entries from the map of positions.
+ * `index` must be in [first, first + count]. */
 void wal_index_put(struct wal_index *x, uint64_t index, struct wal_position position);
-/* Drops the entries below the index `first` from the map. */
+/* Forgets the disk positions of the log entries below the index `first`. */
 void wal_index_trim(struct wal_index *x, uint64_t first);
 /* Returns the disk position of a log entry, or NULL if the entry is not in the log. */
 const struct wal_position *wal_index_find(const struct wal_index *x, uint64_t index);

@@ -20,10 +20,12 @@ struct wal_why {
 /* The spare segment: a temporary file that becomes the next segment. Its first `filled` bytes have
  * been filled with zeros. */
 struct wal_spare {
-	int fd; /* The descriptor of the spare segment file, or -1 if there is no such file. */
+	/* The descriptor of the file that is being prepared as the next segment, or -1 if there is
+	 * no such file. */
+	int fd;
 	uint64_t filled;
-	/* True after the spare segment could not be prepared. The next segment is then created on
-	 * demand. */
+	/* True after the next segment file could not be filled with zeros in advance. That segment
+	 * is then created on demand. */
 	bool gave_up;
 };
 
@@ -41,7 +43,8 @@ struct wal_window {
 	/* The offset of the most recently verified frame, in units of WAL_BLOCK_BYTES. */
 	uint32_t block;
 	struct span payload;
-	/* An unmasked copy of the cached frame's payload. Only masked frames need it. */
+	/* The original payload of the cached frame, if it was XORed with a mask on disk to avoid
+	 * sectors of zeros. Other frames need no such copy. */
 	struct writer plain;
 };
 
@@ -69,8 +72,9 @@ struct wal {
 	uint64_t last_term;
 	/* The disk positions of all entries. index.first is the first index in the log. */
 	struct wal_index index;
-	/* Replay sets this flag when a record replaces an entry from before the oldest segment. The
-	 * segments read so far are then leftovers of an interrupted removal. */
+	/* The replay at startup sets this flag when a record replaces an entry from before the
+	 * oldest segment. The segments read so far are then obsolete: a crash interrupted their
+	 * removal. */
 	bool needs_removed_segment;
 
 	struct wal_window window;
@@ -102,7 +106,7 @@ int wal_fail(struct wal_why why, int error, const char *format, ...)
  * After -ENOSPC, the next call must pass the same records and *done. Any other error is final, and
  * all later saves fail. */
 int wal_append(struct wal *w, uint8_t *records, size_t size, size_t *done);
-/* Deletes the spare segment file, to free its disk space. */
+/* Deletes the file that was prepared as the next segment, to free its disk space. */
 void wal_drop_spare(struct wal *w);
 /* Applies the records of a frame to the log's in-memory index, hard state and boot epoch. Returns
  * -EBADMSG if a record is malformed or an entry leaves a gap. */
@@ -111,11 +115,11 @@ int wal_apply_frame(struct wal *w, struct wal_segment *s, uint64_t frame_offset,
 void wal_push_segment(struct wal *w, const struct wal_segment *s);
 /* Starts a new segment that is large enough for a frame of `extent` bytes. */
 int wal_begin_segment(struct wal *w, uint64_t extent);
-/* Starts a segment that resets the log. The next entry is index + 1, and entry `index` has the term
- * `term`. */
+/* Starts a segment with which the log begins anew, so that all earlier segments are obsolete. The
+ * next entry is index + 1, and entry `index` has the term `term`. */
 int wal_begin_reset_segment(struct wal *w, uint64_t index, uint64_t term);
-/* Returns true if the next segment should be prepared now. An idle writer starts when the current
- * segment is half full, and a busy writer at three quarters. */
+/* Returns true if the next segment file should be filled with zeros now. An idle writer thread
+ * starts that when the current segment is half full, and a busy one at three quarters. */
 bool wal_prepare_due(const struct wal *w, bool idle);
 
 /* Removes the `count` oldest segments, starting with the oldest (wal.c). */
@@ -123,7 +127,7 @@ int wal_drop_segments(struct wal *w, uint32_t count);
 
 /* Empties the log in memory, so that it continues after the entry (index, term) (reset.c). */
 void wal_set_base(struct wal *w, uint64_t index, uint64_t term);
-/* Removes the obsolete segments that precede the most recent reset of the log. */
+/* Removes the segments that became obsolete when a snapshot last replaced the log. */
 int wal_drop_obsolete(struct wal *w);
 
 /* Closes the segment in the log's read cache, and frees the cache's memory (read.c). */

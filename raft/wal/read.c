@@ -68,8 +68,8 @@ static int window_load(struct wal_window *v, uint64_t offset, uint64_t size, uin
 	return 0;
 }
 
-/* Reads, verifies and unmasks the frame at `block` of segment `s`. The result is in
- * w->window.payload. */
+/* Reads and verifies the frame at position `block` of segment `s`, and undoes the XOR mask that its
+ * payload may have on disk. The payload is then in the read cache, at w->window.payload. */
 static int read_frame(struct wal *w, const struct wal_segment *s, uint32_t block)
 {
 	struct wal_window *v = &w->window;

@@ -172,8 +172,8 @@ static int replay_segment(struct wal *w, struct image *m, const struct wal_segme
 	rc = check_follows(w, m, &h, why);
 	if (rc != 0)
 		return rc;
-	/* Segments are removed oldest first. A crash during a removal can leave segments that refer
-	 * to removed ones. The first segment that the removal meant to retain is self-contained, so
+	/* A crash while old segments were being removed, oldest first, can leave segments that
+	 * refer to removed ones. The first segment that was meant to stay has no such reference, so
 	 * the log starts there. */
 	s.resets_log = h.resets_log || w->needs_removed_segment;
 	w->needs_removed_segment = false;

@@ -1,8 +1,8 @@
 /* Resets the write-ahead log after a snapshot has replaced its entries.
  *
- * The reset creates a segment with a flag in its header, and takes effect when that file gets its
- * final name. After a crash, wal_open removes any older segments that remain. The chain of CRCs
- * continues across the reset, so those segments can still be verified. */
+ * The reset creates a segment whose header marks all earlier segments as obsolete. It takes effect
+ * when that file gets its final name. After a crash, wal_open removes any older segments that
+ * remain. The chain of CRCs continues across the reset, so those segments can still be verified. */
 #include "raft/wal/internal.h"
 
 #include <errno.h>
@@ -23,8 +23,8 @@ int wal_drop_obsolete(struct wal *w)
 	return wal_drop_segments(w, first);
 }
 
-/* Raises the hard state to the snapshot's term. The save with that term follows the reset, and a
- * crash between them must not leave the log ahead of the hard state. */
+/* Raises the term in the hard state to the snapshot's term. Raft writes that term only after the
+ * log reset. A crash in between must not leave the log with a higher term than the hard state. */
 static void raise_hard_term(struct wal *w, uint64_t term)
 {
 	if (w->hard.term < term)

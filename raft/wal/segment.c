@@ -20,7 +20,8 @@
 #define NAME_LENGTH 29
 #define ZERO_BYTES (1u << 20)
 
-/* Calls openat(2), and retries while descriptors are short, because that is not a disk failure. */
+/* Calls openat(2), and retries while the process is out of file descriptors, because that is not a
+ * disk failure. */
 static int open_retrying(int dir_fd, const char *name, int flags)
 {
 	unsigned waits = 0;

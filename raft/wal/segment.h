@@ -23,7 +23,8 @@ struct wal_disk {
  * as in 00000001-0000000000000001.wal. */
 struct wal_segment {
 	uint32_t number;
-	/* The CRC of the segment header, which seeds the CRCs of the segment's frames. */
+	/* The CRC of the segment header, which is the initial value for the CRCs of the segment's
+	 * frames. */
 	uint32_t seed;
 	/* True if the log starts with this segment, which makes all earlier segments obsolete. */
 	bool resets_log;

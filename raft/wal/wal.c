@@ -85,8 +85,8 @@ bool wal_epoch_conflicts(uint64_t epoch, uint64_t other)
 	return other != epoch && wal_epoch_count(other) >= wal_epoch_count(epoch);
 }
 
-/* Advances the boot epoch durably. A new log stores the epoch in its first segment. An existing
- * log gets an extra frame for it. */
+/* Advances the boot epoch, which counts the node's starts, and makes it durable. A new log stores
+ * the epoch in its first segment. An existing log gets an extra frame for it. */
 static int advance_epoch(struct wal *w, uint32_t random, struct wal_why why)
 {
 	uint64_t epoch = random ? (wal_epoch_count(w->epoch) + 1) << 32 | random : w->epoch + 1;
@@ -159,8 +159,9 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why_text, 
 		wal_close(w);
 		return rc;
 	}
-	/* Clamp the saved commit index to the log. It may point into a torn tail, and all trimmed
-	 * entries are known to be committed. */
+	/* Clamp the saved commit index to the range of the log. It may be too high, because a torn
+	 * last write was discarded. It may be too low, because all trimmed entries are known to be
+	 * committed. */
 	if (w->hard.commit > w->last)
 		w->hard.commit = w->last;
 	if (w->hard.commit < w->index.first - 1)
@@ -258,9 +259,9 @@ int wal_save(struct wal *w, const struct raft_hard_state *hard, const struct raf
 	return w->error;
 }
 
-/* Returns the position of the oldest segment that a trim to `index` must retain. No retained
- * segment may replace an entry below the new start of the log. Otherwise the term before that start
- * would be unknown. */
+/* Returns the position of the oldest segment that must stay when the log is trimmed up to `index`.
+ * No retained segment may overwrite an entry below the new start of the log. Otherwise the term of
+ * the entry before that start would be unknown. */
 static uint32_t first_segment_to_retain(const struct wal *w, uint64_t index)
 {
 	uint32_t keep = 0;

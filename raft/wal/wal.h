@@ -2,9 +2,9 @@
  * acknowledges them.
  *
  * The log is a directory of segment files. Segments are filled with zeros before use, so that a
- * sync need not write file metadata. Each save is one frame, which costs one write and one
- * fdatasync. A CRC32C covers each frame and chains it to the previous frame. wal.c describes the
- * format.
+ * sync need not write file metadata. Each save (a batch of entries and hard state) is stored as one
+ * frame, which costs one write and one fdatasync. A CRC32C covers each frame and chains it to the
+ * previous frame. wal.c describes the format.
  *
  * A crash may tear the last frame of the last segment. That frame was never acknowledged, so
  * wal_open discards it. Anything else is corruption: a missing segment, a wrong segment size, or a
@@ -35,9 +35,10 @@ struct wal_config {
 	 * this size gets a larger segment. */
 	uint32_t segment_bytes;
 	/* If true, wal_open truncates a corrupt log at the first damage instead of failing. The
-	 * node may lose acknowledged entries, so it must get a new id afterwards. */
+	 * node may lose acknowledged entries, so it must get a new member id afterwards. */
 	bool salvage;
-	/* The low half of the new boot epoch. With 0, the epoch just rises by 1. */
+	/* A random number for the low 32 bits of the new boot epoch, which identifies this run of
+	 * the node. With 0, the epoch just rises by 1. */
 	uint32_t boot_random;
 };
 
@@ -48,17 +49,20 @@ int wal_open(const struct wal_config *config, struct wal **out, char *why, size_
 /* Returns 1 if the directory holds a log, 0 if not, or a negative errno. A missing directory is
  * created. Startup uses this function to tell a lost log from a new one. */
 int wal_exists(const char *dir);
-/* Closes the log without a sync, since every completed save is durable already. `w` may be NULL. */
+/* Closes the log without a sync, since every completed write is durable already. `w` may be
+ * NULL. */
 void wal_close(struct wal *w);
 
 struct raft_hard_state wal_hard_state(const struct wal *w);
-/* Returns the boot epoch. It rises with each open, and is durable before wal_open returns. Its high
- * half counts the opens and its low half is boot_random, so two copies of a log get different
- * epochs. An epoch below 2^32 is a plain count, as version 0.2.0 wrote it. */
+/* Returns the boot epoch, which identifies this run of the node. It rises each time the log is
+ * opened, and is durable before wal_open returns. Its high half counts the opens and its low half
+ * is boot_random, so two copies of a log get different epochs. An epoch below 2^32 is a plain
+ * count, as version 0.2.0 wrote it. */
 uint64_t wal_epoch(const struct wal *w);
-/* Returns the count of opens that a boot epoch contains. */
+/* Extracts from a boot epoch how many times the log had been opened. */
 uint64_t wal_epoch_count(uint64_t epoch);
-/* Returns true if the boot epoch `other` is neither `epoch` nor an earlier boot of the same log. */
+/* Returns true if the boot epoch `other` differs from `epoch`, but counts at least as many starts.
+ * It then cannot be an earlier run of the same log. */
 bool wal_epoch_conflicts(uint64_t epoch, uint64_t other);
 /* Returns the index of the first entry in the log, or wal_last + 1 if the log is empty. */
 uint64_t wal_first(const struct wal *w);
@@ -99,44 +103,47 @@ int wal_trim(struct wal *w, uint64_t index);
 int wal_reset(struct wal *w, uint64_t index, uint64_t term);
 /* Fills another 256 KiB of the next segment file with zeros, ahead of its use. Returns 1 while work
  * remains, and 0 when the segment is ready. An error is harmless, because the segment is then
- * created on demand. The writer thread calls this function between saves. */
+ * created on demand. The WAL writer thread calls this function between its writes. */
 int wal_prepare(struct wal *w);
 
-/* The WAL writer thread. It makes saves durable in the order of submission, and batches all queued
- * saves into one sync. While the disk is full, it retries the saves ten times a second, and still
- * serves fetches and trims. */
+/* The WAL writer thread makes saves, which are batches of entries and hard state, durable in the
+ * order of submission. It combines all queued saves into one sync. While the disk is full, it
+ * retries ten times a second, and still reads and trims the log on request. */
 struct wal_writer;
 
 struct wal_writer_events {
 	void *ctx;
-	/* Reports that all saves up to the id `ticket` are durable. All callbacks run on the writer
-	 * thread. */
+	/* Reports that all log writes are durable, up to the one that was submitted with the number
+	 * `ticket`. All callbacks run on the writer thread. */
 	void (*stored)(void *ctx, uint64_t ticket);
 	/* Delivers the entries that wal_writer_fetch requested. They are valid only during the
 	 * call. `count` is 0 if the entries were trimmed or cannot be read. */
 	void (*fetched)(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count);
-	/* Reports, once, that the disk has failed and that no more saves will complete. A full disk
-	 * does not count as a failure. */
+	/* Reports, once, that the disk has failed and that no more log writes will complete. A full
+	 * disk does not count as a failure. */
 	void (*failed)(void *ctx, int error);
-	/* Runs before the log is reset. The callback must make the snapshot durable that replaces
-	 * the log up to `index`. An error from it is handled like a disk error. */
+	/* Runs before the log is emptied for a snapshot. The callback must make that snapshot
+	 * durable, because it replaces the log up to `index`. An error from the callback is handled
+	 * like a disk error. */
 	int (*resetting)(void *ctx, uint64_t index, uint64_t term);
 };
 
 /* Starts the writer thread, which owns the log `w` until wal_writer_stop. */
 int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
 		     struct wal_writer **out);
-/* Copies a save into the writer's queue, and never waits for the disk. `ticket` is the id of the
- * save, and must increase with each call. Only one thread may submit saves. The queue has no limit
- * of its own, since Raft limits uncommitted and in-flight entries. */
+/* Copies entries and hard state into the writer thread's queue, and never waits for the disk.
+ * `ticket` numbers this write, and must increase with each call. Only one thread may submit writes.
+ * The queue has no limit of its own, since Raft limits uncommitted and in-flight entries. */
 void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
-/* Queues a wal_reset, which runs after events.resetting and before the next queued save. The caller
- * must not queue another reset until that save has been reported as stored. */
+/* Asks the writer thread to empty the log for a snapshot (wal_reset). That happens after the
+ * callback events.resetting, and before the next write that is queued. The caller must not queue
+ * another reset until that write has been reported as durable. */
 void wal_writer_reset(struct wal_writer *t, uint64_t index, uint64_t term);
-/* Requests the entries lo..hi-1, up to `bytes_max`, for the member `to`. events.fetched delivers
- * them. Queued saves are written first. A new request replaces a pending one for the same member.
- * It is dropped if requests for RAFT_MEMBERS_MAX other members are pending. */
+/* Asks the writer thread to read the entries lo..hi-1, up to `bytes_max`, for the member `to`. The
+ * callback events.fetched delivers them, after all queued writes are done. A new request replaces a
+ * pending one for the same member. A request is dropped if requests for RAFT_MEMBERS_MAX other
+ * members are pending. */
 void wal_writer_fetch(struct wal_writer *t, uint64_t to, uint64_t lo, uint64_t hi,
 		      size_t bytes_max);
 void wal_writer_trim(struct wal_writer *t, uint64_t index);
@@ -150,18 +157,18 @@ struct wal_writer_stats {
 	uint64_t first;
 	/* The index of the first entry in the newest WAL_KEEP_SEGMENTS segments. */
 	uint64_t recent;
-	/* The time that each batch of saves took to write and sync. */
+	/* A histogram of the time that each batch of log writes took, including its sync. */
 	struct histogram_snapshot durations;
-	/* True while saves wait for free disk space. */
+	/* True while log writes wait for free disk space. */
 	bool full;
 };
-/* The number of newest segments whose entries are retained for absent members. It counts segments
- * of the configured size. */
+/* The number of newest segments whose entries are retained, so that a member that is down can catch
+ * up without a snapshot. The unit is a segment of the configured size. */
 #define WAL_KEEP_SEGMENTS 4u
 /* Reads the log's metrics without blocking. Any thread may call this function. */
 void wal_writer_stats(struct wal_writer *t, struct wal_writer_stats *out);
-/* Writes the queued saves unless the disk is full, and ends the thread. The caller then owns the
- * log again. */
+/* Writes the queued entries and hard state unless the disk is full, and ends the thread. The caller
+ * then owns the log again. */
 void wal_writer_stop(struct wal_writer *t);
 
 #endif

@@ -1,4 +1,5 @@
-/* The WAL writer thread, which makes saves durable with group commit.
+/* The WAL writer thread, which makes saves (batches of Raft entries and hard state) durable with
+ * group commit.
  *
  * Saves are encoded directly into a pending buffer. The thread swaps that buffer for an empty one,
  * and writes all its saves as one frame with one sync. */
@@ -12,9 +13,10 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-/* A batch buffer that has grown beyond this size is freed after use. */
+/* A buffer of queued log writes that has grown beyond this size is freed after use, instead of
+ * being reused. */
 #define BUFFER_KEEP_BYTES (4u << 20)
-/* The pause before a save is retried while the disk is full. */
+/* The pause before a log write is retried while the disk is full. */
 #define FULL_PAUSE_NS 100000000
 
 struct fetch {
@@ -24,18 +26,21 @@ struct fetch {
 	size_t bytes_max;
 };
 
-/* A batch of saves, with at most one log reset, that the writer thread writes together. */
+/* A batch of log writes that the writer thread makes durable together. It can include one reset,
+ * which empties the log for a snapshot. */
 struct batch {
 	struct writer records;
 	uint64_t saves;
-	uint64_t ticket; /* The id of the last save in the batch. */
-	/* True if the log must be reset after the first `reset_at` bytes of records. */
+	uint64_t ticket; /* The sequence number of the last log write in the batch. */
+	/* True if a snapshot must empty the log after the first `reset_at` bytes of the batch's
+	 * records are written. */
 	bool reset;
 	size_t reset_at;
 	uint64_t reset_index;
 	uint64_t reset_term;
 	size_t done; /* The number of bytes of the batch's records that are durable already. */
-	/* True once the callback events.resetting has succeeded for this batch. */
+	/* True once the snapshot that empties the log in this batch is durable, that is once the
+	 * callback events.resetting has succeeded. */
 	bool switched;
 };
 
@@ -44,7 +49,8 @@ struct wal_writer {
 	struct wal_writer_events events;
 	pthread_t thread;
 
-	/* This mutex guards `pending`, the fetch queue, `trim_below` and `stop`. */
+	/* This mutex guards the requests to the writer thread: `pending`, the queue of reads,
+	 * `trim_below` and `stop`. */
 	pthread_mutex_t lock;
 	pthread_cond_t work;
 	struct batch pending;
@@ -53,8 +59,8 @@ struct wal_writer {
 	uint64_t trim_below;
 	bool stop;
 
-	/* The batch that is being written. It still has saves between attempts if the disk is full.
-	 * Only the writer thread uses the fields from here to `failed`. */
+	/* The batch of log writes in progress. While the disk is full, it stays here between
+	 * attempts. Only the writer thread uses the fields from here to `failed`. */
 	struct batch taken;
 	/* The monotonic time at which a batch is retried after the disk was full. */
 	int64_t retry_ns;
@@ -141,13 +147,14 @@ static void store_batch(struct wal_writer *t)
 		fail_once(t, rc);
 	}
 	clear_batch(b);
-	/* Prepare the next segment here too, because under steady load the thread is never idle. */
+	/* Fill a part of the next segment file with zeros after a write too, because under steady
+	 * load the thread is never idle. */
 	if (wal_prepare_due(t->wal, false))
 		wal_prepare(t->wal);
 }
 
-/* Copies one entry into the result of a fetch. The caller sets the data pointers afterwards,
- * because the buffer may still move as it grows. */
+/* Copies one log entry into the result of a read request. The caller sets the entries' data
+ * pointers afterwards, because the result buffer may still move as it grows. */
 static int collect_fetched_entry(void *ctx, const struct raft_entry *entry)
 {
 	struct wal_writer *t = ctx;
@@ -179,18 +186,20 @@ static void run_wal_trim(struct wal_writer *t, uint64_t below)
 	if (rc != 0)
 		fail_once(t, rc);
 	update_wal_metrics(t);
-	/* The trim may have freed disk space, so retry a blocked batch at once. */
+	/* Trimming the log may have freed disk space, so at once retry any writes that failed on a
+	 * full disk. */
 	t->retry_ns = 0;
 }
 
-/* Returns true if saves should be written now. The caller holds the writer's mutex. */
+/* Returns true if the queued log writes should go to disk now. The caller holds the writer's
+ * mutex. */
 static bool has_saves(const struct wal_writer *t)
 {
 	return t->taken.saves > 0 ? clock_mono_ns() >= t->retry_ns : t->pending.saves > 0;
 }
 
-/* Sleeps until a request arrives or a blocked batch is due for a retry. The caller holds the
- * writer's mutex. */
+/* Sleeps until a request arrives or a batch that failed on a full disk is due for a retry. The
+ * caller holds the writer's mutex. */
 static void wal_writer_sleep(struct wal_writer *t)
 {
 	struct timespec until = {.tv_sec = t->retry_ns / 1000000000,
@@ -201,8 +210,8 @@ static void wal_writer_sleep(struct wal_writer *t)
 		pthread_cond_wait(&t->work, &t->lock);
 }
 
-/* Waits for a save, fetch or trim, and prepares the next segment meanwhile. Returns false when the
- * thread should exit. The caller holds the writer's mutex. */
+/* Waits for a request to write, read or trim the log, and fills the next segment file with zeros
+ * meanwhile. Returns false when the thread should exit. The caller holds the writer's mutex. */
 static bool wal_writer_wait(struct wal_writer *t)
 {
 	while (!has_saves(t) && t->fetches_count == 0 && t->trim_below == 0) {
@@ -220,8 +229,8 @@ static bool wal_writer_wait(struct wal_writer *t)
 	return true;
 }
 
-/* Does one job: a batch of saves if there is one, or else a fetch, or else a trim. The caller holds
- * the writer's mutex, which is released during the I/O. */
+/* Does one job: writes a batch to the log if there is one, or else reads requested entries, or else
+ * trims the log. The caller holds the writer's mutex, which is released during the I/O. */
 static void wal_writer_step(struct wal_writer *t)
 {
 	if (has_saves(t)) {

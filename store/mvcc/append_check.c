@@ -6,11 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The number of blocks that one lock acquisition and one LMDB transaction look up. */
+/* The number of file blocks that are looked up under one acquisition of the store's lock, and in
+ * one LMDB transaction. */
 #define BATCH_BLOCKS 64u
 
-/* Returns true if the write buffers have a version of one of the blocks that is newer than `older`.
- * Otherwise reduces `blocks` and *count to the blocks that are not buffered. */
+/* Returns true if the in-memory write buffers show that one of the given blocks changed after the
+ * file version `older`. Otherwise reduces `blocks` and *count to the blocks that must be looked up
+ * in LMDB. */
 static bool changed_buffered(const struct mvcc *m, const struct record *older,
 			     struct block_id *blocks, size_t *count)
 {
@@ -27,8 +29,8 @@ static bool changed_buffered(const struct mvcc *m, const struct record *older,
 	return false;
 }
 
-/* Returns 1 if LMDB has a version of one of the blocks that is newer than `older`, 0 if not, or a
- * negative errno. A missing block is an unchanged hole. */
+/* Returns 1 if LMDB shows that one of the given blocks changed after the file version `older`, 0 if
+ * not, or a negative errno. A missing block is an unchanged hole. */
 static int changed_stored(struct backend *b, MDB_txn *txn, const struct record *older,
 			  const struct block_id *blocks, size_t count)
 {
@@ -91,8 +93,8 @@ int mvcc_extends(struct mvcc *m, const struct record *older, const struct record
 	if (newer->ino != older->ino || newer->size < older->size ||
 	    newer->stored.main < older->stored.main)
 		return 0;
-	/* If the older version is stored inline, compare only bytes. Any blocks of its inode belong
-	 * to other versions. */
+	/* If the older file version is small enough to be stored inside its record, compare bytes
+	 * instead of block revisions. Any blocks of its inode belong to other versions. */
 	uint32_t whole = record_inline(older) ? 0 : (uint32_t)(older->size / MVCC_BLOCK_BYTES);
 	for (uint32_t first = 0; first < whole; first += BATCH_BLOCKS) {
 		int result =

@@ -26,8 +26,8 @@ static struct arena_chunk *chunk_new(struct arena *a, size_t size)
 	return c;
 }
 
-/* Gives a large allocation a chunk of its own. That chunk goes second in the list, so that small
- * allocations continue in the first. */
+/* Gives a large allocation a chunk of its own. That chunk goes second in the arena's list of
+ * chunks, so that small allocations continue in the first chunk. */
 static void *alloc_alone(struct arena *a, size_t size)
 {
 	struct arena_chunk *c = chunk_new(a, size);

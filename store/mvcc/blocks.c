@@ -7,7 +7,8 @@
 #include <limits.h>
 #include <string.h>
 
-/* The number of blocks that one lock acquisition and one LMDB transaction read. */
+/* The number of file blocks that are read under one acquisition of the store's lock, and in one
+ * LMDB transaction. */
 #define BATCH_BLOCKS 32u
 
 void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
@@ -45,8 +46,8 @@ static void piece_fill(const struct piece *p, struct span content)
 	memset(p->to + there, 0, p->size - there);
 }
 
-/* Reads the pieces whose blocks are in the write buffers. Moves the other pieces to the front of
- * the array, and returns their number. */
+/* Serves the parts of a read request whose blocks are in the in-memory write buffers. Moves the
+ * parts that need LMDB to the front of the array, and returns their number. */
 static size_t fill_buffered(const struct mvcc *m, const struct record *r, struct piece *pieces,
 			    size_t count)
 {

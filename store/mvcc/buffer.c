@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The approximate memory overhead of a buffer entry. Counting it lets many small entries fill the
- * buffer too. */
+/* The approximate memory overhead of one entry in the write buffer. It counts towards the buffer's
+ * size limit, so that many small entries also reach that limit. */
 #define ENTRY_COST 64u
 
 void buffer_free(struct buffer *b)

@@ -32,21 +32,22 @@ struct buffer_block {
 
 struct buffer_meta {
 	struct span name;
-	/* The metadata value. An empty value means that the name was deleted. */
+	/* The content of a small named metadata value, such as a lease. Empty content means that
+	 * the value was deleted. */
 	struct span value;
 	size_t capacity; /* The number of bytes allocated for the value. */
 	/* The array index of the next value in the hash chain, plus 1. 0 ends the chain. */
 	uint32_t next;
 };
 
-/* One chunk of a staged write. If `drop` is set, the entry instead deletes all chunks of that write
- * below the number `chunk`. */
+/* One chunk of a staged write, which is a large write that spans several log entries. If `drop` is
+ * set, the entry instead deletes all chunks of that write below the number `chunk`. */
 struct buffer_stage {
 	struct stage_id id;
 	uint32_t chunk;
 	bool drop;
-	/* True if the chunk was dropped while still in this buffer, so it is never written to
-	 * LMDB. */
+	/* True if this chunk of a large write was discarded while still in the write buffer, so it
+	 * is never written to LMDB. */
 	bool dead;
 	struct span data;
 };
@@ -75,11 +76,12 @@ struct buffer {
 	 * its newest value, plus 1. */
 	uint32_t *meta_heads;
 	uint32_t meta_heads_count;
-	/* The puts and drops of staged chunks, in the order in which they were applied. */
+	/* The additions and deletions of chunks of large writes that span several log entries, in
+	 * the order in which they were applied. */
 	struct buffer_stage *stages;
 	size_t stages_count;
 	size_t stages_capacity;
-	/* Ranges of inode numbers whose blocks the commit deletes, after it has written the
+	/* Ranges of inode numbers whose blocks the commit to LMDB deletes, after it has written the
 	 * buffered blocks. Each range is two u64 values, [from, end). */
 	struct writer dropped;
 };
@@ -88,8 +90,8 @@ void buffer_free(struct buffer *b);
 /* Returns true if the buffer holds any change to data. A new applied index alone does not count. */
 bool buffer_has_changes(const struct buffer *b);
 
-/* Adds a record, and returns `size` bytes for the caller to encode it into. `rev` must be later
- * than all buffered revisions. */
+/* Adds a record to the write buffer, and returns `size` bytes for the caller to encode it into.
+ * `rev` must be later than all buffered revisions. */
 void *buffer_add_record(struct buffer *b, struct rev rev, size_t size);
 /* Looks up the encoded record at a revision. Returns false if it is not in this buffer. */
 bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out);
@@ -99,11 +101,13 @@ bool buffer_find_record(const struct buffer *b, struct rev rev, struct span *out
 uint32_t buffer_put_block(struct buffer *b, const struct block_id *id, struct span data);
 /* Looks up the newest buffered version of a file block whose revision is at most id->main. */
 bool buffer_find_block(const struct buffer *b, const struct block_id *id, struct span *out);
-/* Gets the revision of the block version that buffer_find_block would return. */
+/* Gets only the revision of a file block's newest buffered version at or below id->main, without
+ * its content. */
 bool buffer_find_block_main(const struct buffer *b, const struct block_id *id, uint64_t *out);
 
 void buffer_put_meta(struct buffer *b, struct span name, struct span value);
-/* Looks up a buffered metadata value. An empty result means that the name was deleted. */
+/* Looks up a named metadata value in the write buffer. An empty result means that the value was
+ * deleted. */
 bool buffer_find_meta(const struct buffer *b, struct span name, struct span *out);
 
 void buffer_put_stage(struct buffer *b, const struct stage_id *id, uint32_t chunk,

@@ -11,11 +11,12 @@
 #define COMMIT_LAZY_MS 1000
 /* The pause before an LMDB write is retried while the disk is full. */
 #define FULL_PAUSE_NS 100000000
-/* After a count of the used pages, the next count waits this many times as long as it took. */
+/* Counting LMDB's used pages can be slow. So after each count, the next one waits this many times
+ * the duration of that count. */
 #define USED_PAUSES 20
-/* A compaction pass starts at once if the newly compacted revisions number at least 1/PASS_SHARE of
- * the records that the last pass visited. Otherwise it waits for PASS_PAUSES times the duration of
- * the last pass. */
+/* A compaction pass starts at once if the compact revision has risen far enough. That is at least
+ * 1/PASS_SHARE of the number of records that the last pass visited. Otherwise it waits for
+ * PASS_PAUSES times the duration of the last pass. */
 #define PASS_SHARE 8u
 #define STEP_PAUSES 2
 #define PASS_PAUSES 20
@@ -88,8 +89,9 @@ static enum work committer_wait(struct mvcc *m, uint64_t *flush)
 	return work;
 }
 
-/* Swaps the write buffers, so that the active buffer can be committed. If a buffer is left over
- * from a full disk, that buffer is retried instead. Returns false if there is nothing to commit. */
+/* Swaps the two write buffers, so that the one that apply has filled can be committed to LMDB. If a
+ * commit failed on a full disk, its buffer is retried instead. Returns false if there is nothing to
+ * commit. */
 static bool swap_buffers(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
@@ -108,7 +110,8 @@ static void free_committed_buffer(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);
 	struct buffer old = *m->committing;
-	/* Add the buffer's estimated size to used_bytes, until the LMDB pages are counted again. */
+	/* Add the committed buffer's estimated size to the store's used space. The next count of
+	 * LMDB's pages replaces this estimate. */
 	atomic_fetch_add(&m->used_bytes, old.cost);
 	*m->committing = (struct buffer){0};
 	m->committing = NULL;
@@ -116,8 +119,8 @@ static void free_committed_buffer(struct mvcc *m)
 	buffer_free(&old);
 }
 
-/* Commits one write buffer. LMDB does not sync its meta page, so a power cut may undo this commit.
- * Only the previous commit becomes durable here. */
+/* Commits one write buffer. With MDB_NOMETASYNC, LMDB does not sync its meta page, so a power cut
+ * may undo this commit. Only the previous commit becomes durable here. */
 static int commit_buffer(struct mvcc *m)
 {
 	if (!swap_buffers(m))
@@ -142,8 +145,8 @@ static int commit_buffer(struct mvcc *m)
 	return 0;
 }
 
-/* Updates used_bytes from LMDB's list of free pages. That list may be long, so each count is
- * followed by a pause of USED_PAUSES times its duration. */
+/* Recomputes the store's used space from LMDB's list of free pages. That list may be long, so each
+ * count is followed by a pause of USED_PAUSES times its duration. */
 static int count_used(struct mvcc *m)
 {
 	struct committer *c = &m->committer;
@@ -178,8 +181,8 @@ static void schedule_commit_retry(struct committer *c)
 		atomic_store(&c->urgency, COMMIT_SOON);
 }
 
-/* Commits, syncs if a flush was requested, and wakes the waiting threads. After a disk failure
- * nothing is retried, because the content of the LMDB file is then unknown. */
+/* Commits the write buffer to LMDB, syncs if a flush was requested, and wakes the waiting threads.
+ * After a disk failure nothing is retried, because the content of the LMDB file is then unknown. */
 static void commit_cycle(struct mvcc *m, uint64_t flush)
 {
 	struct committer *c = &m->committer;

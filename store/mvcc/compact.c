@@ -128,8 +128,8 @@ struct candidate {
 	struct rev rev;
 	struct record_outline outline;
 	struct index_node *node;
-	/* The key's next revision, if that is at or below the compact revision. Otherwise next.main
-	 * is 0. */
+	/* The next revision of this record's key, if that is at or below the compact revision.
+	 * Otherwise next.main is 0. */
 	struct rev next;
 	bool obsolete;
 	bool alive; /* True if the record's inode still exists at the current revision. */
@@ -172,7 +172,8 @@ static size_t mark_position(const struct mark *marks, size_t count, uint64_t mai
 	return low;
 }
 
-/* Decides from the index whether compaction deletes a record. The caller holds the store's lock. */
+/* Decides from the in-memory index whether compaction deletes a record. The caller holds the
+ * store's lock. */
 static void examine_record(const struct mvcc *m, uint64_t compact_rev, struct candidate *j)
 {
 	struct mark one;
@@ -222,7 +223,8 @@ static int by_inode_number(const void *a, const void *b)
 }
 
 /* Sets *out to true if the revision `main` stored a record of the inode, other than a tombstone.
- * That revision is still complete, because compaction deletes in order of revision. */
+ * This tells a renamed file from a deleted one. That revision still has all its records, because
+ * compaction deletes in order of revision. */
 static int inode_has_record_at(struct mvcc *m, MDB_txn *txn, uint64_t main, uint64_t ino, bool *out)
 {
 	struct compaction *c = &m->committer.compaction;
@@ -294,7 +296,7 @@ static int examine_chunk(struct mvcc *m, MDB_txn *txn, struct chunk *k)
 	return error;
 }
 
-/* Scans records for compaction until the list of records to delete is full, VISITS_MAX were
+/* Scans records for compaction until the list of records to delete is full, VISITS_MAX records were
  * examined, or the pass is complete. */
 static int scan_for_obsolete(struct mvcc *m)
 {
@@ -322,8 +324,8 @@ struct pruning {
 	struct mvcc *m;
 	struct compaction *c;
 	struct prune task;
-	/* The previous block of the scan, whose fate depends on the block after it. id.main is 0 if
-	 * there is none. */
+	/* The block version that the scan saw last. Whether it is deleted depends on whether a
+	 * newer version follows it. id.main is 0 if there is none. */
 	struct stored_block last;
 	struct stored_block to_delete[BLOCKS_MAX];
 	size_t to_delete_count;
@@ -331,8 +333,8 @@ struct pruning {
 	bool full;
 };
 
-/* Decides whether to delete the block version p->last. The revision `end` superseded that version,
- * unless `newest` is true. */
+/* Decides whether compaction deletes the block version that the scan saw last (p->last). The
+ * revision `end` superseded that version, unless `newest` is true. */
 static void examine_block(struct pruning *p, uint64_t end, bool newest)
 {
 	struct compaction *c = p->c;
@@ -342,8 +344,8 @@ static void examine_block(struct pruning *p, uint64_t end, bool newest)
 	/* A hole that hides no older version of the block is redundant, because a missing block
 	 * also reads as zeros. */
 	bool redundant = b->hole && !c->to.older_kept && b->id.main <= p->task.bound;
-	/* A pin protects only content blocks, because a reader already has a copy of the extended
-	 * attributes. */
+	/* An open file protects only its content blocks from compaction. Blocks of extended
+	 * attributes need no protection, because the reader already has a copy of them. */
 	bool content = b->id.block < XATTR_BLOCK_FIRST;
 	if (redundant)
 		needed = false;
@@ -372,8 +374,8 @@ static int next_block(void *ctx, const struct stored_block *b)
 	return p->to_delete_count == BLOCKS_MAX || ++p->visits == BLOCK_VISITS_MAX ? 2 : 0;
 }
 
-/* Advances to the next file. If pins protected some blocks of this file, the file is revisited when
- * a pin is released. */
+/* Finishes deleting the obsolete blocks of one file, and advances to the next file. If readers
+ * still pin some of these blocks, the file is revisited when a pin is released. */
 static void end_prune(struct mvcc *m, struct compaction *c, struct prune task)
 {
 	if (c->to.spared) {
@@ -485,8 +487,8 @@ static void begin_pass(struct compaction *c)
 	memset(c->pruned, 0, sizeof c->pruned);
 }
 
-/* Queues the files with pinned blocks again, after a pin was released. Files that are still pinned
- * get deferred once more. */
+/* After a reader released a pin, queues the files again whose obsolete blocks compaction had to
+ * skip because of pins. Files that are still pinned are skipped once more. */
 static void requeue_deferred(struct compaction *c)
 {
 	for (size_t i = 0; i < c->deferred.count; i++)

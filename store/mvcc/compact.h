@@ -42,7 +42,7 @@ struct prunes {
 	size_t capacity;
 };
 
-/* A record that compaction will delete, and the index node of its key. */
+/* A record that compaction will delete, and its key's node in the in-memory index. */
 struct victim {
 	struct rev rev;
 	struct index_node *node;
@@ -53,42 +53,47 @@ struct victim {
 
 /* The progress through the list of files whose obsolete blocks are being deleted. */
 struct pruned_to {
-	/* The position of the current file in the list. `block` is the next block to examine in
-	 * that file. */
+	/* The position of the current file in the list of files whose obsolete blocks compaction
+	 * deletes. `block` is the next block to examine in that file. */
 	size_t prune;
 	struct block_id block;
-	bool older_kept; /* True if an older version of the next block was retained. */
+	/* True if compaction retained an older version of the block that it examines next. */
+	bool older_kept;
 	/* True if a block of the current file was retained only because a reader pins it. */
 	bool spared;
 };
 
 struct compaction {
 	uint64_t committed; /* The compact revision in the last LMDB commit. */
-	uint64_t done;      /* The compact revision of the last finished pass. */
+	uint64_t done;      /* The compact revision of the last compaction pass that finished. */
 	/* The compact revision of the running pass, or 0 if no pass is running. */
 	uint64_t compact_rev;
-	struct rev at; /* The revision at which the running pass continues its scan. */
-	/* True once the running pass has scanned all records up to its compact revision. */
+	struct rev at; /* The revision at which the running compaction pass continues its scan. */
+	/* True once the running compaction pass has scanned all records up to its compact
+	 * revision. */
 	bool over;
-	/* True if the running pass has deleted anything, so that its end must be stored too. */
+	/* True if the running compaction pass has deleted anything. LMDB must then also record that
+	 * the pass has finished. */
 	bool changed;
-	uint64_t visited; /* The number of records that the running pass has examined. */
+	uint64_t visited; /* The number of records that the running compaction pass has examined. */
 	uint64_t visited_last;
 	struct victim victims[COMPACT_VICTIMS_MAX];
 	size_t victims_count;
-	/* The files whose obsolete blocks must be deleted before the records in `victims`. */
+	/* The files whose obsolete blocks compaction must delete before it deletes their records,
+	 * which `victims` lists. */
 	struct prunes prunes;
 	struct pruned_to to;
 	/* The files with obsolete blocks that were retained because readers pin them. */
 	struct prunes deferred;
-	/* True if a pin on a deferred file was released, so that the deferred files need another
-	 * look. */
+	/* True if a reader released its pin on a file whose obsolete blocks compaction had skipped.
+	 * Compaction then examines the skipped files again. */
 	atomic_bool released;
-	/* A direct-mapped cache of the inode numbers whose blocks this pass has already queued for
-	 * deletion. */
+	/* A direct-mapped cache of the inode numbers whose blocks this compaction pass has already
+	 * queued for deletion. */
 	uint64_t pruned[COMPACT_PRUNED];
-	/* `moved` caches the sorted inode numbers that have a record, other than a tombstone, at
-	 * this revision. */
+	/* The revision for which the array `moved` is valid. That array caches the sorted inode
+	 * numbers with a record, other than a tombstone, at this revision. It tells renamed files
+	 * from deleted ones. */
 	uint64_t moved_main;
 	uint64_t *moved;
 	size_t moved_count;

@@ -14,7 +14,8 @@
 /* The overhead of an LMDB entry: its node header, its slot in the page, its key and the
  * checksum. */
 #define ENTRY_BYTES 40u
-/* The size of a record's fixed fields, plus an author of typical length. */
+/* The size of a record's fixed fields, plus the typical size of its author (the node and user that
+ * made the change). */
 #define RECORD_BYTES 128u
 
 uint64_t cost_of_entry(uint64_t value_bytes)
@@ -53,8 +54,8 @@ uint64_t cost_of_content(const struct record *r)
 	return S_ISREG(r->mode) && r->size > MVCC_INLINE_MAX ? cost_of_blocks(r->size) : 0;
 }
 
-/* Returns the quota usage of an index node, which may be NULL. The caller holds the store's
- * lock. */
+/* Returns the bytes that a key counts towards the quota, given its node in the in-memory index or
+ * NULL. The caller holds the store's lock. */
 static struct cost_live cost_at_node(const struct mvcc *m, const struct index_node *n)
 {
 	size_t names;

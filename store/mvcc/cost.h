@@ -1,9 +1,9 @@
 /* cost.h: estimates how many bytes a record or block takes in the LMDB file. This is its "cost",
  * which quotas count.
  *
- * The estimates follow LMDB's layout with pages of 4 KiB, whatever the real page size is. Apply
- * depends on them, so they must be equal on all nodes, and can change only with the format
- * version. */
+ * The estimates follow LMDB's layout with pages of 4 KiB, whatever the real page size is. Whether a
+ * command succeeds at apply depends on them, so they must be equal on all nodes, and can change
+ * only with the format version. */
 #ifndef TALLY_STORE_MVCC_COST_H
 #define TALLY_STORE_MVCC_COST_H
 
@@ -21,16 +21,16 @@ uint64_t cost_of_entry(uint64_t value_bytes);
 /* Returns the LMDB space for all blocks that `bytes` of data need. */
 uint64_t cost_of_blocks(uint64_t bytes);
 
-/* Returns the LMDB space for the record `r` in format 4, under a key of `key_size` bytes. Blocks
- * are not included. */
+/* Returns the LMDB space for the record `r` in version 4 of the store format, under a key of
+ * `key_size` bytes. Blocks are not included. */
 uint64_t cost_of_name(const struct record *r, size_t key_size);
-/* These functions return the LMDB space for the blocks of a record's extended attributes (in format
- * 4) and of its content. Holes count like data. */
+/* These functions return the LMDB space for the blocks of a record's extended attributes (in
+ * version 4 of the store format) and of its content. Holes count like data. */
 uint64_t cost_of_xattrs(const struct record *r);
 uint64_t cost_of_content(const struct record *r);
 
-/* The bytes that a live key and its file count towards the quota. All fields are 0 if the key does
- * not exist. */
+/* The bytes that the current version of a key and its file count towards the quota. All fields are
+ * 0 if the key does not exist. */
 struct cost_live {
 	uint64_t ino;
 	uint32_t names; /* The number of hard links to the file. */
@@ -41,11 +41,12 @@ struct cost_live {
 	/* The space for the blocks of the content, which all hard links share. */
 	uint64_t content;
 };
-/* These functions return the quota usage of a live key or inode. Any thread may call them. */
+/* These functions return the bytes that the current version of a key or inode counts towards the
+ * quota. Any thread may call them. */
 struct cost_live cost_at_key(struct mvcc *m, struct span key);
 struct cost_live cost_at_inode(struct mvcc *m, uint64_t ino);
-/* Returns the space for the records of all live keys below a directory, without their blocks.
- * Counting stops once the sum exceeds `most`. */
+/* Returns the LMDB space for the records of all keys that currently exist below a directory,
+ * without their blocks. Counting stops once the sum exceeds `most`. */
 uint64_t cost_below(struct mvcc *m, struct span dir, uint64_t most);
 
 #endif

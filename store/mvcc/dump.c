@@ -91,7 +91,7 @@ struct filling {
 	size_t begin;
 };
 
-/* Returns true if the receiver of the snapshot would accept this entry. */
+/* Returns true if the receiver of the snapshot would accept this LMDB entry as valid. */
 static bool receiver_accepts(const struct filling *f, struct span key, struct span value)
 {
 	uint8_t database = (uint8_t)f->which;
@@ -122,7 +122,8 @@ int mvcc_dump_read(struct mvcc_dump *d, struct dump_position *at, struct writer 
 	struct filling f = {.state = &d->state, .at = at, .out = out, .begin = out->size};
 	unsigned from = at->database ? at->database : BACKEND_RECORDS;
 	for (unsigned which = from; which <= DUMP_DATABASES; which++) {
-		/* Copy the start position, because the walk's callback updates *at. */
+		/* Copy the stream position at which the scan starts, because the scan's callback
+		 * overwrites *at. */
 		struct dump_position start = *at;
 		f.which = which;
 		struct span after = {start.key, start.database == which ? start.key_size : 0};

@@ -32,7 +32,7 @@ struct dump_position {
 };
 
 void dump_position_encode(const struct dump_position *p, struct writer *w);
-/* Decodes a stream position. A malformed position fails the reader. */
+/* Decodes a stream position. A malformed position puts the reader into its error state. */
 void dump_position_decode(struct reader *r, struct dump_position *out);
 
 struct dump_manifest {
@@ -43,7 +43,9 @@ struct dump_manifest {
 	uint64_t term;
 	uint64_t revision;
 	uint64_t compact_revision;
-	uint64_t hash; /* The store's running hash at that log entry (struct mvcc_hash). */
+	/* The hash of all changes to the store, up to the snapshot's last log entry (struct
+	 * mvcc_hash). */
+	uint64_t hash;
 	uint64_t entries[DUMP_DATABASES];
 	uint64_t bytes; /* The approximate size of the whole snapshot stream. */
 	struct span state;
@@ -57,7 +59,8 @@ struct mvcc_dump;
 
 int mvcc_dump_open(struct mvcc *m, struct mvcc_dump **out);
 void mvcc_dump_close(struct mvcc_dump *d);
-/* Returns the encoded manifest, which is valid until the dump is closed. */
+/* Returns the encoded manifest, which describes the snapshot's log index, counters and size. It is
+ * valid until the dump is closed. */
 struct span mvcc_dump_manifest(const struct mvcc_dump *d);
 /* Appends the chunk that starts at *at to `out`, and advances *at. Returns 1 if more chunks follow,
  * and 0 after the last chunk, which may be empty. Returns -EIO if an entry is unreadable or so
@@ -76,17 +79,17 @@ struct load_progress {
 /* Validates the next chunk of a snapshot stream, and advances the progress `p`. For an invalid
  * chunk, returns -EBADMSG and leaves `p` unchanged. */
 int dump_chunk_check(const struct dump_manifest *m, struct span chunk, struct load_progress *p);
-/* Returns 0 if all entries of the manifest have arrived and the stream's checksum is `sum`.
- * Otherwise returns -EBADMSG. */
+/* Returns 0 if all entries that the snapshot's manifest announces have arrived and the stream's
+ * checksum is `sum`. Otherwise returns -EBADMSG. */
 int dump_end_check(const struct dump_manifest *m, const struct load_progress *p, uint32_t sum);
 
-/* Counts the live keys in a snapshot stream, except the root. The chunks must have been validated.
- * Counting takes as much memory as the store's index. */
+/* Counts the keys in a snapshot stream that are not deleted, except the root. The chunks must have
+ * been validated. Counting takes as much memory as the store's index. */
 struct dump_count;
 struct dump_count *dump_count_new(void);
 void dump_count_add(struct dump_count *c, struct span chunk);
 uint64_t dump_count_keys(const struct dump_count *c);
-/* Frees the key counter. `c` may be NULL. */
+/* Frees the state that was used to count a snapshot's keys. `c` may be NULL. */
 void dump_count_free(struct dump_count *c);
 
 struct mvcc_load;
@@ -94,11 +97,12 @@ struct mvcc_load;
 struct mvcc_load_config {
 	/* The directory of the new store, which is created if it is missing. The path is copied. */
 	const char *dir;
-	/* The cluster id of the new store. The snapshot must have the same id, unless `keep` is
-	 * set. */
+	/* The cluster id of the new store. The snapshot must have the same id, unless the filter
+	 * `keep` is set to found a new cluster. */
 	uint64_t cluster_id;
 	/* Set this filter to found a new cluster from another cluster's snapshot. Only the metadata
-	 * values that it accepts are loaded, and staged writes are dropped. */
+	 * values that it accepts are loaded, and the chunks of unfinished large writes are
+	 * dropped. */
 	bool (*keep)(struct span meta);
 	uint64_t map_bytes;
 	bool no_sync;
@@ -109,19 +113,20 @@ struct mvcc_load_config {
  * a message. */
 int mvcc_load_open(const struct mvcc_load_config *config, struct span name, struct span manifest,
 		   struct mvcc_load **out, char *why, size_t why_size);
-/* Returns the progress of the load. The next chunk must start at its position `at`. */
+/* Returns how much of the snapshot has been loaded. The next chunk must start at the position `at`
+ * in the result. */
 const struct load_progress *mvcc_load_progress(const struct mvcc_load *l);
-/* Returns true if the load was already finished. The caller then only needs to call
- * mvcc_load_finish with the checksum from the progress. */
+/* Returns true if the snapshot had already been loaded completely. The caller then only needs to
+ * call mvcc_load_finish with the checksum from the progress. */
 bool mvcc_load_is_complete(const struct mvcc_load *l);
-/* Validates and stores the next chunk. Returns -EBADMSG for an invalid chunk, and then nothing has
- * changed. */
+/* Validates and stores the next chunk of the snapshot. Returns -EBADMSG for an invalid chunk, and
+ * then nothing has changed. */
 int mvcc_load_chunk(struct mvcc_load *l, struct span chunk);
 /* Verifies the whole stream against the sender's checksum `sum`, and makes the new store durable
  * and ready for mvcc_open. The call may be repeated. */
 int mvcc_load_finish(struct mvcc_load *l, uint32_t sum);
-/* Commits the chunks received so far, so that the load can resume, and frees `l`. `l` may be
- * NULL. */
+/* Commits the snapshot chunks received so far, so that the load can resume, and frees `l`. `l` may
+ * be NULL. */
 void mvcc_load_close(struct mvcc_load *l);
 /* Removes a complete or partly loaded store, including its directory. */
 int mvcc_load_remove(const char *dir);

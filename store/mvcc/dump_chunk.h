@@ -19,7 +19,7 @@ int dump_chunk_each(struct span chunk,
 /* Returns true if the entry (database, key) sorts after the stream position `at`. */
 bool dump_entry_follows(const struct dump_position *at, uint8_t database, struct span key);
 /* Returns true if a snapshot entry is well formed, passes its checksum, and is consistent with the
- * store's state `s`. */
+ * store's global counters `s`, such as its revision. */
 bool dump_entry_is_valid(const struct state *s, uint8_t database, struct span key,
 			 struct span value);
 

@@ -1,4 +1,5 @@
-/* Counts the live keys in a snapshot stream, without loading the stream into a store. */
+/* Counts the keys in a snapshot stream that are not deleted, without loading the stream into a
+ * store. */
 #include "store/mvcc/backend/backend.h"
 #include "store/mvcc/dump_chunk.h"
 #include "store/mvcc/index.h"

@@ -29,7 +29,8 @@
 #define LOAD_META "lload"
 #define ORIGIN_META "lorigin"
 #define NAME_BYTES_MAX 64u
-/* A load commits and syncs after this many bytes of chunks, so a crash loses no more than that. */
+/* Loading a snapshot commits and syncs after this many bytes of chunks, so a crash loses no more
+ * than that. */
 #define COMMIT_BYTES (2u << 20)
 
 struct mvcc_load {
@@ -39,14 +40,15 @@ struct mvcc_load {
 	bool (*keep)(struct span meta);
 	struct writer name;
 	struct writer manifest_bytes;
-	/* The decoded manifest, which points into manifest_bytes. */
+	/* The snapshot's decoded manifest, which describes the stream. It points into the buffer
+	 * manifest_bytes. */
 	struct dump_manifest manifest;
 	MDB_txn *txn; /* The open LMDB write transaction, or NULL. */
 	size_t uncommitted;
 	struct load_progress progress;
 	bool complete;
-	/* The negative errno of a failed write, or 0. After a failure, the load accepts nothing
-	 * more. */
+	/* The negative errno of a failed write, or 0. After a failure, no more snapshot chunks are
+	 * accepted. */
 	int error;
 };
 
@@ -70,8 +72,8 @@ static bool span_equals_writer(struct span a, const struct writer *b)
 	return a.size == b->size && (a.size == 0 || memcmp(a.data, b->data, a.size) == 0);
 }
 
-/* Restores the stored progress of a load. Returns false if the progress is malformed or belongs to
- * another stream. */
+/* Restores from LMDB how far an interrupted snapshot load had come. Returns false if the progress
+ * is malformed or belongs to another stream. */
 static bool progress_decode(struct mvcc_load *l, struct span bytes)
 {
 	struct reader r = reader_over(bytes.data, bytes.size);
@@ -105,7 +107,8 @@ static int put_progress(struct mvcc_load *l)
 	return error;
 }
 
-/* Commits the loaded chunks together with the progress of the load. */
+/* Commits the loaded snapshot chunks to LMDB, together with the position at which the load can
+ * resume. */
 static int load_commit(struct mvcc_load *l)
 {
 	if (!l->txn)
@@ -132,8 +135,8 @@ int mvcc_load_remove(const char *dir)
 	return rmdir(dir) && errno != ENOENT ? -errno : 0;
 }
 
-/* Resumes a partial load that the directory holds. Returns -ENOENT if there is none for this
- * stream. */
+/* Resumes a partial snapshot load that the directory holds. Returns -ENOENT if there is none for
+ * this stream. */
 static int load_resume(struct mvcc_load *l)
 {
 	MDB_txn *txn;
@@ -156,8 +159,8 @@ static int load_begin(struct mvcc_load *l, const struct backend_config *config, 
 		error = load_resume(l);
 	if (!error)
 		return 0;
-	/* The load cannot resume, so start over. Deleting the directory is safe, because the
-	 * snapshot can be fetched again. */
+	/* The snapshot load cannot resume, so start over. Deleting the directory is safe, because
+	 * the snapshot can be fetched again. */
 	backend_close(&l->backend);
 	error = mvcc_load_remove(config->dir);
 	if (error) {
@@ -235,7 +238,7 @@ static int load_append_entry(void *ctx, uint8_t database, struct span key, struc
 	return backend_fill_append(&l->backend, l->txn, database, key, value);
 }
 
-/* Writes a validated chunk to LMDB. An error here means that the disk has failed. */
+/* Writes a validated snapshot chunk to LMDB. An error here means that the disk has failed. */
 static int load_write_chunk(struct mvcc_load *l, struct span chunk)
 {
 	int error = l->txn ? 0 : backend_fill_begin(&l->backend, &l->txn);

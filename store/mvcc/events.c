@@ -15,12 +15,14 @@ struct item {
 	uint64_t ino;
 	uint32_t mode;
 	bool created;
-	size_t key; /* The offset of the record's key in the batch's `text` buffer. */
+	/* The offset of the record's key in the buffer `text`, which holds the keys of all records
+	 * in the batch. */
+	size_t key;
 	uint16_t key_size;
 };
 
-/* The records for one call of mvcc_events. One extra record is read, to learn whether the last
- * revision in the batch is complete. */
+/* A batch of records that one call of mvcc_events turns into watch events. One extra record is
+ * read, to learn whether the last revision in the batch is complete. */
 struct batch {
 	struct rev from;
 	struct item *items;
@@ -76,9 +78,9 @@ static void batch_add_buffered(struct batch *b, const struct buffer *g)
 			return;
 }
 
-/* Fills the batch from either the write buffers or LMDB. LMDB holds only whole revisions, so a
- * batch may end where LMDB ends. The caller holds the store's lock, and this function releases
- * it. */
+/* Fills a batch of records for watch events, from either the write buffers or LMDB. LMDB holds only
+ * whole revisions, so a batch may end where LMDB ends. The caller holds the store's lock, and this
+ * function releases it. */
 static int batch_fill_and_unlock(struct mvcc *m, struct batch *b)
 {
 	MDB_txn *txn = NULL;
@@ -130,8 +132,9 @@ static int batch_fill(struct mvcc *m, struct batch *b)
 	return error;
 }
 
-/* Returns how many records at the start of the batch form complete revisions. If one revision fills
- * the whole batch, all records but the extra one count. */
+/* Returns how many records at the start of a batch of watch events form complete revisions. If one
+ * revision fills the whole batch, returns all records but the last, which was read only to look
+ * ahead. */
 static size_t batch_complete_count(const struct batch *b)
 {
 	size_t count = b->count;
@@ -164,8 +167,8 @@ static struct mvcc_event event_from_item(const struct batch *b, const struct ite
 	return e;
 }
 
-/* Delivers the first `count` records as events, plus one more if it completes a rename. Returns the
- * number of records consumed. */
+/* Delivers the first `count` records as watch events, plus one more if it completes a rename.
+ * Returns the number of records consumed. */
 static size_t deliver_events(const struct batch *b, size_t count,
 			     void (*fn)(void *ctx, const struct mvcc_event *e), void *ctx)
 {
@@ -204,8 +207,8 @@ int mvcc_events(struct mvcc *m, struct rev *from, uint32_t records_max,
 		else
 			*from = (struct rev){last.main + 1, 0};
 	}
-	/* The previous batch ended exactly at the end of a revision, so advance to the next
-	 * revision. */
+	/* The previous batch of watch events ended exactly at the end of a revision, so advance to
+	 * the next revision. */
 	if (!error && b.count == 0 && from->sub > 0)
 		*from = (struct rev){from->main + 1, 0};
 	free(b.items);

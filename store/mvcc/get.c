@@ -39,8 +39,9 @@ static void *copy_of(struct span bytes)
 	return memcpy(copy, bytes.data, bytes.size);
 }
 
-/* Pins the blocks of `r` against compaction. Compaction checks pins only after the compact revision
- * has risen. So the pin came in time if the revision `bound` is still readable afterwards. */
+/* Pins the blocks of the file version `r`, so that compaction does not delete them. Compaction
+ * checks pins only after the compact revision has risen. So no block was lost if `bound`, the
+ * revision being read, is still readable after pinning. */
 static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 {
 	if (!S_ISREG(r->mode) || record_inline(r))
@@ -50,8 +51,8 @@ static int pin_record_blocks(struct mvcc *m, struct record *r, uint64_t bound)
 }
 
 /* Reads the extended attributes that are stored in blocks. Compaction deletes blocks only after the
- * compact revision has risen. So the result is valid if the revision `bound` is still readable
- * afterwards. */
+ * compact revision has risen. So the result is valid if `bound`, the revision being read, is still
+ * readable afterwards. */
 static int load_xattrs(struct mvcc *m, struct record *r, size_t record_size, uint64_t bound)
 {
 	r->flags &= (uint8_t)~RECORD_XATTRS_IN_BLOCKS;
@@ -154,8 +155,8 @@ static int get_record_at(struct mvcc *m, struct span key, uint64_t rev_main, str
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out)
 {
 	int error;
-	/* Compaction may overtake a read of the newest revision before the blocks are pinned. In
-	 * that case, retry at the new newest revision. */
+	/* The newest revision may become old and get compacted before this read has pinned the
+	 * file's blocks. In that case, retry at the revision that is now the newest. */
 	do {
 		error = get_record_at(m, key, rev_main, out);
 	} while (error == -ENODATA && rev_main == 0);
@@ -191,8 +192,8 @@ int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stor
 	return live ? 0 : -ENOENT;
 }
 
-/* Returns true if the key's record at `rev` is visible at any readable revision. The caller holds
- * the store's lock. */
+/* Returns true if the key's record at `rev` is still the key's current version at some revision
+ * that has not been compacted. The caller holds the store's lock. */
 static bool record_is_visible(const struct mvcc *m, struct span key, struct rev rev)
 {
 	struct mark one;
@@ -210,8 +211,8 @@ int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out)
 	int error = mvcc_load(m, rev, UINT64_MAX, &r);
 	if (error)
 		return error == -EIO && mvcc_compact_revision(m) > rev.main ? -ENODATA : error;
-	/* The record's blocks are pinned now. If the record is still visible, compaction has
-	 * deleted none of them. */
+	/* The record's blocks are now pinned against compaction. If some uncompacted revision still
+	 * contains the record, compaction deleted none of them before the pin. */
 	mvcc_lock_shared(m);
 	bool visible = record_is_visible(m, r.key, rev);
 	mvcc_unlock_shared(m);

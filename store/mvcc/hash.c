@@ -78,8 +78,8 @@ void hash_points_add(struct hash_points *p, struct hash_point point)
 		p->coarser[point.index / MVCC_HASH_STRIDE % HASH_COARSE] = point;
 }
 
-/* Gets the hash from a slot if the slot holds this log index. `index` must not be 0, which marks an
- * unused slot. */
+/* Gets the store's hash from a slot of the table of remembered hashes, if the slot is for this log
+ * index. `index` must not be 0, which marks an unused slot. */
 static bool hash_point_get(const struct hash_point *point, uint64_t index, uint64_t *out)
 {
 	if (point->index != index)

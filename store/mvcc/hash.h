@@ -20,9 +20,10 @@ struct hash_point {
 #define HASH_COARSE 64u
 struct hash_points {
 	struct hash_point recent[HASH_RECENT];
-	/* The hashes at log indexes that are multiples of MVCC_HASH_STEP. */
+	/* The store's hashes at recent log indexes that are multiples of MVCC_HASH_STEP. */
 	struct hash_point coarse[HASH_COARSE];
-	/* The hashes at log indexes that are multiples of MVCC_HASH_STRIDE. */
+	/* The store's hashes at log indexes that are multiples of the larger MVCC_HASH_STRIDE,
+	 * which reach further back. */
 	struct hash_point coarser[HASH_COARSE];
 };
 

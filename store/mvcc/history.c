@@ -4,9 +4,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Converts a key's revision list to its visible versions. The record that is current at the compact
- * revision is listed under that revision, even if it is a RECORD_TOUCH record. So the result does
- * not depend on how far the deletion has progressed. */
+/* Converts a key's list of revisions to the versions that can still be read. The record that is
+ * current at the compact revision is listed under that revision, even if it only updated a
+ * directory's times (RECORD_TOUCH). So the result does not depend on how much compaction has
+ * deleted on this node. */
 static size_t visible_versions(const struct mark *marks, size_t count, uint64_t compact_rev,
 			       struct mvcc_version *out)
 {

@@ -92,8 +92,8 @@ static void branch_insert(struct branch *b, unsigned slot, struct index_node *le
 	b->count++;
 }
 
-/* Splits a full branch. It retains the first `keep` children, and the returned new branch gets the
- * rest. */
+/* Splits a full branch (inner node) of the B+ tree. It retains the first `keep` children, and the
+ * returned new branch gets the rest. */
 static struct branch *branch_split(struct branch *b, unsigned keep)
 {
 	struct branch *right = index_calloc(sizeof *right);
@@ -104,8 +104,8 @@ static struct branch *branch_split(struct branch *b, unsigned keep)
 	return right;
 }
 
-/* Inserts the new right half of a split node into its parent, and splits full ancestors as needed.
- * Ascending keys split a branch at its end, so that the left half stays full. */
+/* Inserts the new right half of a split B+ tree node into its parent, and splits full ancestors as
+ * needed. Ascending keys split a branch at its end, so that the left half stays full. */
 static void path_insert(struct index *x, const struct path *path, struct index_node *least,
 			void *right)
 {
@@ -195,8 +195,8 @@ void index_put(struct index *x, struct span key, struct mark mark, const struct 
 	leaf_split_insert(x, leaf, slot, after, &path);
 }
 
-/* Returns how many entries the left one of two siblings gets when they are rebalanced. It gets all
- * if they fit, and half otherwise. */
+/* Returns how many entries the left one of two sibling B+ tree nodes gets when they are rebalanced.
+ * It gets all if they fit, and half otherwise. */
 static unsigned share_of_left(unsigned a, unsigned b)
 {
 	return a + b <= FANOUT ? a + b : (a + b) / 2;
@@ -288,8 +288,9 @@ static void lower_root(struct index *x)
 	}
 }
 
-/* Updates the separator that may still point to the node `n`, which was just removed from `leaf`.
- * Only the deepest branch where the path does not take the first child can have that separator. */
+/* After the key `n` was removed from `leaf`, updates the B+ tree's separator key that may still
+ * point to it. That separator can only be in the deepest branch where the path from the root does
+ * not take the first child. */
 static void replace_least(struct index *x, const struct path *path, const struct index_leaf *leaf,
 			  const struct index_node *n)
 {
@@ -298,8 +299,8 @@ static void replace_least(struct index *x, const struct path *path, const struct
 		unsigned slot = path->slots[level];
 		if (slot == 0)
 			continue;
-		/* If the leaf is now empty, borrow the first key of the next leaf. The rebalancing
-		 * that follows corrects or removes this separator. */
+		/* If the leaf is now empty, use the first key of the next leaf as the separator in
+		 * the branch. The rebalancing that follows corrects or removes this separator. */
 		const struct index_leaf *source = leaf->count > 0 ? leaf : leaf->next;
 		if (b->least[slot] == n)
 			b->least[slot] = source ? source->nodes[0] : NULL;
@@ -396,7 +397,8 @@ void index_children_after(const struct index *x, struct span dir, struct span af
 		key[dir.size] = '/';
 		prefix = dir.size + 1;
 	}
-	/* Keys contain no NUL, so `after` plus a NUL byte sorts directly after `after`. */
+	/* Start the listing past the name `after`, by appending a NUL byte to it. Keys contain no
+	 * NUL, so no key sorts between the two. */
 	if (after.size > 0)
 		memcpy(key + prefix, after.data, after.size);
 	key[prefix + after.size] = '\0';

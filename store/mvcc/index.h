@@ -19,10 +19,12 @@
 #define MARK_TOUCH 0x40000000u
 #define MARK_SUB 0x3fffffffu
 
-/* A mark is one entry in a key's list of revisions. */
+/* One entry in a key's list of revisions. The code calls such an entry a mark. */
 struct mark {
 	uint64_t main;
-	uint32_t sub; /* The sub-revision, ORed with the flags MARK_TOMBSTONE and MARK_TOUCH. */
+	/* The sub-revision. Two flag bits in it say whether the record deletes the key
+	 * (MARK_TOMBSTONE) or only updates a directory's times or link count (MARK_TOUCH). */
+	uint32_t sub;
 };
 
 /* The revision list of a key. The `count` valid entries start at items[first], and compaction has
@@ -41,8 +43,8 @@ struct marks {
 #define NODE_MANY 0x10u
 
 struct index_node {
-	/* The inode number in the key's last record that is not a tombstone. Size, owner and costs
-	 * come from that record too. */
+	/* The inode number in the key's last record that is not a tombstone. The cached size, owner
+	 * and LMDB space come from that record too. */
 	uint64_t ino;
 	uint64_t size; /* The size of a regular file, or 0 for other file types. */
 	union {
@@ -83,7 +85,9 @@ struct index_put {
 	uint64_t size;
 	uint32_t mode;
 	uint32_t uid;
-	/* This size and the next are copied from struct record_outline. */
+	/* The bytes of key, extended attributes and data inside the record. The next field is the
+	 * size of extended attributes that are stored in blocks. Both are copied from struct
+	 * record_outline. */
 	uint32_t inline_bytes;
 	uint32_t xattr_block_bytes;
 };
@@ -92,12 +96,12 @@ struct index_put {
 void index_put(struct index *x, struct span key, struct mark mark, const struct index_put *put);
 /* Adds the record that is stored at the revision `rev` to the index. */
 void index_put_record(struct index *x, struct rev rev, const struct record_outline *r);
-/* Adds a revision to the node `n`. If `n` is NULL, creates a node that is not in the tree yet. Only
- * index.c calls this function. */
+/* Adds a revision to a key's index node `n`. If `n` is NULL, creates a node that is not in the B+
+ * tree yet. Only index.c calls this function. */
 struct index_node *index_node_put(struct index *x, struct index_node *n, struct span key,
 				  struct mark mark, const struct index_put *put);
-/* Removes the oldest revision of a key. The last revision must be a tombstone, and removing it
- * frees the node. */
+/* Removes the oldest revision of a key from the index. If that is the key's only revision, it must
+ * be a tombstone, and the key's node is freed. */
 void index_remove_oldest(struct index *x, struct index_node *n);
 /* Removes the oldest revision of a key, unless it is the only one. In that case it returns true,
  * and the caller frees the node. Only index.c calls this function and the next. */
@@ -111,7 +115,8 @@ static inline struct span index_node_key(const struct index_node *n)
 	return (struct span){n->key, n->key_size};
 }
 
-/* These functions return the bytes that a live key counts towards the quota (struct cost_live). */
+/* These functions return the bytes that the current version of a key counts towards the quota
+ * (struct cost_live). */
 static inline uint64_t index_name_cost(const struct index_node *n)
 {
 	uint64_t cost = (uint64_t)n->name_cost * COST_UNIT;
@@ -136,8 +141,8 @@ bool index_node_live(const struct index_node *n);
 /* What the index knows about a key at one revision. */
 struct index_view {
 	struct mark mark;
-	/* True if `ino` and `type` are valid. Otherwise the caller must read them from the
-	 * record. */
+	/* True if the index knows the key's inode number and file type at this revision. Otherwise
+	 * the caller must read them from the record. */
 	bool known;
 	uint32_t type; /* The file type, as S_IFMT bits. */
 	uint64_t ino;
@@ -164,7 +169,8 @@ void index_next(struct index_cursor *c);
  * descendants. `fn` returns true to stop. */
 void index_children(const struct index *x, struct span dir,
 		    bool (*fn)(void *ctx, const struct index_node *n, struct span name), void *ctx);
-/* Works like index_children, but only for the children whose names sort after `after`. */
+/* Calls `fn` for the direct children of a directory like index_children, but only for those whose
+ * names sort after `after`. */
 void index_children_after(const struct index *x, struct span dir, struct span after,
 			  bool (*fn)(void *ctx, const struct index_node *n, struct span name),
 			  void *ctx);

@@ -65,8 +65,9 @@ bool index_view_at(const struct index_node *n, uint64_t bound, struct index_view
 		return false;
 	out->mark = marks[until - 1];
 	/* The node caches the inode number and type of the key's newest record. They apply to this
-	 * revision if only tombstones and RECORD_TOUCH records follow it. A directory can have very
-	 * many such records, so give up after TRAIL_MAX. */
+	 * revision if all later records are tombstones or only update a directory's times
+	 * (RECORD_TOUCH). A directory can have very many such records, so at most TRAIL_MAX are
+	 * checked. */
 	out->known = count - until <= TRAIL_MAX;
 	for (size_t i = until; i < count && out->known; i++)
 		out->known = marks[i].sub & (MARK_TOMBSTONE | MARK_TOUCH);
@@ -85,7 +86,8 @@ static struct marks *marks_resize(struct marks *list, uint32_t capacity)
 	return resized;
 }
 
-/* Allocates a revision list, and copies the node's only revision into it. */
+/* Allocates a list of revisions for a key that had only one, and copies that revision from the
+ * key's index node into the list. */
 static struct marks *marks_begin(const struct index_node *n)
 {
 	struct marks *list = marks_resize(NULL, 2);

@@ -1,4 +1,5 @@
-/* Implements the hash table from inode number to index nodes, with linear probing. */
+/* Implements the hash table from an inode number to the index nodes of its paths, with linear
+ * probing. */
 #include "store/mvcc/ino_index.h"
 
 #include "store/mvcc/index.h"
@@ -8,8 +9,9 @@
 #include <string.h>
 
 #define INO_INDEX_BITS_MIN 6
-/* This tag bit says that a slot points to a struct names rather than to a single node. Both are
- * aligned, so the bit is free. */
+/* This tag bit in a hash slot marks a pointer to an array of hard links. Without it, the slot
+ * points to the index node of a single path. Both are aligned, so the bit is free in their
+ * addresses. */
 #define SLOT_NAMES ((uintptr_t)1)
 #define NAMES_MIN 4u
 
@@ -138,7 +140,8 @@ static uintptr_t slot_add_name(uintptr_t slot, struct index_node *node)
 	return (uintptr_t)names | SLOT_NAMES;
 }
 
-/* Adds a file's blocks to the space totals. They count once, under the file's first name. */
+/* Adds a file's blocks to the store's used space and to its owner's. The blocks of a file with hard
+ * links count once, under its first path in byte order. */
 static void ino_index_charge(struct ino_index *t, const struct index_node *first)
 {
 	uint64_t cost = index_content_cost(first) + index_xattrs_cost(first);
@@ -188,8 +191,8 @@ static void close_gap(struct ino_index *t, size_t i)
 	t->slots[i] = 0;
 }
 
-/* Removes a node from an array of at least two hard links. Returns the new value of the hash
- * slot. */
+/* Removes one path's index node from a file's array of at least two hard links. Returns the new
+ * value for the inode's slot in the hash table. */
 static uintptr_t names_remove(struct names *names, const struct index_node *node)
 {
 	size_t at = names_position(names, node);

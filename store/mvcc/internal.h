@@ -34,7 +34,8 @@ struct committer {
 	pthread_mutex_t lock;
 	pthread_cond_t wake;
 	pthread_cond_t done;
-	/* An enum commit_urgency. Changing it requires the mutex, but reading it does not. */
+	/* How soon the next commit to LMDB is needed (enum commit_urgency). Changing this field
+	 * requires the mutex, but reading it does not. */
 	atomic_int urgency;
 	int64_t deadline_ns;
 	uint64_t flush_wanted;
@@ -42,11 +43,13 @@ struct committer {
 	uint64_t cycles;
 	bool stop;
 	bool paused;
-	/* True if the next compaction pass should start without the usual pause. */
+	/* True if the next compaction pass should start at once, without the usual pause after the
+	 * previous pass. */
 	bool hurried;
 	bool busy;
-	/* The store's state that belongs to the buffer being committed. Only the backend thread
-	 * uses this field and those below. */
+	/* A copy of the store's global counters, taken when the write buffers were swapped, and
+	 * committed to LMDB with that buffer. Only the backend thread uses this field and those
+	 * below. */
 	struct state taken;
 	uint64_t committed; /* The applied log index in the last LMDB commit. */
 	struct compaction compaction;
@@ -70,9 +73,11 @@ struct writing {
 	uint32_t sub; /* The sub-revision that the command's next record gets. */
 	/* The position of the command's first record in the active write buffer. */
 	size_t records_first;
-	/* The command's author, which is stored in the command's first record. */
+	/* The encoded node and user that issued the command. They are stored in the command's first
+	 * record. */
 	struct span author;
-	/* The inode numbers of the large files that lose a name in this command, each as a u64. */
+	/* The inode numbers, each as a u64, of the files stored in blocks that lose a path (a hard
+	 * link) in this command. */
 	struct writer unnamed;
 	/* True if the command needs a prompt commit to LMDB, even though it buffered no change. */
 	bool urgent;
@@ -84,8 +89,9 @@ struct writing {
 #define XATTR_BLOCK_FIRST (UINT32_MAX - XATTR_BLOCKS)
 
 struct mvcc {
-	/* The LMDB environment, which mvcc_replace exchanges. Read this pointer under the lock. An
-	 * open read transaction then keeps that backend alive. */
+	/* The LMDB environment, which is exchanged when a snapshot replaces the store. Read this
+	 * pointer under the store's lock. An open read transaction then keeps that environment
+	 * alive. */
 	struct backend *backend;
 	pthread_rwlock_t lock;
 	struct index index;
@@ -101,13 +107,14 @@ struct mvcc {
 	struct hash_points hashes;
 	struct pins pins;
 	struct writing writing;
-	/* The staged writes that currently exist. Only the apply thread uses this array. */
+	/* The large writes whose chunks are stored, and arrive in several log entries. Only the
+	 * apply thread uses this array. */
 	struct stage *stages;
 	size_t stages_count;
 	size_t stages_capacity;
 	struct committer committer;
-	/* These atomic values can be read without the store's lock. Several are copies from
-	 * `state`. */
+	/* These atomic values can be read without the store's lock. Several are copies of the
+	 * store's global counters in `state`. */
 	_Atomic uint64_t revision;
 	_Atomic uint64_t directories_revision;
 	_Atomic uint64_t compact_revision;
@@ -124,7 +131,8 @@ struct mvcc {
 	/* True during shutdown, when commits no longer wait for free disk space. */
 	atomic_bool closing;
 	atomic_bool damaged;
-	/* The first key that failed its checksum. committer.lock guards this buffer. */
+	/* The first key whose data failed its checksum. The backend thread's mutex guards this
+	 * buffer. */
 	char damaged_key[MVCC_DAMAGED_BYTES];
 };
 
@@ -132,8 +140,8 @@ struct mvcc {
 bool mvcc_is_writer(const struct mvcc *m);
 void mvcc_lock_shared(struct mvcc *m);
 void mvcc_unlock_shared(struct mvcc *m);
-/* Copies the revision, compact revision, applied index and last time to the fields that are read
- * without the lock. */
+/* Copies the revision, compact revision, applied index and the newest revision's time to the atomic
+ * fields that are read without the store's lock. */
 void mvcc_publish(struct mvcc *m);
 
 /* Resolves the revision of a read, where 0 means the newest. Returns -ENOENT for a future revision
@@ -155,11 +163,11 @@ bool xattr_blocks_put(struct mvcc *m, const struct record *r);
 /* Reads the r->xattrs.size bytes of a record's extended attributes from their blocks. */
 int xattr_blocks_read(struct mvcc *m, const struct record *r, void *to);
 
-/* Updates the accounting of pinned file versions that `r` supersedes. The apply thread calls it
- * before it stores `r`. */
+/* Charges users for the old file versions that they still have open and that the new record `r`
+ * supersedes. The apply thread calls it before it stores `r`. */
 void pin_usage_note(struct mvcc *m, const struct record *r);
-/* Accounts for the pinned versions of files that lost their last name in this command. The apply
- * thread calls it after the command's last record. */
+/* Charges users for the files that they still have open and whose last hard link this command
+ * removed. The apply thread calls it after the command's last record. */
 void pin_usage_end(struct mvcc *m);
 
 int committer_start(struct mvcc *m);
@@ -173,8 +181,8 @@ void committer_resume(struct mvcc *m);
 /* Asks the backend thread for a commit with the given urgency. The apply thread calls it after each
  * command. */
 void committer_request(struct mvcc *m, enum commit_urgency urgency);
-/* Wakes the backend thread because a file version was unpinned, so that compaction can delete its
- * blocks. Any thread may call this function. */
+/* Wakes the backend thread because a reader has released an old file version, so that compaction
+ * can delete its blocks. Any thread may call this function. */
 void committer_unpinned(void *ctx);
 /* Waits until the backend thread has finished its current or next commit attempt. The caller holds
  * the store's lock exclusively, and the lock is released during the wait. */
@@ -183,8 +191,8 @@ void committer_wait_locked(struct mvcc *m);
 /* Reads from LMDB the log index and term of the snapshot that this store was loaded from, if any.
  * mvcc_open calls this function. */
 int load_find_origin(struct mvcc *m);
-/* Records in memory that a chunk of a staged write exists. mvcc_open calls it for each stored
- * chunk. */
+/* Records in memory that LMDB has a chunk of a large write that spans several log entries.
+ * mvcc_open calls it for each stored chunk. */
 void stage_note(struct mvcc *m, const struct stage_id *id, uint32_t chunk);
 
 #endif

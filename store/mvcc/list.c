@@ -20,8 +20,12 @@ struct listing {
 	struct writer text;
 	/* The number of entries whose inode number and type must be read from their records. */
 	size_t unknown;
-	size_t left;        /* The number of children that the listing may still visit. */
-	struct writer last; /* The name of the child at which the listing reached its limit. */
+	/* The number of directory children that this listing may still visit before it reaches the
+	 * caller's limit. */
+	size_t left;
+	/* The name of the directory child at which the listing stopped because of the caller's
+	 * limit. */
+	struct writer last;
 };
 
 static bool add_child(void *ctx, const struct index_node *n, struct span name)
@@ -45,8 +49,8 @@ static bool add_child(void *ctx, const struct index_node *n, struct span name)
 	return l->left == 0;
 }
 
-/* Fills in the inode number and type of a directory entry from its record, if the index lacks them.
- * The index caches them only for a key's newest version. */
+/* Fills in the inode number and type of a directory entry from its record, if the in-memory index
+ * lacks them. The index caches them only for a key's newest version. */
 static int complete_view(struct mvcc *m, uint64_t bound, struct index_view *view)
 {
 	struct record r;
@@ -118,8 +122,8 @@ int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct sp
 int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_list *out)
 {
 	int error;
-	/* If compaction overtakes a listing of the newest revision, retry at the new newest
-	 * revision. */
+	/* The newest revision may become old and get compacted during the listing. In that case,
+	 * retry at the revision that is now the newest. */
 	do {
 		error = mvcc_list_part(m, dir, rev_main, (struct span){0}, SIZE_MAX, out, NULL);
 	} while (error == -ENODATA && rev_main == 0);
@@ -133,7 +137,8 @@ void mvcc_list_done(struct mvcc_list *l)
 	*l = (struct mvcc_list){0};
 }
 
-/* Builds a list from the paths of the given index nodes. The caller holds the store's lock. */
+/* Builds the list of a file's hard links from the paths of the given index nodes. The caller holds
+ * the store's lock. */
 static void copy_names(struct index_node *const *nodes, size_t count, struct mvcc_list *out)
 {
 	struct writer text = {0};
@@ -169,7 +174,8 @@ static bool stop_at_live(void *ctx, const struct index_node *n, struct span name
 	return *(bool *)ctx;
 }
 
-/* Checking the direct children is enough, because every live descendant has a live parent. */
+/* Checking the directory's direct children is enough, because a deeper key can exist only if its
+ * parent directory exists. */
 bool mvcc_has_children(struct mvcc *m, struct span dir)
 {
 	bool live = false;

@@ -1,4 +1,4 @@
-/* Stores and reads the small named metadata values, which have no history. */
+/* Stores and reads the small named metadata values, such as leases, which have no revisions. */
 #include "store/mvcc/internal.h"
 
 #include <assert.h>
@@ -47,7 +47,8 @@ int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size)
 	return error;
 }
 
-/* Adds a metadata value to the merged set, unless a newer buffer has supplied that name already. */
+/* Adds a metadata value to the result of merging the write buffers and LMDB. It is skipped if a
+ * newer buffer has supplied a value of that name already. */
 static int add_older(void *ctx, struct span name, struct span value)
 {
 	struct buffer *all = ctx;

@@ -42,8 +42,9 @@ void mvcc_publish(struct mvcc *m)
 
 static bool buffer_is_full(struct mvcc *m)
 {
-	/* If no commit is running, the backend thread is about to swap the buffers, so allow half
-	 * as much again. A limit is still needed, because that thread may get no CPU time. */
+	/* If no commit to LMDB is running, the backend thread is about to swap the write buffers.
+	 * So let the active buffer grow to 1.5 times its limit. Some limit is still needed, because
+	 * that thread may get no CPU time. */
 	size_t most = m->committing ? BUFFER_FULL_BYTES : BUFFER_FULL_BYTES + BUFFER_FULL_BYTES / 2;
 	return m->active->bytes > most && !atomic_load(&m->error);
 }
@@ -106,7 +107,8 @@ static void store_record(struct mvcc *m, struct record *r)
 {
 	assert(m->writing.sub <= MARK_SUB);
 	r->stored = (struct rev){mvcc_next_revision(m), m->writing.sub++};
-	/* Fill in the sub-revisions, which the caller cannot know in advance. */
+	/* Fill in the sub-revisions of the record's `modified` and `created` revisions, which the
+	 * caller cannot know in advance. */
 	if (!(r->flags & RECORD_TOUCH) && r->modified.main == r->stored.main)
 		r->modified = r->stored;
 	if (r->created.main == r->stored.main)
@@ -157,8 +159,8 @@ static enum commit_urgency urgency_of(const struct buffer *b)
 	return buffer_has_changes(b) ? COMMIT_SOON : COMMIT_LAZY;
 }
 
-/* Finalizes the command's records: writes the time into each, computes its CRC, and adds it to the
- * store's hash. */
+/* Finalizes the command's records: writes the revision's time into each, computes its CRC, and adds
+ * it to the store's hash. */
 static void seal_records(struct mvcc *m, int64_t time_ns)
 {
 	struct buffer *b = m->active;
@@ -268,8 +270,8 @@ uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid)
 	return bytes;
 }
 
-/* Returns the larger of two estimates of a write buffer's size. `cost` omits staged chunks and
- * metadata, and `bytes` omits the rounding to LMDB pages. */
+/* Returns the larger of two estimates of a write buffer's size. `cost` omits metadata values and
+ * the chunks of large writes, and `bytes` omits the rounding to LMDB pages. */
 static uint64_t buffered_bytes_of(const struct buffer *b)
 {
 	return !b ? 0 : b->cost > b->bytes ? b->cost : b->bytes;

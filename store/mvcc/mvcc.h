@@ -43,8 +43,8 @@
 #define MVCC_COMMIT_BYTES (16u << 20)
 #define MVCC_KEY_MAX 4095u
 #define MVCC_XATTRS_MAX 65536u
-/* From format 4 on, extended attributes above this size are stored in blocks, which all hard links
- * of the file share. */
+/* From version 4 of the store format on, extended attributes above this size are stored in blocks,
+ * which all hard links of the file share. */
 #define MVCC_XATTRS_INLINE_MAX 512u
 #define MVCC_ROOT_INO 1u
 /* The supported format versions of the LMDB file. A new store has the lowest version, and
@@ -53,7 +53,8 @@
 #define MVCC_FORMAT_AUTHORS 3u
 #define MVCC_FORMAT_CHECKS 4u
 #define MVCC_AUTHOR_MAX 255u
-/* The store's hash is remembered for longer at log indexes that are multiples of these numbers. */
+/* The store remembers the hash of its changes for each recent log index. It remembers the hash for
+ * longer at indexes that are multiples of these numbers. */
 #define MVCC_HASH_STEP 256u
 #define MVCC_HASH_STRIDE 16384u
 
@@ -65,10 +66,11 @@ struct rev {
 
 enum record_flag {
 	RECORD_TOMBSTONE = 1, /* The key was deleted at this revision. */
-	/* Only a directory's times or link count changed, because a child was added or removed.
-	 * Such a touch record does not count as a new version of the directory. */
+	/* Only a directory's times or link count changed, because a child was added or removed. A
+	 * record with this flag does not count as a new version of the directory. */
 	RECORD_TOUCH = 2,
-	/* Only attributes changed. The content and the name are those of the previous version. */
+	/* Only the file's attributes changed in this record. The content and the name are those of
+	 * the previous version. */
 	RECORD_ATTRIBUTES = 4
 };
 
@@ -79,8 +81,8 @@ struct record {
 	 * (RECORD_TOUCH) does not count. */
 	struct rev modified;
 	struct rev created; /* The revision that created the key. */
-	/* The number of changes to the key, starting at 1 for its creation. RECORD_TOUCH records do
-	 * not count. */
+	/* The number of changes to the key, starting at 1 for its creation. Adding or removing a
+	 * child of a directory (RECORD_TOUCH) does not count. */
 	uint32_t version;
 	uint8_t flags;
 	/* The inode number. It is the same on all nodes, survives a rename, and is never reused. */
@@ -103,16 +105,18 @@ struct record {
 	/* The target of a symlink, or the content of a file of at most MVCC_INLINE_MAX bytes.
 	 * Otherwise this span is empty. */
 	struct span data;
-	/* The revision under which this record is stored. Unlike `modified`, it also advances with
-	 * RECORD_TOUCH records. */
+	/* The revision under which this record is stored. Unlike `modified`, it also advances when
+	 * a directory gains or loses a child (RECORD_TOUCH). */
 	struct rev stored;
 	/* The allocation that the record's spans point into. record_done frees it. */
 	void *memory;
-	/* This pin protects the file's blocks from compaction. record_done releases it. */
+	/* A reference that keeps compaction from deleting the blocks of this file version.
+	 * record_done releases it. */
 	struct pin *hold;
 };
 
-/* Frees a record that the store returned, and unpins its blocks. The record may be zeroed. */
+/* Frees a record that the store returned, and lets compaction delete the blocks of its file
+ * version. The record may be zeroed. */
 void record_done(struct record *r);
 
 struct mvcc;
@@ -121,8 +125,8 @@ struct mvcc_config {
 	/* The store's directory, which is created if it is missing. The path is needed only during
 	 * the call. */
 	const char *dir;
-	/* mvcc_open refuses a store of another cluster. Pass 0 if the id is not known yet, and call
-	 * mvcc_adopt later. */
+	/* The id of this node's cluster. mvcc_open refuses a store of another cluster. Pass 0 if
+	 * the id is not known yet, and call mvcc_adopt later. */
 	uint64_t cluster_id;
 	/* The size of LMDB's memory map, which limits the size of the store. 0 means 1 TiB. The map
 	 * takes address space, not memory. */
@@ -177,8 +181,8 @@ uint64_t mvcc_next_revision(const struct mvcc *m);
 uint64_t mvcc_next_ino(struct mvcc *m);
 /* Allocates `count` consecutive inode numbers, and returns the first. */
 uint64_t mvcc_next_inos(struct mvcc *m, uint32_t count);
-/* Sets the author that is stored with the current command's revision. Call it before the command's
- * first change. The bytes must stay valid until mvcc_end. */
+/* Sets the author (the encoded node and user) that is stored with the current command's revision.
+ * Call it before the command's first change. The bytes must stay valid until mvcc_end. */
 void mvcc_set_author(struct mvcc *m, struct span author);
 /* Raises the store's format version to at least `format`, so that older programs refuse the data.
  * mvcc_set_author raises the version to MVCC_FORMAT_AUTHORS. */
@@ -187,7 +191,7 @@ void mvcc_raise_format(struct mvcc *m, uint32_t format);
  * caller fills in all other fields. If `modified` or `created` has this command's main revision,
  * this function sets its sub-revision. A command may put each key at most once. */
 void mvcc_put(struct mvcc *m, struct record *r);
-/* Deletes a live key by storing a tombstone. */
+/* Deletes an existing key by storing a tombstone. */
 void mvcc_tombstone(struct mvcc *m, struct span key);
 /* Stores one block of a file at the current command's revision. Empty data makes the block a
  * hole. */
@@ -195,8 +199,8 @@ void mvcc_put_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span da
 /* Stores an orphan block: a block of a file that gets its first record only in a later command.
  * Each block of the file must be stored once, in order and without gaps. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data);
-/* Counts the orphan blocks of an inode that has no record yet, up to `most`. This call is also
- * allowed outside of a command. */
+/* Counts the blocks that were stored in advance for an inode that has no record yet, up to `most`.
+ * This call is also allowed outside of a command. */
 int mvcc_count_orphan_blocks(struct mvcc *m, uint64_t ino, uint32_t most, uint32_t *out);
 /* Deletes all blocks of the inode numbers in [from, end). These inodes must never have had a
  * record, and must never be used again. */
@@ -215,14 +219,15 @@ struct stage_id {
 	uint64_t number;
 };
 void mvcc_stage_put(struct mvcc *m, const struct stage_id *id, uint32_t chunk, struct span data);
-/* Calls `fn` for each chunk of a staged write, in order. Returns -ENOENT if the write is unknown,
- * or at the first missing chunk. The apply thread may also call it outside of a command. */
+/* Calls `fn` for each stored chunk of a large write that spans several log entries, in order.
+ * Returns -ENOENT if the write is unknown, or at the first missing chunk. The apply thread may also
+ * call it outside of a command. */
 int mvcc_stage_read(struct mvcc *m, const struct stage_id *id,
 		    int (*fn)(void *ctx, struct span data), void *ctx);
-/* Drops all staged writes from below->origin whose (epoch, number) is less than that of `below`.
- * The call is cheap if there are none. */
+/* Deletes the chunks of all large writes that the node below->origin issued before `below`, in the
+ * order of (epoch, number). The call is cheap if there are none. */
 void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below);
-/* Drops one staged write, if it exists. */
+/* Deletes the stored chunks of one large write that spans several log entries, if there are any. */
 void mvcc_stage_drop_one(struct mvcc *m, const struct stage_id *id);
 /* Ends the command and releases the store's lock. If the command changed a key, it creates a
  * revision with the time `time_ns` (see mvcc_last_time). Returns the store's revision. */
@@ -249,7 +254,8 @@ uint64_t mvcc_durable(const struct mvcc *m);
 /* Returns the time of the newest revision. The next revision must get a later time. */
 int64_t mvcc_last_time(const struct mvcc *m);
 /* Returns the last revision that created or moved a directory, or changed its attributes. Changes
- * from before mvcc_open do not count. The revision may be that of the command being applied. */
+ * from before mvcc_open do not count. The result may be the revision of a command that is still
+ * being applied. */
 uint64_t mvcc_directories_revision(const struct mvcc *m);
 /* Returns the newest revision made at or before `time_ns`, or a slightly older one. Returns 0 if no
  * such revision is known. This estimate needs no disk access. */
@@ -264,11 +270,13 @@ int mvcc_revision_at(struct mvcc *m, int64_t time_ns, uint64_t *out);
 
 struct mvcc_commit {
 	int64_t time_ns;
-	/* The length of the author in bytes, or 0 if the revision has no recorded author. */
+	/* The length in bytes of the revision's author (the encoded node and user), or 0 if none
+	 * was recorded. */
 	uint8_t author_size;
 	uint8_t author[MVCC_AUTHOR_MAX];
 };
-/* Reads the time and the author of a revision. `revision` must not be above mvcc_revision. */
+/* Reads when a revision was made, and by which node and user. `revision` must not be above
+ * mvcc_revision. */
 int mvcc_commit_of(struct mvcc *m, uint64_t revision, struct mvcc_commit *out);
 uint32_t mvcc_format(struct mvcc *m);
 
@@ -280,35 +288,35 @@ struct mvcc_hash {
 	uint64_t hash;
 };
 void mvcc_hash_now(struct mvcc *m, struct mvcc_hash *out);
-/* Gets the store's hash as of a recent log index. Returns -ENOENT if that hash is not
- * remembered. */
+/* Gets the hash of all changes to the store up to a recent log index. Returns -ENOENT if that hash
+ * is not remembered. */
 int mvcc_hash_at(struct mvcc *m, uint64_t index, uint64_t *out);
 
 /* Reads a key at the revision `rev_main`, where 0 means the newest. The caller frees the record
  * with record_done. */
 int mvcc_get(struct mvcc *m, struct span key, uint64_t rev_main, struct record *out);
-/* Gets the inode number of a live key and the revision of its current record. Only the in-memory
- * index is consulted. */
+/* Gets the inode number of a key that currently exists, and the revision of its current record.
+ * Only the in-memory index is consulted. */
 int mvcc_locate(struct mvcc *m, struct span key, uint64_t *ino, struct rev *stored);
-/* Gets the revision of the current record of a live inode. Only the in-memory index is
- * consulted. */
+/* Gets the revision of the current record of an inode that currently exists. Only the in-memory
+ * index is consulted. */
 int mvcc_locate_inode(struct mvcc *m, uint64_t ino, struct rev *stored);
-/* Reads the record whose field `stored` is `rev`. Returns -ENODATA if no readable revision contains
- * that record any more. */
+/* Reads the record that is stored under exactly the revision `rev`. Returns -ENODATA if no readable
+ * revision contains that record any more. */
 int mvcc_get_stored(struct mvcc *m, struct rev rev, struct record *out);
 /* Reads content from the file version `r`. Returns the byte count, which is 0 at the end of the
- * file. Returns -ESTALE if the version's blocks were lost through mvcc_replace or
- * mvcc_revoke_pins. */
+ * file. Returns -ESTALE if the version's blocks are gone, because a snapshot replaced the store or
+ * mvcc_revoke_pins freed them. */
 ssize_t mvcc_read(struct mvcc *m, const struct record *r, uint64_t offset, void *buffer,
 		  size_t size);
 /* Returns 1 if `newer` is the same file as `older`, and its content has only been appended to.
  * Attributes and names are ignored. Otherwise returns 0, or an error as mvcc_read does. A large
  * file that was rewritten with identical bytes may also give 0. */
 int mvcc_extends(struct mvcc *m, const struct record *older, const struct record *newer);
-/* Copies the path of a live inode to `key`, which has MVCC_KEY_MAX bytes, and returns its length.
- * Among hard links, the first path in byte order is chosen. */
+/* Copies the path of an existing inode to `key`, which has MVCC_KEY_MAX bytes, and returns its
+ * length. Among hard links, the first path in byte order is chosen. */
 int mvcc_key_of(struct mvcc *m, uint64_t ino, char *key);
-/* Reads a metadata value that mvcc_put_meta stored. The caller frees *out. */
+/* Reads a small named value, such as a lease, that mvcc_put_meta stored. The caller frees *out. */
 int mvcc_get_meta(struct mvcc *m, struct span name, void **out, size_t *size);
 /* Calls `fn` for each metadata value that mvcc_put_meta stored, in no particular order. */
 int mvcc_each_meta(struct mvcc *m, int (*fn)(void *ctx, struct span name, struct span value),
@@ -336,8 +344,8 @@ int mvcc_list(struct mvcc *m, struct span dir, uint64_t rev_main, struct mvcc_li
 int mvcc_list_part(struct mvcc *m, struct span dir, uint64_t rev_main, struct span after,
 		   size_t limit, struct mvcc_list *out, struct writer *last);
 void mvcc_list_done(struct mvcc_list *l);
-/* Lists the full paths of all hard links to a live inode, in byte order. Returns -ENOENT if there
- * is none. */
+/* Lists the full paths of all hard links to an existing inode, in byte order. Returns -ENOENT if
+ * there is none. */
 int mvcc_names_of(struct mvcc *m, uint64_t ino, struct mvcc_list *out);
 
 /* Calls `fn` for the keys in [start, end) that exist at a revision, in byte order. The root is
@@ -356,13 +364,15 @@ struct mvcc_version {
 	struct rev rev;
 	bool tombstone;
 };
-/* Lists the retained versions of a key, oldest first, without RECORD_TOUCH records. A version from
- * before the compact revision is listed under the compact revision, so that each can be read. The
- * caller frees *out. Returns -ENOENT if the key has no retained version. */
+/* Lists the retained versions of a key, oldest first, without the records that only update a
+ * directory for a child (RECORD_TOUCH). A version from before the compact revision is listed under
+ * the compact revision, so that each can be read. The caller frees *out. Returns -ENOENT if the key
+ * has no retained version. */
 int mvcc_history(struct mvcc *m, struct span key, struct mvcc_version **out, size_t *count);
 /* The kinds of change that a revision can make to a key. */
 enum mvcc_event_type {
-	/* The key was created or changed in any way. An exchange of two keys gives two puts. */
+	/* The key was created or changed in any way. Swapping two keys by a rename gives two such
+	 * events. */
 	MVCC_EVENT_PUT = 1,
 	MVCC_EVENT_DELETE = 2,
 	/* `key` was renamed to `to`. Renaming a directory also gives an event for each key below
@@ -371,8 +381,9 @@ enum mvcc_event_type {
 };
 struct mvcc_event {
 	uint8_t type; /* The kind of change, as an enum mvcc_event_type. */
-	bool created; /* True if a put created the key. */
-	/* True if a put changed only attributes, and neither content nor name. */
+	bool created; /* True if this put event created the key. */
+	/* True if this put event changed only the file's attributes, and neither its content nor
+	 * its name. */
 	bool attributes;
 	uint32_t mode; /* The file type and permissions. The mode is 0 in a delete event. */
 	uint64_t ino;  /* The inode number of the file that was put, deleted or renamed. */
@@ -381,8 +392,9 @@ struct mvcc_event {
 	struct span to;
 };
 /* Calls `fn` for one batch of changes from the revision *from on, in order, and advances *from. If
- * there is no new change, *from stays the same. RECORD_TOUCH records and the root are skipped. `fn`
- * runs without the store's lock, and the event is valid only during the callback.
+ * there is no new change, *from stays the same. The root is skipped, as are records that only
+ * update a directory for a child (RECORD_TOUCH). `fn` runs without the store's lock, and the event
+ * is valid only during the callback.
  *
  * A batch has whole revisions, with at most `records_max` records. Only a larger revision is split
  * across batches, and from->sub is nonzero between them. Changes that have left the write buffer
@@ -400,20 +412,22 @@ bool mvcc_has_children(struct mvcc *m, struct span dir);
  * affected key is then copied to `key`, truncated to fit. */
 bool mvcc_damaged(struct mvcc *m, char key[MVCC_DAMAGED_BYTES]);
 
-/* The minimum number of bytes that a live key counts towards the quota. */
+/* The minimum number of bytes that each existing key counts towards the quota. */
 #define MVCC_KEY_COST 256u
 struct mvcc_stats {
-	uint64_t keys;     /* The number of live keys, not counting the root. */
+	uint64_t keys;     /* The number of keys that currently exist, not counting the root. */
 	uint64_t db_bytes; /* The size of the LMDB file. */
 	/* The size of the LMDB file minus its free pages, as of the last commit. */
 	uint64_t used_bytes;
-	/* The part of used_bytes that holds chunks of staged large writes. */
+	/* The part of the used LMDB space that holds chunks of large writes which span several log
+	 * entries. */
 	uint64_t staged_bytes;
 	/* The space that the current versions of all keys take in LMDB (cost.h). */
 	uint64_t live_bytes;
-	/* The live data as format 3 counts it: the file sizes, plus MVCC_KEY_COST for each key. */
+	/* The size of the current data as version 3 of the store format counts it: the file sizes,
+	 * plus MVCC_KEY_COST for each key. */
 	uint64_t nominal_bytes;
-	/* The space that tombstones would take if all live keys were deleted. */
+	/* The space that tombstones would take if all existing keys were deleted. */
 	uint64_t delete_bytes;
 	/* The space taken by old versions of files that are still open on this node. */
 	uint64_t pinned_bytes;
@@ -429,15 +443,18 @@ struct mvcc_stats {
 	bool full;
 };
 void mvcc_stats(struct mvcc *m, struct mvcc_stats *out);
-/* Returns the part of mvcc_stats.live_bytes that the user's files take. */
+/* Returns the LMDB space that the current versions of this user's files take. It is a part of
+ * mvcc_stats.live_bytes. */
 uint64_t mvcc_owned_bytes(struct mvcc *m, uint32_t uid);
-/* Declares that the user `uid` has this record open. Once the file is deleted or rewritten, the
- * record's pinned blocks are charged to this user. Without this call they are charged to root. */
+/* Declares that the user `uid` has this file version open. Once the file is deleted or rewritten,
+ * the old blocks that stay for this reader count towards the user's quota. Without this call they
+ * are charged to root. */
 void record_pin_for(const struct record *r, uint32_t uid);
 /* Returns the space taken by old file versions that this user still has open. */
 uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid);
-/* Revokes the pins on old file versions of the non-root user who pins the most space. mvcc_read of
- * those versions then returns -ESTALE. Returns the uid, or 0 if there is no such user. */
+/* Finds the non-root user whose open files retain the most space in old file versions, and lets
+ * compaction delete those versions. mvcc_read of them then returns -ESTALE. Returns the uid, or 0
+ * if there is no such user. */
 uint32_t mvcc_revoke_pins(struct mvcc *m);
 /* Copies the histogram of the durations of LMDB commits. */
 void mvcc_commit_durations(struct mvcc *m, struct histogram_snapshot *out);

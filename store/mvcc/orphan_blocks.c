@@ -5,8 +5,9 @@
 #include <assert.h>
 #include <errno.h>
 
-/* An orphan block is stored under the current revision, not the next one. A snapshot must not
- * contain a block that is newer than its revision. */
+/* A block of a file without a record is stored under the store's current revision, not the next
+ * one. Otherwise a snapshot could contain a block that is newer than the snapshot's revision, which
+ * is invalid. */
 void mvcc_put_orphan_block(struct mvcc *m, uint64_t ino, uint32_t block, struct span data)
 {
 	assert(mvcc_is_writer(m) && data.size <= MVCC_BLOCK_BYTES);

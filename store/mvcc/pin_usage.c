@@ -28,7 +28,8 @@ void pin_usage_end(struct mvcc *m)
 	writer_free(unnamed);
 }
 
-/* Returns how much of the file version `r` the current version has superseded. */
+/* Returns which blocks of the open file version `r` the file's current version has replaced: none,
+ * only the last, or all. */
 static enum pin_part superseded_part(struct mvcc *m, const struct record *r)
 {
 	char key[MVCC_KEY_MAX];
@@ -53,8 +54,8 @@ uint64_t mvcc_pinned_bytes(struct mvcc *m, uint32_t uid)
 	return pins_bytes_of(&m->pins, uid);
 }
 
-/* The exclusive lock ensures that no reader is between checking its pin and starting its LMDB
- * transaction. */
+/* Revoking a pin lets compaction delete blocks of an open file. The store's exclusive lock ensures
+ * that no reader has already checked its pin but not yet started its LMDB transaction. */
 uint32_t mvcc_revoke_pins(struct mvcc *m)
 {
 	pthread_rwlock_wrlock(&m->lock);

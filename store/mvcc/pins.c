@@ -1,4 +1,5 @@
-/* Implements the reference-counted pins on file versions, as a hash table with one mutex. */
+/* Implements the reference-counted pins that keep compaction from deleting open file versions. The
+ * pins are in a hash table with one mutex. */
 #include "store/mvcc/pins.h"
 
 #include "store/mvcc/cost.h"
@@ -12,7 +13,9 @@ struct pin {
 	uint64_t ino;
 	uint64_t main;
 	uint64_t size;
-	uint64_t charged; /* The number of bytes that this pin charges to the user `uid`. */
+	/* The size of the superseded blocks that this pin keeps from compaction. It counts towards
+	 * the quota of the user `uid`. */
+	uint64_t charged;
 	uint32_t uid;
 	uint32_t count;
 	bool awaited;
@@ -68,8 +71,8 @@ bool pins_any(const struct pins *t)
 	return t->count > 0;
 }
 
-/* Replaces the charge of a pin with `bytes` for the user `uid`. The caller holds the table's lock,
- * as for the next two functions. */
+/* Sets the bytes that a pinned file version counts towards the quota, and charges them to the user
+ * `uid`. The caller holds the lock of the pin table, as for the next two functions. */
 static void pin_charge(struct pin *h, uint32_t uid, uint64_t bytes)
 {
 	struct pins *t = h->table;

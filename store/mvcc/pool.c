@@ -1,4 +1,5 @@
-/* Implements the pool allocator. Each free object holds the link of its free list. */
+/* Implements the pool allocator. Each free object stores the pointer to the next free object of its
+ * size. */
 #include "store/mvcc/pool.h"
 
 #include <assert.h>

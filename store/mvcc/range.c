@@ -12,10 +12,13 @@ struct range {
 	/* The exclusive end of the key range. An empty span means no upper bound. */
 	struct span end;
 	uint64_t bound;
-	uint64_t left; /* The number of keys that the caller's limit still allows. */
+	/* The number of keys that the range scan may still return before it reaches the caller's
+	 * limit. */
+	uint64_t left;
 	bool over;
 	size_t next_size;
-	char next[MVCC_KEY_MAX + 1]; /* The key at which the next chunk of the scan starts. */
+	/* The key at which the range scan continues the next time it takes the store's lock. */
+	char next[MVCC_KEY_MAX + 1];
 };
 
 /* Scans up to `visit` keys of the index, and stops after `count_max` keys that exist at the
@@ -49,8 +52,8 @@ static int next_chunk(struct range *g, struct mark *marks, size_t count_max, siz
 	}
 	if (g->left == 0)
 		g->over = true;
-	/* The next chunk starts at the last key plus a zero byte, which is the smallest greater
-	 * key. */
+	/* The range scan continues at the last visited key plus a zero byte, which is the smallest
+	 * greater key. */
 	if (!g->over && n) {
 		memcpy(g->next, n->key, n->key_size);
 		g->next[n->key_size] = 0;

@@ -19,9 +19,11 @@ static inline bool record_inline(const struct record *r)
 size_t record_bytes(const struct record *r);
 /* Encodes a record into record_bytes(r) bytes. The time stays 0 until record_stamp sets it. */
 void record_encode(const struct record *r, void *bytes);
-/* Appends the author to the encoding of `r`. `bytes` must have space for the author. */
+/* Appends the author (the node and user that made the change) to the encoding of `r`. `bytes` must
+ * have space for the author. */
 void record_set_author(const struct record *r, void *bytes, struct span author);
-/* Reads the time and the author from an encoded record. Returns -EIO if the record is malformed. */
+/* Reads from an encoded record when its revision was made, and by which node and user. Returns -EIO
+ * if the record is malformed. */
 int record_commit(struct span bytes, struct mvcc_commit *out);
 /* Writes the command's time into an encoded record. */
 void record_stamp(void *bytes, int64_t time_ns);

@@ -14,7 +14,8 @@
 
 struct pin_check {
 	const struct mvcc *m;
-	/* A read transaction on the new store, or NULL if none could be started. */
+	/* A read transaction on the store that was loaded from the snapshot, or NULL if none could
+	 * be started. */
 	MDB_txn *txn;
 };
 
@@ -28,9 +29,9 @@ static bool record_has_inode(const struct pin_check *j, struct rev rev, uint64_t
 	       !record_peek(bytes, &r) && r.ino == ino;
 }
 
-/* Returns true if the new store lacks a pinned file version. The new store has every version from
- * its compact revision on. Of older versions, it has only those that were current at the compact
- * revision. */
+/* Returns true if the store loaded from a snapshot lacks a file version that a reader has open.
+ * That store has every version from its compact revision on. Of older versions, it has only those
+ * that were current at the compact revision. */
 static bool version_is_gone(void *ctx, uint64_t ino, uint64_t main)
 {
 	const struct pin_check *j = ctx;
@@ -99,8 +100,9 @@ void mvcc_replace(struct mvcc *m, struct mvcc *with)
 	committer_pause(m);
 	pthread_rwlock_wrlock(&m->lock);
 	exchange_stores(m, with);
-	/* Publish the new compact revision before checking the pins. A reader that pins a version
-	 * after the check then sees that revision (get.c). */
+	/* Publish the snapshot's compact revision before checking which open file versions are
+	 * lost. A reader that pins a version after this check then sees that revision, and notices
+	 * the loss itself (get.c). */
 	atomic_store(&m->directories_revision, m->state.revision);
 	mvcc_publish(m);
 	atomic_store(&m->durable, m->state.applied);

@@ -47,7 +47,9 @@ static bool salvage_is_corrupt(struct salvage *s, MDB_dbi dbi, const MDB_val *ke
 		return true;
 	}
 	if (key->mv_size == strlen(META_STATE) && memcmp(name, META_STATE, key->mv_size) == 0)
-		return false; /* backend_open has verified the state's own checksum already. */
+		/* Skip the entry with the store's global counters, because backend_open has
+		 * verified its checksum already. */
+		return false;
 	if (backend_check_keyed(name, key->mv_size, stored, &rest) == 0)
 		return false;
 	salvage_report(s, "what was noted as ", (struct span){name + 1, key->mv_size - 1});

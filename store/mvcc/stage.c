@@ -1,5 +1,5 @@
 /* Stores the chunks of staged writes, which are large writes that span several log entries. A list
- * in memory tracks these writes, so a drop costs nothing if there are none. */
+ * in memory tracks these writes, so a request to delete them costs nothing if there are none. */
 #include "store/mvcc/internal.h"
 
 #include <assert.h>
@@ -89,8 +89,8 @@ void mvcc_stage_drop(struct mvcc *m, const struct stage_id *below)
 		else
 			m->stages[kept++] = s;
 	}
-	/* Hashing `below` is enough, because the hash already covers the staged writes that were
-	 * dropped. */
+	/* Add only the bound `below` to the store's hash of changes, not each deleted write. The
+	 * hash has covered those writes since their chunks were stored. */
 	if (kept < m->stages_count)
 		m->state.hash = hash_stage_drop(m->state.hash, below);
 	m->stages_count = kept;

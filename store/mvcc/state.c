@@ -1,5 +1,5 @@
-/* Encodes and decodes the store's state. In every format version, the state starts with that
- * version as a u32.
+/* Encodes and decodes the store's state, which is its global counters. In every format version, the
+ * state starts with that version as a u32.
  *
  * In versions 2 to 4, eight u64 values follow: cluster id, applied index, term, revision, compact
  * revision, next inode number, last time and hash. A u32 CRC32C of all preceding bytes ends the
@@ -31,8 +31,8 @@ bool state_is_known(const struct state *s)
 	return s->format >= MVCC_FORMAT && s->format <= MVCC_FORMAT_CHECKS;
 }
 
-/* Returns true if the state's checksum matches once a known format version is substituted. The
- * version field is then corrupt, and the state is not from a newer program. */
+/* Tells corrupt store counters from those that a newer release wrote. Returns true, meaning
+ * corrupt, if the checksum matches once a known format version is substituted. */
 static bool state_was_known(struct span bytes)
 {
 	const uint8_t *data = bytes.data;

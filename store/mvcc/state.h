@@ -21,10 +21,10 @@ struct state {
 };
 
 void state_encode(const struct state *s, struct writer *w);
-/* Decodes the state. Returns -EBADMSG if it is malformed. For an unknown format version, the call
- * succeeds and sets only `format`. */
+/* Decodes the store's global counters. Returns -EBADMSG if they are malformed. For an unknown
+ * format version, the call succeeds and sets only `format`. */
 int state_decode(struct span bytes, struct state *out);
-/* Returns true if this program supports the state's format version. */
+/* Returns true if this program supports the store's format version. */
 bool state_is_known(const struct state *s);
 
 #endif

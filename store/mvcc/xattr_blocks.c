@@ -1,8 +1,9 @@
-/* Stores large extended attributes in blocks of their inode, from format 4 on.
+/* Stores large extended attributes in blocks of their inode, from version 4 of the store format on.
  *
  * A record is stored again for each hard link, each rename, and each change in a directory. A block
- * is stored only when it changes, which saves space. Attributes use the highest block numbers,
- * which file content never reaches. Compaction and snapshots treat these blocks like content. */
+ * is stored only when it changes, so attributes take less space in blocks than in the record.
+ * Attributes use the highest block numbers, which file content never reaches. Compaction and
+ * snapshots treat these blocks like content. */
 #include "store/mvcc/internal.h"
 
 #include <errno.h>

@@ -59,7 +59,8 @@ struct backend_config {
 };
 
 /* Opens an existing LMDB store, and validates it before any write. If there is none, creates a
- * store with the state `fresh` and the records in `first`. *out receives the state. */
+ * store with the global counters `fresh` and the records in `first`. *out receives the store's
+ * counters. */
 int backend_open(struct backend *b, const struct backend_config *config, const struct state *fresh,
 		 const struct buffer *first, struct state *out, char *why, size_t why_size);
 /* Closes LMDB. No transaction may be in use. Call it also after backend_open has failed. */
@@ -68,15 +69,16 @@ void backend_close(struct backend *b);
  * transaction may begin after this call. */
 void backend_retire(struct backend *b);
 
-/* Commits a write buffer and the state to LMDB atomically. -EAGAIN means that the disk is full,
- * nothing was lost, and the call may be repeated. */
+/* Commits a write buffer and the store's global counters to LMDB atomically. -EAGAIN means that the
+ * disk is full, nothing was lost, and the call may be repeated. */
 int backend_commit(struct backend *b, const struct buffer *changes, const struct state *state);
 /* Syncs LMDB's meta page. Without this sync, a power cut can undo the last commit. */
 int backend_sync(struct backend *b);
 /* Returns the size of the LMDB file up to its last allocated page. */
 uint64_t backend_file_bytes(struct backend *b);
 /* Sets *out to the size of the LMDB file minus its free pages. *staged is the part that holds
- * chunks of staged writes. Only the thread that writes to LMDB may call this function. */
+ * chunks of large writes that span several log entries. Only the thread that writes to LMDB may
+ * call this function. */
 int backend_used_bytes(struct backend *b, uint64_t *out, uint64_t *staged);
 
 /* The records and blocks that compaction deletes in one LMDB transaction. */
@@ -85,8 +87,8 @@ struct removal {
 	size_t records_count;
 	const struct stored_block *blocks;
 	size_t blocks_count;
-	/* The encoded compaction progress to store with the deletions. If it is empty, the stored
-	 * progress stays. */
+	/* The encoded position of the compaction pass, which is stored in the same transaction as
+	 * the deletions. If it is empty, the position in LMDB stays unchanged. */
 	struct span progress;
 };
 /* Deletes records and blocks atomically. Returns -EAGAIN if the disk is full, like
@@ -103,7 +105,8 @@ int backend_find_record(struct backend *b, MDB_txn *txn, struct rev rev, struct 
 /* Looks up the newest version of a file block whose revision is at most id->main. */
 int backend_find_block(struct backend *b, MDB_txn *txn, const struct block_id *id,
 		       struct span *out);
-/* Gets the revision of the block version that backend_find_block would return. */
+/* Gets only the revision of a file block's newest version at or below id->main, without its
+ * content. */
 int backend_find_block_main(struct backend *b, MDB_txn *txn, const struct block_id *id,
 			    uint64_t *out);
 int backend_find_meta(struct backend *b, MDB_txn *txn, struct span name, struct span *out);
@@ -149,11 +152,12 @@ int backend_walk(struct backend *b, MDB_txn *txn, enum backend_database which, s
 /* Gets the number of entries in a database, and the total size of its pages. */
 int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, uint64_t *entries,
 		 uint64_t *bytes);
-/* Looks up an internal value in the `metas` database. `key` includes the prefix 's' or 'l'. */
+/* Looks up one of the store's own values in the `metas` database. `key` includes its prefix: 's'
+ * for the global counters, or 'l' for a value local to this node. */
 int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, struct span *out);
 
 /* Opens or creates an LMDB store that a snapshot is loaded into. backend_open refuses this store
- * until the loader has written its state. */
+ * until the load has finished and has written the store's global counters. */
 int backend_open_filling(struct backend *b, const struct backend_config *config, char *why,
 			 size_t why_size);
 /* Begins a write transaction for loading a snapshot. The same thread must commit or abort it. */
@@ -162,7 +166,8 @@ int backend_fill_begin(struct backend *b, MDB_txn **out);
  * keys. */
 int backend_fill_append(struct backend *b, MDB_txn *txn, enum backend_database which,
 			struct span key, struct span value);
-/* Stores an internal value in the `metas` database. `key` includes the prefix 's' or 'l'. */
+/* Stores one of the store's own values in the `metas` database. `key` includes its prefix: 's' for
+ * the global counters, or 'l' for a value local to this node. */
 int backend_fill_internal(struct backend *b, MDB_txn *txn, const char *key, struct span value);
 int backend_fill_commit(MDB_txn *txn);
 void backend_fill_abort(MDB_txn *txn);
@@ -172,7 +177,8 @@ void backend_fill_abort(MDB_txn *txn);
 /* Commits a write transaction if the LMDB code `rc` is 0, and aborts it otherwise. Returns the same
  * errors as backend_commit. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc);
-/* Writes a buffer and the state into an open write transaction. Returns an LMDB code. */
+/* Writes the buffered changes and the store's global counters into an open write transaction.
+ * Returns an LMDB code. */
 int backend_write(struct backend *b, MDB_txn *txn, const struct buffer *changes,
 		  const struct state *state);
 /* Stores a value, followed by the CRC of its key and value. Returns an LMDB code. */

@@ -67,8 +67,8 @@ static int commit_blocks(struct backend *b, MDB_txn *txn, const struct buffer *c
 	return rc;
 }
 
-/* Deletes the first block of any inode number in [from, end). Returns MDB_NOTFOUND if there is
- * none. */
+/* Deletes one file block from LMDB: the first whose inode number is in [from, end). Returns
+ * MDB_NOTFOUND if there is none. */
 static int drop_block(struct backend *b, MDB_txn *txn, uint64_t from, uint64_t end)
 {
 	uint8_t key[BLOCK_KEY_BYTES];
@@ -182,9 +182,10 @@ static bool is_disk_full_error(struct backend *b, int rc)
 	return rc == EIO && fstatvfs(b->fd, &st) == 0 && st.f_bavail * st.f_frsize < FULL_BYTES;
 }
 
-/* A commit whose writes failed has changed nothing, and can be retried. But after a failed sync,
- * earlier writes may be lost from both the page cache and the disk. Linux reports such a loss once
- * to each descriptor, so an fsync on b->fd tells the two cases apart. */
+/* An LMDB commit whose writes failed has changed nothing, and can be retried. But after a failed
+ * sync, earlier writes may be lost from both the page cache and the disk. Linux reports such a loss
+ * once to each descriptor, so an fsync on a second descriptor of the LMDB file tells the two cases
+ * apart. */
 int backend_write_end(struct backend *b, MDB_txn *txn, int rc)
 {
 	if (rc) {

@@ -105,8 +105,8 @@ static int check_state(const struct opening *o, MDB_val stored, struct state *ou
 			 o->file, out->format, MVCC_FORMAT, MVCC_FORMAT_CHECKS);
 		return -EPROTONOSUPPORT;
 	}
-	/* A store that has applied no entry takes the configured cluster id. It may have been
-	 * created before the node learned its cluster. */
+	/* A store that has applied no log entry takes the configured cluster id. The store may have
+	 * been created before the node learned that id. */
 	if (out->applied == 0)
 		out->cluster_id = o->config->cluster_id;
 	if (out->cluster_id != o->config->cluster_id) {

@@ -200,7 +200,8 @@ int backend_size(struct backend *b, MDB_txn *txn, enum backend_database which, u
 
 int backend_find_internal(struct backend *b, MDB_txn *txn, const char *key, struct span *out)
 {
-	/* The encoded state contains its own checksum, which state_decode verifies. */
+	/* The entry with the store's global counters is not checked here. It contains its own
+	 * checksum, which state_decode verifies. */
 	if (strcmp(key, META_STATE) == 0)
 		return lmdb_get(txn, b->metas, key, strlen(key), out);
 	return find_checked(txn, b->metas, key, strlen(key), out);
@@ -272,7 +273,9 @@ int backend_scan_blocks(struct backend *b, MDB_txn *txn, const struct block_id *
 	struct block_walk walk = {fn, ctx};
 	struct block_id id = *from;
 	uint8_t before[BLOCK_KEY_BYTES];
-	/* Start the scan after the previous revision. No block has revision 0. */
+	/* The scan starts after a given key, so build the last possible key of the previous
+	 * revision to include `from`. No block has revision 0, so starting after it skips
+	 * nothing. */
 	id.main -= id.main > 0;
 	backend_block_key(before, &id, from->main > 0 ? UINT32_MAX : 0);
 	return lmdb_each_after(txn, b->blocks, (struct span){before, sizeof before}, walk_block,
