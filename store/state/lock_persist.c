@@ -5,8 +5,7 @@
  * u64 request, u64 order, u32 uid (missing in older values, which means 0)
  *
  * The rules of struct lock apply. `request` and `order` are both 0 for a held lock, and both
- * nonzero
- * for a waiter. No two waiters of a file have the same order. */
+ * nonzero for a waiter. No two waiters of a file have the same order. */
 #include "store/state/lock_internal.h"
 
 #include <assert.h>

@@ -56,7 +56,7 @@ static uint32_t class_of(size_t size, size_t *room)
 	return 4 + (top - 6) * 4 + (uint32_t)quarter - 1;
 }
 
-static size_t disk_space_of(uint32_t class)
+static size_t class_capacity(uint32_t class)
 {
 	if (class < 4)
 		return (class + 1) * 16u;
@@ -109,7 +109,7 @@ void heap_free(void *p)
 	struct heap *h = &heaps[(size_t)((uint8_t *)p - base) / HEAP_SPAN];
 	struct head *b = (struct head *)p - 1;
 	if (spoils)
-		memset(p, RUBBISH, disk_space_of(b->class));
+		memset(p, RUBBISH, class_capacity(b->class));
 	b->next = h->free[b->class];
 	h->free[b->class] = b;
 }
@@ -118,7 +118,7 @@ void *heap_resize(uint32_t number, void *p, size_t size)
 {
 	if (!p)
 		return heap_alloc(number, size);
-	size_t room = disk_space_of(((struct head *)p - 1)->class);
+	size_t room = class_capacity(((struct head *)p - 1)->class);
 	if (size <= room)
 		return p;
 	void *moved = memcpy(heap_alloc(number, size), p, room);
