@@ -392,6 +392,8 @@ static void a_node_without_its_data_cannot_cause_a_lost_write(void **state)
 	assert_string_equal(leader, "none");
 	/* Once `keeper` is back, all three nodes have the file. */
 	node_start(c, keeper);
+	/* Until a node hears the majority again, its calls fail at once. */
+	cluster_leader(c);
 	await_role(c, keeper, c->nodes[lost].name, "voter");
 	for (int i = 0; i < 3; i++)
 		assert_true(file_is(path("%s/precious", c->nodes[i].mount), "acknowledged"));
