@@ -386,9 +386,9 @@ static void rename_submit(struct request *rq, int error)
 		request_submit(rq, &c, rename_done);
 }
 
-/* Returns the uncommitted new file with this name, with a reference, or NULL. If the store has the
- * name too, a new file that the caller does not own is ignored. The caller has not seen that file,
- * and must not fail because of it. */
+/* Returns the file of this name that was created on this mount and is not committed yet, with a
+ * reference, or NULL. If the store has the name too, another user's uncommitted file is ignored.
+ * The caller has seen only the stored file, and must not fail because of the other. */
 static struct inode *created_at(struct request *rq, struct inode *parent, const char *name)
 {
 	struct inode *n = inode_created_at(&rq->fs->inodes, parent, name);

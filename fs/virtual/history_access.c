@@ -14,7 +14,8 @@
 #define VERSIONS_PER_READ 1024u
 #define EVENTS_PER_READ 8u
 #define EVENTS_BATCH 256u
-/* This limits recursion. A deleted file's last directory may itself have been moved and deleted. */
+/* The check of a deleted file follows at most this many former parent directories, which may
+ * themselves have been moved and deleted. */
 #define NESTING_MAX 8u
 
 /* The state of one permission check. */

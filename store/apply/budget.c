@@ -13,8 +13,8 @@
 /* A deletion may store this many bytes more than it frees, which is enough to update a few hard
  * links. */
 #define DELETION_EXTRA_BYTES (16u << 10)
-/* The space for history that is divided among the users is at least capacity / HISTORY_PART_MIN
- * bytes. */
+/* The users together may always make capacity / HISTORY_PART_MIN bytes of history, however full the
+ * store is. */
 #define HISTORY_PART_MIN 16u
 
 static uint64_t budget_stored(const struct plan_cost *cost)

@@ -66,7 +66,8 @@ bool plan_unreserve_own(struct plan *p, const struct command *c)
 	return false;
 }
 
-/* Plans to move one reservation from below the directory `from` to the same place below `to`. */
+/* Plans to move a name that an O_EXCL open has reserved, because its directory `from` is renamed to
+ * `to`. */
 static void move_reservation(struct plan *p, uint32_t slot, struct span from, struct span to)
 {
 	struct span key = p->reservations->slots[slot].key;

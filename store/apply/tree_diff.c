@@ -131,9 +131,9 @@ static bool judge_way_is_public(struct swap *s, struct span key)
 	return true;
 }
 
-/* Returns true if a draft may put new content into a file's existing inode. Open file descriptors
- * would see that content, even if their users could no longer open the file. So the permissions
- * must stay the same, and all users must be able to read the file. */
+/* Returns true if `tallyctl publish` or `rollback` may keep a file's inode for its new content.
+ * Open descriptors of that inode would see the new content without a new check of rights. So the
+ * inode is kept only if all users can read the file, and its permissions do not change. */
 static bool judge_may_edit(struct swap *s, const struct wanted *w, const struct record *now,
 			   const struct record *want)
 {

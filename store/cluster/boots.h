@@ -33,8 +33,8 @@ enum boots_verdict {
 	 * higher. So this node was rolled back. */
 	BOOTS_REPEATED,
 	BOOTS_FORGOTTEN, /* This node lacks entries or a term that it had made durable. */
-	/* A member has received handshake messages (hellos) of this run that this process has not
-	 * sent yet. So the process has resumed from a memory snapshot. */
+	/* This process was resumed from a memory snapshot. The proof is that another member has
+	 * seen later handshake messages from it than it remembers sending. */
 	BOOTS_REWOUND,
 	/* This node is a clone: the members accept another running node with the same member id. */
 	BOOTS_CLONE
