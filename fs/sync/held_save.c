@@ -3,6 +3,7 @@
 #include "fs/sync/held_save.h"
 
 #include "base/clock.h"
+#include "fs/cache/page_inval.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -39,6 +40,19 @@ bool held_save_is_current(const struct inode *n)
 	return n->held.number && !n->held.changed;
 }
 
+/* Gives the directory of a new file the times that the publication of the held save will give it.
+ * The directory would change after close(2) has returned otherwise, which tar reports. */
+static void held_save_date_parent(struct fs *fs, struct inode *n)
+{
+	struct inode *parent = inode_parent(&fs->inodes, n);
+
+	if (parent && parent->names_ns < n->file.changed_ns) {
+		parent->names_ns = n->file.changed_ns;
+		page_inval_attr(fs, parent);
+	}
+	inode_put(&fs->inodes, parent);
+}
+
 void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 {
 	struct held *held = &n->held;
@@ -57,6 +71,8 @@ void held_save_prepare(struct fs *fs, struct inode *n, const struct handle *by)
 	}
 	if (by)
 		held->by = by;
+	if (by && !n->file.version)
+		held_save_date_parent(fs, n);
 }
 
 void held_save_fill(const struct inode *n, struct command *c)

@@ -138,6 +138,23 @@ static void a_serial_mount_shows_the_revision_of_its_own_save(void **state)
 }
 
 /* The daemon is killed before it can learn of the last close. */
+static void a_directory_does_not_change_after_the_close_of_a_new_file(void **state)
+{
+	(void)state;
+	struct stat held, published;
+	c = cluster_up(2, "timeout=20s");
+	assert_int_equal(mkdir(at(0, "d"), 0755), 0);
+	int fd = begin_save(0, "d/new", "a\n");
+	/* The last close brings no new data, and returns before the save is published. tar would
+	 * report a directory that changes afterwards. */
+	assert_int_equal(stat(at(0, "d"), &held), 0);
+	assert_int_equal(close(fd), 0);
+	assert_true(file_is(at(1, "d/new"), "a\n"));
+	assert_int_equal(stat(at(1, "d"), &published), 0);
+	assert_memory_equal(&held.st_ctim, &published.st_ctim, sizeof(held.st_ctim));
+	assert_memory_equal(&held.st_mtim, &published.st_mtim, sizeof(held.st_mtim));
+}
+
 static void a_held_save_survives_its_daemon(void **state)
 {
 	static char large[700001];
@@ -348,6 +365,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_closed_save_comes_before_whatever_follows_it,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_serial_mount_shows_the_revision_of_its_own_save,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_directory_does_not_change_after_the_close_of_a_new_file,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_survives_its_daemon, cluster_teardown),
 		cmocka_unit_test_teardown(a_serial_mount_gets_the_save_of_a_dead_daemon,
