@@ -43,6 +43,11 @@ void store_barrier(struct store *s, struct store_op *op);
  * back. With config.leased, op->done may run on the caller's thread before this function
  * returns. */
 void store_read(struct store *s, struct store_op *op);
+/* Returns whether a save of this node's mount is held (store/state/hold.h). Its close(2) may have
+ * returned, so a serial read must pass store_await_held_saves to see this machine's own writes. */
+bool store_has_held_saves(struct store *s);
+/* Works like store_barrier, but also succeeds while this node has no quorum. */
+void store_await_held_saves(struct store *s, struct store_op *op);
 /* Returns whether this node has recently been without a quorum. Operations may then time out. */
 bool store_cut_off(struct store *s);
 /* Proposes a copy of a command, and calls op->done once this node has applied it. The store sets

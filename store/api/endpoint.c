@@ -291,6 +291,11 @@ static bool submit_to_store(struct endpoint *e, struct pending_request *incoming
 	return true;
 }
 
+static bool reads_files(uint8_t type)
+{
+	return type == REQUEST_GET || type == REQUEST_HISTORY || handler_is_history(type);
+}
+
 /*
  * Handles one request. Returns true if the request must wait for its result. The waiting request
  * then owns the buffer of the received message.
@@ -315,6 +320,9 @@ static bool dispatch_request(struct endpoint *e, struct pending_request *incomin
 		 request_writes(incoming->request.type)) {
 		if (submit_to_store(e, incoming))
 			return true;
+	} else if (reads_files(incoming->request.type) && store_has_held_saves(e->store)) {
+		store_await_held_saves(e->store, &pending_request_add(e, incoming)->op);
+		return true;
 	} else if (incoming->request.type == REQUEST_WATCH) {
 		if (start_long_poll(e, incoming))
 			return true;

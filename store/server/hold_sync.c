@@ -175,6 +175,20 @@ static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
 	op->hold_sync_ticket = s->ticket + 1;
 }
 
+bool hold_sync_has_own(struct hold_sync *s)
+{
+	struct hold_table *table = apply_holds(s->node.apply);
+	bool found = false;
+
+	if (table->count == 0)
+		return false;
+	pthread_mutex_lock(&table->mutex);
+	for (uint32_t i = 0; i < table->count && !found; i++)
+		found = hold_sync_is_own(s, table->entries[i]);
+	pthread_mutex_unlock(&table->mutex);
+	return found;
+}
+
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op)
 {
 	if (apply_holds(s->node.apply)->count == 0)

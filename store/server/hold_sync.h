@@ -40,6 +40,9 @@ void hold_sync_on_question(struct hold_sync *s, void (*ask)(void *ctx), void *ct
 void hold_sync_set_answer(struct hold_sync *s, const uint64_t *open, size_t count);
 void hold_sync_free(struct hold_sync *s);
 
+/* Returns whether the cluster holds a save of this node's mount. Any thread may call it, after
+ * hold_sync_start. */
+bool hold_sync_has_own(struct hold_sync *s);
 /* Returns whether a read has to wait for a held save. The caller must have paused the applier. */
 bool hold_sync_needed(struct hold_sync *s, struct store_op *op);
 /* Completes the reads that have passed their barrier, and reads that were waiting already. A read

@@ -517,6 +517,16 @@ void store_barrier(struct store *s, struct store_op *op)
 	begin_read(s, op, false);
 }
 
+bool store_has_held_saves(struct store *s)
+{
+	return atomic_load(&s->takes_part) && hold_sync_has_own(s->hold_sync);
+}
+
+void store_await_held_saves(struct store *s, struct store_op *op)
+{
+	begin_read(s, op, true);
+}
+
 /* Completes a read under this node's read lease, or returns false. As after any barrier, nothing is
  * applied while op->done runs, and all applied writes have been reported to their callers. */
 static bool read_under_lease(struct store *s, struct store_op *op)

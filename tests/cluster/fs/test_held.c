@@ -155,6 +155,14 @@ static void a_directory_does_not_change_after_the_close_of_a_new_file(void **sta
 	assert_memory_equal(&held.st_mtim, &published.st_mtim, sizeof(held.st_mtim));
 }
 
+static void a_serial_get_sees_the_saves_of_its_own_machine(void **state)
+{
+	(void)state;
+	c = cluster_up(2, "timeout=20s");
+	shell("for i in $(seq 40); do echo x > $a/f; echo $i > $a/f;"
+	      "test $($ctl --endpoints ${a%/*}/data1 --consistency serial get f) = $i; done");
+}
+
 static void a_held_save_survives_its_daemon(void **state)
 {
 	static char large[700001];
@@ -367,6 +375,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_serial_mount_shows_the_revision_of_its_own_save,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_directory_does_not_change_after_the_close_of_a_new_file,
+					  cluster_teardown),
+		cmocka_unit_test_teardown(a_serial_get_sees_the_saves_of_its_own_machine,
 					  cluster_teardown),
 		cmocka_unit_test_teardown(a_held_save_survives_its_daemon, cluster_teardown),
 		cmocka_unit_test_teardown(a_serial_mount_gets_the_save_of_a_dead_daemon,
