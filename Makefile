@@ -241,7 +241,7 @@ stress: deps
 	@$(MAKE) --no-print-directory -j$$(nproc) all
 	@BUILD="$(BUILD)" tests/stress/run.sh
 
-$(BUILD)/tests/bench/bench $(BUILD)/tests/bench/load_main: $(BENCH_OBJ)
+$(addprefix $(BUILD)/tests/bench/,bench load_main peers/etcd_load peers/mount_load): $(BENCH_OBJ)
 
 bench: all $(BENCH)
 	@BUILD="$(BUILD)" tests/bench/run.sh
