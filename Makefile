@@ -42,7 +42,7 @@ cluster_tests  = $(foreach name,$1,$(filter %/test_$(name),$(CLUSTER)))
 
 LIB_SRC   := $(sort $(shell find base raft store fs -name '*.c'))
 LIB_OBJ   := $(LIB_SRC:%.c=$(BUILD)/%.o)
-CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c)))
+CMD_OBJ   := $(call objects,$(filter-out %/main.c,$(wildcard cmd/*/*.c cmd/*/*/*.c)))
 TESTLIB_OBJ := $(call objects,$(wildcard tests/lib/*.c))
 UNIT      := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
 CLUSTER   := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/cluster/*/test_*.c))

@@ -14,25 +14,25 @@ enum ctl_exit { CTL_DONE = 0, CTL_REFUSED = 1, CTL_USAGE = 2, CTL_NO_ANSWER = 3 
 
 /* A bit for each command-line option that only some tallyctl commands accept. */
 enum ctl_given {
-	GIVEN_PREFIX = 1,
-	GIVEN_REV = 2,
-	GIVEN_CONSISTENCY = 4,
-	GIVEN_LIMIT = 8,
-	GIVEN_KEYS_ONLY = 16,
-	GIVEN_COUNT_ONLY = 32,
-	GIVEN_LEARNER = 64,
+	GIVEN_PREFIX = 1 << 0,
+	GIVEN_REV = 1 << 1,
+	GIVEN_CONSISTENCY = 1 << 2,
+	GIVEN_LIMIT = 1 << 3,
+	GIVEN_KEYS_ONLY = 1 << 4,
+	GIVEN_COUNT_ONLY = 1 << 5,
+	GIVEN_LEARNER = 1 << 6,
+	GIVEN_ONCE = 1 << 7,
+	GIVEN_KEYS = 1 << 8,
+	GIVEN_TTL = 1 << 9,
+	GIVEN_LEASE = 1 << 10,
+	GIVEN_RECURSIVE = 1 << 11,
 	GIVEN_SINCE = 1 << 12,
 	GIVEN_DRY_RUN = 1 << 13,
 	GIVEN_CONFIRM = 1 << 14,
 	GIVEN_EXCLUDE = 1 << 15,
-	GIVEN_LEASE = 1024,
 	GIVEN_WATCH = 1 << 16,
 	GIVEN_SETTLE = 1 << 17,
 	GIVEN_TEST = 1 << 18,
-	GIVEN_ONCE = 128,
-	GIVEN_KEYS = 256,
-	GIVEN_TTL = 512,
-	GIVEN_RECURSIVE = 2048
 };
 
 #define CTL_EXCLUDES_MAX 64

@@ -13,61 +13,8 @@
 #define TIMEOUT_DEFAULT_NS INT64_C(5000000000)
 #define TIMEOUT_MAX_NS (INT64_C(86400) * 1000000000)
 
-enum option_code {
-	OPTION_ENDPOINTS = 256,
-	OPTION_SECRET,
-	OPTION_BALANCE,
-	OPTION_TIMEOUT,
-	OPTION_OUTPUT,
-	OPTION_PREFIX,
-	OPTION_REV,
-	OPTION_CONSISTENCY,
-	OPTION_LIMIT,
-	OPTION_SINCE,
-	OPTION_DRY_RUN,
-	OPTION_CONFIRM,
-	OPTION_EXCLUDE,
-	OPTION_KEYS_ONLY,
-	OPTION_COUNT_ONLY,
-	OPTION_LEARNER,
-	OPTION_LEASE,
-	OPTION_WATCH,
-	OPTION_SETTLE,
-	OPTION_TEST,
-	OPTION_ONCE,
-	OPTION_KEYS,
-	OPTION_TTL,
-	OPTION_RECURSIVE
-};
-
-static const struct option long_options[] = {
-	{"endpoints", required_argument, NULL, OPTION_ENDPOINTS},
-	{"secret", required_argument, NULL, OPTION_SECRET},
-	{"balance", required_argument, NULL, OPTION_BALANCE},
-	{"timeout", required_argument, NULL, OPTION_TIMEOUT},
-	{"output", required_argument, NULL, OPTION_OUTPUT},
-	{"prefix", no_argument, NULL, OPTION_PREFIX},
-	{"rev", required_argument, NULL, OPTION_REV},
-	{"consistency", required_argument, NULL, OPTION_CONSISTENCY},
-	{"limit", required_argument, NULL, OPTION_LIMIT},
-	{"since", required_argument, NULL, OPTION_SINCE},
-	{"dry-run", no_argument, NULL, OPTION_DRY_RUN},
-	{"confirm", required_argument, NULL, OPTION_CONFIRM},
-	{"exclude", required_argument, NULL, OPTION_EXCLUDE},
-	{"keys-only", no_argument, NULL, OPTION_KEYS_ONLY},
-	{"count-only", no_argument, NULL, OPTION_COUNT_ONLY},
-	{"learner", no_argument, NULL, OPTION_LEARNER},
-	{"lease", required_argument, NULL, OPTION_LEASE},
-	{"watch", no_argument, NULL, OPTION_WATCH},
-	{"settle", required_argument, NULL, OPTION_SETTLE},
-	{"test", required_argument, NULL, OPTION_TEST},
-	{"once", no_argument, NULL, OPTION_ONCE},
-	{"keys", no_argument, NULL, OPTION_KEYS},
-	{"ttl", required_argument, NULL, OPTION_TTL},
-	{"recursive", no_argument, NULL, OPTION_RECURSIVE},
-	{"help", no_argument, NULL, 'h'},
-	{"version", no_argument, NULL, 'V'},
-	{NULL, 0, NULL, 0}};
+/* getopt_long returns this number plus the index in `options` for an option without a letter. */
+#define OPTION_CODE_FIRST 256
 
 bool ctl_number_parse(const char *text, uint64_t *out)
 {
@@ -96,113 +43,6 @@ static bool choice_parse(const char *text, const char *no, const char *yes, bool
 {
 	*out = strcmp(text, yes) == 0;
 	return *out || strcmp(text, no) == 0;
-}
-
-/* Returns the bit in enum ctl_given for an option that takes no value. */
-static unsigned option_flag(int code)
-{
-	switch (code) {
-	case OPTION_PREFIX:
-		return GIVEN_PREFIX;
-	case OPTION_KEYS_ONLY:
-		return GIVEN_KEYS_ONLY;
-	case OPTION_COUNT_ONLY:
-		return GIVEN_COUNT_ONLY;
-	case OPTION_LEARNER:
-		return GIVEN_LEARNER;
-	case OPTION_WATCH:
-		return GIVEN_WATCH;
-	case OPTION_ONCE:
-		return GIVEN_ONCE;
-	case OPTION_KEYS:
-		return GIVEN_KEYS;
-	case OPTION_RECURSIVE:
-		return GIVEN_RECURSIVE;
-	default:
-		abort();
-	}
-}
-
-/* Stores one option. Returns false if its value is malformed. */
-static bool option_set(struct ctl_options *o, int code, const char *text)
-{
-	switch (code) {
-	case OPTION_ENDPOINTS:
-		o->endpoints = text;
-		return true;
-	case OPTION_SECRET:
-		o->secret = text;
-		return *text != '\0';
-	case OPTION_BALANCE:
-		return balance_policy_parse(text, &o->policy) == 0;
-	case OPTION_TIMEOUT:
-		return timeout_parse(text, &o->timeout_ns);
-	case OPTION_OUTPUT:
-		return choice_parse(text, "text", "json", &o->json);
-	case OPTION_REV:
-		o->given |= GIVEN_REV;
-		return ctl_number_parse(text, &o->rev);
-	case OPTION_CONSISTENCY:
-		o->given |= GIVEN_CONSISTENCY;
-		return choice_parse(text, "linearizable", "serial", &o->serial);
-	case OPTION_LIMIT:
-		o->given |= GIVEN_LIMIT;
-		return ctl_number_parse(text, &o->limit);
-	case OPTION_LEASE:
-		o->given |= GIVEN_LEASE;
-		return ctl_lease_parse(text, &o->lease);
-	case OPTION_SETTLE:
-		o->given |= GIVEN_SETTLE;
-		return quantity_duration(text, &o->settle_ns) == 0 &&
-		       o->settle_ns <= TIMEOUT_MAX_NS;
-	case OPTION_TEST:
-		o->given |= GIVEN_TEST;
-		o->test = text;
-		return *text != '\0';
-	case OPTION_TTL:
-		o->given |= GIVEN_TTL;
-		return ctl_number_parse(text, &o->ttl_s) && o->ttl_s > 0;
-	case 'h':
-		o->help = true;
-		return true;
-	case 'V':
-		o->version = true;
-		return true;
-	default:
-		o->given |= option_flag(code);
-		return true;
-	}
-}
-
-/* Stores an option of the commands log, rollback or publish. All other options go to option_set. */
-static bool option_set_any(struct ctl_options *o, int code, const char *text)
-{
-	int64_t ns;
-
-	switch (code) {
-	case OPTION_SINCE:
-		o->given |= GIVEN_SINCE;
-		o->since = text;
-		return revision_arg_parse(text, &(struct revision_arg){0});
-	case OPTION_DRY_RUN:
-		o->given |= GIVEN_DRY_RUN;
-		return true;
-	case OPTION_CONFIRM:
-		o->given |= GIVEN_CONFIRM;
-		if (quantity_duration(text, &ns) != 0 || ns <= 0 ||
-		    ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
-			return false;
-		o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
-		return true;
-	case OPTION_EXCLUDE:
-		o->given |= GIVEN_EXCLUDE;
-		if (o->excludes_count == CTL_EXCLUDES_MAX)
-			return false;
-		o->excludes[o->excludes_count++] = text;
-		return true;
-	default:
-		return option_set(o, code, text);
-	}
 }
 
 static void option_error(struct ctl_options *o, const char *what, const char *text)
@@ -238,6 +78,185 @@ static void option_refuse_slash(struct ctl_options *o, const char *text)
 			 "%s: write a name without a slash instead of \"%s\"", rule, text);
 }
 
+static bool set_endpoints(struct ctl_options *o, const char *text)
+{
+	o->endpoints = text;
+	return true;
+}
+
+static bool set_secret(struct ctl_options *o, const char *text)
+{
+	o->secret = text;
+	return *text != '\0';
+}
+
+static bool set_balance(struct ctl_options *o, const char *text)
+{
+	return balance_policy_parse(text, &o->policy) == 0;
+}
+
+static bool set_timeout(struct ctl_options *o, const char *text)
+{
+	return timeout_parse(text, &o->timeout_ns);
+}
+
+static bool set_output(struct ctl_options *o, const char *text)
+{
+	return choice_parse(text, "text", "json", &o->json);
+}
+
+static bool set_rev(struct ctl_options *o, const char *text)
+{
+	return ctl_number_parse(text, &o->rev);
+}
+
+static bool set_consistency(struct ctl_options *o, const char *text)
+{
+	return choice_parse(text, "linearizable", "serial", &o->serial);
+}
+
+static bool set_limit(struct ctl_options *o, const char *text)
+{
+	return ctl_number_parse(text, &o->limit);
+}
+
+static bool set_lease(struct ctl_options *o, const char *text)
+{
+	return ctl_lease_parse(text, &o->lease);
+}
+
+static bool set_settle(struct ctl_options *o, const char *text)
+{
+	return quantity_duration(text, &o->settle_ns) == 0 && o->settle_ns <= TIMEOUT_MAX_NS;
+}
+
+static bool set_test(struct ctl_options *o, const char *text)
+{
+	o->test = text;
+	return *text != '\0';
+}
+
+static bool set_ttl(struct ctl_options *o, const char *text)
+{
+	return ctl_number_parse(text, &o->ttl_s) && o->ttl_s > 0;
+}
+
+static bool set_since(struct ctl_options *o, const char *text)
+{
+	o->since = text;
+	return revision_arg_parse(text, &(struct revision_arg){0});
+}
+
+static bool set_confirm(struct ctl_options *o, const char *text)
+{
+	int64_t ns;
+
+	if (quantity_duration(text, &ns) != 0 || ns <= 0 ||
+	    ns > LEASE_TTL_S_MAX * INT64_C(1000000000))
+		return false;
+	o->confirm_s = (uint32_t)((ns + 999999999) / 1000000000);
+	return true;
+}
+
+static bool set_exclude(struct ctl_options *o, const char *text)
+{
+	if (strchr(text, '/'))
+		option_refuse_slash(o, text);
+	if (o->excludes_count == CTL_EXCLUDES_MAX)
+		return false;
+	o->excludes[o->excludes_count++] = text;
+	return true;
+}
+
+static bool set_help(struct ctl_options *o, const char *text)
+{
+	(void)text;
+	return o->help = true;
+}
+
+static bool set_version(struct ctl_options *o, const char *text)
+{
+	(void)text;
+	return o->version = true;
+}
+
+static const struct option_rule {
+	const char *name;
+	int has_arg; /* no_argument or required_argument. */
+	/* The option's bit in enum ctl_given, or 0 if all commands accept the option. */
+	unsigned given;
+	/* Stores the option, and returns false if its value is malformed. It is NULL if the bit in
+	 * `given` says everything. */
+	bool (*set)(struct ctl_options *o, const char *text);
+	char letter; /* The short form of the option, or 0. */
+} options[] = {
+	{"endpoints", required_argument, 0, set_endpoints, 0},
+	{"secret", required_argument, 0, set_secret, 0},
+	{"balance", required_argument, 0, set_balance, 0},
+	{"timeout", required_argument, 0, set_timeout, 0},
+	{"output", required_argument, 0, set_output, 0},
+	{"help", no_argument, 0, set_help, 'h'},
+	{"version", no_argument, 0, set_version, 'V'},
+	{"prefix", no_argument, GIVEN_PREFIX, NULL, 0},
+	{"rev", required_argument, GIVEN_REV, set_rev, 0},
+	{"consistency", required_argument, GIVEN_CONSISTENCY, set_consistency, 0},
+	{"limit", required_argument, GIVEN_LIMIT, set_limit, 0},
+	{"keys-only", no_argument, GIVEN_KEYS_ONLY, NULL, 0},
+	{"count-only", no_argument, GIVEN_COUNT_ONLY, NULL, 0},
+	{"learner", no_argument, GIVEN_LEARNER, NULL, 0},
+	{"once", no_argument, GIVEN_ONCE, NULL, 0},
+	{"keys", no_argument, GIVEN_KEYS, NULL, 0},
+	{"ttl", required_argument, GIVEN_TTL, set_ttl, 0},
+	{"lease", required_argument, GIVEN_LEASE, set_lease, 0},
+	{"recursive", no_argument, GIVEN_RECURSIVE, NULL, 0},
+	{"since", required_argument, GIVEN_SINCE, set_since, 0},
+	{"dry-run", no_argument, GIVEN_DRY_RUN, NULL, 0},
+	{"confirm", required_argument, GIVEN_CONFIRM, set_confirm, 0},
+	{"exclude", required_argument, GIVEN_EXCLUDE, set_exclude, 0},
+	{"watch", no_argument, GIVEN_WATCH, NULL, 0},
+	{"settle", required_argument, GIVEN_SETTLE, set_settle, 0},
+	{"test", required_argument, GIVEN_TEST, set_test, 0},
+};
+#define OPTIONS_COUNT (sizeof(options) / sizeof(*options))
+
+/* The table `options` in the form that getopt_long takes. */
+struct getopt_table {
+	struct option names[OPTIONS_COUNT + 1];
+	char letters[2 * OPTIONS_COUNT + 3];
+};
+
+static int option_code(size_t index)
+{
+	return options[index].letter ? options[index].letter : OPTION_CODE_FIRST + (int)index;
+}
+
+static void getopt_table_fill(struct getopt_table *t)
+{
+	*t = (struct getopt_table){.letters = "+:"};
+	char *end = t->letters + strlen(t->letters);
+
+	for (size_t i = 0; i < OPTIONS_COUNT; i++) {
+		const struct option_rule *rule = &options[i];
+		t->names[i] = (struct option){rule->name, rule->has_arg, NULL, option_code(i)};
+		if (rule->letter)
+			*end++ = rule->letter;
+		if (rule->letter && rule->has_arg)
+			*end++ = ':';
+	}
+}
+
+/* Stores the option for which getopt_long has returned `code`. */
+static void option_take(struct ctl_options *o, int code, const char *text)
+{
+	size_t i = 0;
+
+	while (option_code(i) != code)
+		i++;
+	o->given |= options[i].given;
+	if (options[i].set && !options[i].set(o, text))
+		option_value_error(o, options[i].name, text);
+}
+
 /* Returns true if the next argument starts the child command of `lock` or `on-change`. */
 static bool command_begins(char **args, int count)
 {
@@ -250,22 +269,21 @@ static bool command_begins(char **args, int count)
  */
 static void parse_arguments(int argc, char **argv, struct ctl_options *o)
 {
-	int index = 0;
+	struct getopt_table table;
 
+	getopt_table_fill(&table);
 	opterr = 0;
 	o->args = argv + 1;
 	while (optind < argc) {
 		int before = optind;
-		int code = getopt_long(argc, argv, "+:hV", long_options, &index);
+		int code = getopt_long(argc, argv, table.letters, table.names, NULL);
 		bool ended = code == -1 && optind > before && strcmp(argv[optind - 1], "--") == 0;
 		if (code == ':')
 			option_error(o, "needs a value", argv[optind - 1]);
 		else if (code == '?')
 			option_error(o, "unknown option", argv[optind - 1]);
-		else if (code == OPTION_EXCLUDE && strchr(optarg, '/'))
-			option_refuse_slash(o, optarg);
-		else if (code != -1 && !option_set_any(o, code, optarg))
-			option_value_error(o, long_options[index].name, optarg);
+		else if (code != -1)
+			option_take(o, code, optarg);
 		if (code != -1)
 			continue;
 		bool rest = ended || command_begins(o->args, o->args_count);

@@ -22,8 +22,10 @@ cmd/lib cmd/tallyfs cmd/tallyctl"
 # shellcheck disable=SC2086
 awk -v order="$(echo $order)" '
 function layer(path) { return substr(path, 1, index(path, "/") - 1) }
-# The backend counts as a part of store/mvcc.
-function folder(path) { sub(/(\/backend)?\/[^\/]*$/, "", path); return path }
+# A folder on the third level, such as store/mvcc/backend, counts as a part of its parent.
+function folder(path,    part) {
+	return split(path, part, "/") > 2 ? part[1] "/" part[2] : part[1]
+}
 function rank(path) { return ranks[path in home ? home[path] : folder(path)] }
 function say(what) { printf "%s:%d: %s\n", FILENAME, FNR, what; found = 1 }
 function is_private(header) {
