@@ -282,9 +282,9 @@ int fs_mount(struct store *s, const struct fs_config *config, struct fs **out, c
 	fs->lock_owners = lock_owners_new(fs);
 	fs->fences = fences_new();
 	fs->file_closed = writeback_file_closed;
-	uint64_t unpublished_max = fs->settings->max_file * UNPUBLISHED_FILES;
-	inodes_init(&fs->inodes, unpublished_max > UNPUBLISHED_BYTES_MIN ? unpublished_max
-									 : UNPUBLISHED_BYTES_MIN);
+	uint64_t dirty_max = fs->settings->max_file * DIRTY_LIMIT_FILES;
+	inodes_init(&fs->inodes,
+		    dirty_max > DIRTY_LIMIT_BYTES_MIN ? dirty_max : DIRTY_LIMIT_BYTES_MIN);
 	pthread_mutex_init(&fs->numbers_lock, NULL);
 	pthread_mutex_init(&fs->open_lock, NULL);
 	budget_init(&fs->open_budget, OPEN_BYTES_MAX);
@@ -345,9 +345,9 @@ static bool wait_idle(struct fs *fs, const struct timespec *until)
 {
 	fs->ending = true;
 	pthread_mutex_lock(&fs->idle_lock);
-	while (fs->under_way && pthread_cond_timedwait(&fs->idle, &fs->idle_lock, until) == 0)
+	while (fs->in_flight && pthread_cond_timedwait(&fs->idle, &fs->idle_lock, until) == 0)
 		;
-	bool idle = fs->under_way == 0;
+	bool idle = fs->in_flight == 0;
 	pthread_mutex_unlock(&fs->idle_lock);
 	return idle;
 }
@@ -435,7 +435,7 @@ void fs_free(struct fs *fs)
 	/* Stopping the page invalidation thread also answers the requests that were waiting for an
 	 * invalidation. */
 	page_inval_end(fs);
-	assert(fs->under_way == 0);
+	assert(fs->in_flight == 0);
 	if (fs->session)
 		fuse_session_destroy(fs->session);
 	inotify_end(fs->inotify);

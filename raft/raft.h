@@ -13,7 +13,7 @@
  * 3. Send `send_stored` when the save of step 1 and all earlier saves are durable.
  * 4. Apply `committed`.
  * 5. Read each `fetch` from the log, and answer it with raft_fetched.
- * 6. Release the reads up to `read_ticket` when `read_index` has been applied.
+ * 6. Release the reads up to `read_id` when `read_index` has been applied.
  * 7. Send a snapshot to each member in `snapshot`.
  *
  * Saves become durable in the order of their numbers. The calling code reports the last with
@@ -251,7 +251,7 @@ struct raft_ready {
 	uint32_t fetch_count;
 	bool read_ready;
 	/* All linearizable reads with an id up to this value have a confirmed read index. */
-	uint64_t read_ticket;
+	uint64_t read_id;
 	/* The linearizable reads that the leader has confirmed may be served once this log index
 	 * has been applied. */
 	uint64_t read_index;
@@ -360,7 +360,7 @@ void raft_attend(struct raft *r, uint64_t id);
 uint64_t raft_read(struct raft *r);
 /* Cancels all linearizable reads up to the given id, which raft_read returned, so that the core
  * stops retrying them. */
-void raft_read_forget(struct raft *r, uint64_t ticket);
+void raft_read_forget(struct raft *r, uint64_t read_id);
 
 /* Asks the leader for a read lease. `stamp` is a nonzero, increasing time on a clock of the calling
  * code, no later than the last raft_tick. Requests can be lost, so the calling code asks several

@@ -20,12 +20,12 @@
  * Returns the health problem that a member has reported about itself. The text is empty if the
  * member is down, because its last report is stale.
  */
-static const char *status_health(const struct survey_member *m)
+static const char *status_health(const struct overview_member *m)
 {
-	return survey_is_up(m) ? m->report.health : "";
+	return overview_is_up(m) ? m->report.health : "";
 }
 
-static bool status_is_unhealthy(const struct survey_member *m)
+static bool status_is_unhealthy(const struct overview_member *m)
 {
 	return *status_health(m) && strcmp(status_health(m), "ok") != 0;
 }
@@ -35,7 +35,7 @@ static bool status_is_unhealthy(const struct survey_member *m)
 static void status_number_cell(struct table *t, enum colour colour, int64_t number,
 			       const char *unit)
 {
-	if (number == SURVEY_UNKNOWN)
+	if (number == OVERVIEW_UNKNOWN)
 		table_cell(t, COLOUR_DIM, "-");
 	else
 		table_cell(t, colour, "%" PRId64 "%s", number, unit);
@@ -43,7 +43,7 @@ static void status_number_cell(struct table *t, enum colour colour, int64_t numb
 
 static void status_clock_cell(struct table *t, int64_t ahead_ns)
 {
-	if (ahead_ns == SURVEY_UNKNOWN)
+	if (ahead_ns == OVERVIEW_UNKNOWN)
 		table_cell(t, COLOUR_DIM, "-");
 	else if (llabs(ahead_ns) < SECOND_NS)
 		table_cell(t, COLOUR_NONE, "%+" PRId64 "ms", ahead_ns / 1000000);
@@ -51,31 +51,31 @@ static void status_clock_cell(struct table *t, int64_t ahead_ns)
 		table_cell(t, COLOUR_YELLOW, "%+.1fs", (double)ahead_ns / 1e9);
 }
 
-static void status_row(struct table *t, const struct survey *v, const struct survey_member *m)
+static void status_row(struct table *t, const struct overview *v, const struct overview_member *m)
 {
-	const struct survey_report *r = &m->report;
-	bool up = survey_is_up(m);
+	const struct member_report *r = &m->report;
+	bool up = overview_is_up(m);
 	enum colour plain = up ? COLOUR_NONE : COLOUR_DIM;
 	enum colour health = status_is_unhealthy(m) ? COLOUR_YELLOW : COLOUR_GREEN;
 	char size[QUANTITY_TEXT_BYTES];
 
 	table_cell(t, COLOUR_NONE, "%s", m->who.name);
 	table_cell(t, up ? health : COLOUR_RED, up ? "up" : "down");
-	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", survey_role(v, m));
-	status_number_cell(t, plain, survey_lag(v, m), "");
-	status_number_cell(t, COLOUR_YELLOW, survey_catch_up_percent(v, m), "%");
+	table_cell(t, up && m->id == v->leader ? COLOUR_BOLD : plain, "%s", overview_role(v, m));
+	status_number_cell(t, plain, overview_lag(v, m), "");
+	status_number_cell(t, COLOUR_YELLOW, overview_catch_up_percent(v, m), "%");
 	status_clock_cell(t, m->clock_ahead_ns);
 	table_cell(t, plain, "%s", r->version[0] ? r->version : "-");
 	table_cell(t, plain, "%s", r->version[0] ? quantity_size_text(r->data_bytes, size) : "-");
 	table_cell(t, r->disk_free_bytes < r->disk_bytes / 10 ? COLOUR_YELLOW : plain, "%s",
 		   r->disk_bytes ? quantity_size_text(r->disk_free_bytes, size) : "-");
-	status_number_cell(t, COLOUR_NONE,
-			   m->heard_ns == SURVEY_UNKNOWN ? SURVEY_UNKNOWN : m->heard_ns / SECOND_NS,
-			   "s");
+	status_number_cell(
+		t, COLOUR_NONE,
+		m->heard_ns == OVERVIEW_UNKNOWN ? OVERVIEW_UNKNOWN : m->heard_ns / SECOND_NS, "s");
 	table_row(t);
 }
 
-static void status_table(const struct survey *v)
+static void status_table(const struct overview *v)
 {
 	struct table t = table_begin(
 		"NAME STATE ROLE >LAG >CATCH-UP >CLOCK VERSION >DATA >DISK-FREE >HEARD");
@@ -86,7 +86,7 @@ static void status_table(const struct survey *v)
 	for (unsigned i = 0; i < v->count; i++)
 		status_row(&t, v, &v->members[i]);
 	table_end(&t);
-	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (!status_is_unhealthy(m))
 			continue;
 		if (first)
@@ -108,36 +108,36 @@ static void status_set_text(json_t *object, const char *name, const char *text)
 static void status_set_number(json_t *object, const char *name, int64_t number, int64_t unit)
 {
 	json_object_set_new(object, name,
-			    number == SURVEY_UNKNOWN ? json_null() : json_integer(number / unit));
+			    number == OVERVIEW_UNKNOWN ? json_null() : json_integer(number / unit));
 }
 
-static json_t *status_member_json(const struct survey *v, const struct survey_member *m)
+static json_t *status_member_json(const struct overview *v, const struct overview_member *m)
 {
-	const struct survey_report *r = &m->report;
+	const struct member_report *r = &m->report;
 	json_t *object = json_pack("{s:o}", "id", ctl_json_hex(m->id));
 
 	status_set_text(object, "name", m->who.name);
 	status_set_text(object, "address", m->who.address);
-	status_set_text(object, "state", survey_is_up(m) ? "up" : "down");
-	status_set_text(object, "role", survey_role(v, m));
+	status_set_text(object, "state", overview_is_up(m) ? "up" : "down");
+	status_set_text(object, "role", overview_role(v, m));
 	status_set_text(object, "health", status_health(m));
-	status_set_number(object, "revision", r->version[0] ? (int64_t)r->revision : SURVEY_UNKNOWN,
-			  1);
-	status_set_number(object, "lag", survey_lag(v, m), 1);
-	status_set_number(object, "catch_up_percent", survey_catch_up_percent(v, m), 1);
+	status_set_number(object, "revision",
+			  r->version[0] ? (int64_t)r->revision : OVERVIEW_UNKNOWN, 1);
+	status_set_number(object, "lag", overview_lag(v, m), 1);
+	status_set_number(object, "catch_up_percent", overview_catch_up_percent(v, m), 1);
 	status_set_number(object, "clock_offset_ms", m->clock_ahead_ns, 1000000);
 	status_set_text(object, "version", r->version);
 	status_set_number(object, "data_bytes",
-			  r->version[0] ? (int64_t)r->data_bytes : SURVEY_UNKNOWN, 1);
+			  r->version[0] ? (int64_t)r->data_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "disk_free_bytes",
-			  r->disk_bytes ? (int64_t)r->disk_free_bytes : SURVEY_UNKNOWN, 1);
+			  r->disk_bytes ? (int64_t)r->disk_free_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "disk_bytes",
-			  r->disk_bytes ? (int64_t)r->disk_bytes : SURVEY_UNKNOWN, 1);
+			  r->disk_bytes ? (int64_t)r->disk_bytes : OVERVIEW_UNKNOWN, 1);
 	status_set_number(object, "heard_ms", m->heard_ns, 1000000);
 	return object;
 }
 
-static void status_json(const struct survey *v)
+static void status_json(const struct overview *v)
 {
 	const char *leader = "";
 	json_t *object = json_pack("{s:o}", "cluster_id", ctl_json_hex(v->cluster_id));
@@ -161,7 +161,7 @@ static void status_json(const struct survey *v)
  * leader, because a partitioned node reports all other members as down. If it returns false, `call`
  * holds the error.
  */
-static bool status_fetch(struct ctl *ctl, struct client_call *call, struct survey *v)
+static bool status_fetch(struct ctl *ctl, struct client_call *call, struct overview *v)
 {
 	const struct rpc_request r = {.type = REQUEST_MEMBER_LIST, .limit = 1};
 	int count = (int)client_endpoints(ctl->client);
@@ -172,7 +172,7 @@ static bool status_fetch(struct ctl *ctl, struct client_call *call, struct surve
 		if (ctl_call_interruptible(ctl, call, &r) != 0)
 			break;
 		found |= call->response.error == 0 && call->response.count > 0 &&
-			 survey_decode(call->response.text, v) == 0;
+			 overview_decode(call->response.text, v) == 0;
 		if (found && v->leader != 0)
 			break;
 		call->endpoint = (call->endpoint + 1) % count;
@@ -190,7 +190,7 @@ static int status_report_failure(struct ctl *ctl, const struct client_call *call
 }
 
 /* Starts a new screen of `status --watch`. `v` is NULL if no node has answered. */
-static void status_title(const struct survey *v, bool first)
+static void status_title(const struct overview *v, bool first)
 {
 	time_t now = time(NULL);
 	struct tm tm;
@@ -209,7 +209,7 @@ int ctl_status(struct ctl *ctl)
 	static char screen[16384];
 	bool watch = ctl->options->given & GIVEN_WATCH;
 	struct client_call call = {.endpoint = CLIENT_ANY};
-	struct survey v;
+	struct overview v;
 	int status = CTL_DONE;
 
 	/* Buffer each screen and write it at once, so that the terminal does not flicker. */

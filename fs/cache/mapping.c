@@ -67,9 +67,9 @@ static int mapping_save_page(struct inode *n, uint64_t offset, const uint8_t *pa
 
 	if (mapping_base(m, offset))
 		return 0;
-	if (!budget_allows(n->file.unpublished, uid, PAGE_BYTES))
+	if (!budget_allows(n->file.dirty_budget, uid, PAGE_BYTES))
 		return -ENOSPC;
-	budget_count(n->file.unpublished, &m->part, uid, m->part.bytes + PAGE_BYTES);
+	budget_count(n->file.dirty_budget, &m->part, uid, m->part.bytes + PAGE_BYTES);
 	uint8_t *base = malloc(PAGE_BYTES);
 	if (!base)
 		abort();
@@ -118,7 +118,7 @@ void mapping_drop_bases(struct inode *n)
 	free(m->bases);
 	m->bases = NULL;
 	m->bases_count = 0;
-	budget_count(n->file.unpublished, &m->part, m->part.uid, 0);
+	budget_count(n->file.dirty_budget, &m->part, m->part.uid, 0);
 }
 
 void mapping_cached(struct inode *n, uint64_t offset, const void *data, size_t size)

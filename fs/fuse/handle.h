@@ -73,7 +73,7 @@ struct handle {
 	bool fenced;
 	/* The id of the lock lease under which this handle has claimed the file as shared memory,
 	 * or 0. The claim keeps other machines from mapping the file (mapping_claim.h). */
-	uint64_t claim_session;
+	uint64_t claim_lease;
 
 	/* The entry that blocks changes to the file if this handle's locks are lost (fence.h), or
 	 * NULL if the handle has no locks. The mutex in fence.c guards this field. */

@@ -36,10 +36,10 @@ struct fs {
 	struct follow *changes;
 	/* True if the idle timer is armed. That timer writes back dirty files that have had no
 	 * recent write. */
-	atomic_bool publish_timer;
+	atomic_bool writeback_timer;
 	/* The time at which the idle timer next checks the dirty files, or 0 if it is not chosen
 	 * yet. */
-	int64_t publish_timer_ns;
+	int64_t writeback_timer_ns;
 	struct names *names;
 	struct offload *offload;
 	/* The state of -o inotify, or NULL if the option is off. */
@@ -109,7 +109,7 @@ struct fs {
 	int init_error;       /* The error in the reply to INIT, or 0. */
 	/* The number of writes to /dev/fuse in flight (connection.c). */
 	atomic_uint writers;
-	_Atomic uint64_t under_way; /* The number of requests in flight. */
+	_Atomic uint64_t in_flight; /* The number of requests in flight. */
 	/* True during shutdown. The last request in flight then signals `idle`. */
 	atomic_bool ending;
 	pthread_mutex_t idle_lock;

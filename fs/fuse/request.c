@@ -29,7 +29,7 @@ struct request *request_new(struct fs *fs, fuse_req_t req)
 		rq->call = metrics_take();
 		rq->arrived_ns = clock_mono_ns();
 	}
-	fs->under_way++;
+	fs->in_flight++;
 	return rq;
 }
 
@@ -48,7 +48,7 @@ static void request_unref(struct request *rq)
 	free(rq->ask);
 	pthread_mutex_destroy(&rq->lock);
 	free(rq);
-	if (atomic_fetch_sub(&fs->under_way, 1) != 1 || !fs->ending)
+	if (atomic_fetch_sub(&fs->in_flight, 1) != 1 || !fs->ending)
 		return;
 	pthread_mutex_lock(&fs->idle_lock);
 	pthread_cond_broadcast(&fs->idle);
@@ -119,9 +119,9 @@ static bool request_scope(struct store_op *op, struct store_scope *out)
 }
 
 /* Starts a store operation. It submits the command `c`, or waits for the command of the background
- * request `heir`, or calls `wait`. The operation may complete on another thread before this
+ * request `detached`, or calls `wait`. The operation may complete on another thread before this
  * function returns. The extra reference keeps `rq` alive, and `stage` detects that case. */
-static bool request_start_op(struct request *rq, struct request *heir, const struct command *c,
+static bool request_start_op(struct request *rq, struct request *detached, const struct command *c,
 			     void (*wait)(struct store *s, struct store_op *op), request_step *next)
 {
 	bool launched = true;
@@ -137,15 +137,15 @@ static bool request_start_op(struct request *rq, struct request *heir, const str
 	uint32_t stage = rq->stage;
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, request_on_interrupt, rq);
-	if (heir && c) {
-		heir->op.done = request_op_done;
-		heir->next = next;
-		rq->op.heir = &heir->op;
+	if (detached && c) {
+		detached->op.done = request_op_done;
+		detached->next = next;
+		rq->op.successor = &detached->op;
 	}
 	if (c)
 		store_submit(rq->fs->store, c, &rq->op);
-	else if (heir)
-		launched = store_join(rq->fs->store, &heir->op, &rq->op);
+	else if (detached)
+		launched = store_join(rq->fs->store, &detached->op, &rq->op);
 	else
 		wait(rq->fs->store, &rq->op);
 	pthread_mutex_lock(&rq->lock);
@@ -200,15 +200,15 @@ void request_submit(struct request *rq, const struct command *c, request_step *n
 	request_start_op(rq, NULL, c, NULL, next);
 }
 
-void request_submit_detachable(struct request *rq, struct request *heir, const struct command *c,
-			       request_step *next)
+void request_submit_detachable(struct request *rq, struct request *detached,
+			       const struct command *c, request_step *next)
 {
-	request_start_op(rq, heir, c, NULL, next);
+	request_start_op(rq, detached, c, NULL, next);
 }
 
-bool request_join(struct request *rq, struct request *heir, request_step *next)
+bool request_join(struct request *rq, struct request *detached, request_step *next)
 {
-	return request_start_op(rq, heir, NULL, NULL, next);
+	return request_start_op(rq, detached, NULL, NULL, next);
 }
 
 struct command request_command(const struct request *rq, enum command_type type)

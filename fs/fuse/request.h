@@ -112,13 +112,13 @@ bool request_may_be_behind(const struct request *rq);
 /* Proposes a command; its result is in rq->op.result when `next` is called. */
 void request_submit(struct request *rq, const struct command *c, request_step *next);
 /* Like request_submit, but the command survives a timeout or signal (rq->op.inherited). The
- * background request `heir` then takes the command over, and `next` is called again, for `heir`,
+ * background request `detached` then takes the command over, and `next` is called again, for `detached`,
  * with the outcome. */
-void request_submit_detachable(struct request *rq, struct request *heir, const struct command *c,
-			       request_step *next);
-/* Makes `rq` wait for the command that the background request `heir` has taken over. Returns false
- * and does nothing if `heir` is not waiting for a command (store_join). */
-bool request_join(struct request *rq, struct request *heir, request_step *next);
+void request_submit_detachable(struct request *rq, struct request *detached,
+			       const struct command *c, request_step *next);
+/* Makes `rq` wait for the command that the background request `detached` has taken over. Returns false
+ * and does nothing if `detached` is not waiting for a command (store_join). */
+bool request_join(struct request *rq, struct request *detached, request_step *next);
 /* Returns a command of this type with the caller's uid and gid, and defaults in all other
  * fields. */
 struct command request_command(const struct request *rq, enum command_type type);

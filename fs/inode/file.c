@@ -25,8 +25,8 @@ void file_init(struct file *f, const struct record *r, uint64_t rev)
  * change to a write buffer. */
 static void charge_dirty_bytes(struct file *f)
 {
-	if (f->unpublished)
-		budget_count(f->unpublished, &f->part, f->part.uid,
+	if (f->dirty_budget)
+		budget_count(f->dirty_budget, &f->part, f->part.uid,
 			     write_buffer_cost(&f->sent) + write_buffer_cost(&f->written));
 }
 
@@ -198,11 +198,11 @@ int file_admit(struct file *f, struct store *s, uint32_t uid, uint64_t size, uin
 		return error;
 	if (size > store_settings(s)->max_file)
 		return -EFBIG;
-	if (!budget_allows(f->unpublished, uid, bytes))
+	if (!budget_allows(f->dirty_budget, uid, bytes))
 		return -ENOSPC;
 	error = size > file_size(f) && size > stored ? store_admit(s, size - stored, uid) : 0;
 	if (!error)
-		budget_count(f->unpublished, &f->part, uid, f->part.bytes);
+		budget_count(f->dirty_budget, &f->part, uid, f->part.bytes);
 	return error;
 }
 

@@ -17,10 +17,10 @@
 
 #include <pthread.h>
 
-/* A mount's dirty data is limited to UNPUBLISHED_FILES times the maximum file size, but the limit
- * is at least UNPUBLISHED_BYTES_MIN. A file's dirty data is charged to the user who wrote last. */
-#define UNPUBLISHED_FILES 16u
-#define UNPUBLISHED_BYTES_MIN (UINT64_C(1) << 30)
+/* A mount's dirty data is limited to DIRTY_LIMIT_FILES times the maximum file size, but the limit
+ * is at least DIRTY_LIMIT_BYTES_MIN. A file's dirty data is charged to the user who wrote last. */
+#define DIRTY_LIMIT_FILES 16u
+#define DIRTY_LIMIT_BYTES_MIN (UINT64_C(1) << 30)
 
 struct file {
 	pthread_mutex_t lock; /* This lock guards the fields below. */
@@ -40,7 +40,7 @@ struct file {
 	struct write_buffer sent;
 	struct write_buffer written;
 	/* The memory budget for dirty data, against which both write buffers count, or NULL. */
-	struct budget *unpublished;
+	struct budget *dirty_budget;
 	/* The memory that this file currently counts against the budget for dirty data. */
 	struct budget_part part;
 	struct attr_change sent_attr;

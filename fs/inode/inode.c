@@ -16,13 +16,13 @@
 #define CHAIN_COST 256u
 #define SWEEP_SLOTS 64u
 
-void inodes_init(struct inodes *t, uint64_t unpublished_max)
+void inodes_init(struct inodes *t, uint64_t dirty_max)
 {
 	*t = (struct inodes){.buckets_count = BUCKETS_MIN};
 	pthread_mutex_init(&t->lock, NULL);
 	node_ids_init(&t->ids);
 	budget_init(&t->budget, INODES_BYTES_MAX);
-	budget_init(&t->unpublished, unpublished_max);
+	budget_init(&t->dirty_budget, dirty_max);
 	t->buckets = calloc(t->buckets_count, sizeof(*t->buckets));
 	if (!t->buckets)
 		abort();
@@ -54,7 +54,7 @@ static uint64_t hash_ino(uint64_t ino)
 	return h ^ h >> 32;
 }
 
-static uint64_t hash_place(const struct inode *parent, const char *name)
+static uint64_t hash_name(const struct inode *parent, const char *name)
 {
 	uint64_t h = UINT64_C(0xcbf29ce484222325) ^ (uint64_t)(uintptr_t)parent;
 
@@ -72,7 +72,7 @@ static uint64_t hash_past(uint64_t ino, uint64_t rev)
  * old revisions by inode number and revision. Other inodes are never searched for. */
 static struct inode **bucket_of(const struct inodes *t, const struct inode *n)
 {
-	uint64_t hash = n->found ? hash_place(n->parent, n->name)
+	uint64_t hash = n->found ? hash_name(n->parent, n->name)
 			: n->kind == INODE_PAST
 				? hash_past(n->ino, n->rev)
 				: hash_ino(n->kind == INODE_FILE ? n->ino : n->number);
@@ -178,7 +178,7 @@ static void inode_set_name(struct inode *n, struct inode *parent, const char *na
 
 static struct inode *dir_find(const struct inodes *t, const struct inode *parent, const char *name)
 {
-	struct inode *n = t->buckets[hash_place(parent, name) & (t->buckets_count - 1)];
+	struct inode *n = t->buckets[hash_name(parent, name) & (t->buckets_count - 1)];
 
 	while (n && !(n->found && n->parent == parent && strcmp(n->name, name) == 0))
 		n = n->next;
@@ -293,7 +293,7 @@ void inodes_done(struct inodes *t)
 	free(t->buckets);
 	node_ids_done(&t->ids);
 	budget_done(&t->budget);
-	budget_done(&t->unpublished);
+	budget_done(&t->dirty_budget);
 	pthread_mutex_destroy(&t->lock);
 }
 
@@ -408,7 +408,7 @@ static struct inode *version_find(const struct inodes *t, uint64_t ino, uint64_t
 
 	for (struct inode *n = t->buckets[hash_ino(ino) & (t->buckets_count - 1)]; n; n = n->next) {
 		bool stands = n->kind == INODE_FILE && n->ino == ino && !n->apart &&
-			      (n->file.version == version || (mine && n->publishing));
+			      (n->file.version == version || (mine && n->writing_back));
 		if (stands && (!best || n->writers > best->writers))
 			best = n;
 	}
@@ -437,7 +437,7 @@ struct inode *inode_file(struct inodes *t, const struct record *r, bool mine)
 		n->named_revision = r->modified.main;
 		n->cached.permissions = permissions_of(r);
 		file_init(&n->file, r, 0);
-		n->file.unpublished = &t->unpublished;
+		n->file.dirty_budget = &t->dirty_budget;
 		table_add(t, n);
 	}
 	pthread_mutex_unlock(&t->lock);
@@ -484,7 +484,7 @@ struct inode *inode_create(struct inodes *t, struct inode *parent, const char *n
 	n->ino = r->ino;
 	n->cached.permissions = permissions_of(r);
 	file_init(&n->file, r, 0);
-	n->file.unpublished = &t->unpublished;
+	n->file.dirty_budget = &t->dirty_budget;
 	inode_set_name(n, parent, name);
 	table_add(t, n);
 	pthread_mutex_unlock(&t->lock);
@@ -601,7 +601,7 @@ void inode_remove(struct inodes *t, struct inode *n)
 	pthread_mutex_unlock(&t->lock);
 }
 
-static struct inode *place_find(const struct inodes *t, const struct inode *parent,
+static struct inode *find_child(const struct inodes *t, const struct inode *parent,
 				const char *name)
 {
 	struct inode *n = created_find(t, parent, name);
@@ -613,7 +613,7 @@ void inode_rename(struct inodes *t, struct inode *parent, const char *name, stru
 		  const char *name2, bool exchange)
 {
 	pthread_mutex_lock(&t->lock);
-	struct inode *n = place_find(t, parent, name), *other = place_find(t, parent2, name2);
+	struct inode *n = find_child(t, parent, name), *other = find_child(t, parent2, name2);
 	if (other && exchange)
 		inode_move(t, other, parent, name);
 	else if (other)

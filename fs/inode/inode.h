@@ -172,20 +172,20 @@ struct inode {
 	/* --- Writeback (fs/sync/writeback.h). file.lock guards all but reads of atomics. --- */
 	/* The id of the lease of the file lock under which the pending writes were made, or 0. The
 	 * cluster commits them only while that lease lasts. */
-	uint64_t session;
-	/* Like `session`, but for the writes that the writeback in flight carries: the id of their
+	uint64_t lease;
+	/* Like `lease`, but for the writes that the writeback in flight carries: the id of their
 	 * file lock's lease, or 0. */
-	uint64_t sent_session;
+	uint64_t sent_lease;
 	/* This counter numbers the file's writebacks. */
 	uint64_t generation;
 	/* The sequence number (`generation`) of the last writeback that succeeded. */
 	uint64_t published;
 	/* True while a writeback is in flight. */
-	atomic_bool publishing;
+	atomic_bool writing_back;
 	/* True if the last writeback failed, and its caller got the error. */
 	bool failed;
 	/* True if a background writeback failed. The timer retries it. */
-	bool owed;
+	bool needs_retry;
 	/* True if a program has closed the file with uncommitted changes, so that a failed
 	 * writeback can't be reported to it. */
 	bool unreported;
@@ -199,7 +199,7 @@ struct inode {
 	struct request *waiting;
 	/* The background request that awaits the writeback's outcome after its caller
 	 * has stopped waiting. It is NULL if no writeback is in flight. */
-	struct request *heir;
+	struct request *detached;
 	struct held held;
 	/* The monotonic time of an open with O_TRUNC. A writeback resets it to 0. */
 	int64_t emptied_ns;
@@ -207,7 +207,7 @@ struct inode {
 	bool marked;
 	/* True if a close(2) has left the pending changes uncommitted, and no write has
 	 * followed. */
-	bool put_off;
+	bool close_deferred;
 	/* The monotonic time of the last write. */
 	int64_t written_ns;
 
@@ -269,12 +269,12 @@ struct inodes {
 	struct budget budget;
 
 	/* The budget for the dirty data of all files. It has its own lock. */
-	struct budget unpublished;
+	struct budget dirty_budget;
 	struct inode root;
 };
 
-/* Initializes the table. `unpublished_max` limits the dirty data of all files, in bytes. */
-void inodes_init(struct inodes *t, uint64_t unpublished_max);
+/* Initializes the table. `dirty_max` limits the dirty data of all files, in bytes. */
+void inodes_init(struct inodes *t, uint64_t dirty_max);
 /* Frees the table and all remaining inodes. No other thread may use the table. */
 void inodes_done(struct inodes *t);
 

@@ -237,7 +237,7 @@ static void setattr_submit(struct request *rq, int error)
 	}
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
-		bool waits = n->publishing;
+		bool waits = n->writing_back;
 		if (!waits)
 			setattr_prepare(rq, &a, &c);
 		pthread_mutex_unlock(&n->file.lock);
@@ -262,7 +262,7 @@ static void truncate_reply(struct request *rq, int error)
 
 	if (error) {
 		pthread_mutex_lock(&n->file.lock);
-		if (!n->owed)
+		if (!n->needs_retry)
 			writeback_discard(rq->fs, n, NULL);
 		pthread_mutex_unlock(&n->file.lock);
 		request_reply(rq, error);
@@ -290,7 +290,7 @@ static void truncate_file(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	if (n->publishing) {
+	if (n->writing_back) {
 		pthread_mutex_unlock(&n->file.lock);
 		writeback_await(rq, truncate_file);
 		return;
@@ -346,7 +346,7 @@ static bool joins_content(const struct request *rq, bool *own)
 	if (f->unlinked || !f->version)
 		return true;
 	bool alone = may_join(&f->attr, rq->uid) && may_join(&f->sent_attr, rq->uid);
-	return *own && alone && (n->publishing || file_pending(f));
+	return *own && alone && (n->writing_back || file_pending(f));
 }
 
 /* The ways in which an attribute change reaches the store while the file has pending content. */
@@ -423,7 +423,7 @@ static void setattr_file(struct request *rq, int error)
 	bool gone = n->file.unlinked, made = !n->file.version;
 	/* A permission change waits for a writeback in flight. That writeback may alter the
 	 * permissions in the store, which decide when this change is committed. */
-	waits = waits || (n->publishing && !made && a.mask & SET_PERMISSIONS);
+	waits = waits || (n->writing_back && !made && a.mask & SET_PERMISSIONS);
 	enum route route = joins_content(rq, &own) ? ROUTE_CLOSE : ROUTE_AHEAD;
 	if (route == ROUTE_CLOSE && !gone && made)
 		route = own ? ROUTE_CLOSE : ROUTE_NOW;

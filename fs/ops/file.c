@@ -199,7 +199,7 @@ static void fallocate_file(struct request *rq, int error)
 			punch_hole(fs, rq->handle, offset, rq->size, fuse_req_ctx(rq->req)));
 	else if (rq->flags)
 		error = -EOPNOTSUPP;
-	else if (end > file_size(&n->file) && !(waits = n->publishing) &&
+	else if (end > file_size(&n->file) && !(waits = n->writing_back) &&
 		 !(error = file_admit(&n->file, fs->store, rq->handle->uid, end, 0))) {
 		permission_before_write(fs, n, fuse_req_ctx(rq->req));
 		error = record_write_result(fs, rq->handle, file_truncate(&n->file, end, rq->uid));
@@ -278,7 +278,7 @@ static bool flush_starts_writeback(const struct handle *h, pid_t thread)
 {
 	const struct inode *n = h->inode;
 	bool data = file_has_data(&n->file), wrote = h->wrote > n->published;
-	bool sent = wrote && n->publishing && h->wrote <= n->generation;
+	bool sent = wrote && n->writing_back && h->wrote <= n->generation;
 	/* If only attributes are pending, the close of any handle commits them, since any
 	 * descriptor may have set them. */
 	bool own = sent || (data && (wrote || write_buffer_empty(&n->file.written)));
@@ -302,7 +302,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	fence_remove_lost(fs, h, file->lock_owner);
 	pthread_mutex_lock(&n->file.lock);
 	int error = h->refused ? h->refused : locks_lost(fs, h) ? -EIO : 0, lost = n->lost;
-	bool pending = file_pending(&n->file) || n->publishing;
+	bool pending = file_pending(&n->file) || n->writing_back;
 	/* If an earlier close of this handle has left a held save (held_save.h), each further close
 	 * sends its changes too. Any of these closes may be the last one. */
 	bool publish = !error && pending && h->writes &&
@@ -313,7 +313,7 @@ void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 		 * file. */
 		writeback_discard(fs, n, h);
 	} else if (pending && h->writes && !publish && !unlocks) {
-		n->put_off = true;
+		n->close_deferred = true;
 		n->failed = false;
 	}
 	h->may_end_empty = h->flushed = true;
@@ -345,7 +345,7 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 	if (n->kind == INODE_FILE) {
 		pthread_mutex_lock(&n->file.lock);
 		bool wrote = h->wrote > n->generation;
-		held = held_save_release(n, h) && held_save_is_current(n) && !n->publishing;
+		held = held_save_release(n, h) && held_save_is_current(n) && !n->writing_back;
 		wrote = wrote || held;
 		/* This handle's write or close may have failed, and the pending changes are then
 		 * discarded. If only a different handle got an error, they are kept if this handle
@@ -359,7 +359,7 @@ void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *file)
 			 * does not matter for changes that the cluster already stores as a held
 			 * save. */
 			n->unreported |= !(held && n->held.parts) && h->wrote > n->published &&
-					 (n->publishing || file_pending(&n->file));
+					 (n->writing_back || file_pending(&n->file));
 		}
 		/* Later changes are committed by another handle's close, or by the idle timer. */
 		n->writers -= h->writes;

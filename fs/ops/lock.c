@@ -79,7 +79,7 @@ static void getlk_now(struct request *rq, int error)
 		request_reply(rq, error);
 		return;
 	}
-	want->session = lock_lease_current(rq->fs->lock_lease);
+	want->lease = lock_lease_current(rq->fs->lock_lease);
 	want->ino = rq->inode->ino;
 	if (want->ino && locks_conflict(store_locks(rq->fs->store), want, &found)) {
 		out.l_type = found.exclusive ? F_WRLCK : F_RDLCK;

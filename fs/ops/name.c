@@ -273,15 +273,15 @@ static void unlink_created(struct request *rq, int error)
 		return;
 	}
 	pthread_mutex_lock(&n->file.lock);
-	bool published = n->file.version, publishing = !published && n->publishing;
-	if (!published && !publishing) {
+	bool published = n->file.version, writing_back = !published && n->writing_back;
+	if (!published && !writing_back) {
 		if (n->held.number)
 			c = held_save_take(rq->fs, n, false);
 		c.reservation = writeback_unlink(rq->fs, n);
 		rq->inode->names_ns = clock_wall_ns();
 	}
 	pthread_mutex_unlock(&n->file.lock);
-	if (publishing) {
+	if (writing_back) {
 		rq->inode = n;
 		writeback_await(rq, unlink_created);
 	} else if (published) {

@@ -80,7 +80,7 @@ static int open_file(struct request *rq, struct inode *n, struct handle **out)
 	}
 	pthread_mutex_lock(&n->file.lock);
 	error = n->executors ? -ETXTBSY
-		: n->publishing && !held_save_is_committing(n)
+		: n->writing_back && !held_save_is_committing(n)
 			? -EAGAIN
 			: fence_write(rq->fs, n, *out, rq->uid);
 	if (!error) {
@@ -391,11 +391,11 @@ static void create_numbered(struct request *rq, int error)
 static int create_fenced(struct request *rq)
 {
 	char key[INODE_KEY_SIZE];
-	uint64_t session;
+	uint64_t lease;
 	int size =
 		fence_any(rq->fs) ? inode_key(&rq->fs->inodes, rq->inode, rq->name, key, NULL) : 0;
 
-	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &session)
+	return size > 0 ? fence_name(rq->fs, (struct span){key, (size_t)size}, 0, rq->uid, &lease)
 			: 0;
 }
 

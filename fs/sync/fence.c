@@ -71,7 +71,7 @@ static struct fence_bucket *fence_bucket(struct fences *t, uint64_t ino)
 
 static bool fence_is_lost(struct fs *fs, const struct fence *f)
 {
-	return !lock_lease_valid(fs->lock_lease, f->lock.session);
+	return !lock_lease_valid(fs->lock_lease, f->lock.lease);
 }
 
 /* --- adding and removing --- */
@@ -179,13 +179,13 @@ bool fence_is_for_all(struct fs *fs, const struct handle *h)
 
 /* Lets the pending writes of `n` commit even after the lock lease ends, if the file has no fence
  * left. Returns whether a writeback in flight still depends on that lease. */
-static bool fence_detach(struct fs *fs, struct inode *n, uint64_t session)
+static bool fence_detach(struct fs *fs, struct inode *n, uint64_t lease)
 {
 	pthread_mutex_lock(&n->file.lock);
-	if (n->session == session && !fence_exists(fs, n->ino) &&
-	    lock_lease_valid(fs->lock_lease, session))
-		n->session = 0;
-	bool in_flight = n->publishing && n->sent_session == session;
+	if (n->lease == lease && !fence_exists(fs, n->ino) &&
+	    lock_lease_valid(fs->lock_lease, lease))
+		n->lease = 0;
+	bool in_flight = n->writing_back && n->sent_lease == lease;
 	pthread_mutex_unlock(&n->file.lock);
 	return in_flight;
 }
@@ -200,17 +200,17 @@ static void fence_writeback_done(struct request *rq, int error)
 
 /* Keeps the lock lease alive until the writeback in flight ends. Otherwise the mount could revoke
  * the unused lease first, and the writeback would fail. Takes over the reference to `n`. */
-static void fence_retain_lease(struct fs *fs, struct inode *n, uint64_t session)
+static void fence_retain_lease(struct fs *fs, struct inode *n, uint64_t lease)
 {
 	struct request *rq = request_new(fs, NULL);
 
 	rq->inode = rq->held = n;
-	rq->number = session;
+	rq->number = lease;
 	lock_lease_use(fs->lock_lease, 1);
 	writeback_await(rq, fence_writeback_done);
 }
 
-void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
+void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease)
 {
 	struct fences *t = fs->fences;
 	struct inode **inodes = NULL;
@@ -228,8 +228,8 @@ void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session)
 	pthread_mutex_unlock(&t->lock);
 	size_t count = inodes_of(&fs->inodes, ino, &inodes);
 	for (size_t i = 0; i < count; i++) {
-		if (fence_detach(fs, inodes[i], session))
-			fence_retain_lease(fs, inodes[i], session);
+		if (fence_detach(fs, inodes[i], lease))
+			fence_retain_lease(fs, inodes[i], lease);
 		else
 			inode_put(&fs->inodes, inodes[i]);
 	}
@@ -257,7 +257,7 @@ static bool fence_applies(const struct fence *f, uint32_t uid)
 
 /* Checks whether a lost lock on the file `ino` forbids this user to change the file. The caller
  * holds the table's mutex. */
-static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *session)
+static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t *lease)
 {
 	for (struct fence *f = LIST_FIRST(fence_bucket(fs->fences, ino)); f;
 	     f = LIST_NEXT(f, by_ino)) {
@@ -265,7 +265,7 @@ static int fence_check_file(struct fs *fs, uint64_t ino, uint32_t uid, uint64_t 
 			continue;
 		if (fence_is_lost(fs, f))
 			return fence_refuse(f);
-		*session = f->lock.session;
+		*lease = f->lock.lease;
 	}
 	return 0;
 }
@@ -282,14 +282,14 @@ static int fence_check_key(struct fs *fs, struct span key, uint32_t uid)
 	return 0;
 }
 
-int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *session)
+int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *lease)
 {
 	struct fences *t = fs->fences;
 
 	if (!t->count)
 		return 0;
 	pthread_mutex_lock(&t->lock);
-	int error = fence_check_file(fs, ino, uid, session);
+	int error = fence_check_file(fs, ino, uid, lease);
 	if (!error)
 		error = fence_check_key(fs, key, uid);
 	pthread_mutex_unlock(&t->lock);
@@ -297,7 +297,7 @@ int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint6
 }
 
 static int fence_check_inode(struct fs *fs, const struct inode *n, const struct handle *h,
-			     uint32_t uid, uint64_t *session)
+			     uint32_t uid, uint64_t *lease)
 {
 	struct fences *t = fs->fences;
 	char key[MVCC_KEY_MAX];
@@ -309,19 +309,19 @@ static int fence_check_inode(struct fs *fs, const struct inode *n, const struct 
 	 * fence_write has already checked that the lease of this handle's lock is valid. */
 	bool holds = h && h->fence && h->lock_lease;
 	bool any_lost = !TAILQ_EMPTY(&t->all) && fence_is_lost(fs, TAILQ_FIRST(&t->all));
-	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, session);
+	int error = holds ? 0 : fence_check_file(fs, n->ino, uid, lease);
 	pthread_mutex_unlock(&t->lock);
 	/* The file's path needs checking only if some lock has been lost. */
 	int size = !error && !holds && any_lost ? mvcc_key_of(fs->mvcc, n->ino, key) : 0;
-	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, session)
+	return size > 0 ? fence_name(fs, (struct span){key, (size_t)size}, n->ino, uid, lease)
 			: error;
 }
 
 void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 {
-	if (!n->session || lock_lease_valid(fs->lock_lease, n->session))
+	if (!n->lease || lock_lease_valid(fs->lock_lease, n->lease))
 		return;
-	n->session = 0;
+	n->lease = 0;
 	if (!file_pending(&n->file))
 		return;
 	for (struct handle *h = n->writing; h; h = h->writing_next) {
@@ -332,7 +332,7 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 	}
 	if (n->file.attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
-	if (!n->publishing)
+	if (!n->writing_back)
 		held_save_end(fs, n, false);
 	file_discard(&n->file);
 	page_inval(fs, n);
@@ -340,21 +340,21 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n)
 
 int fence_write(struct fs *fs, struct inode *n, struct handle *h, uint32_t uid)
 {
-	uint64_t session = h ? h->lock_lease : 0;
+	uint64_t lease = h ? h->lock_lease : 0;
 
-	if (session && !lock_lease_is_current(fs->lock_lease, session))
+	if (lease && !lock_lease_is_current(fs->lock_lease, lease))
 		return -EIO;
-	int error = fence_check_inode(fs, n, h, uid, &session);
+	int error = fence_check_inode(fs, n, h, uid, &lease);
 	if (error)
 		return error;
 	/* Earlier pending writes are dropped if they were made under a lock lease that is lost.
 	 * Under the same lease they stay: the cluster accepts or rejects them together with this
 	 * write. */
-	if (n->session != session)
+	if (n->lease != lease)
 		fence_drop_lost_writes(fs, n);
 	if (h && h->fenced)
 		return -EIO;
-	if (session)
-		n->session = session;
+	if (lease)
+		n->lease = lease;
 	return 0;
 }

@@ -11,7 +11,7 @@
  * and that user may write the file. So a user who may only read never stops another user's writes.
  *
  * A handle has at most one fence. Any thread may call these functions. The table's mutex is taken
- * after an inode's file.lock. Parameters named `session` are ids of lock leases. */
+ * after an inode's file.lock. Parameters named `lease` are ids of lock leases. */
 #ifndef TALLY_FS_SYNC_FENCE_H
 #define TALLY_FS_SYNC_FENCE_H
 
@@ -33,7 +33,7 @@ void fence_remove_lost(struct fs *fs, struct handle *h, uint64_t owner);
 /* Call this after the cluster has released locks of this lease on the file. It removes the fences
  * of handles that have no lock left. Once the file has no fence, pending writes no longer depend on
  * the lease. Takes file.lock of each in-memory inode that stands for a version of the file. */
-void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t session);
+void fence_unlocked(struct fs *fs, uint64_t ino, uint64_t lease);
 
 /* Returns whether this mount has any fence, that is, any handle with a current or lost file lock.
  * It takes no mutex. */
@@ -57,6 +57,6 @@ void fence_drop_lost_writes(struct fs *fs, struct inode *n);
  * path, or 0. Returns -EIO if a lost lock forbids this user to change the path or the file. If this
  * mount has locked the file, *session becomes the id of the lock's lease, which the command must
  * carry. */
-int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *session);
+int fence_name(struct fs *fs, struct span key, uint64_t ino, uint32_t uid, uint64_t *lease);
 
 #endif

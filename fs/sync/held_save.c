@@ -178,7 +178,7 @@ static void held_save_next_done(struct request *rq, int error)
 	const struct command drop = {.type = COMMAND_HOLD_END, .hold.number = rq->number};
 
 	pthread_mutex_lock(&n->file.lock);
-	bool adopted = n->heir == rq;
+	bool adopted = n->detached == rq;
 	if (n->held.next == rq) {
 		n->held.next = NULL;
 		n->held.changed = true;
@@ -201,7 +201,7 @@ void held_save_send_next(struct request *rq, request_step *done)
 	bool replaces = w->truncate_to == 0 && w->bytes > 0 && w->bytes <= NEXT_BYTES_MAX;
 
 	if (!held_save_is_committing(n) || n->held.next || !replaces || frozen.attr.mask ||
-	    n->session || !held_save_suits(fs, n, rq->handle))
+	    n->lease || !held_save_suits(fs, n, rq->handle))
 		return;
 	struct request *next = n->held.next = request_new(fs, NULL);
 	struct command c = request_command(rq, COMMAND_WRITE);
@@ -230,10 +230,10 @@ void held_save_adopt_next(struct fs *fs, struct inode *n, struct request *next)
 				.flags = WRITE_HOLD};
 	fs->holds++;
 	next->generation = n->generation;
-	n->heir = next;
-	n->publishing = true;
-	n->sent_session = n->session;
-	n->session = 0;
+	n->detached = next;
+	n->writing_back = true;
+	n->sent_lease = n->lease;
+	n->lease = 0;
 	file_freeze(&n->file);
 }
 

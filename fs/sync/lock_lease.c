@@ -145,7 +145,7 @@ static void resume_lease_waiters(struct request *joins, uint64_t id, int error)
 		struct request *rq = joins;
 		joins = rq->queued;
 		rq->queued = NULL;
-		rq->ask->lock.session = id;
+		rq->ask->lock.lease = id;
 		rq->after(rq, error);
 	}
 }
@@ -290,7 +290,7 @@ void lock_lease_join(struct request *rq, request_step *next)
 		return;
 	}
 	pthread_mutex_unlock(&s->lock);
-	rq->ask->lock.session = id;
+	rq->ask->lock.lease = id;
 	next(rq, error);
 }
 

@@ -9,7 +9,7 @@
  * gone, and the next lock obtains a new lease. Correctness does not depend on clocks: the cluster
  * rejects a write that names an ended lease (WRITE_FENCED).
  *
- * Fields named `session` contain the id of such a lease. Any thread may call these functions. */
+ * Any thread may call these functions. */
 #ifndef TALLY_FS_SYNC_LOCK_LEASE_H
 #define TALLY_FS_SYNC_LOCK_LEASE_H
 
@@ -25,7 +25,7 @@ struct lock_lease *lock_lease_new(struct fs *fs, void (*lost)(struct fs *fs));
 void lock_lease_free(struct lock_lease *s);
 
 /* Obtains the lease for this mount's file locks if there is none, and adds a reference to it. Then
- * calls `next` with the lease id in rq->ask->lock.session, or with an error. */
+ * calls `next` with the lease id in rq->ask->lock.lease, or with an error. */
 void lock_lease_join(struct request *rq, request_step *next);
 /* Returns whether `id` is the mount's current lease and has not expired by the local clock. */
 bool lock_lease_is_current(struct lock_lease *s, uint64_t id);

@@ -144,12 +144,12 @@ static void owner_released(struct request *rq, int error)
 	const struct lock *lock = &rq->ask->lock;
 
 	if (error == -ETIMEDOUT && !rq->fs->ending &&
-	    lock_lease_is_current(rq->fs->lock_lease, lock->session)) {
+	    lock_lease_is_current(rq->fs->lock_lease, lock->lease)) {
 		owner_release(rq);
 		return;
 	}
 	if (!error)
-		fence_unlocked(rq->fs, lock->ino, lock->session);
+		fence_unlocked(rq->fs, lock->ino, lock->lease);
 	pthread_mutex_lock(&t->lock);
 	struct lock_owner *o = LIST_FIRST(&t->owners);
 	while (o->release != rq)
@@ -257,7 +257,7 @@ static bool owners_have(const struct lock_owners *t, const struct lock *lock)
 {
 	for (const struct lock_owner *o = LIST_FIRST(&t->owners); o; o = LIST_NEXT(o, link))
 		if (o->lock.ino == lock->ino && o->lock.owner == lock->owner &&
-		    o->lock.session == lock->session)
+		    o->lock.lease == lock->lease)
 			return true;
 	return false;
 }

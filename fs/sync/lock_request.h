@@ -51,7 +51,7 @@ struct lock_ask {
 	 * file's pages. */
 	bool found_dirty;
 	/* True if this unlock keeps the lock lease alive until the cluster has answered. */
-	bool uses_session;
+	bool uses_lease;
 };
 
 #endif

@@ -44,7 +44,7 @@ static bool sync_commit(struct request *rq, bool dirty)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = dirty || n->session || (n->publishing && n->sent_session);
+	bool under_lock = dirty || n->lease || (n->writing_back && n->sent_lease);
 	pthread_mutex_unlock(&n->file.lock);
 	if (!under_lock || !rq->ask->publishes || n == rq->ask->sync.locked)
 		return false;

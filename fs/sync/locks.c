@@ -93,13 +93,13 @@ bool locks_lost(const struct fs *fs, const struct handle *h)
 static int begin_lock_request(struct request *rq)
 {
 	struct handle *h = rq->handle;
-	uint64_t session = rq->ask->lock.session;
+	uint64_t lease = rq->ask->lock.lease;
 
 	pthread_mutex_lock(&h->inode->file.lock);
-	bool had = h->lock_lease, lost = had && h->lock_lease != session;
+	bool had = h->lock_lease, lost = had && h->lock_lease != lease;
 	if (!lost) {
 		rq->ask->had = had;
-		h->lock_lease = session;
+		h->lock_lease = lease;
 		h->lock_asks++;
 	}
 	pthread_mutex_unlock(&h->inode->file.lock);
@@ -116,7 +116,7 @@ static void release_unused_lease(struct fs *fs, struct handle *h, const struct l
 {
 	const struct inode *n = h->inode;
 
-	if (!h->lock_lease || h->lock_asks || n->publishing || file_pending(&n->file) ||
+	if (!h->lock_lease || h->lock_asks || n->writing_back || file_pending(&n->file) ||
 	    locks_lost(fs, h))
 		return;
 	if (locks_of_handle(lock_table_of(fs), lock) > 0)
@@ -133,7 +133,7 @@ static void end_lock_request(struct request *rq)
 	 * lock. So even a lock request can leave the handle without locks, and its fence must then
 	 * go. */
 	if (locks_of_handle(lock_table_of(rq->fs), &rq->ask->lock) == 0)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
 	pthread_mutex_lock(&h->inode->file.lock);
 	h->lock_asks--;
 	release_unused_lease(rq->fs, h, &rq->ask->lock);
@@ -176,7 +176,7 @@ static void finish_lock_request(struct request *rq, int error)
 {
 	if (rq->req)
 		fuse_req_interrupt_func(rq->req, NULL, NULL);
-	if (!error && !lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
+	if (!error && !lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
 		error = -EIO;
 	if (error) {
 		finish_refreshed(rq, error);
@@ -218,7 +218,7 @@ static bool lock_is_unanswered(int error)
 static bool should_retry_lock(const struct request *rq, int error)
 {
 	return lock_is_unanswered(error) &&
-	       lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session);
+	       lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease);
 }
 
 static void release_submit(struct request *rq);
@@ -236,8 +236,8 @@ static void release_done(struct request *rq, int error)
 		return;
 	}
 	if (!error)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
-	if (rq->ask->uses_session)
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
+	if (rq->ask->uses_lease)
 		lock_lease_use(rq->fs->lock_lease, -1);
 	request_end(rq);
 }
@@ -343,7 +343,7 @@ static void park_waiter(struct request *rq)
 		finish_lock_request(rq, -EIO);
 	else if (interrupted)
 		cancel_lock_request(rq->fs, ask, rq);
-	else if (!lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
+	else if (!lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
 		lock_waits_lost(rq->fs);
 }
 
@@ -369,12 +369,12 @@ static struct request *take_waiters(struct fs *fs,
 
 static bool waiter_is_decided(struct fs *fs, const struct lock_ask *ask)
 {
-	return !locks_waits(lock_table_of(fs), ask->lock.ino, ask->lock.session, ask->request);
+	return !locks_waits(lock_table_of(fs), ask->lock.ino, ask->lock.lease, ask->request);
 }
 
 static bool waiter_is_lost(struct fs *fs, const struct lock_ask *ask)
 {
-	return !lock_lease_is_current(fs->lock_lease, ask->lock.session);
+	return !lock_lease_is_current(fs->lock_lease, ask->lock.lease);
 }
 
 static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
@@ -384,12 +384,12 @@ static bool any_waiter(struct fs *fs, const struct lock_ask *ask)
 	return true;
 }
 
-static bool lease_is_in_store(struct fs *fs, uint64_t session)
+static bool lease_is_in_store(struct fs *fs, uint64_t lease)
 {
 	uint32_t ttl_s;
 	int64_t remaining_ns;
 
-	return leases_get(store_leases(fs->store), session, clock_mono_ns(), &ttl_s, &remaining_ns,
+	return leases_get(store_leases(fs->store), lease, clock_mono_ns(), &ttl_s, &remaining_ns,
 			  NULL) == 0;
 }
 
@@ -404,7 +404,7 @@ static void wake_lock_waiters(void *ctx)
 		struct request *rq = taken;
 		taken = rq->ask->next;
 		rq->ask->next = NULL;
-		finish_lock_request(rq, lease_is_in_store(fs, rq->ask->lock.session) ? 0 : -EIO);
+		finish_lock_request(rq, lease_is_in_store(fs, rq->ask->lock.lease) ? 0 : -EIO);
 	}
 }
 
@@ -447,8 +447,8 @@ static void lock_command_done(struct request *rq, int error)
 	}
 	if (error == -ETIMEDOUT)
 		cancel_lock_request(rq->fs, ask, NULL);
-	if (error == -EIO && !lease_is_in_store(rq->fs, ask->lock.session))
-		lock_lease_lost(rq->fs->lock_lease, ask->lock.session);
+	if (error == -EIO && !lease_is_in_store(rq->fs, ask->lock.lease))
+		lock_lease_lost(rq->fs->lock_lease, ask->lock.lease);
 	finish_lock_request(rq, error);
 }
 
@@ -484,7 +484,7 @@ static bool covers_writes(struct request *rq)
 	struct inode *n = rq->inode;
 
 	pthread_mutex_lock(&n->file.lock);
-	bool under_lock = rq->ask->found_dirty || n->session || (n->publishing && n->sent_session);
+	bool under_lock = rq->ask->found_dirty || n->lease || (n->writing_back && n->sent_lease);
 	pthread_mutex_unlock(&n->file.lock);
 	return under_lock && rq->ask->publishes;
 }
@@ -523,7 +523,7 @@ static void lock_after_page_flush(struct request *rq, int error)
 		       f->written.extend_to;
 	/* Any caller may commit a new, empty lock file, because no unfinished content can be
 	 * exposed. */
-	bool bare = !f->version && !file_has_data(f) && !rq->inode->publishing &&
+	bool bare = !f->version && !file_has_data(f) && !rq->inode->writing_back &&
 		    (!rq->inode->emptied_ns ||
 		     (rq->ask->lock.exclusive && rq->handle->uid == f->st.st_uid));
 	pthread_mutex_unlock(&f->lock);
@@ -547,13 +547,13 @@ static bool downgrades(const struct request *rq)
 {
 	struct lock held = rq->ask->lock, found;
 
-	held.session = lock_lease_current(rq->fs->lock_lease);
+	held.lease = lock_lease_current(rq->fs->lock_lease);
 	held.ino = rq->inode->ino;
 	const struct lock reader = {
 		.ino = held.ino, .start = held.start, .end = held.end, .kind = held.kind};
 	return !held.exclusive && fence_is_for_all(rq->fs, rq->handle) &&
 	       locks_conflict(lock_table_of(rq->fs), &reader, &found) &&
-	       found.session == held.session && found.owner == held.owner;
+	       found.lease == held.lease && found.owner == held.owner;
 }
 
 void locks_get(struct request *rq)
@@ -574,7 +574,7 @@ static void unlock_done(struct request *rq, int error)
 	if (should_retry_lock(rq, error))
 		release_submit(background_lock_request(rq->fs, rq->ask));
 	if (!error)
-		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.session);
+		fence_unlocked(rq->fs, rq->ask->lock.ino, rq->ask->lock.lease);
 	pthread_mutex_lock(&h->inode->file.lock);
 	if (!error)
 		release_unused_lease(rq->fs, h, &rq->ask->lock);
@@ -595,7 +595,7 @@ static void unlock_settled(struct request *rq, int error)
 {
 	if (should_retry_lock(rq, error))
 		writeback_await(rq, unlock_settled);
-	else if (lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.session))
+	else if (lock_lease_is_current(rq->fs->lock_lease, rq->ask->lock.lease))
 		release_submit(rq);
 	else
 		request_end(rq);
@@ -615,7 +615,7 @@ static void unlock_later(const struct request *rq)
 static void unlock_after_writeback(struct request *rq, int error)
 {
 	struct lock_ask *ask = rq->ask;
-	uint64_t session = lock_lease_current(rq->fs->lock_lease);
+	uint64_t lease = lock_lease_current(rq->fs->lock_lease);
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	if (!error && ask->closes)
@@ -628,13 +628,13 @@ static void unlock_after_writeback(struct request *rq, int error)
 	 * lock was lost, it stops blocking changes to the file from now on. */
 	if (ask->lock.start == 0 && ask->lock.end == UINT64_MAX)
 		fence_remove_lost(rq->fs, rq->handle, ask->lock.owner);
-	if (!session || (error && !ask->closes)) {
+	if (!lease || (error && !ask->closes)) {
 		request_reply(rq, error);
 		return;
 	}
-	ask->lock.session = session;
+	ask->lock.lease = lease;
 	ask->lock.ino = rq->inode->ino;
-	if (lock_is_unanswered(error) && rq->inode->publishing) {
+	if (lock_is_unanswered(error) && rq->inode->writing_back) {
 		unlock_later(rq);
 		request_reply(rq, error);
 		return;
@@ -662,13 +662,12 @@ void locks_unlock(struct request *rq, int error)
 
 bool locks_released_by_close(struct fs *fs, const struct handle *h, uint64_t owner)
 {
-	struct lock of = {.session = lock_lease_current(fs->lock_lease),
+	struct lock of = {.lease = lock_lease_current(fs->lock_lease),
 			  .ino = h->inode->ino,
 			  .owner = owner,
 			  .kind = LOCK_KIND_POSIX};
 
-	return of.session && h->inode->kind == INODE_FILE &&
-	       locks_owner_has(lock_table_of(fs), &of);
+	return of.lease && h->inode->kind == INODE_FILE && locks_owner_has(lock_table_of(fs), &of);
 }
 
 static void drop_after_writeback(struct request *rq, int error);
@@ -693,7 +692,7 @@ static void drop_after_writeback(struct request *rq, int error)
 		drop_start_writeback(rq);
 		return;
 	}
-	if (lock_lease_is_current(s, rq->ask->lock.session))
+	if (lock_lease_is_current(s, rq->ask->lock.lease))
 		release_submit(rq);
 	else
 		release_done(rq, -EIO);
@@ -711,17 +710,17 @@ static void drop_claim(struct fs *fs, const struct handle *h)
 {
 	struct lock_ask ask = {.by_handle = true};
 
-	ask.lock = (struct lock){.session = h->claim_session,
+	ask.lock = (struct lock){.lease = h->claim_lease,
 				 .ino = h->inode->ino | MAPPING_CLAIM_BIT,
 				 .handle = h->lock_number,
 				 .kind = LOCK_KIND_POSIX};
-	if (h->claim_session && lock_lease_is_current(fs->lock_lease, h->claim_session))
+	if (h->claim_lease && lock_lease_is_current(fs->lock_lease, h->claim_lease))
 		release_submit(background_lock_request(fs, &ask));
 }
 
 void locks_drop_handle(struct fs *fs, struct handle *h)
 {
-	struct lock_ask ask = {.by_handle = true, .uses_session = true};
+	struct lock_ask ask = {.by_handle = true, .uses_lease = true};
 
 	drop_claim(fs, h);
 	if (!h->lock_number)
@@ -730,13 +729,13 @@ void locks_drop_handle(struct fs *fs, struct handle *h)
 	fence_remove(fs, h);
 	if (!h->lock_lease)
 		return;
-	ask.lock = (struct lock){.session = h->lock_lease,
+	ask.lock = (struct lock){.lease = h->lock_lease,
 				 .ino = h->inode->ino,
 				 .handle = h->lock_number,
 				 .end = UINT64_MAX,
 				 .kind = LOCK_KIND_POSIX};
 	h->lock_lease = 0;
-	if (!lock_lease_is_current(fs->lock_lease, ask.lock.session) ||
+	if (!lock_lease_is_current(fs->lock_lease, ask.lock.lease) ||
 	    locks_of_handle(lock_table_of(fs), &ask.lock) == 0) {
 		lock_lease_use(fs->lock_lease, -1);
 		return;

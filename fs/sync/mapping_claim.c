@@ -38,13 +38,13 @@ void mapping_claim(struct request *rq, request_step *next)
 
 	pthread_mutex_lock(&rq->inode->file.lock);
 	bool eligible =
-		h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_session != lock->session;
+		h->mappable && lock->kind == LOCK_KIND_POSIX && h->claim_lease != lock->lease;
 	if (eligible && rq->ask->found_dirty && has_only_read_locks(rq->fs, lock))
 		m->shared_memory = true;
 	bool claims =
 		eligible && m->shared_memory && locks_owner_has(store_locks(rq->fs->store), lock);
 	if (claims)
-		h->claim_session = lock->session;
+		h->claim_lease = lock->lease;
 	pthread_mutex_unlock(&rq->inode->file.lock);
 	if (!claims) {
 		next(rq, 0);
@@ -53,7 +53,7 @@ void mapping_claim(struct request *rq, request_step *next)
 	/* The claim is a read lock on one byte, whose offset is the handle's id. So each handle has
 	 * a separate claim, although all claims of a mount have the same lock owner. */
 	struct command c = request_command(rq, COMMAND_LOCK);
-	c.lock = (struct lock){.session = lock->session,
+	c.lock = (struct lock){.lease = lock->lease,
 			       .ino = lock->ino | MAPPING_CLAIM_BIT,
 			       .handle = lock->handle,
 			       .start = lock->handle,
@@ -66,7 +66,7 @@ void mapping_claim(struct request *rq, request_step *next)
 static bool is_claimed_elsewhere(struct fs *fs, uint64_t ino)
 {
 	struct locks *table = store_locks(fs->store);
-	struct lock claim, all = {.session = lock_lease_current(fs->lock_lease),
+	struct lock claim, all = {.lease = lock_lease_current(fs->lock_lease),
 				  .ino = ino | MAPPING_CLAIM_BIT,
 				  .end = UINT64_MAX,
 				  .kind = LOCK_KIND_POSIX,

@@ -74,8 +74,8 @@ void revalidate_made_here(struct fs *fs, struct inode *told, const struct record
 		struct inode *n = found[i];
 		struct record r = {0};
 		pthread_mutex_lock(&n->file.lock);
-		bool behind =
-			n->file.version && n->file.version < attr->modified.main && !n->publishing;
+		bool behind = n->file.version && n->file.version < attr->modified.main &&
+			      !n->writing_back;
 		if (behind && has_content_of(n, attr) &&
 		    mvcc_get_stored(fs->mvcc, attr->stored, &r) == 0) {
 			if (n == told) {
@@ -104,7 +104,7 @@ void revalidate_catch_up(struct fs *fs, struct inode *n)
 	if (!n->superseded)
 		return;
 	pthread_mutex_lock(&n->file.lock);
-	if (n->superseded && !n->handles && !n->publishing && !n->marked &&
+	if (n->superseded && !n->handles && !n->writing_back && !n->marked &&
 	    clock_mono_ns() - n->superseded_ns > CATCH_UP_NS)
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&n->file.lock);
@@ -117,12 +117,13 @@ bool revalidate_newest(struct fs *fs, struct inode *n)
 
 	pthread_mutex_lock(&f->lock);
 	int error = f->version ? file_newest_record(fs->mvcc, n->ino, &r) : 0;
-	bool behind = r.modified.main > f->version, busy = n->handles || n->publishing || n->marked;
+	bool behind = r.modified.main > f->version,
+	     busy = n->handles || n->writing_back || n->marked;
 	if (behind && !busy)
 		advance_inode(fs, n);
-	else if (behind && f->loaded && !n->publishing && advance_if_appended(fs, n, &r))
+	else if (behind && f->loaded && !n->writing_back && advance_if_appended(fs, n, &r))
 		page_inval(fs, n);
-	bool current = error != -ENOENT && (n->publishing || f->version >= r.modified.main);
+	bool current = error != -ENOENT && (n->writing_back || f->version >= r.modified.main);
 	pthread_mutex_unlock(&f->lock);
 	record_done(&r);
 	return current;
@@ -133,7 +134,7 @@ bool revalidate_refresh(struct fs *fs, struct inode *n)
 	struct file *f = &n->file;
 
 	pthread_mutex_lock(&f->lock);
-	bool ready = !n->publishing;
+	bool ready = !n->writing_back;
 	if (ready && f->version && !f->unlinked && f->written.truncate_to == COMMAND_NO_TRUNCATE)
 		advance_inode(fs, n);
 	pthread_mutex_unlock(&f->lock);
@@ -177,7 +178,7 @@ static void follow_file(struct fs *fs, struct inode *n, uint64_t revision)
 	pthread_mutex_lock(&n->file.lock);
 	uint64_t size = (uint64_t)n->file.st.st_size;
 	bool behind = n->file.version && n->file.version < revision;
-	if (behind && n->publishing) {
+	if (behind && n->writing_back) {
 		pthread_mutex_unlock(&n->file.lock);
 		struct request *rq = request_new(fs, NULL);
 		rq->inode = rq->held = n;

@@ -31,14 +31,14 @@
  * timer and sleeps while no file is dirty. */
 static void arm_idle_timer(struct fs *fs)
 {
-	if (!atomic_exchange(&fs->publish_timer, true))
+	if (!atomic_exchange(&fs->writeback_timer, true))
 		event_thread_wake(fs->changes);
 }
 
 void writeback_mark_dirty(struct fs *fs, struct inode *n)
 {
 	n->written_ns = clock_mono_ns();
-	n->put_off = n->failed = false;
+	n->close_deferred = n->failed = false;
 	n->held.changed = true;
 	if (n->marked || !file_pending(&n->file))
 		return;
@@ -57,7 +57,7 @@ bool writeback_note_user(struct inode *n, uint32_t uid)
 {
 	pthread_mutex_lock(&n->file.lock);
 	bool first = !n->shared && uid != 0 && uid != n->file.st.st_uid,
-	     late = first && n->publishing;
+	     late = first && n->writing_back;
 	n->shared = n->shared || (first && !late);
 	pthread_mutex_unlock(&n->file.lock);
 	return !late;
@@ -69,12 +69,12 @@ static void mark_clean(struct fs *fs, struct inode *n)
 	if (file_pending(&n->file))
 		return;
 	n->emptied_ns = 0;
-	if (!n->publishing)
+	if (!n->writing_back)
 		held_save_end(fs, n, false);
 	/* The next writer may hold no file lock, so the file's next writeback must not depend on
 	 * the lease of an earlier lock. */
-	n->session = 0;
-	n->unreported &= n->publishing;
+	n->lease = 0;
+	n->unreported &= n->writing_back;
 	if (!n->marked)
 		return;
 	n->marked = false;
@@ -106,23 +106,23 @@ void writeback_discard(struct fs *fs, struct inode *n, const struct handle *told
 {
 	struct file *f = &n->file;
 
-	if (!(n->publishing || file_pending(f)) || handle_others_write(n, told))
+	if (!(n->writing_back || file_pending(f)) || handle_others_write(n, told))
 		return;
 	if (f->attr.mask & SET_PERMISSIONS)
 		permission_forget(fs, n);
 	/* Changes that the cluster already stores as a held save are committed, because close(2)
 	 * has reported success for them. They are dropped only if a later call has failed. */
-	if (!n->publishing)
+	if (!n->writing_back)
 		held_save_end(fs, n, !told && held_save_is_current(n));
 	n->held.changed = true;
 	file_discard(f);
 	/* A writeback in flight cannot be cancelled, so its changes may still be committed. */
-	if (n->publishing) {
+	if (n->writing_back) {
 		n->abandoned = !n->unreported;
 		page_inval(fs, n);
 		return;
 	}
-	n->owed = false;
+	n->needs_retry = false;
 	if (!f->version && !f->unlinked) {
 		uint64_t reservation = writeback_unlink(fs, n);
 		if (reservation)
@@ -165,8 +165,8 @@ static void restore_pending(struct inode *n, void (*thaw)(struct file *f))
 	thaw(&n->file);
 	/* If the changes that are pending again were made under a file lock, they may still commit
 	 * only while that lock's lease lasts. */
-	if (n->sent_session)
-		n->session = n->sent_session;
+	if (n->sent_lease)
+		n->lease = n->sent_lease;
 }
 
 /* Handles a failed writeback. `decided` is true if the command may have taken effect. Its changes
@@ -194,12 +194,12 @@ static void settle_failed(struct fs *fs, struct inode *n, int error, bool decide
 		n->lost = error;
 		page_inval_attr(fs, n);
 	} else {
-		n->failed = !n->owed;
+		n->failed = !n->needs_retry;
 		bool expired = error == -ECANCELED && n->abandoned && f->version;
 		if (expired || (decided && (f->version || f->sent.tail.size))) {
 			write_buffer_done(&f->sent);
 			f->sent_attr = (struct attr_change){0};
-			n->sent_session = 0;
+			n->sent_lease = 0;
 			n->lost = expired ? n->lost : error;
 			page_inval(fs, n);
 		}
@@ -218,7 +218,7 @@ static int settle_committed(struct fs *fs, struct inode *n, const struct command
 	bool made = !f->version, merged = result->merged || (made && result->attr.version > 1);
 
 	n->published = n->generation;
-	n->owed = false;
+	n->needs_retry = false;
 	if (made) {
 		inode_set_ino(&fs->inodes, n, result->attr.ino);
 		inode_remove(&fs->inodes, n);
@@ -267,10 +267,10 @@ static void complete_waiter(struct request *rq, int error)
 		if (rq->handle)
 			rq->handle->timed_out = error == -ETIMEDOUT;
 		if (!n->unreported) {
-			n->owed = false;
+			n->needs_retry = false;
 			n->failed = true;
-			if (n->heir)
-				store_expire(rq->fs->store, &n->heir->op, rq->arrived_ns);
+			if (n->detached)
+				store_expire(rq->fs->store, &n->detached->op, rq->arrived_ns);
 		}
 		pthread_mutex_unlock(&n->file.lock);
 	}
@@ -317,14 +317,14 @@ static bool has_directory(struct fs *fs, struct inode *n)
  * a reference to the inode until the outcome is known. */
 static struct request *detached_request_new(struct request *rq)
 {
-	struct request *heir = request_new(rq->fs, NULL);
+	struct request *detached = request_new(rq->fs, NULL);
 
-	heir->inode = heir->held = rq->inode;
-	heir->uid = rq->uid;
-	heir->gid = rq->gid;
-	heir->after = request_reply;
+	detached->inode = detached->held = rq->inode;
+	detached->uid = rq->uid;
+	detached->gid = rq->gid;
+	detached->after = request_reply;
 	inode_hold(&rq->fs->inodes, rq->inode);
-	return heir;
+	return detached;
 }
 
 /* Fails the caller after a timeout or signal. The writeback stays in flight, and a background
@@ -335,8 +335,8 @@ static void detach_writeback(struct request *rq, int error)
 	struct request *waiting = NULL;
 
 	pthread_mutex_lock(&n->file.lock);
-	if (n->publishing && n->generation == rq->generation) {
-		n->failed = n->failed || (!n->owed && !rq->only_waits);
+	if (n->writing_back && n->generation == rq->generation) {
+		n->failed = n->failed || (!n->needs_retry && !rq->only_waits);
 		waiting = n->waiting;
 		n->waiting = NULL;
 	}
@@ -384,7 +384,7 @@ static bool settle_held(struct fs *fs, struct inode *n)
 {
 	bool released = n->held.number && !n->held.by;
 
-	n->put_off = n->put_off || held_save_is_current(n);
+	n->close_deferred = n->close_deferred || held_save_is_current(n);
 	if (!released || !n->abandoned)
 		return released;
 	/* The cluster is told to commit the copy that it already stores. Sending the changes again
@@ -403,9 +403,9 @@ static void settle_writeback(struct request *rq, int error)
 	bool unplaced = error == -ESTALE && !n->file.version;
 
 	pthread_mutex_lock(&n->file.lock);
-	struct request *spare = n->heir == rq ? NULL : n->heir;
-	n->publishing = false;
-	n->heir = NULL;
+	struct request *spare = n->detached == rq ? NULL : n->detached;
+	n->writing_back = false;
+	n->detached = NULL;
 	bool held = n->held.flags & WRITE_HOLD;
 	struct request *next = n->held.next;
 	held_save_settle(fs, n, error);
@@ -435,7 +435,7 @@ static void settle_writeback(struct request *rq, int error)
 	/* `left` is true if the programs that wrote the changes have already got a timeout, and may
 	 * have closed the file. */
 	bool left = !spare || (rq->joined && rq->only_waits);
-	if (error && left && !waiting && !n->owed && error != -ESHUTDOWN)
+	if (error && left && !waiting && !n->needs_retry && error != -ESHUTDOWN)
 		writeback_discard(fs, n, NULL);
 	mark_clean(fs, n);
 	if (next && !error && !n->apart && file_pending(&n->file))
@@ -511,9 +511,9 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 		c->reservation = n->reservation;
 		fill_creator(rq, c);
 	}
-	if (n->sent_session) {
+	if (n->sent_lease) {
 		c->write_flags |= WRITE_FENCED;
-		c->lease = n->sent_session;
+		c->lease = n->sent_lease;
 	}
 	file_command(&n->file, c);
 	held_save_fill(n, c);
@@ -525,19 +525,19 @@ static int fill_write_command(struct request *rq, struct command *c, char key[IN
 static void send_writeback(struct request *rq)
 {
 	struct inode *n = rq->inode;
-	struct request *heir = detached_request_new(rq);
+	struct request *detached = detached_request_new(rq);
 	struct command c = request_command(rq, COMMAND_WRITE);
 	char key[INODE_KEY_SIZE];
 	bool holds = rq->holds && held_save_is_possible(rq->fs, n, rq->handle);
 
 	held_save_prepare(rq->fs, n, holds ? rq->handle : NULL);
 	n->emptied_ns = holds ? n->emptied_ns : 0;
-	n->publishing = true;
-	n->heir = heir;
-	n->put_off = n->abandoned = false;
+	n->writing_back = true;
+	n->detached = detached;
+	n->close_deferred = n->abandoned = false;
 	rq->generation = n->generation += !holds;
-	n->sent_session = n->session;
-	n->session = 0;
+	n->sent_lease = n->lease;
+	n->lease = 0;
 	file_freeze(&n->file);
 	int error = n->held.flags & WRITE_AS_HELD ? 0 : file_admit_sent(&n->file, rq->fs->store);
 	if (!error)
@@ -546,7 +546,7 @@ static void send_writeback(struct request *rq)
 	if (error)
 		settle_writeback(rq, error);
 	else
-		request_submit_detachable(rq, heir, &c, writeback_command_done);
+		request_submit_detachable(rq, detached, &c, writeback_command_done);
 	free((struct command_range *)c.ranges);
 }
 
@@ -561,7 +561,7 @@ static void queue_behind_writeback(struct request *rq, bool only_waits)
 	rq->only_waits = only_waits;
 	rq->generation = n->generation;
 	rq->joined = true;
-	if (request_join(rq, n->heir, writeback_command_done))
+	if (request_join(rq, n->detached, writeback_command_done))
 		return;
 	rq->joined = false;
 	rq->queued = n->waiting;
@@ -574,7 +574,7 @@ void writeback_await(struct request *rq, request_step *next)
 
 	rq->after = next;
 	pthread_mutex_lock(&n->file.lock);
-	bool waits = n->publishing;
+	bool waits = n->writing_back;
 	if (waits)
 		queue_behind_writeback(rq, true);
 	pthread_mutex_unlock(&n->file.lock);
@@ -588,7 +588,7 @@ void writeback_start(struct request *rq, request_step *after)
 
 	rq->after = after;
 	pthread_mutex_lock(&n->file.lock);
-	if (n->publishing) {
+	if (n->writing_back) {
 		if (rq->holds)
 			held_save_send_next(rq, writeback_command_done);
 		queue_behind_writeback(rq, false);
@@ -596,8 +596,7 @@ void writeback_start(struct request *rq, request_step *after)
 		return;
 	}
 	bool pending = file_pending(&n->file);
-	bool fenced =
-		pending && n->session && !lock_lease_is_current(rq->fs->lock_lease, n->session);
+	bool fenced = pending && n->lease && !lock_lease_is_current(rq->fs->lock_lease, n->lease);
 	int error = fenced ? -EIO : 0;
 	if (pending && !fenced &&
 	    !(rq->holds && held_save_is_current(n) && n->held.by == rq->handle)) {
@@ -628,13 +627,13 @@ void writeback_by_handle(struct request *rq, request_step *after)
 static void background_writeback_failed(struct fs *fs, struct inode *n, int error)
 {
 	pthread_mutex_lock(&n->file.lock);
-	bool again = is_unanswered(error) && (n->publishing || file_pending(&n->file)),
-	     known = n->owed;
+	bool again = is_unanswered(error) && (n->writing_back || file_pending(&n->file)),
+	     known = n->needs_retry;
 	if (again)
 		n->written_ns = clock_mono_ns();
 	else
 		writeback_discard(fs, n, NULL);
-	n->owed = again;
+	n->needs_retry = again;
 	n->failed = n->failed && !again;
 	if (!n->writers)
 		n->lost = 0;
@@ -685,7 +684,7 @@ void writeback_deferred(struct fs *fs, struct inode *n)
  * expires. */
 static bool is_being_filled(const struct inode *n, int64_t now_ns)
 {
-	return n->emptied_ns && !n->owed &&
+	return n->emptied_ns && !n->needs_retry &&
 	       now_ns - n->emptied_ns < (n->reservation ? EMPTIED_NS / 2 : EMPTIED_NS);
 }
 
@@ -701,8 +700,8 @@ static bool write_back_idle_files(struct fs *fs, int64_t idle_ns, int64_t now_ns
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool meant = (set_ns || n->owed) && !n->failed;
-		bool due = meant && !n->publishing && now_ns - n->written_ns >= idle_ns &&
+		bool meant = (set_ns || n->needs_retry) && !n->failed;
+		bool due = meant && !n->writing_back && now_ns - n->written_ns >= idle_ns &&
 			   !is_being_filled(n, now_ns);
 		/* The idle timer keeps running even for a file whose writeback has failed. A new
 		 * write to that file would not arm the timer again. */
@@ -722,17 +721,17 @@ int writeback_run_timer(struct fs *fs)
 						     : WRITEBACK_RETRY_NS,
 		now_ns = clock_mono_ns();
 
-	if (fs->publish_timer_ns && now_ns >= fs->publish_timer_ns) {
-		fs->publish_timer_ns = 0;
-		fs->publish_timer = false;
+	if (fs->writeback_timer_ns && now_ns >= fs->writeback_timer_ns) {
+		fs->writeback_timer_ns = 0;
+		fs->writeback_timer = false;
 		if (write_back_idle_files(fs, idle_ns, now_ns))
-			fs->publish_timer = true;
+			fs->writeback_timer = true;
 	}
-	if (!fs->publish_timer)
+	if (!fs->writeback_timer)
 		return -1;
-	if (!fs->publish_timer_ns)
-		fs->publish_timer_ns = now_ns + idle_ns / CHECKS_PER_IDLE;
-	return (int)((fs->publish_timer_ns - now_ns) / 1000000) + 1;
+	if (!fs->writeback_timer_ns)
+		fs->writeback_timer_ns = now_ns + idle_ns / CHECKS_PER_IDLE;
+	return (int)((fs->writeback_timer_ns - now_ns) / 1000000) + 1;
 }
 
 void writeback_closed_files(struct fs *fs)
@@ -743,7 +742,7 @@ void writeback_closed_files(struct fs *fs)
 	for (size_t i = 0; i < count; i++) {
 		struct inode *n = changed[i];
 		pthread_mutex_lock(&n->file.lock);
-		bool closed = (n->put_off || n->owed) && !n->failed;
+		bool closed = (n->close_deferred || n->needs_retry) && !n->failed;
 		if (!closed && !n->file.unlinked && file_pending(&n->file))
 			log_warn("the unpublished changes of inode %llu are dropped: it is still "
 				 "open; stop the programs that write before you stop tallyfs",

@@ -37,12 +37,12 @@ static int step_back(struct fs *fs, struct span key, uint64_t back, uint64_t *re
 	bool deleted = count && v[count - 1].tombstone;
 	/* If the oldest version is at or below the compact revision, earlier versions may have been
 	 * compacted. */
-	bool floor = count && v[0].rev.main <= mvcc_compact_revision(fs->mvcc);
+	bool compacted = count && v[0].rev.main <= mvcc_compact_revision(fs->mvcc);
 	drop_tombstones(v, &count);
 	/* `index` counts the key's versions from the newest, starting at 1. If the key still
 	 * exists, its current version is number 1, so one step back is number 2. */
 	uint64_t index = deleted ? back : back + 1;
-	if (index > count && floor)
+	if (index > count && compacted)
 		error = -ENODATA;
 	else if (index == 0 || index > count)
 		error = -ENOENT;

@@ -348,14 +348,15 @@ int past_get(const struct request *rq, struct span key, uint64_t rev, unsigned w
 
 /* Checks access to a directory at `rev`. If `rev` is compacted, the directory at the compact
  * revision is checked instead, unless it was created after `rev`. */
-static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t floor,
+static bool past_lists(struct check *c, struct span dir, uint64_t rev, uint64_t compact_rev,
 		       unsigned want)
 {
 	struct record r = {0};
-	bool may = rev >= floor || (past_record(c, dir, floor, &r) == 0 && r.created.main <= rev);
+	bool may = rev >= compact_rev ||
+		   (past_record(c, dir, compact_rev, &r) == 0 && r.created.main <= rev);
 
 	record_done(&r);
-	rev = rev > floor ? rev : floor;
+	rev = rev > compact_rev ? rev : compact_rev;
 	return may && past_way(c, dir, rev) == 0 && past_directory(c, dir, rev, want) == 0;
 }
 
@@ -363,17 +364,17 @@ bool past_names(struct past_reader *p, struct span key, uint64_t rev, unsigned w
 {
 	const char *slash = key.size ? memrchr(key.data, '/', key.size) : NULL;
 	struct span dir = {key.data, slash ? (size_t)(slash - (const char *)key.data) : 0};
-	uint64_t floor;
+	uint64_t compact_rev;
 	bool may;
 
 	/* A check that denied access is repeated if a concurrent compaction may have caused the
 	 * denial. */
 	do {
 		struct check c = {.reader = p, .reads_end = p->reads + PAST_READS_MAX};
-		floor = mvcc_compact_revision(p->m);
-		may = past_lists(&c, dir, rev, floor, want);
+		compact_rev = mvcc_compact_revision(p->m);
+		may = past_lists(&c, dir, rev, compact_rev, want);
 		if (!past_spend(&c, 0))
 			break;
-	} while (!may && mvcc_compact_revision(p->m) != floor);
+	} while (!may && mvcc_compact_revision(p->m) != compact_rev);
 	return may;
 }

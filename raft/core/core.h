@@ -115,7 +115,7 @@ struct read_round {
 		uint64_t id;
 		/* The id of the member's newest linearizable read that this heartbeat round
 		 * confirms. */
-		uint64_t ticket;
+		uint64_t read_id;
 	} askers[MEMBER_SLOTS_MAX];
 	uint32_t askers_count;
 };
@@ -281,7 +281,7 @@ struct raft {
 	void **listed_fetched;
 	size_t listed_fetched_count;
 	bool read_ready;
-	uint64_t ready_ticket;
+	uint64_t ready_read_id;
 	uint64_t ready_index;
 	struct raft_ready ready;
 };

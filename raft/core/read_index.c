@@ -32,25 +32,25 @@ uint64_t raft_read(struct raft *r)
 	return ++r->read_last;
 }
 
-void raft_read_forget(struct raft *r, uint64_t ticket)
+void raft_read_forget(struct raft *r, uint64_t read_id)
 {
-	if (ticket > r->read_last)
-		ticket = r->read_last;
-	if (ticket > r->read_done)
-		r->read_done = ticket;
+	if (read_id > r->read_last)
+		read_id = r->read_last;
+	if (read_id > r->read_done)
+		r->read_done = read_id;
 	if (!outstanding(r))
 		r->asks_count = 0;
 }
 
-/* Confirms this member's linearizable reads with an id up to `ticket`. They share one read index,
+/* Confirms this member's linearizable reads with an id up to `read_id`. They share one read index,
  * because the newest read index is also valid for older reads. */
-static void confirm_own_reads(struct raft *r, uint64_t ticket, uint64_t index)
+static void confirm_own_reads(struct raft *r, uint64_t read_id, uint64_t index)
 {
-	if (ticket <= r->read_done || ticket > r->read_last)
+	if (read_id <= r->read_done || read_id > r->read_last)
 		return;
-	r->read_done = ticket;
+	r->read_done = read_id;
 	r->read_ready = true;
-	r->ready_ticket = ticket;
+	r->ready_read_id = read_id;
 	if (index > r->ready_index)
 		r->ready_index = index;
 }
@@ -88,10 +88,10 @@ static bool anyone_waiting(const struct raft *r)
 	return own_waiting(r);
 }
 
-static void add_asker(struct read_round *round, uint64_t id, uint64_t ticket)
+static void add_asker(struct read_round *round, uint64_t id, uint64_t read_id)
 {
 	round->askers[round->askers_count].id = id;
-	round->askers[round->askers_count++].ticket = ticket;
+	round->askers[round->askers_count++].read_id = read_id;
 }
 
 bool core_read_begin_round(struct raft *r)
@@ -122,13 +122,13 @@ bool core_read_begin_round(struct raft *r)
 static void end_round(struct raft *r, const struct read_round *round)
 {
 	for (uint32_t i = 0; i < round->askers_count; i++) {
-		uint64_t id = round->askers[i].id, ticket = round->askers[i].ticket;
+		uint64_t id = round->askers[i].id, read_id = round->askers[i].read_id;
 		if (id == r->id)
-			confirm_own_reads(r, ticket, round->index);
+			confirm_own_reads(r, read_id, round->index);
 		else
 			core_send(r, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 							   .to = id,
-							   .round = ticket,
+							   .round = read_id,
 							   .log_index = round->index});
 	}
 }

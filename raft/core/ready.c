@@ -231,10 +231,10 @@ const struct raft_ready *raft_ready(struct raft *r)
 	list_committed(r, &r->ready);
 	list_members(r, &r->ready);
 	r->ready.read_ready = r->read_ready;
-	r->ready.read_ticket = r->ready_ticket;
+	r->ready.read_id = r->ready_read_id;
 	r->ready.read_index = r->ready_index;
 	r->read_ready = false;
-	r->ready_ticket = r->ready_index = 0;
+	r->ready_read_id = r->ready_index = 0;
 	return &r->ready;
 }
 

@@ -35,7 +35,7 @@ enum peer_kind {
 	PEER_JOIN = 5,
 	PEER_HASH = 6,
 	PEER_CLOCK = 7,
-	PEER_ROOM = 8,
+	PEER_DISK_SPACE = 8,
 	/* Release 0.2.0 of tallyfs knows neither this kind of frame nor the next. */
 	PEER_CONTACTS = 9,
 	PEER_HOLD = 10

@@ -114,8 +114,8 @@ struct wal_writer;
 struct wal_writer_events {
 	void *ctx;
 	/* Reports that all log writes are durable, up to the one that was submitted with the number
-	 * `ticket`. All callbacks run on the writer thread. */
-	void (*stored)(void *ctx, uint64_t ticket);
+	 * `save_id`. All callbacks run on the writer thread. */
+	void (*stored)(void *ctx, uint64_t save_id);
 	/* Delivers the entries that wal_writer_fetch requested. They are valid only during the
 	 * call. `count` is 0 if the entries were trimmed or cannot be read. */
 	void (*fetched)(void *ctx, uint64_t to, const struct raft_entry *entries, uint32_t count);
@@ -132,9 +132,9 @@ struct wal_writer_events {
 int wal_writer_start(struct wal *w, const struct wal_writer_events *events,
 		     struct wal_writer **out);
 /* Copies entries and hard state into the writer thread's queue, and never waits for the disk.
- * `ticket` numbers this write, and must increase with each call. Only one thread may submit writes.
+ * `save_id` numbers this write, and must increase with each call. Only one thread may submit writes.
  * The queue has no limit of its own, since Raft limits uncommitted and in-flight entries. */
-void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count);
 /* Asks the writer thread to empty the log for a snapshot (wal_reset). That happens after the
  * callback events.resetting, and before the next write that is queued. The caller must not queue

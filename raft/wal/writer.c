@@ -31,7 +31,7 @@ struct fetch {
 struct batch {
 	struct writer records;
 	uint64_t saves;
-	uint64_t ticket; /* The sequence number of the last log write in the batch. */
+	uint64_t save_id; /* The sequence number of the last log write in the batch. */
 	/* True if a snapshot must empty the log after the first `reset_at` bytes of the batch's
 	 * records are written. */
 	bool reset;
@@ -142,7 +142,7 @@ static void store_batch(struct wal_writer *t)
 		histogram_add(&t->durations, clock_mono_ns() - began_ns);
 		atomic_fetch_add_explicit(&t->saves, b->saves, memory_order_relaxed);
 		update_wal_metrics(t);
-		t->events.stored(t->events.ctx, b->ticket);
+		t->events.stored(t->events.ctx, b->save_id);
 	} else {
 		fail_once(t, rc);
 	}
@@ -305,13 +305,13 @@ int wal_writer_start(struct wal *w, const struct wal_writer_events *events, stru
 	return 0;
 }
 
-void wal_writer_save(struct wal_writer *t, uint64_t ticket, const struct raft_hard_state *hard,
+void wal_writer_save(struct wal_writer *t, uint64_t save_id, const struct raft_hard_state *hard,
 		     const struct raft_entry *entries, uint32_t count)
 {
 	pthread_mutex_lock(&t->lock);
 	assert(!t->stop);
 	wal_record_save(&t->pending.records, hard, entries, count);
-	t->pending.ticket = ticket;
+	t->pending.save_id = save_id;
 	t->pending.saves++;
 	pthread_mutex_unlock(&t->lock);
 	pthread_cond_signal(&t->work);

@@ -72,7 +72,7 @@ struct endpoint {
 	/* The response that is being built. `head` receives its encoded header. */
 	struct answer answer;
 	struct writer head;
-	struct conn_limit visitors; /* Limits the number of inbound TCP connections. */
+	struct conn_limit inbound; /* Limits the number of inbound TCP connections. */
 	/* Authenticates the requests that arrive over TCP, and rejects replays. */
 	struct replay_guard *replay_guard;
 	struct writer sealed;
@@ -487,7 +487,7 @@ static void *endpoint_run(void *ctx)
 					"watch: this node has diverged from the others", &e->answer,
 					watch_answered, e);
 		long_polls_serve(&e->long_polls, clock_mono_ns(), &e->answer, watch_answered, e);
-		conn_limit_enforce(&e->visitors, clock_mono_ns());
+		conn_limit_enforce(&e->inbound, clock_mono_ns());
 	}
 	return NULL;
 }
@@ -535,7 +535,7 @@ static int bind_tcp(struct endpoint *e, const char *address, char *why, size_t w
 				   &e->listeners[e->listeners_count]);
 	if (rc == 0) {
 		e->listeners_count++;
-		conn_limit_open(&e->visitors, address, ENDPOINT_CONNECTIONS_MAX);
+		conn_limit_open(&e->inbound, address, ENDPOINT_CONNECTIONS_MAX);
 		return 0;
 	}
 	const char *reason = rc == -EADDRINUSE ? "the port is in use" : strerror(-rc);
@@ -558,7 +558,7 @@ static void endpoint_free(struct endpoint *e)
 		close(e->dir_fd);
 	if (e->wake_fd >= 0)
 		close(e->wake_fd);
-	conn_limit_close(&e->visitors);
+	conn_limit_close(&e->inbound);
 	replay_guard_free(e->replay_guard);
 	answer_free(&e->answer);
 	writer_free(&e->sealed);

@@ -340,13 +340,13 @@ bool handler_needs_barrier(const struct rpc_request *r)
 	       !(r->flags & REQUEST_SERIAL);
 }
 
-static void handler_survey(struct store *s, struct answer *out)
+static void handler_overview(struct store *s, struct answer *out)
 {
-	struct survey survey;
+	struct overview overview;
 
-	store_survey(s, &survey);
-	survey_encode(&out->text, &survey);
-	out->head.count = survey.count;
+	store_overview(s, &overview);
+	overview_encode(&out->text, &overview);
+	out->head.count = overview.count;
 }
 
 void handler_read(struct store *s, const struct rpc_request *r, struct answer *out)
@@ -362,7 +362,7 @@ void handler_read(struct store *s, const struct rpc_request *r, struct answer *o
 		store_status_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));
 	} else if (r->type == REQUEST_MEMBER_LIST && r->limit == 1) {
-		handler_survey(s, out);
+		handler_overview(s, out);
 	} else if (r->type == REQUEST_MEMBER_LIST) {
 		store_members_text(s, &out->text);
 		out->head.revision = mvcc_revision(store_mvcc(s));

@@ -12,7 +12,7 @@
 
 struct apply {
 	struct mvcc *m;
-	struct dedup_table sessions;
+	struct dedup_table dedup;
 	struct reservations reservations;
 	/* The lease table that apply owns itself, or NULL after apply_share_leases. */
 	struct leases *own_leases;
@@ -24,7 +24,7 @@ struct apply {
 	/* A copy of ledger.written for other threads, updated once the revision is visible. */
 	_Atomic uint64_t written;
 	struct plan plan;
-	struct writer session_bytes;
+	struct writer window_bytes;
 	struct writer author_bytes;
 	/* The last applied Raft configuration, without its context. It is empty until a
 	 * configuration entry has been applied. */
@@ -84,7 +84,7 @@ static int load_drafts(struct apply *a)
 
 static int load_tables(struct apply *a)
 {
-	int err = dedup_table_load(&a->sessions, a->m);
+	int err = dedup_table_load(&a->dedup, a->m);
 	if (err == 0)
 		err = reservations_load(&a->reservations, a->m);
 	if (err == 0)
@@ -106,7 +106,7 @@ static int load_tables(struct apply *a)
 int apply_reload(struct apply *a)
 {
 	reservations_done(&a->reservations);
-	dedup_table_done(&a->sessions);
+	dedup_table_done(&a->dedup);
 	a->members = (struct raft_members){0};
 	int err = load_tables(a);
 	a->plan.broken |= err < 0;
@@ -115,7 +115,7 @@ int apply_reload(struct apply *a)
 
 bool apply_has_seen(struct apply *a, uint64_t origin, uint64_t epoch, uint64_t sequence)
 {
-	const struct dedup_window *one = dedup_table_find(&a->sessions, origin);
+	const struct dedup_window *one = dedup_table_find(&a->dedup, origin);
 	return one && dedup_has_seen(one, epoch, sequence);
 }
 
@@ -126,7 +126,7 @@ int apply_open(struct mvcc *m, struct apply **out)
 		abort();
 	a->m = a->plan.m = m;
 	a->plan.reservations = &a->reservations;
-	a->plan.sessions = &a->sessions;
+	a->plan.dedup = &a->dedup;
 	a->plan.drafts = &a->drafts;
 	a->plan.ledger = &a->ledger;
 	a->plan.holds = &a->holds;
@@ -152,10 +152,10 @@ void apply_close(struct apply *a)
 	pthread_mutex_destroy(&a->holds.mutex);
 	pthread_mutex_destroy(&a->drafts.mutex);
 	reservations_done(&a->reservations);
-	dedup_table_done(&a->sessions);
+	dedup_table_done(&a->dedup);
 	leases_free(a->own_leases);
 	locks_free(a->own_locks);
-	writer_free(&a->session_bytes);
+	writer_free(&a->window_bytes);
 	writer_free(&a->author_bytes);
 	free(a);
 }
@@ -204,7 +204,7 @@ struct step {
 	/* The command to plan. It is `c` itself, unless `c` tells apply to run a WRITE that was
 	 * stored earlier as a held save. */
 	const struct command *planned;
-	struct dedup_window *session;
+	struct dedup_window *window;
 	bool fresh;
 	/* True if the low-water mark or the epoch of the issuing node's dedup window has
 	 * advanced. */
@@ -217,7 +217,7 @@ struct step {
  * the chunk number. */
 static int check_stage(const struct dedup_window *s, const struct command *c)
 {
-	return c->stage < s->floor || c->stage - s->floor >= COMMAND_WINDOW ||
+	return c->stage < s->low_water || c->stage - s->low_water >= COMMAND_WINDOW ||
 			       c->stage_chunk >= COMMAND_WINDOW
 		       ? -EINVAL
 		       : 0;
@@ -237,8 +237,8 @@ static void step_plan(struct step *s)
 {
 	struct plan *p = &s->a->plan;
 	int64_t after_last = mvcc_last_time(s->a->m) + 1;
-	s->session = dedup_table_get(&s->a->sessions, s->c->id.origin);
-	s->fresh = dedup_admit(s->session, &s->c->id, &s->moved);
+	s->window = dedup_table_get(&s->a->dedup, s->c->id.origin);
+	s->fresh = dedup_admit(s->window, &s->c->id, &s->moved);
 	if (!s->fresh)
 		return;
 	p->time_ns = s->c->time_ns > after_last ? s->c->time_ns : after_last;
@@ -247,7 +247,7 @@ static void step_plan(struct step *s)
 	p->changed_ns =
 		c->changed_ns > 0 && c->changed_ns < p->clock_ns ? c->changed_ns : p->clock_ns;
 	p->budget = c->checked ? &c->budget : NULL;
-	s->error = c->type == COMMAND_STAGE ? check_stage(s->session, c) : plan_command(p, c);
+	s->error = c->type == COMMAND_STAGE ? check_stage(s->window, c) : plan_command(p, c);
 	if (s->error == 0)
 		s->error = plan_links(p);
 	if (s->error == 0)
@@ -260,18 +260,18 @@ static void store_stage_chunk(struct step *s)
 {
 	const struct stage_id id = {s->c->id.origin, s->c->id.epoch, s->c->stage};
 	mvcc_stage_put(s->a->m, &id, s->c->stage_chunk, s->c->value);
-	s->session->stages = true;
-	if (s->session->stages_end <= id.number)
-		s->session->stages_end = id.number + 1;
+	s->window->stages = true;
+	if (s->window->stages_end <= id.number)
+		s->window->stages_end = id.number + 1;
 }
 
 /* Drops the stored chunks of large writes whose operations have finished. */
 static void drop_stages(struct step *s)
 {
-	struct dedup_window *session = s->session;
-	const struct stage_id below = {session->origin, session->epoch, session->floor};
+	struct dedup_window *window = s->window;
+	const struct stage_id below = {window->origin, window->epoch, window->low_water};
 	mvcc_stage_drop(s->a->m, &below);
-	session->stages = session->floor < session->stages_end;
+	window->stages = window->low_water < window->stages_end;
 }
 
 /* Updates the issuing node's preallocated inode numbers: marks one as used, or allocates a
@@ -280,19 +280,19 @@ static void commit_numbers(struct step *s)
 {
 	struct plan *p = &s->a->plan;
 	if (p->number > 0)
-		dedup_use_ino(s->session, p->number);
+		dedup_use_ino(s->window, p->number);
 	if (s->c->type != COMMAND_NUMBERS)
 		return;
 	p->done = mvcc_next_ino(s->a->m);
 	for (uint32_t i = 1; i < DEDUP_RANGE_INOS; i++)
 		mvcc_next_ino(s->a->m);
-	dedup_allocate_inos(s->session, p->done);
+	dedup_allocate_inos(s->window, p->done);
 }
 
 static void step_commit(struct step *s)
 {
 	struct apply *a = s->a;
-	struct dedup_window *session = s->session;
+	struct dedup_window *window = s->window;
 	if (s->c->checked)
 		mvcc_raise_format(a->m, MVCC_FORMAT_CHECKS);
 	if (s->planned->author.known) {
@@ -307,13 +307,13 @@ static void step_commit(struct step *s)
 		if (s->c->type == COMMAND_STAGE)
 			store_stage_chunk(s);
 	}
-	if (s->moved && session->stages)
+	if (s->moved && window->stages)
 		drop_stages(s);
 	if (s->fresh || s->moved) {
-		writer_clear(&a->session_bytes);
-		dedup_encode(session, &a->session_bytes);
-		mvcc_put_meta(a->m, (struct span){session->name, strlen(session->name)},
-			      (struct span){a->session_bytes.data, a->session_bytes.size});
+		writer_clear(&a->window_bytes);
+		dedup_encode(window, &a->window_bytes);
+		mvcc_put_meta(a->m, (struct span){window->name, strlen(window->name)},
+			      (struct span){a->window_bytes.data, a->window_bytes.size});
 	}
 }
 
@@ -388,7 +388,7 @@ bool apply_members(struct apply *a, uint64_t index, uint64_t term, struct span m
 	}
 	mvcc_begin(a->m, index, term);
 	mvcc_put_meta(a->m, (struct span){APPLY_MEMBERS, strlen(APPLY_MEMBERS)}, members);
-	dedup_table_retain(&a->sessions, a->m, &next);
+	dedup_table_retain(&a->dedup, a->m, &next);
 	mvcc_end(a->m, mvcc_last_time(a->m));
 	a->members = next;
 	a->members.context = NULL;

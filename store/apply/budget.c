@@ -87,15 +87,15 @@ static uint64_t budget_for_accounts(const struct command_budget *b, uint64_t liv
 static bool budget_spares_history(struct plan *p, uint32_t uid, uint64_t live)
 {
 	const struct command_budget *b = p->budget;
-	uint64_t floor = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
+	uint64_t compact_rev = mvcc_compact_revision(p->m), room = budget_for_accounts(b, live);
 	uint64_t written =
 		p->ledger->written + budget_stored(&p->cost) + 2 * budget_tombstones(&p->cost);
 	if (b->capacity == 0 || written <= b->written_free)
 		return true;
-	if (!ledger_others_have_history(p->ledger, uid, floor))
+	if (!ledger_others_have_history(p->ledger, uid, compact_rev))
 		return true;
 	struct ledger now = *p->ledger;
-	ledger_decay(&now, p->time_ns, room, floor);
+	ledger_decay(&now, p->time_ns, room, compact_rev);
 	return ledger_allows(&now, uid, budget_history_made(&p->cost), room);
 }
 

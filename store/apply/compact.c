@@ -13,6 +13,6 @@ int apply_compact(struct plan *p, const struct command *c)
 		return -ENODATA;
 	if (c->revision > draft_cache_oldest(p->drafts))
 		return -EALREADY;
-	p->floor = c->revision;
+	p->compact_rev = c->revision;
 	return 0;
 }

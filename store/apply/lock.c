@@ -4,10 +4,10 @@
 
 #include <errno.h>
 
-static bool lock_lease_ended(struct plan *p, uint64_t session)
+static bool lock_lease_ended(struct plan *p, uint64_t lease)
 {
 	uint32_t ttl_s;
-	return leases_renewals(p->leases, session, &ttl_s) == 0;
+	return leases_renewals(p->leases, lease, &ttl_s) == 0;
 }
 
 int plan_check_fence(struct plan *p, const struct command *c)
@@ -19,7 +19,7 @@ int plan_check_fence(struct plan *p, const struct command *c)
 
 int apply_lock(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.lease))
 		return -EIO;
 	int waits = locks_check(p->locks, &c->lock, c->lock_flags & LOCK_WAITS);
 	if (waits < 0)
@@ -31,7 +31,7 @@ int apply_lock(struct plan *p, const struct command *c)
 
 int apply_unlock(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.lease))
 		return -EIO;
 	p->lock = c;
 	return c->lock_flags & LOCK_BY_HANDLE ? 0 : locks_check_release(p->locks, &c->lock);
@@ -39,7 +39,7 @@ int apply_unlock(struct plan *p, const struct command *c)
 
 int apply_lock_cancel(struct plan *p, const struct command *c)
 {
-	if (lock_lease_ended(p, c->lock.session))
+	if (lock_lease_ended(p, c->lock.lease))
 		return -EIO;
 	p->lock = c;
 	return 0;

@@ -116,7 +116,7 @@ void plan_reset(struct plan *p)
 	p->first_put = p->last_put = NULL;
 	p->target = NULL;
 	p->done = p->undone = p->abandoned = p->number = 0;
-	p->floor = 0;
+	p->compact_rev = 0;
 	p->budget = NULL;
 	p->cost = (struct plan_cost){0};
 	plan_reset_draft(p);
@@ -448,6 +448,6 @@ void plan_commit(struct plan *p)
 	commit_leases(p);
 	plan_commit_locks(p);
 	plan_commit_draft(p);
-	if (p->floor > 0)
-		mvcc_compact(p->m, p->floor);
+	if (p->compact_rev > 0)
+		mvcc_compact(p->m, p->compact_rev);
 }

@@ -122,7 +122,7 @@ struct plan {
 	struct mvcc *m;
 	/* The names reserved by open(O_EXCL). Planning does not change this table. */
 	struct reservations *reservations;
-	struct dedup_table *sessions;
+	struct dedup_table *dedup;
 	struct leases *leases;
 	struct locks *locks;
 	struct draft_cache *drafts;
@@ -154,8 +154,8 @@ struct plan {
 	/* The old and new key of each entry below a renamed directory, each with a length
 	 * prefix. */
 	struct writer moves;
-	bool swap;      /* True for RENAME_EXCHANGE, where keys move in both directions. */
-	uint64_t floor; /* The new compact revision, or 0 if the command does not compact. */
+	bool swap;            /* True for RENAME_EXCHANGE, where keys move in both directions. */
+	uint64_t compact_rev; /* The new compact revision, or 0 if the command does not compact. */
 	/* The command, if it grants, renews or revokes a lease; else NULL. */
 	const struct command *lease;
 	const struct command *lock;    /* The command, if it changes the lock table; else NULL. */

@@ -21,7 +21,7 @@ static uint32_t reserve_weight(const struct plan *p, size_t key_size)
 
 static bool slot_is_live(const struct plan *p, uint32_t slot)
 {
-	return reservation_is_live(&p->reservations->slots[slot], p->sessions, p->time_ns);
+	return reservation_is_live(&p->reservations->slots[slot], p->dedup, p->time_ns);
 }
 
 bool plan_reserved(struct plan *p, const struct command *c, struct span key)

@@ -63,7 +63,7 @@ static int ranges_of(struct plan *p, const struct command *c, struct edit *e)
  * number. */
 static void use_preallocated_ino(struct plan *p, const struct command *c, struct change *at)
 {
-	const struct dedup_window *s = dedup_table_find(p->sessions, c->id.origin);
+	const struct dedup_window *s = dedup_table_find(p->dedup, c->id.origin);
 	if (!(c->write_flags & WRITE_NUMBERED) || !s || !dedup_ino_available(s, c->ino))
 		return;
 	at->record.ino = p->number = c->ino;

@@ -36,10 +36,8 @@ void membership_drop(struct membership *m)
 
 void membership_submit(struct membership *m, struct store_op *op)
 {
-	op->ticket = ++m->number;
-	/* In an admin request, `sequence` holds the nonce that the leader requires against replays.
-	 * It is 0 until the leader has sent the nonce. */
-	op->sequence = 0;
+	op->request_id = ++m->number;
+	op->challenge = 0;
 	op->state = STATE_NEW;
 	op->resend_ns = 0;
 	op->next = m->ops;
@@ -114,7 +112,7 @@ void membership_take_result(struct membership *m, struct reader *r)
 	snprintf(why, sizeof(why), "%.*s", (int)text.size,
 		 text.size > 0 ? (const char *)text.data : "");
 	for (struct store_op *op = m->ops; op; op = op->next) {
-		if (op->ticket != number)
+		if (op->request_id != number)
 			continue;
 		if (error == -EINPROGRESS)
 			op->state = STATE_BEGUN;
@@ -131,9 +129,9 @@ void membership_take_challenge(struct membership *m, struct reader *r)
 	if (!reader_done(r))
 		return;
 	for (struct store_op *op = m->ops; op; op = op->next) {
-		if (op->ticket != number || op->sequence == challenge)
+		if (op->request_id != number || op->challenge == challenge)
 			continue;
-		op->sequence = challenge;
+		op->challenge = challenge;
 		op->resend_ns = 0;
 	}
 }
@@ -154,9 +152,9 @@ static void send_request(struct membership *m, struct store_op *op, uint64_t lea
 {
 	writer_clear(&m->payload);
 	writer_u8(&m->payload, REQUEST);
-	writer_u64(&m->payload, op->ticket);
+	writer_u64(&m->payload, op->request_id);
 	writer_u8(&m->payload, op->state == STATE_BEGUN);
-	writer_u64(&m->payload, op->sequence);
+	writer_u64(&m->payload, op->challenge);
 	writer_raw(&m->payload, op->bytes.data, op->bytes.size);
 	m->callbacks.send(m->callbacks.ctx, leader, PEER_MEMBERS,
 			  (struct span){m->payload.data, m->payload.size});
@@ -177,7 +175,7 @@ static void advance_admin_request(struct membership *m, struct store_op *op,
 	if (admin_request_done(m, &q, status))
 		rc = 0;
 	else if (status->role == RAFT_LEADER)
-		rc = execute_on_leader(m, status, m->identity->id, op->ticket,
+		rc = execute_on_leader(m, status, m->identity->id, op->request_id,
 				       op->state == STATE_BEGUN, &q, why);
 	else if (status->leader != 0 && m->now_ns >= op->resend_ns)
 		send_request(m, op, status->leader);

@@ -7,7 +7,7 @@
  *        4     8  id.origin
  *       12     8  id.epoch
  *       20     8  id.sequence
- *       28     8  id.floor
+ *       28     8  id.low_water
  *       36     8  time_ns, 0 to TIME_MAX
  *       44     4  uid
  *       48     4  gid
@@ -240,7 +240,7 @@ static void encode_lease(struct writer *w, const struct command *c, unsigned fie
 
 static void encode_lock(struct writer *w, const struct command *c)
 {
-	writer_u64(w, c->lock.session);
+	writer_u64(w, c->lock.lease);
 	writer_u64(w, c->lock.ino);
 	writer_u64(w, c->lock.owner);
 	writer_u64(w, c->lock.handle);
@@ -348,7 +348,7 @@ void command_encode(struct writer *w, const struct command *c)
 	writer_u64(w, c->id.origin);
 	writer_u64(w, c->id.epoch);
 	writer_u64(w, c->id.sequence);
-	writer_u64(w, c->id.floor);
+	writer_u64(w, c->id.low_water);
 	writer_u64(w, (uint64_t)c->time_ns);
 	writer_u32(w, c->uid);
 	writer_u32(w, c->gid);
@@ -488,7 +488,7 @@ static void decode_lease(struct reader *r, struct command *c, unsigned fields)
 
 static void decode_lock(struct reader *r, struct command *c)
 {
-	c->lock.session = reader_u64(r);
+	c->lock.lease = reader_u64(r);
 	c->lock.ino = reader_u64(r);
 	c->lock.owner = reader_u64(r);
 	c->lock.handle = reader_u64(r);
@@ -500,8 +500,7 @@ static void decode_lock(struct reader *r, struct command *c)
 	c->lock.exclusive = exclusive == 1;
 	c->lock_flags = reader_u8(r);
 	c->lock_request = reader_u64(r);
-	if (c->lock.session == 0 || c->lock.ino == 0 || c->lock.start > c->lock.end ||
-	    exclusive > 1)
+	if (c->lock.lease == 0 || c->lock.ino == 0 || c->lock.start > c->lock.end || exclusive > 1)
 		reader_fail(r);
 	if (c->lock.kind != LOCK_KIND_FLOCK && c->lock.kind != LOCK_KIND_POSIX)
 		reader_fail(r);
@@ -694,7 +693,7 @@ static unsigned decode_header(struct reader *r, struct command *c)
 	c->id.origin = reader_u64(r);
 	c->id.epoch = reader_u64(r);
 	c->id.sequence = reader_u64(r);
-	c->id.floor = reader_u64(r);
+	c->id.low_water = reader_u64(r);
 	c->time_ns = (int64_t)reader_u64(r);
 	if (c->time_ns < 0 || c->time_ns > TIME_MAX)
 		reader_fail(r);
@@ -758,7 +757,7 @@ void command_stamp_id(void *bytes, const struct command_id *id)
 	stamp_u64(at, id->origin);
 	stamp_u64(at + 8, id->epoch);
 	stamp_u64(at + 16, id->sequence);
-	stamp_u64(at + 24, id->floor);
+	stamp_u64(at + 24, id->low_water);
 }
 
 void command_stamp_settled(void *bytes)

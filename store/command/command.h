@@ -158,9 +158,9 @@ struct command_id {
 	uint64_t sequence; /* The operation's number within that boot, starting at 1. */
 	/* The low-water mark: the issuing node no longer waits for operations with a lower
 	 * sequence. */
-	uint64_t floor;
+	uint64_t low_water;
 };
-/* A node keeps sequence - floor below this limit, which bounds the size of its dedup window. */
+/* A node keeps sequence - low_water below this limit, which bounds the size of its dedup window. */
 #define COMMAND_WINDOW 4096u
 
 /* The maximum number of hard links to a file. Each change writes a record under every name. A

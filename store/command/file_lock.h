@@ -15,7 +15,7 @@ enum lock_kind {
 
 struct lock {
 	/* The nonzero id of the mount's lock lease. The lock is released when that lease ends. */
-	uint64_t session;
+	uint64_t lease;
 	/* The nonzero inode number of the locked file. The file's existence is not checked. */
 	uint64_t ino;
 	uint64_t owner;  /* The lock owner's id, which is unique within the mount's lock lease. */

@@ -20,18 +20,21 @@ struct store_op {
 	struct command_result result;
 	/* The sequence number of a completed command, or 0 if it was never proposed. */
 	uint64_t sequence;
-	/* The fields from here to hold_sync_ticket are private to the store. */
+	/* The fields from here to hold_sync_question are private to the store. */
 	struct store_op *next;
 	struct store_op *prev;
 	int64_t deadline_ns;
 	int64_t resend_ns;
-	/* After `heir` (below) has taken over a command, the command is not sent from this time on.
+	/* After `successor` (below) has taken over a command, the command is not sent from this time on.
 	 * 0 means no limit. */
 	int64_t expires_ns;
 	/* The command has expired, and `bytes` holds the no-op that replaces it. */
 	bool withdrawn;
-	uint64_t ticket;     /* The id of the read index request, or of the membership request. */
+	uint64_t request_id; /* The id of the read index request, or of the membership request. */
 	uint64_t read_index; /* A confirmed read completes once this log index is applied. */
+	/* The leader requires this nonce in a membership request, against replays. It is 0 until
+	 * the leader has sent the nonce. */
+	uint64_t challenge;
 	int refusal; /* The negative errno of a command that was refused before it was proposed. */
 	/* The count of sequence numbers that are reserved for the chunks of this large write. */
 	uint32_t reserve;
@@ -45,7 +48,7 @@ struct store_op {
 	 * applied yet (a held save). */
 	bool blocked;
 	uint64_t hold_sync_index;
-	uint64_t hold_sync_ticket;
+	uint64_t hold_sync_question;
 	/* A mount may set this callback to name the data that it reads after a barrier. The barrier
 	 * then waits only for held saves in that scope, except those that the mount already shows
 	 * to its readers. Returning false selects all saves. A thread of the store may call it
@@ -55,13 +58,13 @@ struct store_op {
 	 * stale. */
 	bool unconfirmed;
 	/* An optional second operation that takes over the command if this one ends with -ETIMEDOUT
-	 * or -EINTR. Such a detached command keeps its id. heir->done is called once the outcome is
+	 * or -EINTR. Such a detached command keeps its id. successor->done is called once the outcome is
 	 * known, or with -ESHUTDOWN. It may run before this operation's `done`. */
-	struct store_op *heir;
+	struct store_op *successor;
 	/* The caller of store_submit sets this to let the command wait up to STORE_DEFER_NS.
 	 * The command then shares a Raft round and a sync with the next one. */
 	bool deferred;
-	bool inherited; /* The store sets this if `heir` has taken over the command. */
+	bool inherited; /* The store sets this if `successor` has taken over the command. */
 	/* The store sets this with -ETIMEDOUT if the command was applied, but this node cannot know
 	 * its result. */
 	bool decided;

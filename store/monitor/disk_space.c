@@ -56,7 +56,7 @@ bool disk_log_is_long(const struct disk_measurement *d)
 	       (d->log > log_allowance(d) && d->free < LOG_FREE_TIMES * log_allowance(d));
 }
 
-struct room_bytes disk_space_of(const struct disk_measurement *d)
+struct free_space disk_space_of(const struct disk_measurement *d)
 {
 	uint64_t log_most = log_allowance(d);
 	uint64_t held = within(d->size / HELD_SHARE, HELD_MIN, HELD_MAX);
@@ -65,7 +65,7 @@ struct room_bytes disk_space_of(const struct disk_measurement *d)
 	 * does not make the disk count as full. */
 	bool full = d->full || (d->log_full && d->log <= log_most);
 	uint64_t free = full ? 0 : beyond(d->free + d->reusable, promised);
-	return (struct room_bytes){.left = beyond(free, held),
+	return (struct free_space){.left = beyond(free, held),
 				   .spare = beyond(free, held / 4),
 				   .size = d->size,
 				   .compacted = d->compacted};
@@ -76,7 +76,7 @@ static bool is_known(const struct disk_table_entry *m, int64_t now_ns)
 	return m->id != 0 && now_ns - m->heard_ns < DISK_FORGET_NS;
 }
 
-void disk_table_record(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns)
+void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns)
 {
 	struct disk_table_entry *place = &r->members[0];
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
@@ -119,25 +119,26 @@ const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, in
 
 /* Returns the free space that history may use. The rest is for writes that arrive during
  * compaction. */
-static uint64_t left_for_history(const struct room_bytes *b)
+static uint64_t left_for_history(const struct free_space *b)
 {
 	return beyond(b->left, within(b->size / HISTORY_SHARE, 0, WRITES_MAX));
 }
 
-uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t floor,
+uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
 				  int64_t now_ns)
 {
 	uint64_t left = UINT64_MAX - used;
 	for (uint32_t i = 0; i < STORE_MEMBERS_MAX; i++) {
 		const struct disk_table_entry *m = &r->members[i];
-		bool matters = used >= m->bytes.size / HISTORY_SHARE && m->bytes.compacted >= floor;
+		bool matters =
+			used >= m->bytes.size / HISTORY_SHARE && m->bytes.compacted >= compact_rev;
 		if (is_known(m, now_ns) && matters && left_for_history(&m->bytes) < left)
 			left = left_for_history(&m->bytes);
 	}
 	return used + left;
 }
 
-void disk_space_encode(struct writer *w, struct room_bytes bytes)
+void disk_space_encode(struct writer *w, struct free_space bytes)
 {
 	writer_u64(w, bytes.left);
 	writer_u64(w, bytes.spare);
@@ -145,10 +146,10 @@ void disk_space_encode(struct writer *w, struct room_bytes bytes)
 	writer_u64(w, bytes.compacted);
 }
 
-int disk_space_decode(struct span payload, struct room_bytes *out)
+int disk_space_decode(struct span payload, struct free_space *out)
 {
 	struct reader r = reader_over(payload.data, payload.size);
-	struct room_bytes bytes = {.left = reader_u64(&r)};
+	struct free_space bytes = {.left = reader_u64(&r)};
 	bytes.spare = reader_u64(&r);
 	bytes.size = reader_u64(&r);
 	bytes.compacted = reader_u64(&r);
@@ -196,13 +197,13 @@ static bool disk_measure(struct disk_monitor *m, struct wal_writer *writer,
 	return true;
 }
 
-static bool has_changed(const struct room_bytes *told, const struct room_bytes *now)
+static bool has_changed(const struct free_space *told, const struct free_space *now)
 {
 	return now->left <= PLENTY &&
 	       (now->spare != told->spare || now->compacted != told->compacted);
 }
 
-static void broadcast_free_space(struct disk_monitor *m, struct room_bytes bytes, int64_t now_ns)
+static void broadcast_free_space(struct disk_monitor *m, struct free_space bytes, int64_t now_ns)
 {
 	struct writer w = {0};
 	if (!m->peers->net || (now_ns - m->sent_ns < TELL_NS && !has_changed(&m->sent, &bytes)))
@@ -210,7 +211,7 @@ static void broadcast_free_space(struct disk_monitor *m, struct room_bytes bytes
 	m->sent = bytes;
 	m->sent_ns = now_ns;
 	disk_space_encode(&w, bytes);
-	peers_broadcast(m->peers, PEER_ROOM, (struct span){w.data, w.size});
+	peers_broadcast(m->peers, PEER_DISK_SPACE, (struct span){w.data, w.size});
 	writer_free(&w);
 }
 
@@ -220,13 +221,13 @@ uint64_t disk_used_by_store(const struct mvcc_stats *stats)
 }
 
 /* Returns quota=, or less if a disk is too small. A disk counts only once its member has deleted
- * history up to `floor`. */
+ * history up to `compact_rev`. */
 static uint64_t disk_capacity(const struct disk_monitor *m, const struct mvcc_stats *stats,
-			      uint64_t floor, int64_t now_ns)
+			      uint64_t compact_rev, int64_t now_ns)
 {
 	uint64_t quota = m->config->quota;
 	uint64_t most = disk_table_history_limit(
-		&m->room, stats->used_bytes + stats->buffered_bytes, floor, now_ns);
+		&m->room, stats->used_bytes + stats->buffered_bytes, compact_rev, now_ns);
 	return most != UINT64_MAX && (quota == 0 || most < quota) ? most : quota;
 }
 
@@ -242,7 +243,7 @@ bool disk_monitor_tick(struct disk_monitor *m, struct wal_writer *writer, struct
 	atomic_store(&m->own_size, disk.size);
 	atomic_store(&m->log_taken, 0);
 	atomic_store(&m->log_is_long, disk_log_is_long(&disk));
-	struct room_bytes bytes = disk_space_of(&disk);
+	struct free_space bytes = disk_space_of(&disk);
 	disk_table_retain(&m->room, peers_members(m->peers), m->peers->self);
 	disk_table_record(&m->room, m->peers->self, bytes, now_ns);
 	broadcast_free_space(m, bytes, now_ns);

@@ -31,7 +31,7 @@ struct disk_measurement {
 	uint64_t compacted; /* History below this revision has been deleted. */
 };
 
-struct room_bytes {
+struct free_space {
 	uint64_t left; /* How many more bytes of data the disk can take. */
 	/* How many more bytes the disk can take, including the usable part of the space that it
 	 * keeps in reserve. */
@@ -41,7 +41,7 @@ struct room_bytes {
 	 * the member is still to free that space. */
 	uint64_t compacted;
 };
-struct room_bytes disk_space_of(const struct disk_measurement *d);
+struct free_space disk_space_of(const struct disk_measurement *d);
 /* Returns whether the Raft log takes space that the disk will need soon. */
 bool disk_log_is_long(const struct disk_measurement *d);
 /* Returns the segment size with which the whole log takes at most a fifth of a small disk. */
@@ -50,7 +50,7 @@ uint32_t disk_segment_bytes(uint64_t disk_size);
 /* The free space that a member has last reported. */
 struct disk_table_entry {
 	uint64_t id; /* The id of the member, or 0 if the slot is free. */
-	struct room_bytes bytes;
+	struct free_space bytes;
 	int64_t heard_ns;
 };
 
@@ -61,24 +61,24 @@ struct disk_table {
 /* A member's disk no longer counts after this time without a message. */
 #define DISK_FORGET_NS INT64_C(10000000000)
 
-void disk_table_record(struct disk_table *r, uint64_t id, struct room_bytes bytes, int64_t now_ns);
+void disk_table_record(struct disk_table *r, uint64_t id, struct free_space bytes, int64_t now_ns);
 /* Forgets the disks of all nodes except this node and `members`. */
 void disk_table_retain(struct disk_table *r, const struct raft_members *members, uint64_t own);
 /* Returns the member with the least free space, or NULL if none is known. */
 const struct disk_table_entry *disk_table_fullest(const struct disk_table *r, int64_t now_ns);
 
 /* Returns the limit that the members' disks set for live data plus history, or UINT64_MAX for none.
- * `used` is the current size of both, and `floor` is the compact revision. A disk of which the
+ * `used` is the current size of both, and `compact_rev` is the compact revision. A disk of which the
  * store takes less than an eighth is ignored, because compaction would hardly help it. */
-uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t floor,
+uint64_t disk_table_history_limit(const struct disk_table *r, uint64_t used, uint64_t compact_rev,
 				  int64_t now_ns);
 
-/* The payload of a PEER_ROOM frame is u64 left, spare, size and compacted. A longer payload is a
+/* The payload of a PEER_DISK_SPACE frame is u64 left, spare, size and compacted. A longer payload is a
  * status report (PEER_REPORT in report.h). */
-void disk_space_encode(struct writer *w, struct room_bytes bytes);
+void disk_space_encode(struct writer *w, struct free_space bytes);
 /* Decodes a member's message about its free disk space. Returns -EBADMSG if the payload is
  * malformed. */
-int disk_space_decode(struct span payload, struct room_bytes *out);
+int disk_space_decode(struct span payload, struct free_space *out);
 
 /* The number of disk measurements in one second. */
 #define DISK_MEASUREMENTS 10u
@@ -92,7 +92,7 @@ struct disk_monitor {
 	struct mvcc *mvcc;
 	struct apply *apply;
 	struct disk_table room;
-	struct room_bytes sent; /* The free space that this node last sent to the other members. */
+	struct free_space sent; /* The free space that this node last sent to the other members. */
 	int64_t sent_ns;
 	/* The limit for live data plus history at each measurement of the last second. An item is 0
 	 * if only quota= set the limit. */

@@ -17,11 +17,11 @@ void monitors_init(struct monitors *m, const struct store_config *config, struct
 	m->disks.capacity = config->quota;
 }
 
-/* Messages about free disk space (PEER_ROOM) and status reports (PEER_REPORT) are the same frame
+/* Messages about free disk space (PEER_DISK_SPACE) and status reports (PEER_REPORT) are the same frame
  * kind. The length of the payload tells them apart. */
 static void receive_space_or_report(struct monitors *m, const struct peer_frame *frame)
 {
-	struct room_bytes bytes;
+	struct free_space bytes;
 	int64_t now_ns = clock_mono_ns();
 	if (disk_space_decode(frame->payload, &bytes) == 0)
 		disk_table_record(&m->disks.room, frame->from, bytes, now_ns);
@@ -35,7 +35,7 @@ bool monitors_receive(struct monitors *m, const struct peer_frame *frame)
 		hash_monitor_receive(&m->hashes, frame->from, frame->payload);
 	else if (frame->kind == PEER_CLOCK)
 		clock_monitor_receive(&m->clocks, frame->from, frame->payload);
-	else if (frame->kind == PEER_ROOM)
+	else if (frame->kind == PEER_DISK_SPACE)
 		receive_space_or_report(m, frame);
 	else if (frame->kind == PEER_CONTACTS)
 		contacts_take_note(&m->contacts, frame->from, frame->payload);

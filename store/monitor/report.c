@@ -8,7 +8,7 @@
  *	u64    data_bytes, disk_free_bytes, disk_bytes
  *	u8     matches, then for each: u64 id, index
  *
- * A survey:
+ * An overview:
  *
  *	text   node
  *	u64    cluster_id, leader
@@ -30,7 +30,7 @@
  * load. */
 #define LAG_USUAL_MAX 1000
 
-void survey_report_encode(struct writer *w, const struct survey_report *r)
+void member_report_encode(struct writer *w, const struct member_report *r)
 {
 	writer_string(w, r->version);
 	writer_string(w, r->role);
@@ -51,10 +51,10 @@ void survey_report_encode(struct writer *w, const struct survey_report *r)
 	}
 }
 
-int survey_report_decode(struct span bytes, struct survey_report *out)
+int member_report_decode(struct span bytes, struct member_report *out)
 {
 	struct reader in = reader_over(bytes.data, bytes.size);
-	struct survey_report r = {0};
+	struct member_report r = {0};
 	reader_text(&in, r.version, sizeof(r.version));
 	reader_text(&in, r.role, sizeof(r.role));
 	reader_text(&in, r.health, sizeof(r.health));
@@ -80,14 +80,14 @@ int survey_report_decode(struct span bytes, struct survey_report *out)
 	return 0;
 }
 
-void survey_encode(struct writer *w, const struct survey *v)
+void overview_encode(struct writer *w, const struct overview *v)
 {
 	struct writer report = {0};
 	writer_string(w, v->node);
 	writer_u64(w, v->cluster_id);
 	writer_u64(w, v->leader);
 	writer_u8(w, v->count);
-	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		writer_u64(w, m->id);
 		writer_string(w, m->who.name);
 		writer_string(w, m->who.address);
@@ -95,30 +95,30 @@ void survey_encode(struct writer *w, const struct survey *v)
 		writer_u64(w, (uint64_t)m->heard_ns);
 		writer_u64(w, (uint64_t)m->clock_ahead_ns);
 		writer_clear(&report);
-		survey_report_encode(&report, &m->report);
+		member_report_encode(&report, &m->report);
 		writer_bytes(w, report.data, report.size);
 	}
 	writer_free(&report);
 }
 
-int survey_decode(struct span bytes, struct survey *out)
+int overview_decode(struct span bytes, struct overview *out)
 {
 	struct reader in = reader_over(bytes.data, bytes.size);
-	struct survey v = {0};
+	struct overview v = {0};
 	reader_text(&in, v.node, sizeof(v.node));
 	v.cluster_id = reader_u64(&in);
 	v.leader = reader_u64(&in);
 	v.count = reader_u8(&in);
 	if (v.count > STORE_MEMBERS_MAX + 1)
 		return -EBADMSG;
-	for (struct survey_member *m = v.members; m < v.members + v.count; m++) {
+	for (struct overview_member *m = v.members; m < v.members + v.count; m++) {
 		m->id = reader_u64(&in);
 		reader_text(&in, m->who.name, sizeof(m->who.name));
 		reader_text(&in, m->who.address, sizeof(m->who.address));
 		m->voter = reader_u8(&in);
 		m->heard_ns = (int64_t)reader_u64(&in);
 		m->clock_ahead_ns = (int64_t)reader_u64(&in);
-		if (survey_report_decode(reader_bytes(&in, bytes.size), &m->report) < 0)
+		if (member_report_decode(reader_bytes(&in, bytes.size), &m->report) < 0)
 			reader_fail(&in);
 	}
 	if (in.failed)
@@ -127,18 +127,18 @@ int survey_decode(struct span bytes, struct survey *out)
 	return 0;
 }
 
-bool survey_is_up(const struct survey_member *m)
+bool overview_is_up(const struct overview_member *m)
 {
-	return m->heard_ns != SURVEY_UNKNOWN && m->heard_ns < SURVEY_DOWN_NS;
+	return m->heard_ns != OVERVIEW_UNKNOWN && m->heard_ns < OVERVIEW_DOWN_NS;
 }
 
 /* This node's own view of the leader wins, because a former leader's last report still says
  * "leader". */
-const char *survey_role(const struct survey *v, const struct survey_member *m)
+const char *overview_role(const struct overview *v, const struct overview_member *m)
 {
 	if (!m->voter)
 		return "learner";
-	if (!survey_is_up(m))
+	if (!overview_is_up(m))
 		return "voter";
 	if (v->leader != 0 && m->id == v->leader)
 		return "leader";
@@ -147,10 +147,10 @@ const char *survey_role(const struct survey *v, const struct survey_member *m)
 
 /* Returns the report against which lag is measured: the leader's, or else the one with the highest
  * commit index. */
-static const struct survey_report *survey_front(const struct survey *v)
+static const struct member_report *overview_front(const struct overview *v)
 {
-	const struct survey_report *front = &v->members[0].report;
-	for (const struct survey_member *m = v->members; m < v->members + v->count; m++) {
+	const struct member_report *front = &v->members[0].report;
+	for (const struct overview_member *m = v->members; m < v->members + v->count; m++) {
 		if (m->id == v->leader && m->report.matches_count > 0)
 			return &m->report;
 		if (m->report.commit_index > front->commit_index)
@@ -159,41 +159,41 @@ static const struct survey_report *survey_front(const struct survey *v)
 	return front;
 }
 
-static uint64_t survey_excess(uint64_t a, uint64_t b)
+static uint64_t overview_excess(uint64_t a, uint64_t b)
 {
 	return a > b ? a - b : 0;
 }
 
 /* The members' status reports differ in age. So the entries that a member lacks are counted from
  * the leader's report, and its unapplied entries from its own report. */
-int64_t survey_lag(const struct survey *v, const struct survey_member *m)
+int64_t overview_lag(const struct overview *v, const struct overview_member *m)
 {
-	const struct survey_report *front = survey_front(v);
+	const struct member_report *front = overview_front(v);
 	uint64_t stored = m->report.commit_index;
 	for (unsigned i = 0; i < front->matches_count; i++)
 		if (front->matches[i].id == m->id && front->matches[i].index > stored)
 			stored = front->matches[i].index;
 	if (front->commit_index == 0 || (stored == 0 && !m->report.version[0]))
-		return SURVEY_UNKNOWN;
-	return (int64_t)(survey_excess(front->commit_index, stored) +
-			 survey_excess(m->report.commit_index, m->report.applied_index));
+		return OVERVIEW_UNKNOWN;
+	return (int64_t)(overview_excess(front->commit_index, stored) +
+			 overview_excess(m->report.commit_index, m->report.applied_index));
 }
 
-static int64_t survey_percent(uint64_t done, uint64_t all)
+static int64_t overview_percent(uint64_t done, uint64_t all)
 {
 	return done < all ? (int64_t)(done * 100 / all) : 99;
 }
 
-int64_t survey_catch_up_percent(const struct survey *v, const struct survey_member *m)
+int64_t overview_catch_up_percent(const struct overview *v, const struct overview_member *m)
 {
-	const struct survey_report *r = &m->report;
-	if (!survey_is_up(m) || !r->version[0])
-		return SURVEY_UNKNOWN;
+	const struct member_report *r = &m->report;
+	if (!overview_is_up(m) || !r->version[0])
+		return OVERVIEW_UNKNOWN;
 	if (r->snapshot_bytes > 0)
-		return survey_percent(r->snapshot_taken_bytes, r->snapshot_bytes);
-	if (survey_lag(v, m) > (r->complete ? LAG_USUAL_MAX : 0))
-		return survey_percent(r->applied_index, survey_front(v)->commit_index);
-	return SURVEY_UNKNOWN;
+		return overview_percent(r->snapshot_taken_bytes, r->snapshot_bytes);
+	if (overview_lag(v, m) > (r->complete ? LAG_USUAL_MAX : 0))
+		return overview_percent(r->applied_index, overview_front(v)->commit_index);
+	return OVERVIEW_UNKNOWN;
 }
 
 /* --- the report monitor --- */
@@ -224,7 +224,7 @@ void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struc
 			    int64_t now_ns)
 {
 	struct reporter heard = {.id = from, .at_ns = now_ns};
-	if (survey_report_decode(payload, &heard.report) < 0)
+	if (member_report_decode(payload, &heard.report) < 0)
 		return;
 	struct reporter *place = report_monitor_find(monitor, from);
 	if (!place)
@@ -252,11 +252,11 @@ bool report_monitor_begin(struct report_monitor *monitor, const struct members *
 	return true;
 }
 
-void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own)
+void report_monitor_send(struct report_monitor *monitor, const struct member_report *own)
 {
 	const struct members *members = &monitor->reported_to;
 	struct writer w = {0};
-	survey_report_encode(&w, own);
+	member_report_encode(&w, own);
 	for (const struct member *m = members->table; m < members->table + members->count; m++)
 		if (m->id != monitor->peers->self && members_find(members, m->id))
 			peers_send(monitor->peers, m->id, PEER_REPORT,

@@ -1,6 +1,6 @@
 /* report.h: the members' status reports, which `tallyctl status` shows.
  *
- * Each member sends a report about itself to all others twice a second. A survey is the set of
+ * Each member sends a report about itself to all others twice a second. An overview is the set of
  * reports that one node has. So every node can answer at once, with or without a leader. Reports
  * are only displayed, and affect no decision. report.c describes the formats. */
 #ifndef TALLY_STORE_MONITOR_REPORT_H
@@ -14,11 +14,11 @@
 #include <pthread.h>
 
 /* A member counts as down after this time without a frame. */
-#define SURVEY_DOWN_NS INT64_C(3000000000)
-#define SURVEY_UNKNOWN INT64_MIN
+#define OVERVIEW_DOWN_NS INT64_C(3000000000)
+#define OVERVIEW_UNKNOWN INT64_MIN
 
 /* The status report that a member sends about itself. */
-struct survey_report {
+struct member_report {
 	/* The member's software version. An empty string means that there is no report. */
 	char version[32];
 	char role[16];
@@ -40,55 +40,55 @@ struct survey_report {
 	} matches[STORE_MEMBERS_MAX];
 };
 
-struct survey_member {
+struct overview_member {
 	uint64_t id;
 	struct store_member who;
 	bool voter;
-	/* The time since the member's last frame, or SURVEY_UNKNOWN if none has arrived. */
+	/* The time since the member's last frame, or OVERVIEW_UNKNOWN if none has arrived. */
 	int64_t heard_ns;
-	/* How far the member's clock is ahead of the majority's time, or SURVEY_UNKNOWN. Without a
+	/* How far the member's clock is ahead of the majority's time, or OVERVIEW_UNKNOWN. Without a
 	 * majority, this node's clock is the reference. */
 	int64_t clock_ahead_ns;
-	struct survey_report report; /* The member's latest report. */
+	struct member_report report; /* The member's latest report. */
 };
 
-struct survey {
+struct overview {
 	char node[STORE_NAME_MAX]; /* The name of the node that collected these status reports. */
 	uint64_t cluster_id;
 	uint64_t leader; /* The id of the leader, or 0 for none. */
 	uint8_t count;
 	/* The members, sorted by name. The list includes this node, even if it is not a member. */
-	struct survey_member members[STORE_MEMBERS_MAX + 1];
+	struct overview_member members[STORE_MEMBERS_MAX + 1];
 };
 
 struct store;
 
 /* Collects the latest reports of all members, without waiting. Any thread may call it. */
-void store_survey(struct store *s, struct survey *out);
+void store_overview(struct store *s, struct overview *out);
 
-bool survey_is_up(const struct survey_member *m);
+bool overview_is_up(const struct overview_member *m);
 /* Returns "leader", "follower", "candidate" or "learner". A voter that is down gives "voter". */
-const char *survey_role(const struct survey *v, const struct survey_member *m);
-/* Returns how many committed entries the member has not applied, or SURVEY_UNKNOWN. */
-int64_t survey_lag(const struct survey *v, const struct survey_member *m);
-/* Returns the progress from 0 to 99 while the member catches up, and otherwise SURVEY_UNKNOWN. */
-int64_t survey_catch_up_percent(const struct survey *v, const struct survey_member *m);
+const char *overview_role(const struct overview *v, const struct overview_member *m);
+/* Returns how many committed entries the member has not applied, or OVERVIEW_UNKNOWN. */
+int64_t overview_lag(const struct overview *v, const struct overview_member *m);
+/* Returns the progress from 0 to 99 while the member catches up, and otherwise OVERVIEW_UNKNOWN. */
+int64_t overview_catch_up_percent(const struct overview *v, const struct overview_member *m);
 
 /* The decode functions return -EBADMSG for malformed input. */
-void survey_report_encode(struct writer *w, const struct survey_report *r);
-int survey_report_decode(struct span bytes, struct survey_report *out);
-void survey_encode(struct writer *w, const struct survey *v);
-int survey_decode(struct span bytes, struct survey *out);
+void member_report_encode(struct writer *w, const struct member_report *r);
+int member_report_decode(struct span bytes, struct member_report *out);
+void overview_encode(struct writer *w, const struct overview *v);
+int overview_decode(struct span bytes, struct overview *out);
 
 /* A status report shares its frame kind with the message about free space, and is always longer.
  * Older versions ignore such a frame, whereas they would count a new kind as malformed. */
-#define PEER_REPORT PEER_ROOM
+#define PEER_REPORT PEER_DISK_SPACE
 
 /* The last status report of another member. */
 struct reporter {
 	uint64_t id;   /* The id of the member, or 0 if the slot is free. */
 	int64_t at_ns; /* The monotonic time at which the report arrived. */
-	struct survey_report report;
+	struct member_report report;
 };
 
 /* The report monitor sends this node's status reports, and stores those of the other members. Only
@@ -107,7 +107,7 @@ struct report_monitor {
  * be newer than Raft's configuration. */
 bool report_monitor_begin(struct report_monitor *monitor, const struct members *members,
 			  uint64_t leader, int64_t now_ns);
-void report_monitor_send(struct report_monitor *monitor, const struct survey_report *own);
+void report_monitor_send(struct report_monitor *monitor, const struct member_report *own);
 /* Stores the report in a PEER_REPORT frame. A malformed report is ignored. */
 void report_monitor_receive(struct report_monitor *monitor, uint64_t from, struct span payload,
 			    int64_t now_ns);

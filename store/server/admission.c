@@ -295,10 +295,10 @@ bool quota_needs_compaction(struct admission *a, const struct mvcc_stats *stats)
 	uint64_t history = beyond(kept, stats->live_bytes + stats->pinned_bytes);
 	if (capacity == 0 || history <= capacity / WAIT_PART)
 		return false;
-	uint64_t floor = mvcc_compact_revision(a->mvcc);
+	uint64_t compact_rev = mvcc_compact_revision(a->mvcc);
 	uint64_t upto = MIN(mvcc_revision(a->mvcc), draft_cache_oldest(apply_drafts(a->apply)));
 	bool tight = kept > retention_tight_bytes(capacity);
-	return tight && (stats->compacted < floor || upto > floor);
+	return tight && (stats->compacted < compact_rev || upto > compact_rev);
 }
 
 bool quota_awaits_compaction(struct admission *a, uint64_t bytes, uint32_t uid)

@@ -47,7 +47,7 @@ void compactor_tick(struct compactor *compactor)
 	const struct retention_view view = {
 		.now_ns = now_ns,
 		.revision = mvcc_revision(compactor->mvcc),
-		.floor = mvcc_compact_revision(compactor->mvcc),
+		.compact_rev = mvcc_compact_revision(compactor->mvcc),
 		.compacted = stats.compacted,
 		.by_age = ages ? mvcc_revision_by(compactor->mvcc, least_ns - rules.retain_ns) : 0,
 		.used_bytes = disk_used_by_store(&stats),
@@ -56,6 +56,6 @@ void compactor_tick(struct compactor *compactor)
 	uint64_t needed = draft_cache_oldest(apply_drafts(compactor->apply));
 	if (needed < upto)
 		upto = needed;
-	if (upto > view.floor)
+	if (upto > view.compact_rev)
 		propose_compaction(compactor, upto);
 }

@@ -1,10 +1,10 @@
 /* hold_sync.c: asks the nodes that have held saves whether their files are still open.
  *
- *   question  u8 1, u64 epoch of the asker, u64 ticket
- *   answer    u8 2, u64 epoch of the asker, u64 ticket, u64 epoch of the holder, then a u64
+ *   question  u8 1, u64 epoch of the asker, u64 question id
+ *   answer    u8 2, u64 epoch of the asker, u64 question id, u64 epoch of the holder, then a u64
  *             for each held save whose file was open after the question had arrived
  *
- * A ticket numbers a question. A node has one open question for each holder, and repeats it in each
+ * Question ids rise. A node has one open question for each holder, and repeats it in each
  * tick. */
 #include "store/server/hold_sync.h"
 
@@ -38,7 +38,7 @@ enum { FRAME_QUESTION = 1, FRAME_ANSWER = 2 };
 struct question {
 	uint64_t peer; /* The id of the other node, or 0 if the slot is free. */
 	uint64_t epoch;
-	uint64_t ticket;
+	uint64_t question_id;
 	/* For a received question, the number of the first query to the local mount (`ask`) that is
 	 * recent enough to answer it. */
 	uint64_t round;
@@ -48,8 +48,8 @@ struct question {
 
 struct hold_sync {
 	struct hold_sync_config node;
-	/* The number (ticket) of the last question about held saves that this node has asked. */
-	_Atomic uint64_t ticket;
+	/* The id of the last question about held saves that this node has asked. */
+	_Atomic uint64_t question_id;
 	/* True if a waiting operation needs this node to send a new question about held saves. */
 	atomic_bool asks;
 	atomic_uint endings; /* The number of COMMAND_HOLD_END commands in flight. */
@@ -153,14 +153,14 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 	pthread_mutex_lock(&t->mutex);
 	for (uint32_t i = 0; i < t->count; i++) {
 		struct hold_entry *h = t->entries[i];
-		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_ticket)
+		if (h->index > op->hold_sync_index || h->answered >= op->hold_sync_question)
 			continue;
 		if ((h->id.number == own && hold_sync_is_own(s, h)) ||
 		    (scoped && !hold_sync_concerns(s, h, &scope)))
 			continue;
 		waits = true;
-		if (asks && h->wanted < op->hold_sync_ticket) {
-			h->wanted = op->hold_sync_ticket;
+		if (asks && h->wanted < op->hold_sync_question) {
+			h->wanted = op->hold_sync_question;
 			s->asks = true;
 		}
 		h->urgent |= asks;
@@ -172,7 +172,7 @@ static bool hold_sync_waits(struct hold_sync *s, struct store_op *op, bool asks)
 static void hold_sync_begin(struct hold_sync *s, struct store_op *op)
 {
 	op->hold_sync_index = mvcc_applied(s->node.mvcc);
-	op->hold_sync_ticket = s->ticket + 1;
+	op->hold_sync_question = s->question_id + 1;
 }
 
 bool hold_sync_has_own(struct hold_sync *s)
@@ -248,31 +248,31 @@ static struct question *hold_sync_slot(struct question *all, uint64_t peer)
 }
 
 static void hold_sync_take_question(struct hold_sync *t, uint64_t from, uint64_t epoch,
-				    uint64_t ticket)
+				    uint64_t question_id)
 {
 	struct question *q = hold_sync_slot(t->received, from);
-	if (q->open && q->epoch == epoch && q->ticket >= ticket)
+	if (q->open && q->epoch == epoch && q->question_id >= question_id)
 		return;
-	*q = (struct question){from, epoch, ticket, t->round + 1, true, q->used_ns};
+	*q = (struct question){from, epoch, question_id, t->round + 1, true, q->used_ns};
 }
 
-static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t ticket,
+static void hold_sync_take_answer(struct hold_sync *s, uint64_t from, uint64_t question_id,
 				  struct reader *r)
 {
 	struct hold_table *t = apply_holds(s->node.apply);
 	struct question *q = hold_sync_slot(s->sent, from);
 	struct hold_id id = {.origin = from, .epoch = reader_u64(r)};
 
-	q->open = q->open && q->ticket != ticket;
+	q->open = q->open && q->question_id != question_id;
 	pthread_mutex_lock(&t->mutex);
 	while (reader_left(r) >= sizeof(id.number) && !r->failed) {
 		id.number = reader_u64(r);
 		struct hold_entry *h = hold_find(t, &id);
-		if (!h || h->answered >= ticket)
+		if (!h || h->answered >= question_id)
 			continue;
-		h->answered = ticket;
+		h->answered = question_id;
 		h->waited = 0;
-		h->urgent = h->urgent && h->wanted > ticket;
+		h->urgent = h->urgent && h->wanted > question_id;
 	}
 	pthread_mutex_unlock(&t->mutex);
 	s->asks = true;
@@ -283,16 +283,17 @@ void hold_sync_frame(struct hold_sync *s, uint64_t from, struct span payload)
 {
 	struct reader r = reader_over(payload.data, payload.size);
 	uint8_t type = reader_u8(&r);
-	uint64_t epoch = reader_u64(&r), ticket = reader_u64(&r);
+	uint64_t epoch = reader_u64(&r), question_id = reader_u64(&r);
 
 	if (r.failed || !s->node.applier)
 		return;
 	if (type == FRAME_QUESTION) {
 		if (inflight_hurry(s->node.pending))
 			waker_wake(s->node.waker);
-		hold_sync_take_question(s, from, epoch, ticket);
-	} else if (type == FRAME_ANSWER && epoch == s->node.epoch && ticket <= s->ticket) {
-		hold_sync_take_answer(s, from, ticket, &r);
+		hold_sync_take_question(s, from, epoch, question_id);
+	} else if (type == FRAME_ANSWER && epoch == s->node.epoch &&
+		   question_id <= s->question_id) {
+		hold_sync_take_answer(s, from, question_id, &r);
 	}
 }
 
@@ -301,7 +302,7 @@ static void hold_sync_send(struct hold_sync *s, const struct question *q, uint8_
 	struct writer w = {0};
 	writer_u8(&w, type);
 	writer_u64(&w, q->epoch);
-	writer_u64(&w, q->ticket);
+	writer_u64(&w, q->question_id);
 	if (type == FRAME_ANSWER) {
 		writer_u64(&w, s->node.epoch);
 		writer_raw(&w, s->result.data, s->result.size);
@@ -411,7 +412,7 @@ static bool hold_sync_tick(struct hold_sync *s, struct hold_entry *h, bool leads
 {
 	bool orphan = h->id.origin == s->node.self && h->id.epoch != s->node.epoch;
 	if (++h->age % PROBE_TICKS == 0 && leads && h->wanted <= h->answered)
-		h->wanted = s->ticket + 1;
+		h->wanted = s->question_id + 1;
 	h->waited = h->wanted > h->answered ? h->waited + 1 : 0;
 	if (orphan)
 		return h->age % URGENT_TICKS == 1;
@@ -440,9 +441,9 @@ static void hold_sync_ask(struct hold_sync *s, const struct raft_status *status,
 		if (h->wanted <= h->answered)
 			continue;
 		struct question *q = hold_sync_slot(s->sent, h->id.origin);
-		bool fresh = !q->open && (ticks || h->wanted > q->ticket);
+		bool fresh = !q->open && (ticks || h->wanted > q->question_id);
 		if (fresh)
-			*q = (struct question){q->peer, s->node.epoch, ++s->ticket,
+			*q = (struct question){q->peer, s->node.epoch, ++s->question_id,
 					       0,       true,          q->used_ns};
 		sends[q - s->sent] |= fresh || ticks;
 	}

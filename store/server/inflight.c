@@ -105,7 +105,7 @@ static void init_operation(struct inflight *p, struct store_op *op, uint8_t kind
 {
 	op->kind = kind;
 	op->state = STATE_NEW;
-	op->ticket = op->sequence = op->read_index = 0;
+	op->request_id = op->sequence = op->read_index = 0;
 	op->refusal = 0;
 	op->deadline_ns = now_ns + p->timeout_ns;
 	op->resend_ns = 0;
@@ -382,11 +382,11 @@ static int64_t grace_ns(const struct inflight *p)
 	return p->timeout_ns / 2;
 }
 
-void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns)
+void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns)
 {
 	pthread_mutex_lock(&p->mutex);
-	if (heir->expires_ns == 0)
-		heir->expires_ns = began_ns + p->timeout_ns + grace_ns(p);
+	if (successor->expires_ns == 0)
+		successor->expires_ns = began_ns + p->timeout_ns + grace_ns(p);
 	pthread_mutex_unlock(&p->mutex);
 }
 
@@ -411,10 +411,10 @@ static void replace_by_noop(struct inflight *p, struct store_op *op)
 }
 
 /* Returns the expiry time for a copy of the command that is sent now. If the command has outlived
- * its caller (op->heir) and has expired, it is replaced by a no-op. */
+ * its caller (op->successor) and has expired, it is replaced by a no-op. */
 static int64_t prepare_copy(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	int64_t last_ns = op->heir                       ? op->heir->expires_ns
+	int64_t last_ns = op->successor                  ? op->successor->expires_ns
 			  : op->deadline_ns == INT64_MAX ? op->expires_ns
 							 : 0;
 	int64_t copy_ns = op->deadline_ns == INT64_MAX ? now_ns + p->timeout_ns
@@ -483,23 +483,23 @@ bool inflight_has_new_reads(struct inflight *p)
 	return any;
 }
 
-void inflight_ticket_reads(struct inflight *p, uint64_t ticket)
+void inflight_assign_read_id(struct inflight *p, uint64_t read_id)
 {
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->reads.tail; op && op->state == STATE_NEW; op = op->prev) {
 		op->state = STATE_SENT;
-		op->ticket = ticket;
+		op->request_id = read_id;
 	}
 	p->new_reads = 0;
 	pthread_mutex_unlock(&p->mutex);
 }
 
-bool inflight_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index)
+bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index)
 {
 	bool any = false;
 	pthread_mutex_lock(&p->mutex);
 	for (struct store_op *op = p->reads.head;
-	     op && op->state != STATE_NEW && op->ticket <= ticket; op = op->next) {
+	     op && op->state != STATE_NEW && op->request_id <= read_id; op = op->next) {
 		if (op->state == STATE_CONFIRMED)
 			continue;
 		op->state = STATE_CONFIRMED;
@@ -655,31 +655,32 @@ static void transfer_command(struct inflight *p, struct store_op *from, struct s
 	queue_insert(&p->writes, op);
 }
 
-bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns)
+bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
+		   int64_t now_ns)
 {
 	pthread_mutex_lock(&p->mutex);
-	bool waits = heir->sequence && find_write(p, heir->sequence) == heir;
+	bool waits = successor->sequence && find_write(p, successor->sequence) == successor;
 	if (waits) {
 		init_operation(p, op, KIND_WRITE, now_ns);
-		transfer_command(p, heir, op);
-		op->heir = heir;
+		transfer_command(p, successor, op);
+		op->successor = successor;
 	}
 	pthread_mutex_unlock(&p->mutex);
 	return waits;
 }
 
-/* Ends an overdue write. If its command may have been sent, the successor operation op->heir takes
+/* Ends an overdue write. If its command may have been sent, op->successor takes
  * the command over. */
 static void end_write(struct inflight *p, struct store_op *op, int64_t now_ns)
 {
-	op->inherited = op->heir && op->state != STATE_HELD && now_ns != INT64_MAX;
+	op->inherited = op->successor && op->state != STATE_HELD && now_ns != INT64_MAX;
 	if (!op->inherited) {
 		leave_window(p, op);
 		return;
 	}
-	init_operation(p, op->heir, KIND_WRITE, now_ns);
-	op->heir->deadline_ns = INT64_MAX;
-	transfer_command(p, op, op->heir);
+	init_operation(p, op->successor, KIND_WRITE, now_ns);
+	op->successor->deadline_ns = INT64_MAX;
+	transfer_command(p, op, op->successor);
 	if (p->unsent_from > op->sequence)
 		p->unsent_from = op->sequence;
 }
@@ -754,13 +755,13 @@ bool inflight_empty(struct inflight *p)
 	return empty;
 }
 
-uint64_t inflight_oldest_ticket(struct inflight *p)
+uint64_t inflight_oldest_read_id(struct inflight *p)
 {
 	pthread_mutex_lock(&p->mutex);
-	uint64_t ticket =
-		p->reads.head && p->reads.head->state != STATE_NEW ? p->reads.head->ticket : 0;
+	uint64_t read_id =
+		p->reads.head && p->reads.head->state != STATE_NEW ? p->reads.head->request_id : 0;
 	pthread_mutex_unlock(&p->mutex);
-	return ticket;
+	return read_id;
 }
 
 void inflight_finish(struct store_op *list)

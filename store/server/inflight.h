@@ -7,14 +7,14 @@
  *
  * Writes get their sequence number here. At most COMMAND_WINDOW numbers are open at a time, because
  * the dedup table remembers that many. Further writes wait in order. Reads form a queue along which
- * read ids (tickets), read indexes and deadlines all increase. */
+ * read ids, read indexes and deadlines all increase. */
 #ifndef TALLY_STORE_SERVER_INFLIGHT_H
 #define TALLY_STORE_SERVER_INFLIGHT_H
 
 #include "store/store.h"
 
 /* An expired command is replaced by a no-op of this type, which releases a name reservation that
- * does not exist. All versions refuse the no-op with -ENOENT. No command that op->heir takes over
+ * does not exist. All versions refuse the no-op with -ENOENT. No command that op->successor takes over
  * has this type. */
 #define INFLIGHT_WITHDRAWAL COMMAND_RESERVE
 
@@ -48,12 +48,13 @@ void inflight_add_part(struct inflight *p, struct store_op *op, uint64_t sequenc
 void inflight_release(struct inflight *p, uint64_t sequence, struct writer *bytes, int64_t now_ns);
 /* Restarts the timeout of a write. Returns false if the write has ended. */
 bool inflight_extend(struct inflight *p, uint64_t sequence, int64_t now_ns);
-/* Makes `op` wait for the command that `heir` took over from an earlier operation. store_join in
+/* Makes `op` wait for the command that `successor` took over from an earlier operation. store_join in
  * store.h has the contract. */
-bool inflight_join(struct inflight *p, struct store_op *heir, struct store_op *op, int64_t now_ns);
-/* Limits how long the command that `heir` took over is resent. store_expire in store.h has the
+bool inflight_join(struct inflight *p, struct store_op *successor, struct store_op *op,
+		   int64_t now_ns);
+/* Limits how long the command that `successor` took over is resent. store_expire in store.h has the
  * contract. */
-void inflight_expire(struct inflight *p, struct store_op *heir, int64_t began_ns);
+void inflight_expire(struct inflight *p, struct store_op *successor, int64_t began_ns);
 /* Adds a write that was refused at once. inflight_take_overdue returns it with `error`. */
 void inflight_add_failed(struct inflight *p, struct store_op *op, int error);
 /* Marks the operation to be returned by inflight_take_overdue with -EINTR. */
@@ -79,9 +80,9 @@ void inflight_resend(struct inflight *p, int64_t before_ns);
 bool inflight_has_sent(struct inflight *p, int64_t before_ns);
 
 bool inflight_has_new_reads(struct inflight *p);
-void inflight_ticket_reads(struct inflight *p, uint64_t ticket);
-/* Gives the read index to all reads with an id up to `ticket`. Returns whether there were any. */
-bool inflight_confirm_reads(struct inflight *p, uint64_t ticket, uint64_t index);
+void inflight_assign_read_id(struct inflight *p, uint64_t read_id);
+/* Gives the read index to all reads with an id up to `read_id`. Returns whether there were any. */
+bool inflight_confirm_reads(struct inflight *p, uint64_t read_id, uint64_t index);
 
 /* Parks an operation that waits for held saves, until its deadline or inflight_take_parked. Returns
  * true if the operation has been cancelled meanwhile. */
@@ -107,7 +108,7 @@ bool inflight_has_issued(struct inflight *p, uint64_t sequence);
 struct store_op *inflight_take_passed(struct inflight *p,
 				      bool (*applied)(void *ctx, uint64_t sequence), void *ctx);
 /* Takes the operations that timed out (-ETIMEDOUT) or were cancelled (-EINTR). If a write may have
- * been sent, its successor operation (op->heir) stays in the table to receive the outcome. */
+ * been sent, op->successor stays in the table to receive the outcome. */
 struct store_op *inflight_take_overdue(struct inflight *p, int64_t now_ns);
 struct store_op *inflight_take_all(struct inflight *p, int error);
 /* Returns whether a cancelled operation still waits for inflight_take_overdue. */
@@ -117,7 +118,7 @@ bool inflight_empty(struct inflight *p);
 void inflight_counts(struct inflight *p, size_t *reads, size_t *writes);
 /* Returns the read id of the oldest waiting read, or 0 if that read has none. Raft need not retry
  * older requests. */
-uint64_t inflight_oldest_ticket(struct inflight *p);
+uint64_t inflight_oldest_read_id(struct inflight *p);
 
 /* Calls op->done for each operation in a list that a take function returned. */
 void inflight_finish(struct store_op *list);

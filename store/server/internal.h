@@ -92,7 +92,7 @@ struct store {
 	/* The fields of this group are set once the node knows its id and starts Raft (the
 	 * replica). */
 	/* True once Raft has started, so other threads may use the fields of this group. */
-	atomic_bool takes_part;
+	atomic_bool is_started;
 	atomic_bool alone; /* This node was the only voter when its replica started. */
 	uint64_t epoch;    /* The number that identifies this boot of the node. */
 	struct wal *wal;

@@ -21,10 +21,10 @@
 
 /* --- the log writer's thread calls these --- */
 
-static void on_stored(void *ctx, uint64_t ticket)
+static void on_stored(void *ctx, uint64_t save_id)
 {
 	struct store *s = ctx;
-	atomic_store(&s->loop.stored, ticket);
+	atomic_store(&s->loop.stored, save_id);
 	waker_wake(&s->waker);
 }
 
@@ -370,7 +370,7 @@ struct turns {
 	 * the time. */
 	int64_t began_boot_ns;
 	int64_t house_ns;
-	int64_t room_ns;
+	int64_t disk_check_ns;
 	/* While no majority is reachable, the next batch of waiting writes is failed at this
 	 * time. */
 	int64_t fail_writes_ns;
@@ -522,12 +522,12 @@ static void run_replica_turn(struct store *s, struct turns *t, int64_t now_ns)
 		run_each_second(s, &t->status, &t->trimmed);
 		t->house_ns = now_ns;
 	}
-	if (now_ns - t->room_ns >= DISK_CHECK_NS && !t->failed) {
+	if (now_ns - t->disk_check_ns >= DISK_CHECK_NS && !t->failed) {
 		check_disk_space(s, now_ns);
 		shorten_log(s, &t->status, &t->trimmed);
 		if (t->status.role == RAFT_LEADER)
 			compactor_tick(&s->compactor);
-		t->room_ns = now_ns;
+		t->disk_check_ns = now_ns;
 	}
 	throttle_run(&s->throttle, now_ns);
 	watch_disk(s);

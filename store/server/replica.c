@@ -28,7 +28,7 @@ struct held {
  * is answered, those writes have either reached the leader or been lost. */
 struct probe {
 	enum { PROBE_NONE, PROBE_ASKED, PROBE_ANSWERED, PROBE_COMMITTED } state;
-	uint64_t ticket;
+	uint64_t read_id;
 	uint64_t index; /* The read index with which the leader answered the probe. */
 	/* This node's last log index when the probe was answered. A write that reached the leader
 	 * is at or below this index or the read index. */
@@ -58,8 +58,8 @@ struct replica {
 	/* The id of the log write (`save`) that installs a snapshot. It is UINT64_MAX before that
 	 * write is requested, and 0 without a snapshot. */
 	uint64_t installing;
-	uint64_t ticket; /* The id of the last read index request for callers' reads. */
-	uint64_t leader; /* Writes were last sent to this leader, in the term `term`. */
+	uint64_t read_id; /* The id of the last read index request for callers' reads. */
+	uint64_t leader;  /* Writes were last sent to this leader, in the term `term`. */
 	uint64_t term;
 	struct probe probe;
 	struct forward_clock leader_clock;
@@ -270,7 +270,7 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 	uint64_t needed = MAX(p->index, MIN(p->last, status->log_last));
 	if (p->state == PROBE_NONE && inflight_has_sent(r->pending, r->now_ns - PROBE_NS)) {
 		*p = (struct probe){
-			.state = PROBE_ASKED, .ticket = raft_read(r->raft), .sent_ns = r->now_ns};
+			.state = PROBE_ASKED, .read_id = raft_read(r->raft), .sent_ns = r->now_ns};
 	} else if (p->state == PROBE_ANSWERED && status->commit >= needed &&
 		   status->stored >= needed) {
 		p->state = PROBE_COMMITTED;
@@ -286,7 +286,7 @@ static void find_lost_writes(struct replica *r, const struct raft_status *status
 static void note_probe_answer(struct replica *r, const struct raft_ready *ready)
 {
 	struct raft_status status;
-	if (r->probe.state != PROBE_ASKED || ready->read_ticket < r->probe.ticket)
+	if (r->probe.state != PROBE_ASKED || ready->read_id < r->probe.read_id)
 		return;
 	raft_status(r->raft, &status);
 	r->probe.state = PROBE_ANSWERED;
@@ -323,8 +323,8 @@ static void take_pending(struct replica *r)
 {
 	struct raft_status status;
 	if (inflight_has_new_reads(r->pending)) {
-		r->ticket = raft_read(r->raft);
-		inflight_ticket_reads(r->pending, r->ticket);
+		r->read_id = raft_read(r->raft);
+		inflight_assign_read_id(r->pending, r->read_id);
 	}
 	raft_status(r->raft, &status);
 	send_writes(r, &status);
@@ -390,7 +390,7 @@ static void handle_ready(struct replica *r, const struct raft_ready *ready)
 	if (ready->committed_count > 0)
 		r->callbacks.apply(r->callbacks.ctx, ready->committed, ready->committed_count);
 	if (ready->read_ready &&
-	    inflight_confirm_reads(r->pending, ready->read_ticket, ready->read_index))
+	    inflight_confirm_reads(r->pending, ready->read_id, ready->read_index))
 		r->callbacks.reads_confirmed(r->callbacks.ctx);
 	if (ready->read_ready)
 		note_probe_answer(r, ready);
@@ -411,10 +411,10 @@ static void end_overdue(struct replica *r)
 	r->overdue_ns = r->now_ns;
 	if (!overdue)
 		return;
-	uint64_t oldest = inflight_oldest_ticket(r->pending);
-	uint64_t forget = oldest ? oldest - 1 : r->ticket;
-	if (r->probe.state == PROBE_ASKED && forget >= r->probe.ticket)
-		forget = r->probe.ticket - 1;
+	uint64_t oldest = inflight_oldest_read_id(r->pending);
+	uint64_t forget = oldest ? oldest - 1 : r->read_id;
+	if (r->probe.state == PROBE_ASKED && forget >= r->probe.read_id)
+		forget = r->probe.read_id - 1;
 	raft_read_forget(r->raft, forget);
 	inflight_finish(overdue);
 }

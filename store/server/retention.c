@@ -34,17 +34,17 @@ bool retention_is_tight(const struct retention_rules *rules, const struct retent
  * finished, or its space would be counted again. */
 static uint64_t crowded_out(const struct retention_rules *rules, const struct retention_view *v)
 {
-	uint64_t window = v->revision - v->floor;
-	if (!retention_is_tight(rules, v) || v->compacted < v->floor)
+	uint64_t window = v->revision - v->compact_rev;
+	if (!retention_is_tight(rules, v) || v->compacted < v->compact_rev)
 		return 0;
 	uint64_t step = window / (v->used_bytes > rules->quota ? OVER_SHARE : TIGHT_SHARE);
-	return v->floor + (step > 0 ? step : window > 0);
+	return v->compact_rev + (step > 0 ? step : window > 0);
 }
 
 static bool worth_it(const struct retention *r, const struct retention_view *v, uint64_t upto)
 {
-	uint64_t gain = upto - v->floor;
-	uint64_t share = (v->revision - v->floor) / STEP_SHARE;
+	uint64_t gain = upto - v->compact_rev;
+	uint64_t share = (v->revision - v->compact_rev) / STEP_SHARE;
 	return gain >= (share > STEP_REVISIONS ? share : STEP_REVISIONS) || r->last_ns == 0 ||
 	       v->now_ns - r->last_ns >= PATIENCE_NS;
 }
@@ -54,11 +54,11 @@ uint64_t retention_due(struct retention *r, const struct retention_rules *rules,
 {
 	uint64_t upto = crowded_out(rules, v);
 	uint64_t old = aged(rules, v);
-	bool due = upto > v->floor;
+	bool due = upto > v->compact_rev;
 	/* A new store begins at revision 1, so compacting to 1 would delete nothing. */
 	if (old > upto && old > 1) {
 		upto = old;
-		due = due || (old > v->floor && worth_it(r, v, old));
+		due = due || (old > v->compact_rev && worth_it(r, v, old));
 	}
 	if (!due)
 		return 0;

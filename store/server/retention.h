@@ -19,10 +19,10 @@ struct retention_rules {
 
 /* The current state of the store, as the input for a retention decision. */
 struct retention_view {
-	int64_t now_ns;     /* The current monotonic time. */
-	uint64_t revision;  /* The newest revision. */
-	uint64_t floor;     /* The compact revision, which is the oldest one that can be read. */
-	uint64_t compacted; /* History below this revision has actually been deleted. */
+	int64_t now_ns;       /* The current monotonic time. */
+	uint64_t revision;    /* The newest revision. */
+	uint64_t compact_rev; /* The compact revision, which is the oldest one that can be read. */
+	uint64_t compacted;   /* History below this revision has actually been deleted. */
 	/* The revision up to which history is older than retain_ns and may be compacted, or 0. */
 	uint64_t by_age;
 	uint64_t used_bytes; /* The size of live data plus history on this node's disk. */

@@ -278,7 +278,7 @@ int store_start_replica(struct store *s, char *why, size_t why_size)
 	connect_replica_parts(s);
 	loop_boots_open(s);
 	loop_make_replica(s);
-	atomic_store(&s->takes_part, true);
+	atomic_store(&s->is_started, true);
 	/* A damaged log and store that were moved aside are not needed now, because another member
 	 * leads and has all the data. */
 	datadir_drop_aside(s->config.data);
@@ -519,7 +519,7 @@ void store_barrier(struct store *s, struct store_op *op)
 
 bool store_has_held_saves(struct store *s)
 {
-	return atomic_load(&s->takes_part) && hold_sync_has_own(s->hold_sync);
+	return atomic_load(&s->is_started) && hold_sync_has_own(s->hold_sync);
 }
 
 void store_await_held_saves(struct store *s, struct store_op *op)
@@ -612,14 +612,14 @@ void store_hurry(struct store *s)
 		waker_wake(&s->waker);
 }
 
-bool store_join(struct store *s, struct store_op *heir, struct store_op *op)
+bool store_join(struct store *s, struct store_op *successor, struct store_op *op)
 {
-	return inflight_join(s->pending, heir, op, clock_mono_ns());
+	return inflight_join(s->pending, successor, op, clock_mono_ns());
 }
 
-void store_expire(struct store *s, struct store_op *heir, int64_t began_ns)
+void store_expire(struct store *s, struct store_op *successor, int64_t began_ns)
 {
-	inflight_expire(s->pending, heir, began_ns);
+	inflight_expire(s->pending, successor, began_ns);
 }
 
 void store_cancel(struct store *s, struct store_op *op)

@@ -70,7 +70,7 @@ static bool catch_up_describe(struct store *s, const struct raft_status *raft, c
 			      size_t size)
 {
 	uint64_t taken = 0, total = 0;
-	if (atomic_load(&s->takes_part))
+	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &taken, &total);
 	if (total > 0)
 		snprintf(out, size, "catching up: %" PRIu64 " %% of %.1f MB copied",
@@ -175,7 +175,7 @@ void store_status(struct store *s, struct store_status *out)
 	shown = s->status.cluster;
 	pthread_mutex_unlock(&s->status.mutex);
 	mvcc_stats(s->mvcc, &mvcc);
-	if (atomic_load(&s->takes_part))
+	if (atomic_load(&s->is_started))
 		wal_writer_stats(s->writer, &wal);
 	if (s->net)
 		peer_net_stats(s->net, &net);
@@ -320,7 +320,7 @@ void store_progress(struct store *s, struct store_progress *out)
 	store_status(s, &status);
 	if (s->net)
 		peer_net_stats(s->net, &net);
-	if (atomic_load(&s->takes_part))
+	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &taken, &total);
 	*out = (struct store_progress){.complete = store_complete(s),
 				       .joins = s->catch_up.joins,
@@ -331,18 +331,18 @@ void store_progress(struct store *s, struct store_progress *out)
 	pthread_mutex_lock(&s->status.mutex);
 	out->begins = s->status.cluster.begins;
 	out->elects =
-		!s->catch_up.joins && atomic_load(&s->takes_part) && s->status.raft.leader == 0;
+		!s->catch_up.joins && atomic_load(&s->is_started) && s->status.raft.leader == 0;
 	out->moved = s->status.cluster.id + s->status.raft.leader + status.applied_index + taken;
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
 /* --- status reports --- */
 
-static void build_own_report(struct store *s, struct survey_report *r)
+static void build_own_report(struct store *s, struct member_report *r)
 {
 	struct store_status status;
 	store_status(s, &status);
-	*r = (struct survey_report){.version = TALLYFS_VERSION,
+	*r = (struct member_report){.version = TALLYFS_VERSION,
 				    .complete = store_complete(s),
 				    .revision = status.revision,
 				    .commit_index = status.commit_index > status.applied_index
@@ -354,7 +354,7 @@ static void build_own_report(struct store *s, struct survey_report *r)
 				    .disk_bytes = atomic_load(&s->monitors.disks.own_size)};
 	snprintf(r->role, sizeof(r->role), "%s", status.role);
 	snprintf(r->health, sizeof(r->health), "%s", status.health);
-	if (atomic_load(&s->takes_part))
+	if (atomic_load(&s->is_started))
 		snapshots_taken(s->snapshots, &r->snapshot_taken_bytes, &r->snapshot_bytes);
 	pthread_mutex_lock(&s->status.mutex);
 	r->matches_count =
@@ -366,14 +366,14 @@ static void build_own_report(struct store *s, struct survey_report *r)
 	pthread_mutex_unlock(&s->status.mutex);
 }
 
-static const struct members *survey_member_list(const struct store *s)
+static const struct members *overview_member_list(const struct store *s)
 {
 	return members_find(&s->status.cluster.members, s->status.cluster.id)
 		       ? &s->status.cluster.members
 		       : &s->monitors.reports.reported_to;
 }
 
-static int64_t survey_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
+static int64_t overview_clock_ahead(const struct store *s, uint64_t id, struct clocks_now now)
 {
 	int64_t agreed_ns = now.wall_ns, most_ns, wall_ns = now.wall_ns;
 	clocks_agree(&s->monitors.clocks.published, &s->status.cluster.members.raft,
@@ -381,61 +381,61 @@ static int64_t survey_clock_ahead(const struct store *s, uint64_t id, struct clo
 	return id == s->status.cluster.id ||
 			       clocks_of(&s->monitors.clocks.published, id, now.mono_ns, &wall_ns)
 		       ? wall_ns - agreed_ns
-		       : SURVEY_UNKNOWN;
+		       : OVERVIEW_UNKNOWN;
 }
 
-static void survey_describe(struct store *s, const struct member *m, struct clocks_now now,
-			    struct survey_member *out)
+static void overview_describe(struct store *s, const struct member *m, struct clocks_now now,
+			      struct overview_member *out)
 {
 	const struct reporter *r = report_monitor_find(&s->monitors.reports, m->id);
-	*out = (struct survey_member){.id = m->id,
-				      .who = m->who,
-				      .voter = members_is_voter(survey_member_list(s), m->id),
-				      .heard_ns = SURVEY_UNKNOWN,
-				      .clock_ahead_ns = survey_clock_ahead(s, m->id, now)};
+	*out = (struct overview_member){.id = m->id,
+					.who = m->who,
+					.voter = members_is_voter(overview_member_list(s), m->id),
+					.heard_ns = OVERVIEW_UNKNOWN,
+					.clock_ahead_ns = overview_clock_ahead(s, m->id, now)};
 	if (liveness_ever(&s->status.cluster.heard, m->id))
 		out->heard_ns = liveness_ago_ns(&s->status.cluster.heard, m->id, now.mono_ns);
 	else if (r)
 		out->heard_ns = now.mono_ns - r->at_ns;
 	/* Leave out a member's status report if it is much older than the member's last frame. A
 	 * member that sends frames but no reports now runs an older version. */
-	if (r && now.mono_ns - r->at_ns - out->heard_ns < SURVEY_DOWN_NS)
+	if (r && now.mono_ns - r->at_ns - out->heard_ns < OVERVIEW_DOWN_NS)
 		out->report = r->report;
 }
 
-static int survey_compare_names(const void *a, const void *b)
+static int overview_compare_names(const void *a, const void *b)
 {
-	const struct survey_member *x = a, *y = b;
+	const struct overview_member *x = a, *y = b;
 	return strcmp(x->who.name, y->who.name);
 }
 
-void store_survey(struct store *s, struct survey *out)
+void store_overview(struct store *s, struct overview *out)
 {
 	pthread_mutex_lock(&s->status.mutex);
-	const struct members *members = survey_member_list(s);
+	const struct members *members = overview_member_list(s);
 	const struct clocks_now now = {clock_mono_ns(), clock_wall_ns()};
 	const struct member *self = members_find(members, s->status.cluster.id);
 	struct member stranger = {.id = s->status.cluster.id};
-	*out = (struct survey){.cluster_id = s->status.cluster.cluster_id,
-			       .leader = s->status.raft.leader,
-			       .count = 1};
+	*out = (struct overview){.cluster_id = s->status.cluster.cluster_id,
+				 .leader = s->status.raft.leader,
+				 .count = 1};
 	memcpy(out->node, s->status.cluster.name, sizeof(out->node));
 	memcpy(stranger.who.name, s->status.cluster.name, sizeof(stranger.who.name));
-	survey_describe(s, self ? self : &stranger, now, &out->members[0]);
+	overview_describe(s, self ? self : &stranger, now, &out->members[0]);
 	for (const struct member *m = members->table; m < members->table + members->count; m++)
 		if (strcmp(m->who.name, out->node) != 0 && members_find(members, m->id))
-			survey_describe(s, m, now, &out->members[out->count++]);
+			overview_describe(s, m, now, &out->members[out->count++]);
 	pthread_mutex_unlock(&s->status.mutex);
 	out->members[0].heard_ns = 0;
 	build_own_report(s, &out->members[0].report);
-	qsort(out->members, out->count, sizeof(out->members[0]), survey_compare_names);
+	qsort(out->members, out->count, sizeof(out->members[0]), overview_compare_names);
 }
 
 void loop_send_report(struct store *s, int64_t now_ns)
 {
 	struct report_monitor *reports = &s->monitors.reports;
 	uint64_t leader = store_complete(s) ? s->status.raft.leader : 0;
-	struct survey_report own;
+	struct member_report own;
 	if (!report_monitor_begin(reports, membership_newest(s->membership), leader, now_ns))
 		return;
 	build_own_report(s, &own);
@@ -476,7 +476,7 @@ static void describe_raft(struct store *s, struct store_metrics *out)
 static void describe_log(struct store *s, struct store_metrics *out)
 {
 	struct wal_writer_stats wal = {0};
-	if (atomic_load(&s->takes_part))
+	if (atomic_load(&s->is_started))
 		wal_writer_stats(s->writer, &wal);
 	out->saves_made = wal.saves;
 	out->syncs_made = wal.syncs;

@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum sink_state { IDLE, PULLING, HANDED_OVER };
+enum receiver_state { IDLE, PULLING, HANDED_OVER };
 
 struct receiver {
 	struct receiver_config config;
 	struct receiver_callbacks callbacks;
 	char dir[DATADIR_PATH_BYTES];
-	enum sink_state state;
+	enum receiver_state state;
 	uint64_t from;
 	uint64_t id;
 	/* The description (manifest) of the incoming snapshot. Its `state` field is cleared,

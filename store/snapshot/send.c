@@ -358,11 +358,11 @@ int64_t sender_deadline_ns(const struct sender *s)
 
 uint64_t sender_retain_index(const struct sender *s)
 {
-	uint64_t floor = UINT64_MAX;
+	uint64_t lowest = UINT64_MAX;
 	for (size_t i = 0; i < TRANSFERS_MAX; i++) {
 		const struct transfer *x = &s->transfers[i];
-		if ((transfer_is_open(x) || x->state == LINGERING) && x->index < floor)
-			floor = x->index;
+		if ((transfer_is_open(x) || x->state == LINGERING) && x->index < lowest)
+			lowest = x->index;
 	}
-	return floor;
+	return lowest;
 }

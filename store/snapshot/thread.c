@@ -28,10 +28,10 @@ struct frames {
 struct snapshots {
 	struct snapshots_config config;
 	pthread_t thread;
-	/* Only the snapshot thread uses the snapshot sender (`source`) and receiver (`sink`). */
-	struct sender *source;
-	struct receiver *sink;
-	_Atomic uint64_t floor;
+	/* Only the snapshot thread uses the sender and the receiver. */
+	struct sender *sender;
+	struct receiver *receiver;
+	_Atomic uint64_t retain_index;
 	/* The number of bytes of the incoming snapshot that have been stored. */
 	_Atomic uint64_t taken;
 	_Atomic uint64_t total;
@@ -154,9 +154,9 @@ struct work {
 
 static int64_t deadline_of(const struct snapshots *t)
 {
-	int64_t source_ns = sender_deadline_ns(t->source);
-	int64_t sink_ns = receiver_deadline_ns(t->sink);
-	return source_ns < sink_ns ? source_ns : sink_ns;
+	int64_t sender_ns = sender_deadline_ns(t->sender);
+	int64_t receiver_ns = receiver_deadline_ns(t->receiver);
+	return sender_ns < receiver_ns ? sender_ns : receiver_ns;
 }
 
 /* Waits until input arrives or a timer is due. The caller holds the mutex. Returns false if the
@@ -199,8 +199,8 @@ static void dispatch_frame(struct snapshots *t, const struct frame *frame, int64
 		return;
 	/* Both the snapshot sender and the receiver see each frame, because a frame that ends a
 	 * transfer (OVER) can be meant for either. Each ignores frames of unknown transfers. */
-	sender_frame(t->source, frame->member, &f, now_ns);
-	receiver_frame(t->sink, frame->member, &f, now_ns);
+	sender_frame(t->sender, frame->member, &f, now_ns);
+	receiver_frame(t->receiver, frame->member, &f, now_ns);
 }
 
 static void process_input(struct snapshots *t, struct work *w)
@@ -210,21 +210,21 @@ static void process_input(struct snapshots *t, struct work *w)
 		bool taken = !w->unwanted;
 		if (w->unwanted)
 			mvcc_close(w->unwanted);
-		receiver_settled(t->sink, taken);
+		receiver_settled(t->receiver, taken);
 	}
 	if (w->lost_lead)
-		sender_lead(t->source, false);
+		sender_lead(t->sender, false);
 	for (size_t i = 0; i < w->caught_up_count; i++)
-		sender_caught_up(t->source, w->caught_up[i]);
+		sender_caught_up(t->sender, w->caught_up[i]);
 	for (size_t i = 0; i < w->wanted_count; i++)
-		sender_want(t->source, w->wanted[i]);
+		sender_want(t->sender, w->wanted[i]);
 	for (size_t i = 0; i < w->in.count; i++)
 		dispatch_frame(t, w->in.items[i], clock_mono_ns());
 	frames_drop(&w->in);
-	sender_run(t->source, clock_mono_ns());
-	receiver_run(t->sink, clock_mono_ns());
-	atomic_store(&t->floor, sender_retain_index(t->source));
-	receiver_stats(t->sink, &stats);
+	sender_run(t->sender, clock_mono_ns());
+	receiver_run(t->receiver, clock_mono_ns());
+	atomic_store(&t->retain_index, sender_retain_index(t->sender));
+	receiver_stats(t->receiver, &stats);
 	atomic_store(&t->taken, stats.bytes);
 	atomic_store(&t->total, stats.total_bytes);
 }
@@ -246,18 +246,18 @@ static void *snapshot_thread_main(void *arg)
 
 struct snapshots *snapshots_start(const struct snapshots_config *config)
 {
-	struct sender_callbacks source = {NULL, on_send, on_over, on_damaged};
-	struct receiver_callbacks sink = {NULL, on_send, on_applied, on_ready, on_log};
+	struct sender_callbacks sender = {NULL, on_send, on_over, on_damaged};
+	struct receiver_callbacks receiver = {NULL, on_send, on_applied, on_ready, on_log};
 	struct receiver_config into = {.data = config->data, .cluster_id = config->cluster_id};
 	pthread_condattr_t attr;
 	struct snapshots *t = calloc(1, sizeof(*t));
 	if (!t)
 		abort();
 	t->config = *config;
-	source.ctx = sink.ctx = t;
-	t->source = sender_new(config->mvcc, config->epoch, &source);
-	t->sink = receiver_new(&into, &sink);
-	atomic_store(&t->floor, UINT64_MAX);
+	sender.ctx = receiver.ctx = t;
+	t->sender = sender_new(config->mvcc, config->epoch, &sender);
+	t->receiver = receiver_new(&into, &receiver);
+	atomic_store(&t->retain_index, UINT64_MAX);
 	pthread_mutex_init(&t->mutex, NULL);
 	pthread_condattr_init(&attr);
 	pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
@@ -283,8 +283,8 @@ void snapshots_free(struct snapshots *t)
 {
 	if (!t)
 		return;
-	sender_free(t->source);
-	receiver_free(t->sink);
+	sender_free(t->sender);
+	receiver_free(t->receiver);
 	if (t->ready)
 		mvcc_close(t->ready);
 	if (t->unwanted)
@@ -336,7 +336,7 @@ void snapshots_lead(struct snapshots *t, bool leads)
 
 uint64_t snapshots_retain_index(const struct snapshots *t)
 {
-	return atomic_load(&t->floor);
+	return atomic_load(&t->retain_index);
 }
 
 void snapshots_taken(const struct snapshots *t, uint64_t *taken, uint64_t *total)

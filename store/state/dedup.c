@@ -2,14 +2,14 @@
  * node id in decimal:
  *
  * u64  epoch
- * u64  floor (the low-water mark)
- * u64  one word per 64 sequences, from floor / 64 to the last applied one;
+ * u64  low_water
+ * u64  one word per 64 sequences, from low_water / 64 to the last applied one;
  *      bit s % 64 is set if sequence s was applied
  * If the node has been allocated inode numbers, DEDUP_RANGES ranges follow:
  * u64  the first number of the range, then one bit per number, set if it is used
  * u8   1, once after all ranges; the odd length shows that ranges are present
  *
- * There are at most DEDUP_WORDS words. The last is not 0, and no bit below the floor is set. */
+ * There are at most DEDUP_WORDS words. The last is not 0, and no bit below low_water is set. */
 #include "store/state/dedup.h"
 
 #include "raft/raft.h"
@@ -30,18 +30,18 @@ static uint64_t *word_of(struct dedup_window *s, uint64_t sequence)
 	return &s->seen[sequence / 64 % DEDUP_WORDS];
 }
 
-static void raise_floor(struct dedup_window *s, uint64_t floor)
+static void raise_low_water(struct dedup_window *s, uint64_t low_water)
 {
-	uint64_t last = floor / 64;
-	if (last - s->floor / 64 >= DEDUP_WORDS)
+	uint64_t last = low_water / 64;
+	if (last - s->low_water / 64 >= DEDUP_WORDS)
 		memset(s->seen, 0, sizeof(s->seen));
 	else
-		for (uint64_t word = s->floor / 64; word < last; word++)
+		for (uint64_t word = s->low_water / 64; word < last; word++)
 			s->seen[word % DEDUP_WORDS] = 0;
-	*word_of(s, floor) &= UINT64_MAX << (floor % 64);
-	s->floor = floor;
-	if (s->end < floor)
-		s->end = floor;
+	*word_of(s, low_water) &= UINT64_MAX << (low_water % 64);
+	s->low_water = low_water;
+	if (s->end < low_water)
+		s->end = low_water;
 }
 
 bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *moved)
@@ -53,14 +53,14 @@ bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *move
 		memset(s->seen, 0, sizeof(s->seen));
 		memset(s->numbers, 0, sizeof(s->numbers));
 		s->epoch = id->epoch;
-		s->floor = s->end = s->stages_end = 0;
+		s->low_water = s->end = s->stages_end = 0;
 		*moved = true;
 	}
-	if (id->floor > s->floor) {
-		raise_floor(s, id->floor);
+	if (id->low_water > s->low_water) {
+		raise_low_water(s, id->low_water);
 		*moved = true;
 	}
-	if (id->sequence < s->floor || id->sequence - s->floor >= COMMAND_WINDOW)
+	if (id->sequence < s->low_water || id->sequence - s->low_water >= COMMAND_WINDOW)
 		return false;
 	uint64_t *word = word_of(s, id->sequence);
 	uint64_t bit = (uint64_t)1 << (id->sequence % 64);
@@ -74,7 +74,7 @@ bool dedup_admit(struct dedup_window *s, const struct command_id *id, bool *move
 
 bool dedup_has_seen(const struct dedup_window *s, uint64_t epoch, uint64_t sequence)
 {
-	if (epoch != s->epoch || sequence < s->floor)
+	if (epoch != s->epoch || sequence < s->low_water)
 		return epoch <= s->epoch;
 	return sequence < s->end &&
 	       (s->seen[sequence / 64 % DEDUP_WORDS] & (uint64_t)1 << (sequence % 64));
@@ -136,9 +136,9 @@ static void decode_numbers(struct reader *r, struct dedup_window *s)
 void dedup_encode(const struct dedup_window *s, struct writer *w)
 {
 	writer_u64(w, s->epoch);
-	writer_u64(w, s->floor);
-	if (s->end > s->floor)
-		for (uint64_t word = s->floor / 64; word <= (s->end - 1) / 64; word++)
+	writer_u64(w, s->low_water);
+	if (s->end > s->low_water)
+		for (uint64_t word = s->low_water / 64; word <= (s->end - 1) / 64; word++)
 			writer_u64(w, s->seen[word % DEDUP_WORDS]);
 	encode_numbers(s, w);
 }
@@ -153,7 +153,7 @@ int dedup_decode(struct span bytes, struct dedup_window *s)
 	struct reader r = reader_over(bytes.data, bytes.size);
 	struct dedup_window got = {.origin = s->origin};
 	got.epoch = reader_u64(&r);
-	got.floor = got.end = reader_u64(&r);
+	got.low_water = got.end = reader_u64(&r);
 	bool given = reader_left(&r) % 8 == 1 && reader_left(&r) > RANGES_BYTES;
 	size_t words = (reader_left(&r) - (given ? RANGES_BYTES : 0)) / 8;
 	if (words > DEDUP_WORDS)
@@ -161,8 +161,8 @@ int dedup_decode(struct span bytes, struct dedup_window *s)
 	uint64_t word = 0;
 	for (size_t i = 0; i < words; i++) {
 		word = reader_u64(&r);
-		got.seen[(got.floor / 64 + i) % DEDUP_WORDS] = word;
-		if (i == 0 && (word & ~(UINT64_MAX << (got.floor % 64))))
+		got.seen[(got.low_water / 64 + i) % DEDUP_WORDS] = word;
+		if (i == 0 && (word & ~(UINT64_MAX << (got.low_water % 64))))
 			return -EBADMSG;
 	}
 	if (given)
@@ -170,7 +170,7 @@ int dedup_decode(struct span bytes, struct dedup_window *s)
 	if (!reader_done(&r) || (words > 0 && word == 0))
 		return -EBADMSG;
 	if (words > 0)
-		got.end = (got.floor / 64 + words - 1) * 64 + top_bit(word) + 1;
+		got.end = (got.low_water / 64 + words - 1) * 64 + top_bit(word) + 1;
 	memcpy(got.name, s->name, sizeof(got.name));
 	*s = got;
 	return 0;
@@ -227,7 +227,7 @@ static int load_one(void *ctx, struct span name, struct span value)
 	/* The stored value does not say whether the node has staged writes, so assume that it
 	 * does. */
 	one->stages = true;
-	one->stages_end = one->floor + COMMAND_WINDOW;
+	one->stages_end = one->low_water + COMMAND_WINDOW;
 	return err;
 }
 

@@ -26,7 +26,7 @@ struct dedup_window {
 	uint64_t origin;
 	uint64_t epoch;
 	/* The low-water mark: all lower sequence numbers were applied or abandoned. */
-	uint64_t floor;
+	uint64_t low_water;
 	uint64_t end; /* One past the highest sequence number that was applied. */
 	/* A ring bitmap of applied operations. Sequence s is bit s % 64 of word s / 64 %
 	 * DEDUP_WORDS. */

@@ -62,17 +62,18 @@ void ledger_save(struct mvcc *m, const struct ledger *l)
 	writer_free(&w);
 }
 
-void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor)
+void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev)
 {
 	int64_t seconds = now_ns > l->decayed_ns ? (now_ns - l->decayed_ns) / SECOND_NS : 0;
 	uint64_t forgiven;
 	uint32_t kept = 0;
-	if (__builtin_mul_overflow(room / 2 / LEDGER_PERIOD_S + 1, (uint64_t)seconds, &forgiven))
+	if (__builtin_mul_overflow(capacity / 2 / LEDGER_PERIOD_S + 1, (uint64_t)seconds,
+				   &forgiven))
 		forgiven = UINT64_MAX;
 	l->decayed_ns += seconds * SECOND_NS;
 	for (uint32_t i = 0; i < l->count; i++) {
 		struct ledger_account a = l->accounts[i];
-		if (a.bytes <= forgiven || a.revision <= floor)
+		if (a.bytes <= forgiven || a.revision <= compact_rev)
 			continue;
 		a.bytes -= forgiven;
 		l->accounts[kept++] = a;
@@ -81,7 +82,7 @@ void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floo
 }
 
 /* Returns the index of the user's account, or l->count if the user has none yet. */
-static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
+static uint32_t ledger_slot(const struct ledger *l, uint32_t uid)
 {
 	uint32_t i = 0;
 	while (i < l->count && i < LEDGER_ACCOUNTS_MAX - 1 && l->accounts[i].uid != uid)
@@ -91,24 +92,24 @@ static uint32_t ledger_place(const struct ledger *l, uint32_t uid)
 
 /* The history of each user other than `uid` counts for at most half of the remaining space.
  * Otherwise one user who has deleted much data would block all others. */
-bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room)
+bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity)
 {
-	uint32_t place = ledger_place(l, uid);
-	uint64_t own = place < l->count ? l->accounts[place].bytes : 0, others = 0;
+	uint32_t slot = ledger_slot(l, uid);
+	uint64_t own = slot < l->count ? l->accounts[slot].bytes : 0, others = 0;
 	for (uint32_t i = 0; i < l->count; i++)
-		others += i == place ? 0 : MIN(l->accounts[i].bytes, (room - others) / 2);
-	return user_share_allows(uid, own, own + others, room, bytes);
+		others += i == slot ? 0 : MIN(l->accounts[i].bytes, (capacity - others) / 2);
+	return user_share_allows(uid, own, own + others, capacity, bytes);
 }
 
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most, uint64_t revision)
 {
-	uint32_t place = ledger_place(l, uid);
+	uint32_t slot = ledger_slot(l, uid);
 	if (bytes == 0)
 		return;
-	if (place == l->count)
+	if (slot == l->count)
 		l->accounts[l->count++] = (struct ledger_account){.uid = uid};
-	l->accounts[place].bytes = MIN(l->accounts[place].bytes + bytes, most);
-	l->accounts[place].revision = revision;
+	l->accounts[slot].bytes = MIN(l->accounts[slot].bytes + bytes, most);
+	l->accounts[slot].revision = revision;
 }
 
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision)
@@ -119,7 +120,7 @@ void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision)
 	l->replaced_revision = revision;
 }
 
-bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t floor)
+bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev)
 {
-	return (l->replaced_uid == uid ? l->other_revision : l->replaced_revision) > floor;
+	return (l->replaced_uid == uid ? l->other_revision : l->replaced_revision) > compact_rev;
 }

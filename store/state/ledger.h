@@ -40,13 +40,13 @@ int ledger_load(struct mvcc *m, struct ledger *out);
 /* Stores the ledger. Call it between mvcc_begin and mvcc_end. */
 void ledger_save(struct mvcc *m, const struct ledger *l);
 
-/* Reduces the history charged to each user, according to the elapsed time. `room` is the space for
- * history in bytes. A user's account is removed once the compact revision `floor` reaches the
+/* Reduces the history charged to each user, according to the elapsed time. `capacity` is the space for
+ * history in bytes. A user's account is removed once the compact revision `compact_rev` reaches the
  * account's last revision. */
-void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t room, uint64_t floor);
-/* Returns true if the user may create `bytes` more history. Users share `room` bytes by the rule
+void ledger_decay(struct ledger *l, int64_t now_ns, uint64_t capacity, uint64_t compact_rev);
+/* Returns true if the user may create `bytes` more history. Users share `capacity` bytes by the rule
  * in user_share.h. */
-bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t room);
+bool ledger_allows(const struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t capacity);
 /* Adds `bytes` to the user's history account, which is capped at `most`. */
 void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most,
 		   uint64_t revision);
@@ -54,7 +54,7 @@ void ledger_charge(struct ledger *l, uint32_t uid, uint64_t bytes, uint64_t most
 /* Records that the user replaced or deleted a file in this revision. */
 void ledger_note_replaced(struct ledger *l, uint32_t uid, uint64_t revision);
 /* Returns true if a user other than `uid` has replaced or deleted a file after the compact revision
- * `floor`. */
-bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t floor);
+ * `compact_rev`. */
+bool ledger_others_have_history(const struct ledger *l, uint32_t uid, uint64_t compact_rev);
 
 #endif

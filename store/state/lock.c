@@ -36,10 +36,10 @@ static bool has_room(const struct table *t, const struct lock *want)
 	for (uint32_t i = 0; i < t->counts_count; i++) {
 		const struct lock_count *c = &t->counts[i];
 		own += c->uid == want->uid ? c->count : 0;
-		own_here += c->uid == want->uid && c->session == want->session ? c->count : 0;
+		own_here += c->uid == want->uid && c->lease == want->lease ? c->count : 0;
 	}
 	return user_share_allows(want->uid, own, t->held_count + t->waiting_count, LOCKS_MAX, 2) &&
-	       user_share_allows(want->uid, own_here, table_count_of(t, want->session),
+	       user_share_allows(want->uid, own_here, table_count_of(t, want->lease),
 				 LOCKS_PER_LEASE_MAX, 2);
 }
 
@@ -62,7 +62,7 @@ int locks_check(struct locks *l, const struct lock *want, bool waits)
 int locks_check_release(struct locks *l, const struct lock *what)
 {
 	const struct locked_file *f = table_file(&l->has, what->ino);
-	if (table_count_of(&l->has, what->session) < LOCKS_PER_LEASE_MAX)
+	if (table_count_of(&l->has, what->lease) < LOCKS_PER_LEASE_MAX)
 		return 0;
 	for (uint32_t i = 0; f && i < f->held.count; i++) {
 		const struct lock *has = &f->held.items[i]->lock;
@@ -188,7 +188,7 @@ static uint64_t drop_handle(struct locks *l, const struct lock *what, bool all)
 	uint64_t left = 0;
 	for (uint32_t i = 0; (f = table_file(&l->has, what->ino)) && i < f->held.count;) {
 		struct entry *e = f->held.items[i];
-		bool of_handle = e->lock.session == what->session && e->lock.handle == what->handle;
+		bool of_handle = e->lock.lease == what->lease && e->lock.handle == what->handle;
 		if (all && of_handle) {
 			table_drop(l, e);
 			continue;
@@ -210,12 +210,12 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
 	return left;
 }
 
-static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t session, uint64_t request)
+static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t lease, uint64_t request)
 {
 	const struct locked_file *f = table_file(&l->has, ino);
 	for (uint32_t i = 0; f && i < f->waiting.count; i++)
 		if (f->waiting.items[i]->request == request &&
-		    f->waiting.items[i]->lock.session == session)
+		    f->waiting.items[i]->lock.lease == lease)
 			return f->waiting.items[i];
 	return NULL;
 }
@@ -223,7 +223,7 @@ static struct entry *waiter(const struct locks *l, uint64_t ino, uint64_t sessio
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request)
 {
 	pthread_mutex_lock(&l->lock);
-	struct entry *e = waiter(l, want->ino, want->session, request);
+	struct entry *e = waiter(l, want->ino, want->lease, request);
 	if (e) {
 		table_drop(l, e);
 		grant_waiters(l, want->ino);
@@ -235,18 +235,18 @@ bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint
 
 /* Removes all locks and waiters of the lease first, and only then grants other waiters. So no
  * lock is granted to the ended lease. */
-void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t session)
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease)
 {
 	pthread_mutex_lock(&l->lock);
 	uint64_t *touched = NULL;
 	uint32_t count = 0;
-	if (table_count_of(&l->has, session) > 0 &&
-	    !(touched = malloc(table_count_of(&l->has, session) * sizeof(*touched))))
+	if (table_count_of(&l->has, lease) > 0 &&
+	    !(touched = malloc(table_count_of(&l->has, lease) * sizeof(*touched))))
 		abort();
 	for (uint32_t slot = l->has.slots_count;
-	     slot-- > 0 && table_count_of(&l->has, session) > 0;) {
+	     slot-- > 0 && table_count_of(&l->has, lease) > 0;) {
 		if (slot >= l->has.slots_count || !l->has.slots[slot] ||
-		    l->has.slots[slot]->lock.session != session)
+		    l->has.slots[slot]->lock.lease != lease)
 			continue;
 		touched[count++] = l->has.slots[slot]->lock.ino;
 		table_drop(l, l->has.slots[slot]);
@@ -274,10 +274,10 @@ bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out)
 	return found;
 }
 
-bool locks_waits(struct locks *l, uint64_t ino, uint64_t session, uint64_t request)
+bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request)
 {
 	pthread_mutex_lock(&l->lock);
-	bool waits = waiter(l, ino, session, request) != NULL;
+	bool waits = waiter(l, ino, lease, request) != NULL;
 	pthread_mutex_unlock(&l->lock);
 	return waits;
 }

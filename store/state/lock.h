@@ -52,14 +52,14 @@ uint64_t locks_release(struct locks *l, struct mvcc *m, const struct lock *what,
 /* Removes a waiter if it is still queued. Returns true if its owner already holds the requested
  * lock. */
 bool locks_cancel(struct locks *l, struct mvcc *m, const struct lock *want, uint64_t request);
-void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t session);
+void locks_end_lease(struct locks *l, struct mvcc *m, uint64_t lease);
 
 /* --- For any thread --- */
 
 /* Finds the conflicting lock with the lowest start offset, as for F_GETLK. Returns false if
  * there is none. */
 bool locks_conflict(struct locks *l, const struct lock *want, struct lock *out);
-bool locks_waits(struct locks *l, uint64_t ino, uint64_t session, uint64_t request);
+bool locks_waits(struct locks *l, uint64_t ino, uint64_t lease, uint64_t request);
 /* Returns true if the owner of `want` holds its whole range in the same mode (shared or
  * exclusive). */
 bool locks_holds(struct locks *l, const struct lock *want);

@@ -33,7 +33,7 @@ struct locked_file {
 
 /* The nonzero number of locks and waiters that one user has under one lock lease. */
 struct lock_count {
-	uint64_t session;
+	uint64_t lease;
 	uint32_t uid;
 	uint32_t count;
 };
@@ -70,7 +70,7 @@ struct locks {
 /* --- lock_persist.c: the lock table and its stored form --- */
 
 struct locked_file *table_file(const struct table *t, uint64_t ino);
-uint32_t table_count_of(const struct table *t, uint64_t session);
+uint32_t table_count_of(const struct table *t, uint64_t lease);
 /* These functions add or drop an entry, and mark its slot as changed. The caller holds l->lock. */
 struct entry *table_add(struct locks *l, const struct lock *lock, uint64_t request, uint64_t order);
 void table_drop(struct locks *l, struct entry *e);

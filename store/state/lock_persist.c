@@ -106,20 +106,19 @@ static void list_remove(struct list *list, struct entry *e)
 static struct lock_count *count_of(struct table *t, const struct lock *lock)
 {
 	for (uint32_t i = 0; i < t->counts_count; i++)
-		if (t->counts[i].session == lock->session && t->counts[i].uid == lock->uid)
+		if (t->counts[i].lease == lock->lease && t->counts[i].uid == lock->uid)
 			return &t->counts[i];
 	if (t->counts_count == t->counts_capacity)
 		t->counts = grown(t->counts, &t->counts_capacity, sizeof(struct lock_count));
-	t->counts[t->counts_count] =
-		(struct lock_count){.session = lock->session, .uid = lock->uid};
+	t->counts[t->counts_count] = (struct lock_count){.lease = lock->lease, .uid = lock->uid};
 	return &t->counts[t->counts_count++];
 }
 
-uint32_t table_count_of(const struct table *t, uint64_t session)
+uint32_t table_count_of(const struct table *t, uint64_t lease)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < t->counts_count; i++)
-		if (t->counts[i].session == session)
+		if (t->counts[i].lease == lease)
 			count += t->counts[i].count;
 	return count;
 }
@@ -209,7 +208,7 @@ void table_drop(struct locks *l, struct entry *e)
 
 static void encode_lock_entry(struct writer *w, const struct entry *e)
 {
-	writer_u64(w, e->lock.session);
+	writer_u64(w, e->lock.lease);
 	writer_u64(w, e->lock.ino);
 	writer_u64(w, e->lock.owner);
 	writer_u64(w, e->lock.handle);
@@ -270,7 +269,7 @@ static bool slot_of(struct span name, uint32_t *slot)
 static bool decode_lock_entry(struct span value, struct entry *e)
 {
 	struct reader in = reader_over(value.data, value.size);
-	e->lock.session = reader_u64(&in);
+	e->lock.lease = reader_u64(&in);
 	e->lock.ino = reader_u64(&in);
 	e->lock.owner = reader_u64(&in);
 	e->lock.handle = reader_u64(&in);
@@ -283,7 +282,7 @@ static bool decode_lock_entry(struct span value, struct entry *e)
 	e->request = reader_u64(&in);
 	e->order = reader_u64(&in);
 	e->lock.uid = reader_left(&in) > 0 ? reader_u32(&in) : 0;
-	return reader_done(&in) && exclusive <= 1 && e->lock.session != 0 && e->lock.ino != 0 &&
+	return reader_done(&in) && exclusive <= 1 && e->lock.lease != 0 && e->lock.ino != 0 &&
 	       e->lock.start <= e->lock.end &&
 	       (e->lock.kind == LOCK_KIND_FLOCK || e->lock.kind == LOCK_KIND_POSIX) &&
 	       (e->request == 0) == (e->order == 0);

@@ -3,7 +3,7 @@
 
 bool lock_same_owner(const struct lock *a, const struct lock *b)
 {
-	return a->kind == b->kind && a->session == b->session && a->owner == b->owner;
+	return a->kind == b->kind && a->lease == b->lease && a->owner == b->owner;
 }
 
 bool lock_overlaps(const struct lock *a, const struct lock *b)
@@ -49,8 +49,8 @@ static bool list_has_other_owner(const struct list *l, const struct lock *of)
 {
 	for (uint32_t i = 0; i < l->count; i++) {
 		const struct lock *other = &l->items[i]->lock;
-		if (other->kind == of->kind && other->session == of->session &&
-		    other->pid == of->pid && other->owner != of->owner)
+		if (other->kind == of->kind && other->lease == of->lease && other->pid == of->pid &&
+		    other->owner != of->owner)
 			return true;
 	}
 	return false;

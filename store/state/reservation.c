@@ -104,10 +104,10 @@ bool reservation_is_own(const struct reservation *r, const struct command *c)
 	       r->epoch == c->id.epoch;
 }
 
-bool reservation_is_live(const struct reservation *r, const struct dedup_table *sessions,
+bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns)
 {
-	const struct dedup_window *origin = dedup_table_find(sessions, r->origin);
+	const struct dedup_window *origin = dedup_table_find(dedup, r->origin);
 	return now_ns - r->time_ns < RESERVATION_NS && origin && origin->epoch == r->epoch;
 }
 

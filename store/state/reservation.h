@@ -44,7 +44,7 @@ void reservations_done(struct reservations *r);
 uint32_t reservations_find(const struct reservations *r, struct span key, uint32_t from);
 /* Returns true if the command's issuer made this reservation, and c->reservation names it. */
 bool reservation_is_own(const struct reservation *r, const struct command *c);
-bool reservation_is_live(const struct reservation *r, const struct dedup_table *sessions,
+bool reservation_is_live(const struct reservation *r, const struct dedup_table *dedup,
 			 int64_t now_ns);
 
 /* Call the functions below between mvcc_begin and mvcc_end. */

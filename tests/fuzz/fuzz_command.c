@@ -136,7 +136,7 @@ static void draw_lease(struct reader *in, struct command *c)
 static void draw_lock(struct reader *in, struct command *c)
 {
 	uint8_t who = reader_u8(in), how = reader_u8(in);
-	c->lock = (struct lock){.session = 1 + who % 3u,
+	c->lock = (struct lock){.lease = 1 + who % 3u,
 				.ino = 1 + who / 4u % 2u,
 				.owner = who / 8u % 4u,
 				.handle = who / 32u % 4u};
@@ -341,7 +341,7 @@ static void apply_all(struct reader in, bool twice)
 			id = (struct command_id){.origin = 1,
 						 .epoch = 1,
 						 .sequence = index - (reader_u8(&in) % 16 == 0),
-						 .floor = 1};
+						 .low_water = 1};
 			command_stamp_id(bytes.data, &id);
 			command_stamp_time(bytes.data, (int64_t)index * 1000);
 		}

@@ -141,19 +141,20 @@ static void command(void)
 	const struct command_range range = {3, {"content", 7}};
 	struct writer w = {0}, all = {0};
 	for (size_t i = 0; i < sizeof(kinds); i++) {
-		struct command c = {.type = kinds[i],
-				    .id = {.origin = 1, .epoch = 1, .sequence = i + 1, .floor = 1},
-				    .key = {"a/b", 3},
-				    .key2 = {"user.x", 6},
-				    .value = {"v", 1},
-				    .numbers = COMMAND_NUMBERS_COUNT,
-				    .ino = kinds[i] == COMMAND_LINK ? 2 : 0,
-				    .mode = 0100644,
-				    .set_mask = SET_MODE | SET_SIZE,
-				    .size = 10,
-				    .revision = 1,
-				    .stage = 1,
-				    .truncate_to = COMMAND_NO_TRUNCATE};
+		struct command c = {
+			.type = kinds[i],
+			.id = {.origin = 1, .epoch = 1, .sequence = i + 1, .low_water = 1},
+			.key = {"a/b", 3},
+			.key2 = {"user.x", 6},
+			.value = {"v", 1},
+			.numbers = COMMAND_NUMBERS_COUNT,
+			.ino = kinds[i] == COMMAND_LINK ? 2 : 0,
+			.mode = 0100644,
+			.set_mask = SET_MODE | SET_SIZE,
+			.size = 10,
+			.revision = 1,
+			.stage = 1,
+			.truncate_to = COMMAND_NO_TRUNCATE};
 		if (kinds[i] == COMMAND_RENAME)
 			c.dir2_ino = MVCC_ROOT_INO;
 		if (kinds[i] == COMMAND_WRITE) {
@@ -332,14 +333,14 @@ static void payload(void)
 	seed_writer("payload", 2, &w);
 	member_request_encode(&(struct member_request){.type = MEMBER_REMOVE, .target = "n1"}, &w);
 	seed_writer("payload", 2, &w);
-	dedup_encode(&(struct dedup_window){.origin = 1, .epoch = 2, .floor = 3, .end = 4}, &w);
+	dedup_encode(&(struct dedup_window){.origin = 1, .epoch = 2, .low_water = 3, .end = 4}, &w);
 	seed_writer("payload", 3, &w);
 	/* The same command is proposed twice. */
-	command_encode(&w,
-		       &(struct command){.type = COMMAND_MKDIR,
-					 .id = {.origin = 2, .epoch = 1, .sequence = 1, .floor = 1},
-					 .key = {"a", 1},
-					 .truncate_to = COMMAND_NO_TRUNCATE});
+	command_encode(&w, &(struct command){
+				   .type = COMMAND_MKDIR,
+				   .id = {.origin = 2, .epoch = 1, .sequence = 1, .low_water = 1},
+				   .key = {"a", 1},
+				   .truncate_to = COMMAND_NO_TRUNCATE});
 	for (int i = 0; i < 2; i++) {
 		writer_u8(&all, 1);
 		writer_u8(&all, PEER_PROPOSE);
@@ -439,14 +440,15 @@ static void snapshot(uint8_t weak)
 		const char *key = keys[i % 3];
 		writer_clear(&w);
 		command_encode(
-			&w, &(struct command){
-				    .type = COMMAND_PUT,
-				    .id = {.origin = 1, .epoch = 1, .sequence = i + 1, .floor = 1},
-				    .time_ns = (int64_t)i + 1,
-				    .key = {key, strlen(key)},
-				    .value = {big, i == 4 ? sizeof(big) : i},
-				    .mode = 0644,
-				    .truncate_to = COMMAND_NO_TRUNCATE});
+			&w,
+			&(struct command){
+				.type = COMMAND_PUT,
+				.id = {.origin = 1, .epoch = 1, .sequence = i + 1, .low_water = 1},
+				.time_ns = (int64_t)i + 1,
+				.key = {key, strlen(key)},
+				.value = {big, i == 4 ? sizeof(big) : i},
+				.mode = 0644,
+				.truncate_to = COMMAND_NO_TRUNCATE});
 		apply_entry(a, i + 1, 1, (struct span){w.data, w.size}, &out);
 		FUZZ_CHECK(out.result.error == 0);
 	}

@@ -21,16 +21,17 @@ static void dates_note_revision(uint64_t revision, int64_t time_ns, int64_t logg
 			 (long long)(off_ns / MS));
 }
 
-static void dates_note_floor(uint64_t floor)
+static void dates_note_compaction(uint64_t compact_rev)
 {
-	int64_t age_ns = floor < checks.logged_capacity ? world_now() - checks.logged[floor] : 0;
+	int64_t age_ns =
+		compact_rev < checks.logged_capacity ? world_now() - checks.logged[compact_rev] : 0;
 	/* Revision 1 is the empty tree, which exists from the start. */
-	if (floor <= checks.floor || floor == 1)
+	if (compact_rev <= checks.compact_rev || compact_rev == 1)
 		return;
-	checks.floor = floor;
+	checks.compact_rev = compact_rev;
 	if (age_ns < machine_settings.retain_ns / 2)
 		violated("history goes up to revision %llu, which is %lld ms old",
-			 (unsigned long long)floor, (long long)(age_ns / MS));
+			 (unsigned long long)compact_rev, (long long)(age_ns / MS));
 }
 
 void checks_note_dates(const struct machine *machine, const struct mvcc *m, int64_t time_ns)
@@ -38,7 +39,7 @@ void checks_note_dates(const struct machine *machine, const struct mvcc *m, int6
 	if (m->writing.sub > 0)
 		dates_note_revision(m->state.revision + 1, time_ns,
 				    checks.committed[m->writing.index].logged_ns);
-	dates_note_floor(m->state.compact_revision);
+	dates_note_compaction(m->state.compact_revision);
 	if (machine->store && machine->number != machine_settings.wrong_clock &&
 	    store_writable(machine->store) < 0)
 		violated("machine %u takes its clock for wrong, which is right", machine->number);

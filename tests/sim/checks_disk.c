@@ -139,7 +139,7 @@ int __wrap_raft_new(const struct raft_config *config, struct raft **out)
 		c.pace_ms = (uint32_t)draw_between(20, 80);
 	/* A late answer to a read of an earlier boot must not match a read of this boot. */
 	if (c.read_id_base <= v->read_id_base)
-		violated("read tickets from %llu on, which an earlier boot has given out",
+		violated("read ids from %llu on, which an earlier boot has given out",
 			 (unsigned long long)c.read_id_base);
 	v->read_id_base = c.read_id_base;
 	v->listed = c.applied;

@@ -83,7 +83,7 @@ struct checks {
 	 * applied. */
 	int64_t *logged;
 	size_t logged_capacity;
-	uint64_t floor; /* The highest compact revision of any store. */
+	uint64_t compact_rev; /* The highest compact revision of any store. */
 };
 extern struct checks checks;
 

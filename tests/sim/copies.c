@@ -48,9 +48,9 @@ static void copy_disk(struct machine *to, const struct machine *from)
 	checks_copy(to, from);
 }
 
-static bool takes_part(const struct machine *m)
+static bool is_started(const struct machine *m)
 {
-	return m->store && !m->stopping && atomic_load(&m->store->takes_part) &&
+	return m->store && !m->stopping && atomic_load(&m->store->is_started) &&
 	       atomic_load(&m->store->health.disk_error) == 0;
 }
 
@@ -65,7 +65,7 @@ static bool make_calm(void)
 		m->dies_at_effect = 0;
 		m->dies_in_sync = mood->fails = false;
 		mood->sync_ns_max = 2 * MS;
-		calm &= takes_part(m) && !m->disk_failed && !machine_is_paused(m) && !mood->full &&
+		calm &= is_started(m) && !m->disk_failed && !machine_is_paused(m) && !mood->full &&
 			mood->stalled_until_ns <= world_now();
 	}
 	return calm;
@@ -83,7 +83,7 @@ static void await_catch_up(void *arg, uint64_t tag)
 {
 	const struct machine *m = copies.source;
 	(void)arg, (void)tag;
-	if (takes_part(m) && admin_is_member(m) && mvcc_applied(m->store->mvcc) > copies.committed)
+	if (is_started(m) && admin_is_member(m) && mvcc_applied(m->store->mvcc) > copies.committed)
 		finish();
 	else
 		at(world_now() + LOOK_NS, await_catch_up, NULL, 0);
@@ -139,7 +139,7 @@ static void end_clone(void *arg, uint64_t tag)
 	const struct store *clone = CLONE->store;
 	(void)arg, (void)tag;
 	bool refused = clone && atomic_load(&clone->health.boot_verdict) == BOOTS_CLONE;
-	bool both_ran = clone && takes_part(source) && source->boots == copies.source_boots &&
+	bool both_ran = clone && is_started(source) && source->boots == copies.source_boots &&
 			source->store->identity.id == clone->identity.id;
 	if (refused)
 		happened(HAPPENED_clone_refused, CLONE->number, 0, 0);
@@ -182,7 +182,7 @@ static void next(void *arg, uint64_t tag)
 	if (world_now() > copies.until_ns - LAST_BEFORE_NS)
 		return;
 	if (!copies.source || one_in(3)) {
-		if (takes_part(m) && all_have_data() && !m->log_aside && store_complete(m->store)) {
+		if (is_started(m) && all_have_data() && !m->log_aside && store_complete(m->store)) {
 			copy_disk(SHELF, m);
 			copies.source = m;
 		}

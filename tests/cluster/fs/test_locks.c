@@ -546,7 +546,7 @@ static void ctl(const struct cluster *c, const char *command, const char *argume
 
 /* Revokes the lock lease of the only mount that holds locks. The mount learns of the loss by its
  * next request. */
-static void end_session(const struct cluster *c)
+static void end_lease(const struct cluster *c)
 {
 	struct run_result r;
 	tallyctl(c, 0, &r, "lease", "list", NULL);
@@ -612,7 +612,7 @@ static void a_file_that_cannot_be_published_holds_up_no_other(void **state)
 	assert_int_equal(file_write(path("%s/f", c->nodes[0].mount), "old"), 0);
 	int fd = open_on(c, 0, "f", O_RDWR);
 	assert_int_equal(whole(fd, LOCK_EX), 0);
-	end_session(c);
+	end_lease(c);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
 	assert_true(wait_until(is_logged, c, CLUSTER_WAIT_MS));
 	assert_false(is_stored(c));
@@ -680,7 +680,7 @@ static void what_the_cluster_refuses_for_a_lost_lock_never_lands(void **state)
 		int fd = open_on(c, 0, "f", O_RDWR);
 		assert_int_equal(whole(fd, LOCK_EX), 0);
 		assert_int_equal(cuts ? ftruncate(fd, 1) : pwrite(fd, "new", 3, 0), cuts ? 0 : 3);
-		end_session(c);
+		end_lease(c);
 		for (int i = 0; i < 2; i++)
 			assert_int_equal(fsync(fd) == 0 ? 0 : -errno, -EIO);
 		assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
@@ -704,7 +704,7 @@ static void a_file_can_be_written_again_after_its_lock_was_lost(void **state)
 	int fd = open_on(c, 0, "f", O_RDWR), other = open_on(c, 0, "other", O_RDWR | O_CREAT);
 	assert_int_equal(whole(fd, LOCK_EX), 0);
 	assert_int_equal(pwrite(fd, "new", 3, 0), 3);
-	end_session(c);
+	end_lease(c);
 	assert_int_equal(whole(other, LOCK_EX), -EIO);
 	assert_int_equal(close(fd) == 0 ? 0 : -errno, -EIO);
 	close(other);

@@ -297,7 +297,7 @@ static void each_user_has_a_share_of_the_memory_for_what_is_not_published(void *
 	budget_init(&u, 100);
 	put(w, "f", "");
 	file_open(w, &f, "f");
-	f.unpublished = &u;
+	f.dirty_budget = &u;
 	f.part.uid = USER;
 	assert_true(budget_allows(&u, USER, 50));
 	assert_false(budget_allows(&u, USER, 51));

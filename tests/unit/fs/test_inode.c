@@ -185,7 +185,7 @@ static void a_file_that_is_being_published_may_be_the_newest_version(void **stat
 	struct inodes *t = *state;
 	struct record before = version_of(9, 5), after = version_of(9, 6);
 	struct inode *n = inode_file(t, &before, true);
-	n->publishing = true;
+	n->writing_back = true;
 	assert_ptr_equal(inode_file(t, &after, true), n);
 	assert_ptr_not_equal(inode_file(t, &after, false), n);
 }
@@ -238,9 +238,9 @@ static void what_was_written_to_a_deleted_file_goes_with_its_last_close(void **s
 	assert_int_equal(file_write_at(&n->file, "text", 4, &at, false, 1000), 0);
 	n->file.unlinked = true;
 	handle_close(fs, one);
-	assert_int_equal(fs->inodes.unpublished.bytes, 4);
+	assert_int_equal(fs->inodes.dirty_budget.bytes, 4);
 	handle_close(fs, two);
-	assert_int_equal(fs->inodes.unpublished.bytes, 0);
+	assert_int_equal(fs->inodes.dirty_budget.bytes, 0);
 	pthread_mutex_destroy(&fs->open_lock);
 	inodes_done(&fs->inodes);
 	free(fs);

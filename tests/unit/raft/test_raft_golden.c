@@ -78,7 +78,8 @@ static void command_on(struct net *n, const char *verb, uint64_t a, const char *
 	else if (!strcmp(verb, "propose"))
 		fprintf(n->trace, "%s", net_propose(n, a, word) ? "  refused\n" : "");
 	else if (!strcmp(verb, "read"))
-		fprintf(n->trace, "  ticket %llu\n", (unsigned long long)(net_read(n, a) & 0xffff));
+		fprintf(n->trace, "  read id %llu\n",
+			(unsigned long long)(net_read(n, a) & 0xffff));
 	else if (!strcmp(verb, "crash"))
 		net_crash(n, a);
 	else if (!strcmp(verb, "restart"))

@@ -282,12 +282,12 @@ static void reads_are_confirmed_by_both_majorities(void **unused)
 {
 	(void)unused;
 	struct net *n = joint_on("145");
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_settle(n);
-	assert_true(net_at(n, 1)->read_ticket < ticket);
+	assert_true(net_at(n, 1)->read_id < read_id);
 	n->cut[1][3] = n->cut[3][1] = false;
 	net_run(n, 60);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 

@@ -156,9 +156,9 @@ static void a_learner_confirms_no_read(void **unused)
 	struct net *n = three_and_a_joiner();
 	net_changed(n, "123+4");
 	net_split(n, "14");
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_run(n, 200);
-	assert_true(net_at(n, 1)->read_ticket < ticket);
+	assert_true(net_at(n, 1)->read_id < read_id);
 	net_free(n);
 }
 
@@ -167,9 +167,9 @@ static void a_learner_reads_like_any_follower(void **unused)
 	(void)unused;
 	struct net *n = three_and_a_joiner();
 	net_changed(n, "123+4");
-	uint64_t ticket = net_read(n, 4);
+	uint64_t read_id = net_read(n, 4);
 	net_settle(n);
-	assert_int_equal(net_at(n, 4)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 4)->read_id, read_id);
 	assert_int_equal(net_at(n, 4)->read_index, net_status(n, 1).commit);
 	net_free(n);
 }
@@ -336,15 +336,15 @@ static void a_follower_reads_from_a_leader_that_it_does_not_know(void **unused)
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 7, .to = 1, .term = 1});
-	uint64_t ticket = net_read(n, 1);
-	assert_int_equal(net_sent(n, 7, RAFT_READ_INDEX).round, ticket);
+	uint64_t read_id = net_read(n, 1);
+	assert_int_equal(net_sent(n, 7, RAFT_READ_INDEX).round, read_id);
 	struct raft_message m = {
-		.type = RAFT_READ_INDEX_REPLY, .from = 8, .to = 1, .term = 1, .round = ticket};
+		.type = RAFT_READ_INDEX_REPLY, .from = 8, .to = 1, .term = 1, .round = read_id};
 	net_step(n, m);
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	m.from = 7;
 	net_step(n, m);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -866,8 +866,8 @@ static void a_round_answers_its_reads_though_the_membership_changed_meanwhile(vo
 	net_deliver(n, n->wire.count - 1); /* Delivers the read request of member 3. */
 	assert_int_equal(net_change(n, 1, "13"), 0);
 	net_settle(n);
-	assert_int_equal(net_at(n, 1)->read_ticket, own);
-	assert_int_equal(net_at(n, 3)->read_ticket, others);
+	assert_int_equal(net_at(n, 1)->read_id, own);
+	assert_int_equal(net_at(n, 3)->read_id, others);
 	net_free(n);
 }
 

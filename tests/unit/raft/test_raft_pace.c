@@ -58,9 +58,9 @@ static void another_member_takes_over_from_one_that_fails(void **state)
 	struct net *n = after_writes(30);
 	net_crash(n, 2);
 	write_one(n);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	pass_to_deadline(n);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	write_one(n);
 	assert_int_equal(n->committed, net_status(n, 1).log_last);
 	net_free(n);

@@ -12,7 +12,7 @@
 #define READS_MAX 4096
 
 struct pending_read {
-	uint64_t ticket;
+	uint64_t read_id;
 	uint64_t committed; /* The highest known commit index when the read began. */
 };
 
@@ -46,13 +46,13 @@ static uint64_t known_commit(struct net *n)
 	return commit;
 }
 
-static void check_read(struct net *n, struct net_node *node, uint64_t ticket, uint64_t index)
+static void check_read(struct net *n, struct net_node *node, uint64_t read_id, uint64_t index)
 {
 	uint32_t kept = 0;
 	struct pending_read *r = reads[node->id];
 	(void)n;
 	for (uint32_t i = 0; i < reads_count[node->id]; i++) {
-		if (r[i].ticket > ticket) {
+		if (r[i].read_id > read_id) {
 			r[kept++] = r[i];
 			continue;
 		}
@@ -68,7 +68,7 @@ static void act_read(struct net *n, uint64_t id)
 		return;
 	struct pending_read *r = &reads[id][reads_count[id]++];
 	r->committed = known_commit(n);
-	r->ticket = raft_read(net_raft(n, id));
+	r->read_id = raft_read(net_raft(n, id));
 	if (below(4) > 0)
 		net_pump(n, net_at(n, id));
 }

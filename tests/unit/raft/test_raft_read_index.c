@@ -27,15 +27,15 @@ static void a_read_on_the_leader_waits_for_a_majority_to_confirm_that_it_leads(v
 {
 	(void)unused;
 	struct net *n = net_new(5, 1);
-	uint64_t term = lead_committed(n), ticket = net_read(n, 1);
+	uint64_t term = lead_committed(n), read_id = net_read(n, 1);
 	uint64_t round = net_sent(n, 2, RAFT_HEARTBEAT).round;
 	assert_int_not_equal(round, 0);
 	net_step(n, heartbeat_reply(2, term, round));
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_step(n, heartbeat_reply(2, term, round)); /* A duplicate reply counts only once. */
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_step(n, heartbeat_reply(3, term, round));
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	assert_int_equal(net_at(n, 1)->read_index, 1);
 	net_free(n);
 }
@@ -45,8 +45,8 @@ static void a_read_in_a_cluster_of_one_is_confirmed_at_once(void **unused)
 	(void)unused;
 	struct net *n = net_new(1, 1);
 	net_run(n, 100);
-	uint64_t ticket = net_read(n, 1);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	uint64_t read_id = net_read(n, 1);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	assert_int_equal(net_at(n, 1)->read_index, net_status(n, 1).commit);
 	assert_int_equal(n->wire.count, 0);
 	net_free(n);
@@ -60,15 +60,15 @@ static void an_acknowledgement_of_an_earlier_round_proves_nothing(void **unused)
 	n->now_ms += 50;
 	net_tick_one(n, 1);
 	uint64_t early = net_sent(n, 2, RAFT_HEARTBEAT).round;
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	uint64_t round = net_sent(n, 2, RAFT_HEARTBEAT).round;
 	assert_true(round > early);
 	net_step(n, heartbeat_reply(2, term, early));
 	net_step(n, heartbeat_reply(3, term, early));
 	net_step(n, heartbeat_reply(2, term, 0));
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_step(n, heartbeat_reply(2, term, round));
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -81,15 +81,15 @@ static void an_acknowledgement_of_an_earlier_term_proves_nothing(void **unused)
 		net_read(n, 1);
 	raft_step_down(net_raft(n, 1));
 	net_pump(n, net_at(n, 1));
-	net_at(n, 1)->read_ticket = 0;
+	net_at(n, 1)->read_id = 0;
 	uint64_t term = lead_committed(n);
 	assert_true(term > old);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	for (uint64_t round = 0; round < 10; round++)
 		net_step(n, heartbeat_reply(2, old, round));
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_step(n, heartbeat_reply(2, term, net_sent(n, 2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -98,17 +98,17 @@ static void no_read_is_served_before_the_leader_has_committed_in_its_term(void *
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	uint64_t term = net_lead_alone(n);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	for (uint64_t round = 1; round < 5; round++) {
 		n->now_ms += 50;
 		net_tick_one(n, 1);
 		net_step(n, heartbeat_reply(2, term, round));
 		net_step(n, heartbeat_reply(3, term, round));
 	}
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_acknowledge(n, 2, term, 1);
 	net_step(n, heartbeat_reply(2, term, net_sent(n, 2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	assert_int_equal(net_at(n, 1)->read_index, 1);
 	net_free(n);
 }
@@ -139,7 +139,7 @@ static void reads_of_one_drain_share_one_round(void **unused)
 	net_pump(n, net_at(n, 1));
 	assert_int_equal(n->wire.count, 2);
 	net_step(n, heartbeat_reply(2, term, net_sent(n, 2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, 1)->read_ticket, last);
+	assert_int_equal(net_at(n, 1)->read_id, last);
 	net_free(n);
 }
 
@@ -154,7 +154,7 @@ static void rounds_in_flight_have_a_bound_and_later_reads_join_the_next(void **u
 	net_step(n, heartbeat_reply(2, term, net_sent(n, 2, RAFT_HEARTBEAT).round));
 	assert_int_equal(n->wire.count, 2 * 9);
 	net_step(n, heartbeat_reply(2, term, net_sent(n, 2, RAFT_HEARTBEAT).round));
-	assert_int_equal(net_at(n, 1)->read_ticket, last);
+	assert_int_equal(net_at(n, 1)->read_id, last);
 	net_free(n);
 }
 
@@ -163,12 +163,12 @@ static void a_lost_round_is_made_good_by_the_next_heartbeat(void **unused)
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_clear(n);
 	net_settle(n);
-	assert_true(net_at(n, 1)->read_ticket < ticket);
+	assert_true(net_at(n, 1)->read_id < read_id);
 	net_run(n, 60);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -179,10 +179,10 @@ static void a_follower_asks_the_leader(void **unused)
 	net_elect(n, 1);
 	net_propose(n, 1, "x");
 	net_settle(n);
-	uint64_t ticket = net_read(n, 2);
-	assert_int_equal(net_at(n, 2)->read_ticket, 0);
+	uint64_t read_id = net_read(n, 2);
+	assert_int_equal(net_at(n, 2)->read_id, 0);
 	net_settle(n);
-	assert_int_equal(net_at(n, 2)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 2)->read_id, read_id);
 	assert_int_equal(net_at(n, 2)->read_index, net_status(n, 1).commit);
 	net_free(n);
 }
@@ -219,7 +219,7 @@ static void a_follower_asks_once_for_all_reads_of_a_drain(void **unused)
 	net_pump(n, net_at(n, 2));
 	assert_int_equal(n->wire.count, 1);
 	net_settle(n);
-	assert_int_equal(net_at(n, 2)->read_ticket, last);
+	assert_int_equal(net_at(n, 2)->read_id, last);
 	net_free(n);
 }
 
@@ -236,12 +236,12 @@ static void an_answer_to_an_earlier_question_serves_only_the_reads_it_was_asked_
 				 .round = first,
 				 .log_index = 5};
 	net_step(n, m);
-	assert_int_equal(net_at(n, 1)->read_ticket, first);
+	assert_int_equal(net_at(n, 1)->read_id, first);
 	net_step(n, m);
-	assert_int_equal(net_at(n, 1)->read_ticket, first);
+	assert_int_equal(net_at(n, 1)->read_id, first);
 	m.round = second;
 	net_step(n, m);
-	assert_int_equal(net_at(n, 1)->read_ticket, second);
+	assert_int_equal(net_at(n, 1)->read_id, second);
 	net_free(n);
 }
 
@@ -255,23 +255,23 @@ static void an_answer_of_an_earlier_run_proves_nothing(void **unused)
 	net_crash(n, 1);
 	net_start(n, 1);
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
-	uint64_t ticket = net_read(n, 1);
-	assert_true(ticket > old);
+	uint64_t read_id = net_read(n, 1);
+	assert_true(read_id > old);
 	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					  .from = 2,
 					  .to = 1,
 					  .term = 1,
 					  .round = old,
 					  .log_index = 1});
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	/* A reply for a read id that was never issued confirms nothing either. */
 	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					  .from = 2,
 					  .to = 1,
 					  .term = 1,
-					  .round = ticket + 9,
+					  .round = read_id + 9,
 					  .log_index = 1});
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_free(n);
 }
 
@@ -280,12 +280,12 @@ static void a_lost_question_is_asked_again_after_a_heartbeats_time(void **unused
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
-	uint64_t ticket = net_read(n, 2);
+	uint64_t read_id = net_read(n, 2);
 	net_clear(n);
 	net_run(n, 40);
-	assert_true(net_at(n, 2)->read_ticket < ticket);
+	assert_true(net_at(n, 2)->read_id < read_id);
 	net_run(n, 30);
-	assert_int_equal(net_at(n, 2)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 2)->read_id, read_id);
 	net_free(n);
 }
 
@@ -294,10 +294,10 @@ static void a_read_outlives_the_leader_it_was_asked_of(void **unused)
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
-	uint64_t ticket = net_read(n, 2);
+	uint64_t read_id = net_read(n, 2);
 	net_crash(n, 1);
 	net_run(n, 2500);
-	assert_int_equal(net_at(n, 2)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 2)->read_id, read_id);
 	net_free(n);
 }
 
@@ -307,12 +307,12 @@ static void a_leaders_read_outlives_its_leadership(void **unused)
 	struct net *n = net_new(3, 1);
 	net_elect(n, 1);
 	net_isolate(n, 1, true);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_run(n, 2000);
-	assert_true(net_at(n, 1)->read_ticket < ticket);
+	assert_true(net_at(n, 1)->read_id < read_id);
 	net_isolate(n, 1, false);
 	net_run(n, 2000);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	net_free(n);
 }
 
@@ -336,11 +336,11 @@ static void a_leader_that_was_replaced_while_it_slept_serves_no_stale_read(void 
 	/* Member 1 still believes that it leads. */
 	assert_int_equal(net_status(n, 1).role, RAFT_LEADER);
 	net_isolate(n, 1, false);
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_settle(n);
-	assert_true(net_at(n, 1)->read_ticket < ticket);
+	assert_true(net_at(n, 1)->read_id < read_id);
 	net_run(n, 3000);
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	assert_true(net_at(n, 1)->read_index >= net_status(n, net_leader(n)).commit);
 	net_free(n);
 }
@@ -350,10 +350,10 @@ static void a_forgotten_read_is_not_asked_for_any_more(void **unused)
 	(void)unused;
 	struct net *n = net_new(3, 1);
 	net_step(n, (struct raft_message){.type = RAFT_HEARTBEAT, .from = 2, .to = 1, .term = 1});
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	net_store(n, 1);
 	net_clear(n);
-	raft_read_forget(net_raft(n, 1), ticket);
+	raft_read_forget(net_raft(n, 1), read_id);
 	for (int i = 0; i < 6; i++) {
 		n->now_ms += 50;
 		net_tick_one(n, 1);
@@ -363,9 +363,9 @@ static void a_forgotten_read_is_not_asked_for_any_more(void **unused)
 					  .from = 2,
 					  .to = 1,
 					  .term = 1,
-					  .round = ticket,
+					  .round = read_id,
 					  .log_index = 1});
-	assert_int_equal(net_at(n, 1)->read_ticket, 0);
+	assert_int_equal(net_at(n, 1)->read_id, 0);
 	net_free(n);
 }
 

@@ -619,16 +619,16 @@ static void a_read_that_waited_is_answered_after_it(void **unused)
 {
 	(void)unused;
 	struct net *n = a_follower();
-	uint64_t ticket = net_read(n, 1);
+	uint64_t read_id = net_read(n, 1);
 	assert_int_equal(install(n, 9, 3, "123"), 0);
 	net_pump(n, net_at(n, 1));
 	net_step(n, (struct raft_message){.type = RAFT_READ_INDEX_REPLY,
 					  .from = 2,
 					  .to = 1,
 					  .term = 3,
-					  .round = ticket,
+					  .round = read_id,
 					  .log_index = 8});
-	assert_int_equal(net_at(n, 1)->read_ticket, ticket);
+	assert_int_equal(net_at(n, 1)->read_id, read_id);
 	assert_int_equal(net_at(n, 1)->read_index, 8);
 	net_free(n);
 }

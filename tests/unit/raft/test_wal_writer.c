@@ -49,12 +49,12 @@ struct told {
 	int refuse_reset;
 };
 
-static void on_stored(void *ctx, uint64_t ticket)
+static void on_stored(void *ctx, uint64_t save_id)
 {
 	struct told *t = ctx;
 	pthread_mutex_lock(&t->lock);
-	t->out_of_order |= ticket <= t->stored;
-	t->stored = ticket;
+	t->out_of_order |= save_id <= t->stored;
+	t->stored = save_id;
 	t->stored_calls++;
 	pthread_cond_signal(&t->changed);
 	pthread_mutex_unlock(&t->lock);
@@ -130,12 +130,12 @@ static void wait_for(struct told *t, const uint64_t *field, uint64_t value)
 		fail_msg("%" PRIu64 " after %d s, not %" PRIu64, seen, WAIT_S, value);
 }
 
-static void queue_entry(struct wal_writer *w, uint64_t ticket, uint64_t index, uint64_t term,
+static void queue_entry(struct wal_writer *w, uint64_t save_id, uint64_t index, uint64_t term,
 			uint32_t size)
 {
 	uint8_t *room = malloc(size + 1);
 	struct raft_entry e = fixture_entry(index, term, room, size);
-	wal_writer_save(w, ticket, NULL, &e, 1);
+	wal_writer_save(w, save_id, NULL, &e, 1);
 	memset(room, 0xee, size);
 	free(room);
 }
@@ -185,14 +185,14 @@ static void replaced_tails_keep_their_order_when_saves_are_merged(void **state)
 {
 	struct fixture *f = *state;
 	struct told t;
-	uint64_t ticket = 0;
+	uint64_t save_id = 0;
 	fixture_must_open(f);
 	struct wal_writer *w = start(f, &t);
 	for (uint64_t term = 1; term <= 50; term++)
 		for (uint64_t i = 1; i <= 20 - term % 3; i++)
-			queue_entry(w, ++ticket, i, term, 20);
+			queue_entry(w, ++save_id, i, term, 20);
 	wal_writer_stop(w);
-	assert_int_equal(t.stored, ticket);
+	assert_int_equal(t.stored, save_id);
 	fixture_reopen(f);
 	assert_int_equal(wal_last(f->wal), 18);
 	assert_int_equal(wal_last_term(f->wal), 50);

@@ -6,7 +6,7 @@
 
 /* Applies an append with this command id. Returns true unless it was dropped as a duplicate. */
 static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t sequence,
-		      uint64_t floor)
+		      uint64_t low_water)
 {
 	struct writer bytes = {0};
 	const struct command_range range = {0, text("x")};
@@ -14,7 +14,7 @@ static bool append_as(struct world *w, uint64_t origin, uint64_t epoch, uint64_t
 			    .key = text("log"),
 			    .mode = 0644,
 			    .truncate_to = COMMAND_NO_TRUNCATE};
-	c.id = (struct command_id){origin, epoch, sequence, floor};
+	c.id = (struct command_id){origin, epoch, sequence, low_water};
 	c.write_flags = WRITE_CREATE | WRITE_APPEND;
 	c.ranges = &range;
 	c.ranges_count = 1;

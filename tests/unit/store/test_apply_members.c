@@ -116,7 +116,7 @@ static uint64_t hash_after_two_went(void **state, bool restarts)
 	return now.hash;
 }
 
-static void sessions_that_go_together_go_in_one_order_on_all_nodes(void **state)
+static void windows_that_go_together_go_in_one_order_on_all_nodes(void **state)
 {
 	uint64_t hash = hash_after_two_went(state, false);
 	teardown(state);
@@ -125,7 +125,7 @@ static void sessions_that_go_together_go_in_one_order_on_all_nodes(void **state)
 }
 
 /* Without its dedup windows, the store would apply duplicate commands again. */
-static void a_store_whose_sessions_cannot_be_read_applies_nothing(void **state)
+static void a_store_whose_dedup_windows_cannot_be_read_applies_nothing(void **state)
 {
 	struct world *w = *state;
 	const uint64_t ids[] = {1};
@@ -165,8 +165,8 @@ int main(void)
 		STORY(the_configuration_is_kept_with_the_applied_index),
 		STORY(what_a_removed_member_did_is_forgotten_and_late_copies_of_it_do_nothing),
 		STORY(a_question_about_an_origin_leaves_nothing_that_another_node_would_not_have),
-		STORY(sessions_that_go_together_go_in_one_order_on_all_nodes),
-		STORY(a_store_whose_sessions_cannot_be_read_applies_nothing),
+		STORY(windows_that_go_together_go_in_one_order_on_all_nodes),
+		STORY(a_store_whose_dedup_windows_cannot_be_read_applies_nothing),
 		STORY(a_store_without_a_configuration_applies_whatever_comes),
 		STORY(a_configuration_that_is_none_changes_nothing),
 	};

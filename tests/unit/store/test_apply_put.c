@@ -139,11 +139,11 @@ static void a_thousand_pairs_touch_each_directory_once(void **state)
 
 /* --- staged writes --- */
 
-static int apply_as(struct world *w, uint64_t sequence, uint64_t floor, struct command c)
+static int apply_as(struct world *w, uint64_t sequence, uint64_t low_water, struct command c)
 {
 	struct writer bytes = {0};
 	c.id = (struct command_id){
-		.origin = ORIGIN, .epoch = w->epoch, .sequence = sequence, .floor = floor};
+		.origin = ORIGIN, .epoch = w->epoch, .sequence = sequence, .low_water = low_water};
 	command_encode(&bytes, &c);
 	apply_bytes(w, (struct span){bytes.data, bytes.size});
 	writer_free(&bytes);

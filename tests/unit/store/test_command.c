@@ -125,7 +125,7 @@ static const struct command one_of_each[] = {
 	 .lock = {7, 8, 9, 0, 5, 5, 6, LOCK_KIND_POSIX, true},
 	 .lock_flags = LOCK_BY_HANDLE},
 	{.type = COMMAND_LOCK_CANCEL,
-	 .lock = {.session = 7, .ino = 8, .kind = LOCK_KIND_POSIX},
+	 .lock = {.lease = 7, .ino = 8, .kind = LOCK_KIND_POSIX},
 	 .lock_request = 1},
 };
 
@@ -170,7 +170,7 @@ static void what_is_encoded_is_decoded(void **state)
 		assert_int_equal(command_decode((struct span){w.data, w.size}, &c), 0);
 		assert_int_equal(c.type, all[i].type);
 		assert_int_equal(c.id.sequence, 30);
-		assert_int_equal(c.id.floor, 20);
+		assert_int_equal(c.id.low_water, 20);
 		assert_int_equal(c.time_ns, 99);
 		assert_int_equal(c.uid, 10);
 		assert_int_equal(c.gid, 20);

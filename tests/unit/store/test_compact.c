@@ -113,8 +113,8 @@ static void random_histories_compacted_at_random_show_what_they_did(void **state
 		for (int step = 0; step < 150; step++)
 			model_step(&m);
 		uint64_t last = mvcc_revision(m.f->m);
-		m.floor += 1 + throw_dice(&m, last - m.floor);
-		compact_to(m.f, m.floor);
+		m.compact_rev += 1 + throw_dice(&m, last - m.compact_rev);
+		compact_to(m.f, m.compact_rev);
 		check_revisions(&m, 7);
 		check_left(&m);
 		if (round % 3 == 2) {
@@ -181,9 +181,9 @@ static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **sta
 	int crashes = 0;
 	for (int step = 0; step < 16000; step++)
 		model_step(&m);
-	m.floor = mvcc_revision(m.f->m) - 100;
+	m.compact_rev = mvcc_revision(m.f->m) - 100;
 	size_t end = records_to_stay(&m) + blocks_to_stay(&m);
-	raise_floor(m.f, m.floor);
+	raise_floor(m.f, m.compact_rev);
 	mvcc_close(m.f->m);
 	m.f->m = NULL;
 	while (crashes <= 100 && run_and_kill(&m) > end)
@@ -191,7 +191,7 @@ static void a_crash_at_any_point_of_compaction_leaves_a_correct_store(void **sta
 	assert_in_range(crashes, 3, 100);
 	store_start(m.f);
 	check_revisions(&m, 23);
-	await_compacted(m.f, m.floor);
+	await_compacted(m.f, m.compact_rev);
 	check_revisions(&m, 101);
 	check_left(&m);
 	model_free(&m);

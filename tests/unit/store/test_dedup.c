@@ -9,9 +9,9 @@
 #include <errno.h>
 #include <string.h>
 
-static bool admit(struct dedup_window *s, uint64_t epoch, uint64_t sequence, uint64_t floor)
+static bool admit(struct dedup_window *s, uint64_t epoch, uint64_t sequence, uint64_t low_water)
 {
-	const struct command_id id = {s->origin, epoch, sequence, floor};
+	const struct command_id id = {s->origin, epoch, sequence, low_water};
 	bool moved;
 	return dedup_admit(s, &id, &moved);
 }
@@ -43,7 +43,7 @@ static void a_floor_never_falls(void **state)
 	(void)state;
 	assert_true(admit(&s, 1, 200, 200));
 	assert_true(admit(&s, 1, 201, 100));
-	assert_int_equal(s.floor, 200);
+	assert_int_equal(s.low_water, 200);
 }
 
 static void an_older_boot_is_not_fresh_and_a_newer_one_starts_over(void **state)
@@ -93,24 +93,25 @@ static void a_floor_that_leaps_past_the_window_forgets_all_below(void **state)
 
 /* Runs random operations while the low-water mark advances. The verdicts must match a table of all
  * sequence numbers, also after each reload. */
-static void a_session_that_is_kept_and_read_again_decides_the_same(void **state)
+static void a_window_that_is_kept_and_read_again_decides_the_same(void **state)
 {
 	static bool applied[40000];
 	struct dedup_window s = {.origin = 3};
 	uint32_t random = 7;
-	uint64_t floor = 1;
+	uint64_t low_water = 1;
 	(void)state;
 	for (int i = 0; i < 20000; i++) {
 		random = random * 1664525u + 1013904223u;
-		uint64_t sequence = floor + (random >> 16) % (i % 100 == 0 ? COMMAND_WINDOW : 70);
+		uint64_t sequence =
+			low_water + (random >> 16) % (i % 100 == 0 ? COMMAND_WINDOW : 70);
 		bool expected = !applied[sequence];
 		if (i % 64 == 0)
 			s = reloaded(&s);
-		assert_int_equal(admit(&s, 1, sequence, floor), expected);
+		assert_int_equal(admit(&s, 1, sequence, low_water), expected);
 		applied[sequence] = true;
-		floor += (random >> 8) % 4 == 0;
+		low_water += (random >> 8) % 4 == 0;
 	}
-	assert_in_range(s.floor, floor - 1, floor);
+	assert_in_range(s.low_water, low_water - 1, low_water);
 }
 
 static void what_is_kept_grows_with_the_operations_in_flight_only(void **state)
@@ -142,7 +143,7 @@ static void what_was_seen_can_be_asked_for_without_a_change(void **state)
 	assert_true(admit(&s, 3, 11, 5));
 }
 
-static void malformed_sessions_are_refused(void **state)
+static void malformed_windows_are_refused(void **state)
 {
 	struct dedup_window s = {0};
 	struct dedup_window got = {0};
@@ -190,7 +191,7 @@ static void numbers_that_were_given_are_used_once(void **state)
 	assert_false(dedup_ino_available(&s, 2000));
 }
 
-static void a_session_is_kept_with_numbers_and_without_whatever_is_open(void **state)
+static void a_window_is_kept_with_numbers_and_without_whatever_is_open(void **state)
 {
 	(void)state;
 	for (uint64_t open = 0; open < 200; open += 9) {
@@ -213,17 +214,17 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(numbers_that_were_given_are_used_once),
-		cmocka_unit_test(a_session_is_kept_with_numbers_and_without_whatever_is_open),
+		cmocka_unit_test(a_window_is_kept_with_numbers_and_without_whatever_is_open),
 		cmocka_unit_test(an_operation_is_fresh_once),
 		cmocka_unit_test(what_is_below_the_floor_is_not_fresh),
 		cmocka_unit_test(a_floor_never_falls),
 		cmocka_unit_test(an_older_boot_is_not_fresh_and_a_newer_one_starts_over),
 		cmocka_unit_test(a_sequence_beyond_the_window_is_not_fresh),
 		cmocka_unit_test(a_floor_that_leaps_past_the_window_forgets_all_below),
-		cmocka_unit_test(a_session_that_is_kept_and_read_again_decides_the_same),
+		cmocka_unit_test(a_window_that_is_kept_and_read_again_decides_the_same),
 		cmocka_unit_test(what_is_kept_grows_with_the_operations_in_flight_only),
 		cmocka_unit_test(what_was_seen_can_be_asked_for_without_a_change),
-		cmocka_unit_test(malformed_sessions_are_refused),
+		cmocka_unit_test(malformed_windows_are_refused),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

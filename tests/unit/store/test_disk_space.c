@@ -86,18 +86,18 @@ static void the_member_with_the_least_room_counts_as_long_as_it_is_heard(void **
 	struct disk_table r = {0};
 	(void)state;
 	assert_null(disk_table_fullest(&r, SECOND));
-	disk_table_record(&r, 1, (struct room_bytes){.left = 500}, SECOND);
-	disk_table_record(&r, 2, (struct room_bytes){.left = 300}, SECOND);
-	disk_table_record(&r, 3, (struct room_bytes){.left = 400}, 2 * SECOND);
+	disk_table_record(&r, 1, (struct free_space){.left = 500}, SECOND);
+	disk_table_record(&r, 2, (struct free_space){.left = 300}, SECOND);
+	disk_table_record(&r, 3, (struct free_space){.left = 400}, 2 * SECOND);
 	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
-	disk_table_record(&r, 2, (struct room_bytes){.left = 600}, 3 * SECOND);
+	disk_table_record(&r, 2, (struct free_space){.left = 600}, 3 * SECOND);
 	assert_int_equal(disk_table_fullest(&r, 3 * SECOND)->id, 3);
-	disk_table_record(&r, 1, (struct room_bytes){.left = 500}, SECOND + DISK_FORGET_NS);
+	disk_table_record(&r, 1, (struct free_space){.left = 500}, SECOND + DISK_FORGET_NS);
 	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 1);
 	/* Of two full disks, the fullest is the one with less spare space. */
-	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .spare = 9},
+	disk_table_record(&r, 1, (struct free_space){.left = 0, .spare = 9},
 			  2 * SECOND + DISK_FORGET_NS);
-	disk_table_record(&r, 2, (struct room_bytes){.left = 0}, 2 * SECOND + DISK_FORGET_NS);
+	disk_table_record(&r, 2, (struct free_space){.left = 0}, 2 * SECOND + DISK_FORGET_NS);
 	assert_int_equal(disk_table_fullest(&r, 2 * SECOND + DISK_FORGET_NS)->id, 2);
 }
 
@@ -106,9 +106,9 @@ static void a_member_more_than_there_can_be_takes_the_place_of_the_oldest(void *
 	struct disk_table r = {0};
 	(void)state;
 	for (uint64_t id = 1; id <= STORE_MEMBERS_MAX; id++)
-		disk_table_record(&r, id, (struct room_bytes){.left = 100 + id},
+		disk_table_record(&r, id, (struct free_space){.left = 100 + id},
 				  SECOND + (int64_t)id);
-	disk_table_record(&r, 99, (struct room_bytes){.left = 1000}, 2 * SECOND);
+	disk_table_record(&r, 99, (struct free_space){.left = 1000}, 2 * SECOND);
 	assert_int_equal(disk_table_fullest(&r, 2 * SECOND)->id, 2);
 }
 
@@ -119,12 +119,12 @@ static void a_former_member_does_not_count(void **state)
 		.voters = {2, 4}, .voters_count = 2, .learners = {5}, .learners_count = 1};
 	(void)state;
 	for (uint64_t id = 1; id <= 5; id++)
-		disk_table_record(&r, id, (struct room_bytes){.left = 100 * id}, SECOND);
+		disk_table_record(&r, id, (struct free_space){.left = 100 * id}, SECOND);
 	disk_table_retain(&r, &members, 3);
 	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 2);
 	disk_table_retain(&r, &(struct raft_members){.learners = {5}, .learners_count = 1}, 3);
 	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 3);
-	disk_table_record(&r, 3, (struct room_bytes){.left = 1000}, SECOND);
+	disk_table_record(&r, 3, (struct free_space){.left = 1000}, SECOND);
 	assert_int_equal(disk_table_fullest(&r, SECOND)->id, 5);
 }
 
@@ -133,10 +133,10 @@ static void history_yields_to_the_smallest_disk_of_any_member(void **state)
 	struct disk_table r = {0};
 	(void)state;
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	disk_table_record(&r, 1, (struct room_bytes){.left = 70000 * MIB, .size = 76000 * MIB},
+	disk_table_record(&r, 1, (struct free_space){.left = 70000 * MIB, .size = 76000 * MIB},
 			  SECOND);
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
-	disk_table_record(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
+	disk_table_record(&r, 3, (struct free_space){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
 	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND + DISK_FORGET_NS) ==
 		    UINT64_MAX);
@@ -147,10 +147,10 @@ static void history_stays_where_it_makes_no_room(void **state)
 	struct disk_table r = {0};
 	(void)state;
 	/* Other files fill a large disk. */
-	disk_table_record(&r, 1, (struct room_bytes){.left = 0, .size = 76000 * MIB}, SECOND);
+	disk_table_record(&r, 1, (struct free_space){.left = 0, .size = 76000 * MIB}, SECOND);
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 0, SECOND) == UINT64_MAX);
 	/* The full large disk does not hide a small disk that has more free space. */
-	disk_table_record(&r, 3, (struct room_bytes){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
+	disk_table_record(&r, 3, (struct free_space){.left = 10 * MIB, .size = 64 * MIB}, SECOND);
 	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 0, SECOND), 42 * MIB);
 	assert_true(disk_table_history_limit(&r, 7 * MIB, 0, SECOND) == UINT64_MAX);
 }
@@ -159,7 +159,7 @@ static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
 {
 	struct disk_table r = {0};
 	(void)state;
-	disk_table_record(&r, 3, (struct room_bytes){.left = 0, .size = 64 * MIB, .compacted = 99},
+	disk_table_record(&r, 3, (struct free_space){.left = 0, .size = 64 * MIB, .compacted = 99},
 			  SECOND);
 	assert_true(disk_table_history_limit(&r, 40 * MIB, 100, SECOND) == UINT64_MAX);
 	assert_int_equal(disk_table_history_limit(&r, 40 * MIB, 99, SECOND), 40 * MIB);
@@ -168,9 +168,9 @@ static void a_member_that_still_deletes_history_asks_for_no_more(void **state)
 static void a_frame_of_another_length_is_refused(void **state)
 {
 	struct writer w = {0};
-	struct room_bytes bytes = {.left = 7};
+	struct free_space bytes = {.left = 7};
 	(void)state;
-	disk_space_encode(&w, (struct room_bytes){12345, 23456, 34567, 45678});
+	disk_space_encode(&w, (struct free_space){12345, 23456, 34567, 45678});
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size - 1}, &bytes), -EBADMSG);
 	assert_int_equal(bytes.left, 7);
 	assert_int_equal(disk_space_decode((struct span){w.data, w.size}, &bytes), 0);

@@ -134,7 +134,7 @@ static void a_write_is_stamped_with_origin_epoch_sequence_and_floor(void **state
 	assert_int_equal(sent.ids[1].origin, 7);
 	assert_int_equal(sent.ids[1].epoch, 3);
 	assert_int_equal(sent.ids[1].sequence, 2);
-	assert_int_equal(sent.ids[1].floor, 1);
+	assert_int_equal(sent.ids[1].low_water, 1);
 	end_all(p);
 }
 
@@ -199,17 +199,17 @@ static void at_most_a_window_of_sequences_is_open(void **state)
 	end_all(p);
 }
 
-static void reads_are_released_in_order_of_ticket_and_index(void **state)
+static void reads_are_released_in_order_of_id_and_index(void **state)
 {
 	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
 	struct store_op *a = new_op(), *b = new_op();
 	(void)state;
 
 	inflight_add_read(p, a, 0);
-	inflight_ticket_reads(p, 10);
+	inflight_assign_read_id(p, 10);
 	inflight_add_read(p, b, 0);
 	assert_true(inflight_has_new_reads(p));
-	inflight_ticket_reads(p, 11);
+	inflight_assign_read_id(p, 11);
 	assert_false(inflight_has_new_reads(p));
 	assert_true(inflight_confirm_reads(p, 10, 100));
 	assert_null(inflight_take_reads(p, 99));
@@ -268,24 +268,25 @@ static void a_late_operation_times_out_and_a_cancelled_one_is_interrupted(void *
 	end_all(p);
 }
 
-static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void **state)
+static void the_successor_of_a_write_that_timed_out_waits_for_the_same_command(void **state)
 {
 	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
-	struct store_op *first = new_write(), *heir = new_op(), *second = new_op();
+	struct store_op *first = new_write(), *successor = new_op(), *second = new_op();
 	struct sent sent = {.room = 8};
 	(void)state;
 
-	first->heir = heir;
+	first->successor = successor;
 	inflight_add_write(p, first, 0);
 	inflight_add_write(p, new_write(), 4 * SECOND);
 	inflight_send(p, 0, note_sent, &sent);
-	assert_false(inflight_join(p, heir, second, 0)); /* The first caller is still waiting. */
+	assert_false(
+		inflight_join(p, successor, second, 0)); /* The first caller is still waiting. */
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), first);
 	assert_int_equal(first->result.error, -ETIMEDOUT);
 	assert_true(first->inherited);
 	assert_null(first->next);
 
-	assert_true(inflight_join(p, heir, second, 6 * SECOND));
+	assert_true(inflight_join(p, successor, second, 6 * SECOND));
 	inflight_interrupt(p, second, 7 * SECOND);
 	assert_ptr_equal(inflight_take_overdue(p, 7 * SECOND), second);
 	assert_int_equal(second->result.error, -EINTR);
@@ -294,28 +295,28 @@ static void the_heir_of_a_write_that_timed_out_waits_for_the_same_command(void *
 	inflight_resend(p, SECOND);
 	inflight_send(p, 8 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.ids[2].sequence, 1);
-	assert_ptr_equal(inflight_take_write(p, 1), heir);
-	assert_false(inflight_join(p, heir, second, 8 * SECOND));
-	writer_free(&heir->bytes);
+	assert_ptr_equal(inflight_take_write(p, 1), successor);
+	assert_false(inflight_join(p, successor, second, 8 * SECOND));
+	writer_free(&successor->bytes);
 	free(first);
-	free(heir);
+	free(successor);
 	free(second);
 	end_all(p);
 }
 
-static void a_write_that_was_never_sent_has_no_heir(void **state)
+static void a_write_that_was_never_sent_has_no_successor(void **state)
 {
 	struct inflight *p = inflight_new(7, 3, 5 * SECOND, note_admitted);
-	struct store_op *held = new_op(), *heir = new_op();
+	struct store_op *held = new_op(), *successor = new_op();
 	(void)state;
 
-	held->heir = heir;
+	held->successor = successor;
 	inflight_add_held(p, held, 1, &admitted, 0);
 	assert_ptr_equal(inflight_take_overdue(p, 5 * SECOND), held);
 	assert_false(held->inherited);
 	assert_true(inflight_empty(p));
 	free(held);
-	free(heir);
+	free(successor);
 	end_all(p);
 }
 
@@ -334,7 +335,7 @@ static void a_held_write_keeps_the_floor_and_goes_when_released(void **state)
 	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	assert_int_equal(sent.ids[0].sequence, 4);
-	assert_int_equal(sent.ids[0].floor, 1);
+	assert_int_equal(sent.ids[0].low_water, 1);
 	inflight_add_part(p, new_write(), 1, 1, 0);
 	inflight_send(p, 0, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
@@ -425,7 +426,7 @@ static void only_lenient_reads_go_on_without_a_quorum(void **state)
 
 	allow_stale->allow_stale = confirmed->allow_stale = true;
 	inflight_add_read(p, confirmed, 0);
-	inflight_ticket_reads(p, 1);
+	inflight_assign_read_id(p, 1);
 	assert_true(inflight_confirm_reads(p, 1, 9));
 	inflight_add_read(p, strict, 0);
 	inflight_add_read(p, allow_stale, 0);
@@ -450,8 +451,8 @@ static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **
 	(void)state;
 	struct inflight *p = inflight_new(1, 1, 4 * SECOND, note_admitted);
 	struct sent sent = {.room = 100};
-	struct store_op *op = new_write(), *heir = new_op();
-	op->heir = heir;
+	struct store_op *op = new_write(), *successor = new_op();
+	op->successor = successor;
 	inflight_add_write(p, op, 0);
 	inflight_send(p, SECOND, note_sent, &sent);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
@@ -460,21 +461,21 @@ static void an_overdue_write_is_not_sent_and_an_expired_one_is_withdrawn(void **
 	inflight_send(p, 4 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 1);
 	assert_ptr_equal(inflight_take_overdue(p, 4 * SECOND), op);
-	inflight_expire(p, heir, 0);
+	inflight_expire(p, successor, 0);
 	inflight_send(p, 5 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.count, 2);
 	assert_int_equal(sent.type, COMMAND_UNLINK);
 	assert_int_equal(sent.expires_ns, 6 * SECOND);
 
 	/* A later call that waits for the same command does not prolong it. */
-	assert_true(inflight_join(p, heir, op, 5 * SECOND));
-	inflight_expire(p, heir, 5 * SECOND);
+	assert_true(inflight_join(p, successor, op, 5 * SECOND));
+	inflight_expire(p, successor, 5 * SECOND);
 	inflight_resend(p, INT64_MAX);
 	inflight_send(p, 6 * SECOND, note_sent, &sent);
 	assert_int_equal(sent.type, INFLIGHT_WITHDRAWAL);
 	assert_int_equal(sent.ids[2].sequence, sent.ids[0].sequence);
-	free(heir);
-	op->heir = NULL;
+	free(successor);
+	op->successor = NULL;
 	end_all(p);
 }
 
@@ -487,12 +488,13 @@ int main(void)
 		cmocka_unit_test(a_write_is_sent_once_until_it_is_to_be_sent_again),
 		cmocka_unit_test(what_the_sender_refuses_is_offered_again),
 		cmocka_unit_test(at_most_a_window_of_sequences_is_open),
-		cmocka_unit_test(reads_are_released_in_order_of_ticket_and_index),
+		cmocka_unit_test(reads_are_released_in_order_of_id_and_index),
 		cmocka_unit_test(
 			an_interrupted_operation_ends_at_the_time_given_unless_it_is_late_anyway),
 		cmocka_unit_test(a_late_operation_times_out_and_a_cancelled_one_is_interrupted),
-		cmocka_unit_test(the_heir_of_a_write_that_timed_out_waits_for_the_same_command),
-		cmocka_unit_test(a_write_that_was_never_sent_has_no_heir),
+		cmocka_unit_test(
+			the_successor_of_a_write_that_timed_out_waits_for_the_same_command),
+		cmocka_unit_test(a_write_that_was_never_sent_has_no_successor),
 		cmocka_unit_test(a_held_write_keeps_the_floor_and_goes_when_released),
 		cmocka_unit_test(the_parts_of_a_held_write_never_wait_for_the_window),
 		cmocka_unit_test(a_held_write_waits_until_there_is_room_for_all_its_parts),

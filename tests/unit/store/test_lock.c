@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#define SESSIONS 3u
+#define LEASES 3u
 
 struct locked {
 	struct world w; /* This must be first, for the world's setup and teardown. */
@@ -22,7 +22,7 @@ static void begin(struct locked *x)
 {
 	world_make(&x->w);
 	share(x);
-	for (uint64_t id = 1; id <= SESSIONS; id++)
+	for (uint64_t id = 1; id <= LEASES; id++)
 		assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10),
 				 0);
 }
@@ -51,23 +51,23 @@ static void restart(struct locked *x)
 	locks_free(was);
 }
 
-static struct lock posix(uint64_t session, uint64_t owner, bool exclusive, uint64_t start,
+static struct lock posix(uint64_t lease, uint64_t owner, bool exclusive, uint64_t start,
 			 uint64_t end)
 {
-	return (struct lock){.session = session,
+	return (struct lock){.lease = lease,
 			     .ino = 50,
 			     .owner = owner,
 			     .handle = owner,
 			     .start = start,
 			     .end = end,
-			     .pid = (uint32_t)(100 * session + owner),
+			     .pid = (uint32_t)(100 * lease + owner),
 			     .kind = LOCK_KIND_POSIX,
 			     .exclusive = exclusive};
 }
 
-static struct lock whole(uint64_t session, bool exclusive)
+static struct lock whole(uint64_t lease, bool exclusive)
 {
-	struct lock l = posix(session, 1, exclusive, 0, UINT64_MAX);
+	struct lock l = posix(lease, 1, exclusive, 0, UINT64_MAX);
 	l.kind = LOCK_KIND_FLOCK;
 	return l;
 }
@@ -102,7 +102,7 @@ static int cancel(struct locked *x, struct lock l, uint64_t request)
 	return err < 0 ? err : (int)x->w.out.result.count;
 }
 
-static int end_session(struct locked *x, uint64_t id)
+static int end_lease(struct locked *x, uint64_t id)
 {
 	return RUN(&x->w, .type = COMMAND_LEASE_REVOKE, .lease = id);
 }
@@ -290,7 +290,7 @@ static void who_is_interrupted_waits_no_more_or_has_it_already(void **state)
 	assert_true(holds(x, whole(2, false)));
 }
 
-static void a_session_takes_all_its_locks_with_it_and_the_next_get_theirs(void **state)
+static void a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs(void **state)
 {
 	struct locked *x = *state;
 	struct lock other = whole(1, true);
@@ -301,10 +301,10 @@ static void a_session_takes_all_its_locks_with_it_and_the_next_get_theirs(void *
 	assert_int_equal(get(x, posix(2, 1, true, 5, 5), 1), WAITS);
 	assert_int_equal(get(x, posix(1, 5, true, 5, 5), 4), WAITS);
 	assert_int_equal(get(x, whole(2, true), 2), WAITS);
-	other.session = 3;
+	other.lease = 3;
 	assert_int_equal(get(x, other, 1), WAITS);
 	restart(x);
-	assert_int_equal(end_session(x, 1), 0);
+	assert_int_equal(end_lease(x, 1), 0);
 	assert_true(holds(x, posix(2, 1, true, 5, 5)) && holds(x, whole(2, true)) &&
 		    holds(x, other));
 	assert_counts(x, 3, 0);
@@ -326,35 +326,35 @@ static void the_last_close_takes_what_was_set_through_its_handle(void **state)
 	assert_true(holds(x, posix(1, 1, true, 5, 9)));
 }
 
-static int fenced_write(struct locked *x, uint64_t session)
+static int fenced_write(struct locked *x, uint64_t lease)
 {
 	struct command_range range = {0, text("x")};
 	return RUN(&x->w, .type = COMMAND_WRITE, .key = text("f"), .mode = 0644,
-		   .write_flags = WRITE_CREATE | WRITE_FENCED, .lease = session, .ranges = &range,
+		   .write_flags = WRITE_CREATE | WRITE_FENCED, .lease = lease, .ranges = &range,
 		   .ranges_count = 1);
 }
 
-static void what_was_written_under_a_session_that_is_over_never_lands(void **state)
+static void what_was_written_under_a_lease_that_is_over_never_lands(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, 9), -EIO);
 	assert_false(is_there(&x->w, "f"));
 	assert_int_equal(fenced_write(x, 1), 0);
 	uint64_t revision = mvcc_revision(x->w.m);
-	assert_int_equal(end_session(x, 1), 0);
+	assert_int_equal(end_lease(x, 1), 0);
 	assert_int_equal(fenced_write(x, 1), -EIO);
 	assert_int_equal(mvcc_revision(x->w.m), revision);
 	assert_int_equal(fenced_write(x, 2), 0);
 }
 
-static void a_name_does_not_change_under_a_session_that_is_over(void **state)
+static void a_name_does_not_change_under_a_lease_that_is_over(void **state)
 {
 	struct locked *x = *state;
 	assert_int_equal(fenced_write(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("f"), .key2 = text("g"),
 			     .checked = true, .fence = 1),
 			 0);
-	assert_int_equal(end_session(x, 1), 0);
+	assert_int_equal(end_lease(x, 1), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_RENAME, .key = text("g"), .key2 = text("f"),
 			     .checked = true, .fence = 1),
 			 -EIO);
@@ -474,7 +474,7 @@ static void model_turn(struct model *m)
 
 static struct lock lock_of(const struct model_waiter *w)
 {
-	return posix(1 + (uint64_t)w->owner % SESSIONS, (uint64_t)w->owner, w->exclusive,
+	return posix(1 + (uint64_t)w->owner % LEASES, (uint64_t)w->owner, w->exclusive,
 		     (uint64_t)w->start, (uint64_t)w->end);
 }
 
@@ -497,7 +497,7 @@ static void assert_like_model(struct locked *x, const struct model *m)
 		}
 	}
 	for (int i = 0; i < m->count; i++)
-		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).session,
+		assert_true(locks_waits(x->l, 50, lock_of(&m->waiters[i]).lease,
 					m->waiters[i].request));
 	uint32_t held, waiting;
 	locks_counts(x->l, &held, &waiting);
@@ -519,14 +519,14 @@ static void model_get(struct locked *x, struct model *m, struct model_waiter w)
 	model_turn(m);
 }
 
-static void model_end_session(struct locked *x, struct model *m, uint64_t id)
+static void model_end_lease(struct locked *x, struct model *m, uint64_t id)
 {
-	assert_int_equal(end_session(x, id), 0);
+	assert_int_equal(end_lease(x, id), 0);
 	assert_int_equal(RUN(&x->w, .type = COMMAND_LEASE_GRANT, .lease = id, .ttl_s = 10), 0);
-	for (int o = (int)id - 1; o < OWNERS; o += SESSIONS)
+	for (int o = (int)id - 1; o < OWNERS; o += LEASES)
 		memset(m->has[o], 0, sizeof(m->has[o]));
 	for (int i = m->count; i-- > 0;)
-		if (1 + (uint64_t)m->waiters[i].owner % SESSIONS == id)
+		if (1 + (uint64_t)m->waiters[i].owner % LEASES == id)
 			model_remove(m, i);
 	model_turn(m);
 }
@@ -551,7 +551,7 @@ static void model_step(struct locked *x, struct model *m, uint32_t *seed, uint64
 		model_remove(m, i);
 		model_turn(m);
 	} else if (what == 19) {
-		model_end_session(x, m, 1 + draw(seed, SESSIONS));
+		model_end_lease(x, m, 1 + draw(seed, LEASES));
 	}
 }
 
@@ -576,9 +576,9 @@ static void random_locks_are_those_of_a_model_and_the_same_after_a_restart(void 
 			assert_int_equal(mvcc_hash_at(other.w.m, other.w.index, &b), 0);
 			assert_true(a == b);
 		}
-		for (uint64_t id = 1; id <= SESSIONS; id++) {
-			model_end_session(x, &m, id);
-			model_end_session(&other, &again, id);
+		for (uint64_t id = 1; id <= LEASES; id++) {
+			model_end_lease(x, &m, id);
+			model_end_lease(&other, &again, id);
 		}
 		assert_counts(x, 0, 0);
 	}
@@ -601,10 +601,10 @@ int main(void)
 		LOCK_TEST(a_circle_of_waiting_is_a_deadlock),
 		LOCK_TEST(what_an_open_file_description_waits_for_is_no_deadlock),
 		LOCK_TEST(who_is_interrupted_waits_no_more_or_has_it_already),
-		LOCK_TEST(a_session_takes_all_its_locks_with_it_and_the_next_get_theirs),
+		LOCK_TEST(a_lease_takes_all_its_locks_with_it_and_the_next_get_theirs),
 		LOCK_TEST(the_last_close_takes_what_was_set_through_its_handle),
-		LOCK_TEST(what_was_written_under_a_session_that_is_over_never_lands),
-		LOCK_TEST(a_name_does_not_change_under_a_session_that_is_over),
+		LOCK_TEST(what_was_written_under_a_lease_that_is_over_never_lands),
+		LOCK_TEST(a_name_does_not_change_under_a_lease_that_is_over),
 		LOCK_TEST(locks_are_bounded),
 		LOCK_TEST(each_user_has_a_share_of_the_locks),
 		LOCK_TEST(random_locks_are_those_of_a_model_and_the_same_after_a_restart),

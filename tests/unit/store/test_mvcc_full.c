@@ -87,9 +87,9 @@ static void compaction_on_a_full_disk_goes_on_where_it_was(void **state)
 		assert_int_equal(mvcc_flush(m.f->m), 0);
 		half_full = true;
 		uint64_t last = mvcc_revision(m.f->m);
-		m.floor += 1 + throw_dice(&m, last - m.floor);
-		raise_floor(m.f, m.floor);
-		await_compacted(m.f, m.floor);
+		m.compact_rev += 1 + throw_dice(&m, last - m.compact_rev);
+		raise_floor(m.f, m.compact_rev);
+		await_compacted(m.f, m.compact_rev);
 		half_full = false;
 		check_revisions(&m, 7);
 		check_left(&m);

@@ -19,21 +19,23 @@ static void by_number_all_but_the_newest_go(void **state)
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 	v.revision = 25000;
 	assert_int_equal(retention_due(&r, &rules, &v), 15000);
-	v.floor = v.compacted = 15000;
+	v.compact_rev = v.compacted = 15000;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 }
 
 static void few_revisions_wait_for_more_or_for_a_while(void **state)
 {
 	const struct retention_rules rules = {.retain_revisions = 10000};
-	struct retention_view v = {
-		.now_ns = 100 * SECOND, .revision = 25999, .floor = 15000, .compacted = 15000};
+	struct retention_view v = {.now_ns = 100 * SECOND,
+				   .revision = 25999,
+				   .compact_rev = 15000,
+				   .compacted = 15000};
 	struct retention r = {.last_ns = 99 * SECOND};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 	v.revision = 26000;
 	assert_int_equal(retention_due(&r, &rules, &v), 16000);
-	v.floor = v.compacted = 16000;
+	v.compact_rev = v.compacted = 16000;
 	v.revision = 26001;
 	v.now_ns = 104 * SECOND;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
@@ -45,7 +47,7 @@ static void of_a_long_history_a_hundredth_is_worth_it(void **state)
 {
 	const struct retention_rules rules = {.retain_revisions = 1000000};
 	struct retention_view v = {
-		.now_ns = 100 * SECOND, .revision = 1009000, .floor = 1, .compacted = 1};
+		.now_ns = 100 * SECOND, .revision = 1009000, .compact_rev = 1, .compacted = 1};
 	struct retention r = {.last_ns = 99 * SECOND};
 	(void)state;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
@@ -72,7 +74,7 @@ static void near_the_quota_the_oldest_history_yields_step_by_step(void **state)
 	const struct retention_rules rules = {.retain_ns = 7 * SECOND, .quota = 8000};
 	struct retention_view v = {.now_ns = SECOND,
 				   .revision = 9000,
-				   .floor = 1000,
+				   .compact_rev = 1000,
 				   .compacted = 1000,
 				   .used_bytes = 7000};
 	struct retention r = {.last_ns = SECOND};
@@ -82,7 +84,7 @@ static void near_the_quota_the_oldest_history_yields_step_by_step(void **state)
 	assert_true(retention_is_tight(&rules, &v));
 	assert_int_equal(retention_due(&r, &rules, &v), 2000);
 	/* Until that history is deleted, the size in use is no basis for another decision. */
-	v.floor = 2000;
+	v.compact_rev = 2000;
 	assert_int_equal(retention_due(&r, &rules, &v), 0);
 	v.compacted = 2000;
 	v.used_bytes = 8001;
@@ -94,7 +96,7 @@ static void when_no_history_is_left_there_is_nothing_to_do(void **state)
 	const struct retention_rules rules = {.retain_ns = 7 * SECOND, .quota = 8000};
 	struct retention_view v = {.now_ns = SECOND,
 				   .revision = 9000,
-				   .floor = 9000,
+				   .compact_rev = 9000,
 				   .compacted = 9000,
 				   .used_bytes = 9999};
 	struct retention r = {0};
